@@ -100,6 +100,8 @@ export interface Identity {
   readonly proxyUrl?: string;
 }
 
+const NOTHING_PENDING: readonly PendingSetting[] = [];
+
 export class Status implements StatusSource {
   readonly #identity: Identity;
   readonly #clock: Clock;
@@ -118,6 +120,7 @@ export class Status implements StatusSource {
   #postgres: PostgresFacts | null = null;
   #decision: Pick<Decision, 'rule' | 'why'> | null = null;
   #memory: Memory | null = null;
+  #elections: readonly number[] = [];
   #nextTickDue: number;
   #lastHeard: LastHeard | null = null;
   #gone: string | null = null;
@@ -184,6 +187,7 @@ export class Status implements StatusSource {
       this.#storeLastSeen = Math.floor(this.#clock.wall().getTime() / 1000);
     }
     this.#memory = memory;
+    this.#elections = knownElections(memory);
     this.changed();
   }
 
@@ -241,6 +245,7 @@ export class Status implements StatusSource {
     this.changed();
   }
 
+  /** What has not changed is the same object as before: by that answers are known to be still true. */
   snapshot(): Snapshot {
     const { postgres } = this;
     const lease = this.#lease.facts();
@@ -266,9 +271,9 @@ export class Status implements StatusSource {
       decision: this.#decision,
       job: this.#job(),
       nextTickDue: this.#nextTickDue,
-      pendingRestart: sql?.pendingRestart ?? [],
+      pendingRestart: sql?.pendingRestart ?? NOTHING_PENDING,
       scheduledRestart: this.#scheduledRestart(),
-      elections: this.#memory === null ? [] : knownElections(this.#memory),
+      elections: this.#elections,
       newStore: this.#memory?.store ?? FIRST_STORE,
       failsafeActive: this.#failsafe.active,
       promisedTo: this.#failsafe.standing?.leader ?? null,

@@ -1,6 +1,7 @@
 /** What a member says of itself beside the facts: that it leaves `/sync`, and that a pause is not over for it. */
 import { expect, it } from 'vitest';
 import { takesWrites } from '../src/api/facts.ts';
+import { Remembered } from '../src/api/remembered.ts';
 import { RealClock } from '../src/clock.ts';
 import type { LeaseFacts } from '../src/core/model.ts';
 import type { Settings } from '../src/core/settings.ts';
@@ -93,4 +94,13 @@ it('may take writes until its deadline, whatever a disk that hangs keeps secret 
   const now = clock.now();
   expect([mayWrite(now + 60_000), mayWrite(now), mayWrite(null)]).toEqual([true, false, false]);
   expect(mayWrite(null, true)).toBe(true);
+});
+
+it('shows nothing as changed that has not, so that an answer is written out once (F6)', () => {
+  const status = made();
+  const { cluster, memory } = given.leader();
+  status.looked(cluster, memory);
+  const answers = new Remembered<object>();
+  const answer = (): object => answers.get({ ...status.snapshot(), now: 0 }, '/', () => ({}));
+  expect(answer()).toBe(answer());
 });

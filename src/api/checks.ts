@@ -3,6 +3,7 @@
  * this node may take writes at any moment, so that a balancer need not come again to hear that it does.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { Socket } from 'node:net';
 import type { Clock } from '../clock.ts';
 import type { StatusSource } from '../status.ts';
 import { comesBack, maySoonLead } from './facts.ts';
@@ -46,21 +47,36 @@ export class HealthChecks {
     this.#answers = new Answers(options.status, healthCheck);
   }
 
+  /** The answer that can be sent at once. Null: it is no plain check, or one to be held. */
+  now(method: string, url: string, socket: Socket): Written | null {
+    const path = pathOf(method, url);
+    if (path === null) return null;
+    try {
+      return this.#unlessHeld(method, url, path, socket);
+    } catch {
+      // What it is, the framework finds out as well, and tells.
+      return null;
+    }
+  }
+
   /** False: it is none, or none for here. @throws what the view throws, with nothing sent */
   answer(request: IncomingMessage, response: ServerResponse): boolean {
-    const { method, url = '' } = request;
-    if (method !== 'GET' && method !== 'OPTIONS' && method !== 'HEAD') return false;
-    const segment = PLAIN.exec(url)?.[1];
-    if (segment === undefined || Object.hasOwn(ENDPOINTS, segment)) return false;
-    const answer = this.#answers.to(method, url);
-    const path = `/${segment}`;
-    const mayWait = answer.status !== 200 && this.#held.size < MOST_HELD;
-    const held = mayWait && this.#isForLater(path, request);
-    const news = answer.status !== 200 || this.#refused.size > 0;
-    if (news && asksForPrimary(path)) this.#remember(request, answer.status);
-    if (held) this.#hold(request, response, path);
+    const { method = '', url = '', socket } = request;
+    const path = pathOf(method, url);
+    if (path === null) return false;
+    const answer = this.#unlessHeld(method, url, path, socket);
+    if (answer === null) this.#hold(request, response, path);
     else this.#send(response, answer);
     return true;
+  }
+
+  #unlessHeld(method: string, url: string, path: string, socket: Socket): Written | null {
+    const answer = this.#answers.to(method, url);
+    const mayWait = answer.status !== 200 && this.#held.size < MOST_HELD;
+    const held = mayWait && this.#isForLater(path, socket);
+    const news = answer.status !== 200 || this.#refused.size > 0;
+    if (news && asksForPrimary(path)) this.#remember(socket, answer.status);
+    return held ? null : answer;
   }
 
   /** All are answered as things stand; nothing is held any more. */
@@ -72,22 +88,22 @@ export class HealthChecks {
    * Whoever still sends clients to a leader that has crashed is told at once: each that tries would cost it a process
    * while it recovers. When it is back is what the next check waits for.
    */
-  #isForLater(path: string, request: IncomingMessage): boolean {
+  #isForLater(path: string, socket: Socket): boolean {
     const { status, onChange } = this.#options;
     if (onChange === undefined || !asksForPrimary(path)) return false;
     const snapshot = status.snapshot();
-    return maySoonLead(snapshot) || (comesBack(snapshot) && this.#refused.has(addressOf(request)));
+    return maySoonLead(snapshot) || (comesBack(snapshot) && this.#refused.has(addressOf(socket)));
   }
 
-  #remember(request: IncomingMessage, status: number): void {
+  #remember(socket: Socket, status: number): void {
     if (this.#refused.size > MOST_BALANCERS) this.#refused.clear();
-    if (status === 200) this.#refused.delete(addressOf(request));
-    else this.#refused.add(addressOf(request));
+    if (status === 200) this.#refused.delete(addressOf(socket));
+    else this.#refused.add(addressOf(socket));
   }
 
   #hold(request: IncomingMessage, response: ServerResponse, path: string): void {
     const { clock, onChange } = this.#options;
-    const { method, url = '' } = request;
+    const { method, url = '', socket } = request;
     const end = (): void => {
       if (!this.#held.delete(end)) return;
       forget?.();
@@ -95,7 +111,7 @@ export class HealthChecks {
       if (response.destroyed) return;
       try {
         const answer = this.#answers.to(method, url);
-        this.#remember(request, answer.status);
+        this.#remember(socket, answer.status);
         this.#send(response, answer);
       } catch {
         response.destroy();
@@ -103,7 +119,7 @@ export class HealthChecks {
     };
     this.#held.add(end);
     const forget = onChange?.(() => {
-      if (!this.#isForLater(path, request)) end();
+      if (!this.#isForLater(path, socket)) end();
     });
     const cancel = clock.after(HOLD_MS, end);
     response.once('close', end);
@@ -118,6 +134,13 @@ export class HealthChecks {
   }
 }
 
-function addressOf({ socket }: IncomingMessage): string {
+/** Null: it is no plain health check. */
+function pathOf(method: string, url: string): string | null {
+  if (method !== 'GET' && method !== 'OPTIONS' && method !== 'HEAD') return null;
+  const segment = PLAIN.exec(url)?.[1];
+  return segment === undefined || Object.hasOwn(ENDPOINTS, segment) ? null : `/${segment}`;
+}
+
+function addressOf(socket: Socket): string {
   return socket.remoteAddress ?? '';
 }

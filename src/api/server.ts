@@ -14,7 +14,7 @@ import { RealClock, TimeoutError, within } from '../clock.ts';
 import { PATIENCE_HEADER } from '../exchange.ts';
 import type { StatusSource } from '../status.ts';
 import type { View } from './answer.ts';
-import { HealthChecks } from './checks.ts';
+import { type ChecksOptions, HealthChecks } from './checks.ts';
 import { ApiListenError, problem, problemOf } from './errors.ts';
 import { lookTime, withoutAnswers } from './facts.ts';
 import {
@@ -29,6 +29,7 @@ import type { Operator } from './operator.ts';
 import { ENDPOINTS, FRESH_ENDPOINTS, healthCheck, unsupported } from './routes.ts';
 import { type ApiTls, renewSecure, secureOptions, watchHandshakes } from './secure.ts';
 import { answerUnsafe, type Gate, refusalOf, send, unsafeEndpoint } from './unsafe.ts';
+import { Wire } from './wire.ts';
 import { Answers } from './written.ts';
 
 export interface ApiOptions {
@@ -130,6 +131,8 @@ function buildApi(options: ApiOptions): FastifyInstance {
           ...limits,
           https: { ...HTTP, ...secureOptions(tls) },
         }) as unknown as FastifyInstance);
+  const { onChange } = options.operator ?? {};
+  shorten(app, { status, clock, onChange, headers: headers ?? (() => ({})) });
   boundConnections(app.server, MOST_CONNECTIONS, MOST_OF_ONE_NETWORK);
   outliveErrors(app.server, refusals);
   if (tls !== null) watchHandshakes(app.server, refusals);
@@ -155,14 +158,19 @@ function buildApi(options: ApiOptions): FastifyInstance {
   app.route({ method: SAFE_METHODS, url: '*', handler: answering(status, healthCheck) });
   // Every other method, whatever the path.
   app.setNotFoundHandler(changing(options));
-  const { onChange } = options.operator ?? {};
-  shorten(app, new HealthChecks({ status, clock, onChange, headers: headers ?? (() => ({})) }));
   return app;
 }
 
 /** The framework gets what is no plain health check: it takes half of the time that an answer costs. */
-function shorten(app: FastifyInstance, checks: HealthChecks): void {
+function shorten(app: FastifyInstance, options: ChecksOptions): void {
   const { server } = app;
+  const checks = new HealthChecks(options);
+  const wire = new Wire(server, {
+    answer: (method, url, socket) => checks.now(method, url, socket),
+    headers: options.headers,
+    requestMs: REQUEST_MS,
+    keepAliveMs: KEEP_ALIVE_MS,
+  });
   const others = server.listeners('request') as ((...its: RequestAndResponse) => void)[];
   const first = (...its: RequestAndResponse): void => {
     if (isCutOff(...its)) return;
@@ -178,6 +186,7 @@ function shorten(app: FastifyInstance, checks: HealthChecks): void {
     server.removeListener('request', first);
     for (const other of others) server.on('request', other);
     checks.close();
+    wire.close();
     done();
   });
 }
