@@ -61,6 +61,8 @@ export class Instance {
 
   /** Those that no postmaster is known of. */
   #leftAlone(): ProcessEntry[] {
+    // Before there has been a data directory none could be known as ours.
+    if (this.#directories.size === 0 && this.#seen.size === 0) return [];
     if (this.#glance === null || performance.now() > this.#glance.until) {
       const everybody = allProcesses();
       this.#glance = { until: performance.now() + GLANCE_MS, everybody };

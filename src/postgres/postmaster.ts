@@ -140,7 +140,9 @@ export class Postmaster {
     const found = named ?? this.#instance.findPostmaster();
     if (found === null) return;
     this.#known = { identity: found, adopted: true };
-    const port = named === null ? Number.NaN : Number(pidFile.split('\n')[3]);
+    // In single-user mode, as under initdb and pg_rewind, a port is named and nobody listens.
+    const listens = named !== null && !pidFile.startsWith('-');
+    const port = listens ? Number(pidFile.split('\n')[3]) : Number.NaN;
     this.#port = port > 0 ? port : null;
     this.#onFound(found.pid);
   }

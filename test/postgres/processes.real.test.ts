@@ -155,6 +155,18 @@ test('a server that was started before its port was changed is found where it li
   expect(node.said.join()).toContain(`listens on port ${node.port} until it is restarted`);
 });
 
+test('what initdb runs is not taken for a server on another port', async () => {
+  const fresh = await lab.node('initdb');
+  await fresh.postgres.configure(settings());
+  let over = false;
+  const made = fresh.postgres.bootstrap(noProgress, never).finally(() => {
+    over = true;
+  });
+  while (!over) await look(fresh);
+  await made;
+  expect(fresh.said.join()).not.toContain('listens on port 5432');
+});
+
 test('a server whose postmaster.pid is gone is still found, and is no orphan', async () => {
   const path = join(node.dataDir, 'postmaster.pid');
   const text = readFileSync(path, 'utf8');
