@@ -1,4 +1,6 @@
 /** From nothing to three streaming nodes, as PostgreSQL itself shows it. */
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
 import type pg from 'pg';
 import { type Node, waitFor } from '../lab/index.ts';
 import { type Measurement, type Story, wallAt } from './measurement.ts';
@@ -57,6 +59,8 @@ async function allStream(
 /** A connection that stays: looking must not cost what is measured. */
 async function findPrimary(nodes: readonly Node[]): Promise<Primary | undefined> {
   for (const node of nodes) {
+    // Only a postmaster writes it: until then 120 refused connections a second would take time from initdb.
+    if (!existsSync(join(node.dataDir, 'postmaster.opts'))) continue;
     const client = await node.connect().catch(() => undefined);
     if (client === undefined) continue;
     const { rows } = await client.query<{ standby: boolean }>(

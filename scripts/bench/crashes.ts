@@ -1,8 +1,9 @@
 /** Faults that nobody announces: a killed postmaster, a killed node, and the node's return. */
-import { type Cluster, type Node, waitFor } from '../lab/index.ts';
+import { type Cluster, type Node, pause, waitFor } from '../lab/index.ts';
 import { playFault } from './fault.ts';
 import { leaseEnd } from './lease-end.ts';
 import { type Measurement, type Outcome, type Story, wallAt } from './measurement.ts';
+import { switchover } from './planned.ts';
 import type { RowId } from './rows.ts';
 import { DEADLINE_MS, type Stage } from './stage.ts';
 
@@ -29,8 +30,24 @@ export const postmasterKilled: Measurement = {
 export const nodeDeath: Measurement = {
   rows: ['death', 'return'],
   settings: 'default',
-  round: (stage) => death(stage, 'death', true),
+  round: async (stage) => {
+    await leaderOfAnyMoment(stage);
+    return death(stage, 'death', true);
+  },
 };
+
+/** How often etcd looks for leases that have ended, ms. */
+const EXPIRY_LOOK_MS = 500;
+
+/**
+ * The leader that the last round has left was elected right after one of etcd's looks. Killed before it renews, its
+ * lease ends right after another one, and each round would measure the worst case. Machines die at any moment.
+ */
+async function leaderOfAnyMoment(stage: Stage): Promise<void> {
+  const primary = await stage.settled();
+  await pause(Math.random() * EXPIRY_LOOK_MS);
+  await switchover(primary);
+}
 
 /** From the last acknowledgement to the next one. */
 export const nodeDeathLowest: Measurement = {

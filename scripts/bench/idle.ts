@@ -7,6 +7,8 @@ import type { Stage } from './stage.ts';
 
 /** For what a change leaves to be done, ms: more than one loop_wait. */
 const CALM_MS = 12_000;
+/** Memory is read after each of so many parts of a round: whether it grows is seen in a long one. */
+const PARTS = 12;
 
 export function idleFor(seconds: number): Measurement {
   return {
@@ -28,7 +30,11 @@ async function idle(stage: Stage, seconds: number): Promise<Outcome> {
   const children = new ChildCounter(pid);
   const from = performance.now();
   const cpuBefore = usage(pid).cpuSeconds;
-  await pause(seconds * 1000);
+  const course = [memory(pid).rss];
+  for (let part = 0; part < PARTS; part += 1) {
+    await pause((seconds * 1000) / PARTS);
+    course.push(memory(pid).rss);
+  }
   const cpu = usage(pid).cpuSeconds - cpuBefore;
   const elapsed = (performance.now() - from) / 1000;
   const ended = children.stop();
@@ -41,7 +47,7 @@ async function idle(stage: Stage, seconds: number): Promise<Outcome> {
   return {
     samples: {
       'idle-cpu': { value: (cpu / elapsed) * 100 },
-      'idle-memory': { value: rss, details: { pss } },
+      'idle-memory': { value: rss, details: { pss }, course },
       'idle-children': { value: perMinute(ended) },
       'etcd-requests': { value: perNode(total), details: Object.fromEntries(methods) },
     },

@@ -3,6 +3,8 @@ import type { RowId } from './rows.ts';
 import type { SettingsName, Stage } from './stage.ts';
 
 export interface Sample {
+  /** The value at even steps from the beginning of the round to its end. */
+  readonly course?: readonly number[];
   /** In the row's unit. */
   readonly value: number;
   /** Acknowledged rows that the cluster does not have afterwards. */

@@ -12,7 +12,7 @@ const PGBENCH_CLIENTS = 32;
 const WARM_TRANSACTIONS = 2000;
 
 /** The daemon's answer is awaited, but not part of the outage. */
-async function switchover(primary: Node): Promise<void> {
+export async function switchover(primary: Node): Promise<void> {
   const answer = await primary.rest('/switchover', {
     method: 'POST',
     body: { leader: primary.name },

@@ -64,7 +64,10 @@ function notes(daemons: readonly DaemonUnderTest[], results: Results): string[] 
       const each = Object.entries(requests).map(([name, value]) => `${name} ${value.toFixed(1)}`);
       lines.push(`${label}, requests per node and minute in the last round: ${each.join(', ')}`);
     }
-    const pss = results.cell(label, 'idle-memory').samples.at(-1)?.details?.pss;
+    const memory = results.cell(label, 'idle-memory').samples.at(-1);
+    const course = memory?.course?.map((rss) => rss.toFixed(0)).join(', ');
+    if (course !== undefined) lines.push(`${label}, RSS through the last round: ${course} MB`);
+    const pss = memory?.details?.pss;
     if (pss !== undefined) lines.push(`${label}, PSS in the last round: ${pss.toFixed(0)} MB`);
     const checks = results.cell(label, 'health').samples.at(-1)?.details;
     if (checks?.plainServer !== undefined) {
