@@ -200,6 +200,8 @@ export class SynchronousPromises {
         before.standbys.includes(name) &&
         this.#truth.isMember(name) &&
         !this.#truth.withdraws(name) &&
+        // The leader went by the key that it read, and its write may arrive seconds later (vd-1-1-941).
+        !this.#truth.withdrewAfter(name, this.#now() - seenMs) &&
         // The one before it had asked to be left out for its stop, as the leader may have read last (c3-2-766).
         (daemon?.process.startedAt ?? 0) < recently &&
         !frozen &&

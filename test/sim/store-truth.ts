@@ -89,6 +89,9 @@ export class StoreTruth {
   onElection: (name: string) => void = () => undefined;
   /** Since when the key of each member has been there without a break. */
   readonly memberSince = new Map<string, number>();
+  /** Whose keys ask not to be named in `/sync`, and when each last took that back. */
+  readonly #withdrawn = new Set<string>();
+  readonly #offeredAt = new Map<string, number>();
   /** When `/status` was last written, virtual ms. */
   statusAt = 0;
   /** Member named in a failover request of late. */
@@ -188,6 +191,11 @@ export class StoreTruth {
   withdraws(name: string): boolean {
     const text = this.#store.peek(`${this.keys.members}${name}`)?.value ?? '';
     return text.includes('"nosync":true') || text.includes('"state":"stop');
+  }
+
+  /** It has asked so at some time after `at`, virtual ms, and taken that back. */
+  withdrewAfter(name: string, at: number): boolean {
+    return (this.#offeredAt.get(name) ?? at) > at;
   }
 
   /** A lease under which this node led still lives. */
@@ -319,6 +327,8 @@ export class StoreTruth {
 
   #memberKey(key: string, value: string | null): void {
     const name = key.slice(this.keys.members.length);
+    if (this.withdraws(name)) this.#withdrawn.add(name);
+    else if (this.#withdrawn.delete(name)) this.#offeredAt.set(name, this.#scheduler.now);
     if (value === null) this.memberSince.delete(name);
     else if (!this.memberSince.has(name)) this.memberSince.set(name, this.#scheduler.now);
   }
