@@ -1,9 +1,10 @@
 /** The data here beside those of the leader: what is known of both, for `rejoin` (rule S6). */
+import { isOurs } from './belonging.ts';
 import type { Position } from './history.ts';
 import type { Known, Member, Observation, UpstreamFacts } from './model.ts';
 import { hiddenDivergence, type LocalHistory, type Rejoin, rejoin } from './rejoin.ts';
 import type { Parted } from './remembered.ts';
-import type { Situation } from './rules.ts';
+import { memberNamed, type Situation } from './rules.ts';
 import { isPrimaryData } from './timeline-owner.ts';
 
 type Looked = Omit<Observation, 'lease' | 'job' | 'request'>;
@@ -32,7 +33,7 @@ export function rememberParted(seen: Looked): Parted | null {
   const { upstream, cluster, name, memory } = seen;
   const { walEnd, control } = seen.postgres;
   if (!upstream.known || upstream.value.inRecovery || !walEnd.known || !cluster.known)
-    return memory.parted;
+    return memory.parted ?? secondPrimary(seen);
   // A leader that was upgraded in pause, say, has another cluster's data: should that be taken back, ours are whole.
   if (!control.known || control.value.systemIdentifier !== upstream.value.systemIdentifier)
     return memory.parted;
@@ -40,6 +41,37 @@ export function rememberParted(seen: Looked): Parted | null {
   const found = hiddenDivergence(name, localHistory(seen, walEnd), upstream.value, timelines);
   if (found === null) return null;
   return memory.parted ?? { timeline: walEnd.value.timeline, why: found.why };
+}
+
+/**
+ * Two primaries on one timeline have parted, whether or not the leader lives to be asked for its WAL (simulator, br1-75).
+ * Not where this one may be the rightful one: it was elected for that timeline, the leader key is its own under a former
+ * name, or a backup of the store has brought that key back.
+ */
+function secondPrimary({ name, cluster, postgres, memory }: Looked): Parted | null {
+  if (!cluster.known || !postgres.sql.known) return null;
+  const { inRecovery, timeline } = postgres.sql.value;
+  const { leader } = cluster.value;
+  if (inRecovery || timeline === null || leader === null || leader.name === name) return null;
+  const record = memberNamed(cluster.value, leader.name);
+  const [claimed = 0, winner] = cluster.value.timelines?.claims.at(-1) ?? [];
+  // The record of a successor may still have the timeline before its promotion; a Patroni claims none.
+  if (claimed > timeline || record?.tenure === null) return null;
+  const serves = record?.role === 'primary' && record.timeline === timeline;
+  // It may have stopped since (simulator, of9-220).
+  const elected = claimed === timeline && winner === leader.name;
+  if (!serves && !elected) return null;
+  const rightful =
+    memory.promotedHere.includes(timeline) ||
+    memory.formerLeaseIds.some((id) => id === leader.leaseId) ||
+    memory.store.leaderKey === leader.modRevision;
+  // A first life knows none of that, as after a Patroni of another name.
+  if (rightful || memory.formerLeaseIds.length === 0 || !isOurs(postgres, cluster.value))
+    return null;
+  return {
+    timeline,
+    why: `this server took writes on timeline ${timeline} beside its leader: ${leader.name} was the primary of that timeline`,
+  };
 }
 
 function localHistory(seen: Looked, position: Known<Position>): LocalHistory {

@@ -110,3 +110,33 @@ test('they take no part in a race, unless an operator names that member', () => 
   const named = { leader: null, candidate: 'n2', scheduledAt: null, modRevision: 9 };
   expect(decide(vacant(named)).steps).toMatchObject([{ do: 'startJob' }]);
 });
+
+test('a primary on the timeline of its leader has parted, though that one never answers (simulator, br1-75)', () => {
+  const finds = (
+    change: Partial<Member>,
+    known: Partial<Observation['memory']> = {},
+    claim = 0,
+  ) => {
+    const timelines = { claims: [[claim, 'n1']], modRevision: 9 } as const;
+    const members = [given.member('n1', { role: 'primary', timeline: 1, ...change })];
+    return rememberParted({
+      ...beside(null),
+      postgres: given.running(given.primarySql()),
+      cluster: given.known(given.cluster({ members, timelines })),
+      memory: given.memory({ formerLeaseIds: ['earlier'], ...known }),
+    });
+  };
+  expect(finds({})?.why).toMatch(/^this server took writes on timeline 1 beside its leader/);
+  expect(finds({ state: 'stopped', timeline: null }, {}, 1)).toEqual(finds({}));
+  // A former leader beside its successor, before and after the promotion.
+  expect([finds({ role: 'replica' }), finds({ timeline: 2 })]).toEqual([null, null]);
+  expect([finds({}, {}, 2), finds({ tenure: null })]).toEqual([null, null]);
+  const { leaseId, modRevision: leaderKey = 0 } = given.cluster().leader ?? {};
+  const rightful = [
+    { promotedHere: [1] },
+    { formerLeaseIds: [leaseId ?? ''] },
+    { formerLeaseIds: [] },
+    { store: { ...given.memory().store, leaderKey } },
+  ];
+  for (const known of rightful) expect(finds({}, known)).toBeNull();
+});
