@@ -2,6 +2,7 @@
 import type { ClusterView, Member, Observation } from './model.ts';
 import { memberNamed, type Situation, upstreamOf } from './rules.ts';
 import { isTakenTwice } from './timeline-owner.ts';
+import { isSynchronous } from './vouching.ts';
 
 /** Why a standby was stopped that did not find its way to the leader's timeline. */
 export const LOST_ITS_WAY = 'lost its way';
@@ -15,9 +16,27 @@ export function followTarget(s: Situation, leader: Member): Member | null {
   if (replicatefrom === null || replicatefrom === seen.name) return leader;
   const member = memberNamed(cluster, replicatefrom);
   if (member === null || member.state !== 'running') return leader;
+  if (staysToConfirm(s, seen.name)) return leader;
   if (startsAnew(seen) || lacksHistories(s, member) || givesNothing(s, member, leader))
     return leader;
   return streamsFrom(seen.name, member, leader, cluster) ? leader : member;
+}
+
+/**
+ * It came to be named in `/sync` while it streamed from the leader, and no other standby there could take its place:
+ * behind its `replicatefrom` member it would confirm nothing, and in strict mode commits would wait for ever.
+ */
+export function staysToConfirm({ seen, cluster }: Situation, name: string): boolean {
+  const { synchronousMode, synchronousModeStrict: strict } = seen.settings;
+  if (synchronousMode === 'off' || !strict || !isSynchronous(name, cluster)) return false;
+  const leader = cluster.leader?.name;
+  const willing = cluster.members.filter(
+    ({ leaseId, tags }) =>
+      leaseId !== null && !tags.nostream && !tags.nosync && tags.syncPriority > 0,
+  );
+  const relieves = ({ name: other, state, tags }: Member): boolean =>
+    other !== leader && state === 'running' && [null, leader].includes(tags.replicatefrom);
+  return willing.some((member) => member.name === name) && !willing.some(relieves);
 }
 
 /** A start compares the own histories with a leader's only: a standby may have lost its way itself. */

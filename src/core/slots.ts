@@ -1,4 +1,5 @@
 /** Physical replication slots for the members (contract 2.7, 5.16). */
+import { staysToConfirm } from './cascading.ts';
 import type { Known } from './known.ts';
 import type {
   ClusterView,
@@ -63,11 +64,8 @@ function retained({ members, status }: ClusterView): readonly string[] {
  * primary, as after each switchover (field D55). A new one begins at the latest checkpoint, so this waits until
  * no older WAL is kept for its member. One that was let go keeps nothing, and nobody can stream from it (field D58).
  */
-function spoiled(
-  { seen, cluster }: Situation,
-  sql: SqlFacts,
-  wanted: ReadonlySet<string>,
-): string[] {
+function spoiled(s: Situation, sql: SqlFacts, wanted: ReadonlySet<string>): string[] {
+  const { seen, cluster } = s;
   const { control } = seen.postgres;
   const suspects = sql.slots.filter(
     ({ name, type, active, holdsRows, lost }) =>
@@ -75,8 +73,10 @@ function spoiled(
   );
   if (suspects.length === 0) return [];
   const redoLsn = control.known ? control.value.redoLsn : Number.POSITIVE_INFINITY;
-  const comes = ({ tags: { replicatefrom } }: Member): boolean =>
-    sql.inRecovery ? replicatefrom === seen.name : [null, seen.name].includes(replicatefrom);
+  const comes = ({ name, tags: { replicatefrom } }: Member): boolean =>
+    sql.inRecovery
+      ? replicatefrom === seen.name && !staysToConfirm(s, name)
+      : [null, seen.name].includes(replicatefrom);
   const elsewhere = cluster.members
     .filter((member) => !comes(member))
     .map(({ name }) => slotName(name));

@@ -127,3 +127,43 @@ it.each([
   const { why } = decide(observation);
   expect(why).toContain(upstream === 'n1' ? 'following a leader (n1)' : 'following n3');
 });
+
+describe('a standby with replicatefrom n3 that has streamed from the leader', () => {
+  const tags = { ...given.plainTags, replicatefrom: 'n3' };
+  const scene = ({ strict = true, standbys = ['n2'], nosync = ['n3'] }) => {
+    const members = [
+      given.member('n1'),
+      given.member('n2', { tags: { ...tags, nosync: nosync.includes('n2') } }),
+      given.member('n3', { tags: { ...given.plainTags, nosync: nosync.includes('n3') } }),
+    ];
+    const sync = { leader: 'n1', standbys, quorum: 0, modRevision: 9 };
+    return given.replica({
+      settings: given.settings({ tags, synchronousMode: 'on', synchronousModeStrict: strict }),
+      cluster: given.known(given.cluster({ members, sync })),
+    });
+  };
+
+  it.each([
+    ['stays where commits would wait for ever', {}, 'a leader (n1)'],
+    ['goes back when another can confirm', { nosync: [] }, 'n3'],
+    ['goes back when it may not confirm', { nosync: ['n2', 'n3'] }, 'n3'],
+    ['goes back when /sync does not name it', { standbys: [] }, 'n3'],
+    ['goes back without strict mode', { strict: false }, 'n3'],
+  ])('%s', (_what, change, source) => {
+    expect(decide(scene(change)).why).toContain(`following ${source}`);
+  });
+
+  it.each([true, false])('keeps no rows by its slot on n3 while it stays: %s', (strict) => {
+    const restartLsn = given.control().redoLsn;
+    const slot = {
+      name: 'n2',
+      type: 'physical',
+      active: false,
+      restartLsn,
+      holdsRows: true,
+    } as const;
+    const postgres = given.running(given.standbySql('n1', { slots: [slot] }));
+    const { steps } = decide({ ...scene({ strict }), name: 'n3', postgres });
+    expect(steps.some((step) => step.do === 'slots' && step.renew?.includes('n2'))).toBe(strict);
+  });
+});

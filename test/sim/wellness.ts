@@ -33,13 +33,30 @@ export class Wellness {
       const { server, name, daemonRuns } = node;
       if (!daemonRuns) return [`no daemon on ${name}`];
       if (server.state !== 'standby') return [`${name} is ${server.state}`];
-      return notStreaming(node, sourceOf(node, leader, nodes), leader);
+      return notStreaming(node, this.#sourceOf(node, leader), leader);
     });
     if (lame.length > 0) return lame.join(', ');
     if (this.#waitsByDesign(leader)) return this.#unconfirmed(leader).join(', ');
     return [...this.#unconfirmed(leader), ...this.#unanswered(leader), ...this.#unsaid()].join(
       ', ',
     );
+  }
+
+  #sourceOf(node: Node, leader: Node): Node | null {
+    return this.#stays(node, leader) ? leader : sourceOf(node, leader, this.#options.nodes);
+  }
+
+  /** In strict mode whom `/sync` names streams from the leader, unless another's tags put that one there to confirm. */
+  #stays(node: Node, leader: Node): boolean {
+    const { nodes, truth } = this.#options;
+    const { synchronous_mode: mode = 'off', synchronous_mode_strict: strict } = truth.config;
+    if (mode === 'off' || strict !== true) return false;
+    const willing = nodes.filter((one) => one !== leader && !one.tags.nosync && !one.tags.nostream);
+    const relieved = willing.some(
+      ({ tags }) => (tags.replicatefrom ?? leader.name) === leader.name,
+    );
+    const named = ownPromise(truth, leader)?.standbys.includes(node.name) === true;
+    return named && willing.includes(node) && !relieved;
   }
 
   /** As many standbys confirm each commit as were asked for, and may lead for that. */
@@ -64,7 +81,9 @@ export class Wellness {
     const { nodes, truth } = this.#options;
     const { synchronous_mode: mode = 'off', synchronous_mode_strict: strict } = truth.config;
     return (
-      mode !== 'off' && strict === true && !nodes.some((node) => mayConfirm(node, leader, nodes))
+      mode !== 'off' &&
+      strict === true &&
+      !nodes.some((node) => mayConfirm(node, leader, nodes) || this.#stays(node, leader))
     );
   }
 
