@@ -5,6 +5,7 @@ import { followTarget, LOST_ITS_WAY } from './cascading.ts';
 import { compare, isStranded, lacksWal } from './comparing.ts';
 import { pauseAfterEarlyEnds } from './early-ends.ts';
 import type { Position } from './history.ts';
+import { idleRewind } from './idle-rewind.ts';
 import { cloneJob, cloneSource, pauseAfterFailure } from './joining.ts';
 import { formatLsn } from './lsn.ts';
 import type { Decision, Known, Member, Observation, Step } from './model.ts';
@@ -87,6 +88,9 @@ function endsEarly({ seen, otherLeader }: Situation): Decision | null {
 function restartStandby(s: Situation): Decision | null {
   const { seen, otherLeader } = s;
   const { control, interrupted, standbySignal, postmaster } = seen.postgres;
+  const idle = otherLeader && idleRewind(seen, otherLeader);
+  if (idle !== null)
+    return decision(seen, 'follow.restart-standby', `not starting PostgreSQL: ${idle}`, [], 1000);
   if (otherLeader === null || postmaster.kind !== 'none' || interrupted !== null) return null;
   if (!control.known || !standbySignal || seen.memory.failures.length > 0) return null;
   // Stopped on purpose to be rewound, cloned or compared (simulator, u-1-622): starting it again would go in circles.
