@@ -43,8 +43,9 @@ async function main(): Promise<number> {
 }
 
 async function summed(): Promise<number> {
-  const { readLedger, summary } = await import('./sim/ledger.ts');
-  return say(summary(readLedger(options.ledger ?? RECORDS)).join('\n'));
+  const { proofOf, readLedger, sourceDigest, summary } = await import('./sim/ledger.ts');
+  const entries = readLedger(options.ledger ?? RECORDS);
+  return say([...summary(entries), proofOf(entries, sourceDigest())].join('\n'));
 }
 
 async function covered(): Promise<number> {

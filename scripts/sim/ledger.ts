@@ -3,8 +3,8 @@
  * was run with; the next one begins where the last one of the same source and seed ended.
  */
 import { createHash } from 'node:crypto';
-import { appendFileSync, existsSync, globSync, readFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { appendFileSync, existsSync, readFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
 import { z } from 'zod';
 import { ROOT } from '../../test/sim/broken/variant.ts';
 import type { Totals } from '../../test/sim/totals.ts';
@@ -32,12 +32,21 @@ const ENTRY = z.object({
 
 export type Entry = z.infer<typeof ENTRY>;
 
-/** What decides how a schedule runs: the agent's code and the simulator's. */
+/** Of a module's text: the files that it imports, other than for their types. */
+const IMPORTED = /^(?:import|export) (?!type )(?:[^;']* from )?'(\.[^']+)';/gm;
+
+/** What decides how a schedule runs: all that the simulator loads, by paths from the root. */
+export function sourceFiles(): readonly string[] {
+  const files = new Set(['test/sim/batch.ts']);
+  for (const file of files)
+    for (const [, path = ''] of readFileSync(join(ROOT, file), 'utf8').matchAll(IMPORTED))
+      files.add(join(dirname(file), path));
+  return [...files].sort();
+}
+
+/** A change to anything else, `tenurectl` for instance, leaves the count where it is. */
 export function sourceDigest(): string {
-  const files = ['src/**/*.ts', 'test/sim/**/*.ts', 'test/store/memory*.ts']
-    .flatMap((pattern) => globSync(pattern, { cwd: ROOT }))
-    .filter((file) => !file.endsWith('.test.ts'))
-    .sort();
+  const files = sourceFiles();
   const digest = createHash('sha256');
   for (const file of files) digest.update(`${file}\n`).update(readFileSync(join(ROOT, file)));
   return digest.digest('hex').slice(0, 12);
@@ -85,6 +94,14 @@ export function enter(
     violations: found.map(({ schedule, violation }) => [schedule.seed, violation.kind]),
   };
   appendFileSync(path, `${JSON.stringify(entry)}\n`);
+}
+
+/** What counts as proof of one source: its own ranges. */
+export function proofOf(entries: readonly Entry[], source: string): string {
+  const own = entries.filter((entry) => entry.source === source);
+  const schedules = own.reduce((total, entry) => total + entry.schedules, 0);
+  const violations = own.flatMap((entry) => entry.violations).length;
+  return `of this source (${source}): ${schedules} schedules, ${violations} violations`;
 }
 
 /** The sum of all ranges, as lines. */

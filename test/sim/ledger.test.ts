@@ -2,9 +2,19 @@
 import { appendFileSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { execa } from 'execa';
 import { afterAll, beforeEach, expect, test } from 'vitest';
-import { enter, nextOf, readLedger, sourceDigest, summary } from '../../scripts/sim/ledger.ts';
+import {
+  enter,
+  nextOf,
+  proofOf,
+  readLedger,
+  sourceDigest,
+  sourceFiles,
+  summary,
+} from '../../scripts/sim/ledger.ts';
 import { Numbers } from '../../scripts/sim/numbers.ts';
+import { ROOT } from './broken/variant.ts';
 import { newTotals } from './totals.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'tenure-ledger-'));
@@ -83,4 +93,21 @@ test('a line that is not ours is told by its number', () => {
 test('the source has one digest', () => {
   expect(sourceDigest()).toMatch(/^[0-9a-f]{12}$/);
   expect(sourceDigest()).toBe(sourceDigest());
+});
+
+test('the source is what Node loads for a schedule, no more and no less', async () => {
+  const script = `
+    const tell = (url) => url.endsWith('.ts') && console.log(path.relative('.', decodeURI(url.slice(7))));
+    require('node:module').registerHooks({ load: (url, how, next) => (tell(url), next(url, how)) });
+    import('./test/sim/batch.ts');`;
+  const { stdout } = await execa(process.execPath, ['-e', script], { cwd: ROOT, lines: true });
+  expect(sourceFiles()).toEqual(stdout.sort());
+}, 120_000);
+
+test('ranges of other sources prove nothing of this one', () => {
+  enter(path, { ...mine, first: 0, end: 1000 }, totals, 30);
+  enter(path, { ...mine, source: 'def', first: 0, end: 1000 }, totals, 30);
+  expect(proofOf(readLedger(path), 'abc')).toBe(
+    'of this source (abc): 1000 schedules, 0 violations',
+  );
 });
