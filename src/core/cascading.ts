@@ -34,8 +34,10 @@ export function staysToConfirm({ seen, cluster }: Situation, name: string): bool
     ({ leaseId, tags }) =>
       leaseId !== null && !tags.nostream && !tags.nosync && tags.syncPriority > 0,
   );
-  const relieves = ({ name: other, state, tags }: Member): boolean =>
-    other !== leader && state === 'running' && [null, leader].includes(tags.replicatefrom);
+  const relieves = ({ name: other, replicationState, tags }: Member): boolean =>
+    other !== leader &&
+    replicationState === 'streaming' &&
+    [null, leader].includes(tags.replicatefrom);
   return willing.some((member) => member.name === name) && !willing.some(relieves);
 }
 

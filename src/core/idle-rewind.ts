@@ -15,5 +15,5 @@ export function idleRewind(
   // Data that were rewound are "in archive recovery".
   if (state !== 'shut down in recovery' || reached <= timeline) return null;
   if (leader.role !== 'primary' || leader.timeline !== timeline) return null;
-  return `pg_rewind found nothing to do, though these data are on timeline ${reached} and ${leader.name} is on ${timeline}; they may hold writes that it lacks: save those, then reinitialize this member`;
+  return `pg_rewind found nothing to do, though these data are on timeline ${reached} and ${leader.name} is on ${timeline}; they may hold writes that it lacks: pause the cluster before its leader changes, save those, then reinitialize this member`;
 }

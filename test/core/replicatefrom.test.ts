@@ -130,11 +130,14 @@ it.each([
 
 describe('a standby with replicatefrom n3 that has streamed from the leader', () => {
   const tags = { ...given.plainTags, replicatefrom: 'n3' };
-  const scene = ({ strict = true, standbys = ['n2'], nosync = ['n3'] }) => {
+  const scene = ({ strict = true, standbys = ['n2'], nosync = ['n3'], streams = true }) => {
     const members = [
       given.member('n1'),
       given.member('n2', { tags: { ...tags, nosync: nosync.includes('n2') } }),
-      given.member('n3', { tags: { ...given.plainTags, nosync: nosync.includes('n3') } }),
+      given.member('n3', {
+        tags: { ...given.plainTags, nosync: nosync.includes('n3') },
+        replicationState: streams ? 'streaming' : null,
+      }),
     ];
     const sync = { leader: 'n1', standbys, quorum: 0, modRevision: 9 };
     return given.replica({
@@ -145,6 +148,7 @@ describe('a standby with replicatefrom n3 that has streamed from the leader', ()
 
   it.each([
     ['stays where commits would wait for ever', {}, 'a leader (n1)'],
+    ['stays when the other one gets no WAL', { nosync: [], streams: false }, 'a leader (n1)'],
     ['goes back when another can confirm', { nosync: [] }, 'n3'],
     ['goes back when it may not confirm', { nosync: ['n2', 'n3'] }, 'n3'],
     ['goes back when /sync does not name it', { standbys: [] }, 'n3'],
