@@ -250,12 +250,12 @@ export class Loop {
 
   /** Long before a leader key is bound to it: after a campaign clients would wait for the disk (F3). */
   async #recordLease({ cluster }: Seen): Promise<void> {
-    const { lease, journal, log, name } = this.#options;
+    const { lease, journal, log } = this.#options;
     const { leaseId } = lease.facts();
     if (leaseId === null || leaseId === journal.node.leaseId || !cluster.known) return;
     // Until the key is moved from an earlier life's lease, the next life has to know that one.
-    const { leader } = cluster.value;
-    if (leader?.name === name && formerLeases(journal.node).includes(leader.leaseId ?? '')) return;
+    // Also under a former name of this member: else its own key looks like another primary's.
+    if (formerLeases(journal.node).includes(cluster.value.leader?.leaseId ?? '')) return;
     await journal
       .leading(leaseId)
       .catch((error: unknown) => log('warning', `recording the lease: ${String(error)}`));

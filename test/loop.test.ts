@@ -343,3 +343,7 @@ it('news of the key that was taken do not keep PostgreSQL and the store from the
 it('news after the key was lost do', async () => {
   expect((await looksWhilePromoted(null))[0]).toBe(2);
 });
+
+it('keeps the lease on record that the leader key has under a former name of this member', async () => {
+  expect((await play(given.replica(), { recorded: 'lease-n1' })).leases).toEqual([]);
+});
