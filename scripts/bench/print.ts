@@ -69,7 +69,10 @@ function notes(daemons: readonly DaemonUnderTest[], results: Results): string[] 
     if (course !== undefined) lines.push(`${label}, RSS through the last round: ${course} MB`);
     const pss = memory?.details?.pss;
     if (pss !== undefined) lines.push(`${label}, PSS in the last round: ${pss.toFixed(0)} MB`);
-    const checks = results.cell(label, 'health').samples.at(-1)?.details;
+    const { samples } = results.cell(label, 'health');
+    const failed = samples.reduce((sum, { details }) => sum + (details?.failures ?? 0), 0);
+    if (failed > 0) lines.push(`${label}: ${failed} health checks failed, and are counted too`);
+    const checks = samples.at(-1)?.details;
     if (checks?.plainServer !== undefined) {
       const plain = Math.round(checks.plainServer).toLocaleString('en-US');
       lines.push(

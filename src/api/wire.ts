@@ -14,7 +14,8 @@ const LONGEST_REQUEST = 1024;
 const KEEP_ALIVE_GRACE_MS = 1000;
 
 /** Lines may end in a bare line feed, as those of a script with `nc` do: Patroni takes them. */
-const WHOLE = /^(GET|HEAD|OPTIONS) (\/[!-~]*) HTTP\/1\.([01])\r?\n((?:[\w-]+:[ -~]*\r?\n)*)\r?\n$/;
+const WHOLE =
+  /^(GET|HEAD|OPTIONS) (\/[!-~]*) HTTP\/1\.([01])\r?\n((?:[\w-]+:[ -~]*\r?\n)*)(?:\r?\n)+$/;
 /** Fields by which more may follow than the next request. */
 const MORE_FOLLOWS = /^(?:content-length:(?! *0\r?$)|(?:transfer-encoding|upgrade|expect):)/im;
 const CLOSE = /^connection:.*\bclose\b/im;

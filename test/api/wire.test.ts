@@ -65,7 +65,7 @@ test('one connection: checks as things stand, then other questions, then checks 
 
 test.each(['/primary', '/patroni'])('%s with bare line feeds, as from nc', async (path) => {
   const { port } = await serve(primary());
-  const answer = await raw(port, `GET ${path} HTTP/1.0\nHost: a\n\n`);
+  const answer = await raw(port, `GET ${path} HTTP/1.0\nHost: a\n\n\n`);
   expect(answer).toMatch(/^HTTP\/1.1 200.*"role": "primary"/s);
 });
 
