@@ -3,7 +3,7 @@
  * checkpoint while still serving, fast stop, wait until a candidate has flushed the end of the
  * shutdown checkpoint, release with that end as the floor of the race.
  */
-import { type Clock, TimeoutError } from './clock.ts';
+import { type Clock, TimeoutError, within } from './clock.ts';
 import { formatLsn } from './core/lsn.ts';
 import type { Upstream, WalPoint } from './core/model.ts';
 import { slotName } from './core/names.ts';
@@ -20,6 +20,8 @@ const KEEP_MS = 5000;
 const CHECKPOINT_TIMEOUT_MS = 60_000;
 /** How long WAL that was sent may still be on its way, ms. */
 const AFTER_STOP_MS = 1500;
+/** How much longer than for the first one that holds the end clients wait for one of a higher priority, ms. */
+const PREFERENCE_MS = 250;
 
 export interface HandoverOptions {
   readonly clock: Clock;
@@ -28,6 +30,8 @@ export interface HandoverOptions {
   readonly name: string;
   /** Asked directly, on their servers: what a standby has flushed is known there first. */
   readonly candidates: readonly Upstream[];
+  /** A candidate's `failover_priority`. */
+  readonly priorityOf: (name: string) => number;
   readonly named: string | null;
   /** Somebody wants it, and nobody needs it now: rather not at all than with a long outage. */
   readonly canWait: boolean;
@@ -194,18 +198,32 @@ async function release(
     : `released the lease; ${holder} holds everything`;
 }
 
-/** The first that holds everything; null when none does in time. One that hangs holds up nobody else. */
+/**
+ * The first that holds everything, or who does a moment later and has a higher priority (contract 5.9b); null when
+ * none does in time. One that hangs holds others up for no more than that moment.
+ */
 async function firstHolder(
   options: HandoverOptions,
   end: WalPoint,
   stopped: AbortSignal,
 ): Promise<string | null> {
+  const { clock, priorityOf } = options;
   const over = new AbortController();
   try {
-    const asking = options.candidates.map((one) =>
-      untilHeld(options, one, end, stopped, over.signal),
-    );
-    return await Promise.any(asking);
+    const asking = options.candidates.map((one) => ({
+      name: one.name,
+      held: untilHeld(options, one, end, stopped, over.signal),
+    }));
+    let best = await Promise.any(asking.map(({ held }) => held));
+    const until = clock.now() + PREFERENCE_MS;
+    for (;;) {
+      const better = asking.filter(({ name }) => priorityOf(name) > priorityOf(best));
+      if (better.length === 0) return best;
+      const any = Promise.any(better.map(({ held }) => held));
+      const next = await within(clock, until - clock.now(), 'the end', any).catch(() => null);
+      if (next === null) return best;
+      best = next;
+    }
   } catch {
     return null;
   } finally {

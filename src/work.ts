@@ -6,6 +6,7 @@ import type { Clock } from './clock.ts';
 import type { ClusterView, Job, Memory, Observation } from './core/model.ts';
 import { mayStillPromote } from './core/promoting.ts';
 import { requestedFailover } from './core/requested.ts';
+import { STILL_STARTING } from './core/requesting.ts';
 import { afterFailedPlan, memberNamed, upstreamOf } from './core/rules.ts';
 import { publishedSlots, retainedSlots } from './core/slots.ts';
 import { promotionMarginMs } from './core/timing.ts';
@@ -20,6 +21,7 @@ import {
   PostgresError,
   type ProcessId,
   type Progress,
+  StillStarting,
 } from './postgres/postgres.ts';
 import type { Scripts } from './postgres/scripts.ts';
 import type { Requests } from './requests.ts';
@@ -206,6 +208,7 @@ export class Work {
           lease,
           name,
           candidates,
+          priorityOf: (candidate) => memberNamed(cluster, candidate)?.tags.failoverPriority ?? 0,
           named: job.named,
           canWait: job.request !== null && requestedFailover(cluster) === null,
           patienceMs: HANDOVER_PATIENCE_MS,
@@ -285,7 +288,7 @@ export class Work {
       return why;
     } catch (error) {
       const why = error instanceof Error ? error.message : String(error);
-      settle(503, `${what} failed`, why);
+      settle(503, error instanceof StillStarting ? STILL_STARTING : `${what} failed`, why);
       // PostgreSQL has not failed to start, so nobody is to give it up for that.
       if (error instanceof StepRefused) return `not started again yet: ${why}`;
       throw error;

@@ -81,6 +81,7 @@ class Scene {
         lease: lease as unknown as HandoverOptions['lease'],
         name: 'n1',
         candidates: [upstream('n2'), upstream('n3')],
+        priorityOf: () => 1,
         named: null,
         canWait: false,
         patienceMs: 10_000,
@@ -131,6 +132,21 @@ describe('a hand-over', () => {
     scene.positions.n3 = END.lsn;
     await scene.run();
     expect(scene.marker?.candidate).toBe('n3');
+  });
+
+  it.each([
+    [60, 'n4'],
+    [1000, 'n3'],
+  ])('the highest priority has the end %i ms after the others: %s is named', async (ms, named) => {
+    const scene = new Scene();
+    Object.assign(scene.positions, { n2: END.lsn, n3: END.lsn, n4: END.lsn - 1 });
+    const candidates = ['n2', 'n3', 'n4'].map(upstream);
+    const done = scene.run({ candidates, priorityOf: (name) => Number(name[1]) });
+    await scene.pass(ms);
+    scene.positions.n4 = END.lsn;
+    await scene.pass(40);
+    await done;
+    expect(scene.marker?.candidate).toBe(named);
   });
 
   it('D28: keeps the lease when the named candidate misses the end', async () => {

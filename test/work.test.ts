@@ -4,7 +4,7 @@ import { TimeoutError } from '../src/clock.ts';
 import type { Job, Memory, Observation } from '../src/core/model.ts';
 import { GuardError } from '../src/fence/guard.ts';
 import { Jobs } from '../src/jobs.ts';
-import { type Postgres, PostgresError } from '../src/postgres/postgres.ts';
+import { type Postgres, PostgresError, StillStarting } from '../src/postgres/postgres.ts';
 import { PromotionRefused } from '../src/postgres/scripts.ts';
 import { Work, type WorkOptions } from '../src/work.ts';
 import * as given from './core/observations.ts';
@@ -13,6 +13,8 @@ import { ManualClock } from './store/manual-clock.ts';
 const UPSTREAM = { name: 'n2', host: 'n2', port: 5432 };
 
 interface Scene {
+  /** What a start ends with. */
+  readonly starts?: Error;
   readonly deadlineMs?: number;
   /** The store is silent while PostgreSQL is being stopped: nothing is left of the proven time. */
   readonly silentStore?: boolean;
@@ -38,6 +40,7 @@ async function done(
     observation = given.leader(),
     prePromote = allow,
     promotes,
+    starts,
     server = SEEN,
     longCheckpoint = false,
   }: Scene = {},
@@ -45,6 +48,7 @@ async function done(
   /** Whom the record on disk names when PostgreSQL is told to promote. */
   readonly asked: Memory['promotionAsked'];
   readonly calls: string[];
+  readonly answers: string[];
   readonly why: string;
   readonly refused?: true | undefined;
   readonly notBegun?: true | undefined;
@@ -53,6 +57,7 @@ async function done(
 }> {
   const clock = new ManualClock();
   const calls: string[] = [];
+  const answers: string[] = [];
   let record: Memory['promotionAsked'] = null;
   let asked: Memory['promotionAsked'] = null;
   let leftMs = deadlineMs;
@@ -70,6 +75,7 @@ async function done(
     start: async (...[, , timeoutMs]: Parameters<Postgres['start']>) => {
       calls.push('start');
       startMs = timeoutMs;
+      if (starts !== undefined) throw starts;
     },
     stop: async (...[mode, { timeoutMs, becomeStandby }]: Parameters<Postgres['stop']>) => {
       const how = mode === 'fast' ? ` in ${timeoutMs / 1000} s` : '';
@@ -123,14 +129,17 @@ async function done(
       notAsked: note('not asked', undefined),
       forgetPromotions: async () => undefined,
     },
-    requests: { begun: () => undefined, settle: () => undefined },
+    requests: {
+      begun: () => undefined,
+      settle: (_id: number, { text }: { text: string }) => answers.push(text),
+    },
     name: 'n1',
     log: () => undefined,
   };
   new Work(options as unknown as WorkOptions).begin(job, observation);
   await jobs.idle();
   const { why = '', refused, notBegun } = jobs.state?.outcome ?? {};
-  return { calls, why, refused, notBegun, asked, startMs };
+  return { calls, answers, why, refused, notBegun, asked, startMs };
 }
 
 const JOBS: readonly (readonly [Job, readonly string[]])[] = [
@@ -302,4 +311,12 @@ test.each([
   const result = await done(job, allow, { longCheckpoint: true, deadlineMs: 90_000, observation });
   expect(result.calls).toEqual(calls);
   expect(result.why).toContain(why);
+});
+
+it.each([
+  ['postgres is still starting', new StillStarting('late')],
+  ['restart failed', new PostgresError('ended')],
+])('a restart that does not come up is answered with "%s" (C-3.6)', async (text, starts) => {
+  const job = { kind: 'restart', as: 'standby', upstream: null, timeoutMs: 1, request: 1 } as const;
+  expect((await done(job, allow, { starts })).answers).toEqual([text]);
 });

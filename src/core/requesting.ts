@@ -1,6 +1,6 @@
 /** What an operator asked of this node itself: restart, reinitialize (contract 3.6, 5.19; rules S7, S9). */
 import type { RequestAnswer, RestartFilter, RestartRequest } from './asked.ts';
-import { followsStranger } from './belonging.ts';
+import { AS_STANDBY, followsStranger, isOurs } from './belonging.ts';
 import { followTarget } from './cascading.ts';
 import { doorFor } from './door.ts';
 import { cloneSource } from './joining.ts';
@@ -28,7 +28,7 @@ export const requesting: readonly Rule[] = [
 
 /** Words of contract 3.6, each with the reason in ours. */
 const NOT_SATISFIED = 'restart conditions are not satisfied';
-const STILL_STARTING = 'postgres is still starting';
+export const STILL_STARTING = 'postgres is still starting';
 const NO_LEADER = 'Cluster has no leader, can not reinitialize';
 
 function answer(s: Situation, rule: string, text: string, why: string): Decision | null {
@@ -108,18 +108,36 @@ function restartAs(s: Situation):
         }
       : 'the lease is not proven for long enough';
   }
-  if (!runsAsStandby(s))
+  if (!runsAsStandby(s) && !isLeftStopped(s))
     return seen.postgres.sql.known ? 'PostgreSQL does not run' : seen.postgres.sql.why;
   // It would come up as a standby of nobody.
   if (followsStranger(seen, s.cluster, seen.memory))
     return 'it follows a primary that etcd does not know';
+  // Its primary may only lack a daemon: commits may wait for this standby, and by it others know that it runs.
+  if (seen.settings.paused && otherLeader === null && s.sql?.follows === true)
+    return 'in pause and without a leader it would not follow its primary again; start the daemon there first, or use pg_ctl';
   const target = otherLeader === null ? null : followTarget(s, otherLeader);
   return { as: 'standby', upstream: target === null ? null : upstreamOf(target) };
 }
 
+/** A standby that only the pause keeps from being started, as after a reboot; not one that we stopped to compare it. */
+function isLeftStopped({ seen, cluster, otherLeader }: Situation): boolean {
+  const { postgres, settings, memory, job } = seen;
+  const { postmaster, control, standbySignal, interrupted } = postgres;
+  if (!settings.paused || otherLeader === null || postmaster.kind !== 'none') return false;
+  if (memory.parted !== null || job?.kind === 'stop' || job?.kind === 'rewind') return false;
+  const wasStandby = standbySignal && control.known && AS_STANDBY.includes(control.value.state);
+  return wasStandby && interrupted === null && isOurs(postgres, cluster);
+}
+
 /** Conditions hold for the server that runs now (contract 5.19: checked when it is done). */
-function unmetCondition({ sql }: Situation, filter: RestartFilter): string | null {
-  if (sql === null) return null;
+function unmetCondition(s: Situation, filter: RestartFilter): string | null {
+  const { sql } = s;
+  if (sql === null) {
+    const { role, olderThan, pendingOnly } = filter;
+    const any = (role ?? 'replica') === 'replica' && olderThan === null && !pendingOnly;
+    return !any && isLeftStopped(s) ? 'PostgreSQL is a replica that does not run' : null;
+  }
   const role = sql.inRecovery ? 'replica' : 'primary';
   if (filter.role !== null && filter.role !== role) return `PostgreSQL is a ${role}`;
   if (filter.olderThan !== null && sql.serverVersion >= filter.olderThan)

@@ -74,6 +74,9 @@ export type Due =
   /** Too long ago to be what anybody still wants (contract 5.11), or not to be understood. */
   | { readonly when: 'never'; readonly why: string };
 
+/** One look takes seconds where a member is silent: that must not be what makes a schedule too late, ms. */
+const LEAST_WINDOW_MS = 5000;
+
 /** Where `at` stands against the wall clock: a schedule missed by more than 1.5 loop_wait is void. */
 export function due(
   at: string,
@@ -83,7 +86,7 @@ export function due(
   if (instant.kind !== 'instant') return { when: 'never', why: `${at} cannot be read as a time` };
   const inMs = instant.epochMs - wallNow;
   if (inMs > 0) return { when: 'later', inMs };
-  if (inMs < -1.5 * settings.loopWaitMs)
+  if (inMs < -Math.max(1.5 * settings.loopWaitMs, LEAST_WINDOW_MS))
     return { when: 'never', why: `its time, ${at}, went by ${Math.round(-inMs / 1000)} s ago` };
   return { when: 'now' };
 }

@@ -257,3 +257,8 @@ export class PostgresError extends Error {
 export class NotBegun extends PostgresError {
   override readonly name = 'NotBegun';
 }
+
+/** The time for a start is over, and the server goes on with it. */
+export class StillStarting extends PostgresError {
+  override readonly name = 'StillStarting';
+}

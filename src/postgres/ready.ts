@@ -5,7 +5,7 @@ import { messageOf } from './disk.ts';
 import { giveDoorUp } from './door.ts';
 import { archiveWatch, leaveArchive } from './hung-archive.ts';
 import type { Parts } from './parts.ts';
-import { PostgresError, type Progress } from './postgres.ts';
+import { PostgresError, type Progress, StillStarting } from './postgres.ts';
 import type { Exit, Started } from './postmaster.ts';
 import { isAlive } from './proc.ts';
 import { untilSaysReady } from './says-ready.ts';
@@ -27,11 +27,11 @@ export interface ReadyRequest {
 
 function late({ timeoutMs }: ReadyRequest, turnedAway: boolean, answer: string): PostgresError {
   const after = `after ${Math.round(timeoutMs)} ms`;
-  return new PostgresError(
-    turnedAway
-      ? `PostgreSQL still turns the daemon away ${after}: ${answer}`
-      : `PostgreSQL does not accept connections ${after}; it goes on starting: ${answer}`,
-  );
+  return turnedAway
+    ? new PostgresError(`PostgreSQL still turns the daemon away ${after}: ${answer}`)
+    : new StillStarting(
+        `PostgreSQL does not accept connections ${after}; it goes on starting: ${answer}`,
+      );
 }
 
 /** @throws PostgresError it is not ready in time, or waits for an archive that hangs */

@@ -290,3 +290,40 @@ describe('a request', () => {
     ).toBe(3000);
   });
 });
+
+describe('a restart in pause', () => {
+  const asked = { request: restart(), settings: given.settings({ paused: true }) };
+  const postgres = given.stopped('in archive recovery', { standbySignal: true });
+  const steps = (change: Partial<Observation>) =>
+    decide(given.replica({ ...asked, postgres, ...change })).steps;
+
+  it('takes no standby from a primary whose daemon is away', () => {
+    const following = given.running(given.standbySql());
+    const decided = decide(given.contender({ ...asked, postgres: following }));
+    expect(decided.steps).toEqual([answer('restart failed')]);
+    expect(decided.why).toContain('would not follow its primary again');
+  });
+
+  it('starts a standby that is stopped', () => {
+    expect(steps({})).toMatchObject([{ job: { as: 'standby', upstream: { name: 'n1' } } }]);
+  });
+
+  it.each<[string, Partial<Observation>]>([
+    ['a former primary', { postgres: given.stopped('in production', { standbySignal: true }) }],
+    ['what a rewind has left in pieces', { postgres: { ...postgres, interrupted: 'rewind' } }],
+    ['data that have parted', { memory: given.memory({ parted: { timeline: 1, why: '' } }) }],
+    ['what was stopped to be compared', { job: given.ended('stop', true, 'diverged') }],
+    ['a standby of nobody', { cluster: given.known(given.leaderless()) }],
+    ['what was not meant', { request: restart({ pendingOnly: true }) }],
+  ])('does not start %s', (_what, change) => {
+    expect(steps(change)).toMatchObject([{ do: 'answer', status: 503 }]);
+  });
+});
+
+it('a look of 2 s does not make a schedule void at loop_wait 1', () => {
+  const scheduledRestart = plan({ at: new Date(given.WALL_NOW - 2100).toISOString() });
+  const settings = given.settings({ loopWaitMs: 1000 });
+  expect(decide(given.leader({ scheduledRestart, settings })).steps).toContainEqual(
+    job('restart', {}),
+  );
+});

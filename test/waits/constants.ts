@@ -2,7 +2,10 @@
 
 /** Constants of less than a second, file by file: what they are for. */
 export const SHORT_CONSTANTS: Readonly<Record<string, Readonly<Record<string, string>>>> = {
-  'src/handover.ts': { ASK_EVERY_MS: 'see WAITS' },
+  'src/handover.ts': {
+    ASK_EVERY_MS: 'see WAITS',
+    PREFERENCE_MS: 'deadline for a candidate of a higher priority',
+  },
   'src/kept-sync.ts': { KEPT_AFTER_MS: 'see WAITS' },
   'src/lease.ts': {
     RETRY_MS: 'pause after a failed renewal, bounded by the deadline of the lease',
