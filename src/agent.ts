@@ -1,4 +1,5 @@
 /** The daemon's entry point: `tenure CONFIG.yml`. Arguments, signals, exit codes; no more. */
+import './interpreted-schemas.ts';
 import { parseArgs } from 'node:util';
 import {
   type Config,

@@ -3,6 +3,7 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import type pg from 'pg';
 import { type Node, waitFor } from '../lab/index.ts';
+import { run } from '../lab/run.ts';
 import { type Measurement, type Story, wallAt } from './measurement.ts';
 import { DEADLINE_MS } from './stage.ts';
 
@@ -11,6 +12,8 @@ export const bootstrap: Measurement = {
   settings: 'default',
   fresh: true,
   round: async ({ cluster }) => {
+    // What the round before has left to write and to discard would be waited for by this one's first fsync.
+    await run(['sync'], { deadlineMs: DEADLINE_MS });
     const from = performance.now();
     await cluster.startDaemons();
     const { primary, to } = await allStream(cluster.nodes);
