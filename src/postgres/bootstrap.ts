@@ -17,6 +17,7 @@ import { createRoles, setSuperuser } from './roles.ts';
 import { runOrThrow } from './run.ts';
 import { startServer } from './start.ts';
 import { realDataDir } from './swap.ts';
+import { maySyncWhole, syncWhole } from './syncfs.ts';
 import { INITDB_OWN, shellWords, toolArguments } from './tooloptions.ts';
 import { parseVersion, refuseOld } from './tools.ts';
 
@@ -163,6 +164,7 @@ async function runInitdb(
   if (version !== null) refuseOld(version);
   await mkdir(places.configDir, { recursive: true, mode: 0o700 });
   const { username, password } = options.superuser;
+  const whole = await maySyncWhole(parts, places.dataDir, initdb);
   const passwordFile = join(places.stateDir, `initdb.${process.pid}`);
   try {
     if (password !== undefined) await writeFile(passwordFile, `${password}\n`, { mode: 0o600 });
@@ -171,6 +173,7 @@ async function runInitdb(
       args: [
         `--pgdata=${places.dataDir}`,
         ...initdb,
+        ...(whole ? ['--no-sync'] : []),
         `--username=${username}`,
         ...(password === undefined ? [] : [`--pwfile=${passwordFile}`]),
       ],
@@ -183,6 +186,7 @@ async function runInitdb(
   } finally {
     await rm(passwordFile, { force: true });
   }
+  if (whole) await syncWhole(parts, places.dataDir, signal);
   refuseOld(await dataVersion(places));
 }
 

@@ -1,6 +1,6 @@
 /** Making this node a copy of another: pg_basebackup (C-6.7, rules S7, S8). */
-import { rm, statfs } from 'node:fs/promises';
-import { dirname, join } from 'node:path';
+import { rm } from 'node:fs/promises';
+import { join } from 'node:path';
 import { sharedUntil } from '../core/history.ts';
 import { formatLsn } from '../core/lsn.ts';
 import type { Upstream, UpstreamFacts } from '../core/model.ts';
@@ -22,6 +22,7 @@ import { runMethod } from './methods.ts';
 import type { OwnMethod, Places } from './options.ts';
 import { ctlTimeout, type Parts, readControl } from './parts.ts';
 import { PostgresError, type Progress } from './postgres.ts';
+import { roomFor } from './room.ts';
 import { failureOf, type RunResult, run } from './run.ts';
 import {
   emptyInPlace,
@@ -31,6 +32,7 @@ import {
   removeLeftovers,
   swapIn,
 } from './swap.ts';
+import { maySyncWhole, syncWhole } from './syncfs.ts';
 import { BASEBACKUP_OWN, toolArguments } from './tooloptions.ts';
 import { refuseOld } from './tools.ts';
 
@@ -221,7 +223,7 @@ async function beside(
   await removeLeftovers(places, null, log);
   await markers.begin(marker);
   try {
-    await fill(copy, folder, async () => await clearBeside(places, folder, marker));
+    await fill(copy, marker, folder, async () => await clearBeside(places, folder, marker));
     // The copy took its time, and people start servers by hand.
     await refuseRunning(copy.parts);
   } catch (error) {
@@ -257,14 +259,25 @@ async function inPlace(copy: Copy, marker: WorkMarker): Promise<void> {
   await clearAfterProgram(copy.parts);
   await markers.begin(marker);
   await clear();
-  await fill(copy, places.dataDir, clear);
+  await fill(copy, marker, places.dataDir, clear);
   if (marker.incarnation !== null) await markers.setIncarnation(marker.incarnation);
   await markers.end();
 }
 
 /** A copy that is ready to be started as a standby, and durable. */
-async function fill(copy: Copy, folder: string, clear: () => Promise<void>): Promise<void> {
-  await copyFiles(copy, folder, clear);
+async function fill(
+  copy: Copy,
+  { elsewhere = [] }: WorkMarker,
+  folder: string,
+  clear: () => Promise<void>,
+): Promise<void> {
+  const { parts, chosen, progress, signal } = copy;
+  const whole = elsewhere.length === 0 && (await maySyncWhole(parts, folder, chosen));
+  await copyFiles(whole ? { ...copy, chosen: [...chosen, '--no-sync'] } : copy, folder, clear);
+  if (whole) {
+    progress('syncing the copy');
+    await syncWhole(parts, folder, signal);
+  }
   await makeStandby(copy, folder);
 }
 
@@ -289,7 +302,7 @@ async function makeStandby({ parts, facts, progress }: CopyRequest, folder: stri
 async function copyFiles(copy: Copy, folder: string, clear: () => Promise<void>): Promise<void> {
   const { parts, from, signal } = copy;
   const { options, clock } = parts;
-  const room = await roomFor(copy, folder);
+  const room = await roomFor(parts.places, folder);
   let result: RunResult | null = null;
   for (let attempt = 1; attempt <= TRIES && !signal.aborted; attempt++) {
     if (result !== null) parts.log('warn', `trying again: ${failureOf(result, COPY_MS)}`);
@@ -319,27 +332,6 @@ async function copyFiles(copy: Copy, folder: string, clear: () => Promise<void>)
   throw new PostgresError(
     result === null || signal.aborted ? 'the clone was cancelled' : failureOf(result, COPY_MS),
   );
-}
-
-interface Room {
-  /** Told how large the copy becomes, bytes. */
-  readonly needed: (bytes: number) => void;
-  readonly missing: AbortSignal;
-}
-
-/**
- * Often there is no room for two copies: that is seen when pg_basebackup first says how much it copies, not hours
- * later when the disk is full, for everybody who has something on it.
- */
-async function roomFor({ parts: { places } }: Copy, folder: string): Promise<Room> {
-  const control = new AbortController();
-  const disk = folder === places.dataDir ? null : await statfs(dirname(folder));
-  const free = disk === null ? Number.POSITIVE_INFINITY : disk.bavail * disk.bsize;
-  const needed = (bytes: number): void => {
-    if (bytes > free)
-      control.abort(`No space left on device: the copy needs ${bytes} bytes, ${free} are free`);
-  };
-  return { needed, missing: control.signal };
 }
 
 function backupOptions({ options, configuration }: Parts): string[] {

@@ -14,6 +14,13 @@ const SECTION = '# recovery.conf';
 /** From this release of Linux on an error of writing is not lost by syncfs. */
 const SYNCFS_SINCE = [5, 8] as const;
 
+/** @param kernel release of Linux, such as 6.1.0-18-amd64 */
+export function syncfsTellsErrors(kernel: string): boolean {
+  const [major = 0, minor = 0] = kernel.split('.').map((part) => Number.parseInt(part, 10));
+  const [sinceMajor, sinceMinor] = SYNCFS_SINCE;
+  return major > sinceMajor || (major === sinceMajor && minor >= sinceMinor);
+}
+
 /**
  * Settings that have a better default here, where the user has set none.
  *
@@ -28,12 +35,9 @@ export function ownDefaults(
   majorVersion: number,
   kernel: string,
 ): Readonly<Record<string, string>> {
-  const [major = 0, minor = 0] = kernel.split('.').map((part) => Number.parseInt(part, 10));
-  const [sinceMajor, sinceMinor] = SYNCFS_SINCE;
-  const whole = major > sinceMajor || (major === sinceMajor && minor >= sinceMinor);
   return {
     wal_retrieve_retry_interval: '250ms',
-    ...(majorVersion >= 14 && whole && { recovery_init_sync_method: 'syncfs' }),
+    ...(majorVersion >= 14 && syncfsTellsErrors(kernel) && { recovery_init_sync_method: 'syncfs' }),
   };
 }
 

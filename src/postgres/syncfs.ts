@@ -1,0 +1,51 @@
+/**
+ * A new data directory reaches the disk by one syncfs instead of an fsync for each of its files, as PostgreSQL 17 can
+ * do it itself (`--sync-method`). Only where that is known to mean the same; else the tools sync as they always do.
+ */
+import { statfs } from 'node:fs/promises';
+import { release } from 'node:os';
+import { dirname } from 'node:path';
+import { syncfsTellsErrors } from './conffile.ts';
+import { exists } from './disk.ts';
+import { linkedParts } from './elsewhere.ts';
+import type { Parts } from './parts.ts';
+import { runOrThrow } from './run.ts';
+
+/** Node has no syncfs. */
+const SYNC = '/bin/sync';
+/** ext4 and XFS: on file systems in user space, for instance, it may flush nothing. */
+const TRUSTED: readonly number[] = [0xef53, 0x58465342];
+/** The operator has chosen how to sync, or a second file system. */
+const CHOSEN = /^--(?:no-sync|sync-method|waldir|tablespace-mapping)\b/;
+/** For all that the page cache can hold to reach a slow disk, ms. */
+const SYNC_MS = 24 * 3_600_000;
+
+/**
+ * Whether the tool that fills `folder` may get `--no-sync`, with {@link syncWhole} after it. Never rejects.
+ * @param options the operator's for that tool
+ */
+export async function maySyncWhole(
+  { configuration }: Pick<Parts, 'configuration'>,
+  folder: string,
+  options: readonly string[],
+): Promise<boolean> {
+  // Set back where the file system is shared with something that writes much.
+  const { recovery_init_sync_method: method = 'syncfs' } = configuration.settings.parameters;
+  if (method !== 'syncfs' || options.some((option) => CHOSEN.test(option))) return false;
+  try {
+    const { type } = await statfs((await exists(folder)) ? folder : dirname(folder));
+    return TRUSTED.includes(type) && syncfsTellsErrors(release()) && (await exists(SYNC));
+  } catch {
+    return false;
+  }
+}
+
+/** Waits until `folder` is on the disk, with what it links to. @throws PostgresError that is not known (S8) */
+export async function syncWhole(
+  { clock }: Pick<Parts, 'clock'>,
+  folder: string,
+  signal: AbortSignal,
+): Promise<void> {
+  const args = ['-f', folder, ...(await linkedParts(folder))];
+  await runOrThrow({ file: SYNC, args, clock, timeoutMs: SYNC_MS, signal });
+}

@@ -1,0 +1,67 @@
+/** What a tool was told not to sync is synced before it counts (S8). The tools are the real ones, and are listened to. */
+import { basename } from 'node:path';
+import { afterAll, beforeAll, expect, test, vi } from 'vitest';
+import type { RunRequest } from '../../src/postgres/run.ts';
+import { Lab, type Node, never, noProgress, primary, settings } from './lab.ts';
+
+const scene = vi.hoisted(() => ({ ran: [] as RunRequest[], fails: false, type: 0xef53 }));
+vi.mock(import('../../src/postgres/run.ts'), async (original) => {
+  const real = await original();
+  const heard = (how: typeof real.run) => (request: RunRequest) => {
+    scene.ran.push(request);
+    const fails = scene.fails && request.file === '/bin/sync';
+    return how(fails ? { ...request, file: '/bin/false' } : request);
+  };
+  return { ...real, run: heard(real.run), runOrThrow: heard(real.runOrThrow) };
+});
+vi.mock(import('node:os'), async (original) => ({ ...(await original()), release: () => '6.1.0' }));
+vi.mock('node:fs/promises', async (original) => {
+  const real = await original<typeof import('node:fs/promises')>();
+  return {
+    ...real,
+    statfs: async (path: string) => ({ ...(await real.statfs(path)), type: scene.type }),
+  };
+});
+
+/** Who has written or synced since this was last asked. */
+const writers = (): string[] =>
+  scene.ran
+    .splice(0)
+    .filter(({ args }) => /^(?:--pgdata=|-f$)/.test(args[0] ?? ''))
+    .map(({ file, args }) => `${basename(file)}${args.includes('--no-sync') ? ' unsynced' : ''}`);
+
+const lab = new Lab();
+let source: Node;
+let copy: Node;
+beforeAll(async () => {
+  source = await primary(lab, 'p');
+  copy = await lab.node('s');
+  await copy.postgres.configure(settings());
+});
+afterAll(async () => await lab.close());
+
+const clone = () =>
+  copy.postgres.clone({ name: 'p', host: '127.0.0.1', port: source.port }, noProgress, never);
+
+test('a bootstrap and a copy are synced whole', async () => {
+  await clone();
+  expect(writers()).toEqual(['initdb unsynced', 'sync', 'pg_basebackup unsynced', 'sync']);
+});
+
+test('a copy that cannot be synced replaces nothing', async () => {
+  const look = () => copy.postgres.observe({ searchWalEnd: false });
+  const { incarnation, control } = await look();
+  scene.fails = true;
+  await expect(clone()).rejects.toThrow('false');
+  expect(await look()).toMatchObject({ incarnation, control, interrupted: null });
+});
+
+test.each([
+  ['on a file system in user space', 0x65735546, {}],
+  ['where the operator wants fsync', 0xef53, { recovery_init_sync_method: 'fsync' }],
+])('pg_basebackup syncs by itself %s', async (_where, type, parameters) => {
+  Object.assign(scene, { type, ran: [] });
+  await copy.postgres.configure(settings({ parameters }));
+  await clone();
+  expect(writers()).toEqual(['pg_basebackup']);
+});
