@@ -233,12 +233,14 @@ export class Work {
     const timeoutMs = job.timeoutMs ?? startTimeoutMs(job.as, seen, true);
     jobs.begin('restart', `as ${job.as}`, (progress, signal) =>
       this.#answering(job.request, 'restart', 'restarted successfully', async () => {
-        progress('checkpoint while serving');
-        // A replica's is a restartpoint, which spares it replay as well.
-        await checkpoint({ clock, postgres, log, canWait: primary }).catch((error: unknown) => {
-          throw new StepRefused(error instanceof Error ? error.message : String(error));
-        });
-        await scripts.beforeStop();
+        if (seen.postgres.postmaster.kind !== 'none') {
+          progress('checkpoint while serving');
+          // A replica's is a restartpoint, which spares it replay as well.
+          await checkpoint({ clock, postgres, log, canWait: primary }).catch((error: unknown) => {
+            throw new StepRefused(error instanceof Error ? error.message : String(error));
+          });
+          await scripts.beforeStop();
+        }
         if (signal.aborted) throw new PostgresError('the restart was cancelled');
         progress('stopping');
         // Should this agent die now, whatever starts the directory gets a standby (S8).

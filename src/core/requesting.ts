@@ -72,7 +72,7 @@ function begin(
   { timeoutMs, id }: Pick<RestartRequest, 'timeoutMs'> & { readonly id?: number },
 ): Decision {
   // Commits would wait for it (contract 5.19).
-  const leaving = plan.as === 'standby' ? withdraw(s, rule, 'restarting', 'stops') : null;
+  const leaving = runsAsStandby(s) ? withdraw(s, rule, 'restarting', 'stops') : null;
   if (leaving !== null) return leaving;
   return decision(
     s.seen,
@@ -117,7 +117,9 @@ function restartAs(s: Situation):
   if (seen.settings.paused && otherLeader === null && s.sql?.follows === true)
     return 'in pause and without a leader it would not follow its primary again; start the daemon there first, or use pg_ctl';
   const target = otherLeader === null ? null : followTarget(s, otherLeader);
-  return { as: 'standby', upstream: target === null ? null : upstreamOf(target) };
+  const upstream = target === null ? null : upstreamOf(target);
+  if (target !== null && upstream === null) return `${target.name} has no address that can be used`;
+  return { as: 'standby', upstream };
 }
 
 /** A standby that only the pause keeps from being started, as after a reboot; not one that we stopped to compare it. */

@@ -1,10 +1,11 @@
 /**
  * A new data directory reaches the disk by one syncfs instead of an fsync for each of its files, as PostgreSQL 17 can
- * do it itself (`--sync-method`). Only where that is known to mean the same; else the tools sync as they always do.
+ * do it itself (`--sync-method`). An error of writing is told to the first syncfs on that file system alone, so no data
+ * are given up on its word: where there are some, the tools sync as they always do.
  */
 import { statfs } from 'node:fs/promises';
 import { release } from 'node:os';
-import { dirname } from 'node:path';
+import { dirname, join } from 'node:path';
 import { syncfsTellsErrors } from './conffile.ts';
 import { exists } from './disk.ts';
 import { linkedParts } from './elsewhere.ts';
@@ -17,6 +18,8 @@ const SYNC = '/bin/sync';
 const TRUSTED: readonly number[] = [0xef53, 0x58465342];
 /** The operator has chosen how to sync, or a second file system. */
 const CHOSEN = /^--(?:no-sync|sync-method|waldir|tablespace-mapping)\b/;
+/** For it to say which one it is, ms. */
+const ASK_MS = 5000;
 /** For all that the page cache can hold to reach a slow disk, ms. */
 const SYNC_MS = 24 * 3_600_000;
 
@@ -25,7 +28,7 @@ const SYNC_MS = 24 * 3_600_000;
  * @param options the operator's for that tool
  */
 export async function maySyncWhole(
-  { configuration }: Pick<Parts, 'configuration'>,
+  { configuration, places, clock }: Parts,
   folder: string,
   options: readonly string[],
 ): Promise<boolean> {
@@ -33,8 +36,17 @@ export async function maySyncWhole(
   const { recovery_init_sync_method: method = 'syncfs' } = configuration.settings.parameters;
   if (method !== 'syncfs' || options.some((option) => CHOSEN.test(option))) return false;
   try {
+    if (await exists(join(places.dataDir, 'PG_VERSION'))) return false;
     const { type } = await statfs((await exists(folder)) ? folder : dirname(folder));
-    return TRUSTED.includes(type) && syncfsTellsErrors(release()) && (await exists(SYNC));
+    if (!TRUSTED.includes(type) || !syncfsTellsErrors(release())) return false;
+    // Others of this name end well whatever the kernel says.
+    const { stdout } = await runOrThrow({
+      file: SYNC,
+      args: ['--version'],
+      clock,
+      timeoutMs: ASK_MS,
+    });
+    return stdout.includes('(GNU coreutils)');
   } catch {
     return false;
   }

@@ -304,6 +304,14 @@ describe('a restart in pause', () => {
     expect(decided.why).toContain('would not follow its primary again');
   });
 
+  it('starts the synchronous one at once: commits wait for it', () => {
+    const sync = { leader: 'n1', standbys: ['n2'], quorum: 0, modRevision: 9 };
+    const settings = given.settings({ paused: true, synchronousMode: 'on' });
+    expect(steps({ settings, cluster: given.known(given.cluster({ sync })) })).toEqual([
+      job('restart', {}),
+    ]);
+  });
+
   it('starts a standby that is stopped', () => {
     expect(steps({})).toMatchObject([{ job: { as: 'standby', upstream: { name: 'n1' } } }]);
   });
@@ -314,6 +322,10 @@ describe('a restart in pause', () => {
     ['data that have parted', { memory: given.memory({ parted: { timeline: 1, why: '' } }) }],
     ['what was stopped to be compared', { job: given.ended('stop', true, 'diverged') }],
     ['a standby of nobody', { cluster: given.known(given.leaderless()) }],
+    [
+      'a standby of a leader without an address',
+      { cluster: given.known(given.cluster({ members: [] })) },
+    ],
     ['what was not meant', { request: restart({ pendingOnly: true }) }],
   ])('does not start %s', (_what, change) => {
     expect(steps(change)).toMatchObject([{ do: 'answer', status: 503 }]);

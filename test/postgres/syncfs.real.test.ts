@@ -1,15 +1,16 @@
 /** What a tool was told not to sync is synced before it counts (S8). The tools are the real ones, and are listened to. */
+import { existsSync, rmSync } from 'node:fs';
 import { basename } from 'node:path';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import type { RunRequest } from '../../src/postgres/run.ts';
 import { Lab, type Node, never, noProgress, primary, settings } from './lab.ts';
 
-const scene = vi.hoisted(() => ({ ran: [] as RunRequest[], fails: false, type: 0xef53 }));
+const scene = vi.hoisted(() => ({ ran: [] as RunRequest[], fails: '', type: 0xef53 }));
 vi.mock(import('../../src/postgres/run.ts'), async (original) => {
   const real = await original();
   const heard = (how: typeof real.run) => (request: RunRequest) => {
     scene.ran.push(request);
-    const fails = scene.fails && request.file === '/bin/sync';
+    const fails = request.file === '/bin/sync' && request.args[0] === scene.fails;
     return how(fails ? { ...request, file: '/bin/false' } : request);
   };
   return { ...real, run: heard(real.run), runOrThrow: heard(real.runOrThrow) };
@@ -48,19 +49,25 @@ test('a bootstrap and a copy are synced whole', async () => {
   expect(writers()).toEqual(['initdb unsynced', 'sync', 'pg_basebackup unsynced', 'sync']);
 });
 
-test('a copy that cannot be synced replaces nothing', async () => {
-  const look = () => copy.postgres.observe({ searchWalEnd: false });
-  const { incarnation, control } = await look();
-  scene.fails = true;
+test('a copy that replaces data is synced file by file', async () => {
+  await clone();
+  expect(writers()).toEqual(['pg_basebackup']);
+});
+
+test('a copy that cannot be synced does not count', async () => {
+  rmSync(copy.dataDir, { recursive: true });
+  scene.fails = '-f';
   await expect(clone()).rejects.toThrow('false');
-  expect(await look()).toMatchObject({ incarnation, control, interrupted: null });
+  expect(existsSync(copy.dataDir)).toBe(false);
 });
 
 test.each([
-  ['on a file system in user space', 0x65735546, {}],
-  ['where the operator wants fsync', 0xef53, { recovery_init_sync_method: 'fsync' }],
-])('pg_basebackup syncs by itself %s', async (_where, type, parameters) => {
-  Object.assign(scene, { type, ran: [] });
+  ['on a file system in user space', { type: 0x65735546 }, {}],
+  ['with a sync of unknown make', { fails: '--version' }, {}],
+  ['where the operator wants fsync', {}, { recovery_init_sync_method: 'fsync' }],
+])('pg_basebackup syncs by itself %s', async (_where, change, parameters) => {
+  rmSync(copy.dataDir, { recursive: true, force: true });
+  Object.assign(scene, { type: 0xef53, fails: '', ran: [] }, change);
   await copy.postgres.configure(settings({ parameters }));
   await clone();
   expect(writers()).toEqual(['pg_basebackup']);
