@@ -212,11 +212,11 @@ function receiving(before: Memory, now: number, sql: SqlFacts | null): Memory['r
 /** What came of the question to the leader, which is asked as long as a standby does not stream. */
 export function rememberAnswer(earlier: Memory, observation: Observation): Memory {
   const { upstream, now } = observation;
-  const before = { ...earlier, parted: rememberParted(observation) };
-  const told = rememberTold(before.told, observation);
+  const parted = rememberParted(observation);
+  const told = rememberTold(earlier.told, observation);
   const name = upstream.known && !upstream.value.inRecovery ? upstream.value.name : null;
-  if (name === (before.leaderAnswers?.name ?? null)) return { ...before, told };
-  return { ...before, told, leaderAnswers: name === null ? null : { name, since: now } };
+  if (name === (earlier.leaderAnswers?.name ?? null)) return { ...earlier, parted, told };
+  return { ...earlier, parted, told, leaderAnswers: name === null ? null : { name, since: now } };
 }
 
 /**

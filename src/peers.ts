@@ -210,9 +210,15 @@ const Told = z.object({
 
 /** All that an answer to `GET /patroni` says. Never throws. */
 export function peerFacts(name: string, text: string): PeerFacts {
-  const answer = parsePeer(name, text);
+  let json: unknown;
   try {
-    const { patroni, tenure } = Told.parse(JSON.parse(text));
+    json = JSON.parse(text);
+  } catch {
+    return { name, answer: unknown('the answer is not JSON') };
+  }
+  const answer = answerOf(name, json);
+  try {
+    const { patroni, tenure } = Told.parse(json);
     const {
       lease,
       new_store: newStore,
@@ -239,13 +245,7 @@ export function peerFacts(name: string, text: string): PeerFacts {
 }
 
 /** Reads an answer of a Tenure or Patroni agent that was asked as `name`. Never throws. */
-export function parsePeer(name: string, text: string): Answer {
-  let json: unknown;
-  try {
-    json = JSON.parse(text);
-  } catch {
-    return unknown('the answer is not JSON');
-  }
+function answerOf(name: string, json: unknown): Answer {
   const parsed = Body.safeParse(json);
   if (!parsed.success) {
     const issue = parsed.error.issues[0];

@@ -36,6 +36,7 @@ export function recordElected(
   { owner, claim, parted }: Memory,
 ): void {
   const { owner: known = null, claim: last = null, parted: former = null } = journal.node;
+  if (owner === known && claim === last && parted === former) return;
   if (isDeepStrictEqual([owner, claim, parted], [known, last, former])) return;
   journal.follows({ owner, claim, parted }).catch((error: unknown) => {
     log('warning', `recording whose timeline PostgreSQL is on: ${String(error)}`);

@@ -1,8 +1,10 @@
 import { describe, expect, test } from 'vitest';
 import { patroniBody } from '../src/api/patroni.ts';
-import { parsePeer, peerFacts } from '../src/peers.ts';
+import { peerFacts } from '../src/peers.ts';
 import { fixture } from './api/fixtures.ts';
 import { postgres, primary, primarySql, replica, replicaSql } from './api/snapshots.ts';
+
+const parsePeer = (name: string, text: string) => peerFacts(name, text).answer;
 
 describe('reading an answer (C-3.3)', () => {
   const PRIMARY = { inRecovery: false, position: 67508992, timeline: 1, watchdogFailed: false };

@@ -29,9 +29,7 @@ export function rememberMembers(
   ttlMs: number,
 ): FormerMembers {
   if (!cluster.known) return before;
-  const present = Object.fromEntries(
-    cluster.value.members.flatMap(({ name, apiUrl }) => (apiUrl === null ? [] : [[name, apiUrl]])),
-  );
+  const present = addresses(cluster.value, before.urls);
   const wasBlind = now - (before.readAt ?? now) >= ttlMs / 2;
   const keptUntil = wasBlind ? now + ttlMs : before.keptUntil;
   const kept = now < keptUntil || isEmptied(cluster.value);
@@ -43,6 +41,18 @@ export function rememberMembers(
   const leader = apiUrl === undefined ? before.leader : { name, apiUrl };
   const led = cluster.value.leader === null ? before.led : present;
   return { urls, leader, led, readAt: now, keptUntil };
+}
+
+/** Of those whose keys are there; `known` itself while they are the same, as at almost every look. */
+function addresses({ members }: ClusterView, known: FormerMembers['urls']): FormerMembers['urls'] {
+  const names = Object.keys(known);
+  const same =
+    names.length === members.length &&
+    members.every(({ name, apiUrl }, index) => names[index] === name && known[name] === apiUrl);
+  if (same) return known;
+  return Object.fromEntries(
+    members.flatMap(({ name, apiUrl }) => (apiUrl === null ? [] : [[name, apiUrl]])),
+  );
 }
 
 /**

@@ -17,10 +17,12 @@ export function idleSlots(
   { members, status }: Pick<ClusterView, 'members' | 'status'>,
 ): readonly string[] {
   const end = currentLsn ?? replayLsn ?? 0;
+  const keeping = slots.filter(({ restartLsn }) => end - (restartLsn ?? end) >= MUCH);
+  if (keeping.length === 0) return [];
   const ours = new Set([...members.map(({ name }) => slotName(name)), ...status.retainSlots]);
-  return slots.flatMap(({ name, active, restartLsn, lost }) => {
+  return keeping.flatMap(({ name, active, restartLsn, lost }) => {
     const idle = !active && restartLsn !== null && lost !== true && !ours.has(name);
-    if (!idle || end - restartLsn < MUCH) return [];
+    if (!idle) return [];
     return [
       `nobody uses the replication slot ${name} of this server, and it keeps all WAL from ${formatLsn(restartLsn)} on, more than 1 GB, until the disk is full: if nobody comes back for it here, drop it (SELECT pg_drop_replication_slot('${name}'))`,
     ];

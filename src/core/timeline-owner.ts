@@ -36,9 +36,10 @@ interface OwnerLook {
  */
 export function rememberClaim(
   earlier: TimelineOwner | null,
-  { cluster, ...look }: OwnerLook,
+  look: OwnerLook,
   claimed = 0,
 ): TimelineOwner | null {
+  const { cluster } = look;
   const known = isRemade(look) ? null : earlier;
   if (!cluster.known) return known;
   const [timeline, leader] = cluster.value.timelines?.claims.at(-1) ?? [];
@@ -69,8 +70,9 @@ function isCopied(
 export function rememberOwner(
   before: TimelineOwner | null,
   claim: TimelineOwner | null,
-  { cluster, ...look }: OwnerLook,
+  look: OwnerLook,
 ): TimelineOwner | null {
+  const { cluster } = look;
   const { sql } = look.postgres;
   if (isRemade(look) || (before !== null && isCopied(before, look))) return null;
   if (!sql.known || sql.value.timeline === null) return before;

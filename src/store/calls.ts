@@ -237,11 +237,12 @@ function holds({ kvs }: Range, { key, leaseId, modRevision }: Range['kvs'][numbe
  */
 function isAnotherPast(last: Range | null, { clusterId, revision, kvs }: Range): boolean {
   if (last === null || last.clusterId !== clusterId || revision < last.revision) return false;
-  if (sameKeys(last.kvs, kvs)) return false;
-  const known = new Map(last.kvs.map(({ key, modRevision }) => [key, modRevision]));
-  return kvs.some(
-    ({ key, modRevision }) => modRevision <= last.revision && known.get(key) !== modRevision,
-  );
+  return kvs.some(({ key, modRevision }, index) => {
+    if (modRevision > last.revision) return false;
+    const inPlace = last.kvs[index];
+    const known = inPlace?.key === key ? inPlace : last.kvs.find((kv) => kv.key === key);
+    return known?.modRevision !== modRevision;
+  });
 }
 
 /** What is known of another store says nothing about this one. */

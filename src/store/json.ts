@@ -79,7 +79,8 @@ export function deepFreeze<T>(root: T): T {
     const value = pending.pop();
     if (typeof value !== 'object' || value === null || Object.isFrozen(value)) continue;
     Object.freeze(value);
-    for (const inner of Object.values(value)) pending.push(inner);
+    for (const inner of Array.isArray(value) ? value : Object.values(value))
+      if (typeof inner === 'object') pending.push(inner);
   }
   return root;
 }

@@ -10,6 +10,8 @@ export class Unchanged<T> {
 
   /** The same for a key that there is once, or not. */
   readOne(kv: KeyValue | undefined, report: Report, decode: Decode<T>): T | undefined {
+    const before = kv && this.#known.get(kv.key);
+    if (before && same(before.kv, kv)) return before.meaning;
     return this.read(kv === undefined ? [] : [kv], () => report, decode)[0];
   }
 

@@ -41,12 +41,13 @@ export function decodeView(
       ? last.decoded
       : Object.freeze({ ...last.decoded, revision });
   }
-  const found = new Map(kvs.map((kv) => [kv.key, kv]));
+  const found = new Map<string, KeyValue>();
+  for (const kv of kvs) found.set(kv.key, kv);
   const problems = new Problems(keys.base);
   const at = (key: string): [KeyValue | undefined, Report] => [found.get(key), problems.about(key)];
   const [initialize, reportInitialize] = at(keys.initialize);
   const owner = found.get(keys.bootstrap)?.value ?? null;
-  const view = {
+  const decoded = deepFreeze({
     revision,
     initialize: decodeInitialize(initialize, owner, reportInitialize),
     leader: decodeLeader(...at(keys.leader)),
@@ -68,9 +69,7 @@ export function decodeView(
       [keys.leader, keys.status, keys.history].map((key) => found.get(key)),
     ),
     unconfirmed: decodeUnconfirmed(...at(keys.unconfirmed)),
-  };
-  const decoded = deepFreeze({
-    ...view,
+    // The last: all others have reported by now.
     problems: [...(wentBack === null ? [] : [wentBack]), ...problems.lines()],
   });
   before.view = wentBack === null ? { of: kvs, decoded } : null;

@@ -25,20 +25,21 @@ export function factsOf(
   const { server, disk } = machine;
   server.replication.advance();
   const marker = ask.working ? null : abandoned(disk.marker);
+  const { pid, startTicks } = processOf(server);
   return {
     dataDirectory: directoryOf(machine),
     control: controlOf(machine),
     standbySignal: disk.standbySignal,
     postmaster: server.alive
-      ? { kind: 'alive', ...processOf(server), adopted: false }
+      ? { kind: 'alive', pid, startTicks, adopted: false }
       : { kind: 'none' },
     orphans: server.alive ? 0 : server.orphans,
     ready: readiness(machine),
     sql: sqlOf(machine),
-    ...(server.doorShut && server.serves && { doorShut: true }),
     interrupted: marker?.kind ?? null,
     incarnation: disk.incarnation,
     walEnd: walEnd(machine, ask.searchWalEnd),
+    ...(server.doorShut && server.serves && { doorShut: true }),
   };
 }
 

@@ -110,6 +110,7 @@ export class SimLooker {
       this.sawPrimary = true;
       this.#probe.look();
     }
+    if (silent === null && began.length === 0 && readable) return facts;
     const seen: PostgresFacts = {
       ...facts,
       sql,

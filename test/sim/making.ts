@@ -16,30 +16,39 @@ export interface Making {
   readonly trap: (event: TrapEvent, machine: Machine) => void;
 }
 
-export function newWorld({ seed, machines, witness, trap }: Making): World {
-  const scheduler = new Scheduler();
-  const streams = new Map<string, Random>();
-  const random = (stream: string): Random => streamOf(streams, `${seed} ${stream}`);
-  return {
-    scheduler,
-    network: new Network(scheduler, random('network')),
-    store: new MemoryStore(storeClock(scheduler)),
-    known: new KnownBefore(),
-    weather: new StoreWeather(),
-    get witness() {
-      return witness();
-    },
-    random,
-    trap,
-    machine: (name) => machines.find((machine) => machine.name === name) ?? null,
-    machines,
-  };
-}
+/** A class, as V8 looks up each field of a literal with a getter by its name, and every event comes by here. */
+export class EmptyWorld implements World {
+  readonly scheduler = new Scheduler();
+  readonly store = new MemoryStore(storeClock(this.scheduler));
+  readonly known = new KnownBefore();
+  readonly weather = new StoreWeather();
+  readonly network: Network;
+  readonly machines: readonly Machine[];
+  readonly #making: Making;
+  readonly #streams = new Map<string, Random>();
 
-function streamOf(streams: Map<string, Random>, name: string): Random {
-  const found = streams.get(name) ?? new Random(name);
-  streams.set(name, found);
-  return found;
+  constructor(making: Making) {
+    this.#making = making;
+    this.machines = making.machines;
+    this.network = new Network(this.scheduler, this.random('network'));
+  }
+
+  get witness(): Witness {
+    return this.#making.witness();
+  }
+
+  trap(event: TrapEvent, machine: Machine): void {
+    this.#making.trap(event, machine);
+  }
+
+  readonly random = (stream: string): Random => {
+    const found = this.#streams.get(stream) ?? new Random(`${this.#making.seed} ${stream}`);
+    this.#streams.set(stream, found);
+    return found;
+  };
+
+  readonly machine = (name: string): Machine | null =>
+    this.machines.find((machine) => machine.name === name) ?? null;
 }
 
 /** The store's own clock: right, and never stopped. */

@@ -14,7 +14,7 @@ import { SimPostgres } from './hands.ts';
 import { SimJournal } from './journal.ts';
 import { Patroni } from './patroni/patroni.ts';
 import { type Answering, type Api, SimPeers } from './peers.ts';
-import { policyOf, remembering } from './policy.ts';
+import { SimPolicy } from './policy.ts';
 import { DaemonProcess, SimClock } from './process.ts';
 import { Server } from './server.ts';
 import { StoreClient } from './store-client.ts';
@@ -299,7 +299,7 @@ export class Node implements Machine {
     const world = this.#world;
     const { name } = this;
     const say = (level: string, text: string): void => world.witness.said(this, level, text);
-    const policy = policyOf(this.#config, this.disk, say);
+    const policy = new SimPolicy(this.#config, this.disk, say);
     const client = new StoreClient(world, name, process, clock);
     const sync = keptSync(this.disk, clock);
     const store = new ClusterStore(client, {
@@ -339,7 +339,7 @@ export class Node implements Machine {
         sync,
         decided: (decision, observation) => world.witness.decided(this, decision, observation),
       }),
-      policy: remembering(policy, this.disk),
+      policy,
       guard: this.#options.unguarded ? noGuard : guard,
       say,
     });

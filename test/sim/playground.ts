@@ -1,6 +1,6 @@
 /** A simulated world in which nothing happens by itself but time: for tests of one part of it. */
 import { configOf } from './config.ts';
-import { newWorld } from './making.ts';
+import { EmptyWorld } from './making.ts';
 import { Node } from './node.ts';
 import { DaemonProcess, type MachineTime, SimClock } from './process.ts';
 import type { Witness } from './world.ts';
@@ -41,7 +41,7 @@ export interface Life {
 
 export class Playground {
   readonly #nodes: Node[] = [];
-  readonly world = newWorld({
+  readonly world = new EmptyWorld({
     seed: 'playground',
     machines: this.#nodes,
     witness: () => witness,

@@ -2,39 +2,22 @@
 import type { Config } from '../../src/config/index.ts';
 import type { ClusterView } from '../../src/core/model.ts';
 import { Policy } from '../../src/policy.ts';
-import type { PolicySource } from '../../src/policy-source.ts';
 import type { Disk } from './disk.ts';
 
-export function policyOf(
-  config: Config,
-  disk: Disk,
-  say: (level: string, text: string) => void,
-): Policy {
-  const policy = new Policy(config, say);
-  if (disk.config !== null) policy.see(viewOf(disk.config));
-  return policy;
-}
+export class SimPolicy extends Policy {
+  readonly #disk: Disk;
 
-export function remembering(policy: Policy, disk: Disk): PolicySource {
-  return {
-    get settings() {
-      return policy.settings;
-    },
-    get server() {
-      return policy.server;
-    },
-    get initialConfig() {
-      return policy.initialConfig;
-    },
-    get lastConfig() {
-      return policy.lastConfig;
-    },
-    see: (cluster) => {
-      if (cluster.config.kind === 'valid' && disk.kind === 'cluster')
-        disk.config = cluster.config.values;
-      return policy.see(cluster);
-    },
-  };
+  constructor(config: Config, disk: Disk, say: (level: string, text: string) => void) {
+    super(config, say);
+    this.#disk = disk;
+    if (disk.config !== null) super.see(viewOf(disk.config));
+  }
+
+  override see(cluster: ClusterView): boolean {
+    if (cluster.config.kind === 'valid' && this.#disk.kind === 'cluster')
+      this.#disk.config = cluster.config.values;
+    return super.see(cluster);
+  }
 }
 
 /** Enough of a view for the policy to take `/config` from. */

@@ -28,7 +28,8 @@ export function recycle(machine: Machine): void {
   const { head, end } = disk.wal;
   if (head !== null && head.at - disk.redo.at >= CHECKPOINT_MS)
     disk.redo = { lsn: end, at: head.at };
-  const unneeded = Math.min(disk.redo.lsn, end - WAL_KEEP_SIZE, ...disk.slots.values());
+  let unneeded = Math.min(disk.redo.lsn, end - WAL_KEEP_SIZE);
+  for (const kept of disk.slots.values()) unneeded = Math.min(unneeded, kept);
   disk.walFrom = Math.max(disk.walFrom, unneeded);
 }
 
@@ -57,7 +58,7 @@ export function changeSlots(
   if (!server.alive) throw new PostgresError('slots: PostgreSQL does not run');
   recycle(machine);
   const active = activeSlots(machine);
-  const idle = (name: string): boolean => !active.has(name);
+  const idle = (name: string): boolean => !active.includes(name);
   for (const name of [...renew, ...drop].filter(idle)) disk.slots.delete(name);
   for (const name of [...create, ...renew]) createSlot(machine, name);
   for (const [name, lsn] of Object.entries(advance).filter(([slot]) => idle(slot))) {
@@ -69,14 +70,12 @@ export function changeSlots(
 export function slotFacts(machine: Machine): SqlFacts['slots'] {
   recycle(machine);
   const active = activeSlots(machine);
-  return [...machine.disk.slots].map(([name, restartLsn]) => ({
-    name,
-    type: 'physical' as const,
-    active: active.has(name),
-    restartLsn,
-  }));
+  const slots: SqlFacts['slots'][number][] = [];
+  for (const [name, restartLsn] of machine.disk.slots)
+    slots.push({ name, type: 'physical', active: active.includes(name), restartLsn });
+  return slots;
 }
 
-function activeSlots({ server }: Machine): ReadonlySet<string> {
-  return new Set(server.followers().map(({ name }) => slotName(name)));
+function activeSlots({ server }: Machine): readonly string[] {
+  return server.followers().map(({ name }) => slotName(name));
 }

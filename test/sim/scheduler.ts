@@ -88,9 +88,12 @@ export class Scheduler {
 
   #add(entry: Entry): void {
     const stretch = Math.floor(entry.at / STRETCH_MS);
+    if (stretch <= this.#stretch) {
+      this.#push(entry);
+      return;
+    }
     const others = this.#later.get(stretch);
-    if (stretch <= this.#stretch) this.#push(entry);
-    else if (others === undefined) this.#later.set(stretch, [entry]);
+    if (others === undefined) this.#later.set(stretch, [entry]);
     else others.push(entry);
   }
 

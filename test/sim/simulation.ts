@@ -7,7 +7,7 @@ import { configOf } from './config.ts';
 import type { FaultTarget } from './fault-target.ts';
 import { ask, inflict } from './faults.ts';
 import { Hangs } from './hangs.ts';
-import { newWorld } from './making.ts';
+import { EmptyWorld } from './making.ts';
 import { Node } from './node.ts';
 import { Outages } from './outages.ts';
 import { Backups } from './restores.ts';
@@ -81,7 +81,7 @@ export class Simulation {
     this.#schedule = schedule;
     const nodes = this.#nodes;
     let witness: Checks | null = null;
-    const world = newWorld({
+    const world = new EmptyWorld({
       seed: schedule.seed,
       machines: nodes,
       witness: () => {

@@ -47,6 +47,8 @@ interface Revoked {
 /** Longer than a shutdown in order takes, ms. */
 const HANDOVER_MS = 5000;
 
+const WITHDRAWN = /"nosync":true|"state":"stop/;
+
 export class StoreTruth {
   readonly keys = keysOf(NAMESPACE, SCOPE);
   readonly #store: MemoryStore;
@@ -97,6 +99,7 @@ export class StoreTruth {
   /** Member named in a failover request of late. */
   requested: string | null = null;
   #request: Request = {};
+  #config = { text: '{}', values: {} };
 
   constructor(world: World) {
     this.#world = world;
@@ -189,8 +192,7 @@ export class StoreTruth {
 
   /** It asks not to be named in `/sync`. */
   withdraws(name: string): boolean {
-    const text = this.#store.peek(`${this.keys.members}${name}`)?.value ?? '';
-    return text.includes('"nosync":true') || text.includes('"state":"stop');
+    return WITHDRAWN.test(this.#store.peek(`${this.keys.members}${name}`)?.value ?? '');
   }
 
   /** It has asked so at some time after `at`, virtual ms, and taken that back. */
@@ -200,10 +202,10 @@ export class StoreTruth {
 
   /** A lease under which this node led still lives. */
   leased(name: string): boolean {
-    const leases = this.#leases.get(name);
-    const endOf = (id: string): number =>
-      Math.max(this.#store.leaseEnd(id) ?? 0, this.#formerLeases.get(id) ?? 0);
-    return leases?.some((id) => endOf(id) > this.#scheduler.now) === true;
+    const { now } = this.#scheduler;
+    const lives = (id: string): boolean =>
+      (this.#store.leaseEnd(id) ?? 0) > now || (this.#formerLeases.get(id) ?? 0) > now;
+    return this.#leases.get(name)?.some(lives) === true;
   }
 
   /** Whom `/failsafe` names; empty: nobody. A leader that is cut off goes by the list that it last saw. */
@@ -247,7 +249,8 @@ export class StoreTruth {
   /** Where it was deleted, what it said last. */
   get config(): Readonly<Record<string, unknown>> {
     const text = this.#text(this.keys.config);
-    return JSON.parse(text) as Record<string, unknown>;
+    if (text !== this.#config.text) this.#config = { text, values: JSON.parse(text) };
+    return this.#config.values;
   }
 
   #leaderKey(value: string | null, elected = true): void {

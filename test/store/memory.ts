@@ -57,8 +57,10 @@ export class MemoryStore {
   readonly #leases = new Map<string, Lease>();
   readonly #watchers = new Set<Watcher>();
   readonly #past: Snapshot[] = [];
-  /** By key; null after a change. */
+  /** By key; null after keys came or went. */
   #inOrder: readonly KeyValue[] | null = null;
+  /** No lease ends before. */
+  #nextExpiry = Number.POSITIVE_INFINITY;
   #cancelExpiry: () => void = () => undefined;
 
   constructor(clock: Clock) {
@@ -90,7 +92,7 @@ export class MemoryStore {
 
   now(): Snapshot {
     this.expire();
-    return { ...this.header(), kvs: this.#sorted() };
+    return this.#snapshot();
   }
 
   /** The state `back` writes ago, as a member that lags behind would show it. */
@@ -158,9 +160,8 @@ export class MemoryStore {
     this.expire();
     const succeeded = compare.every((one) => this.#holds(one));
     const operations = succeeded ? effects : otherwise;
-    const written = operations.flatMap((one) => ('put' in one ? [one] : []));
-    for (const { leaseId } of written) {
-      if (leaseId !== undefined && !this.#leases.has(leaseId)) {
+    for (const one of operations) {
+      if ('put' in one && one.leaseId !== undefined && !this.#leases.has(one.leaseId)) {
         throw new LeaseGone('requested lease not found');
       }
     }
@@ -169,7 +170,8 @@ export class MemoryStore {
       throw new StoreRefused('RESOURCE_EXHAUSTED', 'mvcc: database space exceeded');
     }
     const reads = this.#apply(operations);
-    return { ...this.header(), succeeded, reads };
+    const { clusterId, revision, raftTerm } = this.header();
+    return { clusterId, revision, raftTerm, succeeded, reads };
   }
 
   grant(leaseId: string, ttlSeconds: number): Header & { readonly ttlSeconds: number } {
@@ -222,6 +224,7 @@ export class MemoryStore {
   /** Ends the leases whose time is over, and deletes their keys. */
   expire(): void {
     const now = this.clock.now();
+    if (now < this.#nextExpiry) return;
     const over: string[] = [];
     for (const [id, { expiresAt }] of this.#leases) if (expiresAt <= now) over.push(id);
     if (over.length === 0) return;
@@ -230,7 +233,9 @@ export class MemoryStore {
   }
 
   #scheduleExpiry(): void {
-    const next = Math.min(...[...this.#leases.values()].map((lease) => lease.expiresAt));
+    let next = Number.POSITIVE_INFINITY;
+    for (const { expiresAt } of this.#leases.values()) next = Math.min(next, expiresAt);
+    this.#nextExpiry = next;
     this.#cancelExpiry();
     if (!Number.isFinite(next)) return;
     this.#cancelExpiry = this.clock.after(next - this.clock.now(), () => {
@@ -257,9 +262,7 @@ export class MemoryStore {
   #apply(operations: readonly Operation[]): readonly (KeyValue | null)[] {
     const reads: (KeyValue | null)[] = [];
     const changes: Change[] = [];
-    const before = operations.every((one) => 'get' in one)
-      ? null
-      : { ...this.header(), kvs: this.#sorted() };
+    const before = this.#snapshot();
     const modRevision = this.#revision + 1;
     for (const one of operations) {
       if ('get' in one) {
@@ -274,21 +277,38 @@ export class MemoryStore {
         changes.push({ key, value, modRevision });
       }
     }
-    if (before === null || changes.length === 0) return reads;
+    if (changes.length === 0) return reads;
     this.#revision = modRevision;
-    this.#inOrder = null;
+    this.#inOrder = this.#updated(before.kvs, changes);
     this.#past.push(before);
     if (this.#past.length > KEPT_SNAPSHOTS) this.#past.shift();
-    for (const watcher of this.#watchers) this.#tell(watcher, changes);
+    const watchers = [...this.#watchers];
+    queueMicrotask(() => {
+      for (const watcher of watchers) this.#tell(watcher, changes);
+    });
     return reads;
   }
 
   #tell(watcher: Watcher, changes: readonly Change[]): void {
     const seen = changes.filter(({ key }) => key.startsWith(watcher.prefix));
-    if (seen.length === 0) return;
-    queueMicrotask(() => {
-      if (this.#watchers.has(watcher)) watcher.onChange(seen);
-    });
+    if (seen.length > 0 && this.#watchers.has(watcher)) watcher.onChange(seen);
+  }
+
+  #snapshot(): Snapshot {
+    const { clusterId, revision, raftTerm } = this.header();
+    return { clusterId, revision, raftTerm, kvs: this.#sorted() };
+  }
+
+  /** Null: keys came or went, so their order has to be found anew. */
+  #updated(before: readonly KeyValue[], changes: readonly Change[]): readonly KeyValue[] | null {
+    const kvs = before.slice();
+    for (const { key } of changes) {
+      const index = kvs.findIndex((kv) => kv.key === key);
+      const kv = this.#kvs.get(key);
+      if (index < 0 || kv === undefined) return null;
+      kvs[index] = kv;
+    }
+    return kvs;
   }
 
   #sorted(): readonly KeyValue[] {
