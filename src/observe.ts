@@ -42,6 +42,11 @@ const VANISHED_MS = 200;
 const OUTDATED_MS = 3000;
 /** While a leader is being promoted it is asked again and again, and each connection costs it a process, ms. */
 const KEEP_MS = 2000;
+/**
+ * For the leader's answer while the server here is stopped, ms. A daemon that has just begun has news all the time, and
+ * each further look searches the WAL again; no election is won without a start, which takes longer.
+ */
+const DESPITE_NEWS_MS = 100;
 
 export interface Sources {
   readonly clock: Clock;
@@ -249,6 +254,8 @@ async function askUpstream(
     const answer = postgres.askUpstream(upstream, UPSTREAM_TIMEOUT_MS, how);
     // Who asks for a copy is told what is found: not that something else was new (rule S4).
     const hurried = news !== undefined && frame.request === null;
+    if (hurried && facts.postmaster.kind === 'none')
+      await within(clock, DESPITE_NEWS_MS, upstream.name, answer).catch(() => undefined);
     return { known: true, value: await (hurried ? orNews(answer, news) : answer) };
   } catch (error) {
     return { known: false, why: error instanceof Error ? error.message : String(error) };
@@ -275,9 +282,10 @@ async function historyOf(
 function orNews<T>(answer: Promise<T>, news: AbortSignal): Promise<T> {
   return new Promise((resolve, reject) => {
     const giveUp = (): void => reject(new Error(`not waited for: ${news.reason}`));
-    if (news.aborted) giveUp();
     news.addEventListener('abort', giveUp, { once: true });
     answer.then(resolve, reject).finally(() => news.removeEventListener('abort', giveUp));
+    // An answer that is there already comes first.
+    if (news.aborted) queueMicrotask(giveUp);
   });
 }
 

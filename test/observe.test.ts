@@ -320,3 +320,23 @@ it('a leader that gives no answer is not waited for when there are news: its key
   const found = await complete(sources as unknown as Sources, seen, frame, news.signal);
   expect(found.upstream).toEqual(given.unknown('not waited for: changed: leader'));
 });
+
+it.each([
+  [99, true],
+  [101, false],
+])('with a stopped server and news, an answer after %i ms counts: %s', async (ms, counts) => {
+  const clock = new ManualClock();
+  const postgres = given.stopped('in production');
+  const asked = Promise.withResolvers<void>();
+  const askUpstream = (): Promise<unknown> => {
+    asked.resolve();
+    return clock.wait(ms).then(() => given.upstream());
+  };
+  const sources = { clock, postgres: { askUpstream, history, observe: async () => postgres } };
+  const seen = { since: 0, now: 0, cluster: given.known(given.cluster()), postgres };
+  const news = AbortSignal.abort('a lease was granted');
+  const found = complete(sources as unknown as Sources, seen, given.replica(), news);
+  await asked.promise;
+  await clock.advance(100);
+  expect((await found).upstream.known).toBe(counts);
+});

@@ -11,7 +11,10 @@ export const SHORT_CONSTANTS: Readonly<Record<string, Readonly<Record<string, st
     RETRY_MS: 'pause after a failed renewal, bounded by the deadline of the lease',
   },
   'src/log.ts': { FLUSH_MS: 'deadline for the last lines' },
-  'src/observe.ts': { VANISHED_MS: 'deadline for the answers of members whose keys are gone' },
+  'src/observe.ts': {
+    VANISHED_MS: 'deadline for the answers of members whose keys are gone',
+    DESPITE_NEWS_MS: 'deadline for the answer of a leader',
+  },
   'src/loop.ts': { AFTER_FAILURE_MS: 'see WAKE_UPS', HURRIED_MS: 'see WAITS' },
   'src/fence/guard-keeper.ts': {
     CONFIRM_LOOK_MS: 'see WAITS',
