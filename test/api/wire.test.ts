@@ -113,3 +113,15 @@ test('a balancer that keeps asking does not keep the API open', async () => {
   await server.close();
   await expect.poll(() => socket.destroyed, { timeout: 10_000 }).toBe(true);
 });
+
+test('a client that closes its side after the question gets an answer that takes a moment', async () => {
+  const closed = Promise.withResolvers<void>();
+  const watch = (message: unknown): void => {
+    (message as { socket: Socket }).socket.once('end', closed.resolve);
+  };
+  subscribe('http.server.request.start', watch);
+  opened.push({ close: () => unsubscribe('http.server.request.start', watch) });
+  const { port } = await serve(primary(), '127.0.0.1', () => closed.promise);
+  const answer = await open(port).end('GET /patroni HTTP/1.1\r\n\r\n').toArray();
+  expect(answer.join('')).toMatch(/^HTTP\/1.1 200/);
+});
