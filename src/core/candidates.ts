@@ -247,8 +247,10 @@ function lagging({
   const floor = handover?.floorLsn ?? null;
   if (handover?.candidate === name || (floor !== null && position.lsn >= floor)) return null;
   const optime = cluster.status.optime;
-  if (optime === null || (cluster.replaced !== undefined && isLeft(optime, position, peers)))
-    return null;
+  const [claimed, winner] = cluster.timelines?.claims.at(-1) ?? [];
+  const ledLast = winner === name && claimed === position.timeline;
+  const mayBeOlder = ledLast || cluster.replaced !== undefined;
+  if (optime === null || (mayBeOlder && isLeft(optime, position, peers))) return null;
   const lag = optime - position.lsn;
   if (lag <= settings.maximumLagOnFailover) return null;
   return wait(
@@ -257,8 +259,9 @@ function lagging({
 }
 
 /**
- * A backup of the store brings back a position of before. Who has it is here, on an older timeline, and cannot lead for
- * that: nobody ever could (simulator, sm2-1350).
+ * A backup of the store brings back a position of before, and a leader that falls before it has published leaves that of
+ * its predecessor. Who has it is here, on an older timeline, and cannot lead for that: nobody ever could (simulator,
+ * sm2-1350, x25-3633).
  */
 function isLeft(optime: number, { timeline: own }: Position, peers: readonly PeerFacts[]): boolean {
   return peers.some(({ answer }) => {

@@ -25,7 +25,7 @@ const behind = (n3: number, change: Partial<ClusterView>) =>
     cluster: given.known(
       given.leaderless({
         status: { optime: 9_000_000, slots: {}, retainSlots: [] },
-        timelines: { claims: [[2, 'n2']], modRevision: 7 },
+        timelines: { claims: [[2, 'n1']], modRevision: 7 },
         ...change,
       }),
     ),
@@ -68,6 +68,13 @@ const cases: readonly Case[] = [
     rule: 'campaign.race',
     steps: [],
     because: 'the last leader published it, on the newest timeline',
+  },
+  {
+    given: 'the same, where this member was that leader',
+    observation: behind(9_000_000, { timelines: { claims: [[2, 'n2']], modRevision: 7 } }),
+    rule: 'campaign.race',
+    steps: race,
+    because: 'it fell before it had published, and each waited for the other (simulator, x25-3633)',
   },
 ];
 
