@@ -320,3 +320,13 @@ it.each([
   const job = { kind: 'restart', as: 'standby', upstream: null, timeoutMs: 1, request: 1 } as const;
   expect((await done(job, allow, { starts })).answers).toEqual([text]);
 });
+
+test('the restart of a stopped standby begins without a checkpoint and before_stop', async () => {
+  const job = { kind: 'restart', as: 'standby', upstream: null, timeoutMs: 1, request: 1 } as const;
+  const observation = given.replica({ postgres: given.stopped('shut down in recovery') });
+  expect((await done(job, allow, { observation })).calls).toEqual([
+    'stop in 60 s',
+    'ready',
+    'start',
+  ]);
+});

@@ -1,11 +1,20 @@
 /** Whom a standby streams from: the leader, or the member that its tags name (contract 5.10.3). */
-import type { ClusterView, Member, Observation } from './model.ts';
+import type { ClusterView, Known, Member, Observation, Upstream } from './model.ts';
 import { memberNamed, type Situation, upstreamOf } from './rules.ts';
 import { isTakenTwice } from './timeline-owner.ts';
 import { isSynchronous } from './vouching.ts';
 
 /** Why a standby was stopped that did not find its way to the leader's timeline. */
 export const LOST_ITS_WAY = 'lost its way';
+
+/** Where to stream from under this leader; null: from nobody. Unknown: that member has no address. */
+export function followUpstream(s: Situation, leader: Member | null): Known<Upstream | null> {
+  const target = leader === null ? null : followTarget(s, leader);
+  const upstream = target === null ? null : upstreamOf(target);
+  return target !== null && upstream === null
+    ? { known: false, why: `${target.name} has not published how to reach it` }
+    : { known: true, value: upstream };
+}
 
 /** The member named by replicatefrom while it runs and is of use, else the leader; null: nobody. */
 export function followTarget(s: Situation, leader: Member): Member | null {

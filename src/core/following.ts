@@ -1,14 +1,14 @@
 /** Another member leads: come to follow it, and stay (contract 5.10.3, 5.14; rules S6–S8). */
 
 import { STANDBY_OF } from './busy.ts';
-import { followTarget, LOST_ITS_WAY } from './cascading.ts';
+import { followTarget, followUpstream, LOST_ITS_WAY } from './cascading.ts';
 import { compare, isStranded, lacksWal } from './comparing.ts';
 import { pauseAfterEarlyEnds } from './early-ends.ts';
 import type { Position } from './history.ts';
 import { idleRewind } from './idle-rewind.ts';
 import { cloneJob, cloneSource, pauseAfterFailure } from './joining.ts';
 import { formatLsn } from './lsn.ts';
-import type { Decision, Known, Member, Observation, Step } from './model.ts';
+import type { Decision, Known, Member, Observation, Step, Upstream } from './model.ts';
 import { hasMoreToReplay } from './replay.ts';
 import { dropBackupKey } from './restored.ts';
 import {
@@ -105,16 +105,16 @@ function restartStandby(s: Situation): Decision | null {
     control.value.state !== 'in archive recovery'
   )
     return null;
-  const target = followTarget(s, otherLeader);
-  if (target !== null && upstreamOf(target) === null) return null;
+  const target = followUpstream(s, otherLeader);
+  if (!target.known) return null;
   return startStandby(
     s,
-    target,
+    target.value,
     made ? `after the ${seen.job?.kind}` : 'it was a standby when it stopped',
   );
 }
 
-function startStandby({ seen }: Situation, target: Member | null, why: string): Decision {
+function startStandby({ seen }: Situation, target: Upstream | null, why: string): Decision {
   return decision(
     seen,
     'follow.restart-standby',
@@ -124,12 +124,11 @@ function startStandby({ seen }: Situation, target: Member | null, why: string): 
   );
 }
 
-function startUnder(target: Member | null): Step {
-  const upstream = target === null ? null : upstreamOf(target);
+function startUnder(upstream: Upstream | null): Step {
   return { do: 'startJob', job: { kind: 'start', as: 'standby', upstream } };
 }
 
-function nameOf(target: Member | null): string {
+function nameOf(target: Pick<Member, 'name'> | null): string {
   return target === null ? 'nobody' : target.name;
 }
 
@@ -152,15 +151,14 @@ function rejoinStopped(s: Situation): Decision | null {
   const { seen, otherLeader } = s;
   if (otherLeader === null || seen.postgres.postmaster.kind !== 'none') return null;
   const verdict = compare(s, otherLeader, seen.postgres.walEnd);
-  const target = followTarget(s, otherLeader);
+  const target = followUpstream(s, otherLeader);
   const from = upstreamOf(otherLeader);
   const say = (why: string, steps: readonly Step[]): Decision =>
     decision(seen, 'follow.rejoin', why, steps, SOON_MS);
   switch (verdict.how) {
     case 'follow':
-      if (target !== null && upstreamOf(target) === null)
-        return say(`${target.name} has not published how to reach it`, []);
-      return say(`following ${nameOf(target)}: ${verdict.why}`, [startUnder(target)]);
+      if (!target.known) return say(target.why, []);
+      return say(`following ${nameOf(target.value)}: ${verdict.why}`, [startUnder(target.value)]);
     case 'rewind':
       if (from === null) return say(`${otherLeader.name} has not published how to reach it`, []);
       return (

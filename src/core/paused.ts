@@ -1,7 +1,7 @@
 /** Maintenance mode: the daemon watches and keeps the lease, and changes nothing (contract 5.3, 5.9a, 5.10). */
 
 import { leftBehind, racePaused } from './campaigning.ts';
-import { followTarget } from './cascading.ts';
+import { followTarget, followUpstream } from './cascading.ts';
 import { PROMOTION_TRIES, promote, restartInPlace, takeOver } from './leading.ts';
 import type { Decision, Observation, Step } from './model.ts';
 import { mayStillPromote, resignAsStandby, resignation, wonUnasked } from './promoting.ts';
@@ -127,13 +127,13 @@ function rejoin(s: Situation): Decision | null {
   const asked = seen.job?.kind === 'handover' || seen.job?.kind === 'reinitialize';
   if (!asked || seen.job?.outcome?.ok !== true || otherLeader === null) return null;
   if (postmaster.kind !== 'none' || orphans > 0 || interrupted !== null) return null;
-  const target = followTarget(s, otherLeader);
-  const upstream = target === null ? null : upstreamOf(target);
-  if (target !== null && upstream === null) return null;
+  const target = followUpstream(s, otherLeader);
+  if (!target.known) return null;
+  const upstream = target.value;
   return decision(
     seen,
     'paused.rejoin',
-    `paused: starting as a standby of ${target?.name ?? 'nobody'} after the ${seen.job?.kind}`,
+    `paused: starting as a standby of ${upstream?.name ?? 'nobody'} after the ${seen.job?.kind}`,
     [{ do: 'startJob', job: { kind: 'start', as: 'standby', upstream } }],
     250,
   );

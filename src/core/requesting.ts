@@ -1,7 +1,7 @@
 /** What an operator asked of this node itself: restart, reinitialize (contract 3.6, 5.19; rules S7, S9). */
 import type { RequestAnswer, RestartFilter, RestartRequest } from './asked.ts';
 import { AS_STANDBY, followsStranger, isOurs } from './belonging.ts';
-import { followTarget } from './cascading.ts';
+import { followUpstream } from './cascading.ts';
 import { doorFor } from './door.ts';
 import { cloneSource } from './joining.ts';
 import type { Decision, JobKind, Upstream } from './model.ts';
@@ -116,10 +116,8 @@ function restartAs(s: Situation):
   // Its primary may only lack a daemon: commits may wait for this standby, and by it others know that it runs.
   if (seen.settings.paused && otherLeader === null && s.sql?.follows === true)
     return 'in pause and without a leader it would not follow its primary again; start the daemon there first, or use pg_ctl';
-  const target = otherLeader === null ? null : followTarget(s, otherLeader);
-  const upstream = target === null ? null : upstreamOf(target);
-  if (target !== null && upstream === null) return `${target.name} has no address that can be used`;
-  return { as: 'standby', upstream };
+  const upstream = followUpstream(s, otherLeader);
+  return upstream.known ? { as: 'standby', upstream: upstream.value } : upstream.why;
 }
 
 /** A standby that only the pause keeps from being started, as after a reboot; not one that we stopped to compare it. */
