@@ -73,6 +73,8 @@ export class Checks implements Witness {
    * somebody had deleted.
    */
   readonly #unkept = new Set<number>();
+  /** A Patroni took them a second time: nothing in the store tells the two apart (x25-6557). */
+  readonly #retakenByPatroni = new Set<number>();
   /** Led by a lease that the store revoked, and could not say so when another was elected; virtual ms. */
   readonly #unheardUntil = new Map<string, number>();
   readonly #attempts = new Map<string, number>();
@@ -222,6 +224,7 @@ export class Checks implements Witness {
     const earlier = this.#promotedBy.get(timeline);
     if (earlier !== undefined && !this.#unkept.has(timeline))
       this.violate('timeline twice', `${earlier} and ${machine.name} promoted to ${timeline}`);
+    if (earlier !== undefined && this.#runsPatroni(machine)) this.#retakenByPatroni.add(timeline);
     this.#promotedBy.set(timeline, machine.name);
     if (holder !== machine.name && kept)
       this.violate('unclaimed timeline', `${machine.name} took ${timeline}, claimed by ${holder}`);
@@ -276,7 +279,7 @@ export class Checks implements Witness {
   }
 
   diverged(machine: Machine, upstream: Machine, why: string): void {
-    if (this.#runsPatroni(machine)) return;
+    if (this.#runsPatroni(machine) || this.#retakenByPatroni.has(machine.disk.wal.timeline)) return;
     this.violate('silent divergence', `${machine.name} streams from ${upstream.name} ${why}`);
   }
 

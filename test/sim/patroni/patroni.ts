@@ -355,7 +355,8 @@ export class Patroni {
     this.#job = what;
     void work().finally(() => {
       this.#job = null;
-      this.#wake();
+      // A check that has found nothing to do would begin the next one.
+      if (what !== 'rewind check' || !this.#options.machine.server.alive) this.#wake();
     });
   }
 
