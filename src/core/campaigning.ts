@@ -2,7 +2,7 @@
 import type { Candidacy } from './candidacy.ts';
 import { candidacy } from './candidates.ts';
 import { nextTimeline } from './claims.ts';
-import { awaitUnheard, restoreInitialize, wipedStore } from './emptied-store.ts';
+import { awaitMembers, awaitUnheard, restoreInitialize, wipedStore } from './emptied-store.ts';
 import { clusterTimeline } from './history.ts';
 import { beforePromotion } from './inheriting.ts';
 import { validHandover } from './last-leader.ts';
@@ -31,6 +31,7 @@ const PROMISE_MS = 20;
 export const campaigning: readonly Rule[] = [
   { id: 'campaign.no-lease', when: (s) => orStart(s, noLease(s)) },
   { id: 'campaign.stale-primary', when: stalePrimary },
+  { id: 'campaign.wait-for-members', when: awaitMembers },
   { id: 'campaign.keep', when: keep },
   { id: 'campaign.failsafe', when: (s) => orStart(s, failsafe(s)) },
   { id: 'campaign.new-store', when: (s) => orStart(s, awaitFormerLeader(s)) },

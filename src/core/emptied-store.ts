@@ -1,5 +1,7 @@
 /** A store that does not know the cluster: it was emptied, or is not this cluster's at all (field D20; rule S4). */
 import { followsStranger, STRANGE_STORE, successorOf } from './belonging.ts';
+import { isEmptied } from './claims.ts';
+import { COMING_BACK_MS } from './former-members.ts';
 import type { Decision, Observation } from './model.ts';
 import { requestedFailover } from './requested.ts';
 import { decision, leaderlessMs, runsAsPrimary, runsAsStandby, type Situation } from './rules.ts';
@@ -9,6 +11,27 @@ const SOON_MS = 250;
 /** For the primary to come back to an emptied store, ms. */
 function patienceMs({ settings }: Observation): number {
   return settings.ttlMs + 2 * settings.loopWaitMs;
+}
+
+/**
+ * A daemon that begins beside a running primary and an emptied store cannot tell whether another member has led since its
+ * earlier life. The others have a moment to write their keys again, which show their timelines (simulator, ug-128): a quarter
+ * of the time to prove the lease at the most, as the fence may begin to stop the server after half of it.
+ */
+export function awaitMembers(s: Situation): Decision | null {
+  const { seen, cluster } = s;
+  const { startedAt, formerLeaseIds } = seen.memory;
+  if (!runsAsPrimary(s) || !isEmptied(cluster) || formerLeaseIds.length === 0) return null;
+  const provingMs = (seen.lease.deadline ?? startedAt) - startedAt;
+  const left = startedAt + Math.min(COMING_BACK_MS, provingMs / 4) - seen.now;
+  if (left <= 0) return null;
+  return decision(
+    seen,
+    'campaign.wait-for-members',
+    'the store was emptied while this daemon was away; waiting a moment for members that may be on a later timeline',
+    [],
+    left,
+  );
 }
 
 /** Only a primary restores an emptied store; a replica gives it one lease's time to do so (field D20). */

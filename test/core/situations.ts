@@ -308,5 +308,10 @@ export function* all(): Generator<Observation> {
   yield given.replica({ memory: given.memory({ parted: { timeline: 1, why: 'other WAL' } }) });
   for (const one of [{ hasWal: false }, { systemIdentifier: '1' }])
     yield given.replica({ memory, upstream: given.known(given.upstream(one)) });
+  const begun = given.memory({ startedAt: given.NOW, formerLeaseIds: ['7'] });
+  const emptied = given.known(given.leaderless({ initialize: { kind: 'absent' } }));
+  const lease = given.ownLease('n1', { deadline: given.NOW + 10_000 });
+  for (const postgres of servers)
+    yield given.leader({ postgres, cluster: emptied, lease, memory: begun });
   yield* synchronousSituations();
 }

@@ -244,3 +244,25 @@ describe('a store that knows nothing of the cluster', () => {
     expect(why).toMatch(/start the daemon there first/i);
   });
 });
+
+describe('a daemon that begins beside a running primary and an emptied store', () => {
+  const begun = (agoMs: number, provingMs: number, formerLeaseIds = ['7'], timeline = 1) => {
+    const startedAt = given.NOW - agoMs;
+    const members = [given.member('n2', { timeline })];
+    return given.leader({
+      cluster: onStrangeStore(RUNNING, {}, { members }).cluster,
+      lease: given.ownLease('n1', { deadline: startedAt + provingMs }),
+      memory: given.memory({ lastLeader: null, startedAt, formerLeaseIds }),
+    });
+  };
+
+  it.each([
+    ['waits for the keys of the others', begun(2999, 20_000), 'campaign.wait-for-members'],
+    ['stops when one has gone on', begun(100, 10_000, ['7'], 9), 'campaign.stale-primary'],
+    ['leads when none has', begun(3000, 20_000), 'campaign.keep'],
+    ['leads well before its fence acts', begun(250, 1000), 'campaign.keep'],
+    ['adopts a server at once in its first life', begun(100, 10_000, []), 'campaign.keep'],
+  ])('%s', (_what, observation, rule) => {
+    expect(decide(observation).rule).toBe(rule);
+  });
+});

@@ -199,6 +199,7 @@ export const WAKE_UPS: readonly Listed[] = [
     'the promise',
   ],
   ['campaign.restore-initialize', '0', 'nothing: the next decision', STORE_BOUND],
+  ['campaign.wait-for-members', 'left', 'the keys of the others, by the watch', '3 s'],
   ['campaign.unheard', 'SOON_MS', 'a member whose PostgreSQL is being started', 'ttl'],
   ['campaign.new-store', 'SOON_MS', 'all others to say that they are standbys', 'ttl'],
   ['campaign.pre-promote', 'Math.min(1000, left)', 'another member to lead', 'ttl'],
