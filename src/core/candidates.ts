@@ -247,15 +247,20 @@ function lagging({
   const floor = handover?.floorLsn ?? null;
   if (handover?.candidate === name || (floor !== null && position.lsn >= floor)) return null;
   const optime = cluster.status.optime;
-  const [claimed, winner] = cluster.timelines?.claims.at(-1) ?? [];
-  const ledLast = winner === name && claimed === position.timeline;
-  const mayBeOlder = ledLast || cluster.replaced !== undefined;
+  const mayBeOlder = cluster.replaced !== undefined || ledUnpublished(name, position, cluster);
   if (optime === null || (mayBeOlder && isLeft(optime, position, peers))) return null;
   const lag = optime - position.lsn;
   if (lag <= settings.maximumLagOnFailover) return null;
   return wait(
     `${lag} bytes behind the last position the leader published, more than maximum_lag_on_failover ${settings.maximumLagOnFailover}; ${OVERRIDE}`,
   );
+}
+
+/** It was the last to be promoted, and `/status` is from before its election. */
+function ledUnpublished(name: string, own: Position, { timelines, status }: ClusterView): boolean {
+  if (timelines === null || status.modRevision === undefined) return false;
+  const [claimed, winner] = timelines.claims.at(-1) ?? [];
+  return winner === name && claimed === own.timeline && status.modRevision < timelines.modRevision;
 }
 
 /**

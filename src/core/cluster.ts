@@ -107,6 +107,8 @@ export interface StatusKey {
   readonly optime: number | null;
   readonly slots: Readonly<Record<string, number>>;
   readonly retainSlots: readonly string[];
+  /** Not there: neither is the key. */
+  readonly modRevision?: number;
 }
 
 /** `tenure/timeline`: timeline numbers reserved by winners of the leader key (rule S6). */
@@ -222,4 +224,10 @@ export interface ClusterView {
   readonly full?: true;
   /** One line for each key that could not be understood: key, what was found, what is allowed. */
   readonly problems: readonly string[];
+}
+
+/** Whether `/config` says so; a daemon may not have heard of it yet. */
+export function isPaused({ config }: ClusterView): boolean {
+  const pause = config.kind === 'valid' ? config.values.pause : undefined;
+  return ['true', 'on', 'yes', '1'].includes(String(pause).toLowerCase());
 }

@@ -94,8 +94,10 @@ function decodeStatusOf(
   [optime, reportOptime]: [KeyValue | undefined, Report],
   before: Unchanged<StatusKey>,
 ): StatusKey {
-  const decode = (kv: KeyValue | undefined, report: Report): StatusKey =>
-    decodeStatus(kv?.value, optime?.value, report, reportOptime);
+  const decode = (kv: KeyValue | undefined, report: Report): StatusKey => ({
+    ...decodeStatus(kv?.value, optime?.value, report, reportOptime),
+    ...(kv && { modRevision: kv.modRevision }),
+  });
   if (optime !== undefined) return decode(status, reportStatus);
   return before.readOne(status, reportStatus, decode) ?? decode(undefined, reportStatus);
 }

@@ -24,7 +24,7 @@ const behind = (n3: number, change: Partial<ClusterView>) =>
   given.contender({
     cluster: given.known(
       given.leaderless({
-        status: { optime: 9_000_000, slots: {}, retainSlots: [] },
+        status: { optime: 9_000_000, slots: {}, retainSlots: [], modRevision: 6 },
         timelines: { claims: [[2, 'n1']], modRevision: 7 },
         ...change,
       }),
@@ -75,6 +75,20 @@ const cases: readonly Case[] = [
     rule: 'campaign.race',
     steps: race,
     because: 'it fell before it had published, and each waited for the other (simulator, x25-3633)',
+  },
+  {
+    given: 'it has published since its election',
+    observation: behind(9_000_000, { timelines: { claims: [[2, 'n2']], modRevision: 5 } }),
+    rule: 'campaign.race',
+    steps: [],
+    because: 'its data are older than they were, as from a snapshot of its disk',
+  },
+  {
+    given: 'it was elected, and never promoted',
+    observation: behind(9_000_000, { timelines: { claims: [[3, 'n2']], modRevision: 7 } }),
+    rule: 'campaign.race',
+    steps: [],
+    because: 'the position may be of its own timeline',
   },
 ];
 
