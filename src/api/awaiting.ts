@@ -41,7 +41,7 @@ export async function awaitLeader(operator: Operator, awaited: Awaited): Promise
           if (!changed) deadline = now + PROMOTION_MS;
           changed = true;
           if (outage.over || now >= deadline) return success(awaited, leader.name, outage);
-        } else if (!changed && view.failover === null && leader !== null)
+        } else if (view.failover === null && leader !== null)
           return withReason(503, `${verb(awaited)} failed`, changes.refusal);
       }
       if (clock.now() >= deadline) break;
@@ -73,6 +73,8 @@ function success({ action, candidate }: Awaited, leader: string, outage: Outage)
       ? `Successfully ${did} to "${leader}"`
       : `${did[0]?.toUpperCase()}${did.slice(1)} to "${leader}" instead of "${candidate}"`;
   const { ms } = outage;
+  if (!outage.over)
+    return reply(200, text, `${leader} has the leader key, and takes no writes yet`);
   if (ms === null) return reply(200, text);
   return { status: 200, body: text, headers: { 'tenure-outage-ms': String(ms) } };
 }

@@ -3,6 +3,7 @@
  * and words, then the failover key. The leader does the work; any node may be asked.
  */
 
+import { isPaused } from '../core/cluster.ts';
 import { candidateProblem } from '../core/handing.ts';
 import { whyLeftOut } from '../core/left-out.ts';
 import { primaryWithoutDaemon } from '../core/live-primary.ts';
@@ -31,7 +32,7 @@ export async function handOver(
   fields: Fields,
 ): Promise<Reply> {
   const cluster = await operator.store.read();
-  const wish = validated(operator, requested, fields);
+  const wish = validated(operator, cluster, requested, fields);
   if ('status' in wish) return wish;
   if (wish.scheduledAt === null) {
     const refusal = await refusedNow(operator, cluster, wish);
@@ -69,8 +70,14 @@ export function titled(action: Action): string {
 }
 
 /** Steps 1 to 6 of C-3.7. */
-function validated(operator: Operator, requested: Action, fields: Fields): Wish | Reply {
-  const { paused } = operator.snapshot();
+function validated(
+  operator: Operator,
+  cluster: ClusterView,
+  requested: Action,
+  fields: Fields,
+): Wish | Reply {
+  // A script may ask right after it has paused or resumed, before this daemon's next look.
+  const paused = cluster.config.kind === 'valid' ? isPaused(cluster) : operator.snapshot().paused;
   const leader = textOf(fields.leader);
   const candidate = textOf(fields.candidate) ?? textOf(fields.member);
   const at = fields.scheduled_at;

@@ -164,8 +164,6 @@ function buildApi(options: ApiOptions): FastifyInstance {
 /** The framework gets what is no plain health check: it takes half of the time that an answer costs. */
 function shorten(app: FastifyInstance, options: ChecksOptions): void {
   const { server } = app;
-  // Or Node.js ends a connection whose client has closed its side (`nc -N`) before an answer that takes a moment.
-  Object.assign(server, { httpAllowHalfOpen: true });
   const checks = new HealthChecks(options);
   const wire = new Wire(server, {
     answer: (method, url, socket) => checks.now(method, url, socket),

@@ -48,6 +48,8 @@ export class Wire {
   /** Takes the connections of `server`, on which nobody but Node's HTTP listens for them yet. */
   constructor(server: Server, options: WireOptions) {
     this.#options = options;
+    // Or Node.js ends a connection whose client has closed its side (`nc -N`) before an answer that takes a moment.
+    Object.assign(server, { httpAllowHalfOpen: true });
     const event = server instanceof TlsServer ? 'secureConnection' : 'connection';
     const listeners = server.listeners(event) as ((socket: Socket) => void)[];
     this.#toServer = (socket) => {
@@ -63,6 +65,8 @@ export class Wire {
   }
 
   #take(socket: Socket): void {
+    // With TLS not before the handshake: a connection that ends without one would stay.
+    socket.allowHalfOpen = true;
     const drop = (): void => void socket.destroy();
     const end = (): void => socket.destroySoon();
     const read = (chunk: Buffer): void => {

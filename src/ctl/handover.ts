@@ -1,6 +1,8 @@
 /** `switchover` and `failover` (C-7): the same questions, then the leader's REST API, else the store. */
+
+import { isPaused } from '../core/cluster.ts';
 import type { ClusterView, Member } from '../core/model.ts';
-import { isPaused, printMembers } from './members.ts';
+import { printMembers } from './members.ts';
 import { type Answer, CtlError, type Done, type Session } from './session.ts';
 import { ANSWER_MS } from './state.ts';
 import { nextHour, parseWhen } from './times.ts';

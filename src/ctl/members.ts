@@ -1,5 +1,6 @@
 /** The members as `list` and `topology` show them (C-7.1). */
 import { type ClusterBody, clusterBody, type MemberBody } from '../api/cluster-body.ts';
+import { isPaused } from '../core/cluster.ts';
 import type { ClusterView } from '../core/model.ts';
 import { asksForStandbyCluster, synchronousModeOf } from '../core/settings.ts';
 import { type Format, printRows, yamlText } from './formats.ts';
@@ -31,12 +32,6 @@ const MEGABYTE = 1024 * 1024;
 const POSTGRES_PORT = 5432;
 /** A reason that is longer than this is left out of tables. */
 const LONGEST_REASON = 50;
-
-/** Whether `/config` says so. */
-export function isPaused({ config }: ClusterView): boolean {
-  const pause = config.kind === 'valid' ? config.values.pause : undefined;
-  return ['true', 'on', 'yes', '1'].includes(String(pause).toLowerCase());
-}
 
 function bodyOf(scope: string, view: ClusterView): ClusterBody {
   const values = view.config.kind === 'valid' ? view.config.values : {};

@@ -79,8 +79,8 @@ describe('switchover and failover', () => {
     expect(scene.written).toEqual([]);
   });
 
-  test('in pause', async () => {
-    scene.snapshot = { ...scene.snapshot, paused: true };
+  test('in pause, also before the daemon has heard of it', async () => {
+    scene.change({ config: { kind: 'valid', values: { pause: true }, modRevision: 3 } });
     expect(said(await ask('POST', '/switchover', { leader: 'n1', scheduled_at: FUTURE }))).toEqual([
       400,
       "Can't schedule switchover in the paused state",
@@ -257,6 +257,21 @@ describe('switchover and failover', () => {
     expect(body).toContain(
       `Failover status unknown: nobody leads yet (${why}); the request stands`,
     );
+  });
+
+  test.each([
+    ['n1', { status: 503, body: 'Switchover failed' }],
+    ['n2', { status: 200, headers: { 'tenure-why': expect.stringContaining('no writes yet') } }],
+  ])('the candidate takes the key and no writes, and then %s has it', async (name, expected) => {
+    const clock = new ManualClock();
+    const leader = { name: 'n2', leaseId: '2', createRevision: 30, modRevision: 30 };
+    scene.change({ leader, failover: null });
+    const awaited = { action: 'switchover', candidate: 'n2', from: 'n1' } as const;
+    const answer = awaitLeader({ ...scene.operator, clock }, awaited);
+    await new Promise((resolve) => setImmediate(resolve));
+    scene.change({ leader: { ...leader, name } });
+    await clock.advance(10_000);
+    expect(await answer).toMatchObject(expected);
   });
 
   test('D71: a second request is refused while one is in progress', async () => {

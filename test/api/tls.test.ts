@@ -219,3 +219,18 @@ test('header fields are added to every answer', async () => {
     expect((await ask(api, path, { method })).headers, `${method} ${path}`).toMatchObject(fields);
   }
 });
+
+test('a client that closes its side after the question gets an answer that takes a moment', async () => {
+  const { snapshot } = new Scene();
+  const api = await startApi({
+    status: { snapshot: () => snapshot },
+    host: '127.0.0.1',
+    port: 0,
+    tls: tlsOf(),
+    freshen: () => new Promise(() => undefined),
+  });
+  opened.push(api);
+  const socket = connect({ port: api.port, host: '127.0.0.1', ca: readFileSync(authority.file) });
+  const answer = await socket.end('GET /patroni HTTP/1.1\r\n\r\n').toArray();
+  expect(answer.join('')).toMatch(/^HTTP\/1.1 200/);
+});
