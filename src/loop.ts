@@ -222,6 +222,7 @@ export class Loop {
       watchdogFailure: this.#options.fence.watchdog.failure,
       memory: this.#memory,
     };
+    const announced = this.#options.publisher.announce(seen, frame.lease.leaseId);
     const observation = await complete(sources, seen, frame, this.#wake.signal);
     this.#memory = rememberAnswer(this.#memory, observation);
     const decision = this.#decide(observation);
@@ -230,6 +231,7 @@ export class Loop {
     status.decided(decision, sources.clock.now() + decision.wakeInMs);
     const done = await this.#act(decision, observation);
     const exit = done ? exitOf(decision) : null;
+    await announced;
     // What a promotion changes is published when it is over; until then it would only use the disk.
     if (!begins(decision, 'promote')) await this.#publish(observation, exit);
     this.#checkpoint.look(this.#memory);
@@ -361,15 +363,6 @@ export class Loop {
   async #publish(observation: Observation, exit: Exit | null): Promise<void> {
     if (exit !== null && exit.code !== 0) return;
     try {
-      if (
-        observation.cluster.known &&
-        !observation.cluster.value.members.some(
-          // One from a backup of the store may be on a lease that nobody renews.
-          ({ name, leaseId }) => name === observation.name && leaseId === observation.lease.leaseId,
-        )
-      ) {
-        this.#options.publisher.forget();
-      }
       if (observation.cluster.known) await this.#options.publisher.publish(observation);
       if (this.#refused !== '') this.#options.log('info', 'the store takes writes again');
       this.#refused = '';

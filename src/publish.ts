@@ -56,9 +56,22 @@ export class Publisher {
     this.#written = { leaseId, record, at: clock.now() };
   }
 
-  /** The key may have gone with a lease, or by hand: write it again. */
-  forget(): void {
+  /**
+   * Right after a look. The member key may have gone with a lease, or by hand: then it is written again. A standby in an
+   * emptied store does so at once, as the rest of its tick may wait for silent members, and a former primary waits only a
+   * moment for its timeline (`campaign.wait-for-members`). Never rejects: the end of the tick tries again.
+   */
+  async announce(
+    { cluster, postgres: { sql } }: Pick<Observation, 'cluster' | 'postgres'>,
+    leaseId: string | null,
+  ): Promise<void> {
+    if (!cluster.known) return;
+    const { members, initialize } = cluster.value;
+    // One from a backup of the store may be on a lease that nobody renews.
+    if (members.some((one) => one.name === this.#options.name && one.leaseId === leaseId)) return;
     this.#written = null;
+    if (initialize.kind === 'absent' && sql.known && sql.value.inRecovery)
+      await this.member(0).catch(() => undefined);
   }
 
   async #leaderStatus(seen: Observation): Promise<void> {

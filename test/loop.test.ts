@@ -62,7 +62,6 @@ async function play(
   const promoted: Memory['promotionAsked'][] = [];
   let { deadline } = lease;
   let looks = 0;
-  let forgotten = 0;
   let failures = 0;
   const nothing = (): undefined => undefined;
   const options = {
@@ -109,12 +108,7 @@ async function play(
       postgres,
       snapshot: () => ({ postgres }),
     },
-    publisher: {
-      publish: nothing,
-      forget: () => {
-        forgotten += 1;
-      },
-    },
+    publisher: { publish: nothing, announce: nothing },
     journal: {
       node: { promotedHere: [], promotionAsked, leaseId: recorded, promise: null },
       tell: nothing,
@@ -153,7 +147,6 @@ async function play(
     leases,
     allowed,
     promoted,
-    forgotten,
     logged,
     healthyMs: loop.lastTick - startedAt,
   };
@@ -181,15 +174,6 @@ describe('a promotion that was recorded with the key, when the tick does not com
   it('stays when an earlier one may still be carried out', async () => {
     expect(await takenBack('startJob', winner(), ASKED)).toEqual([]);
   });
-});
-
-it('a member key that a backup of the store brought back on another lease is written again', async () => {
-  const on = async (leaseId: string): Promise<number> => {
-    const members = [given.member('n1', { role: 'primary' }), given.member('n2', { leaseId })];
-    const cluster = given.known(given.cluster({ members }));
-    return (await play(given.replica({ cluster }), {})).forgotten;
-  };
-  expect([await on('lease-n2'), await on('former')]).toEqual([0, 1]);
 });
 
 it('a standby without a free slot follows the new leader all the same', async () => {
@@ -295,7 +279,7 @@ async function looksWhilePromoted(leadership: object | null): Promise<readonly n
       postgres,
       snapshot: () => ({ postgres }),
     },
-    publisher: { publish: nothing, forget: nothing },
+    publisher: { publish: nothing, announce: nothing },
     journal: {
       node: { promotedHere: [], promotionAsked: null, leaseId: lease.leaseId },
       tell: nothing,

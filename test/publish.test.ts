@@ -33,3 +33,29 @@ it('names nobody in /failsafe while writes go on by the promises of those who we
   expect(await written(false)).toEqual(['n1,n2,n3']);
   expect(await written(true)).toEqual([]);
 });
+
+it.each([
+  ['as it was written: never', 'lease-n2', given.cluster().initialize, [1, 1]],
+  ['on the lease of a backup: after the tick', 'former', given.cluster().initialize, [1, 2]],
+  ['lost in an emptied store: at once', 'former', { kind: 'absent' }, [2, 2]],
+] as const)('a member key is written again, %s', async (_when, leaseId, initialize, expected) => {
+  let writes = 0;
+  const publisher = new Publisher({
+    name: 'n2',
+    clock: { now: () => 0 },
+    lease: { facts: () => ({ leaseId: 'lease-n2' }) },
+    status: { postgres: null, record: () => ({}) },
+    store: {
+      writeMember: async () => {
+        writes += 1;
+      },
+    },
+  } as unknown as PublishOptions);
+  await publisher.member(10_000);
+  const members = [given.member('n2', { leaseId })];
+  const cluster = given.known(given.cluster({ members, initialize }));
+  await publisher.announce(given.replica({ cluster }), 'lease-n2');
+  const early = writes;
+  await publisher.member(10_000);
+  expect([early, writes]).toEqual(expected);
+});

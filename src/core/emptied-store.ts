@@ -7,6 +7,8 @@ import { requestedFailover } from './requested.ts';
 import { decision, leaderlessMs, runsAsPrimary, runsAsStandby, type Situation } from './rules.ts';
 
 const SOON_MS = 250;
+/** A primary with no more time than this to prove its lease waits for nothing, ms. */
+const PROOF_MS = 1000;
 
 /** For the primary to come back to an emptied store, ms. */
 function patienceMs({ settings }: Observation): number {
@@ -15,15 +17,15 @@ function patienceMs({ settings }: Observation): number {
 
 /**
  * A daemon that begins beside a running primary and an emptied store cannot tell whether another member has led since its
- * earlier life. The others have a moment to write their keys again, which show their timelines (simulator, ug-128): a quarter
- * of the time to prove the lease at the most, as the fence may begin to stop the server after half of it.
+ * earlier life. The others have a moment to write their keys again, which show their timelines (simulator, ug-128). That ends well
+ * before the fence may begin to stop the server, which is after half of the time to prove the lease.
  */
 export function awaitMembers(s: Situation): Decision | null {
   const { seen, cluster } = s;
   const { startedAt, formerLeaseIds } = seen.memory;
   if (!runsAsPrimary(s) || !isEmptied(cluster) || formerLeaseIds.length === 0) return null;
   const provingMs = (seen.lease.deadline ?? startedAt) - startedAt;
-  const left = startedAt + Math.min(COMING_BACK_MS, provingMs / 4) - seen.now;
+  const left = startedAt + Math.min(COMING_BACK_MS, (provingMs - PROOF_MS) / 3) - seen.now;
   if (left <= 0) return null;
   return decision(
     seen,

@@ -260,7 +260,14 @@ describe('a daemon that begins beside a running primary and an emptied store', (
     ['waits for the keys of the others', begun(2999, 20_000), 'campaign.wait-for-members'],
     ['stops when one has gone on', begun(100, 10_000, ['7'], 9), 'campaign.stale-primary'],
     ['leads when none has', begun(3000, 20_000), 'campaign.keep'],
-    ['leads well before its fence acts', begun(250, 1000), 'campaign.keep'],
+    ['leads well before its fence acts', begun(700, 3000), 'campaign.keep'],
+    ['does not wait where its deadline is near', begun(0, 300), 'campaign.keep'],
+    [
+      'nor in a store that knows the cluster',
+      { ...begun(100, 10_000), cluster: given.known(given.leaderless()) },
+      'campaign.keep',
+    ],
+    ['nor beside a standby', { ...begun(100, 10_000), postgres: RUNNING }, 'campaign.wiped-store'],
     ['adopts a server at once in its first life', begun(100, 10_000, []), 'campaign.keep'],
   ])('%s', (_what, observation, rule) => {
     expect(decide(observation).rule).toBe(rule);
