@@ -85,7 +85,8 @@ export class Publisher {
     if (sql.inRecovery || sql.currentLsn === null) return;
     const due =
       this.#statusAt === null || clock.now() - this.#statusAt >= seen.settings.loopWaitMs * 0.9;
-    if (!due) return;
+    // Deleted, it bounds no lag, and tells no standby whose WAL to keep (simulator, a1w-8134).
+    if (!due && seen.cluster.value.status.optime !== null) return;
     const slots = publishedSlots(seen);
     await store.writeStatus(leadership, {
       optime: sql.currentLsn,

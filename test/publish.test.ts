@@ -1,5 +1,5 @@
 /** What a leader publishes at its ticks, and when it must not. */
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import { Publisher, type PublishOptions } from '../src/publish.ts';
 import * as given from './core/observations.ts';
 
@@ -58,4 +58,19 @@ it.each([
   const early = writes;
   await publisher.member(10_000);
   expect([early, writes]).toEqual(expected);
+});
+
+it('/status is written once a loop_wait, and at once where it is gone (simulator, a1w-8134)', async () => {
+  const writeStatus = vi.fn();
+  const publisher = new Publisher({
+    clock: { now: () => 0 },
+    lease: { leadership: {}, facts: () => ({ leaseId: null }) },
+    store: { writeStatus },
+  } as unknown as PublishOptions);
+  await publisher.publish(given.leader());
+  await publisher.publish(given.leader());
+  expect(writeStatus).toHaveBeenCalledTimes(1);
+  const status = { optime: null, slots: {}, retainSlots: [] };
+  await publisher.publish(given.leader({ cluster: given.known(given.cluster({ status })) }));
+  expect(writeStatus).toHaveBeenCalledTimes(2);
 });
