@@ -2,6 +2,7 @@
 import type { Position } from './history.ts';
 import type { ClusterView, Handover, Member, PeerFacts } from './model.ts';
 import type { Settings } from './settings.ts';
+import { activeSync, isBefore } from './vouching.ts';
 
 export interface Candidacy {
   readonly eligible: boolean;
@@ -66,4 +67,17 @@ export function answerOf(name: string, s: CandidateSituation): Answered | null {
   const { answer, told } = s.peers.find((peer) => peer.name === name) ?? {};
   const reads = s.wasBlind || (told?.readMs ?? 0) <= s.settings.ttlMs;
   return answer?.known === true && reads ? answer.value : null;
+}
+
+/**
+ * `/sync` is from before this node led, as in a backup of the store, and its leader has since followed this node and stands
+ * still behind it. That one would be let lead with less, but waits for this one (simulator, a1s-4359).
+ */
+export function outgrewSync(s: CandidateSituation): boolean {
+  const { timeline, lsn } = s.position;
+  const sync = activeSync(s);
+  if (sync === null || sync.leader === null || !s.promotedHere.includes(timeline)) return false;
+  const former = answerOf(sync.leader, s);
+  if (former?.timeline !== timeline || !isBefore(timeline, sync, s.cluster)) return false;
+  return former.inRecovery && !former.receiving && former.position < lsn;
 }

@@ -9,6 +9,7 @@ import {
   mayLead,
   neverLeads,
   no,
+  outgrewSync,
   wait,
   yes,
 } from './candidacy.ts';
@@ -65,7 +66,7 @@ function barred(situation: CandidateSituation): Candidacy | null {
   if (leftOut !== null) return no(leftOut);
   // An operator who names this member takes the loss upon himself (contract 5.9c; field D37).
   const vouchedFor = vouched(name, situation) !== 'no' || holdsEnd(handover, situation.position);
-  if (requested !== name && !vouchedFor) {
+  if (requested !== name && !vouchedFor && !outgrewSync(situation)) {
     // Their own records may be gone by now: nothing else tells an operator whom to look for.
     const sync = activeSync(situation);
     const named = sync === null ? '' : electors(sync).join(', ');

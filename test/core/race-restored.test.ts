@@ -1,5 +1,6 @@
 /** The race in a store that was restored from a backup: what it says is of the past, and members may show that. */
-import { describe } from 'vitest';
+import { describe, expect, it } from 'vitest';
+import { decide } from '../../src/core/decide.ts';
 import type { ClusterView, PeerFacts } from '../../src/core/model.ts';
 import { type Case, itDecides } from './decisions.ts';
 import * as given from './observations.ts';
@@ -93,3 +94,35 @@ const cases: readonly Case[] = [
 ];
 
 describe('after a restore of the store', () => itDecides(cases));
+
+describe('a member on timeline 2 that the /sync of n1 does not name (simulator, a1s-4359)', () => {
+  const scene = { position: 4000, timeline: 2, receiving: false, promotedHere: [2], claim: 1 };
+
+  it.each([
+    ['leads where n1 has followed it, and stands behind', {}, true],
+    [
+      'not where n1 is on its own timeline, with commits of its own perhaps',
+      { timeline: 1 },
+      false,
+    ],
+    ['not where n1 has as much, and leads itself', { position: 5000 }, false],
+    ['not while n1 receives', { receiving: true }, false],
+    ['not on the timeline of another', { promotedHere: [] }, false],
+    ['not where n1 was elected for that number too', { claim: 2 }, false],
+  ])('%s', (_what, change, leads) => {
+    const { position, promotedHere, claim, ...n1 } = { ...scene, ...change };
+    const seen = given.contender({
+      settings: given.settings({ synchronousMode: 'on' }),
+      cluster: given.known(
+        given.leaderless({
+          sync: { leader: 'n1', standbys: ['n3'], quorum: 0, modRevision: 4 },
+          timelines: { claims: [[claim, 'n1']], modRevision: 7 },
+        }),
+      ),
+      postgres: given.running(given.standbySql('n1', { timeline: 2 })),
+      peers: [given.peer('n1', position, n1)],
+    });
+    const { steps } = decide({ ...seen, memory: { ...seen.memory, promotedHere } });
+    expect(steps.some((step) => step.do === 'campaign')).toBe(leads);
+  });
+});
