@@ -11,7 +11,8 @@ export class DaemonProcess {
   #alive = true;
   readonly #stops = new Set<string>();
   #waiting: (() => void)[] = [];
-  /** When it last went on after a stop. */
+  /** When it was last stopped, and when it last went on. */
+  stoppedAt = Number.NEGATIVE_INFINITY;
   resumedAt = Number.NEGATIVE_INFINITY;
 
   constructor(scheduler: Scheduler) {
@@ -39,6 +40,7 @@ export class DaemonProcess {
   }
 
   stop(why: string): void {
+    if (this.#stops.size === 0) this.stoppedAt = this.#scheduler.now;
     this.#stops.add(why);
   }
 

@@ -188,6 +188,7 @@ export class SynchronousPromises {
     const seenMs = SEEN_MS + (lossy ? 1000 * Number(config.retry_timeout) : 0);
     // An answer that comes late is of when it was asked for.
     if (leader === undefined || leader.server.wentOnAt >= recently) return;
+    const { stoppedAt = 0, resumedAt = 0 } = leader.daemon?.process ?? {};
     const back = this.#nodes.find(
       ({
         name,
@@ -213,6 +214,8 @@ export class SynchronousPromises {
         replication.source === null &&
         replication.ended?.source === leader.server &&
         replication.ended.at > recently &&
+        // It came and went while the leader's daemon stood still (a1s-4033).
+        !(stoppedAt < replication.ended.since && resumedAt > replication.ended.at) &&
         // Between two looks of the leader it may have come and gone, or come to itself and gone (d-1-1-1097).
         replication.ended.at - Math.max(replication.ended.since, thawedAt, wentOnAt) > seenMs,
     );
