@@ -19,8 +19,8 @@ export const synchronousGuards: readonly Guard[] = [
     test: 'test/core/race-synchronous.test.ts',
     name: 'D37',
     file: 'src/core/candidates.ts',
-    guard: 'if (requested !== name && !vouchedFor)',
-    without: 'if (!vouchedFor)',
+    guard: 'if (requested !== name && !vouchedFor',
+    without: 'if (!vouchedFor',
   },
   {
     id: 'D38',

@@ -69,6 +69,11 @@ export function titled(action: Action): string {
   return action === 'failover' ? 'Failover' : 'Switchover';
 }
 
+/** A script may ask right after it has paused or resumed, before this daemon's next look. */
+function pausedNow({ snapshot }: Operator, cluster: ClusterView): boolean {
+  return cluster.config.kind === 'valid' ? isPaused(cluster) : snapshot().paused;
+}
+
 /** Steps 1 to 6 of C-3.7. */
 function validated(
   operator: Operator,
@@ -76,8 +81,7 @@ function validated(
   requested: Action,
   fields: Fields,
 ): Wish | Reply {
-  // A script may ask right after it has paused or resumed, before this daemon's next look.
-  const paused = cluster.config.kind === 'valid' ? isPaused(cluster) : operator.snapshot().paused;
+  const paused = pausedNow(operator, cluster);
   const leader = textOf(fields.leader);
   const candidate = textOf(fields.candidate) ?? textOf(fields.member);
   const at = fields.scheduled_at;
@@ -151,13 +155,9 @@ async function refusedNow(
 }
 
 /** Only the candidate itself knows; tenurectl and the documentation ask it. */
-function livingPrimary(
-  { snapshot }: Operator,
-  cluster: ClusterView,
-  candidate: string,
-): string | null {
-  const { name, paused, postgres } = snapshot();
-  if (!paused || name !== candidate || !postgres?.sql.known) return null;
+function livingPrimary(operator: Operator, cluster: ClusterView, candidate: string): string | null {
+  const { name, postgres } = operator.snapshot();
+  if (!pausedNow(operator, cluster) || name !== candidate || !postgres?.sql.known) return null;
   return primaryWithoutDaemon(postgres.sql.value, cluster);
 }
 

@@ -1,4 +1,5 @@
 /** What is known when members race for the free leader key, and whose answer counts in it. */
+import { claimedElsewhere } from './claims.ts';
 import type { Position } from './history.ts';
 import type { ClusterView, Handover, Member, PeerFacts } from './model.ts';
 import type { Settings } from './settings.ts';
@@ -70,13 +71,16 @@ export function answerOf(name: string, s: CandidateSituation): Answered | null {
 }
 
 /**
- * `/sync` is from before this node led, as in a backup of the store, and its leader has since followed this node and stands
+ * `/sync` is from before this node, the last known to have led, as in a backup of the store, and its leader has since followed this node and stands
  * still behind it. That one would be let lead with less, but waits for this one (simulator, a1s-4359).
  */
 export function outgrewSync(s: CandidateSituation): boolean {
   const { timeline, lsn } = s.position;
   const sync = activeSync(s);
   if (sync === null || sync.leader === null || !s.promotedHere.includes(timeline)) return false;
+  const claimed = (s.cluster.timelines?.claims ?? []).map(([number]) => number);
+  const later = [...claimed, claimedElsewhere(s.peers)].filter((number) => number > timeline);
+  if (later.some((number) => !s.promotedHere.includes(number))) return false;
   const former = answerOf(sync.leader, s);
   if (former?.timeline !== timeline || !isBefore(timeline, sync, s.cluster)) return false;
   return former.inRecovery && !former.receiving && former.position < lsn;

@@ -20,6 +20,7 @@ import { isLeftOut, whyLeftOut } from './left-out.ts';
 import { livePrimary } from './live-primary.ts';
 import { formatLsn } from './lsn.ts';
 import type { ClusterView, Handover, PeerFacts } from './model.ts';
+import { slotName } from './names.ts';
 import { successor } from './requested.ts';
 import { absentSlots } from './slots.ts';
 import { activeSync, ballot, electors, holdsEnd, isBefore, vouched } from './vouching.ts';
@@ -260,6 +261,8 @@ function lagging({
 /** It was the last to be promoted, and `/status` is from before its election. */
 function ledUnpublished(name: string, own: Position, { timelines, status }: ClusterView): boolean {
   if (timelines === null || status.modRevision === undefined) return false;
+  // Claims are written again with a key that is taken back: a leader's own slot shows that the position was its own.
+  if (status.slots[slotName(name)] === status.optime) return false;
   const [claimed, winner] = timelines.claims.at(-1) ?? [];
   return winner === name && claimed === own.timeline && status.modRevision < timelines.modRevision;
 }

@@ -187,7 +187,8 @@ describe('switchover and failover', () => {
 
   test('a failover in pause is refused while a primary without its daemon sends WAL to the candidate', async () => {
     const postgres = given.running(given.standbySql('n9'));
-    scene.snapshot = { ...scene.snapshot, name: 'n2', paused: true, postgres };
+    scene.snapshot = { ...scene.snapshot, name: 'n2', postgres };
+    scene.change({ config: { kind: 'valid', values: { pause: true }, modRevision: 3 } });
     scene.change({ leader: null, handover: null });
     const { status, text } = await ask('POST', '/failover', { candidate: 'n2' });
     expect(status).toBe(412);

@@ -85,6 +85,16 @@ const cases: readonly Case[] = [
     because: 'its data are older than they were, as from a snapshot of its disk',
   },
   {
+    given: 'the same, and it has taken its key back afterwards',
+    observation: behind(9_000_000, {
+      timelines: { claims: [[2, 'n2']], modRevision: 7 },
+      status: { optime: 9_000_000, slots: { n2: 9_000_000 }, retainSlots: [], modRevision: 6 },
+    }),
+    rule: 'campaign.race',
+    steps: [],
+    because: 'its slot says that it had that position',
+  },
+  {
     given: 'it was elected, and never promoted',
     observation: behind(9_000_000, { timelines: { claims: [[3, 'n2']], modRevision: 7 } }),
     rule: 'campaign.race',
@@ -106,6 +116,8 @@ describe('a member on timeline 2 that the /sync of n1 does not name (simulator, 
       false,
     ],
     ['not where n1 has as much, and leads itself', { position: 5000 }, false],
+    ['not where another was elected since', { claimed: 3 }, false],
+    ['but after a promotion of its own that failed', { claimed: 3, promotedHere: [2, 3] }, true],
     ['not while n1 receives', { receiving: true }, false],
     ['not on the timeline of another', { promotedHere: [] }, false],
     ['not where n1 was elected for that number too', { claim: 2 }, false],
@@ -122,7 +134,10 @@ describe('a member on timeline 2 that the /sync of n1 does not name (simulator, 
       postgres: given.running(given.standbySql('n1', { timeline: 2 })),
       peers: [given.peer('n1', position, n1)],
     });
-    const { steps } = decide({ ...seen, memory: { ...seen.memory, promotedHere } });
+    const { steps } = decide({
+      ...seen,
+      memory: { ...seen.memory, promotedHere, leaderlessSince: 0 },
+    });
     expect(steps.some((step) => step.do === 'campaign')).toBe(leads);
   });
 });
