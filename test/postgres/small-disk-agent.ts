@@ -119,9 +119,9 @@ async function story(): Promise<unknown> {
     .then(() => 'done', messageOf);
   // What it removes at its end would make room.
   await ended(one);
-  fill(0);
+  // At each phase, the last of them right before the postmaster: one page that came free is enough for it.
   const started = await one.postgres
-    .start('standby', upstream, 20_000, noProgress, never)
+    .start('standby', upstream, 20_000, () => fill(0), never)
     .then(() => 'done', messageOf);
   rmSync(filler);
   await ended(one);
