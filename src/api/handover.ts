@@ -2,8 +2,6 @@
  * `POST /switchover`, `POST /failover`, `DELETE /switchover` (C-3.7): validation in Patroni's order
  * and words, then the failover key. The leader does the work; any node may be asked.
  */
-
-import { isPaused } from '../core/cluster.ts';
 import { candidateProblem } from '../core/handing.ts';
 import { whyLeftOut } from '../core/left-out.ts';
 import { primaryWithoutDaemon } from '../core/live-primary.ts';
@@ -11,7 +9,7 @@ import type { ClusterView, FailoverRequest, Member, PeerFacts } from '../core/mo
 import { isOver } from '../core/requested.ts';
 import { isSynchronous } from '../core/vouching.ts';
 import { type Action, awaitLeader } from './awaiting.ts';
-import { type Operator, type Reply, reply, withReason } from './operator.ts';
+import { type Operator, type Reply, reply, settingsNow, withReason } from './operator.ts';
 import { parseSchedule } from './scheduling.ts';
 
 type Fields = Readonly<Record<string, unknown>>;
@@ -69,11 +67,6 @@ export function titled(action: Action): string {
   return action === 'failover' ? 'Failover' : 'Switchover';
 }
 
-/** A script may ask right after it has paused or resumed, before this daemon's next look. */
-function pausedNow({ snapshot }: Operator, cluster: ClusterView): boolean {
-  return cluster.config.kind === 'valid' ? isPaused(cluster) : snapshot().paused;
-}
-
 /** Steps 1 to 6 of C-3.7. */
 function validated(
   operator: Operator,
@@ -81,7 +74,7 @@ function validated(
   requested: Action,
   fields: Fields,
 ): Wish | Reply {
-  const paused = pausedNow(operator, cluster);
+  const { paused } = settingsNow(operator, cluster);
   const leader = textOf(fields.leader);
   const candidate = textOf(fields.candidate) ?? textOf(fields.member);
   const at = fields.scheduled_at;
@@ -119,7 +112,7 @@ async function refusedNow(
   const { action, leader, candidate } = wish;
   if (leader !== null && cluster.leader?.name !== leader)
     return reply(412, 'leader name does not match');
-  const { settings } = operator.snapshot();
+  const settings = settingsNow(operator, cluster);
   const { synchronousMode } = settings;
   const synchronous = synchronousMode !== 'off';
   if (candidate !== null) {
@@ -157,7 +150,8 @@ async function refusedNow(
 /** Only the candidate itself knows; tenurectl and the documentation ask it. */
 function livingPrimary(operator: Operator, cluster: ClusterView, candidate: string): string | null {
   const { name, postgres } = operator.snapshot();
-  if (!pausedNow(operator, cluster) || name !== candidate || !postgres?.sql.known) return null;
+  const { paused } = settingsNow(operator, cluster);
+  if (!paused || name !== candidate || !postgres?.sql.known) return null;
   return primaryWithoutDaemon(postgres.sql.value, cluster);
 }
 
@@ -171,7 +165,7 @@ async function problemsOf(
   const current = cluster.members.filter(({ name }) => name === cluster.leader?.name);
   const answers = await operator.peers.ask([...members, ...current], PEER_MS);
   const from = positionOf(cluster, answers);
-  const { settings } = operator.snapshot();
+  const settings = settingsNow(operator, cluster);
   return members.flatMap((member) => {
     const manual = leader === null;
     const problem = candidateProblem(member, answers, from, cluster, settings, manual);

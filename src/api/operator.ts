@@ -7,6 +7,8 @@ import type {
   RequestAnswer,
   ScheduledRestart,
 } from '../core/model.ts';
+import { modesOf } from '../core/modes.ts';
+import type { Settings } from '../core/settings.ts';
 import type { Snapshot } from '../status.ts';
 import type { Store } from '../store/store.ts';
 
@@ -76,6 +78,15 @@ export interface Operator {
   /** As SIGHUP. */
   readonly reload: () => void;
   readonly access: () => Access;
+}
+
+/**
+ * A script may ask right after it has changed a mode, before this daemon's next look.
+ * @param cluster null: the store could not be read, and that look has to do
+ */
+export function settingsNow({ snapshot }: Operator, cluster: ClusterView | null): Settings {
+  const { settings } = snapshot();
+  return cluster?.config.kind === 'valid' ? { ...settings, ...modesOf(cluster) } : settings;
 }
 
 /** What is sent back. */

@@ -1,7 +1,7 @@
 /** `POST /restart`, `DELETE /restart`, `POST /reinitialize`, `POST /reload` (C-3.6): for this node alone. */
 import type { RestartFilter } from '../core/model.ts';
 import { textOf } from '../core/text.ts';
-import { type Operator, type Reply, reply, withReason } from './operator.ts';
+import { type Operator, type Reply, reply, settingsNow, withReason } from './operator.ts';
 import { parseSchedule } from './scheduling.ts';
 
 type Fields = Readonly<Record<string, unknown>>;
@@ -19,9 +19,12 @@ interface Wish {
 }
 
 export async function restart(operator: Operator, fields: Fields): Promise<Reply> {
-  const { paused, settings, postgres } = operator.snapshot();
-  if (paused && 'schedule' in fields)
-    return reply(500, "Can't schedule restart in the paused state");
+  if ('schedule' in fields) {
+    const cluster = await operator.store.read().catch(() => null);
+    if (settingsNow(operator, cluster).paused)
+      return reply(500, "Can't schedule restart in the paused state");
+  }
+  const { settings, postgres } = operator.snapshot();
   const wish = parseWish(fields, operator.clock.wall().getTime());
   if ('status' in wish) return wish;
   const { filter, timeoutMs, at } = wish;

@@ -71,8 +71,8 @@ export function answerOf(name: string, s: CandidateSituation): Answered | null {
 }
 
 /**
- * `/sync` is from before this node, the last known to have led, as in a backup of the store, and its leader has since followed this node and stands
- * still behind it. That one would be let lead with less, but waits for this one (simulator, a1s-4359).
+ * This node led last, and a backup of the store has brought back the `/sync` of an earlier leader. That one may lead
+ * but has less, so it waits for this node, which `/sync` bars: nobody would lead (simulator, a1s-4359).
  */
 export function outgrewSync(s: CandidateSituation): boolean {
   const { timeline, lsn } = s.position;

@@ -1,5 +1,4 @@
 /** `switchover` and `failover` (C-7): the same questions, then the leader's REST API, else the store. */
-
 import { isPaused } from '../core/cluster.ts';
 import type { ClusterView, Member } from '../core/model.ts';
 import { printMembers } from './members.ts';

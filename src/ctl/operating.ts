@@ -1,5 +1,4 @@
 /** What is asked of single members: restart, reload, reinit, flush (C-7). */
-
 import { isPaused } from '../core/cluster.ts';
 import type { ClusterView, Member } from '../core/model.ts';
 import { confirmAction, leaderFirst, type Role, select } from './selecting.ts';

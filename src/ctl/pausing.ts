@@ -1,5 +1,4 @@
 /** `pause` and `resume` (C-7), over REST, so that the daemon's own checks apply. */
-
 import { isPaused } from '../core/cluster.ts';
 import type { ClusterView } from '../core/model.ts';
 import { leaderFirst } from './selecting.ts';

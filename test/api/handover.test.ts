@@ -3,7 +3,7 @@ import { beforeEach, describe, expect, test } from 'vitest';
 import { awaitLeader } from '../../src/api/awaiting.ts';
 import * as given from '../core/observations.ts';
 import { ManualClock } from '../store/manual-clock.ts';
-import { type Ask, FUTURE, listen, Scene, said } from './operating.ts';
+import { type Ask, configured, FUTURE, listen, Scene, said } from './operating.ts';
 import { member, settings, tags } from './snapshots.ts';
 
 let scene: Scene;
@@ -80,7 +80,7 @@ describe('switchover and failover', () => {
   });
 
   test('in pause, also before the daemon has heard of it', async () => {
-    scene.change({ config: { kind: 'valid', values: { pause: true }, modRevision: 3 } });
+    scene.change(configured({ pause: true }));
     expect(said(await ask('POST', '/switchover', { leader: 'n1', scheduled_at: FUTURE }))).toEqual([
       400,
       "Can't schedule switchover in the paused state",
@@ -97,7 +97,7 @@ describe('switchover and failover', () => {
       412,
       'switchover is not possible: cluster does not have members except leader',
     ]);
-    scene.snapshot = { ...scene.snapshot, settings: settings({ synchronousMode: 'on' }) };
+    scene.change(configured({ synchronous_mode: true }));
     expect(said(await ask('POST', '/switchover', { leader: 'n1' }))).toEqual([
       412,
       'switchover is not possible: can not find sync_standby',
@@ -188,7 +188,7 @@ describe('switchover and failover', () => {
   test('a failover in pause is refused while a primary without its daemon sends WAL to the candidate', async () => {
     const postgres = given.running(given.standbySql('n9'));
     scene.snapshot = { ...scene.snapshot, name: 'n2', postgres };
-    scene.change({ config: { kind: 'valid', values: { pause: true }, modRevision: 3 } });
+    scene.change(configured({ pause: true }));
     scene.change({ leader: null, handover: null });
     const { status, text } = await ask('POST', '/failover', { candidate: 'n2' });
     expect(status).toBe(412);
@@ -216,8 +216,7 @@ describe('switchover and failover', () => {
   });
 
   test('to a member that is not synchronous, where it has to be', async () => {
-    const synchronousMode = 'on';
-    scene.snapshot = { ...scene.snapshot, settings: settings({ synchronousMode }) };
+    scene.change(configured({ synchronous_mode: true }));
     scene.change({ sync: { leader: 'n1', standbys: ['n3'], quorum: 0, modRevision: 5 } });
     expect(said(await ask('POST', '/switchover', { leader: 'n1', candidate: 'n2' }))).toEqual([
       412,

@@ -12,8 +12,13 @@ import * as given from '../core/observations.ts';
 import { opened } from './serving.ts';
 import { primary, view } from './snapshots.ts';
 
+/** Of a view: its `/config`. */
+export function configured(values: Record<string, unknown>): Pick<ClusterView, 'config'> {
+  return { config: { kind: 'valid', values, modRevision: 4 } };
+}
+
 export class Scene {
-  view: ClusterView = view({ failover: null, sync: null });
+  view: ClusterView = view({ failover: null, sync: null, ...configured({}) });
   snapshot: Snapshot = primary({ settings: { ...primary().settings, synchronousMode: 'off' } });
   answers: PeerFacts[] = ['n2', 'n3'].map((name) => given.peer(name, 67508992));
   readonly written: NewFailover[] = [];
@@ -24,6 +29,8 @@ export class Scene {
   faults: readonly string[] = [];
   lastConfig: ReturnType<Operator['lastConfig']> = null;
   free = true;
+  /** The store cannot be read. */
+  away = false;
   /** Why the store takes no configuration; null: it does. */
   unwritable: string | null = null;
   reloads = 0;
@@ -58,7 +65,10 @@ export class Scene {
     return {
       clock: new RealClock(),
       store: {
-        read: async () => this.view,
+        read: async () => {
+          if (this.away) throw new Error('no answer in time');
+          return this.view;
+        },
         writeFailover: async (request) => {
           if (!this.free) return false;
           this.written.push(request);

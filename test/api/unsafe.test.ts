@@ -1,7 +1,7 @@
 /** Requests that change something: statuses and words of contract 3.6 and 3.7. */
 import { beforeEach, describe, expect, test } from 'vitest';
 import { fixture } from './fixtures.ts';
-import { type Ask, FUTURE, listen, Scene, said } from './operating.ts';
+import { type Ask, configured, FUTURE, listen, Scene, said } from './operating.ts';
 import { raw } from './serving.ts';
 import { replica, settings, view } from './snapshots.ts';
 
@@ -106,11 +106,22 @@ describe('restart, reinitialize, reload', () => {
     ]);
     expect(said(await ask('DELETE', '/restart'))).toEqual([200, 'scheduled restart deleted']);
     expect(said(await ask('DELETE', '/restart'))).toEqual([404, 'no restarts are scheduled']);
-    scene.snapshot = { ...scene.snapshot, paused: true };
-    expect(said(await ask('POST', '/restart', body))).toEqual([
-      500,
-      "Can't schedule restart in the paused state",
-    ]);
+  });
+
+  test.each([
+    { stored: true, seen: false, away: false, refused: true },
+    { stored: false, seen: true, away: false, refused: false },
+    { stored: false, seen: true, away: true, refused: true },
+    { stored: true, seen: false, away: true, refused: false },
+  ])('none is scheduled in a pause, by the store if it answers: %o', async (given) => {
+    scene.change(configured({ pause: given.stored }));
+    scene.snapshot = { ...scene.snapshot, settings: settings({ paused: given.seen }) };
+    scene.away = given.away;
+    expect(said(await ask('POST', '/restart', { schedule: FUTURE }))).toEqual(
+      given.refused
+        ? [500, "Can't schedule restart in the paused state"]
+        : [202, 'Restart scheduled'],
+    );
   });
 
   test('reinitialize and reload', async () => {
