@@ -5,7 +5,7 @@
  */
 import { writeFileSync } from 'node:fs';
 import { bootstrap } from './bench/bootstrap.ts';
-import { nodeDeath, nodeDeathLowest, postmasterKilled } from './bench/crashes.ts';
+import { nodeDeath, nodeDeathLowest, postmasterKilled, returnRewound } from './bench/crashes.ts';
 import { BadDaemon, type DaemonUnderTest, findDaemon, parseTiming } from './bench/daemons.ts';
 import { measureFloor } from './bench/floor.ts';
 import { health } from './bench/health.ts';
@@ -42,6 +42,7 @@ function measurements(): readonly Measurement[] {
     idleFor(options.idleSeconds),
     health,
     nodeDeathLowest,
+    returnRewound,
     crashWithMuchWal,
   ];
   return all.filter(({ rows }) => rows.some((row) => options.rows.includes(row)));

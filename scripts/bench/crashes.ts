@@ -90,6 +90,41 @@ async function death(
   };
 }
 
+/** One light writer seldom leaves a dead leader with more than its standbys have; many do. */
+export const returnRewound: Measurement = {
+  rows: ['return-rewound'],
+  settings: 'lowest',
+  round: async (stage) => {
+    let back = { from: 0, to: 0 };
+    const { story } = await playFault(stage, {
+      row: 'return-rewound',
+      inject: async (primary) => {
+        await writeAlone(primary);
+        await primary.killEverything();
+      },
+      after: async (_stage, old, leader) => {
+        back = await comeBack(old, leader);
+      },
+    });
+    return {
+      samples: { 'return-rewound': { value: (back.to - back.from) / 1000 } },
+      stories: [{ ...story, ...told(back) }],
+    };
+  },
+};
+
+/** Stops the walsenders, and commits something. */
+async function writeAlone(primary: Node): Promise<void> {
+  const client = await primary.connect();
+  try {
+    const { rows } = await client.query<{ pid: number }>('SELECT pid FROM pg_stat_replication');
+    for (const { pid } of rows) process.kill(pid, 'SIGSTOP');
+    await client.query('CREATE TABLE written_alone ()');
+  } finally {
+    await client.end();
+  }
+}
+
 function told({ from, to }: Span): Pick<Story, 'faultAt' | 'gapFrom' | 'gapTo'> {
   return { faultAt: wallAt(from), gapFrom: null, gapTo: wallAt(to) };
 }
