@@ -361,9 +361,9 @@ export class Loop {
   }
 
   async #publish(observation: Observation, exit: Exit | null): Promise<void> {
-    if (exit !== null && exit.code !== 0) return;
+    if ((exit !== null && exit.code !== 0) || !observation.cluster.known) return;
     try {
-      if (observation.cluster.known) await this.#options.publisher.publish(observation);
+      await this.#options.publisher.publish(observation);
       if (this.#refused !== '') this.#options.log('info', 'the store takes writes again');
       this.#refused = '';
     } catch (error) {

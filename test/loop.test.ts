@@ -4,6 +4,7 @@ import { StepRefused } from '../src/act.ts';
 import type { Memory, Observation, Step } from '../src/core/model.ts';
 import { Loop, type LoopOptions } from '../src/loop.ts';
 import { Measures } from '../src/measures.ts';
+import { StoreRefused } from '../src/store/keyvalue.ts';
 import * as given from './core/observations.ts';
 import { ManualClock } from './store/manual-clock.ts';
 
@@ -38,6 +39,8 @@ interface Played {
   readonly ticks?: number;
   /** So many looks before them end in an error. */
   readonly broken?: number;
+  /** What the store is like, tick by tick; after those it is well. */
+  readonly store?: readonly ('full' | 'away')[];
 }
 
 /** Ticks of a member, one unless told otherwise. */
@@ -51,6 +54,7 @@ async function play(
     leaseMs = 0,
     ticks = 1,
     broken = 0,
+    store = [],
   }: Played,
 ) {
   const clock = new ManualClock();
@@ -70,7 +74,10 @@ async function play(
     sources: {
       clock,
       store: {
-        read: async () => (cluster.known ? cluster.value : null),
+        read: async () => {
+          if (store[looks] === 'away') throw new Error('no answer in time');
+          return cluster.known ? cluster.value : null;
+        },
         leaseRemaining: async () => ({ leftMs: leaseMs, ttlMs: 30_000 }),
       },
       postgres: {
@@ -108,7 +115,12 @@ async function play(
       postgres,
       snapshot: () => ({ postgres }),
     },
-    publisher: { publish: nothing, announce: nothing },
+    publisher: {
+      publish: () => {
+        if (store[looks - 1] === 'full') throw new StoreRefused('RESOURCE_EXHAUSTED', 'no space');
+      },
+      announce: nothing,
+    },
     journal: {
       node: { promotedHere: [], promotionAsked, leaseId: recorded, promise: null },
       tell: nothing,
@@ -174,6 +186,13 @@ describe('a promotion that was recorded with the key, when the tick does not com
   it('stays when an earlier one may still be carried out', async () => {
     expect(await takenBack('startJob', winner(), ASKED)).toEqual([]);
   });
+});
+
+it('a full store that cannot be read any more is not said to take writes again', async () => {
+  const logged = async (ticks: number) =>
+    (await play(given.replica(), { store: ['full', 'away'], ticks })).logged;
+  expect(await logged(2)).not.toContain('info: the store takes writes again');
+  expect(await logged(3)).toContain('info: the store takes writes again');
 });
 
 it('a standby without a free slot follows the new leader all the same', async () => {
