@@ -18,8 +18,9 @@ const LAGGING_MS = 2000;
 /** Nothing but answers from before what is known, without a good one in between. */
 interface Doubt {
   readonly clusterId: string;
-  /** Of the first such answer. */
+  /** Of the first such answer, and of the latest. */
   readonly since: number;
+  latest: number;
   /** Endpoints asked after the time was over: the last word is theirs, all of them. */
   readonly asked: Set<number>;
   /** At least one of them answered, from the past as before. */
@@ -141,11 +142,17 @@ export class Histories {
   }
 
   #suspect(clusterId: string, options: CallOptions): void {
-    if (this.#doubt?.clusterId !== clusterId) {
-      const since = this.#clock.now();
-      this.#doubt = { clusterId, since, asked: new Set(), confirmed: false };
-    }
+    const now = this.#clock.now();
+    if (this.#doubt?.clusterId !== clusterId || this.#wasAway(this.#doubt, options))
+      this.#doubt = { clusterId, since: now, latest: now, asked: new Set(), confirmed: false };
+    this.#doubt.latest = now;
     if (this.#isOver(this.#doubt, options)) this.#doubt.confirmed = true;
+  }
+
+  /** An outage is no time in which a member could catch up, unless it was given some after all leases were over. */
+  #wasAway({ since, latest }: Doubt, { forgetAfterMs = FORGET_AFTER_MS }: CallOptions): boolean {
+    const early = this.#goodAt !== null && since - this.#goodAt <= forgetAfterMs;
+    return early && this.#clock.now() - latest > forgetAfterMs / 2;
   }
 
   /** Nothing was proven after the last good answer. A member that lags is given a moment to be better all the same. */

@@ -165,9 +165,10 @@ describe('a store that was wiped and kept its cluster id (D20)', () => {
     // The same lease id, as a backup that was restored may show it.
     memory.wipe();
     memory.grant(leaseId, 300);
-    await expect(store.read()).rejects.toThrow(StoreUnavailable);
-    faulty.clock.advance(store.forgetAfterMs + 1);
-    await expect(store.read()).rejects.toThrow(StoreUnavailable);
+    for (const ms of [store.forgetAfterMs, 3000]) {
+      faulty.clock.advance(ms);
+      await expect(store.read()).rejects.toThrow(StoreUnavailable);
+    }
     expect((await store.read()).members).toEqual([]);
     await store.writeMember('n1', leaseId, record);
     expect((await store.read()).members).toHaveLength(1);
