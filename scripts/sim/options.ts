@@ -4,7 +4,8 @@ import { dirname } from 'node:path';
 import { parseArgs } from 'node:util';
 import { catalogue } from '../../test/sim/broken/catalogue.ts';
 import type { Variant } from '../../test/sim/broken/variant.ts';
-import { FAULT_KINDS, type FaultKind, type Modes, type Schedule } from '../../test/sim/schedule.ts';
+import { FAULT_KINDS, type FaultKind } from '../../test/sim/fault-kinds.ts';
+import type { Modes, Schedule } from '../../test/sim/schedule.ts';
 
 export const USAGE = `usage: npm run sim -- [options]
   --schedules N     how many (default 1000)

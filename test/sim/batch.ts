@@ -1,5 +1,6 @@
 /** Runs schedules one after the other in this thread. */
-import { type FaultKind, generate, type Modes, type Schedule } from './schedule.ts';
+import type { FaultKind } from './fault-kinds.ts';
+import { generate, type Modes, type Schedule } from './schedule.ts';
 import { type Outcome, Simulation } from './simulation.ts';
 import { count, newTotals, type Totals } from './totals.ts';
 

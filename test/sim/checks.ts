@@ -347,11 +347,14 @@ export class Checks implements Witness {
     const latest = now - settings.retryTimeoutMs - LONGEST_LOOK_MS;
     // Stopped in the middle of a look, it decides on what it saw before.
     if (Math.max(daemon.process.resumedAt, node.thawedAt) > latest) return;
-    const known = daemon.client.writtenBefore(latest);
-    if (cluster.value.revision < known)
+    this.viewed(name, cluster.value.revision, daemon.client.writtenBefore(latest));
+  }
+
+  viewed(name: string, revision: number, written: number): void {
+    if (revision < written)
       this.violate(
         'stale view',
-        `${name} decides on revision ${cluster.value.revision}, after its own write ${known}`,
+        `${name} goes by revision ${revision}, after its own write ${written}`,
       );
   }
 

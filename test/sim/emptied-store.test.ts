@@ -1,7 +1,8 @@
 /** The daemon of a former primary comes back just when etcd was emptied and the leader is cut off (ug-128). */
 import { expect, it } from 'vitest';
 import { simulate } from './batch.ts';
-import { type Fault, type FaultKind, generate } from './schedule.ts';
+import type { FaultKind } from './fault-kinds.ts';
+import { type Fault, generate } from './schedule.ts';
 
 const WIPED_AT = 51_000;
 

@@ -12,6 +12,7 @@ import {
 import { replace, restore } from './restores.ts';
 import { revokeLeases } from './revoked.ts';
 import type { Fault } from './schedule.ts';
+import { compactUnderWatch, staleReads } from './store-lags.ts';
 import { deleteAtElection, fallInTurn, pauseAt, starve } from './traps.ts';
 import { STORE } from './world.ts';
 
@@ -160,9 +161,11 @@ const APPLY: Readonly<Record<Fault['kind'], Apply>> = {
     };
   },
   'watch break': ({ world }) => {
-    world.store.breakWatches('watch: compacted');
+    world.store.breakWatches('watch: the stream ended');
     return undefined;
   },
+  'watch compacted': compactUnderWatch,
+  'stale reads': staleReads,
   'wall jump': (_target, node, { amount }) => {
     node.wallOffset += (amount - 0.5) * 7_200_000;
     return undefined;

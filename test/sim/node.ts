@@ -6,7 +6,6 @@ import { noGuard } from '../../src/fence/guard.ts';
 import type { Exit } from '../../src/loop.ts';
 import type { Policy } from '../../src/policy.ts';
 import { Runtime } from '../../src/runtime.ts';
-import { ClusterStore } from '../../src/store/cluster.ts';
 import { Disk, keptSync } from './disk.ts';
 import { PORT } from './facts.ts';
 import { type GuardProcess, SimGuard } from './guard.ts';
@@ -19,6 +18,7 @@ import { DaemonProcess, SimClock } from './process.ts';
 import { Server } from './server.ts';
 import { StoreClient } from './store-client.ts';
 import type { MemberTags } from './tags.ts';
+import { WatchedStore } from './watched-store.ts';
 import type { Machine, World } from './world.ts';
 
 export const SCOPE = 'demo';
@@ -302,7 +302,7 @@ export class Node implements Machine {
     const policy = new SimPolicy(this.#config, this.disk, say);
     const client = new StoreClient(world, name, process, clock);
     const sync = keptSync(this.disk, clock);
-    const store = new ClusterStore(client, {
+    const store = new WatchedStore(client, {
       namespace: NAMESPACE,
       scope: SCOPE,
       clock,
@@ -310,6 +310,10 @@ export class Node implements Machine {
       before: world.known,
       written: sync,
     });
+    store.onRead = () => {
+      const begun = world.scheduler.now;
+      return ({ revision }) => world.witness.viewed(name, revision, client.writtenBefore(begun));
+    };
     let told: (why: string) => void = () => undefined;
     const guard = new SimGuard({
       world,

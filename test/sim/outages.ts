@@ -2,8 +2,10 @@
  * How long clients wait while nothing changes: a leader that has fallen, that hangs on to its key without a server, or that
  * is cut off from the store must not hold the others up for longer than its lease, a stop and one election.
  */
+
+import type { FaultKind } from './fault-kinds.ts';
 import type { Node } from './node.ts';
-import type { FaultKind, Schedule } from './schedule.ts';
+import type { Schedule } from './schedule.ts';
 import type { Watched } from './watched.ts';
 import { STORE } from './world.ts';
 

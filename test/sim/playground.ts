@@ -18,6 +18,7 @@ const witness: Witness = {
   opened: () => undefined,
   stores: (_name, take) => take(),
   asks: () => undefined,
+  viewed: () => undefined,
   cancelled: () => undefined,
   guardShot: () => undefined,
   startedBroken: (_machine, why) => {

@@ -2,6 +2,16 @@
  * A schedule: everything that makes one run what it is, as plain data. The generator draws one from
  * a seed; shrinking takes things away from it; a file holds it for replay.
  */
+import {
+  ALL,
+  EMPTYING,
+  type FaultKind,
+  KINDS,
+  MIXED,
+  SELDOM,
+  TAGS,
+  type Weighted,
+} from './fault-kinds.ts';
 import { Random } from './random.ts';
 import { barsAnybody, drawTags, type MemberTags, type TagsOfAll, withTags } from './tags.ts';
 
@@ -11,66 +21,6 @@ export interface Timing {
   readonly loop_wait: number;
   readonly retry_timeout: number;
 }
-
-export type FaultKind =
-  | 'kill postmaster'
-  | 'stop postmaster'
-  | 'stop hangs'
-  | 'server hangs'
-  | 'disk hangs'
-  | 'slow disk'
-  | 'daemon crash'
-  | 'kill at promotion'
-  | 'crash at promotion'
-  | 'pause at hand-over'
-  | 'pause at start'
-  | 'pause at promotion'
-  | 'daemon starves'
-  | 'guard crash'
-  | 'guard pause'
-  | 'pause, then cut'
-  | 'daemon pause'
-  | 'daemon restart'
-  | 'machine pause'
-  | 'node crash'
-  | 'disk lost'
-  | 'cut from store'
-  | 'cut to store'
-  | 'cut off store'
-  | 'cut nodes'
-  | 'cut nodes one way'
-  | 'isolate'
-  | 'cut in turn'
-  | 'store outage'
-  | 'store slow'
-  | 'store lossy'
-  | 'store leader'
-  | 'deposed member'
-  | 'no space'
-  | 'watch break'
-  | 'wall jump'
-  | 'delete leader key'
-  | 'delete at election'
-  | 'no room at promotion'
-  | 'scheduled switchover'
-  | 'scheduled restart'
-  | 'switchover'
-  | 'restart'
-  | 'reinitialize'
-  | 'pause'
-  | 'ttl'
-  | 'synchronous mode'
-  | 'store wiped'
-  | 'store restored'
-  | 'store replaced'
-  | 'leases revoked'
-  | 'leaders fall'
-  | 'started by hand'
-  | 'started as a primary'
-  | 'key deleted'
-  | 'waits cancelled'
-  | 'changeover'
-  | 'tags changed';
 
 export interface Fault {
   readonly kind: FaultKind;
@@ -120,124 +70,6 @@ export interface Schedule {
   /** From here on nothing is disturbed any more, virtual ms. */
   readonly quietAt: number;
 }
-
-interface Weighted {
-  readonly kind: FaultKind;
-  readonly weight: number;
-  /** Shortest and longest, in ttl. */
-  readonly lasts: readonly [number, number];
-}
-
-const KINDS: readonly Weighted[] = [
-  { kind: 'kill postmaster', weight: 10, lasts: [0, 0] },
-  { kind: 'stop postmaster', weight: 3, lasts: [0.2, 2] },
-  { kind: 'stop hangs', weight: 3, lasts: [0.5, 3] },
-  { kind: 'slow disk', weight: 4, lasts: [0.5, 2] },
-  { kind: 'server hangs', weight: 4, lasts: [0.3, 4] },
-  { kind: 'disk hangs', weight: 4, lasts: [0.3, 4] },
-  { kind: 'kill at promotion', weight: 3, lasts: [1, 3] },
-  { kind: 'crash at promotion', weight: 3, lasts: [1, 3] },
-  { kind: 'pause at hand-over', weight: 3, lasts: [1, 4] },
-  { kind: 'pause at start', weight: 2, lasts: [2, 4] },
-  { kind: 'pause at promotion', weight: 2, lasts: [1, 4] },
-  { kind: 'daemon starves', weight: 2, lasts: [0.6, 2] },
-  { kind: 'guard crash', weight: 3, lasts: [0, 0] },
-  { kind: 'guard pause', weight: 3, lasts: [0.05, 2] },
-  { kind: 'pause, then cut', weight: 2, lasts: [1.5, 3] },
-  { kind: 'daemon crash', weight: 8, lasts: [0.05, 2] },
-  { kind: 'daemon pause', weight: 5, lasts: [0.1, 2] },
-  { kind: 'daemon restart', weight: 8, lasts: [0.05, 1] },
-  { kind: 'machine pause', weight: 5, lasts: [0.1, 2] },
-  { kind: 'node crash', weight: 10, lasts: [0.2, 2.5] },
-  { kind: 'disk lost', weight: 2, lasts: [0.2, 1] },
-  { kind: 'cut from store', weight: 4, lasts: [0.3, 4] },
-  { kind: 'cut to store', weight: 4, lasts: [0.3, 2] },
-  { kind: 'cut off store', weight: 7, lasts: [0.3, 2] },
-  { kind: 'cut nodes', weight: 6, lasts: [0.2, 2] },
-  { kind: 'cut nodes one way', weight: 4, lasts: [0.2, 2] },
-  { kind: 'isolate', weight: 7, lasts: [0.3, 2] },
-  { kind: 'cut in turn', weight: 3, lasts: [1, 2.5] },
-  { kind: 'store outage', weight: 5, lasts: [0.1, 1.5] },
-  { kind: 'store slow', weight: 4, lasts: [0.3, 1.5] },
-  { kind: 'store lossy', weight: 6, lasts: [0.3, 1.5] },
-  { kind: 'store leader', weight: 5, lasts: [0, 0] },
-  { kind: 'deposed member', weight: 6, lasts: [0.5, 1.5] },
-  { kind: 'no space', weight: 3, lasts: [0.3, 1.5] },
-  { kind: 'watch break', weight: 3, lasts: [0, 0] },
-  { kind: 'wall jump', weight: 3, lasts: [0, 0] },
-  { kind: 'delete leader key', weight: 5, lasts: [0, 0] },
-  { kind: 'delete at election', weight: 3, lasts: [1.5, 4] },
-  { kind: 'no room at promotion', weight: 2, lasts: [1, 4] },
-  { kind: 'scheduled switchover', weight: 3, lasts: [0.2, 2] },
-  { kind: 'scheduled restart', weight: 3, lasts: [0.2, 2] },
-  { kind: 'switchover', weight: 10, lasts: [0, 0] },
-  { kind: 'restart', weight: 3, lasts: [1, 3] },
-  { kind: 'reinitialize', weight: 3, lasts: [1, 3] },
-  { kind: 'pause', weight: 4, lasts: [0.3, 1.5] },
-  { kind: 'ttl', weight: 2, lasts: [0.5, 2] },
-];
-
-/**
- * Drawn by a stream of their own, so that what else happens stays as it was; each with its share of the schedules
- * in asynchronous mode, and in a synchronous one.
- */
-const SELDOM: readonly (Weighted & { readonly share: readonly [number, number] })[] = [
-  { kind: 'synchronous mode', weight: 5, lasts: [0.3, 4], share: [0.008, 0.4] },
-  { kind: 'store wiped', weight: 5, lasts: [1, 4], share: [0.01, 0.1] },
-  { kind: 'key deleted', weight: 5, lasts: [0, 0], share: [0.03, 0.3] },
-  { kind: 'waits cancelled', weight: 5, lasts: [0.2, 1], share: [0, 0.4] },
-  { kind: 'store restored', weight: 5, lasts: [0.1, 4], share: [0.02, 0.1] },
-  { kind: 'store replaced', weight: 5, lasts: [0.1, 4], share: [0.01, 0.05] },
-  { kind: 'leases revoked', weight: 5, lasts: [1, 2], share: [0.06, 0.1] },
-  { kind: 'leaders fall', weight: 5, lasts: [3, 5], share: [0.05, 0.1] },
-  { kind: 'started by hand', weight: 5, lasts: [0.5, 3], share: [0.05, 0.05] },
-];
-
-/** Only where members have tags. */
-const TAGS: Weighted = { kind: 'tags changed', weight: 5, lasts: [0, 0] };
-
-/** The store may not know the cluster afterwards. */
-const EMPTYING: readonly FaultKind[] = ['store wiped', 'store restored', 'store replaced'];
-
-/** A member runs Patroni for a while. */
-const CHANGEOVER: Weighted = { kind: 'changeover', weight: 15, lasts: [3, 12] };
-
-/**
- * What a cluster goes through in which members change over, one after the other. A Patroni that stands still, or that
- * nobody looks after, writes on beside the next leader: that is its own affair.
- */
-const MIXED: ReadonlySet<FaultKind> = new Set<FaultKind>([
-  'changeover',
-  'cut nodes',
-  'cut off store',
-  'daemon restart',
-  'isolate',
-  'kill postmaster',
-  'node crash',
-  'pause',
-  'reinitialize',
-  'restart',
-  'scheduled switchover',
-  'slow disk',
-  'store leader',
-  'store outage',
-  'store slow',
-  'switchover',
-  'watch break',
-]);
-
-/**
- * What docs/operations.md warns of: a standby takes writes beside its leader, on the same timeline. Only where it is asked
- * for: if the leader falls before both were compared, nobody can tell (br1-75).
- */
-const AS_PRIMARY: Weighted = { kind: 'started as a primary', weight: 5, lasts: [0.5, 3] };
-
-const DRAWN: readonly Weighted[] = [...KINDS, ...SELDOM, TAGS, CHANGEOVER];
-const ALL: readonly Weighted[] = [...DRAWN, AS_PRIMARY];
-
-export const FAULT_KINDS: readonly FaultKind[] = ALL.map(({ kind }) => kind);
-/** What happens without being asked for. */
-export const USUAL_KINDS: readonly FaultKind[] = DRAWN.map(({ kind }) => kind);
 
 const TIMINGS: readonly (Timing & { readonly weight: number })[] = [
   { ttl: 10, loop_wait: 3, retry_timeout: 3, weight: 5 },

@@ -6,7 +6,7 @@ import { execa } from 'execa';
 import { afterAll, describe, expect, it } from 'vitest';
 import { readLedger } from '../../scripts/sim/ledger.ts';
 import { ROOT } from './broken/variant.ts';
-import { USUAL_KINDS } from './schedule.ts';
+import { USUAL_KINDS } from './fault-kinds.ts';
 
 const SCHEDULES = Number(process.env.TENURE_SIM_SCHEDULES ?? 10_000);
 

@@ -22,6 +22,10 @@ export class StoreWeather {
   lateRate = 0.3;
   /** Nodes whose next keep-alives are answered by the member that has just lost its leadership. */
   readonly deposed = new Map<string, number>();
+  /** Nodes that may read from a member that lags, and by how many writes. */
+  readonly behind = new Map<string, number>();
+  /** Nodes whose watch tells nothing. */
+  readonly unwatched = new Set<string>();
 }
 
 interface Written {
@@ -34,6 +38,11 @@ interface Written {
 
 /** Before a read that got no answer is sent to another endpoint, ms. */
 const ATTEMPT_MS = 700;
+
+/** Before one is sent again whose answer was from the past, as in `store/endpoints.ts`, ms. */
+const PAUSE_MS = { first: 50, last: 400 };
+
+type Answer<T> = { readonly value: T } | { readonly error: unknown };
 
 /** Writes that a look may still not know, and those before them: the last few are enough. */
 const WRITES_KEPT = 100;
@@ -69,11 +78,11 @@ export class StoreClient extends MemoryCalls {
     onChange: (changes: readonly Change[]) => void,
     onGap: (why: string) => void,
   ): { stop(): void } {
-    const { network, store, scheduler } = this.#world;
+    const { network, store, scheduler, weather } = this.#world;
     let missed = false;
     let stopped = false;
     const tell = (call: () => void): void => {
-      if (stopped || !this.#process.alive) return;
+      if (stopped || !this.#process.alive || weather.unwatched.has(this.#node)) return;
       if (!this.#reachable() || !network.open(STORE, this.#node)) {
         missed = true;
         return;
@@ -110,31 +119,48 @@ export class StoreClient extends MemoryCalls {
   }
 
   protected call<T extends Header>(call: Call<T>): Promise<T> {
-    const { name, options } = call;
-    const repeatable = call.kind !== 'write';
+    const { name, kind, options } = call;
+    const repeatable = kind !== 'write';
     if (options.timeoutMs <= 0)
       return Promise.reject(new StoreUnavailable(`${name}: no time left`, false));
     return new Promise((resolve, reject) => {
       let settled = false;
       let sent = false;
+      let why = 'no answer in time';
+      let pauseMs = PAUSE_MS.first;
       let cancelNext = (): void => undefined;
-      const settle = (end: () => void): void => {
-        if (settled) return;
+      const settle = (answer: Answer<T>): void => {
         settled = true;
         cancel();
         cancelNext();
-        end();
+        if ('error' in answer) reject(answer.error);
+        else resolve(answer.value);
       };
-      const cancel = this.#clock.after(options.timeoutMs, () =>
-        settle(() =>
-          reject(new StoreUnavailable(`${name}: no answer in time`, sent && !repeatable)),
-        ),
-      );
-      const attempt = (): void => {
+      const giveUp = (): void =>
+        settle({ error: new StoreUnavailable(`${name}: ${why}`, sent && !repeatable) });
+      const cancel = this.#clock.after(options.timeoutMs, giveUp);
+      const refuse = (refusal: string): void => {
+        why = refusal;
+        this.#histories.failed(0, kind, options);
+        cancelNext();
+        if (repeatable) cancelNext = this.#clock.after(pauseMs, attempt);
+        else giveUp();
+        pauseMs = Math.min(2 * pauseMs, PAUSE_MS.last);
+      };
+      const hear = (answer: Answer<T>, history: number): void => {
         if (settled) return;
+        if ('error' in answer) {
+          settle(answer);
+          return;
+        }
+        const refusal = this.#histories.refusal(answer.value, kind, options);
+        if (refusal === null) settle({ value: this.#accept(call, answer.value, history) });
+        else refuse(refusal);
+      };
+      const attempt = (): void => {
         if (repeatable && options.timeoutMs > ATTEMPT_MS)
           cancelNext = this.#clock.after(ATTEMPT_MS, attempt);
-        sent = this.#attempt(call, settle, resolve, reject) || sent;
+        sent = this.#attempt(call, hear) || sent;
       };
       attempt();
     });
@@ -143,17 +169,16 @@ export class StoreClient extends MemoryCalls {
   /** False when the request certainly never reaches the store. */
   #attempt<T extends Header>(
     call: Call<T>,
-    settle: (end: () => void) => void,
-    resolve: (answer: T) => void,
-    reject: (error: unknown) => void,
+    hear: (answer: Answer<T>, history: number) => void,
   ): boolean {
+    const history = this.store.histories;
     const { network, weather, scheduler } = this.#world;
     const refused = weather.outage && this.#chance.chance(0.5);
     if (refused || !network.open(this.#node, STORE)) {
       if (call.kind === 'write') {
         // A connection that cannot be made is known not to have carried anything.
         this.#clock.after(Math.min(call.options.timeoutMs, 50), () =>
-          settle(() => reject(new StoreUnavailable(`${call.name}: no connection`, false))),
+          hear({ error: new StoreUnavailable(`${call.name}: no connection`, false) }, history),
         );
       }
       return false;
@@ -161,21 +186,13 @@ export class StoreClient extends MemoryCalls {
     const lost = this.#chance.chance(weather.lossRate);
     if (lost && !this.#chance.chance(weather.lateRate)) return true;
     const wayMs = network.latency() + (lost ? this.#chance.between(500, 6000) : 0);
-    const history = this.store.histories;
     scheduler.after(wayMs, () => {
       // Connections end with the servers.
       if (weather.outage || this.store.histories !== history) return;
       const answer = this.#take(call);
       if (this.#chance.chance(weather.lossRate)) return;
       const send = (): void =>
-        network.send(STORE, this.#node, () =>
-          this.#process.deliver(() =>
-            settle(() => {
-              if ('error' in answer) reject(answer.error);
-              else this.#accept(call, answer.value, history, resolve, reject);
-            }),
-          ),
-        );
+        network.send(STORE, this.#node, () => this.#process.deliver(() => hear(answer, history)));
       const laterMs = this.#chance.between(0, weather.slowMs);
       if (laterMs === 0) send();
       else scheduler.after(laterMs, send);
@@ -183,19 +200,26 @@ export class StoreClient extends MemoryCalls {
     return true;
   }
 
-  #take<T extends Header>(call: Call<T>): { readonly value: T } | { readonly error: unknown } {
+  #take<T extends Header>(call: Call<T>): Answer<T> {
     const { weather, scheduler, witness } = this.#world;
     const { revision } = this.store.header();
     const take = (): T =>
       call.kind === 'write' ? witness.stores(this.#node, call.take) : call.take();
     try {
-      return { value: this.#deposed(call, weather.deposed.get(this.#node) ?? 0) ?? take() };
+      const deposed = this.#deposed(call, weather.deposed.get(this.#node) ?? 0);
+      return { value: deposed ?? this.#stale(call) ?? take() };
     } catch (error) {
       return { error };
     } finally {
       // Watchers are told by microtasks, which must have run before time passes.
       if (this.store.header().revision !== revision) scheduler.entered = true;
     }
+  }
+
+  #stale<T extends Header>({ lagging }: Call<T>): T | null {
+    const writes = this.#world.weather.behind.get(this.#node);
+    if (writes === undefined || lagging === undefined) return null;
+    return this.#chance.chance(0.5) ? lagging(writes) : null;
   }
 
   /** Only what is answered without raft: a member that lost its leadership cannot serve a read. */
@@ -206,24 +230,12 @@ export class StoreClient extends MemoryCalls {
     return this.#histories.refusal(answer, kind, options) === null ? answer : null;
   }
 
-  #accept<T extends Header>(
-    { name, kind, options }: Call<T>,
-    answer: T,
-    history: number,
-    resolve: (answer: T) => void,
-    reject: (error: unknown) => void,
-  ): void {
-    const refusal = this.#histories.refusal(answer, kind, options);
-    if (refusal !== null) {
-      this.#histories.failed(0, kind, options);
-      reject(new StoreUnavailable(`${name}: ${refusal}`, kind === 'write'));
-      return;
-    }
+  #accept<T extends Header>({ kind }: Call<T>, answer: T, history: number): T {
     if (kind === 'write' && 'succeeded' in answer && answer.succeeded === true) {
       this.#written.push({ revision: answer.revision, at: this.#world.scheduler.now, history });
       if (this.#written.length > WRITES_KEPT) this.#written.shift();
     }
     const { clusterId } = this.#histories.header(answer);
-    resolve(clusterId === answer.clusterId ? answer : { ...answer, clusterId });
+    return clusterId === answer.clusterId ? answer : { ...answer, clusterId };
   }
 }

@@ -56,6 +56,8 @@ export interface Witness {
   stores<T>(name: string, take: () => T): T;
   /** A member asks the others how far they are. */
   asks(name: string): void;
+  /** A member has a view of this revision; `written`: that of the last own write that it has to show (S3). */
+  viewed(name: string, revision: number, written: number): void;
   decided(machine: Machine, decision: Decision, observation: Observation): void;
   said(machine: Machine, level: string, text: string): void;
   /** Anything else worth a line in the timeline. */

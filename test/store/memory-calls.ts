@@ -25,8 +25,8 @@ export interface Call<T extends Header> {
   readonly take: () => T;
   /** What a member answers that lost its leadership in a later term; without it none does. */
   readonly deposed?: (term: number) => T;
-  /** What a member answers that lags one write behind. */
-  readonly lagging?: () => T;
+  /** What a member answers that lags so many writes behind. */
+  readonly lagging?: (writes: number) => T;
 }
 
 type Reads = Header & { readonly succeeded: boolean; readonly reads: readonly (KeyValue | null)[] };
@@ -54,7 +54,7 @@ export abstract class MemoryCalls implements KeyValueStore {
       options,
       take: () => within(this.store.now()),
       deposed: (raftTerm) => ({ ...within(this.store.past(1)), raftTerm }),
-      lagging: () => within(this.store.past(1)),
+      lagging: (writes) => within(this.store.past(writes)),
     });
   }
 

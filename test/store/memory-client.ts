@@ -95,7 +95,7 @@ export class MemoryClient extends MemoryCalls {
 
   #first<T extends Header>(fault: Fault | null, call: Call<T>): T | null {
     if (fault === 'deposed member') return call.deposed?.(this.store.raftTerm - 1) ?? null;
-    if (fault === 'lagging member') return call.lagging?.() ?? null;
+    if (fault === 'lagging member') return call.lagging?.(1) ?? null;
     return null;
   }
 

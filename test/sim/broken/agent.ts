@@ -269,4 +269,18 @@ export const agentVariants: readonly Variant[] = [
       },
     ],
   },
+  {
+    name: 'any-revision',
+    what: 'an answer is believed though it is older than what this node has written (S3)',
+    within: 50,
+    kinds: ['stale reads', 'switchover', 'node crash'],
+    edits: [
+      {
+        file: 'src/store/histories.ts',
+        find: "if (kind !== 'read' || revision >= known) return null;",
+        replace: 'return null;',
+      },
+      { file: 'src/store/calls.ts', find: 'answer.revision >= needed', replace: 'true' },
+    ],
+  },
 ];

@@ -1,5 +1,5 @@
 /** Breaks in what becomes of a leader that runs and serves nobody (rule F2; field D67). */
-import type { FaultKind } from '../schedule.ts';
+import type { FaultKind } from '../fault-kinds.ts';
 import type { Variant } from './variant.ts';
 
 const server: readonly FaultKind[] = ['server hangs', 'kill postmaster'];

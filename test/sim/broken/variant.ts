@@ -3,7 +3,8 @@ import { readFileSync } from 'node:fs';
 import { registerHooks } from 'node:module';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import type { FaultKind, Modes } from '../schedule.ts';
+import type { FaultKind } from '../fault-kinds.ts';
+import type { Modes } from '../schedule.ts';
 
 export interface Edit {
   /** From the root of the repository. */
