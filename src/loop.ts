@@ -364,6 +364,8 @@ export class Loop {
     if ((exit !== null && exit.code !== 0) || !observation.cluster.known) return;
     try {
       await this.#options.publisher.publish(observation);
+      // There may have been nothing to write, or no lease to write it with.
+      if (observation.cluster.value.full) return;
       if (this.#refused !== '') this.#options.log('info', 'the store takes writes again');
       this.#refused = '';
     } catch (error) {

@@ -195,6 +195,12 @@ it('a full store that cannot be read any more is not said to take writes again',
   expect(await logged(3)).toContain('info: the store takes writes again');
 });
 
+it('nor is one to which nothing was written since', async () => {
+  const seen = given.replica({ cluster: given.known(given.cluster({ full: true })) });
+  const { logged } = await play(seen, { store: ['full'], ticks: 2 });
+  expect(logged.filter((line) => line.includes('the store takes'))).toHaveLength(1);
+});
+
 it('a standby without a free slot follows the new leader all the same', async () => {
   const alone = given.standbySql('n1', { walReceiver: null, slots: [] });
   const seen = given.replica({ postgres: given.running(alone) });
