@@ -255,20 +255,20 @@ export class Daemon {
 
   /** What requests over REST may do. */
   #operator(): Operator {
-    const { requests, status } = this.#runtime;
     return {
       clock: this.#clock,
       store: this.#store,
       peers: this.#peers,
-      requests,
-      snapshot: () => status.snapshot(),
-      onChange: (listener) => status.onChange(listener),
+      requests: this.#runtime.requests,
+      snapshot: () => this.#runtime.status.snapshot(),
+      onChange: (listener) => this.#runtime.status.onChange(listener),
       hint: (why) => this.#runtime.hint(why),
       checkConfig: (before, after, { members }) => {
         const patroni = members.filter((member) => member.tenure === null && member.leaseId);
         const names = patroni.map(({ name }) => name).filter((name) => name !== this.#config.name);
         return dynamicFaults(before, after, names);
       },
+      settingsBy: (config) => this.#policy.by(config).settings,
       plainConfig: plainly,
       lastConfig: () => this.#policy.seenConfig,
       agree: (request) => this.#runtime.failsafe.agree(request),

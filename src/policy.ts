@@ -89,6 +89,13 @@ export class Policy implements PolicySource {
     }
   }
 
+  /** What would be in force with this `/config`; changes nothing. */
+  by(dynamic: Tree | null): Effective {
+    return effectiveSettings(this.#config, dynamic, {
+      allMembersRunTenure: this.#allMembersRunTenure,
+    });
+  }
+
   /** A new local file (SIGHUP). */
   reload(config: Config): void {
     this.#config = config;
@@ -139,9 +146,7 @@ export class Policy implements PolicySource {
 
   #apply(): boolean {
     const before = JSON.stringify([this.#settings, this.#server]);
-    const effective = effectiveSettings(this.#config, this.#dynamic, {
-      allMembersRunTenure: this.#allMembersRunTenure,
-    });
+    const effective = this.by(this.#dynamic);
     for (const warning of effective.warnings) {
       if (!this.#warned.has(warning)) this.#log('warning', warning);
       this.#warned.add(warning);

@@ -36,6 +36,13 @@ it('begins with the bootstrap section, then with what etcd had in an earlier lif
   expect(said).toEqual([]);
 });
 
+it('tells what a configuration would mean, without putting it in force', () => {
+  const policy = node().open();
+  const values = { pause: true, synchronous_mode: true, standby_cluster: { host: null } };
+  expect(policy.by(values).settings).toMatchObject({ paused: true, synchronousMode: 'on' });
+  expect(policy.settings).toMatchObject({ paused: false, synchronousMode: 'off' });
+});
+
 it('says so when the copy cannot be read, and does without it', async () => {
   const { open, said, cache } = node();
   for (const garbage of ['{"ttl": 4', '[40]']) {

@@ -7,7 +7,6 @@ import type {
   RequestAnswer,
   ScheduledRestart,
 } from '../core/model.ts';
-import { modesOf } from '../core/modes.ts';
 import type { Settings } from '../core/settings.ts';
 import type { Snapshot } from '../status.ts';
 import type { Store } from '../store/store.ts';
@@ -56,6 +55,8 @@ export interface Operator {
   readonly hint: (why: string) => void;
   /** What `/config` said when this daemon last saw one; null: it never has. */
   readonly lastConfig: () => Readonly<Record<string, unknown>> | null;
+  /** What is in force here once this `/config` has been seen. */
+  readonly settingsBy: (config: Readonly<Record<string, unknown>>) => Settings;
   /** One line for each value of a new `/config` that cannot be used. */
   readonly checkConfig: (
     before: Readonly<Record<string, unknown>>,
@@ -81,12 +82,13 @@ export interface Operator {
 }
 
 /**
- * A script may ask right after it has changed a mode, before this daemon's next look.
+ * A script may ask right after it has changed `/config`, before this daemon's next look.
  * @param cluster null: the store could not be read, and that look has to do
  */
-export function settingsNow({ snapshot }: Operator, cluster: ClusterView | null): Settings {
-  const { settings } = snapshot();
-  return cluster?.config.kind === 'valid' ? { ...settings, ...modesOf(cluster) } : settings;
+export function settingsNow(operator: Operator, cluster: ClusterView | null): Settings {
+  return cluster?.config.kind === 'valid'
+    ? operator.settingsBy(cluster.config.values)
+    : operator.snapshot().settings;
 }
 
 /** What is sent back. */

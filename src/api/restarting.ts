@@ -1,4 +1,5 @@
 /** `POST /restart`, `DELETE /restart`, `POST /reinitialize`, `POST /reload` (C-3.6): for this node alone. */
+import { within } from '../clock.ts';
 import type { RestartFilter } from '../core/model.ts';
 import { textOf } from '../core/text.ts';
 import { type Operator, type Reply, reply, settingsNow, withReason } from './operator.ts';
@@ -10,6 +11,8 @@ type Fields = Readonly<Record<string, unknown>>;
 const BEFORE_START_MS = 135_000;
 /** For the loop to decide about a reinitialization: cancelled work has to end first, ms. */
 const DECISION_MS = 60_000;
+/** For the store to say whether the cluster is paused: a restart needs it for nothing else, ms. */
+const STORE_MS = 1000;
 const ROLES = ['primary', 'standby_leader', 'replica'] as const;
 
 interface Wish {
@@ -19,13 +22,10 @@ interface Wish {
 }
 
 export async function restart(operator: Operator, fields: Fields): Promise<Reply> {
-  if ('schedule' in fields) {
-    const cluster = await operator.store.read().catch(() => null);
-    if (settingsNow(operator, cluster).paused)
-      return reply(500, "Can't schedule restart in the paused state");
-  }
-  const { settings, postgres } = operator.snapshot();
   const wish = parseWish(fields, operator.clock.wall().getTime());
+  if ('schedule' in fields && (await isPausedNow(operator)))
+    return reply(500, "Can't schedule restart in the paused state");
+  const { settings, postgres } = operator.snapshot();
   if ('status' in wish) return wish;
   const { filter, timeoutMs, at } = wish;
   if (at === null) {
@@ -38,6 +38,11 @@ export async function restart(operator: Operator, fields: Fields): Promise<Reply
   return accepted
     ? reply(202, 'Restart scheduled')
     : reply(409, 'Another restart is already scheduled');
+}
+
+async function isPausedNow(operator: Operator): Promise<boolean> {
+  const read = within(operator.clock, STORE_MS, 'reading the store', operator.store.read());
+  return settingsNow(operator, await read.catch(() => null)).paused;
 }
 
 async function submit(

@@ -1,7 +1,8 @@
 /** The members as `list` and `topology` show them (C-7.1). */
 import { type ClusterBody, clusterBody, type MemberBody } from '../api/cluster-body.ts';
+import { isPaused } from '../core/cluster.ts';
 import type { ClusterView } from '../core/model.ts';
-import { modesOf } from '../core/modes.ts';
+import { asksForStandbyCluster, synchronousModeOf } from '../core/settings.ts';
 import { type Format, printRows, yamlText } from './formats.ts';
 import type { Session, Terminal } from './session.ts';
 import type { Column } from './table.ts';
@@ -33,8 +34,11 @@ const POSTGRES_PORT = 5432;
 const LONGEST_REASON = 50;
 
 function bodyOf(scope: string, view: ClusterView): ClusterBody {
-  const { paused, ...settings } = modesOf(view);
-  return clusterBody({ scope, paused, settings }, view);
+  const values = view.config.kind === 'valid' ? view.config.values : {};
+  const standbyCluster = asksForStandbyCluster(values.standby_cluster);
+  const synchronousMode = standbyCluster ? 'off' : synchronousModeOf(values.synchronous_mode);
+  const settings = { synchronousMode, standbyCluster } as const;
+  return clusterBody({ scope, paused: isPaused(view), settings }, view);
 }
 
 export function printMembers(

@@ -5,6 +5,7 @@ import { type ApiOptions, startApi } from '../../src/api/server.ts';
 import { RealClock } from '../../src/clock.ts';
 import { plainly } from '../../src/config/index.ts';
 import type { ClusterView, PeerFacts, RequestAnswer } from '../../src/core/model.ts';
+import { synchronousModeOf } from '../../src/core/settings.ts';
 import { Requests } from '../../src/requests.ts';
 import type { Snapshot } from '../../src/status.ts';
 import type { NewFailover } from '../../src/store/store.ts';
@@ -29,7 +30,7 @@ export class Scene {
   faults: readonly string[] = [];
   lastConfig: ReturnType<Operator['lastConfig']> = null;
   free = true;
-  /** The store cannot be read. */
+  /** The store answers no read. */
   away = false;
   /** Why the store takes no configuration; null: it does. */
   unwritable: string | null = null;
@@ -65,10 +66,7 @@ export class Scene {
     return {
       clock: new RealClock(),
       store: {
-        read: async () => {
-          if (this.away) throw new Error('no answer in time');
-          return this.view;
-        },
+        read: async () => (this.away ? new Promise(() => undefined) : this.view),
         writeFailover: async (request) => {
           if (!this.free) return false;
           this.written.push(request);
@@ -102,6 +100,11 @@ export class Scene {
       },
       hint: () => undefined,
       checkConfig: () => this.faults,
+      settingsBy: (config) => ({
+        ...this.snapshot.settings,
+        paused: config.pause === true,
+        synchronousMode: synchronousModeOf(config.synchronous_mode),
+      }),
       plainConfig: plainly,
       lastConfig: () => this.lastConfig,
       agree: async (request) => {
