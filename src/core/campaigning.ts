@@ -1,8 +1,10 @@
 /** Nobody holds the leader key (contract 5.9; rules S1, S6, F3, F4; field D13, D20, D26). */
+
 import type { Candidacy } from './candidacy.ts';
 import { candidacy } from './candidates.ts';
 import { nextTimeline } from './claims.ts';
 import { awaitMembers, awaitUnheard, restoreInitialize, wipedStore } from './emptied-store.ts';
+import { wasBlind } from './former-members.ts';
 import { clusterTimeline } from './history.ts';
 import { beforePromotion } from './inheriting.ts';
 import { validHandover } from './last-leader.ts';
@@ -217,7 +219,7 @@ export function ownCandidacy(s: Situation): Candidacy | null {
     requested: seen.settings.paused ? requestedInPause(cluster) : requestedFailover(cluster),
     leaderlessMs: leaderlessMs(s),
     memberMs: seen.memory.memberSince === null ? 0 : seen.now - seen.memory.memberSince,
-    wasBlind: seen.now < seen.memory.members.keptUntil,
+    wasBlind: wasBlind(seen.memory.members, seen.now, seen.settings.ttlMs),
     promotedHere: seen.memory.promotedHere,
     watchdogFailure: seen.watchdogFailure,
   });

@@ -56,7 +56,9 @@ export function neverLeads(
 ): boolean {
   if (facts.watchdogFailed || tags.nofailover || tags.failoverPriority <= 0) return true;
   const here = s.cluster.members.some((member) => member.name === name);
-  return !here && Math.min(s.leaderlessMs, s.memberMs) > s.settings.ttlMs;
+  // This node may have stood still for almost a ttl of that time, and kept its own key (simulator, test-62276).
+  const patienceMs = (s.wasBlind ? 2 : 1) * s.settings.ttlMs;
+  return !here && Math.min(s.leaderlessMs, s.memberMs) > patienceMs;
 }
 
 /**

@@ -30,8 +30,7 @@ export function rememberMembers(
 ): FormerMembers {
   if (!cluster.known) return before;
   const present = addresses(cluster.value, before.urls);
-  const wasBlind = now - (before.readAt ?? now) >= ttlMs / 2;
-  const keptUntil = wasBlind ? now + ttlMs : before.keptUntil;
+  const keptUntil = isUnread(before, now, ttlMs) ? now + ttlMs : before.keptUntil;
   const kept = now < keptUntil || isEmptied(cluster.value);
   const urls = kept ? { ...before.urls, ...present } : present;
   // Where the key went before this daemon began, `tenure/elected` says whose it was (simulator, b2-4-786).
@@ -41,6 +40,16 @@ export function rememberMembers(
   const leader = apiUrl === undefined ? before.leader : { name, apiUrl };
   const led = cluster.value.leader === null ? before.led : present;
   return { urls, leader, led, readAt: now, keptUntil };
+}
+
+/** For so long that leases may have ended. */
+function isUnread({ readAt }: FormerMembers, now: number, ttlMs: number): boolean {
+  return now - (readAt ?? now) >= ttlMs / 2;
+}
+
+/** This node saw nothing of the store for long, less than a ttl ago: also by standing still in its present look. */
+export function wasBlind(members: FormerMembers, now: number, ttlMs: number): boolean {
+  return now < members.keptUntil || isUnread(members, now, ttlMs);
 }
 
 /** Of those whose keys are there; `known` itself while they are the same, as at almost every look. */

@@ -48,7 +48,45 @@ const promised = (promisedTo: string, handover: Handover | null = null): Observa
     peers: [{ ...given.peer('n3', 5000), told: { promisedTo } }],
   });
 
+/** n4 has more and no key, and nobody has led for so long. */
+const keyless = (leaderlessMs: number, read: Partial<typeof NO_MEMBERS>): Observation => ({
+  ...ahead(0),
+  peers: [given.peer('n4', 5001)],
+  memory: given.memory({
+    leaderlessSince: given.NOW - leaderlessMs,
+    members: { ...NO_MEMBERS, readAt: given.NOW, ...read },
+  }),
+});
+
 const cases: readonly Case[] = [
+  {
+    given: 'a member that has more, and was seen without a key for a ttl',
+    observation: keyless(ttlMs + 1, {}),
+    rule: 'campaign.race',
+    steps: ['campaign', 'startJob'],
+    because: 'it cannot take the leader key either',
+  },
+  {
+    given: 'the same, where this node has stood still in its look',
+    observation: keyless(ttlMs + 1, { readAt: given.NOW - ttlMs / 2 }),
+    rule: 'campaign.race',
+    steps: [],
+    because: 'nobody has waited for it (simulator, test-62276)',
+  },
+  {
+    given: 'the same, where this node stood still before its look',
+    observation: keyless(ttlMs + 1, { keptUntil: given.NOW + 1000 }),
+    rule: 'campaign.race',
+    steps: [],
+    because: 'nobody has waited for it',
+  },
+  {
+    given: 'the same after twice ttl',
+    observation: keyless(2 * ttlMs + 1, { keptUntil: given.NOW + 1000 }),
+    rule: 'campaign.race',
+    steps: ['campaign', 'startJob'],
+    because: 'a node whose every look is slow must not wait for ever',
+  },
   {
     given:
       'a member that has more and has not read the store for long, as this one until a moment ago',
