@@ -7,6 +7,7 @@ import { whyLeftOut } from '../core/left-out.ts';
 import { primaryWithoutDaemon } from '../core/live-primary.ts';
 import type { ClusterView, FailoverRequest, Member, PeerFacts } from '../core/model.ts';
 import { isOver } from '../core/requested.ts';
+import type { Settings } from '../core/settings.ts';
 import { isSynchronous } from '../core/vouching.ts';
 import { type Action, awaitLeader } from './awaiting.ts';
 import { type Operator, type Reply, reply, settingsNow, withReason } from './operator.ts';
@@ -30,10 +31,11 @@ export async function handOver(
   fields: Fields,
 ): Promise<Reply> {
   const cluster = await operator.store.read();
-  const wish = validated(operator, cluster, requested, fields);
+  const settings = settingsNow(operator, cluster);
+  const wish = validated(operator, settings, requested, fields);
   if ('status' in wish) return wish;
   if (wish.scheduledAt === null) {
-    const refusal = await refusedNow(operator, cluster, wish);
+    const refusal = await refusedNow(operator, cluster, settings, wish);
     if (refusal !== null) return refusal;
   }
   const title = titled(wish.action);
@@ -70,11 +72,10 @@ export function titled(action: Action): string {
 /** Steps 1 to 6 of C-3.7. */
 function validated(
   operator: Operator,
-  cluster: ClusterView,
+  { paused }: Settings,
   requested: Action,
   fields: Fields,
 ): Wish | Reply {
-  const { paused } = settingsNow(operator, cluster);
   const leader = textOf(fields.leader);
   const candidate = textOf(fields.candidate) ?? textOf(fields.member);
   const at = fields.scheduled_at;
@@ -107,12 +108,12 @@ function textOf(value: unknown): string | null {
 async function refusedNow(
   operator: Operator,
   cluster: ClusterView,
+  settings: Settings,
   wish: Wish,
 ): Promise<Reply | null> {
   const { action, leader, candidate } = wish;
   if (leader !== null && cluster.leader?.name !== leader)
     return reply(412, 'leader name does not match');
-  const settings = settingsNow(operator, cluster);
   const { synchronousMode } = settings;
   const synchronous = synchronousMode !== 'off';
   if (candidate !== null) {
@@ -123,7 +124,7 @@ async function refusedNow(
       return reply(412, 'candidate does not exists');
     const vacant = cluster.leader === null && cluster.handover === null;
     const leftOut = vacant ? whyLeftOut(candidate, settings, cluster) : null;
-    const alive = vacant ? livingPrimary(operator, cluster, candidate) : null;
+    const alive = vacant && settings.paused ? livingPrimary(operator, cluster, candidate) : null;
     const why = leftOut ?? alive;
     if (why !== null) return reply(412, `${action} is not possible: ${why}`);
   }
@@ -138,7 +139,7 @@ async function refusedNow(
       : 'cluster does not have members except leader';
     return reply(412, `${action} is not possible: ${why}`);
   }
-  const problems = await problemsOf(operator, cluster, members, wish);
+  const problems = await problemsOf(operator, cluster, settings, members, wish);
   if (problems.length < members.length) return null;
   return withReason(
     412,
@@ -150,8 +151,7 @@ async function refusedNow(
 /** Only the candidate itself knows; tenurectl and the documentation ask it. */
 function livingPrimary(operator: Operator, cluster: ClusterView, candidate: string): string | null {
   const { name, postgres } = operator.snapshot();
-  const { paused } = settingsNow(operator, cluster);
-  if (!paused || name !== candidate || !postgres?.sql.known) return null;
+  if (name !== candidate || !postgres?.sql.known) return null;
   return primaryWithoutDaemon(postgres.sql.value, cluster);
 }
 
@@ -159,13 +159,13 @@ function livingPrimary(operator: Operator, cluster: ClusterView, candidate: stri
 async function problemsOf(
   operator: Operator,
   cluster: ClusterView,
+  settings: Settings,
   members: readonly Member[],
   { leader }: Wish,
 ): Promise<readonly string[]> {
   const current = cluster.members.filter(({ name }) => name === cluster.leader?.name);
   const answers = await operator.peers.ask([...members, ...current], PEER_MS);
   const from = positionOf(cluster, answers);
-  const settings = settingsNow(operator, cluster);
   return members.flatMap((member) => {
     const manual = leader === null;
     const problem = candidateProblem(member, answers, from, cluster, settings, manual);
