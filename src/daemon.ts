@@ -1,5 +1,4 @@
 /** The composition root: the configuration, and from it the real store, server and REST around the agent. */
-import { isDeepStrictEqual } from 'node:util';
 import { memberAddresses } from './api/access.ts';
 import { ApiListenError } from './api/errors.ts';
 import type { Operator } from './api/operator.ts';
@@ -10,18 +9,16 @@ import {
   apiUrl,
   type Config,
   dynamicFaults,
-  expiring,
   notInForce,
   plainly,
   postgresOptions,
   readTls,
   refuseAnotherNode,
   restOptions,
-  type TlsInForce,
   watchdogOptions,
 } from './config/index.ts';
 import type { Settings } from './core/settings.ts';
-import { warnDaily } from './daily.ts';
+import { Credentials } from './credentials.ts';
 import { endEarlier, recordDaemon } from './earlier.ts';
 import { GuardError, noGuard } from './fence/guard.ts';
 import { GuardKeeper } from './fence/guard-keeper.ts';
@@ -32,7 +29,6 @@ import { Journal } from './journal.ts';
 import { HeardAddresses } from './lookup.ts';
 import type { Exit } from './loop.ts';
 import { Measures } from './measures.ts';
-import { type Access, accessOf, memberFiles } from './member-access.ts';
 import { HttpPeers } from './peers.ts';
 import { Policy } from './policy.ts';
 import { Callbacks } from './postgres/callbacks.ts';
@@ -42,13 +38,10 @@ import type { Log } from './postgres/options.ts';
 import { toolCounts } from './postgres/run.ts';
 import { localScripts } from './postgres/scripts.ts';
 import type { ToolName } from './postgres/tools.ts';
-import { RenewedFiles } from './renewed-files.ts';
 import { Runtime, type Say } from './runtime.ts';
 import { ClusterStore } from './store/cluster.ts';
 import { EtcdKeyValueStore, type EtcdOptions } from './store/etcd.ts';
 
-/** For an answer of our own, ms. */
-const OURSELVES_MS = 2000;
 /** For the copy of `/config` to be written, ms. */
 const CACHE_MS = 1000;
 
@@ -65,24 +58,10 @@ export class Daemon {
   readonly #measures = new Measures(toolCounts);
   readonly #clock: Clock = new RealClock((ms) => this.#measures.lateness.observe(ms));
   readonly #heard = new HeardAddresses(this.#clock);
-  readonly #peers = new HttpPeers(() => this.#access.peers);
-  readonly #storeFiles = new RenewedFiles({
-    clock: this.#clock,
-    files: () => {
-      const { cacert, cert, key } = this.#local.etcd3;
-      return [cacert, cert, key].filter((file) => file !== undefined);
-    },
-    renew: async () => this.#renewStore(readTls(this.#local)),
-  });
-  readonly #memberFiles = new RenewedFiles({
-    clock: this.#clock,
-    files: () => memberFiles(this.#local),
-    renew: async () => this.#renewMembers(readTls(this.#local)),
-  });
+  readonly #credentials: Credentials;
+  readonly #peers = new HttpPeers(() => this.#credentials.access.peers);
   /** The local file in force; {@link #config} is that of the start. */
   #local: Config;
-  #tls: TlsInForce;
-  #access: Access;
   #api: ApiServer | null = null;
 
   /** @throws ConfigError, PostgresError a certificate or key cannot be used */
@@ -90,21 +69,29 @@ export class Daemon {
     const clock = this.#clock;
     this.#config = config;
     this.#local = config;
-    this.#tls = readTls(config);
-    this.#access = accessOf(config, this.#tls);
+    this.#credentials = new Credentials({
+      clock,
+      say,
+      peers: this.#peers,
+      apiUrl: apiUrl(config),
+      local: () => this.#local,
+      renewRest: (rest) => this.#api?.renew(rest),
+      renewStore: (store) => this.#etcd.renew(store),
+      renewUsers: (users) => this.#postgres.changeUsers(users),
+    });
     this.#say = say;
-    for (const warning of this.#tls.warnings) say('warning', warning);
+    for (const warning of this.#credentials.tls.warnings) say('warning', warning);
     this.#policy = new Policy(config, say);
     const log: Log = (level, text) => say(level === 'warn' ? 'warning' : level, text);
     this.#postgres = new LocalPostgres({ ...postgresOptions(config), clock, log });
     const onCall: EtcdOptions['onCall'] = (kind, outcome, ms) => {
       this.#measures.request(kind, outcome, ms);
-      if (outcome !== 'answered') this.#storeFiles.suspect();
+      if (outcome !== 'answered') this.#credentials.suspectStore();
     };
     const { state_dir: state } = config.tenure;
     this.#journal = new Journal(state, (text) => say('warning', text), clock, config.name);
     const members = this.#journal.etcd;
-    this.#etcd = new EtcdKeyValueStore({ ...this.#tls.store, onCall, members }, clock);
+    this.#etcd = new EtcdKeyValueStore({ ...this.#credentials.tls.store, onCall, members }, clock);
     this.#store = new ClusterStore(this.#etcd, {
       namespace: config.namespace,
       scope: config.scope,
@@ -213,25 +200,17 @@ export class Daemon {
         operator: this.#operator(),
         onError: (error) => this.#say('error', `REST: ${String(error)}`),
         onRefusal: (text) => this.#say('warning', text),
-        tls: this.#tls.rest,
-        headers: () => this.#access.headers,
+        tls: this.#credentials.tls.rest,
+        headers: () => this.#credentials.access.headers,
       });
       this.#api = api;
       this.#hearOfMembers();
-      void this.#askOurselves();
+      void this.#credentials.askOurselves();
     } catch (error) {
       if (!(error instanceof ApiListenError)) throw error;
       return { code: 1, message: error.message };
     }
-    const unwatch = warnDaily(
-      this.#clock,
-      () => expiring(this.#local, this.#tls),
-      this.#say,
-      () => {
-        this.#memberFiles.suspect();
-        this.#storeFiles.suspect();
-      },
-    );
+    const unwatch = this.#credentials.watch();
     try {
       await this.#runtime.lookFirst();
       onStarted();
@@ -273,7 +252,10 @@ export class Daemon {
       lastConfig: () => this.#policy.seenConfig,
       agree: (request) => this.#runtime.failsafe.agree(request),
       reload: () => process.kill(process.pid, 'SIGHUP'),
-      access: () => ({ ...this.#access.rest, addressesOf: (host) => this.#heard.of(host) }),
+      access: () => ({
+        ...this.#credentials.access.rest,
+        addressesOf: (host) => this.#heard.of(host),
+      }),
     };
   }
 
@@ -281,7 +263,7 @@ export class Daemon {
   #hearOfMembers(): void {
     const { status } = this.#runtime;
     status.onChange(() => {
-      if (this.#access.rest.includeMembers)
+      if (this.#credentials.access.rest.includeMembers)
         memberAddresses(status.snapshot().cluster, (host) => this.#heard.of(host));
     });
   }
@@ -306,82 +288,11 @@ export class Daemon {
       for (const warning of tls.warnings) this.#say('warning', warning);
       for (const line of notInForce(this.#config, this.#local, config)) this.#say('warning', line);
       this.#local = config;
-      this.#renewRest(config, tls);
-      await this.#renewStore(tls);
-      await this.#postgres
-        .changeUsers(users)
-        .catch(this.#kept('postgresql.authentication.superuser'));
+      await this.#credentials.reload(tls, users);
       this.#postgres.askAgain();
       this.#policy.reload(config);
       await this.#runtime.applyPolicy();
       this.#runtime.hint('reload');
-    };
-  }
-
-  /** The certificates of the REST API and what other members are shown, from the next connection on. */
-  #renewRest(config: Config, { rest, peers }: TlsInForce): void {
-    const before = this.#tls.rest;
-    const changes = (before === null) !== (rest === null);
-    if (changes) {
-      const now = before === null ? 'http' : 'https';
-      const text = `restapi.certfile: the REST API goes on with ${now} until the daemon is started again`;
-      this.#say('warning', text);
-    } else if (rest !== null && !isDeepStrictEqual(before, rest)) {
-      this.#api?.renew(rest);
-      this.#say('info', 'the REST API uses the new certificates from now on');
-    }
-    this.#tls = { ...this.#tls, peers, rest: changes ? before : rest };
-    this.#access = accessOf(config, this.#tls);
-    void this.#askOurselves();
-  }
-
-  /** A file that says otherwise whether there is TLS at all waits for the next start. */
-  #renewMembers(tls: TlsInForce): void {
-    const { rest, peers } = this.#tls;
-    const same = isDeepStrictEqual([rest, peers], [tls.rest, tls.peers]);
-    if (!same && (rest === null) === (tls.rest === null)) this.#renewRest(this.#local, tls);
-  }
-
-  /**
-   * As another member with the same configuration would: Patroni's members do not verify each other, so
-   * certificates may have been wrong for years. Never rejects.
-   */
-  async #askOurselves(): Promise<void> {
-    if (this.#tls.rest === null) return;
-    const { name, restapi } = this.#config;
-    const own = { name, apiUrl: apiUrl({ restapi }) };
-    const [facts] = await this.#peers.ask([own], OURSELVES_MS);
-    if (facts === undefined || facts.answer.known) return;
-    const { why } = facts.answer;
-    if (/certificate|TLS/.test(why))
-      this.#say(
-        'warning',
-        `members that are configured like this one cannot ask it over REST: ${why}`,
-      );
-  }
-
-  /** Certificates and password towards etcd. Never rejects. */
-  async #renewStore({ store }: TlsInForce): Promise<void> {
-    const identity = ({ tls, username, password }: TlsInForce['store']) => [
-      tls,
-      username,
-      password,
-    ];
-    if (isDeepStrictEqual(identity(store), identity(this.#tls.store))) return;
-    try {
-      await this.#etcd.renew(store);
-      this.#tls = { ...this.#tls, store };
-      this.#say('info', 'etcd is asked with the new certificates and password from now on');
-    } catch (error) {
-      this.#kept('etcd3')(error);
-    }
-  }
-
-  /** Says that what worked goes on, because what is new does not. */
-  #kept(section: string): (error: unknown) => void {
-    return (error) => {
-      const why = error instanceof Error ? error.message : String(error);
-      this.#say('error', `${section}: the former certificates and password stay in use: ${why}`);
     };
   }
 }
