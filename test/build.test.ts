@@ -52,6 +52,19 @@ it('says what to do in a checkout whose libraries are not installed', async () =
   });
 });
 
+it.each([
+  ['v22.18.0', false],
+  ['v24.1.0', true],
+  ['v26.0.0', false],
+])('Node %s gets the options that V8 has in Node 24: %s', async (version, given) => {
+  const node = join(checkout, `node-${version}`);
+  const script = `#!/bin/sh\nif [ "$1" = --version ]; then echo ${version}; else echo "$@"; fi\n`;
+  await writeFile(node, script, { mode: 0o755 });
+  const { stdout } = await execa(join(checkout, 'bin', 'tenure'), { env: { TENURE_NODE: node } });
+  expect(stdout).toContain('--max-old-space-size');
+  expect(stdout.includes('--memory-saver-mode')).toBe(given);
+});
+
 it('a daemon finds a whole build at any time, and two builds at once both succeed', async () => {
   await build();
   expect(await started()).toBe('dist/agent.js');
