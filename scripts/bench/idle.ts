@@ -30,10 +30,10 @@ async function idle(stage: Stage, seconds: number): Promise<Outcome> {
   const children = new ChildCounter(pid);
   const from = performance.now();
   const cpuBefore = usage(pid).cpuSeconds;
-  const course = [memory(pid).rss];
+  const course = [memory(pid)];
   for (let part = 0; part < PARTS; part += 1) {
     await pause((seconds * 1000) / PARTS);
-    course.push(memory(pid).rss);
+    course.push(memory(pid));
   }
   const cpu = usage(pid).cpuSeconds - cpuBefore;
   const elapsed = (performance.now() - from) / 1000;
@@ -41,13 +41,14 @@ async function idle(stage: Stage, seconds: number): Promise<Outcome> {
   const requests = growth(requestsBefore, await requestsReceived(etcd));
   const perMinute = (count: number): number => (count * 60) / elapsed;
   const perNode = (count: number): number => perMinute(count) / cluster.nodes.length;
-  const { rss, pss } = memory(pid);
+  const { pss } = memory(pid);
+  const highest = Math.max(...course.map(({ rss }) => rss));
   const total = [...requests.values()].reduce((sum, value) => sum + value, 0);
   const methods = [...requests].map(([method, count]) => [method, perNode(count)] as const);
   return {
     samples: {
       'idle-cpu': { value: (cpu / elapsed) * 100 },
-      'idle-memory': { value: rss, details: { pss }, course },
+      'idle-memory': { value: highest, details: { pss }, course },
       'idle-children': { value: perMinute(ended) },
       'etcd-requests': { value: perNode(total), details: Object.fromEntries(methods) },
     },

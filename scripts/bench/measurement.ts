@@ -1,10 +1,11 @@
 /** One way to measure one or several rows. */
+import type { Memory } from './proc.ts';
 import type { RowId } from './rows.ts';
 import type { SettingsName, Stage } from './stage.ts';
 
 export interface Sample {
-  /** The value at even steps from the beginning of the round to its end. */
-  readonly course?: readonly number[];
+  /** Memory at even steps from the beginning of the round to its end. */
+  readonly course?: readonly Memory[];
   /** In the row's unit. */
   readonly value: number;
   /** Acknowledged rows that the cluster does not have afterwards. */

@@ -1,8 +1,10 @@
 /** What the bench prints and writes: the table, notes, phases, JSON. */
+
 import { cpus, loadavg } from 'node:os';
 import type { DaemonUnderTest } from './daemons.ts';
 import type { Floor } from './floor.ts';
 import { phaseLines, phases } from './phases.ts';
+import type { Memory } from './proc.ts';
 import { markdown } from './report.ts';
 import type { Results } from './results.ts';
 import { type Row, rowOf } from './rows.ts';
@@ -65,8 +67,7 @@ function notes(daemons: readonly DaemonUnderTest[], results: Results): string[] 
       lines.push(`${label}, requests per node and minute in the last round: ${each.join(', ')}`);
     }
     const memory = results.cell(label, 'idle-memory').samples.at(-1);
-    const course = memory?.course?.map((rss) => rss.toFixed(0)).join(', ');
-    if (course !== undefined) lines.push(`${label}, RSS through the last round: ${course} MB`);
+    if (memory?.course !== undefined) lines.push(...courseLines(label, memory.course));
     const pss = memory?.details?.pss;
     if (pss !== undefined) lines.push(`${label}, PSS in the last round: ${pss.toFixed(0)} MB`);
     const { samples } = results.cell(label, 'health');
@@ -122,4 +123,12 @@ export function json({ daemons, rows, floor }: Run, results: Results): string {
   }));
   const at = new Date().toISOString();
   return `${JSON.stringify({ at, load: loadavg(), floor, daemons: all }, null, 2)}\n`;
+}
+
+function courseLines(label: string, course: readonly Memory[]): string[] {
+  const of = (kind: keyof Memory): string => course.map((step) => step[kind].toFixed(0)).join(', ');
+  return [
+    `${label}, RSS through the last round: ${of('rss')} MB`,
+    `${label}, of that not pages of files: ${of('anonymous')} MB`,
+  ];
 }

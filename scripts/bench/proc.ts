@@ -33,13 +33,15 @@ export interface Memory {
   /** MB = 1024² bytes. */
   readonly rss: number;
   readonly pss: number;
+  /** Without pages of files: a kernel that takes those back hides growth in `rss`. */
+  readonly anonymous: number;
 }
 
 export function memory(pid: number): Memory {
   const text = readFileSync(`/proc/${pid}/smaps_rollup`, 'latin1');
   const megabytes = (name: string): number =>
     Number(new RegExp(`^${name}:\\s+(\\d+) kB`, 'm').exec(text)?.[1] ?? 'NaN') / 1024;
-  return { rss: megabytes('Rss'), pss: megabytes('Pss') };
+  return { rss: megabytes('Rss'), pss: megabytes('Pss'), anonymous: megabytes('Anonymous') };
 }
 
 /** Counts the children of a process that end: each one that is waited for adds its page faults. */
