@@ -330,3 +330,8 @@ test('the restart of a stopped standby begins without a checkpoint and before_st
     'start',
   ]);
 });
+
+test('the timeout of a request to restart is the time that PostgreSQL has to start', async () => {
+  const job = { kind: 'restart', as: 'standby', upstream: null, request: 1 } as const;
+  expect((await done({ ...job, timeoutMs: 7000 }, allow)).startMs).toBe(7000);
+});

@@ -1,9 +1,11 @@
 /** What the bench reads: its command line, /proc, etcd's metrics, what wrk says. */
+import { once } from 'node:events';
+import { execa } from 'execa';
 import { describe, expect, it } from 'vitest';
 import { BadDaemon, findDaemon, parseDaemon } from '../../scripts/bench/daemons.ts';
 import { growth, parseRequests } from '../../scripts/bench/etcd-metrics.ts';
 import { BadOption, parseOptions } from '../../scripts/bench/options.ts';
-import { memory, parseStat, usage } from '../../scripts/bench/proc.ts';
+import { ChildCounter, memory, parseStat, usage } from '../../scripts/bench/proc.ts';
 import { NotWrk, readWrk } from '../../scripts/bench/wrk.ts';
 import { CHECKOUT, commandWith } from '../../scripts/lab/index.ts';
 
@@ -59,10 +61,23 @@ describe('/proc', () => {
 
   it('tells about this very process', () => {
     expect(usage(process.pid).cpuSeconds).toBeGreaterThan(0);
-    const { rss, pss } = memory(process.pid);
+    const { rss, pss, anonymous } = memory(process.pid);
     expect(rss).toBeGreaterThan(10);
     expect(pss).toBeGreaterThan(0);
     expect(pss).toBeLessThanOrEqual(rss);
+    expect(anonymous).toBeGreaterThan(0);
+    expect(anonymous).toBeLessThan(rss);
+  });
+
+  it('counts a child that ends', async () => {
+    const shell = execa('sh', ['-c', 'read go; env true; echo ended; read go']);
+    const counter = new ChildCounter(Number(shell.pid));
+    shell.stdin.write('\n');
+    await once(shell.stdout, 'data');
+    const ended = counter.stop();
+    shell.stdin.end('\n');
+    await shell;
+    expect(ended).toBe(1);
   });
 });
 

@@ -182,3 +182,20 @@ test('a standby that is started again says what it holds, also while it has not 
   expect(received).toBe(end);
   expect(replayed).toBeLessThan(end);
 });
+
+test('D68: a checkpoint that was made before does not count for the next one', async () => {
+  const node = await primary(lab, 'checkpoints');
+  await node.postgres.checkpoint(20_000);
+  const [row] = await lab.ask(
+    node,
+    "SELECT pid FROM pg_stat_activity WHERE backend_type = 'checkpointer'",
+  );
+  const checkpointer = Number(row?.pid);
+  process.kill(checkpointer, 'SIGSTOP');
+  try {
+    await expect(node.postgres.checkpoint(500)).rejects.toThrow('checkpoint');
+  } finally {
+    process.kill(checkpointer, 'SIGCONT');
+  }
+  await node.postgres.checkpoint(20_000);
+});
