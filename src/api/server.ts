@@ -28,6 +28,7 @@ import {
 import type { Operator } from './operator.ts';
 import { ENDPOINTS, FRESH_ENDPOINTS, healthCheck, unsupported } from './routes.ts';
 import { type ApiTls, renewSecure, secureOptions, watchHandshakes } from './secure.ts';
+import { Turns } from './turns.ts';
 import { answerUnsafe, type Gate, refusalOf, send, unsafeEndpoint } from './unsafe.ts';
 import { Wire } from './wire.ts';
 import { Answers } from './written.ts';
@@ -144,6 +145,8 @@ function buildApi(options: ApiOptions): FastifyInstance {
     });
   }
   app.addHook('onRequest', admitting(options, gate));
+  const turns = new Turns();
+  app.addHook('preHandler', (request, _reply, done) => turns.take(request.raw.socket, done));
   app.addHttpMethod('OPTIONS', { hasBody: false, overrideExisting: true });
   // Bodies are JSON texts without a content type in Patroni's own requests (C-3.8).
   app.removeAllContentTypeParsers();

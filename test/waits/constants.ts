@@ -100,6 +100,7 @@ export const SHORT_CONSTANTS: Readonly<Record<string, Readonly<Record<string, st
 export const BARE_TIMERS: Readonly<Record<string, readonly [count: number, why: string]>> = {
   'src/exchange.ts': [1, 'deadline of one HTTP request, which has no clock'],
   'src/api/server.ts': [1, 'deadline for closing connections at the end'],
+  'src/api/turns.ts': [1, 'the next turn of the event loop, once for each request'],
   'src/log/sink.ts': [1, 'deadline for the last lines: the log knows nothing of the agent'],
   'src/log/writer.ts': [2, 'the same deadline, and the pause while a pipe is full'],
 };

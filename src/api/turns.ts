@@ -1,0 +1,53 @@
+/**
+ * One request in each turn of the event loop. Node.js would answer all that have come before it looks at anything
+ * else, and a renewal of the lease needs several turns: a few hundred callers of `/metrics` could make it late.
+ */
+import type { Socket } from 'node:net';
+import { networkOf } from './limits.ts';
+
+/** Bounded as connections are: each has one request at a time (`isCutOff`). */
+export class Turns {
+  /** By {@link networkOf}, which take turns too: a member's question is not behind all those of a stranger. */
+  readonly #waiting = new Map<string, Set<() => void>>();
+  #taken = false;
+
+  /** Calls `serve`: at once where this turn is free, and never where `socket` closes before one is. */
+  take(socket: Socket, serve: () => void): void {
+    if (!this.#taken) this.#give(serve);
+    else if (!socket.destroyed) this.#wait(socket, serve);
+  }
+
+  #wait(socket: Socket, serve: () => void): void {
+    const network = networkOf(socket.remoteAddress ?? '');
+    const queue = this.#waiting.get(network) ?? new Set();
+    const leave = (): void => {
+      socket.off('close', leave);
+      queue.delete(begin);
+      if (queue.size === 0) this.#waiting.delete(network);
+    };
+    const begin = (): void => {
+      leave();
+      serve();
+    };
+    socket.on('close', leave);
+    this.#waiting.set(network, queue.add(begin));
+  }
+
+  #give(serve: () => void): void {
+    this.#taken = true;
+    setImmediate(() => this.#next());
+    serve();
+  }
+
+  #next(): void {
+    this.#taken = false;
+    const [first] = this.#waiting;
+    if (first === undefined) return;
+    const [network, queue] = first;
+    // To the end of the line.
+    this.#waiting.delete(network);
+    this.#waiting.set(network, queue);
+    const [begin] = queue;
+    if (begin !== undefined) this.#give(begin);
+  }
+}
