@@ -2,7 +2,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { isIP, type Server, type Socket } from 'node:net';
 import type { Clock } from '../clock.ts';
-import { problem } from './errors.ts';
+import { type ProblemName, problem } from './errors.ts';
 
 /** Requests that an address may make at once, and how many more each second. */
 export const DEFAULT_RATE: Rate = { burst: 100, perSecond: 20 };
@@ -10,6 +10,8 @@ export const DEFAULT_RATE: Rate = { burst: 100, perSecond: 20 };
 export const WRONG_PASSWORD_COST = 10;
 /** Addresses that are remembered; further ones take the place of the one that has been quiet longest. */
 const MOST_ADDRESSES = 4096;
+/** Of a request's header, as in Python's HTTP server: each is kept while the request waits for its turn. */
+const MOST_FIELDS = 100;
 /** A refusal is said once in this time for each address and reason, ms. */
 const SAY_AGAIN_MS = 60_000;
 
@@ -126,11 +128,17 @@ export function isCutOff(request: IncomingMessage, response: ServerResponse): bo
     socket.destroy();
   }
   if (socket.destroyed) return true;
-  if (request.headers['transfer-encoding'] === undefined) return false;
-  const { status, body } = problem('length_required');
+  const found = problemIn(request);
+  if (found === null) return false;
+  const { status, body } = problem(found);
   response.writeHead(status, { 'content-type': 'application/json', connection: 'close' });
   response.end(JSON.stringify(body?.()));
   return true;
+}
+
+function problemIn(request: IncomingMessage): ProblemName | null {
+  if (request.rawHeaders.length > 2 * MOST_FIELDS) return 'too_many_fields';
+  return request.headers['transfer-encoding'] === undefined ? null : 'length_required';
 }
 
 /** Says what was refused, without letting whoever is refused fill the log. */

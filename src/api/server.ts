@@ -145,8 +145,6 @@ function buildApi(options: ApiOptions): FastifyInstance {
     });
   }
   app.addHook('onRequest', admitting(options, gate));
-  const turns = new Turns();
-  app.addHook('preHandler', (request, _reply, done) => turns.take(request.raw.socket, done));
   app.addHttpMethod('OPTIONS', { hasBody: false, overrideExisting: true });
   // Bodies are JSON texts without a content type in Patroni's own requests (C-3.8).
   app.removeAllContentTypeParsers();
@@ -175,14 +173,18 @@ function shorten(app: FastifyInstance, options: ChecksOptions): void {
     keepAliveMs: KEEP_ALIVE_MS,
   });
   const others = server.listeners('request') as ((...its: RequestAndResponse) => void)[];
-  const first = (...its: RequestAndResponse): void => {
-    if (isCutOff(...its)) return;
+  const serve = (...its: RequestAndResponse): void => {
     try {
       if (checks.answer(...its)) return;
     } catch {
       // What it is, the framework finds out as well, and tells.
     }
     for (const other of others) other.apply(server, its);
+  };
+  const turns = new Turns();
+  // Before anything is made of it: a query that is taken apart needs many times its size, and a refusal costs too.
+  const first = (...its: RequestAndResponse): void => {
+    if (!isCutOff(...its)) turns.take(its[0].socket, () => serve(...its));
   };
   server.removeAllListeners('request').on('request', first);
   app.addHook('preClose', (done) => {

@@ -190,6 +190,13 @@ describe('connections', () => {
     },
   );
 
+  test('that send more than 100 header fields are refused and closed', async () => {
+    const { port } = await serve(primary());
+    const fields = (count: number): string => `GET /config HTTP/1.1\r\n${'x: y\r\n'.repeat(count)}`;
+    expect(await raw(port, `${fields(99)}connection: close\r\n\r\n`)).toMatch(/^HTTP.1.1 200 /);
+    expect(await raw(port, `${fields(101)}\r\n`)).toMatch(/^HTTP.1.1 431 .*at most 100/s);
+  });
+
   test('that the system cannot make are said once, and end nothing', async () => {
     const { api, server } = await open();
     for (let time = 0; time < 3; time += 1)

@@ -10,26 +10,30 @@ import { primary } from './snapshots.ts';
 const from = (address: string): Socket =>
   Object.defineProperty(new Socket(), 'remoteAddress', { value: address });
 
-test('other work has its turn between requests that have come together', async () => {
+test.each([
+  ['for metrics', 'HEAD /metrics HTTP/1.1'],
+  ['to be refused', 'PUT /nothing HTTP/1.1'],
+  ['for health, too long to be plain', `HEAD /primary?x=N HTTP/1.1\r\nx: ${'x'.repeat(2000)}`],
+])('other work has its turn between requests that have come together: %s', async (_what, head) => {
   const api = await serve(primary());
   const sockets = Array.from({ length: 30 }, () => connect(api.port, '127.0.0.1'));
   opened.push(...sockets.map((socket) => ({ close: () => socket.destroy() })));
-  const askAll = (path: string) =>
+  const askAll = (request: string) =>
     Promise.all(
-      sockets.map((socket) => {
-        socket.write(`HEAD ${path} HTTP/1.1\r\n\r\n`);
+      sockets.map((socket, index) => {
+        socket.write(`${request.replace('=N', `=${index}`)}\r\n\r\n`);
         return once(socket, 'data');
       }),
     );
   // Connections are accepted one at a time anyway.
-  await askAll('/primary');
+  await askAll('HEAD /primary HTTP/1.1');
   const served: string[] = [];
   api.snapshot = () => {
     served.push('request');
     setImmediate(() => served.push('other'));
     return primary();
   };
-  await askAll('/metrics');
+  await askAll(head);
   expect(served.filter((what) => what === 'request')).toHaveLength(sockets.length);
   expect(served.join()).not.toContain('request,request,request');
 });

@@ -372,4 +372,23 @@ describe('the configuration', () => {
     expect(answer.text).toContain('pause: found');
     expect((await primary.rest('/config')).json).toMatchObject({ ttl: 20 });
   });
+
+  it('gets the lowest timing only when no member runs Patroni any more', async () => {
+    const primary = await cluster.healthy(DEADLINE_MS);
+    const lease = (await cluster.etcd.etcdctl(['lease', 'grant', '600'])).split(' ')[1] ?? '';
+    const record = { state: 'stopped', role: 'replica', version: '3.0.2' };
+    await cluster.etcd.etcdctl([
+      'put',
+      '--lease',
+      lease,
+      key('members/old'),
+      JSON.stringify(record),
+    ]);
+    const lowest = { ttl: 3, loop_wait: 1, retry_timeout: 1 };
+    const refused = await ask(primary, 'PATCH', '/config', lowest);
+    expect(refused.status).toBe(400);
+    expect(refused.text).toContain('while old runs Patroni');
+    await cluster.etcd.etcdctl(['lease', 'revoke', lease]);
+    expect((await ask(primary, 'PATCH', '/config', lowest)).status).toBe(200);
+  });
 });
