@@ -168,6 +168,19 @@ describe('SIGHUP', () => {
   );
 });
 
+test('POST /reload does what SIGHUP does', async () => {
+  const { replica } = await pair(cluster);
+  replica.configure({ postgresql: { parameters: { work_mem: '9MB' } } });
+  const authorization = `Basic ${btoa(`admin:${PASSWORDS.rest}`)}`;
+  const answer = await replica.rest('/reload', { method: 'POST', headers: { authorization } });
+  expect(answer.status).toBe(202);
+  await waitFor(
+    'the new work_mem',
+    10_000,
+    async () => (await setting(replica, 'work_mem')) === '9MB',
+  );
+});
+
 describe('a start', () => {
   test('with a broken file: the last good one stands in, and the node goes on', async () => {
     const { primary } = await pair(cluster);
