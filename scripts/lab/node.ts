@@ -47,6 +47,7 @@ export interface RestOptions {
   readonly body?: unknown;
   /** Milliseconds, default 2000. */
   readonly deadlineMs?: number;
+  readonly headers?: Readonly<Record<string, string>>;
 }
 
 export class Node {
