@@ -249,7 +249,7 @@ export class Node implements Machine {
       machine: this,
       process,
       clock,
-      client: new StoreClient(world, name, process, clock),
+      client: new StoreClient(world, name, process, clock, 'patroni'),
       peers: this.#peers(process, clock),
       prefix: [NAMESPACE, SCOPE],
     });
@@ -300,7 +300,7 @@ export class Node implements Machine {
     const { name } = this;
     const say = (level: string, text: string): void => world.witness.said(this, level, text);
     const policy = new SimPolicy(this.#config, this.disk, say);
-    const client = new StoreClient(world, name, process, clock);
+    const client = new StoreClient(world, name, process, clock, 'tenure');
     const sync = keptSync(this.disk, clock);
     const store = new WatchedStore(client, {
       namespace: NAMESPACE,

@@ -56,9 +56,18 @@ export class StoreClient extends MemoryCalls {
   readonly #histories: Histories;
   /** This daemon's own writes, from when it knew of each. */
   readonly #written: Written[] = [];
+  /** Patroni's are not: it puts `/status` without a condition, also when its key has gone meanwhile (contract 2.3). */
+  readonly #writesAreChecked: boolean;
 
-  constructor(world: World, node: string, process: DaemonProcess, clock: Clock) {
+  constructor(
+    world: World,
+    node: string,
+    process: DaemonProcess,
+    clock: Clock,
+    daemon: 'tenure' | 'patroni',
+  ) {
     super(world.store);
+    this.#writesAreChecked = daemon === 'tenure';
     this.#world = world;
     this.#histories = new Histories(clock, 1);
     this.#node = node;
@@ -203,8 +212,8 @@ export class StoreClient extends MemoryCalls {
   #take<T extends Header>(call: Call<T>): Answer<T> {
     const { weather, scheduler, witness } = this.#world;
     const { revision } = this.store.header();
-    const take = (): T =>
-      call.kind === 'write' ? witness.stores(this.#node, call.take) : call.take();
+    const checked = call.kind === 'write' && this.#writesAreChecked;
+    const take = (): T => (checked ? witness.stores(this.#node, call.take) : call.take());
     try {
       const deposed = this.#deposed(call, weather.deposed.get(this.#node) ?? 0);
       return { value: deposed ?? this.#stale(call) ?? take() };
