@@ -43,7 +43,8 @@ async function main(): Promise<number> {
 }
 
 async function summed(): Promise<number> {
-  const { proofOf, readLedger, sourceDigest, summary } = await import('./sim/ledger.ts');
+  const { proofOf } = await import('./sim/proof.ts');
+  const { readLedger, sourceDigest, summary } = await import('./sim/ledger.ts');
   const entries = readLedger(options.ledger ?? RECORDS);
   return say([...summary(entries), proofOf(entries, sourceDigest())].join('\n'));
 }

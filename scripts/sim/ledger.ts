@@ -8,6 +8,7 @@ import { dirname, join } from 'node:path';
 import { z } from 'zod';
 import { ROOT } from '../../test/sim/broken/variant.ts';
 import type { Totals } from '../../test/sim/totals.ts';
+import { rangesOf } from './proof.ts';
 
 const ENTRY = z.object({
   /** When it ended, for people. */
@@ -70,9 +71,7 @@ type Same = Pick<Entry, 'source' | 'seed' | 'nodes'>;
 
 /** Number of the first schedule that was not run yet. Where a range ended early, that is in the middle of it. */
 export function nextOf(entries: readonly Entry[], { source, seed, nodes }: Same): number {
-  const same = entries.filter(
-    (one) => one.source === source && one.seed === seed && one.nodes === nodes,
-  );
+  const same = rangesOf(entries, source).filter((one) => one.seed === seed && one.nodes === nodes);
   return Math.max(0, ...same.map(({ first, end, schedules }) => Math.min(end, first + schedules)));
 }
 
@@ -94,14 +93,6 @@ export function enter(
     violations: found.map(({ schedule, violation }) => [schedule.seed, violation.kind]),
   };
   appendFileSync(path, `${JSON.stringify(entry)}\n`);
-}
-
-/** What counts as proof of one source: its own ranges. */
-export function proofOf(entries: readonly Entry[], source: string): string {
-  const own = entries.filter((entry) => entry.source === source);
-  const schedules = own.reduce((total, entry) => total + entry.schedules, 0);
-  const violations = own.flatMap((entry) => entry.violations).length;
-  return `of this source (${source}): ${schedules} schedules, ${violations} violations`;
 }
 
 /** The sum of all ranges, as lines. */

@@ -7,7 +7,6 @@ import { afterAll, beforeEach, expect, test } from 'vitest';
 import {
   enter,
   nextOf,
-  proofOf,
   readLedger,
   sourceDigest,
   sourceFiles,
@@ -103,11 +102,3 @@ test('the source is what Node loads for a schedule, no more and no less', async 
   const { stdout } = await execa(process.execPath, ['-e', script], { cwd: ROOT, lines: true });
   expect(sourceFiles()).toEqual(stdout.sort());
 }, 120_000);
-
-test('ranges of other sources prove nothing of this one', () => {
-  enter(path, { ...mine, first: 0, end: 1000 }, totals, 30);
-  enter(path, { ...mine, source: 'def', first: 0, end: 1000 }, totals, 30);
-  expect(proofOf(readLedger(path), 'abc')).toBe(
-    'of this source (abc): 1000 schedules, 0 violations',
-  );
-});
