@@ -1,5 +1,7 @@
 /** Who counts as a better candidate than the member that was promoted. */
 import { describe, expect, it } from 'vitest';
+import { keysOf } from '../../src/store/keys.ts';
+import type { Operation } from '../../src/store/keyvalue.ts';
 import { ManualClock } from '../store/manual-clock.ts';
 import { MemoryStore } from '../store/memory.ts';
 import { Losses } from './losses.ts';
@@ -72,25 +74,37 @@ function elect(
   return found;
 }
 
-/** n1 hands over to n2, and `request` stands in the store when `next` takes the key. */
-async function chosen(next: string, request: object): Promise<boolean> {
+const { leader, handover, failover } = keysOf('service', 'demo');
+
+const HANDED_OVER = [
+  { put: leader, value: 'n1' },
+  { put: handover, value: JSON.stringify({ leader: 'n1', floor_lsn: 100, candidate: 'n2' }) },
+  { delete: leader },
+];
+
+async function truthAfter(...operations: readonly Operation[]): Promise<StoreTruth> {
   const store = new MemoryStore(new ManualClock());
   const world = { store, scheduler: { now: NOW }, witness: { note() {} }, machine: () => null };
   const truth = new StoreTruth(world as unknown as World);
-  const { leader, handover, failover } = truth.keys;
-  for (const operation of [
-    { put: leader, value: 'n1' },
-    { put: handover, value: JSON.stringify({ leader: 'n1', floor_lsn: 100, candidate: 'n2' }) },
-    { delete: leader },
-    { put: failover, value: JSON.stringify(request) },
-    { put: leader, value: next },
-  ]) {
+  for (const operation of operations) {
     store.transact([], [operation], []);
     // Those who watch are told in a moment.
     await Promise.resolve();
   }
-  return truth.chosen;
+  return truth;
 }
+
+/** n1 hands over to n2, and `request` stands in the store when `next` takes the key. */
+async function chosen(next: string, request: object): Promise<boolean> {
+  const asked = { put: failover, value: JSON.stringify(request) };
+  return (await truthAfter(...HANDED_OVER, asked, { put: leader, value: next })).chosen;
+}
+
+it('a marker that a Patroni of the same name has left where it was is no hand-over of its own', async () => {
+  expect((await truthAfter(...HANDED_OVER)).vacancy).toMatchObject({ candidate: 'n2' });
+  const later = await truthAfter(...HANDED_OVER, { put: leader, value: 'n1' }, { delete: leader });
+  expect(later.vacancy).toMatchObject({ by: 'n1', floor: null, end: null, candidate: null });
+});
 
 describe('an operator takes losses upon himself', () => {
   it.each([

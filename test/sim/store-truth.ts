@@ -100,6 +100,8 @@ export class StoreTruth {
   requested: string | null = null;
   #request: Request = {};
   #config = { text: '{}', values: {} };
+  /** mod_revision of the leader key, also when it has gone. */
+  #leaderRevision = 0;
 
   constructor(world: World) {
     this.#world = world;
@@ -260,7 +262,8 @@ export class StoreTruth {
       this.leader = null;
       return;
     }
-    const lease = this.#store.peek(this.keys.leader)?.leaseId;
+    const { leaseId: lease, modRevision = 0 } = this.#store.peek(this.keys.leader) ?? {};
+    this.#leaderRevision = modRevision;
     const leases = this.#leases.get(value) ?? [];
     if (lease != null && !leases.includes(lease)) this.#leases.set(value, [...leases, lease]);
     if (this.leader !== value) {
@@ -279,7 +282,9 @@ export class StoreTruth {
 
   #vacant(by: string): void {
     const marker = this.#store.peek(this.keys.handover);
-    const fields = JSON.parse(marker?.value ?? '{}') as {
+    // A Patroni leaves the marker of an earlier vacancy where it is, also one with its own name (test-163197).
+    const stands = marker !== null && marker.modRevision > this.#leaderRevision;
+    const fields = JSON.parse(stands ? marker.value : '{}') as {
       readonly leader?: string;
       readonly floor_lsn?: number;
       readonly candidate?: string;
