@@ -34,6 +34,7 @@ export class LeaseKeeper {
   /** While it is here the leader key may be on it, or come to be, unheard. */
   #next: Next | null = null;
   #deadline: number | null = null;
+  #revivals = 0;
   #stop = new AbortController();
   #wake = new AbortController();
   #running: Promise<void> = Promise.resolve();
@@ -51,6 +52,7 @@ export class LeaseKeeper {
       holdsLeaderKey: this.#leadership !== null,
       leaderModRevision: this.#leadership?.modRevision ?? null,
       deadline: this.#deadline,
+      revivals: this.#revivals,
     };
   }
 
@@ -294,7 +296,8 @@ export class LeaseKeeper {
   async #once(): Promise<number> {
     try {
       await (this.#leaseId === null ? this.#grant() : this.#renew());
-      this.#recovered();
+      if (this.#failing) this.#options.log('info', 'the lease is renewed again');
+      this.#failing = false;
     } catch (error) {
       this.#complain(error);
       if (this.#leadership !== null && this.#leadership !== this.#releasing)
@@ -342,7 +345,9 @@ export class LeaseKeeper {
     if (this.#leadership !== leadership || this.#releasing === leadership) return;
     const next = this.#next;
     if (renewal.proven) {
-      this.#options.measures?.renewals.observe(this.#options.clock.now() - sentAt);
+      const now = this.#options.clock.now();
+      this.#options.measures?.renewals.observe(now - sentAt);
+      if (this.#deadline !== null && now >= this.#deadline) this.#revivals += 1;
       const deadline = leaseDeadline(sentAt, Math.min(this.#grantedMs, renewal.ttlSeconds * 1000));
       // The move may have arrived since, or may yet.
       this.#deadline = next === null ? deadline : Math.min(deadline, endOf(next));
@@ -390,10 +395,5 @@ export class LeaseKeeper {
     const text = error instanceof Error ? error.message : String(error);
     if (!this.#failing) this.#options.log('warning', `the lease could not be renewed: ${text}`);
     this.#failing = true;
-  }
-
-  #recovered(): void {
-    if (this.#failing) this.#options.log('info', 'the lease is renewed again');
-    this.#failing = false;
   }
 }

@@ -100,6 +100,7 @@ export function newMemory(
     told: [],
     members: NO_MEMBERS,
     lapsed: false,
+    revivals: 0,
   };
 }
 
@@ -186,6 +187,7 @@ export function remember(before: Memory, look: Look): Memory {
     }),
     store,
     lapsed: lapsed(before, look),
+    revivals: look.lease.revivals,
     memberSlots: rememberSlots(before.memberSlots, now, look.cluster),
     silence: rememberSilence(before.silence, now, postgres, look.job?.outcome === null),
     diskSilence: rememberDisk(before.diskSilence, now, postgres),
@@ -301,7 +303,8 @@ function lapsed(before: Memory, { now, name, lease, cluster, postgres: { sql } }
   if (cluster.known && cluster.value.leader?.name !== name) return false;
   // Nobody has ever proven the key that it won, and cannot say how long it was cut off (simulator, ri0-11240).
   if (lease.deadline === null) return before.lapsed || (lease.holdsLeaderKey && !cluster.known);
-  if (now >= lease.deadline) return true;
+  // After a standstill of the daemon the renewal may be quicker than the look (simulator, test-161829).
+  if (now >= lease.deadline || lease.revivals > before.revivals) return true;
   return before.lapsed && !(sql.known && !sql.value.inRecovery);
 }
 

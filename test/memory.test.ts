@@ -358,3 +358,16 @@ test('whom a standby receives from, and since when, outlives a connection that i
   const since = looks.map((_, index) => after(looks.slice(0, index + 1)).receiving?.since);
   expect(since).toEqual([1, 1, 1, 1, 5]);
 });
+
+it('a key that was proven again after its time may have been lost, though no look saw that (simulator, test-161829)', () => {
+  const down = { ...up(10), sql: { known: false, why: 'PostgreSQL does not run' } } as const;
+  const seen = (now: number, revivals: number, postgres: Look['postgres'] = down): Look =>
+    look(now, postgres, {
+      lease: given.leaderLease({ revivals }),
+      cluster: given.known(given.cluster()),
+    });
+  expect(after([seen(1, 0), seen(2, 0)]).lapsed).toBe(false);
+  expect(after([seen(1, 0), seen(2, 1)]).lapsed).toBe(true);
+  expect(after([seen(1, 0), seen(2, 1), seen(3, 1)]).lapsed).toBe(true);
+  expect(after([seen(1, 0), seen(2, 1), seen(3, 1, up(10)), seen(4, 1)]).lapsed).toBe(false);
+});

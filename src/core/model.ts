@@ -117,6 +117,8 @@ export interface LeaseFacts {
   readonly leaderModRevision: number | null;
   /** Rule S1: writes only before this; null when leadership was never proven. */
   readonly deadline: number | null;
+  /** How often a key was proven again after its deadline had passed, which no look need have seen. */
+  readonly revivals: number;
 }
 
 /** The process that kills PostgreSQL when this agent cannot, as it last said itself. */
@@ -187,6 +189,8 @@ export interface Memory {
   readonly store: StoreMemory;
   /** It held the leader key, and its time was over before it could renew: others may have led since. */
   readonly lapsed: boolean;
+  /** {@link LeaseFacts.revivals} at the last look. */
+  readonly revivals: number;
   /** Since when the leader key has been free, and anybody could take it: not before a pause was over; null while it is held. */
   readonly leaderlessSince: number | null;
   /** At the last look members let a free leader key be: the cluster was paused, or the store did not know it. */

@@ -233,6 +233,7 @@ export const memory = (change: Partial<Memory> = {}): Memory => ({
   promotedHere: [],
   promotedAs: {},
   lapsed: false,
+  revivals: 0,
   succeeded: null,
   owner: null,
   claim: null,
@@ -269,6 +270,7 @@ export const ownLease = (name: string, change: Partial<LeaseFacts> = {}): LeaseF
   leaseId: `lease-${name}`,
   holdsLeaderKey: false,
   leaderModRevision: null,
+  revivals: 0,
   deadline: null,
   ...change,
 });
