@@ -221,6 +221,7 @@ export function ownCandidacy(s: Situation): Candidacy | null {
     memberMs: seen.memory.memberSince === null ? 0 : seen.now - seen.memory.memberSince,
     wasBlind: wasBlind(seen.memory.members, seen.now, seen.settings.ttlMs),
     promotedHere: seen.memory.promotedHere,
+    ledOn: seen.memory.lastLeader?.timeline ?? null,
     watchdogFailure: seen.watchdogFailure,
   });
 }

@@ -1,5 +1,5 @@
 /** What is known when members race for the free leader key, and whose answer counts in it. */
-import { claimedElsewhere } from './claims.ts';
+import { claimedElsewhere, recordedTimeline } from './claims.ts';
 import type { Position } from './history.ts';
 import type { ClusterView, Handover, Member, PeerFacts } from './model.ts';
 import type { Settings } from './settings.ts';
@@ -33,6 +33,8 @@ export interface CandidateSituation {
   readonly wasBlind: boolean;
   /** Timelines that this node was elected for, as its disk remembers. */
   readonly promotedHere: readonly number[];
+  /** Timeline that the last leader said it writes on, if that was a Patroni; null: none was seen to. */
+  readonly ledOn: number | null;
   /** Why the watchdog that this node needs cannot be used, null when nothing is known against it. */
   readonly watchdogFailure: string | null;
 }
@@ -57,7 +59,7 @@ export function neverLeads(
   if (facts.watchdogFailed || tags.nofailover || tags.failoverPriority <= 0) return true;
   const here = s.cluster.members.some((member) => member.name === name);
   // This node may have stood still for almost a ttl of that time, and kept its own key (simulator, test-62276).
-  const patienceMs = (s.wasBlind ? 2 : 1) * s.settings.ttlMs;
+  const patienceMs = (s.wasBlind || refusesStore(name, s) ? 2 : 1) * s.settings.ttlMs;
   return !here && Math.min(s.leaderlessMs, s.memberMs) > patienceMs;
 }
 
@@ -68,8 +70,15 @@ export function neverLeads(
  */
 export function answerOf(name: string, s: CandidateSituation): Answered | null {
   const { answer, told } = s.peers.find((peer) => peer.name === name) ?? {};
-  const reads = s.wasBlind || (told?.readMs ?? 0) <= s.settings.ttlMs;
+  const patienceMs = (refusesStore(name, s) ? 2 : 1) * s.settings.ttlMs;
+  const reads = s.wasBlind || (told?.readMs ?? 0) <= patienceMs;
   return answer?.known === true && reads ? answer.value : null;
+}
+
+/** It knows of an election that this store does not: it reads it only after a ttl, and a moment more (simulator, test-196026). */
+function refusesStore(name: string, { peers, cluster }: CandidateSituation): boolean {
+  const claimed = peers.find((peer) => peer.name === name)?.told?.claimed ?? 0;
+  return claimed > (recordedTimeline(cluster) ?? 0);
 }
 
 /**

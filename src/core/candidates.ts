@@ -13,7 +13,7 @@ import {
   wait,
   yes,
 } from './candidacy.ts';
-import { isRecorded, recordedTimeline, startingHeir } from './claims.ts';
+import { startingHeir } from './claims.ts';
 import { COMING_BACK_MS } from './former-members.ts';
 import { clusterTimeline, type Position } from './history.ts';
 import { isLeftOut, whyLeftOut } from './left-out.ts';
@@ -23,6 +23,7 @@ import type { ClusterView, Handover, PeerFacts } from './model.ts';
 import { slotName } from './names.ts';
 import { successor } from './requested.ts';
 import { absentSlots } from './slots.ts';
+import { counts, unrecordedTimeline } from './unrecorded.ts';
 import { activeSync, ballot, electors, holdsEnd, isBefore, vouched } from './vouching.ts';
 
 /** May this node take the free leader key? Rules in order; the first that applies decides. */
@@ -103,39 +104,6 @@ function requestedMember(situation: CandidateSituation): Candidacy | null {
   return answer !== null && !neverLeads(requested, answer, situation)
     ? wait(`an operator asked for a failover to ${requested}, which is alive`)
     : null;
-}
-
-/** A timeline that nobody recorded comes from a promotion outside the race (field D44, D51). */
-function unrecordedTimeline({
-  position,
-  cluster,
-  settings,
-  name,
-  promotedHere,
-}: CandidateSituation): Candidacy | null {
-  // Had a commit been acknowledged on a later timeline, /sync would not name this member (field D40).
-  if (activeSync({ settings, cluster }) !== null) return null;
-  const recorded = recordedTimeline(cluster);
-  if (recorded === null) {
-    return settings.checkTimeline && position.timeline === 0 ? no('own timeline is unknown') : null;
-  }
-  // A store that was restored from a backup has forgotten it; this node has not (simulator, n5-0-883).
-  if (position.timeline > recorded && promotedHere.includes(position.timeline)) return null;
-  if (position.timeline > recorded) {
-    const follower = cluster.members.find(
-      (member) => member.name !== name && member.timeline === recorded && mayLead(member),
-    );
-    if (follower === undefined) return null;
-    return no(
-      `own timeline ${position.timeline} was never recorded (the cluster is on ${recorded}), and ${follower.name} is on the recorded one`,
-    );
-  }
-  // By /history alone: a claim whose winner died before promoting binds nobody.
-  const promoted = clusterTimeline(cluster.history);
-  if (settings.checkTimeline && promoted !== null && position.timeline < promoted) {
-    return no(`own timeline ${position.timeline} is older than the cluster's timeline ${promoted}`);
-  }
-  return null;
 }
 
 /** A planned hand-over loses nothing: nobody below its end wins while a living member has it (F4). */
@@ -297,7 +265,7 @@ function behindPeer(situation: CandidateSituation): Candidacy | null {
     const unnamed = vouched(peer.name, situation) === 'no' || peer.name === sync?.leader;
     // On a later timeline than that leader's it shows that others have led since (simulator, sm1-782).
     if (unnamed && !(sync !== null && isBefore(theirs.timeline, sync, cluster))) continue;
-    if (!isRecorded(theirs.timeline, cluster, peers)) continue;
+    if (!counts(theirs.timeline, situation)) continue;
     // Where `/sync` counts no votes, members give them only to who is ahead: standing still (simulator, syD-198).
     const unheard =
       vouched(peer.name, situation) === 'by votes' && activeSync(situation)?.quorum === 0;
@@ -337,7 +305,7 @@ function behindSilentPeer(situation: CandidateSituation): Candidacy | null {
     const answer = peers.find((peer) => peer.name === member.name)?.answer;
     if (answer === undefined || answer.known) return false;
     const theirs = { timeline: member.timeline ?? position.timeline, lsn: member.position };
-    return isRecorded(theirs.timeline, cluster) && isAhead(theirs, position);
+    return counts(theirs.timeline, situation) && isAhead(theirs, position);
   });
   return silent === undefined
     ? null

@@ -77,7 +77,9 @@ function ledBy(
   const same = last?.name === name ? last : null;
   const tenure = record === undefined ? same?.tenure === true : record.tenure !== null;
   const paused = (record === undefined ? same?.paused === true : record.pause) && { paused: true };
-  return { name, leaseId, tenure, modRevision, ...paused };
+  const timeline = record?.role === 'primary' ? record.timeline : same?.timeline;
+  const unclaimed = !tenure && timeline != null && { timeline };
+  return { name, leaseId, tenure, modRevision, ...paused, ...unclaimed };
 }
 
 /**

@@ -183,6 +183,8 @@ export interface Memory {
     readonly modRevision: number;
     /** Its last record said that it lets writes go on without a lease: the cluster was paused. */
     readonly paused?: boolean;
+    /** Of a Patroni, which claims none: the one that its record had as a primary. */
+    readonly timeline?: number;
     /** As it was in force then, ms. */
     readonly ttlMs?: number;
   } | null;

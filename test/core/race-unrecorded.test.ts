@@ -1,0 +1,135 @@
+/** The race with members on a timeline that the store does not know of. */
+import { describe, expect, it } from 'vitest';
+import { rememberLeader } from '../../src/core/last-leader.ts';
+import type { Member, Memory, Observation, PeerFacts } from '../../src/core/model.ts';
+import { itDecides } from './decisions.ts';
+import * as given from './observations.ts';
+
+const TTL_MS = given.settings().ttlMs;
+const leads = { rule: 'campaign.race', steps: ['campaign', 'startJob'] };
+const waits = { rule: 'campaign.race', steps: [] };
+const standsStill = { rule: 'campaign.stand-still', steps: ['follow'] };
+
+/** n1 as its record was while it held the key. */
+function ledBy(record: Partial<Member>, before: Memory['lastLeader'] = null): Memory['lastLeader'] {
+  const n1 = given.member('n1', { role: 'primary', tenure: null, ...record });
+  const cluster = given.known(given.cluster({ members: [n1] }));
+  const earlier = { lastLeader: before, leaderlessSince: null };
+  return rememberLeader(earlier, { now: 0, name: 'n2', cluster }, false).lastLeader;
+}
+
+/** The store knows of timeline 1. n2 is on `own` at 5000, n3 as it answers. */
+function race(own: number, n3: PeerFacts, leaderlessMs = 100, ledOn?: number): Observation {
+  const timeline = n3.answer.known ? n3.answer.value.timeline : null;
+  const members = [given.member('n2', { timeline: own }), given.member('n3', { timeline })];
+  return given.contender({
+    cluster: given.known(given.leaderless({ members })),
+    postgres: given.running(given.standbySql('n1', { timeline: own })),
+    peers: [n3],
+    vanishedLeaseMs: given.known(0),
+    memory: given.memory({
+      lastRole: 'replica',
+      leaderlessSince: given.NOW - leaderlessMs,
+      lastLeader: ledOn === undefined ? null : ledBy({ timeline: ledOn }),
+    }),
+  });
+}
+
+describe('after a Patroni whose timeline is not in /history', () => {
+  const onIt = given.peer('n3', 6000, { timeline: 3 });
+  itDecides([
+    {
+      given: 'both on it, the other one ahead',
+      observation: race(3, onIt),
+      ...standsStill,
+      because: 'that one has writes which this one lacks (simulator, test-197661)',
+    },
+    {
+      given: 'both on it, the other one behind',
+      observation: race(3, given.peer('n3', 4000, { timeline: 3 })),
+      ...leads,
+      because: 'somebody has to',
+    },
+    {
+      given: 'this member on it, and saw the leader there',
+      observation: race(3, given.peer('n3', 6000), 100, 3),
+      ...leads,
+      because: 'that promotion was no stray one (simulator, test-190701)',
+    },
+    {
+      given: 'this member on it, and saw the leader on another',
+      observation: race(3, given.peer('n3', 6000), 100, 2),
+      ...waits,
+      because: 'it may have been promoted by hand (field D44)',
+    },
+    {
+      given: 'the other one on it, and this one saw the leader there',
+      observation: race(1, onIt, 100, 3),
+      ...waits,
+      because: 'that one has what the leader wrote',
+    },
+    {
+      given: 'the same, and it has not taken the key in 5 s',
+      observation: race(1, onIt, 5001, 3),
+      ...leads,
+      because: 'it may not have seen the leader there, and wait for this one',
+    },
+    {
+      given: 'the other one on it, and nobody saw a leader there',
+      observation: race(1, onIt),
+      ...leads,
+      because: 'it may have been promoted by hand',
+    },
+  ]);
+
+  it('its timeline is what its record said as a primary, also once it has stopped', () => {
+    const led = ledBy({ timeline: 3 });
+    expect(led?.timeline).toBe(3);
+    expect(ledBy({ role: 'demoted', timeline: null }, led)?.timeline).toBe(3);
+    expect(ledBy({ role: 'replica', timeline: 3 })?.timeline).toBeUndefined();
+    expect(ledBy({ timeline: 3, tenure: given.member('n1').tenure })?.timeline).toBeUndefined();
+  });
+});
+
+describe('a member that is ahead, and has not read the store for more than a ttl', () => {
+  const blind = (claimed: number, readMs: number): Observation =>
+    race(1, { ...given.peer('n3', 6000), told: { claimed, readMs } }, TTL_MS);
+  const keyless = (claimed: number): Observation => {
+    const seen = race(1, given.peer('n3', 6000, { claimed }), TTL_MS + 500);
+    const cluster = given.known(given.leaderless({ members: [given.member('n2')] }));
+    return { ...seen, cluster, memory: { ...seen.memory, memberSince: given.NOW - 2 * TTL_MS } };
+  };
+  itDecides([
+    {
+      given: 'it knows of an election that the store does not',
+      observation: blind(2, TTL_MS + 500),
+      ...standsStill,
+      because:
+        'it refuses a restored store for a ttl, and is back in a moment (simulator, test-196026)',
+    },
+    {
+      given: 'the same, without a member key',
+      observation: keyless(2),
+      ...standsStill,
+      because: 'it has had no time to write one',
+    },
+    {
+      given: 'it is not back after two',
+      observation: blind(2, 2 * TTL_MS + 1),
+      ...leads,
+      because: 'it is cut off',
+    },
+    {
+      given: 'it knows no more than the store',
+      observation: blind(1, TTL_MS + 500),
+      ...leads,
+      because: 'it is cut off',
+    },
+    {
+      given: 'it knows no more, and has no member key',
+      observation: keyless(1),
+      ...leads,
+      because: 'it is cut off',
+    },
+  ]);
+});
