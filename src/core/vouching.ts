@@ -161,7 +161,9 @@ export function isNewer(
   if (other === null)
     return one.revision > 0 && electedFor(one, timelines) >= (timelines?.claims.at(-1)?.[0] ?? 0);
   const comparable = one.timeline === undefined && other.timeline === undefined;
-  const later = comparable ? 0 : electedFor(one, timelines) - electedFor(other, timelines);
+  // A word is no newer because its leader was elected again since it was seen (simulator, test-273487).
+  const term = (word: SeenSync): number => word.timeline || electedFor(word, timelines);
+  const later = comparable ? 0 : term(one) - term(other);
   return later === 0 ? one.revision > other.revision : later > 0;
 }
 

@@ -96,3 +96,22 @@ it('is none where whoever was elected last has taken it away with the mode (simu
   expect(found('n1', 'n2')).toBeNull();
   expect(found('n2', 'n1')).toMatchObject({ leader: 'n1', standbys: ['n2'] });
 });
+
+it('is not a word of an earlier term of the same leader, whatever its revision is (simulator, test-273487)', () => {
+  const claims = {
+    claims: [
+      [1, 'n2'],
+      [2, 'n3'],
+      [3, 'n2'],
+    ] as const,
+    modRevision: 16,
+  };
+  const sync = { leader: 'n2', standbys: [], quorum: 0, modRevision: 17 };
+  const heard = (timeline: number) => {
+    const word = { leader: 'n2', standbys: ['n1', 'n3'], quorum: 0, revision: 20, timeline };
+    const n3 = { ...given.silent('n3'), told: { sync: word } };
+    return newestSync('n1', { leader: null, sync, timelines: claims }, [n3]);
+  };
+  expect(heard(1)).toBe(sync);
+  expect(heard(3)).toMatchObject({ standbys: ['n1', 'n3'] });
+});
