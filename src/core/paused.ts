@@ -5,6 +5,7 @@ import { followTarget, followUpstream } from './cascading.ts';
 import { PROMOTION_TRIES, promote, restartInPlace, takeOver } from './leading.ts';
 import type { Decision, Observation, Step } from './model.ts';
 import { mayStillPromote, resignAsStandby, resignation, wonUnasked } from './promoting.ts';
+import { returnBackupKey } from './restored.ts';
 import {
   afterFailedPlan,
   decision,
@@ -74,12 +75,16 @@ function promoteElected(s: Situation): Decision | null {
  * A leader without a running primary would hold the key for nothing. Where that was shut down in order it may have what nobody
  * else has, and names itself: it is up again soon after the pause (simulator, z8-0-4415).
  */
-function release({ seen, ours }: Situation): Decision | null {
+function release(s: Situation): Decision | null {
+  const { seen, ours } = s;
   if (!ours) return null;
   const running =
     seen.postgres.postmaster.kind !== 'none' &&
     !(seen.postgres.sql.known && seen.postgres.sql.value.inRecovery);
   if (running) return null;
+  // Others have led since: named, it would take the key after the pause without asking them (simulator, test-318669).
+  const returned = returnBackupKey(s);
+  if (returned !== null) return { ...returned, rule: 'paused.release' };
   const ended = resignation(seen);
   const { floorLsn } = ended;
   return decision(

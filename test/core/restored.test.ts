@@ -119,6 +119,18 @@ const cases: readonly Case[] = [
     because: 'etcd was away, and nothing has changed',
   },
   {
+    given: 'such a leader in a pause, where another one has led since',
+    observation: given.leader({
+      settings: given.settings({ paused: true }),
+      postgres: given.stopped('shut down'),
+      peers: [given.peer('n2', 9000, { timeline: 2, claimed: 2 })],
+      memory: given.memory({ lapsed: true }),
+    }),
+    rule: 'paused.release',
+    steps: ['dropLeaderKey'],
+    because: 'a hand-over would name it as the next leader (simulator, test-318669)',
+  },
+  {
     given: 'the same where the one who knows has its PostgreSQL stopped',
     observation: former({
       peers: [{ ...given.silent('n2'), told: { claimed: 2 } }],
