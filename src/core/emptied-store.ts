@@ -18,14 +18,18 @@ function patienceMs({ settings }: Observation): number {
 /**
  * A daemon that begins beside a running primary and an emptied store cannot tell whether another member has led since its
  * earlier life. The others have a moment to write their keys again, which show their timelines (simulator, ug-128). That ends well
- * before the fence may begin to stop the server, which is after half of the time to prove the lease.
+ * before the fence may begin to stop the server, which is after half of the time to prove the lease. In a pause
+ * nothing stops it, so the moment begins when the store is first seen (simulator, test-429803).
  */
 export function awaitMembers(s: Situation): Decision | null {
   const { seen, cluster } = s;
-  const { startedAt, formerLeaseIds } = seen.memory;
+  const { startedAt, formerLeaseIds, lastLeader } = seen.memory;
   if (!runsAsPrimary(s) || !isEmptied(cluster) || formerLeaseIds.length === 0) return null;
   const provingMs = (seen.lease.deadline ?? startedAt) - startedAt;
-  const left = startedAt + Math.min(COMING_BACK_MS, (provingMs - PROOF_MS) / 3) - seen.now;
+  const left =
+    seen.settings.paused && lastLeader?.name !== seen.name
+      ? COMING_BACK_MS - leaderlessMs(s)
+      : startedAt + Math.min(COMING_BACK_MS, (provingMs - PROOF_MS) / 3) - seen.now;
   if (left <= 0) return null;
   return decision(
     seen,

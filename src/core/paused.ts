@@ -2,6 +2,7 @@
 
 import { leftBehind, racePaused } from './campaigning.ts';
 import { followTarget, followUpstream } from './cascading.ts';
+import { awaitMembers } from './emptied-store.ts';
 import { PROMOTION_TRIES, promote, restartInPlace, takeOver } from './leading.ts';
 import type { Decision, Observation, Step } from './model.ts';
 import { mayStillPromote, resignAsStandby, resignation, wonUnasked } from './promoting.ts';
@@ -117,6 +118,8 @@ function keep(s: Situation): Decision | null {
   const behind = leftBehind(s);
   if (behind !== null)
     return decision(seen, 'paused.keep', `paused: not taking the leader key: ${behind}`);
+  const waits = awaitMembers(s);
+  if (waits !== null) return { ...waits, rule: 'paused.keep' };
   return decision(
     seen,
     'paused.keep',

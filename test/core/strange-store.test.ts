@@ -272,4 +272,20 @@ describe('a daemon that begins beside a running primary and an emptied store', (
   ])('%s', (_what, observation, rule) => {
     expect(decide(observation).rule).toBe(rule);
   });
+
+  it.each([
+    ['waits from when it first saw that store (simulator, test-429803)', 2999, null, []],
+    ['takes the key after that', 3000, null, ['campaign']],
+    ['at once where it has led itself until then', 0, 'n1', ['campaign']],
+  ])('in a pause it %s', (_what, seenMs, led, steps) => {
+    const seen = begun(60_000, 20_000);
+    const lastLeader =
+      led === null ? null : { name: led, leaseId: '7', tenure: true, modRevision: 5 };
+    const memory = { ...seen.memory, lastLeader, leaderlessSince: given.NOW - seenMs };
+    const decided = decide({ ...seen, memory, settings: given.settings({ paused: true }) });
+    expect([decided.rule, ...decided.steps.map((step) => step.do)]).toEqual([
+      'paused.keep',
+      ...steps,
+    ]);
+  });
 });
