@@ -114,6 +114,8 @@ export class Checks implements Witness {
   #elected(name: string): void {
     this.losses.elected(name);
     const leader = this.#nodes.find((node) => node.name === name);
+    // A primary that has run all the time, without its daemon, begins with the key (test-566732).
+    if (leader?.server.serves === true) this.losses.begun(leader);
     for (const node of this.#nodes) {
       const revoked = this.#truth.revoked(node.name);
       if (node === leader || leader === undefined || revoked === null) continue;

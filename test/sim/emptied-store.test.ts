@@ -27,3 +27,10 @@ it.each([0, 100, 1900])('%i ms later it stops its primary, and nothing is lost',
   expect(violations).toEqual([]);
   expect(lines.some(({ text }) => text.includes('[campaign.stale-primary]'))).toBe(true);
 });
+
+it('what a later leader wrote counts as lost where that one stands still, and nobody else knows of it', async () => {
+  const { lines, violations } = await simulate(generate('test-566732', [3, 7]), true);
+  const texts = lines.map(({ text }) => text);
+  expect(violations).toEqual([]);
+  expect(texts[texts.lastIndexOf('leader key: n1') + 1]).toMatch(/acknowledged writes are lost/);
+});
