@@ -24,7 +24,7 @@ import type {
   ScheduledRestart,
   UpstreamFacts,
 } from './core/model.ts';
-import { isNewStore } from './core/restored.ts';
+import { hasLapsed, isNewStore } from './core/restored.ts';
 import { memberNamed, upstreamOf } from './core/rules.ts';
 import { due } from './core/schedule.ts';
 import type { Settings } from './core/settings.ts';
@@ -166,7 +166,7 @@ function peersMatter(
 ): boolean {
   const { leader, failover } = cluster;
   // A key of an earlier life, or of before an outage, may come from a backup of the store, and others may have led since.
-  const doubtful = memory.lapsed || !lease.holdsLeaderKey;
+  const doubtful = hasLapsed({ memory, lease }) || !lease.holdsLeaderKey;
   if (leader?.name === name && doubtful && (!sql.known || sql.value.inRecovery)) return true;
   if (leader !== null)
     return leader.name === name && failover !== null && isNear(failover, wallNow, settings);

@@ -112,3 +112,15 @@ it('is released by the next try, though the key was moved meanwhile', async () =
   expect(held()).toBe(false);
   expect(keeper.facts()).toMatchObject({ holdsLeaderKey: false, deadline: null });
 });
+
+it('a key that was not released, and is proven again after its deadline, is told of: it may be from a backup', async () => {
+  await pass(2 * TTL_MS);
+  expect(keeper.facts().revivals).toBe(0);
+  const backup = etcd.save();
+  client.fault = () => 'lost request';
+  await pass(2 * TTL_MS);
+  etcd.restore(backup);
+  client.fault = () => null;
+  await pass(2 * TTL_MS);
+  expect(keeper.facts()).toMatchObject({ holdsLeaderKey: true, revivals: 1 });
+});

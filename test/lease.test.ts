@@ -100,19 +100,6 @@ describe('the lease keeper', () => {
     expect(etcd.now().kvs.some((kv) => kv.key === LEADER)).toBe(true);
   });
 
-  it('tells of a key that was proven again after its deadline, as in a store from a backup', async () => {
-    await lead();
-    await pass(2 * TTL_MS);
-    expect(keeper.facts().revivals).toBe(0);
-    const backup = etcd.save();
-    client.fault = () => 'lost request';
-    await pass(2 * TTL_MS);
-    etcd.restore(backup);
-    client.fault = () => null;
-    await pass(2 * TTL_MS);
-    expect(keeper.facts()).toMatchObject({ holdsLeaderKey: true, revivals: 1 });
-  });
-
   it('S1: a keep-alive of a member that lost leadership never makes the deadline outlive the lease', async () => {
     await lead();
     const leaseId = keeper.facts().leaseId as string;

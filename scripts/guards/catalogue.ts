@@ -238,7 +238,7 @@ export const guards: readonly Guard[] = [
     test: 'test/core/race.test.ts',
     name: 'D44',
     file: 'src/core/candidates.ts',
-    guard: '    if (!isRecorded(theirs.timeline, cluster, peers)) continue;\n',
+    guard: '    if (!counts(theirs.timeline, situation)) continue;\n',
     without: '',
   },
   {

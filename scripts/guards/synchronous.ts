@@ -59,7 +59,7 @@ export const synchronousGuards: readonly Guard[] = [
     rule: 'campaign.race: in synchronous modes /sync decides, not the number of the timeline',
     test: 'test/core/race-synchronous.test.ts',
     name: 'D40',
-    file: 'src/core/candidates.ts',
+    file: 'src/core/unrecorded.ts',
     guard:
       '/sync would not name this member (field D40).\n  if (activeSync({ settings, cluster }) !== null) return null;',
     without: '/sync would not name this member (field D40).',

@@ -13,7 +13,7 @@ const LINEAGE: Lineage = {
   '9959eea84ef4': 'e19776bba9d6',
 };
 
-/** Its own ranges, and those without a violation of the sources before it. */
+/** Its own ranges, and those of the sources before it. A violation there stands until its range was played again. */
 export function rangesOf(
   entries: readonly Entry[],
   source: string,
@@ -22,8 +22,10 @@ export function rangesOf(
   const own = entries.filter((entry) => entry.source === source);
   const former = lineage[source];
   if (former === undefined) return own;
-  const inherited = rangesOf(entries, former, lineage).filter(endedWell);
-  return repeats(own.filter(endedWell), inherited) ? [...inherited, ...own] : own;
+  const earlier = rangesOf(entries, former, lineage);
+  if (!repeats(own.filter(endedWell), earlier.filter(endedWell))) return own;
+  const again = new Set(own.map(rangeOf));
+  return [...earlier.filter((entry) => !again.has(rangeOf(entry))), ...own];
 }
 
 function endedWell({ violations }: Entry): boolean {

@@ -22,6 +22,7 @@ import {
   type Situation,
 } from './rules.ts';
 import { endOrphans, startStandby } from './starting.ts';
+import { mayHaveTakenNext } from './unrecorded.ts';
 import { activeSync } from './vouching.ts';
 
 /** After so many failures in a row others are given the chance, for as long as they are remembered. */
@@ -221,7 +222,7 @@ export function ownCandidacy(s: Situation): Candidacy | null {
     memberMs: seen.memory.memberSince === null ? 0 : seen.now - seen.memory.memberSince,
     wasBlind: wasBlind(seen.memory.members, seen.now, seen.settings.ttlMs),
     promotedHere: seen.memory.promotedHere,
-    ledOn: seen.memory.lastLeader?.timeline ?? null,
+    lastLeader: seen.memory.lastLeader,
     watchdogFailure: seen.watchdogFailure,
   });
 }
@@ -257,7 +258,8 @@ function race(s: Situation): Decision | null {
       chances.waiting ? SOON_MS : 1000,
     );
   }
-  const claim = nextTimeline(cluster, sql.timeline ?? 0, seen.peers);
+  const skipped = mayHaveTakenNext(seen.memory.lastLeader) ? 1 : 0;
+  const claim = nextTimeline(cluster, sql.timeline ?? 0, seen.peers) + skipped;
   const { sync, names } = beforePromotion(s);
   return decision(
     seen,

@@ -1,5 +1,6 @@
 /** What is known when members race for the free leader key, and whose answer counts in it. */
 import { claimedElsewhere, recordedTimeline } from './claims.ts';
+import { COMING_BACK_MS } from './former-members.ts';
 import type { Position } from './history.ts';
 import type { ClusterView, Handover, Member, PeerFacts } from './model.ts';
 import type { Settings } from './settings.ts';
@@ -33,8 +34,8 @@ export interface CandidateSituation {
   readonly wasBlind: boolean;
   /** Timelines that this node was elected for, as its disk remembers. */
   readonly promotedHere: readonly number[];
-  /** Timeline that the last leader said it writes on, if that was a Patroni; null: none was seen to. */
-  readonly ledOn: number | null;
+  /** The last leader, and if that was a Patroni the timeline that it said it writes on; null: none was seen. */
+  readonly lastLeader: { readonly name: string; readonly timeline?: number } | null;
   /** Why the watchdog that this node needs cannot be used, null when nothing is known against it. */
   readonly watchdogFailure: string | null;
 }
@@ -64,15 +65,21 @@ export function neverLeads(
 }
 
 /**
- * Null: it gives none, or has not read the store for a whole ttl and cannot take the key: its lease may live all the same
- * (simulator, t7-0-7831). After an outage that was everybody's that says nothing, and a store that was restored is refused for
- * a ttl by those who know more (simulator, c1-1-12451).
+ * Null: it gives none, or has not read the store for more than a ttl and cannot take the key: its lease may live all the same
+ * (simulator, t7-0-7831). After an outage that was everybody's that says nothing (simulator, c1-1-12451).
  */
 export function answerOf(name: string, s: CandidateSituation): Answered | null {
   const { answer, told } = s.peers.find((peer) => peer.name === name) ?? {};
-  const patienceMs = (refusesStore(name, s) ? 2 : 1) * s.settings.ttlMs;
-  const reads = s.wasBlind || (told?.readMs ?? 0) <= patienceMs;
+  const reads = s.wasBlind || (told?.readMs ?? 0) <= unreadMs(s.settings);
   return answer?.known === true && reads ? answer.value : null;
+}
+
+/**
+ * From read to read of a member that refuses a restored store, ms: it does so for a ttl from its last answer, which may be
+ * a loop_wait after its last read (simulator, test-952978).
+ */
+export function unreadMs({ ttlMs, loopWaitMs }: Pick<Settings, 'ttlMs' | 'loopWaitMs'>): number {
+  return ttlMs + loopWaitMs + COMING_BACK_MS;
 }
 
 /** It knows of an election that this store does not: it reads it only after a ttl, and a moment more (simulator, test-196026). */

@@ -23,8 +23,8 @@ import type { ClusterView, Handover, PeerFacts } from './model.ts';
 import { slotName } from './names.ts';
 import { successor } from './requested.ts';
 import { absentSlots } from './slots.ts';
-import { counts, unrecordedTimeline } from './unrecorded.ts';
-import { activeSync, ballot, electors, holdsEnd, isBefore, vouched } from './vouching.ts';
+import { counts, isAfterSync, unrecordedTimeline } from './unrecorded.ts';
+import { activeSync, ballot, electors, holdsEnd, vouched } from './vouching.ts';
 
 /** May this node take the free leader key? Rules in order; the first that applies decides. */
 export function candidacy(situation: CandidateSituation): Candidacy {
@@ -263,8 +263,7 @@ function behindPeer(situation: CandidateSituation): Candidacy | null {
     const theirs = { timeline: timeline ?? position.timeline, lsn };
     const sync = activeSync(situation);
     const unnamed = vouched(peer.name, situation) === 'no' || peer.name === sync?.leader;
-    // On a later timeline than that leader's it shows that others have led since (simulator, sm1-782).
-    if (unnamed && !(sync !== null && isBefore(theirs.timeline, sync, cluster))) continue;
+    if (unnamed && !isAfterSync(theirs.timeline, situation)) continue;
     if (!counts(theirs.timeline, situation)) continue;
     // Where `/sync` counts no votes, members give them only to who is ahead: standing still (simulator, syD-198).
     const unheard =

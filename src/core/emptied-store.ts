@@ -18,18 +18,12 @@ function patienceMs({ settings }: Observation): number {
 /**
  * A daemon that begins beside a running primary and an emptied store cannot tell whether another member has led since its
  * earlier life. The others have a moment to write their keys again, which show their timelines (simulator, ug-128). That ends well
- * before the fence may begin to stop the server, which is after half of the time to prove the lease. In a pause
- * nothing stops it, so the moment begins when the store is first seen (simulator, test-429803).
+ * before the fence may begin to stop the server, which is after half of the time to prove the lease.
  */
 export function awaitMembers(s: Situation): Decision | null {
   const { seen, cluster } = s;
-  const { startedAt, formerLeaseIds, lastLeader } = seen.memory;
-  if (!runsAsPrimary(s) || !isEmptied(cluster) || formerLeaseIds.length === 0) return null;
-  const provingMs = (seen.lease.deadline ?? startedAt) - startedAt;
-  const left =
-    seen.settings.paused && lastLeader?.name !== seen.name
-      ? COMING_BACK_MS - leaderlessMs(s)
-      : startedAt + Math.min(COMING_BACK_MS, (provingMs - PROOF_MS) / 3) - seen.now;
+  if (!runsAsPrimary(s) || !isEmptied(cluster)) return null;
+  const left = seen.settings.paused ? leftInPause(s) : leftAtStart(seen);
   if (left <= 0) return null;
   return decision(
     seen,
@@ -38,6 +32,25 @@ export function awaitMembers(s: Situation): Decision | null {
     [],
     left,
   );
+}
+
+function leftAtStart({ memory: { startedAt, formerLeaseIds }, lease, now }: Observation): number {
+  if (formerLeaseIds.length === 0) return 0;
+  const provingMs = (lease.deadline ?? startedAt) - startedAt;
+  return startedAt + Math.min(COMING_BACK_MS, (provingMs - PROOF_MS) / 3) - now;
+}
+
+/**
+ * Nothing stops a primary in a pause, though the others may have heard of its end: also not one whose daemon was cut off
+ * beyond its lease. The moment begins when the store is first seen (simulator, test-429803).
+ */
+function leftInPause(s: Situation): number {
+  const { memory, name, lease, now } = s.seen;
+  const wasAway =
+    memory.lastLeader?.name === name
+      ? now >= (lease.deadline ?? now)
+      : memory.formerLeaseIds.length > 0;
+  return wasAway ? COMING_BACK_MS - leaderlessMs(s) : 0;
 }
 
 /** Only a primary restores an emptied store; a replica gives it one lease's time to do so (field D20). */

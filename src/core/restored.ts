@@ -7,13 +7,18 @@ import { AS_STANDBY } from './belonging.ts';
 import { recordedTimeline } from './claims.ts';
 import { primaryWithoutLease } from './foreign-lease.ts';
 import { livePrimary } from './live-primary.ts';
-import type { Decision, Memory } from './model.ts';
+import type { Decision, Memory, Observation } from './model.ts';
 import { decision, runsAsPrimary, runsAsStandby, type Situation } from './rules.ts';
 import { isAmong } from './store-memory.ts';
 import { formerStore } from './told.ts';
 import { newestSync } from './vouching.ts';
 
 const SOON_MS = 200;
+
+/** Its time was over before it could renew; also since the last look, as the daemon may stand still anywhere. */
+export function hasLapsed({ memory, lease }: Pick<Observation, 'memory' | 'lease'>): boolean {
+  return memory.lapsed || lease.revivals > memory.revivals;
+}
 
 /**
  * The key of a backup carries our name. A primary that is within its time goes on; who is none has lost that key
@@ -23,7 +28,7 @@ export function returnBackupKey(s: Situation): Decision | null {
   const { seen, cluster, ours } = s;
   const { leader } = cluster;
   const { since, leaderKey } = seen.memory.store;
-  if (leader === null || leader.name !== seen.name || (ours && !seen.memory.lapsed)) return null;
+  if (leader === null || leader.name !== seen.name || (ours && !hasLapsed(seen))) return null;
   const restored = since !== null && leader.modRevision === leaderKey && !ours;
   const ahead = aheadOf(s);
   if (!restored && ahead === null) return null;

@@ -2,7 +2,8 @@
 import { type Candidacy, type CandidateSituation, mayLead, no } from './candidacy.ts';
 import { isRecorded, recordedTimeline } from './claims.ts';
 import { clusterTimeline } from './history.ts';
-import { activeSync } from './vouching.ts';
+import type { Memory } from './model.ts';
+import { activeSync, isBefore } from './vouching.ts';
 
 /** For a member on the timeline of the last leader to take the key: it may not have seen that one lead, ms. */
 const LED_ON_MS = 5000;
@@ -14,7 +15,7 @@ export function unrecordedTimeline({
   settings,
   name,
   promotedHere,
-  ledOn,
+  lastLeader,
 }: CandidateSituation): Candidacy | null {
   // Had a commit been acknowledged on a later timeline, /sync would not name this member (field D40).
   if (activeSync({ settings, cluster }) !== null) return null;
@@ -24,7 +25,7 @@ export function unrecordedTimeline({
   }
   // A store that was restored from a backup has forgotten it; this node has not (simulator, n5-0-883).
   if (position.timeline > recorded && promotedHere.includes(position.timeline)) return null;
-  if (position.timeline > recorded && position.timeline !== ledOn) {
+  if (position.timeline > recorded && position.timeline !== lastLeader?.timeline) {
     const follower = cluster.members.find(
       (member) => member.name !== name && member.timeline === recorded && mayLead(member),
     );
@@ -46,6 +47,24 @@ export function unrecordedTimeline({
  * time after its promotion (simulator, test-197661), and one for which it has skipped a number never (test-190701).
  */
 export function counts(timeline: number, s: CandidateSituation): boolean {
-  if (timeline === s.position.timeline || isRecorded(timeline, s.cluster, s.peers)) return true;
-  return timeline === s.ledOn && s.leaderlessMs <= LED_ON_MS;
+  if (isRecorded(timeline, s.cluster, s.peers)) return true;
+  // Whom /sync lets lead has all that was acknowledged, and another one that is ahead may not lead.
+  if (activeSync(s) !== null) return false;
+  if (timeline === s.position.timeline) return true;
+  return timeline === s.lastLeader?.timeline && s.leaderlessMs <= LED_ON_MS;
+}
+
+/**
+ * A member on this timeline shows that others have led since the leader of `/sync` (simulator, sm1-782). Not where that one
+ * was seen on it, as a Patroni: its claim is of the time when it ran Tenure.
+ */
+export function isAfterSync(timeline: number, s: CandidateSituation): boolean {
+  const sync = activeSync(s);
+  if (sync === null || !isBefore(timeline, sync, s.cluster)) return false;
+  return s.lastLeader?.name !== sync.leader || s.lastLeader?.timeline !== timeline;
+}
+
+/** A Patroni held the key, and was never seen as a primary: it may have taken the next number (simulator, test-968952). */
+export function mayHaveTakenNext(last: Memory['lastLeader']): boolean {
+  return last !== null && !last.tenure && last.modRevision > 0 && last.timeline === undefined;
 }

@@ -107,6 +107,7 @@ export function newestSync(
   for (const { told } of peers) {
     const seen = told && wordOf(told, timelines);
     if (seen === undefined || (newest?.last === true && seen.leader === newest.leader)) continue;
+    if (sync !== null && isFromBefore(told, sync, timelines)) continue;
     if (!isNewer(seen, newest && seenOf(newest), timelines)) continue;
     const { leader, standbys, quorum, revision, timeline = 0 } = seen;
     const modRevision = sync?.modRevision ?? 0;
@@ -118,6 +119,16 @@ export function newestSync(
   const known = sync ?? { leader: name, standbys: [], quorum: 0 };
   const own = author === name ? known : peers.find((peer) => peer.name === author)?.told?.sync;
   return own ? sureOf(newest, own) : newest;
+}
+
+/** It has read nothing since before the leader of `sync` was elected: its revision may be of another store. */
+function isFromBefore(
+  told: PeerWord | undefined,
+  sync: SyncKey,
+  timelines: TimelineClaims | null,
+): boolean {
+  if (told?.sync?.timeline !== undefined) return false;
+  return isOutdated(told?.claimed ?? 0, electedFor({ ...seenOf(sync), timeline: 0 }, timelines));
 }
 
 /** Whoever knows of a later election than this store has not taken notice of the restore yet (simulator, c1-0-5794). */

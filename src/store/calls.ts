@@ -193,6 +193,11 @@ export class Calls {
     return this.electionUnheard || this.#clock.now() - this.#answeredAt > this.#forgetAfterMs;
   }
 
+  /** It has become another one, and has not been read since: what was decided was so by the one before. */
+  get isUnread(): boolean {
+    return this.replaced > 0 && this.#lastRange === null;
+  }
+
   saw(header: Header): void {
     this.#answeredAt = this.#clock.now();
     this.electionUnheard = false;

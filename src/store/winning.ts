@@ -37,7 +37,8 @@ export async function campaign(
   if ('why' in reserved) return { won: false, why: reserved.why };
   const { value } = reserved;
   const write = seen.sync;
-  return settle(calls, contender, budget, {
+  if (claim !== null && calls.isUnread) return ANOTHER_STORE;
+  const result = await settle(calls, contender, budget, {
     compare: [
       { key: leader, createRevision: 0 },
       { key: timeline, modRevision: seen.revision },
@@ -52,7 +53,15 @@ export async function campaign(
     witness: timeline,
     didIt: (_leader, witness) => witness?.value === value,
   });
+  // The next look finds a key that this store began with, and gives it back.
+  return claim !== null && result.won && calls.isUnread ? ANOTHER_STORE : result;
 }
+
+/** A backup may meet every compare, and has forgotten who was elected since the look (simulator, test-917688). */
+const ANOTHER_STORE: CampaignResult = {
+  won: false,
+  why: 'the store was restored or replaced since it was read',
+};
 
 function replaceSync(key: string, content: SyncWrite['content']): Operation {
   return content === null ? { delete: key } : { put: key, value: encodeSync(content) };

@@ -90,7 +90,7 @@ const cases: readonly Case[] = [
   {
     given:
       'a member that has more and has not read the store for long, as this one until a moment ago',
-    observation: ahead(ttlMs + 1, given.NOW + 1000),
+    observation: ahead(2 * ttlMs, given.NOW + 1000),
     rule: 'campaign.race',
     steps: [],
     because: 'it may be back at any moment (simulator, c1-1-12451)',
@@ -125,7 +125,7 @@ const cases: readonly Case[] = [
   },
   {
     given: 'the same that has not',
-    observation: ahead(ttlMs + 1),
+    observation: ahead(2 * ttlMs),
     rule: 'campaign.race',
     steps: race,
     because: 'it cannot take the key, and nobody would ever lead (simulator, t7-0-7831)',

@@ -1,7 +1,8 @@
 /** The race with members on a timeline that the store does not know of. */
 import { describe, expect, it } from 'vitest';
+import { decide } from '../../src/core/decide.ts';
 import { rememberLeader } from '../../src/core/last-leader.ts';
-import type { Member, Memory, Observation, PeerFacts } from '../../src/core/model.ts';
+import type { ClusterView, Member, Memory, Observation, PeerFacts } from '../../src/core/model.ts';
 import { itDecides } from './decisions.ts';
 import * as given from './observations.ts';
 
@@ -91,42 +92,71 @@ describe('after a Patroni whose timeline is not in /history', () => {
   });
 });
 
+describe('in synchronous mode after a Patroni that once led as Tenure', () => {
+  const named = (history: ClusterView['history'], ledOn?: number): Observation => {
+    const seen = race(3, given.peer('n3', 6000, { timeline: 3 }), 100, ledOn);
+    const sync = { leader: 'n1', standbys: ['n2'], quorum: 0, modRevision: 4 };
+    const cluster = given.known(given.leaderless({ sync, history }));
+    return { ...seen, cluster, settings: given.settings({ synchronousMode: 'on' }) };
+  };
+  const recorded = [{ timeline: 2, switchLsn: 4000, reason: '' }];
+  const steps = ['campaign', 'setSynchronousNames', 'startJob'];
+  itDecides([
+    {
+      given: 'a member that /sync does not name is ahead',
+      observation: named([]),
+      ...leads,
+      steps,
+      because: 'that one may not lead',
+    },
+    {
+      given: 'the same with its timeline in /history',
+      observation: named(recorded, 3),
+      ...leads,
+      steps,
+      because: 'nobody else has led since',
+    },
+  ]);
+});
+
+it('skips the number that a Patroni may have taken unseen (simulator, test-968952)', () => {
+  const claim = (lastLeader: Memory['lastLeader']): unknown => {
+    const seen = race(1, given.peer('n3', 5000));
+    return decide({ ...seen, memory: { ...seen.memory, lastLeader } }).steps[0];
+  };
+  expect(claim(ledBy({ role: 'replica' }))).toMatchObject({ claim: 3 });
+  expect(claim(ledBy({ timeline: 1 }))).toMatchObject({ claim: 2 });
+  expect(claim(ledBy({ role: 'replica', tenure: given.member('n1').tenure }))).toMatchObject({
+    claim: 2,
+  });
+});
+
 describe('a member that is ahead, and has not read the store for more than a ttl', () => {
-  const blind = (claimed: number, readMs: number): Observation =>
-    race(1, { ...given.peer('n3', 6000), told: { claimed, readMs } }, TTL_MS);
+  const blind = (readMs: number): Observation =>
+    race(1, { ...given.peer('n3', 6000), told: { readMs } }, TTL_MS);
   const keyless = (claimed: number): Observation => {
     const seen = race(1, given.peer('n3', 6000, { claimed }), TTL_MS + 500);
     const cluster = given.known(given.leaderless({ members: [given.member('n2')] }));
     return { ...seen, cluster, memory: { ...seen.memory, memberSince: given.NOW - 2 * TTL_MS } };
   };
+  const longestMs = TTL_MS + given.settings().loopWaitMs + 3000;
   itDecides([
     {
-      given: 'it knows of an election that the store does not',
-      observation: blind(2, TTL_MS + 500),
+      given: 'not for much more',
+      observation: blind(longestMs),
       ...standsStill,
       because:
-        'it refuses a restored store for a ttl, and is back in a moment (simulator, test-196026)',
+        'it may refuse a restored store, and be back in a moment (simulator, test-196026, test-952978)',
     },
+    { given: 'for longer', observation: blind(longestMs + 1), ...leads, because: 'it is cut off' },
     {
-      given: 'the same, without a member key',
+      given: 'it has no member key, and knows of an election that the store does not',
       observation: keyless(2),
       ...standsStill,
       because: 'it has had no time to write one',
     },
     {
-      given: 'it is not back after two',
-      observation: blind(2, 2 * TTL_MS + 1),
-      ...leads,
-      because: 'it is cut off',
-    },
-    {
-      given: 'it knows no more than the store',
-      observation: blind(1, TTL_MS + 500),
-      ...leads,
-      because: 'it is cut off',
-    },
-    {
-      given: 'it knows no more, and has no member key',
+      given: 'it has no member key, and knows no more',
       observation: keyless(1),
       ...leads,
       because: 'it is cut off',

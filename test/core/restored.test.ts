@@ -96,42 +96,7 @@ const cases: readonly Case[] = [
     because: 'they say so themselves (simulator, r2-458)',
   },
   {
-    given:
-      'a leader that was cut off for longer than its lease, with the key on that very lease again',
-    observation: given.leader({
-      postgres: given.stopped('in production'),
-      peers: [given.peer('n2', 9000, { timeline: 2, claimed: 2 })],
-      memory: given.memory({ lapsed: true }),
-    }),
-    rule: 'lead.backup-key',
-    steps: ['dropLeaderKey'],
-    because: 'n2 was elected meanwhile, and etcd restored from a backup (simulator, r5-50)',
-  },
-  {
-    given: 'the same where nobody has led since',
-    observation: given.leader({
-      postgres: given.stopped('in production'),
-      peers: [given.peer('n2', 9000)],
-      memory: given.memory({ lapsed: true }),
-    }),
-    rule: 'lead.restart-in-place',
-    steps: ['startJob'],
-    because: 'etcd was away, and nothing has changed',
-  },
-  {
-    given: 'such a leader in a pause, where another one has led since',
-    observation: given.leader({
-      settings: given.settings({ paused: true }),
-      postgres: given.stopped('shut down'),
-      peers: [given.peer('n2', 9000, { timeline: 2, claimed: 2 })],
-      memory: given.memory({ lapsed: true }),
-    }),
-    rule: 'paused.release',
-    steps: ['dropLeaderKey'],
-    because: 'a hand-over would name it as the next leader (simulator, test-318669)',
-  },
-  {
-    given: 'the same where the one who knows has its PostgreSQL stopped',
+    given: 'a former leader, where the one who knows of a later one has its PostgreSQL stopped',
     observation: former({
       peers: [{ ...given.silent('n2'), told: { claimed: 2 } }],
       memory: given.memory({ formerLeaseIds: ['lease-n1'] }),

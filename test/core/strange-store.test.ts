@@ -274,11 +274,12 @@ describe('a daemon that begins beside a running primary and an emptied store', (
   });
 
   it.each([
-    ['waits from when it first saw that store (simulator, test-429803)', 2999, null, []],
-    ['takes the key after that', 3000, null, ['campaign']],
-    ['at once where it has led itself until then', 0, 'n1', ['campaign']],
-  ])('in a pause it %s', (_what, seenMs, led, steps) => {
-    const seen = begun(60_000, 20_000);
+    ['waits from when it first saw that store (simulator, test-429803)', 2999, null, 20_000, []],
+    ['takes the key after that', 3000, null, 20_000, ['campaign']],
+    ['waits also where it has led itself, and its time is over', 0, 'n1', 20_000, []],
+    ['does not wait within its time', 0, 'n1', 60_001, ['campaign']],
+  ])('in a pause it %s', (_what, seenMs, led, provingMs, steps) => {
+    const seen = begun(60_000, provingMs);
     const lastLeader =
       led === null ? null : { name: led, leaseId: '7', tenure: true, modRevision: 5 };
     const memory = { ...seen.memory, lastLeader, leaderlessSince: given.NOW - seenMs };

@@ -115,3 +115,21 @@ it('is not a word of an earlier term of the same leader, whatever its revision i
   expect(heard(1)).toBe(sync);
   expect(heard(3)).toMatchObject({ standbys: ['n1', 'n3'] });
 });
+
+it('is not the word of a member that has read nothing since before the last election', () => {
+  const claims = {
+    claims: [
+      [1, 'n2'],
+      [2, 'n3'],
+    ] as const,
+    modRevision: 16,
+  };
+  const sync = { leader: 'n3', standbys: [], quorum: 0, modRevision: 17 };
+  const heard = (claimed: number) => {
+    const word = { leader: 'n2', standbys: ['n1'], quorum: 0, revision: 20 };
+    const n4 = { ...given.silent('n4'), told: { sync: word, claimed } };
+    return newestSync('n1', { leader: null, sync, timelines: claims }, [n4]);
+  };
+  expect(heard(1)).toBe(sync);
+  expect(heard(2)).toMatchObject({ standbys: ['n1'] });
+});

@@ -115,13 +115,23 @@ export class Checks implements Witness {
     this.losses.elected(name);
     const leader = this.#nodes.find((node) => node.name === name);
     // A primary that has run all the time, without its daemon, begins with the key (test-566732).
-    if (leader?.server.serves === true) this.losses.begun(leader);
+    if (leader?.server.serves === true && !this.#showsLater(leader)) this.losses.begun(leader);
     for (const node of this.#nodes) {
       const revoked = this.#truth.revoked(node.name);
       if (node === leader || leader === undefined || revoked === null) continue;
       if (!this.#knew(leader, revoked.at) || !canTell(this.#world, node, leader))
         this.#unheardUntil.set(node.name, revoked.until);
     }
+  }
+
+  /** The store knows of a timeline after the one of this node, which some member is on. */
+  #showsLater({ disk: { wal } }: Node): boolean {
+    const later = this.#nodes
+      .map(({ disk }) => disk.wal.timeline)
+      .filter((one) => one > wal.timeline);
+    return later.some(
+      (timeline) => this.#truth.claimant(timeline) !== null && !this.#truth.forgot(timeline),
+    );
   }
 
   /**

@@ -3,6 +3,7 @@
  * is cut off from the store must not hold the others up for longer than its lease, a stop and one election.
  */
 
+import { unreadMs } from '../../src/core/candidacy.ts';
 import type { FaultKind } from './fault-kinds.ts';
 import type { Node } from './node.ts';
 import type { Schedule } from './schedule.ts';
@@ -68,9 +69,12 @@ export class Outages {
     this.#before = present;
     // A request that was lost before all was well is waited for.
     const lost = 1000 * Number(retry_timeout ?? 10);
-    // Who cannot read the store and answers is waited for until that has lasted for a ttl.
+    // Who cannot read the store and answers is waited for as long as it may only refuse a restored one.
     const blind = nodes.some(({ up }, index) => up && states[index] === 'gone');
-    const blindMs = blind && !this.#isKnownToLead() ? this.#ttlMs : 0;
+    const blindMs =
+      blind && !this.#isKnownToLead()
+        ? unreadMs({ ttlMs: this.#ttlMs, loopWaitMs: 1000 * Number(truth.config.loop_wait ?? 10) })
+        : 0;
     const allowedMs =
       blindMs + (truth.leader === null ? ELECTION_MS + lost : this.#ttlMs + RESTART_MS);
     if (now - this.#since <= allowedMs) return;

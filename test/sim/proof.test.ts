@@ -62,11 +62,9 @@ test.each(['virtualSeconds', 'promotions', 'acknowledged'])(
   },
 );
 
-test('a range with a violation is not inherited; its own is counted', () => {
+test('a violation is inherited too, until its range was played again', () => {
   const violations: Entry['violations'] = [['1-2500', 'two primaries']];
   const entries = [range('old', 0), range('old', 2000, { violations }), range('new', 0)];
-  expect(proof('new', ...entries)).toBe('1000 schedules, 0 violations');
-  expect(proof('new', ...entries, range('new', 2000, { violations }))).toBe(
-    '2000 schedules, 1 violations',
-  );
+  expect(proof('new', ...entries)).toMatch(/^2000 schedules, 1 violations/);
+  expect(proof('new', ...entries, range('new', 2000))).toBe('2000 schedules, 0 violations');
 });

@@ -259,3 +259,23 @@ it('who was elected is known from the watch where all keys were deleted at once 
   expect((await store.read()).elected).toBeNull();
   watch.stop();
 });
+
+it.each(['its answer', 'one before'])(
+  'nobody is elected by a look at the store before, if %s shows another one (simulator, test-917688)',
+  async (shown) => {
+    const { memory, store } = faulty;
+    const leaseId = await faulty.lease();
+    const backup = memory.save();
+    await store.read();
+    memory.replace();
+    memory.restore(backup);
+    if (shown === 'one before') await store.leaseRemaining('1');
+    expect(await store.campaign('n1', leaseId, 2, 0)).toEqual({
+      won: false,
+      why: 'the store was restored or replaced since it was read',
+    });
+    const { leader } = await store.read();
+    expect(leader?.name).toBe(shown === 'its answer' ? 'n1' : undefined);
+    if (leader === null) expect((await store.campaign('n1', leaseId, 2, 0)).won).toBe(true);
+  },
+);
