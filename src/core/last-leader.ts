@@ -77,8 +77,9 @@ function ledBy(
   const same = last?.name === name ? last : null;
   const tenure = record === undefined ? same?.tenure === true : record.tenure !== null;
   const paused = (record === undefined ? same?.paused === true : record.pause) && { paused: true };
-  const timeline = record?.role === 'primary' ? record.timeline : same?.timeline;
-  const unclaimed = !tenure && timeline != null && { timeline };
+  // While its primary stops, a record has no timeline.
+  const timeline = (record?.role === 'primary' ? record.timeline : null) ?? same?.timeline;
+  const unclaimed = !tenure && timeline !== undefined && { timeline };
   return { name, leaseId, tenure, modRevision, ...paused, ...unclaimed };
 }
 

@@ -87,6 +87,7 @@ describe('after a Patroni whose timeline is not in /history', () => {
     const led = ledBy({ timeline: 3 });
     expect(led?.timeline).toBe(3);
     expect(ledBy({ role: 'demoted', timeline: null }, led)?.timeline).toBe(3);
+    expect(ledBy({ state: 'stopping', timeline: null }, led)?.timeline).toBe(3);
     expect(ledBy({ role: 'replica', timeline: 3 })?.timeline).toBeUndefined();
     expect(ledBy({ timeline: 3, tenure: given.member('n1').tenure })?.timeline).toBeUndefined();
   });
