@@ -177,15 +177,26 @@ export class Looker {
     return began.length === 0 ? {} : { diskPendingSince: Math.min(...began) };
   }
 
-  /** A hung disk keeps one look waiting, not one more each tick. */
-  async #lookAtDisk(): Promise<DiskFacts> {
+  /**
+   * A hung disk keeps one reading waiting, not one more each tick. A marker found by one that was under way is looked for
+   * again: its work may have ended since, and would pass for broken off.
+   */
+  async #readDisk(): Promise<DiskFacts> {
+    if (this.#disk !== null) {
+      const earlier = await this.#disk;
+      if (earlier.marker === null) return earlier;
+    }
     this.#diskSince ??= this.#parts.clock.now();
     this.#disk ??= diskFacts(this.#parts).finally(() => {
       this.#disk = null;
       this.#diskSince = null;
     });
+    return await this.#disk;
+  }
+
+  async #lookAtDisk(): Promise<DiskFacts> {
     try {
-      return await within(this.#parts.clock, DISK_MS, 'data directory', this.#disk);
+      return await within(this.#parts.clock, DISK_MS, 'data directory', this.#readDisk());
     } catch (error) {
       const why = messageOf(error);
       const alive = this.#parts.postmaster.current();

@@ -10,8 +10,8 @@ import {
   symlinkSync,
 } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, test } from 'vitest';
-import { Markers } from '../../src/postgres/markers.ts';
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
+import { Markers, type WorkMarker } from '../../src/postgres/markers.ts';
 import { NotBegun } from '../../src/postgres/postgres.ts';
 import { allProcesses, processArguments } from '../../src/postgres/proc.ts';
 import {
@@ -256,4 +256,18 @@ test('a clone replaces the directory as a whole, and is another life', async () 
   expect(leftovers(b)).toEqual([]);
   const pgpass = readFileSync(b.options.pgpassPath, 'utf8');
   expect(pgpass).toBe(`127.0.0.1:${a.port}:*:replicator:rep'l\\:\\\\secret`);
+});
+
+test('work that ends while another look reads its marker is not taken for broken off', async () => {
+  const read = vi.spyOn(Markers.prototype, 'read');
+  onTestFinished(() => read.mockRestore());
+  const slowly = Promise.withResolvers<WorkMarker>();
+  read.mockReturnValueOnce(slowly.promise);
+  const earlier = look(a);
+  await vi.waitFor(() => expect(read).toHaveBeenCalled());
+  const later = look(a);
+  const none = { from: null, folder: null, incarnation: null, replaces: null };
+  slowly.resolve({ kind: 'bootstrap', startedAt: '', swapping: false, ...none });
+  await earlier;
+  expect((await later).interrupted).toBeNull();
 });
