@@ -8,6 +8,7 @@ import { rememberParted } from './core/comparing.ts';
 import { rememberEarlyEnds } from './core/early-ends.ts';
 import { NO_MEMBERS, rememberMembers } from './core/former-members.ts';
 import { rememberLeader } from './core/last-leader.ts';
+import { rememberLeaderAnswers } from './core/leader-answers.ts';
 import type {
   ClusterView,
   JobState,
@@ -217,8 +218,8 @@ export function rememberAnswer(earlier: Memory, observation: Observation): Memor
   const parted = rememberParted(observation);
   const told = rememberTold(earlier.told, observation);
   const name = upstream.known && !upstream.value.inRecovery ? upstream.value.name : null;
-  if (name === (earlier.leaderAnswers?.name ?? null)) return { ...earlier, parted, told };
-  return { ...earlier, parted, told, leaderAnswers: name === null ? null : { name, since: now } };
+  const leaderAnswers = rememberLeaderAnswers(earlier.leaderAnswers, name, now);
+  return { ...earlier, parted, told, leaderAnswers };
 }
 
 /**

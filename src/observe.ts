@@ -2,6 +2,7 @@
  * Builds one Observation: asks the store, the local server and, where a decision needs them, the
  * peers and the leader's server. Everything is bounded; what gives no answer is unknown (rule S4).
  */
+
 import { type Clock, within } from './clock.ts';
 import { awaitsNamed } from './core/candidates.ts';
 import { isStranded } from './core/comparing.ts';
@@ -9,6 +10,7 @@ import { LOST_WAY_MS } from './core/following.ts';
 import { vanishedMembers, withoutKey } from './core/former-members.ts';
 import type { HistoryEntry } from './core/history.ts';
 import { validHandover } from './core/last-leader.ts';
+import { answeredFor } from './core/leader-answers.ts';
 import type {
   ClusterView,
   FailoverRequest,
@@ -297,10 +299,11 @@ function strandedAt(now: number, { memory, job }: Frame): number | null {
 /** The position after which a standby gets nothing, when it has tried for long enough to ask the leader for that WAL. */
 function stuckAt(now: number, { sql }: PostgresFacts, frame: Frame): number | null {
   const { notStreamingSince, leaderAnswers } = frame.memory;
-  const tries = notStreamingSince !== null && leaderAnswers !== null;
+  const answeredMs =
+    leaderAnswers === null ? 0 : answeredFor(leaderAnswers, leaderAnswers.name, now);
+  const tried = notStreamingSince !== null && answeredMs >= LOST_WAY_MS / 2;
   // One that is to stream from nobody has no use for the answer.
-  if (!tries || !sql.known || !sql.value.follows || now - leaderAnswers.since < LOST_WAY_MS / 2)
-    return strandedAt(now, frame);
+  if (!tried || !sql.known || !sql.value.follows) return strandedAt(now, frame);
   return Math.max(sql.value.receiveLsn ?? 0, sql.value.replayLsn ?? 0);
 }
 

@@ -342,13 +342,14 @@ test('a leader answers from its first answer as a primary on, until there is non
     asked(4, { known: false, why: 'no answer in time' }),
     asked(5, n1),
     asked(6, given.known(given.upstream({ name: 'n3' }))),
+    asked(28_000, given.known(given.upstream({ name: 'n3' }))),
   ];
   let memory = given.memory();
-  const since = looks.map((look) => {
+  const forMs = looks.map((look) => {
     memory = rememberAnswer(memory, look);
-    return memory.leaderAnswers?.since ?? null;
+    return memory.leaderAnswers?.forMs ?? null;
   });
-  expect(since).toEqual([null, 2, 2, null, 5, 6]);
+  expect(forMs).toEqual([null, 0, 1, null, 0, 0, 5000]);
 });
 
 test('whom a standby receives from, and since when, outlives a connection that is lost', () => {

@@ -266,7 +266,7 @@ it.each([
       cluster: given.known(given.cluster()),
       postgres: given.running(sql),
     };
-    const leaderAnswers = { name: 'n1', since: sources.clock.now() - forMs };
+    const leaderAnswers = { name: 'n1', at: sources.clock.now(), forMs };
     const memory = given.memory({ lastRole: 'replica', notStreamingSince: 0, leaderAnswers });
     await complete(sources, seen, given.replica({ memory }));
     expect(asked.map((how) => how?.walAt)).toEqual([expected]);

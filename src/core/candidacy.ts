@@ -78,7 +78,7 @@ export function answerOf(name: string, s: CandidateSituation): Answered | null {
  * From read to read of a member that refuses a restored store, ms: it does so for a ttl from its last answer, which may be
  * a loop_wait after its last read (simulator, test-952978).
  */
-export function unreadMs({ ttlMs, loopWaitMs }: Pick<Settings, 'ttlMs' | 'loopWaitMs'>): number {
+function unreadMs({ ttlMs, loopWaitMs }: Pick<Settings, 'ttlMs' | 'loopWaitMs'>): number {
   return ttlMs + loopWaitMs + COMING_BACK_MS;
 }
 

@@ -1,4 +1,5 @@
 /** Whom a standby streams from: the leader, or the member that its tags name (contract 5.10.3). */
+import { answeredFor } from './leader-answers.ts';
 import type { ClusterView, Known, Member, Observation, Upstream } from './model.ts';
 import { memberNamed, type Situation, upstreamOf } from './rules.ts';
 import { isTakenTwice } from './timeline-owner.ts';
@@ -93,7 +94,7 @@ function givesNothing({ seen, sql }: Situation, member: Member, leader: Member):
     if (receiver.host !== from?.host || receiver.port !== from.port) return false;
     return more > SIDE_BY_SIDE || seen.now - (receiving?.since ?? 0) < STAYING_MS;
   }
-  return more > 0 && answers?.name === leader.name && seen.now - answers.since >= WAITING_MS;
+  return more > 0 && answeredFor(answers, leader.name, seen.now) >= WAITING_MS;
 }
 
 /** A ring of replicatefrom gets nothing from the leader, whose slots would hold WAL for it until the disk is full. */

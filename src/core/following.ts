@@ -7,6 +7,7 @@ import { pauseAfterEarlyEnds } from './early-ends.ts';
 import type { Position } from './history.ts';
 import { idleRewind } from './idle-rewind.ts';
 import { cloneJob, cloneSource, pauseAfterFailure } from './joining.ts';
+import { answeredFor } from './leader-answers.ts';
 import { formatLsn } from './lsn.ts';
 import type { Decision, Known, Member, Observation, Step, Upstream } from './model.ts';
 import { hasMoreToReplay } from './replay.ts';
@@ -267,9 +268,9 @@ function lostWay(s: Situation): Decision | null {
   if (otherLeader === null || sql === null || sql.timeline === null || !runsAsStandby(s))
     return null;
   const { replay, leaderAnswers: answers, notStreamingSince } = seen.memory;
-  if (notStreamingSince === null || answers === null || !seen.upstream.known) return null;
+  if (notStreamingSince === null || !seen.upstream.known) return null;
   // After a long vacancy it has not even tried yet, and a restart would end its clients for nothing.
-  if (answers.name !== otherLeader.name || seen.now - answers.since < LOST_WAY_MS) return null;
+  if (answeredFor(answers, otherLeader.name, seen.now) < LOST_WAY_MS) return null;
   const moves = replay !== null && seen.now - replay.movedAt < LOST_WAY_MS;
   if (!sql.follows || moves || hasMoreToReplay(replay, seen.now, sql)) return null;
   if (lacksWal(seen.upstream.value)) return null;

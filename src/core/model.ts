@@ -22,6 +22,7 @@ import type { LocalRequest, RequestAnswer, ScheduledRestart } from './asked.ts';
 import type { ClusterView, SyncWrite } from './cluster.ts';
 import type { HistoryEntry } from './history.ts';
 import type { Known } from './known.ts';
+import type { LeaderAnswers } from './leader-answers.ts';
 import type { FormerMembers, Parted, PeerWord, TimelineOwner, Told } from './remembered.ts';
 import type { Replay } from './replay.ts';
 import type { PostgresFacts, Successor, UpstreamFacts } from './server.ts';
@@ -235,8 +236,8 @@ export interface Memory {
   readonly historyWrittenFor: number | null;
   /** Since when a running standby that should stream has not been streaming; null while it does. */
   readonly notStreamingSince: number | null;
-  /** The leader, as a primary, has answered at every look of a standby that does not stream: who, and since when. */
-  readonly leaderAnswers: { readonly name: string; readonly since: number } | null;
+  /** The leader, as a primary, has answered at every look of a standby that does not stream: who, and for how long. */
+  readonly leaderAnswers: LeaderAnswers | null;
   /** Whom this standby last received WAL from, as host and port, and since when; null: from nobody so far. */
   readonly receiving: { readonly from: string; readonly since: number } | null;
   /** The last look saw it stream: one look may fall into a connection that its primary ends at once. */

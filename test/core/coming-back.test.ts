@@ -52,7 +52,7 @@ describe('a standby without a connection, from before the promotion of its leade
       memory: given.memory({
         lastRole: 'replica',
         notStreamingSince: since,
-        leaderAnswers: { name: 'n1', since },
+        leaderAnswers: { name: 'n1', at: given.NOW, forMs: given.NOW - since },
         replay: { lsn: 4000, movedAt },
       }),
     });

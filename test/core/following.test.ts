@@ -52,7 +52,7 @@ const withoutStream = (answersMs: number) =>
   given.memory({
     lastRole: 'replica',
     notStreamingSince: given.NOW - 25_000,
-    leaderAnswers: { name: 'n1', since: given.NOW - answersMs },
+    leaderAnswers: { name: 'n1', at: given.NOW, forMs: answersMs },
   });
 const lost = withoutStream(25_000);
 

@@ -117,7 +117,10 @@ it.each([
   const sql = given.standbySql(from ?? 'n3', { receiveLsn: 5000, replayLsn: 5000 });
   const members = [given.member('n1'), given.member('n2'), given.member('n3', { position })];
   const streams = given.memory({ receiving: { from: `${from}:5432`, since } });
-  const waits = given.memory({ notStreamingSince: since, leaderAnswers: { name: 'n1', since } });
+  const waits = given.memory({
+    notStreamingSince: since,
+    leaderAnswers: { name: 'n1', at: given.NOW, forMs: given.NOW - since },
+  });
   const observation = given.replica({
     settings: given.settings({ tags: { ...given.plainTags, replicatefrom: 'n3' } }),
     cluster: given.known(given.cluster({ members })),

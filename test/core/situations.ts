@@ -96,7 +96,7 @@ const memories: readonly Memory[] = [
   given.memory({
     lastRole: 'replica',
     notStreamingSince: 1,
-    leaderAnswers: { name: 'n1', since: 1 },
+    leaderAnswers: { name: 'n1', at: given.NOW, forMs: given.NOW - 1 },
     leaderlessSince: given.NOW - 10,
     failures: failures('rewind'),
     store: {

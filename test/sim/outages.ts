@@ -3,7 +3,6 @@
  * is cut off from the store must not hold the others up for longer than its lease, a stop and one election.
  */
 
-import { unreadMs } from '../../src/core/candidacy.ts';
 import type { FaultKind } from './fault-kinds.ts';
 import type { Node } from './node.ts';
 import type { Schedule } from './schedule.ts';
@@ -15,6 +14,8 @@ const LOOK_MS = 1000;
 const ELECTION_MS = 10_000;
 /** Beyond ttl, with a leader: starts and stops take their time, ms. */
 const RESTART_MS = 10_000;
+/** Beyond ttl and loop_wait, for a member that cannot read the store, ms. Not the agent's number, which this holds in check. */
+const UNREAD_MS = 3000;
 
 /** Others wait for a whole ttl after these: leases live on without their keys, and a pause has no deadline. */
 const BY_HAND: ReadonlySet<FaultKind> = new Set<FaultKind>([
@@ -71,10 +72,8 @@ export class Outages {
     const lost = 1000 * Number(retry_timeout ?? 10);
     // Who cannot read the store and answers is waited for as long as it may only refuse a restored one.
     const blind = nodes.some(({ up }, index) => up && states[index] === 'gone');
-    const blindMs =
-      blind && !this.#isKnownToLead()
-        ? unreadMs({ ttlMs: this.#ttlMs, loopWaitMs: 1000 * Number(truth.config.loop_wait ?? 10) })
-        : 0;
+    const unreadMs = this.#ttlMs + 1000 * Number(truth.config.loop_wait ?? 10) + UNREAD_MS;
+    const blindMs = blind && !this.#isKnownToLead() ? unreadMs : 0;
     const allowedMs =
       blindMs + (truth.leader === null ? ELECTION_MS + lost : this.#ttlMs + RESTART_MS);
     if (now - this.#since <= allowedMs) return;

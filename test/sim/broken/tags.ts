@@ -53,7 +53,7 @@ export const tagVariants: readonly Variant[] = [
     edits: [
       {
         file: 'src/core/following.ts',
-        find: 'seen.now - answers.since < LOST_WAY_MS',
+        find: 'answeredFor(answers, otherLeader.name, seen.now) < LOST_WAY_MS',
         replace: 'seen.now - notStreamingSince < LOST_WAY_MS',
       },
     ],
