@@ -30,6 +30,11 @@ export interface HandoverOptions {
   readonly name: string;
   /** Asked directly, on their servers: what a standby has flushed is known there first. */
   readonly candidates: readonly Upstream[];
+  /**
+   * Where there were none: who has come by the time of the shutdown checkpoint, which may take a minute.
+   * @throws PostgresError some have, and cannot be asked
+   */
+  readonly latecomers: () => readonly Upstream[];
   /** A candidate's `failover_priority`. */
   readonly priorityOf: (name: string) => number;
   readonly named: string | null;
@@ -163,11 +168,14 @@ async function connect({ postgres, candidates }: HandoverOptions): Promise<void>
 }
 
 async function release(
-  options: HandoverOptions,
+  planned: HandoverOptions,
   end: WalPoint,
   stopped: AbortSignal,
   progress: Progress,
 ): Promise<string> {
+  // With the key free one of them would lead at once, with the end or without (simulator, test-226863).
+  const options =
+    planned.candidates.length > 0 ? planned : { ...planned, candidates: planned.latecomers() };
   progress(`waiting for a candidate to hold ${formatLsn(end.lsn)}`);
   const holder = await firstHolder(options, end, stopped);
   if (holder === null && options.candidates.length > 0) {

@@ -311,6 +311,7 @@ export class Runtime {
       scripts: this.#options.scripts ?? noScripts,
       policy,
       log: say,
+      lastView: () => this.status.snapshot().cluster,
       onWritable: (timeline) => {
         if (this.status.promoted(timeline)) return;
         this.#lookAtPostgres().then(

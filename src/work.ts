@@ -3,7 +3,8 @@
  * S9). Nothing is chosen here; what makes a primary re-proves the lease at the moment of acting.
  */
 import type { Clock } from './clock.ts';
-import type { ClusterView, Job, Memory, Observation } from './core/model.ts';
+import { successors } from './core/heirs.ts';
+import type { ClusterView, Job, Memory, Observation, Upstream } from './core/model.ts';
 import { mayStillPromote } from './core/promoting.ts';
 import { requestedFailover } from './core/requested.ts';
 import { STILL_STARTING } from './core/requesting.ts';
@@ -37,6 +38,8 @@ export interface WorkOptions {
   /** The operator's own programs. */
   readonly scripts: Scripts;
   readonly name: string;
+  /** As the loop, which goes on during a job, has last read it; null: not yet. */
+  readonly lastView: () => ClusterView | null;
   /** A promoted server takes writes; the job is not over yet. */
   readonly onWritable?: (timeline: number) => void;
   readonly log: (level: 'info' | 'warning' | 'error', text: string) => void;
@@ -192,11 +195,7 @@ export class Work {
   #beginHandover(job: JobOf<'handover'>, seen: Observation): void {
     const { jobs, postgres, lease, clock, name, log, scripts } = this.#options;
     const cluster = clusterOf(seen);
-    const candidates = job.candidates.flatMap((candidate) => {
-      const member = memberNamed(cluster, candidate);
-      const upstream = member === null ? null : upstreamOf(member);
-      return upstream === null ? [] : [upstream];
-    });
+    const candidates = upstreamsOf(cluster, job.candidates);
     const work = async (progress: Progress): Promise<string> => {
       // Not the same as nobody to hand over to: then the key is released without asking anybody (F4).
       if (candidates.length === 0 && job.candidates.length > 0)
@@ -208,6 +207,7 @@ export class Work {
           lease,
           name,
           candidates,
+          latecomers: () => this.#latecomers(seen),
           priorityOf: (candidate) => memberNamed(cluster, candidate)?.tags.failoverPriority ?? 0,
           named: job.named,
           canWait: job.request !== null && requestedFailover(cluster) === null,
@@ -223,6 +223,15 @@ export class Work {
     };
     const detail = `to ${job.candidates.join(', ') || 'nobody'}`;
     jobs.begin('handover', detail, work, job.request ?? undefined);
+  }
+
+  #latecomers(seen: Observation): readonly Upstream[] {
+    const cluster = this.#options.lastView() ?? clusterOf(seen);
+    const names = successors(cluster, seen.name, seen.settings);
+    const upstreams = upstreamsOf(cluster, names);
+    if (upstreams.length === 0 && names.length > 0)
+      throw new PostgresError(`no address of ${names.join(', ')} can be used; keeping the lease`);
+    return upstreams;
   }
 
   /** The lease is renewed meanwhile, and proven again before a primary comes back (S1). */
@@ -338,4 +347,11 @@ export function clusterOf(seen: Observation): ClusterView {
 
 export function refuseUnless(done: boolean, why: string): void {
   if (!done) throw new StepRefused(why);
+}
+
+function upstreamsOf(cluster: ClusterView, names: readonly string[]): readonly Upstream[] {
+  return names.flatMap((name) => {
+    const member = memberNamed(cluster, name);
+    return (member && upstreamOf(member)) ?? [];
+  });
 }

@@ -81,6 +81,7 @@ class Scene {
         lease: lease as unknown as HandoverOptions['lease'],
         name: 'n1',
         candidates: [upstream('n2'), upstream('n3')],
+        latecomers: () => [],
         priorityOf: () => 1,
         named: null,
         canWait: false,
@@ -288,6 +289,23 @@ describe('a hand-over', () => {
     await scene.run({ candidates: [] });
     expect(scene.marker).toMatchObject({ floorLsn: END.lsn, candidate: null });
   });
+
+  it.each([
+    [END.lsn, 'n2 holds everything'],
+    [END.lsn - 1, 'keeping the lease'],
+  ])(
+    'asks a member that came during the stop, at %i: %s (simulator, test-226863)',
+    async (lsn, outcome) => {
+      const scene = new Scene();
+      scene.positions.n2 = lsn;
+      const latecomers = () =>
+        scene.done.includes('stop fast, to be a standby') ? [upstream('n2')] : [];
+      const done = scene.run({ candidates: [], latecomers }).catch(String);
+      await scene.pass(12_000);
+      expect(await done).toContain(outcome);
+      expect(scene.done.includes('resign')).toBe(lsn === END.lsn);
+    },
+  );
 });
 
 describe('jobs', () => {

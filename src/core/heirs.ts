@@ -31,3 +31,28 @@ export function failoverPossible(cluster: ClusterView, leader: string, settings:
   // One of them needs the votes of so many more, and the leader that goes may not be there.
   return others > (activeSync({ settings, cluster })?.quorum ?? 0);
 }
+
+/**
+ * Members that are there and do not run just now, as when all nodes are restarted one after the other. With the key
+ * free such a one would lead as soon as it is up, without what was written meanwhile (F4). /sync lets none.
+ */
+export function awaited(cluster: ClusterView, leader: string, settings: Heirs): readonly string[] {
+  if (activeSync({ settings, cluster }) !== null) return [];
+  return cluster.members
+    .filter(({ name, leaseId }) => name !== leader && leaseId !== null)
+    .filter(({ tags }) => !tags.nofailover && tags.failoverPriority > 0)
+    .map(({ name }) => name);
+}
+
+/** One of these has to hold the end of a leader that is told to stop, or it keeps its key. None: nobody else would lead. */
+export function successors(
+  cluster: ClusterView,
+  leader: string,
+  settings: Heirs,
+): readonly string[] {
+  const able = handoverCandidates(cluster, leader, settings);
+  if (able.length > 0) return able;
+  if (activeSync({ settings, cluster }) === null) return awaited(cluster, leader, settings);
+  // Whom /sync does not name yet may lead all the same when it holds the end, and only then.
+  return handoverCandidates(cluster, leader, { synchronousMode: 'off' });
+}

@@ -1,5 +1,5 @@
 /** The agent was told to stop: hand the lease over, stop PostgreSQL, go (contract 5.13; F4, S8). */
-import { failoverPossible, handoverCandidates } from './heirs.ts';
+import { awaited, failoverPossible, handoverCandidates, successors } from './heirs.ts';
 import type { Decision, Observation, Step } from './model.ts';
 import { endAndResign, mayStillPromote } from './promoting.ts';
 import {
@@ -11,7 +11,6 @@ import {
   type Situation,
 } from './rules.ts';
 import { hungAfterMs } from './silence.ts';
-import { activeSync } from './vouching.ts';
 import { withdraw } from './withdrawing.ts';
 
 const SOON_MS = 200;
@@ -121,7 +120,9 @@ function stopped(s: Situation): Decision | null {
     control.known && control.value.state === 'shut down' && seen.memory.lastRole !== 'replica';
   const elected = seen.job?.kind === 'promote' && seen.job.outcome?.ok === false;
   const mayHoldMore = clean || elected;
-  const others = failoverPossible(s.cluster, seen.name, seen.settings) || awaited(s).length > 0;
+  const others =
+    failoverPossible(s.cluster, seen.name, seen.settings) ||
+    awaited(s.cluster, seen.name, seen.settings).length > 0;
   // With a standby_cluster configured nobody may take a free key, this node in its next life included.
   if (ours && mayHoldMore && (others || seen.settings.standbyCluster)) {
     return decision(
@@ -150,18 +151,6 @@ function markOnce({ postgres: { dataDirectory, standbySignal } }: Observation): 
 }
 
 /**
- * Members that are there and do not run just now, as when all nodes are restarted one after the other. With the key
- * free such a one would lead as soon as it is up, without what was written meanwhile (F4). /sync lets none.
- */
-function awaited({ seen, cluster }: Situation): readonly string[] {
-  if (activeSync({ settings: seen.settings, cluster }) !== null) return [];
-  return cluster.members
-    .filter(({ name, leaseId }) => name !== seen.name && leaseId !== null)
-    .filter(({ tags }) => !tags.nofailover && tags.failoverPriority > 0)
-    .map(({ name }) => name);
-}
-
-/**
  * Where standby.signal can never be written, as on a read-only file system, hand-over and stop fail by turns. A disk that
  * is only busy takes it in the end: to stop at once may lose what no standby has.
  */
@@ -181,11 +170,7 @@ function handOver(s: Situation): Decision | null {
   const failed = job?.outcome?.ok === false;
   if (failed && job.kind === 'handover' && job.request === undefined) return null;
   if (failed && job.kind === 'stop' && cannotStop(seen)) return null;
-  const able = handoverCandidates(cluster, seen.name, seen.settings);
-  // Whom /sync does not name yet may lead all the same when it holds the end, and only then.
-  const unnamed = handoverCandidates(cluster, seen.name, { synchronousMode: 'off' });
-  const others = activeSync({ settings: seen.settings, cluster }) === null ? awaited(s) : unnamed;
-  const candidates = able.length > 0 ? able : others;
+  const candidates = successors(cluster, seen.name, seen.settings);
   return decision(
     seen,
     'leave.hand-over',
