@@ -339,13 +339,13 @@ export class Checks implements Witness {
   }
 
   /** A restart ends the clients of a standby: not before it could have connected to its leader by itself. */
-  #hadItsChance({ name }: Machine): void {
+  #hadItsChance({ name, disk }: Machine): void {
     const leader = this.#nodes.find((one) => one.name === this.#truth.leader);
-    const hangs = this.#world.machine(name)?.disk.hangs !== null;
-    // It could not even be told to follow, whoever restarted its server meanwhile (t5-1-3454).
-    if (leader === undefined || hangs) return;
-    const serves = this.#world.scheduler.now - leader.server.since;
-    const { network } = this.#world;
+    const { network, scheduler } = this.#world;
+    // It could not even be told to follow when it looked, whoever restarted its server meanwhile (t5-1-3454, test-280919).
+    const hung = disk.hangs !== null || scheduler.now - disk.hungUntil < LONGEST_LOOK_MS;
+    if (leader === undefined || hung) return;
+    const serves = scheduler.now - leader.server.since;
     if (serves < CHANCE_MS || !network.connectedFor(name, leader.name, CHANCE_MS))
       this.violate('restarted early', `${name} had no time to stream from ${leader.name}`);
   }

@@ -34,6 +34,8 @@ export function abandoned(marker: Marker | null): Marker | null {
 export class Disk {
   /** Nothing that is begun on it comes to its end: not even looks, or only what has to reach it. */
   hangs: 'all' | 'writes' | null = null;
+  /** When it last stopped hanging. */
+  hungUntil = Number.NEGATIVE_INFINITY;
   /** Not even the history of a promotion finds room on it. */
   full = false;
   kind: 'empty' | 'cluster' = 'empty';

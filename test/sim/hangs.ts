@@ -72,6 +72,7 @@ export class Hangs {
     const end = (): void => {
       if (kind === 'disk') {
         disk.hangs = null;
+        disk.hungUntil = this.#options.world.scheduler.now;
         server.diskGoesOn();
       } else if (server.generation !== generation) return;
       else if (kind === 'server') server.goOn();
