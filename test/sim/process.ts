@@ -53,9 +53,9 @@ export class DaemonProcess {
     }
   }
 
-  /** One thing that became due meanwhile happens, and it is stopped again. False: it has ended. */
+  /** One thing that became due meanwhile happens, unless something else stops it too. False: it has ended. */
   step(): boolean {
-    const call = this.#waiting.shift();
+    const call = this.#stops.size > 1 ? undefined : this.#waiting.shift();
     if (call !== undefined && this.#alive) {
       this.#scheduler.entered = true;
       call();

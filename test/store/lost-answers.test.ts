@@ -208,3 +208,17 @@ test('nor at all one that has asked for it and heard nothing since (simulator, 1
   client.fault = () => null;
   expect(await renewing(leaseId)).toBe(true);
 });
+
+test('nor a leader that has stood still for longer than leases live (simulator, test-280407)', async () => {
+  const leaseId = await faulty.lease();
+  const result = await store.campaign('n1', leaseId, 2, 0);
+  if (!result.won) throw new Error(result.why);
+  faulty.clock.advance(store.forgetAfterMs + 1);
+  const sent: string[] = [];
+  client.fault = (call) => {
+    sent.push(call);
+    return 'lost answer';
+  };
+  expect(await rejection(store.renew('n1', result.leadership))).toBeInstanceOf(StoreUnavailable);
+  expect(sent).not.toContain('keepAlive');
+});

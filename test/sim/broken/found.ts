@@ -126,7 +126,7 @@ export const foundVariants: readonly Variant[] = [
     edits: [
       {
         file: 'src/store/renewal.ts',
-        find: 'if (calls.proofFailed)',
+        find: 'if (calls.proofFailed || calls.isBlind)',
         replace: 'if (calls.proofFailed && !name)',
       },
     ],
