@@ -329,7 +329,8 @@ function primaryDownSince(before: Memory, { now, postgres, lease, ended }: Look)
   return before.primaryDownSince ?? now;
 }
 
-function failures(before: Memory, { now, ended, job }: Look, healthy: boolean): Memory['failures'] {
+function failures(before: Memory, look: Look, healthy: boolean): Memory['failures'] {
+  const { now, ended, job } = look;
   const failed = ended?.outcome?.ok === false && ended.outcome.fenced !== true;
   if (failed && COUNTED.includes(ended.kind)) {
     const { endedAt: at, why, notBegun } = ended.outcome;
@@ -341,7 +342,19 @@ function failures(before: Memory, { now, ended, job }: Look, healthy: boolean): 
   // Without a leader nobody streams, and whoever may not promote again leaves the cluster without one.
   const last = before.failures.findLast(({ kind }) => kind === 'promote')?.at ?? now;
   const tries = job?.kind === 'promote' && job.outcome === null;
-  const over = !tries && now - last >= PROMOTION_FORGOTTEN_MS;
+  const over = !tries && (now - last >= PROMOTION_FORGOTTEN_MS || isAnotherElection(look));
   // A rejoin is over when the standby streams; a promotion that failed leaves a healthy standby behind.
   return before.failures.filter(({ kind }) => (kind === 'promote' ? !over : !healthy));
+}
+
+/**
+ * The one that this node left to others has its primary, or an operator asks for this node under the winner. In the next
+ * one they may wait for it (simulator, test-357904).
+ */
+function isAnotherElection({ cluster, name: own }: Look): boolean {
+  if (!cluster.known) return false;
+  const { leader, members, failover } = cluster.value;
+  if (leader === null || leader.name === own) return false;
+  const isPrimary = members.some(({ name, role }) => name === leader.name && role === 'primary');
+  return isPrimary || failover?.candidate === own;
 }

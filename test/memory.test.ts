@@ -262,6 +262,22 @@ describe('promotions that failed', () => {
   it('are over after half a minute, though nobody leads whom this node could stream from', () => {
     expect(after([...three, look(210_000, standby, free)]).failures).toEqual([]);
   });
+
+  it.each([
+    ['primary', 'n3', 0],
+    ['replica', 'n1', 0],
+    ['replica', 'n3', 3],
+  ] as const)(
+    'under another leader, a %s, with a failover to %s: %i are left',
+    (role, candidate, left) => {
+      const leader = { name: 'n2', leaseId: '7', createRevision: 9, modRevision: 9 };
+      const failover = { leader: null, candidate, scheduledAt: null, modRevision: 9 };
+      const members = [given.member('n2', { role })];
+      const cluster = given.known(given.cluster({ leader, members, failover }));
+      const next = look(181_000, standby, { ...free, cluster });
+      expect(after([...three, next]).failures).toHaveLength(left);
+    },
+  );
 });
 
 test('a primary is not down since before its promotion, however long that took', () => {
