@@ -127,6 +127,8 @@ export interface TimelineClaims {
 export interface Elected {
   readonly name: string;
   readonly leaseId: string;
+  /** Where to ask it when its member key is gone too; absent: it had not published one. */
+  readonly apiUrl?: string;
   readonly modRevision: number;
 }
 

@@ -7,6 +7,7 @@
 import { isEmptied } from './claims.ts';
 import type { ClusterView } from './cluster.ts';
 import type { Known } from './known.ts';
+import { ledSince } from './last-leader.ts';
 import { livePrimary } from './live-primary.ts';
 import type { Memory, Observation, PeerFacts } from './model.ts';
 import type { FormerMembers } from './remembered.ts';
@@ -36,10 +37,18 @@ export function rememberMembers(
   // Where the key went before this daemon began, `tenure/elected` says whose it was (simulator, b2-4-786).
   const name = (cluster.value.leader ?? cluster.value.elected)?.name ?? '';
   // Its member key may be gone together with the leader key, before this daemon has seen it lead (simulator, q-1-2-624).
-  const apiUrl = present[name] ?? before.urls[name];
+  const apiUrl = present[name] ?? before.urls[name] ?? leftAddress(cluster.value);
   const leader = apiUrl === undefined ? before.leader : { name, apiUrl };
   const led = cluster.value.leader === null ? before.led : present;
   return { urls, leader, led, readAt: now, keptUntil };
+}
+
+/** For who has never seen the member key of the last leader (simulator, test-356434). */
+function leftAddress(cluster: ClusterView): string | undefined {
+  const { leader, elected } = cluster;
+  if (elected === null) return undefined;
+  const isLast = leader === null ? !ledSince(elected, cluster) : leader.name === elected.name;
+  return isLast ? elected.apiUrl : undefined;
 }
 
 /** For so long that leases may have ended. */

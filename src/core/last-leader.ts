@@ -61,7 +61,7 @@ export function rememberLeader(earlier: Vacancy, look: LeaderLook, replaced: boo
  * Patroni leaves no word of its election, but one of its promotion: a timeline above every claim, which it
  * did not make. Whoever was elected before that has lost the key long ago, and is not to be waited for.
  */
-function ledSince({ name }: Elected, { history, timelines }: ClusterView): boolean {
+export function ledSince({ name }: Elected, { history, timelines }: ClusterView): boolean {
   const leader = history?.at(-1)?.leader;
   const claimed = timelines?.claims.at(-1)?.[0] ?? 0;
   return leader !== undefined && leader !== name && (clusterTimeline(history) ?? 0) > claimed;

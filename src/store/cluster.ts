@@ -50,6 +50,8 @@ export class ClusterStore implements Store {
   readonly #claims = new FormerClaims();
   readonly #sync: FormerSync;
   readonly #heard: HeardElection;
+  /** As last published: an election leaves it where it outlives the lease. */
+  #apiUrl: string | null = null;
 
   constructor(store: KeyValueStore, options: ClusterStoreOptions) {
     const keys = keysOf(options.namespace, options.scope);
@@ -84,9 +86,8 @@ export class ClusterStore implements Store {
   async read(): Promise<ClusterView> {
     const { kvs, revision } = await this.#calls.range(this.#calls.budget());
     this.#written.verify(kvs, revision);
-    const { keys } = this.#calls;
     const found = this.#heard.among(kvs);
-    const view = decodeView(keys, revision, found, this.#calls.wentBack, this.#before);
+    const view = decodeView(this.#calls.keys, revision, found, this.#calls.wentBack, this.#before);
     if (this.#sync.recall(view))
       this.#calls.isAnother('the store lacks what this member wrote: it was restored or wiped');
     const { replaced, wentBack, full } = this.#calls;
@@ -97,9 +98,7 @@ export class ClusterStore implements Store {
     return Object.freeze({ ...view, ...store, timelines, sync });
   }
 
-  grantLease(
-    ttlSeconds: number,
-  ): Promise<{ readonly leaseId: string; readonly ttlSeconds: number }> {
+  grantLease(ttlSeconds: number): ReturnType<Store['grantLease']> {
     return grantLease(this.#calls, ttlSeconds);
   }
 
@@ -138,7 +137,7 @@ export class ClusterStore implements Store {
     sync: SyncWrite | null = null,
   ): Promise<CampaignResult> {
     const seen = { revision: seenTimelinesRevision, remembered: this.#claims.last, sync };
-    const contender = { name, leaseId };
+    const contender = { name, leaseId, apiUrl: this.#apiUrl };
     const budget = this.#calls.budget();
     const { revision } = this.#calls;
     this.#calls.electionUnheard = true;
@@ -173,7 +172,7 @@ export class ClusterStore implements Store {
     leaseId: string,
     seen: { readonly modRevision: number },
   ): Promise<CampaignResult> {
-    const contender = { name, leaseId };
+    const contender = { name, leaseId, apiUrl: this.#apiUrl };
     return winning.takeOver(this.#calls, contender, seen.modRevision, this.#calls.budget());
   }
 
@@ -183,7 +182,7 @@ export class ClusterStore implements Store {
     systemIdentifier: string,
     config: Readonly<Record<string, unknown>>,
   ): Promise<CampaignResult> {
-    const contender = { name, leaseId };
+    const contender = { name, leaseId, apiUrl: this.#apiUrl };
     const text = compactJson(config);
     const budget = this.#calls.budget();
     return winning.finishBootstrap(this.#calls, contender, systemIdentifier, text, budget);
@@ -272,6 +271,7 @@ export class ClusterStore implements Store {
   }
 
   async writeMember(name: string, leaseId: string, record: PublishedMember): Promise<void> {
+    this.#apiUrl = record.apiUrl;
     await this.#write([], memberKey(this.#calls.keys, name), encodeMember(record), leaseId);
   }
 

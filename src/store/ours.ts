@@ -47,17 +47,18 @@ function isClaim(row: unknown): row is Claim {
   return isTimeline(timeline) && typeof member === 'string';
 }
 
-export function encodeElected(name: string, leaseId: string): string {
-  return compactJson({ leader: name, lease: leaseId });
+export function encodeElected(name: string, leaseId: string, apiUrl: string | null): string {
+  return compactJson({ leader: name, lease: leaseId, api_url: apiUrl ?? undefined });
 }
 
 /** Null also for a value that cannot be read: then what was seen of the leader key has to do. */
 export function decodeElected(kv: KeyValue | undefined, report: Report): Elected | null {
   if (!kv) return null;
   const parsed = parseJson(kv.value);
-  const { leader, lease } = isObject(parsed) ? parsed : {};
+  const { leader, lease, api_url: apiUrl } = isObject(parsed) ? parsed : {};
+  const address = typeof apiUrl === 'string' && { apiUrl };
   if (typeof leader === 'string' && typeof lease === 'string' && /^\d{1,20}$/.test(lease))
-    return { name: leader, leaseId: lease, modRevision: kv.modRevision };
+    return { name: leader, leaseId: lease, ...address, modRevision: kv.modRevision };
   report(kv.value, '{"leader","lease"}');
   return null;
 }

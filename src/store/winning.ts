@@ -15,6 +15,7 @@ import type { CampaignResult, Leadership } from './store.ts';
 export interface Contender {
   readonly name: string;
   readonly leaseId: string;
+  readonly apiUrl: string | null;
 }
 
 /**
@@ -155,10 +156,10 @@ export async function finishBootstrap(
   });
 }
 
-function putLeader({ keys }: Calls, { name, leaseId }: Contender): Operation[] {
+function putLeader({ keys }: Calls, { name, leaseId, apiUrl }: Contender): Operation[] {
   return [
     { put: keys.leader, value: name, leaseId },
-    { put: keys.elected, value: encodeElected(name, leaseId) },
+    { put: keys.elected, value: encodeElected(name, leaseId, apiUrl) },
   ];
 }
 

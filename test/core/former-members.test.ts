@@ -80,3 +80,23 @@ it.each([
   const after = rememberMembers(known, given.known(gone), 100, 30_000);
   expect(vanishedMembers(after, gone, 'n2')).toMatchObject([{ name: 'n1' }]);
 });
+
+it.each([
+  ['nobody has led since', [], ['n1']],
+  ['a Patroni has led since', [{ timeline: 9, switchLsn: 1, reason: '', leader: 'n3' }], []],
+])(
+  'a daemon that begins after the keys of the last leader went, where %s (test-356434)',
+  (_where, history, asked) => {
+    const elected = {
+      name: 'n1',
+      leaseId: 'lease-n1',
+      apiUrl: 'http://n1:8008/patroni',
+      modRevision: 9,
+    };
+    const gone = given.leaderless({ elected, history, members: [given.member('n2')] });
+    const known = rememberMembers(NO_MEMBERS, given.known(gone), 0, 30_000);
+    expect(vanishedMembers(known, gone, 'n2')).toEqual(
+      asked.map((name) => ({ name, apiUrl: elected.apiUrl })),
+    );
+  },
+);

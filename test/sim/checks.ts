@@ -121,7 +121,8 @@ export class Checks implements Witness {
     for (const node of this.#nodes) {
       const revoked = this.#truth.revoked(node.name);
       if (node === leader || leader === undefined || revoked === null) continue;
-      if (!this.#knew(leader, revoked.at) || !canTell(this.#world, node, leader))
+      const knew = this.#truth.addressed === node.name || this.#knew(leader, revoked.at);
+      if (!knew || !canTell(this.#world, node, leader))
         this.#unheardUntil.set(node.name, revoked.until);
     }
   }
@@ -137,8 +138,8 @@ export class Checks implements Witness {
   }
 
   /**
-   * With its keys a member's address is gone too: a daemon that has begun since they were revoked, or was cut off then,
-   * has nobody to ask (s6-1-3670, t5-0-9552).
+   * Where `tenure/elected` does not have it, a member's address is gone with its keys: a daemon that has begun since
+   * they were revoked, or was cut off then, has nobody to ask.
    */
   #knew({ name, daemon }: Node, revokedAt: number): boolean {
     const { scheduler, network } = this.#world;

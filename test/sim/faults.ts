@@ -140,12 +140,14 @@ const APPLY: Readonly<Record<Fault['kind'], Apply>> = {
     world.weather.slowMs = 50 + amount * 2500;
     return () => {
       world.weather.slowMs = 0;
+      world.weather.badUntil = world.scheduler.now;
     };
   },
   'store lossy': ({ world }, _node, { amount }) => {
     world.weather.lossRate = 0.05 + amount * 0.45;
     return () => {
       world.weather.lossRate = 0;
+      world.weather.badUntil = world.scheduler.now;
     };
   },
   'store leader': ({ world }) => {

@@ -37,8 +37,6 @@ export class SynchronousPromises {
   #changedAt = Number.NEGATIVE_INFINITY;
   /** Until then a leader may go by a mode that a restore has replaced. */
   #unheardUntil = Number.NEGATIVE_INFINITY;
-  /** When the store last lost requests, or answered late. */
-  #lossyAt = Number.NEGATIVE_INFINITY;
 
   constructor(
     modes: Modes,
@@ -101,8 +99,6 @@ export class SynchronousPromises {
 
   acknowledged(machine: Machine, record: WalRecord): void {
     if (!this.on) return;
-    const { lossRate, slowMs } = this.#world.weather;
-    if (lossRate + slowMs > 0) this.#lossyAt = this.#now();
     const { names } = machine.server.commits;
     const { sync } = this.#truth;
     const named = sync?.leader === machine.name;
@@ -184,7 +180,9 @@ export class SynchronousPromises {
     const recently = this.#now() - Number(config.ttl) * SOON_PER_TTL;
     const leader = this.#nodes.find(({ name }) => name === sync.leader);
     // A request to the store that is lost holds a look up for a whole retry_timeout (rvd-896).
-    const lossy = this.#now() - this.#lossyAt < HEARD_MS + 1000 * Number(config.retry_timeout);
+    const { lossRate, slowMs, badUntil } = this.#world.weather;
+    const goodMs = lossRate + slowMs > 0 ? 0 : this.#now() - badUntil;
+    const lossy = goodMs < HEARD_MS + 1000 * Number(config.retry_timeout);
     const seenMs = SEEN_MS + (lossy ? 1000 * Number(config.retry_timeout) : 0);
     // An answer that comes late is of when it was asked for.
     if (leader === undefined || leader.server.wentOnAt >= recently) return;

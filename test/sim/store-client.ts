@@ -12,6 +12,8 @@ import { STORE, type World } from './world.ts';
 
 /** What the store is like at present. */
 export class StoreWeather {
+  /** When it last stopped losing requests, or answering late. */
+  badUntil = Number.NEGATIVE_INFINITY;
   /** Nobody is answered. */
   outage = false;
   /** Longest extra delay of an answer, ms. */

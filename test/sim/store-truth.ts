@@ -98,6 +98,8 @@ export class StoreTruth {
   statusAt = 0;
   /** Member named in a failover request of late. */
   requested: string | null = null;
+  /** Whose address `tenure/elected` has; until the election that is being told of. */
+  addressed: string | null = null;
   #request: Request = {};
   #config = { text: '{}', values: {} };
   /** mod_revision of the leader key, also when it has gone. */
@@ -112,6 +114,7 @@ export class StoreTruth {
       onChange: (changes) => {
         for (const { key, value } of changes) {
           if (key === this.keys.leader) this.#leaderKey(value);
+          if (key === this.keys.elected) this.addressed = value === null ? null : this.leader;
           if (key === this.keys.failover) this.#failoverKey(value);
           if (key === this.keys.sync) this.#syncKey(value);
           if (key === this.keys.config) this.onConfig(false);
@@ -147,6 +150,7 @@ export class StoreTruth {
    */
   replacing(change: () => void): void {
     this.replaced = true;
+    this.addressed = null;
     this.deleting(this.#store.now().kvs.map(({ key }) => key));
     for (const id of [...this.#leases.values()].flat()) {
       const end = this.#store.leaseEnd(id);

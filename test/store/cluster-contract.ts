@@ -202,6 +202,14 @@ export function describeCluster(name: string, subject: () => Subject, clock: () 
     const record = member({ state: 'running', role: 'replica', xlog_location: 1 });
     const revision = async () => (await two.read()).members[0]?.modRevision;
 
+    test('the address of who was elected outlives its lease', async () => {
+      const leaseId = await current().lease(one);
+      await one.writeMember('n1', leaseId, { ...record, apiUrl: 'http://n1:8008/patroni' });
+      await one.campaign('n1', leaseId, 2, 0);
+      await current().remove('members/n1');
+      expect((await two.read()).elected?.apiUrl).toBe('http://n1:8008/patroni');
+    });
+
     test('an unchanged member is not written again; another lease, or a lost key, is', async () => {
       const [first, second] = [await current().lease(one), await current().lease(one)];
       await one.writeMember('n1', first, record);
