@@ -98,6 +98,7 @@ export class Daemon {
       clock,
       retryTimeoutMs: this.#policy.settings.retryTimeoutMs,
       written: this.#journal.sync,
+      apiUrl: apiUrl(config),
     });
     if (config.tenure.guard === 'off')
       say(

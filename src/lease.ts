@@ -326,11 +326,10 @@ export class LeaseKeeper {
     const leaseId = this.#leaseId;
     const leadership = this.#leadership;
     if (leaseId === null) return;
-    const timeoutMs = this.#timeoutMs;
     if (leadership === null) {
       const { clock, store } = this.#options;
       const answer = store.keepAlive(leaseId);
-      const { ttlSeconds } = await within(clock, timeoutMs * 2, 'keep-alive', answer);
+      const { ttlSeconds } = await within(clock, this.#timeoutMs * 2, 'keep-alive', answer);
       if (ttlSeconds === 0 && this.#leaseId === leaseId) this.#forgetLease();
       return;
     }
@@ -340,7 +339,8 @@ export class LeaseKeeper {
     await this.#keepNext();
     // Validity begins when the request is sent, not when the answer is here (S1).
     const sentAt = this.#options.clock.now();
-    const renewal = await this.#options.store.renew(this.#options.name, leadership, { timeoutMs });
+    const how = { timeoutMs: this.#timeoutMs, lapsed: sentAt >= (this.#deadline ?? Infinity) };
+    const renewal = await this.#options.store.renew(this.#options.name, leadership, how);
     // A campaign or a resignation meanwhile has made this answer meaningless.
     if (this.#leadership !== leadership || this.#releasing === leadership) return;
     const next = this.#next;

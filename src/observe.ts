@@ -7,7 +7,7 @@ import { type Clock, within } from './clock.ts';
 import { awaitsNamed } from './core/candidates.ts';
 import { isStranded } from './core/comparing.ts';
 import { LOST_WAY_MS } from './core/following.ts';
-import { vanishedMembers, withoutKey } from './core/former-members.ts';
+import { vanishedMembers, withElected, withoutKey } from './core/former-members.ts';
 import type { HistoryEntry } from './core/history.ts';
 import { validHandover } from './core/last-leader.ts';
 import { answeredFor } from './core/leader-answers.ts';
@@ -206,7 +206,7 @@ async function askPeers(
   // Whose key went with an outage of the store may hold more than we do (contract 5.9a).
   const listed = frame.settings.failsafeMode ? (cluster.failsafe ?? {}) : {};
   // A primary takes back its key at once: a member that is down would hold that up (simulator, fd3-901).
-  const { members } = frame.memory;
+  const members = withElected(frame.memory, cluster, clock.now(), frame.settings.ttlMs);
   const former = sql.known && !sql.value.inRecovery ? { ...members, urls: {}, led: {} } : members;
   const urls = new Map(Object.entries({ ...former.urls, ...listed }));
   for (const { name, apiUrl } of cluster.members) if (apiUrl !== null) urls.set(name, apiUrl);

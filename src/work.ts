@@ -208,7 +208,8 @@ export class Work {
           name,
           candidates,
           latecomers: () => this.#latecomers(seen),
-          priorityOf: (candidate) => memberNamed(cluster, candidate)?.tags.failoverPriority ?? 0,
+          priorityOf: (candidate) =>
+            memberNamed(this.#viewNow(seen), candidate)?.tags.failoverPriority ?? 0,
           named: job.named,
           canWait: job.request !== null && requestedFailover(cluster) === null,
           patienceMs: HANDOVER_PATIENCE_MS,
@@ -225,8 +226,12 @@ export class Work {
     jobs.begin('handover', detail, work, job.request ?? undefined);
   }
 
+  #viewNow(seen: Observation): ClusterView {
+    return this.#options.lastView() ?? clusterOf(seen);
+  }
+
   #latecomers(seen: Observation): readonly Upstream[] {
-    const cluster = this.#options.lastView() ?? clusterOf(seen);
+    const cluster = this.#viewNow(seen);
     const names = successors(cluster, seen.name, seen.settings);
     const upstreams = upstreamsOf(cluster, names);
     if (upstreams.length === 0 && names.length > 0)

@@ -351,8 +351,8 @@ function steady(s: Situation): Decision | null {
     receiver.host === upstream.host &&
     receiver.port === upstream.port;
   if (!connected) steps.push({ do: 'follow', upstream });
-  // With two to choose from the other one's turn comes soon.
-  const settled = connected && !(seen.settings.tags.replicatefrom !== null && notStreaming(seen));
+  // Only what it watches counts as time without a stream; and with two to choose from the other one's turn comes soon.
+  const settled = connected && !notStreaming(seen);
   return decision(
     seen,
     'follow.steady',

@@ -37,18 +37,26 @@ export function rememberMembers(
   // Where the key went before this daemon began, `tenure/elected` says whose it was (simulator, b2-4-786).
   const name = (cluster.value.leader ?? cluster.value.elected)?.name ?? '';
   // Its member key may be gone together with the leader key, before this daemon has seen it lead (simulator, q-1-2-624).
-  const apiUrl = present[name] ?? before.urls[name] ?? leftAddress(cluster.value);
+  const apiUrl = present[name] ?? before.urls[name];
   const leader = apiUrl === undefined ? before.leader : { name, apiUrl };
   const led = cluster.value.leader === null ? before.led : present;
   return { urls, leader, led, readAt: now, keptUntil };
 }
 
-/** For who has never seen the member key of the last leader (simulator, test-356434). */
-function leftAddress(cluster: ClusterView): string | undefined {
-  const { leader, elected } = cluster;
-  if (elected === null) return undefined;
-  const isLast = leader === null ? !ledSince(elected, cluster) : leader.name === elected.name;
-  return isLast ? elected.apiUrl : undefined;
+/**
+ * With the address that the last leader left at its election, for who has never seen its member key (simulator,
+ * test-356434). For as long as its lease could have lived: that key stays for ever, and the address may become another's.
+ */
+export function withElected(
+  { members, leaderlessSince }: Pick<Memory, 'members' | 'leaderlessSince'>,
+  cluster: ClusterView,
+  now: number,
+  ttlMs: number,
+): FormerMembers {
+  const { elected } = cluster;
+  if (elected?.apiUrl === undefined || elected.name === members.leader?.name) return members;
+  if (now - (leaderlessSince ?? now) >= ttlMs || ledSince(elected, cluster)) return members;
+  return { ...members, leader: { name: elected.name, apiUrl: elected.apiUrl } };
 }
 
 /** For so long that leases may have ended. */

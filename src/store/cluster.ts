@@ -16,7 +16,7 @@ import { HeardElection } from './heard.ts';
 import { Hints } from './hints.ts';
 import { compactJson } from './json.ts';
 import { keysOf, memberKey } from './keys.ts';
-import type { Compare, KeyValueStore } from './keyvalue.ts';
+import type { KeyValueStore } from './keyvalue.ts';
 import { grantLease, leaseRemaining } from './leases.ts';
 import { encodeMember, type PublishedMember } from './members.ts';
 import * as operators from './operators.ts';
@@ -24,11 +24,18 @@ import { encodeHandover, encodeUnconfirmed } from './ours.ts';
 import { guard, refresh, renew } from './renewal.ts';
 import { dropLeaderKey, FormerSync, type KeptSync } from './restored.ts';
 import { settled } from './settled.ts';
-import type { CampaignResult, Leadership, LeaseLife, Renewal, Store } from './store.ts';
+import type {
+  CampaignResult,
+  Leadership,
+  LeaseLife,
+  Renewal,
+  RenewOptions,
+  Store,
+} from './store.ts';
 import { writeSync } from './sync.ts';
 import { decodeView, KnownBefore } from './view.ts';
 import * as winning from './winning.ts';
-import { Written } from './written.ts';
+import { Written, writeOnce } from './written.ts';
 
 export interface ClusterStoreOptions {
   /** Contract 2.1; default in Patroni: `service`. */
@@ -36,6 +43,8 @@ export interface ClusterStoreOptions {
   readonly scope: string;
   readonly clock: Clock;
   readonly retryTimeoutMs: number;
+  /** Of a member: left with its election, where it outlives the lease. */
+  readonly apiUrl?: string;
   /** For several clients of one store in one process, which then decode each value once. */
   readonly before?: KnownBefore;
   /** Absent: the next life knows nothing of `/sync` as this one wrote it. */
@@ -50,12 +59,12 @@ export class ClusterStore implements Store {
   readonly #claims = new FormerClaims();
   readonly #sync: FormerSync;
   readonly #heard: HeardElection;
-  /** As last published: an election leaves it where it outlives the lease. */
-  #apiUrl: string | null = null;
+  readonly #apiUrl: string | null;
 
   constructor(store: KeyValueStore, options: ClusterStoreOptions) {
     const keys = keysOf(options.namespace, options.scope);
     this.#store = store;
+    this.#apiUrl = options.apiUrl ?? null;
     this.#heard = new HeardElection(keys.elected);
     this.#before = options.before ?? new KnownBefore();
     this.#sync = new FormerSync(options.written);
@@ -117,12 +126,9 @@ export class ClusterStore implements Store {
     return refresh(this.#calls, leaseId, this.#calls.budget(options?.timeoutMs));
   }
 
-  renew(
-    name: string,
-    leadership: Leadership,
-    options?: { readonly timeoutMs: number },
-  ): Promise<Renewal> {
-    return renew(this.#calls, name, leadership, this.#calls.budget(options?.timeoutMs));
+  renew(name: string, leadership: Leadership, options?: RenewOptions): Promise<Renewal> {
+    const budget = this.#calls.budget(options?.timeoutMs);
+    return renew(this.#calls, name, leadership, budget, options?.lapsed === true);
   }
 
   leaseRemaining(leaseId: string): Promise<LeaseLife> {
@@ -271,8 +277,8 @@ export class ClusterStore implements Store {
   }
 
   async writeMember(name: string, leaseId: string, record: PublishedMember): Promise<void> {
-    this.#apiUrl = record.apiUrl;
-    await this.#write([], memberKey(this.#calls.keys, name), encodeMember(record), leaseId);
+    const put = { key: memberKey(this.#calls.keys, name), value: encodeMember(record), leaseId };
+    await writeOnce(this.#calls, this.#written, [], put);
   }
 
   writeStatus(leadership: Leadership, status: StatusContent): Promise<boolean> {
@@ -372,27 +378,7 @@ export class ClusterStore implements Store {
   }
 
   #writeAsLeader(leadership: Leadership, key: string, value: string): Promise<boolean> {
-    return this.#write(guard(this.#calls.keys.leader, leadership), key, value, null);
-  }
-
-  /** One attempt (contract 2.7, "fire once"): the next tick writes again what was lost. */
-  async #write(
-    guards: readonly Compare[],
-    key: string,
-    value: string,
-    leaseId: string | null,
-  ): Promise<boolean> {
-    if (this.#written.isUnchanged(key, value, leaseId)) return true;
-    this.#written.sending(key, value, leaseId);
-    try {
-      const put = { put: key, value, ...(leaseId === null ? {} : { leaseId }) };
-      const answer = await this.#calls.transact(guards, [put], [], this.#calls.budget());
-      if (answer.succeeded) this.#written.sent(key, value, leaseId, answer.revision);
-      else this.#written.forget(key);
-      return answer.succeeded;
-    } catch (error) {
-      this.#written.forget(key);
-      throw error;
-    }
+    const guards = guard(this.#calls.keys.leader, leadership);
+    return writeOnce(this.#calls, this.#written, guards, { key, value, leaseId: null });
   }
 }

@@ -29,9 +29,10 @@ export async function renew(
   name: string,
   leadership: Leadership,
   budget: Budget,
+  lapsed: boolean,
 ): Promise<Renewal> {
-  // Nor does one that stood still for longer than leases live extend its own unheard (simulator, test-280407).
-  if (calls.proofFailed || calls.isBlind) await proveLeaderKey(calls, name, leadership, budget);
+  // Nor does one that stood still beyond its time extend it unheard (simulator, test-280407).
+  if (calls.proofFailed || lapsed) await proveLeaderKey(calls, name, leadership, budget);
   calls.proofFailed = true;
   for (let round = 1; ; round += 1) {
     const alive = await calls.store.keepAlive(leadership.leaseId, calls.options(budget));

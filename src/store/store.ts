@@ -86,11 +86,7 @@ export interface Store {
     options?: { readonly timeoutMs: number },
   ): Promise<{ readonly ttlSeconds: number }>;
   /** Keep-alive, then proof (rule S1). The caller notes the time before calling: validity starts there. */
-  renew(
-    name: string,
-    leadership: Leadership,
-    options?: { readonly timeoutMs: number },
-  ): Promise<Renewal>;
+  renew(name: string, leadership: Leadership, options?: RenewOptions): Promise<Renewal>;
   /**
    * Remaining life of somebody's lease, ms, rounded up to seconds; 0 = gone, and confirmed by a
    * linearizable read in the same raft term (a member that lost leadership may be wrong about it).
@@ -184,4 +180,10 @@ export interface Store {
   /** Hints from the watch; see {@link KeyValueStore.watch}. */
   watch(onHint: (why: string) => void): { stop(): void };
   close(): void;
+}
+
+export interface RenewOptions {
+  readonly timeoutMs: number;
+  /** The time that was proven is over, and the primary fenced: the lease is extended only if the store answers. */
+  readonly lapsed?: boolean;
 }

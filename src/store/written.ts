@@ -2,7 +2,8 @@
  * What this agent last wrote, by key: unchanged values are not written again (an etcd that nobody
  * compacts keeps every revision; F3), and its own changes are told from those of others.
  */
-import type { KeyValue } from './keyvalue.ts';
+import type { Calls } from './calls.ts';
+import type { Compare, KeyValue } from './keyvalue.ts';
 
 interface Entry {
   readonly value: string;
@@ -51,5 +52,30 @@ export class Written {
       const kv = kvs.find((one) => one.key === key);
       if (kv?.value !== entry.value || kv.leaseId !== entry.leaseId) this.#entries.delete(key);
     }
+  }
+}
+
+/**
+ * One attempt (contract 2.7, "fire once"): the next tick writes again what was lost.
+ * @returns false when a guard did not hold
+ * @throws StoreUnavailable, StoreRefused, LeaseGone
+ */
+export async function writeOnce(
+  calls: Calls,
+  written: Written,
+  guards: readonly Compare[],
+  { key, value, leaseId }: Pick<KeyValue, 'key' | 'value' | 'leaseId'>,
+): Promise<boolean> {
+  if (written.isUnchanged(key, value, leaseId)) return true;
+  written.sending(key, value, leaseId);
+  try {
+    const put = { put: key, value, ...(leaseId === null ? {} : { leaseId }) };
+    const answer = await calls.transact(guards, [put], [], calls.budget());
+    if (answer.succeeded) written.sent(key, value, leaseId, answer.revision);
+    else written.forget(key);
+    return answer.succeeded;
+  } catch (error) {
+    written.forget(key);
+    throw error;
   }
 }

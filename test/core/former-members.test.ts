@@ -6,6 +6,7 @@ import {
   NO_MEMBERS,
   rememberMembers,
   vanishedMembers,
+  withElected,
   withoutKey,
 } from '../../src/core/former-members.ts';
 import type { ClusterView, PeerFacts } from '../../src/core/model.ts';
@@ -82,21 +83,16 @@ it.each([
 });
 
 it.each([
-  ['nobody has led since', [], ['n1']],
-  ['a Patroni has led since', [{ timeline: 9, switchLsn: 1, reason: '', leader: 'n3' }], []],
+  ['nobody has led since', [], 29_999, ['n1']],
+  ['its lease would be over', [], 30_000, []],
+  ['a Patroni has led since', [{ timeline: 9, switchLsn: 1, reason: '', leader: 'n3' }], 0, []],
 ])(
   'a daemon that begins after the keys of the last leader went, where %s (test-356434)',
-  (_where, history, asked) => {
-    const elected = {
-      name: 'n1',
-      leaseId: 'lease-n1',
-      apiUrl: 'http://n1:8008/patroni',
-      modRevision: 9,
-    };
+  (_where, history, now, asked) => {
+    const apiUrl = 'http://n1:8008/patroni';
+    const elected = { name: 'n1', leaseId: 'lease-n1', apiUrl, modRevision: 9 };
     const gone = given.leaderless({ elected, history, members: [given.member('n2')] });
-    const known = rememberMembers(NO_MEMBERS, given.known(gone), 0, 30_000);
-    expect(vanishedMembers(known, gone, 'n2')).toEqual(
-      asked.map((name) => ({ name, apiUrl: elected.apiUrl })),
-    );
+    const known = withElected({ members: NO_MEMBERS, leaderlessSince: 0 }, gone, now, 30_000);
+    expect(vanishedMembers(known, gone, 'n2')).toEqual(asked.map((name) => ({ name, apiUrl })));
   },
 );

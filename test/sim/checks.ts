@@ -77,7 +77,6 @@ export class Checks implements Witness {
   readonly #retakenByPatroni = new Set<number>();
   /** Led by a lease that the store revoked, and could not say so when another was elected; virtual ms. */
   readonly #unheardUntil = new Map<string, number>();
-  readonly #electedAt = new Map<string, number>();
   readonly #attempts = new Map<string, number>();
   /** Since when each agent has known of the present pause. */
   readonly #pausedSince = new Map<string, number>();
@@ -114,7 +113,6 @@ export class Checks implements Witness {
 
   #elected(name: string): void {
     this.losses.elected(name);
-    this.#electedAt.set(name, this.#truth.since);
     const leader = this.#nodes.find((node) => node.name === name);
     // A primary that has run all the time, without its daemon, begins with the key (test-566732).
     if (leader?.server.serves === true && !this.#showsLater(leader)) this.losses.begun(leader);
@@ -247,9 +245,7 @@ export class Checks implements Witness {
     const asked = [requested, named, chosen ? leader : null].includes(machine.name);
     // What was decided before the agent could know of the pause is carried through.
     const known = this.#pausedSince.get(machine.name);
-    // Another may have been elected while it stood still (test-286500).
-    const own = leader === machine.name ? undefined : this.#electedAt.get(machine.name);
-    if (known !== undefined && known < (own ?? this.#truth.since) && !asked)
+    if (known !== undefined && known < this.#truth.since && !asked)
       this.violate(
         'promoted in pause',
         `${machine.name} was promoted although it knows of the pause`,

@@ -302,6 +302,7 @@ export class Node implements Machine {
     const policy = new SimPolicy(this.#config, this.disk, say);
     const client = new StoreClient(world, name, process, clock, 'tenure');
     const sync = keptSync(this.disk, clock);
+    const apiUrl = `http://${name}:8008/patroni`;
     const store = new WatchedStore(client, {
       namespace: NAMESPACE,
       scope: SCOPE,
@@ -309,6 +310,7 @@ export class Node implements Machine {
       retryTimeoutMs: policy.settings.retryTimeoutMs,
       before: world.known,
       written: sync,
+      apiUrl,
     });
     store.onRead = () => {
       const begun = world.scheduler.now;
@@ -328,7 +330,7 @@ export class Node implements Machine {
         scope: SCOPE,
         name,
         connUrl: `postgres://${name}:${PORT}/postgres`,
-        apiUrl: `http://${name}:8008/patroni`,
+        apiUrl,
       },
       clock,
       store,

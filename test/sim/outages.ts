@@ -65,9 +65,7 @@ export class Outages {
     // With a new leader of the store every lease begins anew.
     // And who is back for less than a look has had the time to renew its own (v1-1-18319).
     const links = nodes.map(({ name }) => world.network.changedAt(name, STORE));
-    // So has a leader that goes on, though it hears nothing (test-280407).
-    const resumed = nodes.find(({ name }) => name === truth.leader)?.daemon?.process.resumedAt;
-    const present = `${world.store.raftTerm} ${truth.leader} ${resumed} ${states.join()} ${links.join()}`;
+    const present = `${world.store.raftTerm} ${truth.leader} ${states.join()} ${links.join()}`;
     if (!steady || present !== this.#before) this.#since = now;
     this.#before = present;
     // A request that was lost before all was well is waited for.

@@ -4,7 +4,7 @@ import type { Clock } from '../../src/clock.ts';
 import type { ClusterStore } from '../../src/store/cluster.ts';
 import { LeaseGone } from '../../src/store/keyvalue.ts';
 import type { Subject } from './contract.ts';
-import { leadershipOf, MARKER, member, STATUS, sceneForEach } from './scene.ts';
+import { API_URL, leadershipOf, MARKER, member, STATUS, sceneForEach } from './scene.ts';
 
 export function describeCluster(name: string, subject: () => Subject, clock: () => Clock): void {
   const current = sceneForEach(subject, clock);
@@ -87,7 +87,8 @@ export function describeCluster(name: string, subject: () => Subject, clock: () 
       expect(view.handover).toBeNull();
       const leaseId = leases[results[0].won ? 0 : 1];
       const { modRevision } = view.leader ?? {};
-      expect(view.elected).toEqual({ name: winner, leaseId, modRevision });
+      const apiUrl = results[0].won ? API_URL : undefined;
+      expect(view.elected).toEqual({ name: winner, leaseId, apiUrl, modRevision });
       await current().remove('leader');
       expect((await one.read()).elected).toEqual(view.elected);
       const loser = results.find(({ won }) => !won);
@@ -201,14 +202,6 @@ export function describeCluster(name: string, subject: () => Subject, clock: () 
   describe(`${name}: what is written`, () => {
     const record = member({ state: 'running', role: 'replica', xlog_location: 1 });
     const revision = async () => (await two.read()).members[0]?.modRevision;
-
-    test('the address of who was elected outlives its lease', async () => {
-      const leaseId = await current().lease(one);
-      await one.writeMember('n1', leaseId, { ...record, apiUrl: 'http://n1:8008/patroni' });
-      await one.campaign('n1', leaseId, 2, 0);
-      await current().remove('members/n1');
-      expect((await two.read()).elected?.apiUrl).toBe('http://n1:8008/patroni');
-    });
 
     test('an unchanged member is not written again; another lease, or a lost key, is', async () => {
       const [first, second] = [await current().lease(one), await current().lease(one)];

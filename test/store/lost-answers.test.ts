@@ -209,16 +209,18 @@ test('nor at all one that has asked for it and heard nothing since (simulator, 1
   expect(await renewing(leaseId)).toBe(true);
 });
 
-test('nor a leader that has stood still for longer than leases live (simulator, test-280407)', async () => {
+test('nor a leader that has stood still beyond its time (simulator, test-280407)', async () => {
   const leaseId = await faulty.lease();
   const result = await store.campaign('n1', leaseId, 2, 0);
   if (!result.won) throw new Error(result.why);
-  faulty.clock.advance(store.forgetAfterMs + 1);
   const sent: string[] = [];
   client.fault = (call) => {
     sent.push(call);
     return 'lost answer';
   };
-  expect(await rejection(store.renew('n1', result.leadership))).toBeInstanceOf(StoreUnavailable);
+  const late = { timeoutMs: 1000, lapsed: true };
+  expect(await rejection(store.renew('n1', result.leadership, late))).toBeInstanceOf(
+    StoreUnavailable,
+  );
   expect(sent).not.toContain('keepAlive');
 });

@@ -8,6 +8,9 @@ import { decodeMember } from '../../src/store/members.ts';
 import type { CampaignResult, Leadership } from '../../src/store/store.ts';
 import { CALL, type Subject } from './contract.ts';
 
+/** Of the first of the two clients; the other one has none. */
+export const API_URL = 'http://n1:8008/patroni';
+
 export function member(fields: object): MemberRecord {
   return decodeMember(JSON.stringify(fields), () => undefined);
 }
@@ -35,7 +38,7 @@ export class Scene {
     this.base = `/cluster/${scope}`;
     const options = { namespace: 'cluster', scope, clock, retryTimeoutMs: 5000 };
     this.raw = subject.client();
-    this.one = new ClusterStore(subject.client(), options);
+    this.one = new ClusterStore(subject.client(), { ...options, apiUrl: API_URL });
     this.two = new ClusterStore(subject.client(), options);
   }
 

@@ -126,8 +126,8 @@ export const foundVariants: readonly Variant[] = [
     edits: [
       {
         file: 'src/store/renewal.ts',
-        find: 'if (calls.proofFailed || calls.isBlind)',
-        replace: 'if (calls.proofFailed && !name)',
+        find: 'if (calls.proofFailed || lapsed)',
+        replace: 'if (lapsed && !name)',
       },
     ],
     within: 500,
