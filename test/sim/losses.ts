@@ -97,6 +97,12 @@ export class Losses {
     return (memberSince.get(name) ?? 0) > since - STEADY_MS && own <= since - STEADY_MS;
   }
 
+  /** When the winner read it: a late answer lacks the keys that came meanwhile (test-401962). */
+  #storeWasBad(): boolean {
+    const { lossRate, slowMs, badUntil } = this.#world.weather;
+    return lossRate + slowMs > 0 || badUntil > this.#truth.since - STEADY_MS;
+  }
+
   #ends(): Ends {
     for (const { server } of this.#nodes) server.replication.advance();
     // Whoever may not lead then is no candidate, whatever its tags become before the promotion (s4-1-595).
@@ -214,6 +220,7 @@ export class Losses {
       if (vacancy?.by === node.name && vacancy.floor === null) return false;
       if (missed.end > (this.#endsKnown.get(node.name) ?? Number.POSITIVE_INFINITY)) return false;
       if (node === machine || this.#cameLate(node.name, machine.name)) return false;
+      if (this.#storeWasBad() && this.#isUnread(node.name, machine.name)) return false;
       const follows = wal.holds(before) || wal.timeline > before.timeline;
       return this.#living(node, machine) && follows && wal.holds(missed);
     });
