@@ -2,12 +2,14 @@
  * Tells the cluster where this node stands: the member key, and as leader `/status`. At most once
  * a tick; positions alone at most once per loop_wait, or an idle etcd fills up (rule F3).
  */
+
 import type { Clock } from './clock.ts';
 import type { ClusterView, MemberRecord, Observation } from './core/model.ts';
 import { publishedSlots, retainedSlots } from './core/slots.ts';
 import type { Failsafe } from './failsafe/failsafe.ts';
 import type { LeaseKeeper } from './lease.ts';
 import type { Status } from './status.ts';
+import { LeaseGone } from './store/keyvalue.ts';
 import type { Store } from './store/store.ts';
 
 export interface PublishOptions {
@@ -52,7 +54,13 @@ export class Publisher {
     const written = this.#written;
     const due = written === null || clock.now() - written.at >= loopWaitMs * 0.9;
     if (!due && written.leaseId === leaseId && sameButPositions(written.record, record)) return;
-    await store.writeMember(name, leaseId, record);
+    try {
+      await store.writeMember(name, leaseId, record);
+    } catch (error) {
+      // Else it is without a key until its next renewal, and others are elected without it (simulator, test-409958).
+      if (error instanceof LeaseGone) lease.hurry();
+      throw error;
+    }
     this.#written = { leaseId, record, at: clock.now() };
   }
 

@@ -1,6 +1,8 @@
 /** What a leader publishes at its ticks, and when it must not. */
+
 import { expect, it, vi } from 'vitest';
 import { Publisher, type PublishOptions } from '../src/publish.ts';
+import { LeaseGone, StoreUnavailable } from '../src/store/keyvalue.ts';
 import * as given from './core/observations.ts';
 
 async function written(asks: boolean): Promise<readonly string[]> {
@@ -74,3 +76,21 @@ it('/status is written once a loop_wait, and at once where it is gone (simulator
   await publisher.publish(given.leader({ cluster: given.known(given.cluster({ status })) }));
   expect(writeStatus).toHaveBeenCalledTimes(2);
 });
+
+it.each([
+  [new LeaseGone('the lease is gone'), 1],
+  [new StoreUnavailable('no answer', false), 0],
+])(
+  'asks for another lease at once where its key is refused for want of one: %s',
+  async (error, times) => {
+    let hurried = 0;
+    const publisher = new Publisher({
+      clock: { now: () => 0 },
+      lease: { facts: () => ({ leaseId: 'lease-n2' }), hurry: () => (hurried += 1) },
+      status: { postgres: null, record: () => ({}) },
+      store: { writeMember: () => Promise.reject(error) },
+    } as unknown as PublishOptions);
+    await expect(publisher.member(0)).rejects.toBe(error);
+    expect(hurried).toBe(times);
+  },
+);

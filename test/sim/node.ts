@@ -65,6 +65,8 @@ export class Node implements Machine {
   guard: GuardProcess | null = null;
   /** Until when a primary that was found running without an armed guard may be proven (S8); not found yet: for ever. */
   adoptedUntil = Number.NEGATIVE_INFINITY;
+  /** Daemons that did not end by themselves. */
+  kills = 0;
   /** The supervisor starts it again when it ends. */
   supervised = true;
   /** The local configuration file as it stands. */
@@ -148,6 +150,7 @@ export class Node implements Machine {
 
   /** SIGKILL: at whatever await it was. */
   killDaemon(): void {
+    if (this.#daemon !== null) this.kills += 1;
     this.api?.process.end();
     this.#daemon = null;
     this.#patroni = null;

@@ -83,13 +83,14 @@ const DOWN_LOOKS = 400;
  */
 export function startByHand({ world, leader }: FaultTarget, node: Node, { kind }: Fault): Undo {
   const { scheduler } = world;
-  const { server, disk } = node;
+  const { server, disk, kills } = node;
   let looks = DOWN_LOOKS;
   const look = (): void => {
     looks -= 1;
     if (node.supervised || looks <= 0) return;
     if (node.up && !node.frozen && node.daemon === null && !server.alive) {
       if (disk.kind !== 'cluster' || disk.broken !== null || disk.hangs !== null) return;
+      if (node.kills > kills) return;
       const beside = kind === 'started as a primary' && ![null, node].includes(leader());
       if (beside) disk.standbySignal = false;
       const how = disk.standbySignal ? '' : ', as a primary';
@@ -102,7 +103,8 @@ export function startByHand({ world, leader }: FaultTarget, node: Node, { kind }
     } else scheduler.after(DOWN_MS, look);
   };
   node.supervised = false;
-  // A daemon that was killed has left the data as they were, perhaps as a primary's (h-3-1-317).
+  // A daemon that was killed has left the data as they were, perhaps as a primary's (h-3-1-317); also one that is
+  // killed while it stops (test-417192).
   const wasThere = node.daemon !== null;
   node.terminateDaemon();
   if (wasThere) look();
