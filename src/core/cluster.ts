@@ -127,7 +127,7 @@ export interface TimelineClaims {
 export interface Elected {
   readonly name: string;
   readonly leaseId: string;
-  /** Where to ask it when its member key is gone too; absent: it had not published one. */
+  /** Where to ask it when its member key is gone too; absent: an older daemon wrote this. */
   readonly apiUrl?: string;
   readonly modRevision: number;
 }
