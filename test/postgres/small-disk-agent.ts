@@ -69,6 +69,17 @@ async function ended(node: Node): Promise<void> {
   });
 }
 
+/** One page that comes free at the last moment is enough for a postmaster to live on: then it is tried once more. */
+async function startWithoutRoom(node: Node, again = true): Promise<string> {
+  // At each phase, the last of them right before the postmaster.
+  const said = await node.postgres
+    .start('standby', upstream, 20_000, () => fill(0), never)
+    .then(() => 'done', messageOf);
+  rmSync(filler);
+  await node.postgres.stop('immediate', { becomeStandby: true, timeoutMs: 20_000 });
+  return again && !said.includes('the disk is full') ? startWithoutRoom(node, false) : said;
+}
+
 async function node(name: string, more: Partial<LocalPostgresOptions>): Promise<Node> {
   const made = await lab.node(name, more);
   await made.postgres.configure(settings());
@@ -119,12 +130,7 @@ async function story(): Promise<unknown> {
     .then(() => 'done', messageOf);
   // What it removes at its end would make room.
   await ended(one);
-  // At each phase, the last of them right before the postmaster: one page that came free is enough for it.
-  const started = await one.postgres
-    .start('standby', upstream, 20_000, () => fill(0), never)
-    .then(() => 'done', messageOf);
-  rmSync(filler);
-  await ended(one);
+  const started = await startWithoutRoom(one);
   await startAndStream(one);
   await stop(one);
   execFileSync('umount', [disk]);
