@@ -20,7 +20,7 @@ export class Replication {
   source: Server | null = null;
   /** Sent by the source, not yet here, ms. */
   lagMs = 0;
-  /** Position received since the start; null before the first connection. */
+  /** Position received since the start; null before the first try to connect. */
   received: number | null = null;
   #advancing = false;
   #cancelTry: () => void = () => undefined;
@@ -169,8 +169,10 @@ export class Replication {
     const { disk } = own;
     const { network, random } = this.#world;
     const from = disk.upstream === null ? null : this.#world.machine(disk.upstream);
-    if (from === null || from === own || own.frozen || this.#own.hung || !from.server.accepts)
-      return false;
+    if (from === null || own.frozen || this.#own.hung) return false;
+    // PostgreSQL shows where it begins to ask, whatever comes of it (test-546947).
+    this.received ??= disk.wal.end;
+    if (from === own || !from.server.accepts) return false;
     if (!network.connected(own.name, from.name)) return false;
     if (from.disk.systemIdentifier !== disk.systemIdentifier) return false;
     if (from.server.inRecovery) from.server.replication.advance();
@@ -223,8 +225,6 @@ export class Replication {
     const { name, disk } = this.#machine();
     if (!from.disk.slots.has(slotName(name))) return false;
     if (hasWal(from, disk.wal.end)) return true;
-    // PostgreSQL shows where it began to ask, though it got nothing.
-    this.received ??= disk.wal.end;
     this.#world.witness.lacksWal(this.#machine(), from);
     return false;
   }

@@ -298,6 +298,18 @@ export function describeFidelity(name: string, build: () => Rig): void {
       await shows(b, [1]);
     });
 
+    test('says from where on it asks for WAL, though it gets none', async () => {
+      const a = await primary('a');
+      const b = await standby('b', a);
+      await stop(b, 'fast');
+      await stop(a, 'fast');
+      await start(b, 'standby', a);
+      await rig.until('b has asked', async () => {
+        const { sql } = await b.postgres.observe({ searchWalEnd: false });
+        return sql.known && (sql.value.receiveLsn ?? 0) === sql.value.replayLsn;
+      });
+    });
+
     test('has its slot at the other, which goes along with it, and stays where it was without it', async () => {
       const a = await primary('a');
       const b = await standby('b', a);
