@@ -30,6 +30,7 @@ import { hasLapsed, isNewStore } from './core/restored.ts';
 import { memberNamed, upstreamOf } from './core/rules.ts';
 import { due } from './core/schedule.ts';
 import type { Settings } from './core/settings.ts';
+import { SILENT_LOOK_MS } from './core/silence.ts';
 import { withTold } from './core/told.ts';
 import { activeSync, vouched } from './core/vouching.ts';
 import type { Peers } from './peers.ts';
@@ -69,14 +70,23 @@ export interface Seen {
 /** One linearizable read and one round of questions to PostgreSQL, at the same time. */
 export async function look(sources: Sources, settings: Settings): Promise<Seen> {
   const since = sources.clock.now();
-  const [view, postgres] = await Promise.all([
-    readCluster(sources, settings),
-    sources.postgres.observe({ searchWalEnd: false }),
-  ]);
+  const [view, first] = await Promise.all([readCluster(sources, settings), askServer(sources)]);
+  // A server is ended for its silence, and a stall of storage that it shares with the store ends for both at once (test-568284).
+  const again = view.known && sources.clock.now() - first.silentAt >= SILENT_LOOK_MS;
+  const { postgres } = again ? await askServer(sources) : first;
   // The daemon may have stood still: what the store said before must not explain what PostgreSQL did since (rd0-21246).
   const outdated = view.known && sources.clock.now() - since >= OUTDATED_MS;
   const cluster = outdated ? await readCluster(sources, settings) : view;
   return { since, now: sources.clock.now(), cluster, postgres };
+}
+
+/** `silentAt`: when it was found that the server or its disk gives no answer; infinite where both did. */
+async function askServer(
+  sources: Sources,
+): Promise<{ readonly postgres: PostgresFacts; readonly silentAt: number }> {
+  const postgres = await sources.postgres.observe({ searchWalEnd: false });
+  const heard = postgres.silent === undefined && postgres.diskPendingSince === undefined;
+  return { postgres, silentAt: heard ? Number.POSITIVE_INFINITY : sources.clock.now() };
 }
 
 async function readCluster(
