@@ -16,6 +16,7 @@ export const NO_MEMBERS: FormerMembers = {
   urls: {},
   leader: null,
   led: {},
+  missedAt: {},
   readAt: null,
   keptUntil: 0,
 };
@@ -39,8 +40,32 @@ export function rememberMembers(
   // Its member key may be gone together with the leader key, before this daemon has seen it lead (simulator, q-1-2-624).
   const apiUrl = present[name] ?? before.urls[name];
   const leader = apiUrl === undefined ? before.leader : { name, apiUrl };
-  const led = cluster.value.leader === null ? before.led : present;
-  return { urls, leader, led, readAt: now, keptUntil };
+  const { led, missedAt } =
+    cluster.value.leader === null ? before : whileLed(before, name, present, now);
+  return { urls, leader, led, missedAt, readAt: now, keptUntil };
+}
+
+/**
+ * Leases are revoked one by one, and the leader's may be the last: whose key went a moment before is not forgotten for
+ * that (simulator, test-590581).
+ */
+function whileLed(
+  before: FormerMembers,
+  leader: string,
+  present: FormerMembers['urls'],
+  now: number,
+): Pick<FormerMembers, 'led' | 'missedAt'> {
+  if (before.led === present || before.leader?.name !== leader)
+    return { led: present, missedAt: NO_MEMBERS.missedAt };
+  const missed = Object.entries(before.led)
+    .filter(([name]) => !(name in present))
+    .map(([name, apiUrl]) => ({ name, apiUrl, at: before.missedAt[name] ?? now }))
+    .filter(({ at }) => now - at < COMING_BACK_MS);
+  if (missed.length === 0) return { led: present, missedAt: NO_MEMBERS.missedAt };
+  return {
+    led: { ...present, ...Object.fromEntries(missed.map(({ name, apiUrl }) => [name, apiUrl])) },
+    missedAt: Object.fromEntries(missed.map(({ name, at }) => [name, at])),
+  };
 }
 
 /**

@@ -8,8 +8,10 @@ export interface FormerMembers {
   readonly urls: Urls;
   /** Who led last, while its own key was there; null: nobody so far. */
   readonly leader: { readonly name: string; readonly apiUrl: string } | null;
-  /** Whose keys were there when somebody last held the leader key. */
+  /** Whose keys were there when somebody last held the leader key, or until a moment before. */
   readonly led: Urls;
+  /** Of the latter: when their keys were first seen to be gone, monotonic ms. */
+  readonly missedAt: Readonly<Record<string, number>>;
   /** When the store could last be read, monotonic ms; null: never. */
   readonly readAt: number | null;
   /** Until then those are kept who were there before it could not. */

@@ -19,7 +19,7 @@ function alone(keptUntil: number): readonly string[] {
   if (!seen.cluster.known) throw new Error('the scene has a store');
   const members = [given.member('n1', { role: 'primary' })];
   const cluster = given.known({ ...seen.cluster.value, members });
-  const known = { urls: { n1: '', n2: '' }, leader: null, led: {}, readAt: given.NOW, keptUntil };
+  const known = { ...NO_MEMBERS, urls: { n1: '', n2: '' }, readAt: given.NOW, keptUntil };
   const memory = { ...seen.memory, members: known };
   return decide({ ...seen, cluster, memory }).steps.map((step) => step.do);
 }
@@ -32,7 +32,7 @@ it('is no reason to empty /sync for half a ttl after it', () => {
 
 /** n1 led, and n1 to n3 had keys then. */
 const led = { n1: 'one', n2: 'two', n3: 'three' };
-const members = { urls: {}, leader: { name: 'n1', apiUrl: 'one' }, led, readAt: 0, keptUntil: 0 };
+const members = { ...NO_MEMBERS, leader: { name: 'n1', apiUrl: 'one' }, led, readAt: 0 };
 
 it('a last leader without a key bars others while it leads, and never by where its WAL ends', () => {
   const memory = { ...given.memory(), members, leaderlessSince: given.NOW };
@@ -65,8 +65,28 @@ it('whoever had a key while somebody led and has none now is asked, until somebo
     vanishedMembers(members, seen, 'n2').map(({ name }) => name);
   expect(away(cluster)).toEqual(['n1']);
   expect(away({ ...cluster, members: [] })).toEqual(['n1', 'n3']);
-  const led = rememberMembers(members, given.known(given.cluster({ members: [] })), 0, 1000);
+  const former = { ...members, leader: { name: 'n3', apiUrl: 'three' } };
+  const led = rememberMembers(former, given.known(given.cluster({ members: [] })), 0, 1000);
   expect(led.led).toEqual({});
+});
+
+it.each([
+  [COMING_BACK_MS - 1, ['n1', 'n3']],
+  [COMING_BACK_MS, ['n1']],
+])("whose key was seen to be gone for %i ms before the leader's (test-590581)", (ms, asked) => {
+  const keysOf = (...names: string[]) => ({ members: names.map((name) => given.member(name)) });
+  const gone = given.leaderless(keysOf('n2'));
+  const looks: readonly [number, ClusterView][] = [
+    [0, given.cluster(keysOf('n1', 'n2', 'n3'))],
+    [5000, given.cluster(keysOf('n1', 'n2'))],
+    [5000 + ms, given.cluster(keysOf('n1', 'n2'))],
+    [5010 + ms, gone],
+  ];
+  const known = looks.reduce(
+    (before, [now, view]) => rememberMembers(before, given.known(view), now, 30_000),
+    NO_MEMBERS,
+  );
+  expect(vanishedMembers(known, gone, 'n2').map(({ name }) => name)).toEqual(asked);
 });
 
 it.each([
