@@ -60,7 +60,7 @@ export class Node implements Machine {
   wallOffset = 0;
   suspendedMs = 0;
   #frozenAt = 0;
-  /** When the machine last went on after a suspend. */
+  /** When a suspend of the machine last ended, also by a crash (test-595463). */
   thawedAt = Number.NEGATIVE_INFINITY;
   guard: GuardProcess | null = null;
   /** Until when a primary that was found running without an armed guard may be proven (S8); not found yet: for ever. */
@@ -221,6 +221,7 @@ export class Node implements Machine {
     this.killGuard();
     this.server.powerOff();
     this.up = false;
+    if (this.frozen) this.thawedAt = this.#world.scheduler.now;
     this.frozen = false;
     this.#life += 1;
     this.#held = [];
