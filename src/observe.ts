@@ -30,9 +30,9 @@ import { hasLapsed, isNewStore } from './core/restored.ts';
 import { memberNamed, upstreamOf } from './core/rules.ts';
 import { due } from './core/schedule.ts';
 import type { Settings } from './core/settings.ts';
-import { SILENT_LOOK_MS } from './core/silence.ts';
 import { withTold } from './core/told.ts';
 import { activeSync, vouched } from './core/vouching.ts';
+import { deservesLastWord, isHeard, lastWord } from './observe/last-word.ts';
 import type { Peers } from './peers.ts';
 import { BRIEFLY_MS, type Postgres } from './postgres/postgres.ts';
 import type { Store } from './store/store.ts';
@@ -65,28 +65,23 @@ export interface Seen {
   readonly now: number;
   readonly cluster: Known<ClusterView>;
   readonly postgres: PostgresFacts;
+  /** When it was found that the server or its disk gives no answer. Absent: both did. */
+  readonly silentAt?: number;
 }
 
 /** One linearizable read and one round of questions to PostgreSQL, at the same time. */
 export async function look(sources: Sources, settings: Settings): Promise<Seen> {
   const since = sources.clock.now();
-  const [view, first] = await Promise.all([readCluster(sources, settings), askServer(sources)]);
-  // A server is ended for its silence, and a stall of storage that it shares with the store ends for both at once (test-568284).
-  const again = view.known && sources.clock.now() - first.silentAt >= SILENT_LOOK_MS;
-  const { postgres } = again ? await askServer(sources) : first;
+  const [view, server] = await Promise.all([readCluster(sources, settings), askServer(sources)]);
   // The daemon may have stood still: what the store said before must not explain what PostgreSQL did since (rd0-21246).
   const outdated = view.known && sources.clock.now() - since >= OUTDATED_MS;
   const cluster = outdated ? await readCluster(sources, settings) : view;
-  return { since, now: sources.clock.now(), cluster, postgres };
+  return { since, now: sources.clock.now(), cluster, ...server };
 }
 
-/** `silentAt`: when it was found that the server or its disk gives no answer; infinite where both did. */
-async function askServer(
-  sources: Sources,
-): Promise<{ readonly postgres: PostgresFacts; readonly silentAt: number }> {
+async function askServer(sources: Sources): Promise<Pick<Seen, 'postgres' | 'silentAt'>> {
   const postgres = await sources.postgres.observe({ searchWalEnd: false });
-  const heard = postgres.silent === undefined && postgres.diskPendingSince === undefined;
-  return { postgres, silentAt: heard ? Number.POSITIVE_INFINITY : sources.clock.now() };
+  return isHeard(postgres) ? { postgres } : { postgres, silentAt: sources.clock.now() };
 }
 
 async function readCluster(
@@ -136,8 +131,10 @@ export async function complete(
     cluster !== null && !busy && peersMatter(cluster, seen, frame, sources.clock.wall().getTime());
   const ask = async (): Promise<readonly PeerFacts[]> =>
     matter ? askPeers(sources, cluster, seen.postgres, frame) : [];
-  const whole = async (): Promise<PostgresFacts> =>
-    busy ? seen.postgres : await withWalEnd(sources, cluster, seen.postgres, frame);
+  const whole = async (): Promise<PostgresFacts> => {
+    const facts = deservesLastWord(seen, frame) ? await lastWord(sources, seen) : seen.postgres;
+    return busy ? facts : await withWalEnd(sources, cluster, facts, frame);
+  };
   const server = whole();
   const [answers, upstream, vanished, postgres] = await Promise.all([
     ask(),

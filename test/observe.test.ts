@@ -208,33 +208,6 @@ it('what the store said before the daemon stood still explains nothing that Post
   expect(cluster).toEqual(given.known(given.cluster()));
 });
 
-it.each([
-  ['its disk hung', { diskPendingSince: 0 }, 2000, 2],
-  ['it was silent', { silent: 'it answers nothing' }, 2000, 2],
-  ['it was silent a moment ago', { silent: 'it answers nothing' }, 100, 1],
-  ['it was well', {}, 2000, 1],
-])(
-  'the server is asked again after a late answer of the store, or not: %s (simulator, test-568284)',
-  async (_what, ailment, lateMs, looks) => {
-    const clock = new ManualClock();
-    const answers: PostgresFacts[] = [];
-    const observe = async (): Promise<PostgresFacts> => {
-      const facts = { ...standby, ...(answers.length === 0 && ailment) };
-      answers.push(facts);
-      return facts;
-    };
-    const read = async (): Promise<ClusterView> => {
-      await new Promise(setImmediate);
-      clock.advance(lateMs);
-      return given.cluster();
-    };
-    const sources = { clock, store: { read }, postgres: { observe } } as unknown as Sources;
-    const { postgres } = await look(sources, given.settings());
-    expect(answers).toHaveLength(looks);
-    expect(postgres).toBe(answers.at(-1));
-  },
-);
-
 describe('the lease of the last leader', () => {
   it.each([
     ['is asked about when its key has gone', null, ['lease-n1']],

@@ -41,30 +41,34 @@ export function rememberMembers(
   const apiUrl = present[name] ?? before.urls[name];
   const leader = apiUrl === undefined ? before.leader : { name, apiUrl };
   const { led, missedAt } =
-    cluster.value.leader === null ? before : whileLed(before, name, present, now);
+    cluster.value.leader === null ? sinceLed(before, now) : whileLed(before, present, now);
   return { urls, leader, led, missedAt, readAt: now, keptUntil };
 }
+
+type Led = Pick<FormerMembers, 'led' | 'missedAt'>;
 
 /**
  * Leases are revoked one by one, and the leader's may be the last: whose key went a moment before is not forgotten for
  * that (simulator, test-590581).
  */
-function whileLed(
-  before: FormerMembers,
-  leader: string,
-  present: FormerMembers['urls'],
-  now: number,
-): Pick<FormerMembers, 'led' | 'missedAt'> {
-  if (before.led === present || before.leader?.name !== leader)
-    return { led: present, missedAt: NO_MEMBERS.missedAt };
-  const missed = Object.entries(before.led)
-    .filter(([name]) => !(name in present))
-    .map(([name, apiUrl]) => ({ name, apiUrl, at: before.missedAt[name] ?? now }))
-    .filter(({ at }) => now - at < COMING_BACK_MS);
+function whileLed(before: FormerMembers, present: FormerMembers['urls'], now: number): Led {
+  if (before.led === present) return { led: present, missedAt: NO_MEMBERS.missedAt };
+  // A former leader may be cut off from the store for good: see `withoutKey`.
+  const missed = Object.entries(before.led).filter(
+    ([name]) => !(name in present) && name !== before.leader?.name,
+  );
   if (missed.length === 0) return { led: present, missedAt: NO_MEMBERS.missedAt };
+  const missedAt = Object.fromEntries(missed.map(([name]) => [name, before.missedAt[name] ?? now]));
+  return sinceLed({ led: { ...present, ...Object.fromEntries(missed) }, missedAt }, now);
+}
+
+/** Without those who have been missed for long enough. */
+function sinceLed({ led, missedAt }: Led, now: number): Led {
+  const isKept = ([name]: readonly [string, unknown]): boolean =>
+    now - (missedAt[name] ?? now) < COMING_BACK_MS;
   return {
-    led: { ...present, ...Object.fromEntries(missed.map(({ name, apiUrl }) => [name, apiUrl])) },
-    missedAt: Object.fromEntries(missed.map(({ name, at }) => [name, at])),
+    led: Object.fromEntries(Object.entries(led).filter(isKept)),
+    missedAt: Object.fromEntries(Object.entries(missedAt).filter(isKept)),
   };
 }
 

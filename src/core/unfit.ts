@@ -93,6 +93,7 @@ function hung(s: Situation): Decision | null {
 function diskHangs(s: Situation): Decision | null {
   const { seen, ours, cluster } = s;
   if (!ours || seen.settings.paused || !runsAsPrimary(s)) return null;
+  if (seen.postgres.diskPendingSince === undefined) return null;
   const silentMs = hungMs(seen.memory.diskSilence, seen.now, seen.settings.ttlMs);
   if (silentMs === null || !failoverPossible(cluster, seen.name, seen.settings)) return null;
   const seconds = Math.round(silentMs / 1000);

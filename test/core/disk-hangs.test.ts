@@ -8,6 +8,7 @@ import * as given from './observations.ts';
 
 const hung = (change: Partial<Observation> = {}, said: Partial<DiskSilence> = {}): Observation =>
   given.leader({
+    postgres: given.running(given.primarySql(), { diskPendingSince: given.NOW - 31_000 }),
     memory: given.memory({
       lastRole: 'primary',
       historyWrittenFor: 1,

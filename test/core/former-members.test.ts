@@ -65,29 +65,34 @@ it('whoever had a key while somebody led and has none now is asked, until somebo
     vanishedMembers(members, seen, 'n2').map(({ name }) => name);
   expect(away(cluster)).toEqual(['n1']);
   expect(away({ ...cluster, members: [] })).toEqual(['n1', 'n3']);
-  const former = { ...members, leader: { name: 'n3', apiUrl: 'three' } };
-  const led = rememberMembers(former, given.known(given.cluster({ members: [] })), 0, 1000);
-  expect(led.led).toEqual({});
+  const next = given.known(given.cluster({ members: [] }));
+  const led = rememberMembers(members, next, 0, 1000);
+  expect(led.led).not.toHaveProperty('n1');
+  expect(rememberMembers(led, next, COMING_BACK_MS, 1000).led).toEqual({});
 });
 
 it.each([
-  [COMING_BACK_MS - 1, ['n1', 'n3']],
-  [COMING_BACK_MS, ['n1']],
-])("whose key was seen to be gone for %i ms before the leader's (test-590581)", (ms, asked) => {
-  const keysOf = (...names: string[]) => ({ members: names.map((name) => given.member(name)) });
-  const gone = given.leaderless(keysOf('n2'));
-  const looks: readonly [number, ClusterView][] = [
-    [0, given.cluster(keysOf('n1', 'n2', 'n3'))],
-    [5000, given.cluster(keysOf('n1', 'n2'))],
-    [5000 + ms, given.cluster(keysOf('n1', 'n2'))],
-    [5010 + ms, gone],
-  ];
-  const known = looks.reduce(
-    (before, [now, view]) => rememberMembers(before, given.known(view), now, 30_000),
-    NO_MEMBERS,
-  );
-  expect(vanishedMembers(known, gone, 'n2').map(({ name }) => name)).toEqual(asked);
-});
+  ['n1', COMING_BACK_MS - 1, ['n1', 'n3']],
+  ['n1', COMING_BACK_MS, ['n1']],
+  ['n4', 10, ['n4', 'n3']],
+])(
+  "whose key is gone while %s leads, and the leader's %i ms later (test-590581)",
+  (name, ms, asked) => {
+    const keysOf = (...names: string[]) => ({ members: names.map((one) => given.member(one)) });
+    const leader = { name, leaseId: `lease-${name}`, createRevision: 5, modRevision: 5 };
+    const gone = given.leaderless(keysOf('n2'));
+    const looks: readonly [number, ClusterView][] = [
+      [0, given.cluster(keysOf('n1', 'n2', 'n3'))],
+      [5000, given.cluster({ ...keysOf(name, 'n2'), leader })],
+      [5000 + ms, gone],
+    ];
+    const known = looks.reduce(
+      (before, [now, view]) => rememberMembers(before, given.known(view), now, 30_000),
+      NO_MEMBERS,
+    );
+    expect(vanishedMembers(known, gone, 'n2').map((one) => one.name)).toEqual(asked);
+  },
+);
 
 it.each([
   ['its key went before this daemon began (b2-4-786)', true],

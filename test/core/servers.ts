@@ -3,6 +3,7 @@ import type { PostgresFacts } from '../../src/core/model.ts';
 import * as given from './observations.ts';
 
 export const servers: readonly PostgresFacts[] = [
+  given.running(given.primarySql(), { diskPendingSince: given.NOW - 60_000 }),
   given.running(given.primarySql()),
   given.running(given.standbySql()),
   given.running(given.standbySql('n1', { walReceiver: null, timeline: null })),
