@@ -205,7 +205,7 @@ export class Losses {
 
   /** Nobody is promoted who took the key while a living member had more on the same timeline, or was on a later one (S6). */
   #better(machine: Machine, before: WalRecord | null, lost: readonly WalRecord[]): void {
-    if (before === null || lost.length === 0 || this.#truth.requested === machine.name) return;
+    if (before === null || lost.length === 0 || this.#isWanted(machine)) return;
     const { vacancy } = this.#truth;
     if (vacancy?.candidate != null) return;
     const asked = this.#truth.since - STEADY_MS;
@@ -228,10 +228,16 @@ export class Losses {
       this.#violate('better candidate', `${machine.name} leads although ${better.name} has more`);
   }
 
+  /** By an operator; a request for another that comes between its election and its promotion does not undo that (test-717935). */
+  #isWanted({ name }: Machine): boolean {
+    const { requested, chosen, leader } = this.#truth;
+    return requested === name || (chosen && leader === name);
+  }
+
   #bound(machine: Machine, before: WalRecord | null): void {
-    const { vacancy, optime, requested, config } = this.#truth;
+    const { vacancy, optime, config } = this.#truth;
     if (vacancy === null || vacancy.floor !== null || optime === null || before === null) return;
-    if (requested === machine.name || vacancy.by === machine.name) return;
+    if (this.#isWanted(machine) || vacancy.by === machine.name) return;
     const lag = optime - before.end;
     const allowed = Number(config.maximum_lag_on_failover);
     if (lag > allowed)
