@@ -5,7 +5,7 @@
  */
 import { COMING_BACK_MS } from '../../src/core/former-members.ts';
 import type { Node } from './node.ts';
-import type { StoreTruth } from './store-truth.ts';
+import type { StoreTruth, Vacancy } from './store-truth.ts';
 import { neverLeads } from './tags.ts';
 import type { Wal, WalRecord } from './wal.ts';
 import type { Machine, World } from './world.ts';
@@ -38,6 +38,8 @@ export class Losses {
    */
   #endsKnown: Ends = new Map();
   #askedAt = Number.POSITIVE_INFINITY;
+  /** The one that the last election ended: the winner's own key may be gone again before it is promoted (test-725870). */
+  #filled: Vacancy | null = null;
 
   constructor(
     world: World,
@@ -81,6 +83,7 @@ export class Losses {
     };
     this.#askedAt = at;
     this.#endsKnown = ends;
+    this.#filled = this.#truth.vacancy;
   }
 
   /** Its key came while the winner, whose own one had been there for long enough, waited for the answers of others. */
@@ -217,7 +220,8 @@ export class Losses {
       // Whom `/failsafe` leaves out may not race (contract 5.9a).
       if (failsafe.length > 0 && !failsafe.includes(node.name)) return false;
       // Whoever gives the key back without a floor has said that it cannot lead, as with a full disk.
-      if (vacancy?.by === node.name && vacancy.floor === null) return false;
+      if ([this.#filled, vacancy].some((one) => one?.by === node.name && one.floor === null))
+        return false;
       if (missed.end > (this.#endsKnown.get(node.name) ?? Number.POSITIVE_INFINITY)) return false;
       if (node === machine || this.#cameLate(node.name, machine.name)) return false;
       if (this.#storeWasBad() && this.#isUnread(node.name, machine.name)) return false;
