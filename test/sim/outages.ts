@@ -75,7 +75,7 @@ export class Outages {
     const unreadMs = this.#ttlMs + 1000 * Number(truth.config.loop_wait ?? 10) + UNREAD_MS;
     const blindMs = blind && !this.#isKnownToLead() ? unreadMs : 0;
     const allowedMs =
-      blindMs + (truth.leader === null ? ELECTION_MS + lost : this.#ttlMs + RESTART_MS);
+      blindMs + (truth.leader === null ? ELECTION_MS + lost : this.#heldMs(truth.leader));
     if (now - this.#since <= allowedMs) return;
     const least = (truth.optime ?? 0) - Number(allowed);
     const heir = nodes.find(
@@ -87,6 +87,16 @@ export class Outages {
         `nobody takes writes for ${now - this.#since} ms, and ${heir.name} could`,
       );
     this.#since = now;
+  }
+
+  /**
+   * A leader whose requests arrive and get no answer renews once more: after a sixth of a ttl at the most, and it repeats
+   * that request for a quarter (test-727223).
+   */
+  #heldMs(leader: string): number {
+    const { network } = this.#options.world;
+    const unanswered = network.open(leader, STORE) && !network.open(STORE, leader);
+    return this.#ttlMs + Math.max(RESTART_MS, unanswered ? this.#ttlMs / 2 : 0);
   }
 
   /** Whoever answers and has more is waited for, though it may be cut off from the store (out2-223). */
