@@ -33,6 +33,7 @@ import type { Settings } from './core/settings.ts';
 import { withTold } from './core/told.ts';
 import { activeSync, vouched } from './core/vouching.ts';
 import { deservesLastWord, isHeard, lastWord } from './observe/last-word.ts';
+import type { Seen } from './observe/seen.ts';
 import type { Peers } from './peers.ts';
 import { BRIEFLY_MS, type Postgres } from './postgres/postgres.ts';
 import type { Store } from './store/store.ts';
@@ -56,17 +57,6 @@ export interface Sources {
   readonly store: Store;
   readonly postgres: Postgres;
   readonly peers: Peers;
-}
-
-/** The first half: what memory is brought up to date with. */
-export interface Seen {
-  /** When the look began: what happened since is not in it. */
-  readonly since: number;
-  readonly now: number;
-  readonly cluster: Known<ClusterView>;
-  readonly postgres: PostgresFacts;
-  /** When it was found that the server or its disk gives no answer. Absent: both did. */
-  readonly silentAt?: number;
 }
 
 /** One linearizable read and one round of questions to PostgreSQL, at the same time. */

@@ -25,7 +25,7 @@ import { type Exit, Loop } from './loop.ts';
 import { Measures } from './measures.ts';
 import { newMemory } from './memory.ts';
 import type { NodeJournal } from './node-journal.ts';
-import type { Seen } from './observe.ts';
+import type { Seen } from './observe/seen.ts';
 import type { Peers } from './peers.ts';
 import type { PolicySource } from './policy-source.ts';
 import type { Postgres } from './postgres/postgres.ts';

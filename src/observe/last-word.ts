@@ -3,16 +3,10 @@
  * them is of the past; and a stall of storage that both share ends for both at once (simulator, test-568284). So it is
  * asked once more, right before that verdict and at no other look: looks that took longer would be no one silence.
  */
-import type { ClusterView, Known, Observation, PostgresFacts } from '../core/model.ts';
+import type { Observation, PostgresFacts } from '../core/model.ts';
 import { hungMs, SILENT_LOOK_MS } from '../core/silence.ts';
 import type { Postgres } from '../postgres/postgres.ts';
-
-interface Looked {
-  readonly now: number;
-  readonly cluster: Known<ClusterView>;
-  readonly postgres: PostgresFacts;
-  readonly silentAt?: number;
-}
+import type { Seen } from './seen.ts';
 
 /** Neither the server nor its disk owes an answer. */
 export function isHeard({ silent, diskPendingSince }: PostgresFacts): boolean {
@@ -21,7 +15,7 @@ export function isHeard({ silent, diskPendingSince }: PostgresFacts): boolean {
 
 /** This node leads, its server or disk counts as hung, and that was found a while ago. */
 export function deservesLastWord(
-  { now, cluster, silentAt }: Looked,
+  { now, cluster, silentAt }: Seen,
   { name, memory, settings }: Pick<Observation, 'name' | 'memory' | 'settings'>,
 ): boolean {
   if (silentAt === undefined || now - silentAt < SILENT_LOOK_MS) return false;
@@ -37,7 +31,7 @@ export function deservesLastWord(
  */
 export async function lastWord(
   { postgres }: { readonly postgres: Postgres },
-  seen: Looked,
+  seen: Seen,
 ): Promise<PostgresFacts> {
   if (!isHeard(await postgres.observe({ searchWalEnd: false }))) return seen.postgres;
   const { silent: _, diskPendingSince: __, ...facts } = seen.postgres;

@@ -147,12 +147,13 @@ export class Hangs {
     return kind !== 'disk' || this.#another(node);
   }
 
-  /** One that was started beside a server that hangs cannot know that it ever answered. */
+  /** One that was started beside a server that hangs cannot know that it ever answered; nor one that has stood still since the server began (test-732271). */
   #hasHeard({ daemon, server, thawedAt }: Node): boolean {
+    if (daemon === null) return false;
     const { world, timing } = this.#options;
-    const { startedAt, resumedAt } = daemon?.process ?? { startedAt: Infinity, resumedAt: 0 };
+    const { startedAt, resumedAt, stoppedAt, runs } = daemon.process;
     const latest = Math.max(startedAt, resumedAt, thawedAt, server.startedAt);
-    return world.scheduler.now - latest > 2000 * timing.loop_wait;
+    return (runs ? world.scheduler.now : stoppedAt) - latest > 2000 * timing.loop_wait;
   }
 
   #leads(node: Node): boolean {
