@@ -115,9 +115,9 @@ function stopped(s: Situation): Decision | null {
   // A primary that was shut down cleanly, or a member that was elected and not promoted, may hold rows that nobody
   // else has: its lease is left to run out, so that this node can come back first (F4).
   const { control } = seen.postgres;
-  // By its data alone, where this daemon has only just begun (simulator, b4-3-159).
-  const clean =
-    control.known && control.value.state === 'shut down' && seen.memory.lastRole !== 'replica';
+  // By its data alone: this daemon may have only just begun, or have stood still since the promotion (simulator, b4-3-159
+  // and test-751988). A standby says "shut down in recovery".
+  const clean = control.known && control.value.state === 'shut down';
   const elected = seen.job?.kind === 'promote' && seen.job.outcome?.ok === false;
   const mayHoldMore = clean || elected;
   const others =

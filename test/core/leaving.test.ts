@@ -109,6 +109,18 @@ const promotions: readonly Case[] = [
     steps: ['exit'],
     because: 'this node alone may have its last writes (simulator, b4-3-159)',
   },
+  {
+    given:
+      'SIGTERM, and PostgreSQL was promoted and shut down without having been seen as a primary',
+    observation: given.leader({
+      stopping: true,
+      postgres: given.stopped('shut down', { standbySignal: true }),
+      memory: given.memory({ lastRole: 'replica' }),
+    }),
+    rule: 'leave.stopped',
+    steps: ['exit'],
+    because: 'it has taken writes while the daemon stood still (simulator, test-751988)',
+  },
   ...(['in production', 'shut down'] as const).map(
     (state): Case => ({
       given: `a primary whose server ended by itself (${state})`,
