@@ -1,4 +1,5 @@
 /** The agent was told to stop: hand the lease over, stop PostgreSQL, go (contract 5.13; F4, S8). */
+import { AS_STANDBY } from './belonging.ts';
 import { awaited, failoverPossible, handoverCandidates, successors } from './heirs.ts';
 import type { Decision, Observation, Step } from './model.ts';
 import { endAndResign, mayStillPromote } from './promoting.ts';
@@ -119,7 +120,10 @@ function stopped(s: Situation): Decision | null {
   // and test-751988). A standby says "shut down in recovery".
   const clean = control.known && control.value.state === 'shut down';
   const elected = seen.job?.kind === 'promote' && seen.job.outcome?.ok === false;
-  const mayHoldMore = clean || elected;
+  // Also a primary's data that were being started as a standby, to be promoted: pg_control has forgotten their shutdown.
+  const unpromoted =
+    control.known && AS_STANDBY.includes(control.value.state) && !seen.settings.standbyCluster;
+  const mayHoldMore = clean || elected || unpromoted;
   const others =
     failoverPossible(s.cluster, seen.name, seen.settings) ||
     awaited(s.cluster, seen.name, seen.settings).length > 0;

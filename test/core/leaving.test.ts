@@ -1,5 +1,6 @@
 /** A daemon that was told to stop (contract 5.13; rules F4, S1, S8). */
 import { describe, expect, it } from 'vitest';
+import { AS_STANDBY } from '../../src/core/belonging.ts';
 import { decide } from '../../src/core/decide.ts';
 import type { JobState, Observation } from '../../src/core/model.ts';
 import { remember } from '../../src/memory.ts';
@@ -121,6 +122,18 @@ const promotions: readonly Case[] = [
     steps: ['exit'],
     because: 'it has taken writes while the daemon stood still (simulator, test-751988)',
   },
+  ...AS_STANDBY.map(
+    (state): Case => ({
+      given: `SIGTERM while a leader's data were started to be promoted (${state})`,
+      observation: given.leader({
+        stopping: true,
+        postgres: given.stopped(state, { standbySignal: true }),
+      }),
+      rule: 'leave.stopped',
+      steps: ['exit'],
+      because: 'pg_control does not say any more that they were shut down as a primary',
+    }),
+  ),
   ...(['in production', 'shut down'] as const).map(
     (state): Case => ({
       given: `a primary whose server ended by itself (${state})`,

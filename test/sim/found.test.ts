@@ -6,7 +6,14 @@ import type { Schedule } from './schedule.ts';
 
 const FOUND = new URL('./found/', import.meta.url);
 
+const play = (name: string): ReturnType<typeof simulate> =>
+  simulate(JSON.parse(readFileSync(new URL(name, FOUND), 'utf8')) as Schedule);
+
 it.each(readdirSync(FOUND))('%s ends well', async (name) => {
-  const schedule = JSON.parse(readFileSync(new URL(name, FOUND), 'utf8')) as Schedule;
-  expect((await simulate(schedule)).violations).toEqual([]);
+  expect((await play(name)).violations).toEqual([]);
+});
+
+// The checks take any start after a shutdown for a crash, which may lose writes.
+it('a leader that alone has its end loses nothing when it is stopped again during its next start', async () => {
+  expect((await play('second-stop-during-a-start.json')).lost).toBe(0);
 });
