@@ -14,12 +14,14 @@ import type {
   JobState,
   Known,
   LeaseFacts,
+  Member,
   Memory,
   Observation,
   PostgresFacts,
   SqlFacts,
 } from './core/model.ts';
 import { hasMoreToReplay, type Replay, rememberReplay } from './core/replay.ts';
+import { memberNamed } from './core/rules.ts';
 import { DISK_HEARD, HEARD, rememberDisk, rememberSilence } from './core/silence.ts';
 import { rememberSlots } from './core/slots.ts';
 import { FIRST_STORE, rememberBackup, rememberStore } from './core/store-memory.ts';
@@ -66,6 +68,7 @@ export function newMemory(
     lastLeader: null,
     leaderlessSince: null,
     memberSince: null,
+    memberLeaseId: null,
     primaryDownSince: null,
     lastRole: null,
     failures: [],
@@ -142,6 +145,7 @@ export function remember(before: Memory, look: Look): Memory {
     ? { ...before, failures: before.failures.filter(({ kind }) => kind !== 'rewind') }
     : before;
   const { postmaster, crashes, earlyEnds } = ends(before, look);
+  const own = look.cluster.known ? memberNamed(look.cluster.value, look.name) : null;
   const members = rememberMembers(before.members, look.cluster, now, look.ttlMs ?? 30_000);
   return {
     startedAt: before.startedAt,
@@ -158,7 +162,8 @@ export function remember(before: Memory, look: Look): Memory {
     lastLeader,
     leaderlessSince,
     held,
-    memberSince: memberSince(before, look),
+    memberSince: memberSince(before, now, own),
+    memberLeaseId: own?.leaseId ?? null,
     owner: rememberOwner(before.owner, before.claim, look),
     claim: rememberClaim(before.claim, look, replaced ? 0 : before.store.claimed),
     parted: stillParted(before.parted, look),
@@ -310,10 +315,10 @@ function lapsed(before: Memory, { now, name, lease, cluster, postgres: { sql } }
 }
 
 /** After an outage it counts anew: this key may have outlived it by a moment, and those of others not (simulator, n5-3-3377). */
-function memberSince(before: Memory, { now, name, cluster }: Look): number | null {
-  if (!cluster.known) return null;
-  const here = cluster.value.members.some((member) => member.name === name);
-  return here ? (before.memberSince ?? now) : null;
+/** On another lease it may have been away between two looks, and those of others still may be (simulator, test-878187). */
+function memberSince(before: Memory, now: number, own: Member | null): number | null {
+  if (own === null) return null;
+  return own.leaseId === before.memberLeaseId ? (before.memberSince ?? now) : now;
 }
 
 function primaryDownSince(before: Memory, { now, postgres, lease, ended }: Look): number | null {

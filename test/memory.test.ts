@@ -108,6 +108,13 @@ it('counts how long its own key has been there from the end of an outage (simula
   expect(after([...looks, look(9500, up(10)), look(9750, up(10))]).memberSince).toBe(9500);
 });
 
+it('and from when it is on another lease: it was away between two looks (simulator, test-878187)', () => {
+  const members = [given.member('n1', { leaseId: 'another' })];
+  const anew = { cluster: given.known(given.cluster({ members })) };
+  const looks = [look(1000, up(10)), look(3000, up(10), anew), look(3200, up(10), anew)];
+  expect(after(looks).memberSince).toBe(3000);
+});
+
 describe('crashes', () => {
   it('D69: each unplanned end of a primary counts once', () => {
     const looks = [

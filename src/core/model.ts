@@ -198,8 +198,9 @@ export interface Memory {
   readonly leaderlessSince: number | null;
   /** At the last look members let a free leader key be: the cluster was paused, or the store did not know it. */
   readonly held?: boolean;
-  /** Since when this node has seen its own member key at every look; null while it does not. */
+  /** Since when this node has seen its own member key at every look, and on the same lease; null while it does not. */
   readonly memberSince: number | null;
+  readonly memberLeaseId: string | null;
   /** Since when this node, as leader, has had no running primary. */
   readonly primaryDownSince: number | null;
   /** PostgreSQL was last known to run as. */

@@ -227,6 +227,7 @@ export const memory = (change: Partial<Memory> = {}): Memory => ({
   lastLeader: LAST_LEADER,
   leaderlessSince: null,
   memberSince: 0,
+  memberLeaseId: null,
   primaryDownSince: null,
   lastRole: null,
   failures: [],
