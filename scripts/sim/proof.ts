@@ -11,6 +11,8 @@ export type Lineage = Readonly<Record<string, string>>;
 const LINEAGE: Lineage = {
   // Writes of a simulated Patroni are not held to rule S2.
   '9959eea84ef4': 'e19776bba9d6',
+  // A former leader whose `/sync` was deleted by hand promises nothing beside one whom that did not name.
+  '42896bf0b668': '713b6b69baa1',
 };
 
 /** Its own ranges, and those of the sources before it. A violation there stands until its range was played again. */

@@ -37,6 +37,8 @@ export class SynchronousPromises {
   #changedAt = Number.NEGATIVE_INFINITY;
   /** Until then a leader may go by a mode that a restore has replaced. */
   #unheardUntil = Number.NEGATIVE_INFINITY;
+  /** The last `/sync` that was deleted, until its leader writes another. */
+  #deleted: SyncTruth | null = null;
 
   constructor(
     modes: Modes,
@@ -88,6 +90,8 @@ export class SynchronousPromises {
 
   #syncChanged(before: SyncTruth | null): void {
     const { sync } = this.#truth;
+    if (sync === null) this.#deleted = before ?? this.#deleted;
+    else if (sync.leader === this.#deleted?.leader) this.#deleted = null;
     if (this.#mode.synchronous === 'off') return;
     const leader = this.#nodes.find(({ name }) => name === sync?.leader);
     if (leader !== undefined) this.begun(leader);
@@ -104,7 +108,8 @@ export class SynchronousPromises {
     const named = sync?.leader === machine.name;
     // Before `/sync` is first written nobody is promised anything; an ex-primary whose set was emptied
     // is a matter of the lease. Names may be from before a change of the mode.
-    const promised = named || (names !== '' && sync !== null && this.#modes.switched !== true);
+    const former = names !== '' && sync !== null && this.#modes.switched !== true;
+    const promised = named || (former && !this.#isBypassed(machine));
     if (!promised || this.#mode.synchronous === 'off') {
       if (this.#now() > this.#unheardUntil) this.#loose.push(record);
       return;
@@ -116,6 +121,12 @@ export class SynchronousPromises {
     const others = this.#nodes.filter(({ name }) => name !== machine.name);
     if (!others.some((other) => holds(other, record)))
       this.#violate('strict', `write ${record.write} is acknowledged by ${machine.name} alone`);
+  }
+
+  /** Its `/sync` was deleted, and one leads whom that did not name: its standbys go on confirming what it writes (test-913209). */
+  #isBypassed({ name }: Machine): boolean {
+    const deleted = this.#deleted;
+    return deleted?.leader === name && !deleted.standbys.includes(this.#truth.sync?.leader ?? '');
   }
 
   /**
