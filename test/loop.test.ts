@@ -133,6 +133,7 @@ async function play(
       lastRole: 'replica',
       leaderlessSince: -10_000,
       lastLeader: null,
+      memberLeaseId: given.member(name).leaseId,
       formerLeaseIds: recorded === null ? [] : [recorded],
       rebooted,
     }),
