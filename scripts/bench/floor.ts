@@ -45,8 +45,11 @@ async function crash(server: PostgresServer): Promise<void> {
   server.process?.signal('SIGKILL');
   // It would refuse to start beside backends that have not noticed yet.
   await soon('its processes to end', async () => processesIn(server.dataDir).length === 0);
-  await server.begin();
-  await soon('a query', async () => (await server.query('SELECT 1')).length === 1);
+  await soon('a query', async () => {
+    // It refuses to start, too, while the postmaster that was killed has not been reaped.
+    if (!server.process?.isAlive()) await server.begin();
+    return (await server.query('SELECT 1')).length === 1;
+  });
 }
 
 async function handOver(primary: PostgresServer, standby: PostgresServer): Promise<void> {
