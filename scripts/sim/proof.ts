@@ -13,6 +13,8 @@ const LINEAGE: Lineage = {
   '9959eea84ef4': 'e19776bba9d6',
   // A former leader whose `/sync` was deleted by hand promises nothing beside one whom that did not name.
   '42896bf0b668': '713b6b69baa1',
+  // Two checks share their question whom an operator wants.
+  f440a0a23416: '42896bf0b668',
 };
 
 /** Its own ranges, and those of the sources before it. A violation there stands until its range was played again. */

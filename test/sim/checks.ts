@@ -9,7 +9,7 @@ import type { Settings } from '../../src/core/settings.ts';
 import { CancelledWaits } from './cancelled.ts';
 import { GuardedWrites } from './guarded-writes.ts';
 import { KeptWal } from './kept-wal.ts';
-import { canTell, Losses } from './losses.ts';
+import { canTell, isWanted, Losses } from './losses.ts';
 import type { Node } from './node.ts';
 import { SynchronousPromises } from './promises.ts';
 import type { Modes } from './schedule.ts';
@@ -241,8 +241,7 @@ export class Checks implements Witness {
     this.#promotedBy.set(timeline, machine.name);
     if (holder !== machine.name && kept)
       this.violate('unclaimed timeline', `${machine.name} took ${timeline}, claimed by ${holder}`);
-    const { requested, named, chosen, leader } = this.#truth;
-    const asked = [requested, named, chosen ? leader : null].includes(machine.name);
+    const asked = isWanted(this.#truth, machine.name) || this.#truth.named === machine.name;
     // What was decided before the agent could know of the pause is carried through.
     const known = this.#pausedSince.get(machine.name);
     if (known !== undefined && known < this.#truth.since && !asked)

@@ -208,7 +208,7 @@ export class Losses {
 
   /** Nobody is promoted who took the key while a living member had more on the same timeline, or was on a later one (S6). */
   #better(machine: Machine, before: WalRecord | null, lost: readonly WalRecord[]): void {
-    if (before === null || lost.length === 0 || this.#isWanted(machine)) return;
+    if (before === null || lost.length === 0 || isWanted(this.#truth, machine.name)) return;
     const { vacancy } = this.#truth;
     if (vacancy?.candidate != null) return;
     const asked = this.#truth.since - STEADY_MS;
@@ -232,16 +232,10 @@ export class Losses {
       this.#violate('better candidate', `${machine.name} leads although ${better.name} has more`);
   }
 
-  /** By an operator; a request for another that comes between its election and its promotion does not undo that (test-717935). */
-  #isWanted({ name }: Machine): boolean {
-    const { requested, chosen, leader } = this.#truth;
-    return requested === name || (chosen && leader === name);
-  }
-
   #bound(machine: Machine, before: WalRecord | null): void {
     const { vacancy, optime, config } = this.#truth;
     if (vacancy === null || vacancy.floor !== null || optime === null || before === null) return;
-    if (this.#isWanted(machine) || vacancy.by === machine.name) return;
+    if (isWanted(this.#truth, machine.name) || vacancy.by === machine.name) return;
     const lag = optime - before.end;
     const allowed = Number(config.maximum_lag_on_failover);
     if (lag > allowed)
@@ -289,4 +283,9 @@ export function canTell(world: World, { name, up, daemon }: Node, asking: Machin
     scheduler.now - Math.max(startedAt, resumedAt) > STEADY_MS &&
     network.connectedFor(name, asking.name, STEADY_MS)
   );
+}
+
+/** By an operator; a request for another that comes between its election and its promotion does not undo that (test-717935). */
+export function isWanted({ requested, chosen, leader }: StoreTruth, name: string): boolean {
+  return requested === name || (chosen && leader === name);
 }
