@@ -20,6 +20,7 @@ import type {
   PostgresFacts,
   SqlFacts,
 } from './core/model.ts';
+import { rememberFloor } from './core/passed-floor.ts';
 import { hasMoreToReplay, type Replay, rememberReplay } from './core/replay.ts';
 import { memberNamed } from './core/rules.ts';
 import { DISK_HEARD, HEARD, rememberDisk, rememberSilence } from './core/silence.ts';
@@ -66,6 +67,7 @@ export function newMemory(
   return {
     startedAt,
     lastLeader: null,
+    floorToPass: null,
     leaderlessSince: null,
     memberSince: null,
     memberLeaseId: null,
@@ -160,6 +162,7 @@ export function remember(before: Memory, look: Look): Memory {
     members,
     withdrawingSince: before.withdrawingSince,
     lastLeader,
+    floorToPass: rememberFloor(before.floorToPass, lastLeader, look),
     leaderlessSince,
     held,
     memberSince: memberSince(before, now, own),

@@ -139,7 +139,20 @@ export interface Handover {
   readonly floorLsn: number | null;
   readonly timeline: number | null;
   readonly candidate: string | null;
+  /** Absent unless this leader won after a planned hand-over, and was never promoted. */
+  readonly passed?: PassedFloor;
   readonly modRevision: number;
+}
+
+/** The end of a planned hand-over after which nobody has been promoted yet. */
+export interface PassedFloor {
+  /** Who handed over. */
+  readonly leader: string;
+  /** Bytes. */
+  readonly floorLsn: number;
+  readonly timeline: number;
+  /** Who has won the key since, and given it back. */
+  readonly through: readonly string[];
 }
 
 /**

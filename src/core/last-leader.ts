@@ -104,7 +104,9 @@ export function validHandover({
   seen,
   cluster,
 }: {
-  readonly seen: Pick<Observation, 'memory'> & Partial<Pick<Observation, 'peers'>>;
+  readonly seen: { readonly memory: Pick<Memory, 'lastLeader'> } & Partial<
+    Pick<Observation, 'peers'>
+  >;
   readonly cluster: ClusterView;
 }): Handover | null {
   const marker = cluster.handover;

@@ -19,11 +19,18 @@
  */
 
 import type { LocalRequest, RequestAnswer, ScheduledRestart } from './asked.ts';
-import type { ClusterView, SyncWrite } from './cluster.ts';
+import type { ClusterView, PassedFloor, SyncWrite } from './cluster.ts';
 import type { HistoryEntry } from './history.ts';
 import type { Known } from './known.ts';
 import type { LeaderAnswers } from './leader-answers.ts';
-import type { FormerMembers, Parted, PeerWord, TimelineOwner, Told } from './remembered.ts';
+import type {
+  FormerMembers,
+  LastLeader,
+  Parted,
+  PeerWord,
+  TimelineOwner,
+  Told,
+} from './remembered.ts';
 import type { Replay } from './replay.ts';
 import type { PostgresFacts, Successor, UpstreamFacts } from './server.ts';
 import type { Settings, Tags } from './settings.ts';
@@ -176,19 +183,9 @@ export interface Memory {
   /** When the agent started. */
   readonly startedAt: number;
   /** Last seen holder of the leader key, with the lease that backed it. */
-  readonly lastLeader: {
-    readonly name: string;
-    readonly leaseId: string | null;
-    readonly tenure: boolean;
-    /** mod_revision of the key when it was last seen, or of `tenure/elected`; 0: only presumed. */
-    readonly modRevision: number;
-    /** Its last record said that it lets writes go on without a lease: the cluster was paused. */
-    readonly paused?: boolean;
-    /** Of a Patroni, which claims none: the one that its record had as a primary. */
-    readonly timeline?: number;
-    /** As it was in force then, ms. */
-    readonly ttlMs?: number;
-  } | null;
+  readonly lastLeader: LastLeader | null;
+  /** Of the hand-over that this node has won the key after, or may; null once it is promoted. */
+  readonly floorToPass: PassedFloor | null;
   readonly store: StoreMemory;
   /** It held the leader key, and its time was over before it could renew: others may have led since. */
   readonly lapsed: boolean;
@@ -301,6 +298,7 @@ export type Step =
       readonly floorLsn: number | null;
       readonly timeline: number | null;
       readonly candidate: string | null;
+      readonly passed?: PassedFloor;
     }
   | { readonly do: 'startJob'; readonly job: Job }
   | { readonly do: 'cancelJob' }

@@ -4,6 +4,20 @@ import type { SeenSync } from './cluster.ts';
 /** `apiUrl` by name. */
 export type Urls = Readonly<Record<string, string>>;
 
+export interface LastLeader {
+  readonly name: string;
+  readonly leaseId: string | null;
+  readonly tenure: boolean;
+  /** mod_revision of the key when it was last seen, or of `tenure/elected`; 0: only presumed. */
+  readonly modRevision: number;
+  /** Its last record said that it lets writes go on without a lease: the cluster was paused. */
+  readonly paused?: boolean;
+  /** Of a Patroni, which claims none: the one that its record had as a primary. */
+  readonly timeline?: number;
+  /** As it was in force then, ms. */
+  readonly ttlMs?: number;
+}
+
 export interface FormerMembers {
   readonly urls: Urls;
   /** Who led last, while its own key was there; null: nobody so far. */

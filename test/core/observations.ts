@@ -228,6 +228,7 @@ export const memory = (change: Partial<Memory> = {}): Memory => ({
   leaderlessSince: null,
   memberSince: 0,
   memberLeaseId: null,
+  floorToPass: null,
   primaryDownSince: null,
   lastRole: null,
   failures: [],

@@ -13,6 +13,10 @@ it.each(readdirSync(FOUND))('%s ends well', async (name) => {
   expect((await play(name)).violations).toEqual([]);
 });
 
+it('a hand-over to a member that cannot be promoted loses nothing', async () => {
+  expect((await play('key-gone-during-a-promotion.json')).lost).toBe(0);
+});
+
 // The checks take any start after a shutdown for a crash, which may lose writes.
 it('a leader that alone has its end loses nothing when it is stopped again during its next start', async () => {
   expect((await play('second-stop-during-a-start.json')).lost).toBe(0);

@@ -7,6 +7,7 @@ import { MemoryStore } from '../store/memory.ts';
 import { Losses } from './losses.ts';
 import type { Node } from './node.ts';
 import { SynchronousPromises } from './promises.ts';
+import { Requests } from './requests.ts';
 import type { Modes } from './schedule.ts';
 import { StoreTruth } from './store-truth.ts';
 import { Wal } from './wal.ts';
@@ -59,6 +60,7 @@ function elect(
     failsafe: [],
     config: {},
     isMember: () => true,
+    requests: new Requests(),
   };
   const world = worldWhere(true);
   const found: string[] = [];

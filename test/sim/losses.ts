@@ -40,6 +40,11 @@ export class Losses {
   #askedAt = Number.POSITIVE_INFINITY;
   /** The one that the last election ended: the winner's own key may be gone again before it is promoted (test-725870). */
   #filled: Vacancy | null = null;
+  /** The daemon that won after a planned hand-over, with the end of that. */
+  #heir: { readonly of: string; readonly end: WalRecord; readonly daemon: Node['daemon'] } | null =
+    null;
+  /** The end that the present winner was to wait for, as the one before it gave the key back unpromoted a moment ago. */
+  #passed: WalRecord | null = null;
 
   constructor(
     world: World,
@@ -84,6 +89,26 @@ export class Losses {
     this.#askedAt = at;
     this.#endsKnown = ends;
     this.#filled = this.#truth.vacancy;
+    this.#passed = this.#passedEnd();
+    const { by = name, floor } = this.#filled ?? {};
+    const winner = this.#node(name);
+    const end = floor?.record ?? null;
+    const inherits = by !== name && end !== null && winner?.disk.wal.holds(end) === true;
+    this.#heir = inherits ? { of: by, end, daemon: winner.daemon } : null;
+  }
+
+  #passedEnd(): WalRecord | null {
+    const { vacancy, since, replaced } = this.#truth;
+    if (this.#heir === null || vacancy === null || vacancy.marker === 'none') return null;
+    if (replaced || since - vacancy.at > STEADY_MS) return null;
+    const { of, end, daemon } = this.#heir;
+    const [former, heir] = [this.#node(of), this.#node(vacancy.by)];
+    const unpromoted = heir?.daemon === daemon && heir.disk.wal.timeline === end.timeline;
+    return unpromoted && former !== undefined && !neverLeads(former) ? end : null;
+  }
+
+  #node(name: string): Node | undefined {
+    return this.#nodes.find((node) => node.name === name);
   }
 
   /** Its key came while the winner, whose own one had been there for long enough, waited for the answers of others. */
@@ -126,6 +151,7 @@ export class Losses {
     const patroni = this.#runsPatroni(machine);
     if (!patroni) this.#planned(machine, lost);
     if (this.#racing && !patroni) {
+      this.#unwaited(machine, lost);
       this.#better(machine, before, lost);
       this.#bound(machine, before);
     }
@@ -170,7 +196,7 @@ export class Losses {
 
   /** Whom it elects and what it gives up is its own affair. */
   #runsPatroni({ name }: Machine): boolean {
-    return this.#nodes.some((node) => node.name === name && node.patroni !== null);
+    return (this.#node(name)?.patroni ?? null) !== null;
   }
 
   /** F4: the end of the hand-over is the floor of the race while a living member has it. */
@@ -204,6 +230,13 @@ export class Losses {
         'hand-over lost',
         `${machine.name} leads without the end of ${vacancy.by}, which ${holder.name} has`,
       );
+  }
+
+  /** F4 holds beyond a winner that could not be promoted (test-725870). */
+  #unwaited({ name, disk }: Machine, lost: readonly WalRecord[]): void {
+    if (this.#passed === null || lost.length === 0 || isWanted(this.#truth, name)) return;
+    if (disk.wal.holds(this.#passed)) return;
+    this.#violate('hand-over lost', `${name} has not waited for its end: ${lost.length} writes`);
   }
 
   /** Nobody is promoted who took the key while a living member had more on the same timeline, or was on a later one (S6). */
@@ -286,6 +319,8 @@ export function canTell(world: World, { name, up, daemon }: Node, asking: Machin
 }
 
 /** By an operator; a request for another that comes between its election and its promotion does not undo that (test-717935). */
-export function isWanted({ requested, chosen, leader }: StoreTruth, name: string): boolean {
-  return requested === name || (chosen && leader === name);
+export function isWanted(truth: StoreTruth, name: string): boolean {
+  const { requests, chosen, leader, since, replaced } = truth;
+  // A backup of the store may bring back a request of any age.
+  return requests.named(name, replaced ? 0 : since) || (chosen && leader === name);
 }

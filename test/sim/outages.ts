@@ -74,8 +74,9 @@ export class Outages {
     const blind = nodes.some(({ up }, index) => up && states[index] === 'gone');
     const unreadMs = this.#ttlMs + 1000 * Number(truth.config.loop_wait ?? 10) + UNREAD_MS;
     const blindMs = blind && !this.#isKnownToLead() ? unreadMs : 0;
-    const allowedMs =
-      blindMs + (truth.leader === null ? ELECTION_MS + lost : this.#heldMs(truth.leader));
+    // Who has handed over to a member that could not be promoted is waited for.
+    const electionMs = ELECTION_MS + lost + (truth.vacancy?.marker === 'passed' ? this.#ttlMs : 0);
+    const allowedMs = blindMs + (truth.leader === null ? electionMs : this.#heldMs(truth.leader));
     if (now - this.#since <= allowedMs) return;
     const least = (truth.optime ?? 0) - Number(allowed);
     const heir = nodes.find(

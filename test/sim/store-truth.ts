@@ -3,6 +3,7 @@ import type { Unconfirmed } from '../../src/core/model.ts';
 import { keysOf } from '../../src/store/keys.ts';
 import type { MemoryStore } from '../store/memory.ts';
 import { NAMESPACE, SCOPE } from './node.ts';
+import { Requests } from './requests.ts';
 import type { Scheduler } from './scheduler.ts';
 import type { WalRecord } from './wal.ts';
 import type { World } from './world.ts';
@@ -21,6 +22,8 @@ export interface Vacancy {
   } | null;
   /** Named in the marker of a hand-over. */
   readonly candidate: string | null;
+  /** Its holder gave the key back, and its marker says so; `passed`: with the floor of an earlier hand-over. */
+  readonly marker: 'none' | 'own' | 'passed';
 }
 
 /** `/sync` as it stands. */
@@ -28,13 +31,6 @@ export interface SyncTruth {
   readonly leader: string | null;
   readonly standbys: readonly string[];
   readonly quorum: number;
-}
-
-/** `/failover`; without a leader's name it is a failover. */
-interface Request {
-  readonly leader?: string;
-  readonly member?: string;
-  readonly scheduled_at?: string;
 }
 
 /** Virtual ms. */
@@ -96,11 +92,9 @@ export class StoreTruth {
   readonly #offeredAt = new Map<string, number>();
   /** When `/status` was last written, virtual ms. */
   statusAt = 0;
-  /** Member named in a failover request of late. */
-  requested: string | null = null;
   /** Whose address `tenure/elected` has; until the election that is being told of. */
   addressed: string | null = null;
-  #request: Request = {};
+  readonly requests = new Requests();
   #config = { text: '{}', values: {} };
   /** mod_revision of the leader key, also when it has gone. */
   #leaderRevision = 0;
@@ -141,7 +135,7 @@ export class StoreTruth {
     for (const [claimed, winner] of claimsIn(claims)) this.#forgotten.set(claimed, winner);
     // Nobody can know any more where a planned stop ended.
     if (this.vacancy !== null && keys.includes(this.keys.handover))
-      this.vacancy = { ...this.vacancy, floor: null };
+      this.vacancy = { ...this.vacancy, floor: null, marker: 'none' };
   }
 
   /**
@@ -273,9 +267,7 @@ export class StoreTruth {
     if (this.leader !== value) {
       this.since = now;
       this.named = this.vacancy?.candidate === value ? value : null;
-      const { leader, member, scheduled_at } = this.#request;
-      const failover = leader === undefined && scheduled_at === undefined;
-      this.chosen = failover && member === value && this.named === null;
+      this.chosen = this.requests.isFailoverTo(value) && this.named === null;
       this.#world.witness.note('store', `leader key: ${value}`);
       this.onElection(value);
     }
@@ -292,6 +284,7 @@ export class StoreTruth {
       readonly leader?: string;
       readonly floor_lsn?: number;
       readonly candidate?: string;
+      readonly passed?: object;
     };
     const planned = fields.leader === by && fields.floor_lsn !== undefined;
     const record = this.#world.machine(by)?.disk.wal.head ?? null;
@@ -300,7 +293,8 @@ export class StoreTruth {
     const end = fields.leader === by ? this.#endOf(by) : null;
     // In a pause it names itself: the others wait for it as long as it lives (m-4-1237).
     if (end !== null && candidate === by) end.unshared = false;
-    this.vacancy = { at: this.#scheduler.now, by, floor, end, candidate };
+    const said = fields.leader !== by ? 'none' : fields.passed === undefined ? 'own' : 'passed';
+    this.vacancy = { at: this.#scheduler.now, by, floor, end, candidate, marker: said };
     this.#world.witness.note(
       'store',
       `leader key of ${by} is gone${planned ? ', handed over' : ''}`,
@@ -353,8 +347,7 @@ export class StoreTruth {
   }
 
   #failoverKey(value: string | null): void {
-    this.#request = JSON.parse(value || '{}') as Request;
-    this.requested = this.#request.member ?? this.requested;
+    this.requests.written(value, this.#scheduler.now);
     this.#world.witness.note('store', `failover key: ${value}`);
   }
 }

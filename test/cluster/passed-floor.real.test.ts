@@ -1,0 +1,37 @@
+/** A planned hand-over to a member that cannot be promoted, beside one that lacks its end (rule F4). */
+import { readFileSync, writeFileSync } from 'node:fs';
+import { afterAll, expect, it } from 'vitest';
+import { Cluster, Lab, waitFor } from '../../scripts/lab/index.ts';
+
+const DEADLINE_MS = 60_000;
+const lab = Lab.open();
+afterAll(() => lab.close());
+
+it('the former leader is waited for, and nothing is lost', async () => {
+  // Time enough for a daemon and its PostgreSQL to start on a busy machine.
+  const cluster = await Cluster.create(lab, { scope: 'passed', haproxy: false, dcs: { ttl: 60 } });
+  const vetoes = (name: string): string => `${cluster.node(name).folder}/veto`;
+  for (const node of cluster.nodes)
+    node.configure({ postgresql: { pre_promote: `test ! -e '${vetoes(node.name)}'` } });
+  await cluster.startDaemons();
+  const old = await cluster.healthy(DEADLINE_MS);
+  const [heir, behind] = cluster.others(old.name);
+  if (heir === undefined || behind === undefined) throw new Error('there are no two other nodes');
+  writeFileSync(vetoes(heir.name), '');
+  const [receiver] = await behind.query<{ pid: number }>('SELECT pid FROM pg_stat_wal_receiver');
+  if (receiver === undefined) throw new Error(`${behind.name} does not stream`);
+  process.kill(receiver.pid, 'SIGSTOP');
+  try {
+    await old.query('CREATE TABLE kept AS SELECT 1 AS n');
+    expect((await old.stop(30_000)).code).toBe(0);
+    const word = await waitFor('the word of the member that is behind', DEADLINE_MS, () =>
+      /has a ttl to come back|taking the lease with/.exec(readFileSync(behind.log, 'utf8'))?.at(0),
+    );
+    expect(word).toBe('has a ttl to come back');
+    await old.start();
+    expect((await cluster.waitForPrimary({ deadlineMs: DEADLINE_MS })).name).toBe(old.name);
+    expect(await old.query('SELECT n FROM kept')).toEqual([{ n: 1 }]);
+  } finally {
+    process.kill(receiver.pid, 'SIGCONT');
+  }
+}, 240_000);
