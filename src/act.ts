@@ -272,7 +272,6 @@ export class Act {
       floorLsn: step.floorLsn,
       timeline: step.timeline,
       candidate: step.candidate,
-      ...(step.passed !== undefined && { passed: step.passed }),
     };
     try {
       refuseUnless(await lease.resign(marker, null), 'the leader key was not ours any more');

@@ -20,7 +20,6 @@ import type {
   PostgresFacts,
   SqlFacts,
 } from './core/model.ts';
-import { rememberFloor } from './core/passed-floor.ts';
 import { hasMoreToReplay, type Replay, rememberReplay } from './core/replay.ts';
 import { memberNamed } from './core/rules.ts';
 import { DISK_HEARD, HEARD, rememberDisk, rememberSilence } from './core/silence.ts';
@@ -29,6 +28,7 @@ import { FIRST_STORE, rememberBackup, rememberStore } from './core/store-memory.
 import { NO_STREAMING, rememberStreaming } from './core/streaming.ts';
 import { isRemade, rememberClaim, rememberOwner } from './core/timeline-owner.ts';
 import { rememberTold } from './core/told.ts';
+import { rememberUnmetFloor } from './core/unmet-floor.ts';
 import { formerLeases, type NodeJournal } from './node-journal.ts';
 
 /** Failures kept: enough for the longest pause between tries. */
@@ -67,7 +67,7 @@ export function newMemory(
   return {
     startedAt,
     lastLeader: null,
-    floorToPass: null,
+    unmetFloor: null,
     leaderlessSince: null,
     memberSince: null,
     memberLeaseId: null,
@@ -162,7 +162,7 @@ export function remember(before: Memory, look: Look): Memory {
     members,
     withdrawingSince: before.withdrawingSince,
     lastLeader,
-    floorToPass: rememberFloor(before.floorToPass, lastLeader, look),
+    unmetFloor: rememberUnmetFloor(before.unmetFloor, now, cluster),
     leaderlessSince,
     held,
     memberSince: memberSince(before, now, own),

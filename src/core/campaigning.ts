@@ -219,6 +219,7 @@ export function ownCandidacy(s: Situation): Candidacy | null {
     handover: validHandover(s),
     requested: seen.settings.paused ? requestedInPause(cluster) : requestedFailover(cluster),
     leaderlessMs: leaderlessMs(s),
+    unmetFloorMs: seen.now - (seen.memory.unmetFloor?.since ?? seen.now),
     memberMs: seen.memory.memberSince === null ? 0 : seen.now - seen.memory.memberSince,
     wasBlind: wasBlind(seen.memory.members, seen.now, seen.settings.ttlMs),
     promotedHere: seen.memory.promotedHere,

@@ -28,6 +28,8 @@ export interface CandidateSituation {
   readonly requested: string | null;
   /** How long the leader key has been free, ms. */
   readonly leaderlessMs: number;
+  /** How long ago a winner first gave the key back after the last planned hand-over, ms; 0: none has. */
+  readonly unmetFloorMs: number;
   /** How long this node's own member key has been there, ms: little after an outage of the store. */
   readonly memberMs: number;
   /** This node could not read the store either, less than a ttl ago: others may be back at any moment. */

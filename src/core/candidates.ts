@@ -21,9 +21,9 @@ import { livePrimary } from './live-primary.ts';
 import { formatLsn } from './lsn.ts';
 import type { ClusterView, Handover, PeerFacts } from './model.ts';
 import { slotName } from './names.ts';
-import { belowPassedFloor } from './passed-floor.ts';
 import { successor } from './requested.ts';
 import { absentSlots } from './slots.ts';
+import { belowUnmetFloor } from './unmet-floor.ts';
 import { counts, isAfterSync, unrecordedTimeline } from './unrecorded.ts';
 import { activeSync, ballot, electors, holdsEnd, vouched } from './vouching.ts';
 
@@ -35,7 +35,7 @@ export function candidacy(situation: CandidateSituation): Candidacy {
     requestedMember(situation) ??
     unrecordedTimeline(situation) ??
     belowFloor(situation) ??
-    belowPassedFloor(situation) ??
+    belowUnmetFloor(situation) ??
     namedCandidate(situation) ??
     tooFewVotes(situation) ??
     lagging(situation) ??

@@ -139,20 +139,7 @@ export interface Handover {
   readonly floorLsn: number | null;
   readonly timeline: number | null;
   readonly candidate: string | null;
-  /** Absent unless this leader won after a planned hand-over, and was never promoted. */
-  readonly passed?: PassedFloor;
   readonly modRevision: number;
-}
-
-/** The end of a planned hand-over after which nobody has been promoted yet. */
-export interface PassedFloor {
-  /** Who handed over. */
-  readonly leader: string;
-  /** Bytes. */
-  readonly floorLsn: number;
-  readonly timeline: number;
-  /** Who has won the key since, and given it back. */
-  readonly through: readonly string[];
 }
 
 /**
@@ -232,6 +219,8 @@ export interface ClusterView {
   readonly timelines: TimelineClaims | null;
   readonly elected: Elected | null;
   readonly handover: Handover | null;
+  /** `tenure/floor`: the last marker that had a floor, however many have led since. */
+  readonly floor: Handover | null;
   readonly unconfirmed: Unconfirmed | null;
   /** How often this daemon has seen the store become another one, restored or replaced; not there: never. */
   readonly replaced?: number;

@@ -13,7 +13,6 @@ import { foreignDirectory, joining, unreadableDirectory } from './joining.ts';
 import { leading } from './leading.ts';
 import { leaveBlind, leaving } from './leaving.ts';
 import type { Decision, Observation } from './model.ts';
-import { passFloor } from './passed-floor.ts';
 import { paused } from './paused.ts';
 import { promoting } from './promoting.ts';
 import { raising } from './raising.ts';
@@ -54,7 +53,7 @@ export function decide(seen: Observation): Decision {
   const view = situation(seen, seen.cluster.value);
   for (const rule of rules) {
     const decided = rule.when(view);
-    if (decided !== null) return inTime(passFloor(decided, seen), view);
+    if (decided !== null) return inTime(decided, view);
   }
   return decision(seen, 'none', 'no rule applies to this situation; nothing is changed', [], 1000);
 }

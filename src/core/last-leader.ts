@@ -104,9 +104,7 @@ export function validHandover({
   seen,
   cluster,
 }: {
-  readonly seen: { readonly memory: Pick<Memory, 'lastLeader'> } & Partial<
-    Pick<Observation, 'peers'>
-  >;
+  readonly seen: Pick<Observation, 'memory'> & Partial<Pick<Observation, 'peers'>>;
   readonly cluster: ClusterView;
 }): Handover | null {
   const marker = cluster.handover;

@@ -19,7 +19,7 @@
  */
 
 import type { LocalRequest, RequestAnswer, ScheduledRestart } from './asked.ts';
-import type { ClusterView, PassedFloor, SyncWrite } from './cluster.ts';
+import type { ClusterView, SyncWrite } from './cluster.ts';
 import type { HistoryEntry } from './history.ts';
 import type { Known } from './known.ts';
 import type { LeaderAnswers } from './leader-answers.ts';
@@ -184,8 +184,8 @@ export interface Memory {
   readonly startedAt: number;
   /** Last seen holder of the leader key, with the lease that backed it. */
   readonly lastLeader: LastLeader | null;
-  /** Of the hand-over that this node has won the key after, or may; null once it is promoted. */
-  readonly floorToPass: PassedFloor | null;
+  /** Since when a winner is known to have given the key back after the hand-over that wrote this `tenure/floor`. */
+  readonly unmetFloor: { readonly modRevision: number; readonly since: number } | null;
   readonly store: StoreMemory;
   /** It held the leader key, and its time was over before it could renew: others may have led since. */
   readonly lapsed: boolean;
@@ -298,7 +298,6 @@ export type Step =
       readonly floorLsn: number | null;
       readonly timeline: number | null;
       readonly candidate: string | null;
-      readonly passed?: PassedFloor;
     }
   | { readonly do: 'startJob'; readonly job: Job }
   | { readonly do: 'cancelJob' }

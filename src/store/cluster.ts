@@ -211,12 +211,13 @@ export class ClusterStore implements Store {
     marker: Omit<Handover, 'modRevision'>,
     status: StatusContent | null,
   ): Promise<boolean> {
-    const { leader, handover, status: statusKey } = this.#calls.keys;
+    const { leader, handover, floor, status: statusKey } = this.#calls.keys;
     const value = encodeHandover(marker);
     const statusValue = status && encodeStatus(status);
     const then = [
       { delete: leader },
       { put: handover, value },
+      ...(marker.floorLsn === null ? [] : [{ put: floor, value }]),
       ...(statusValue === null ? [] : [{ put: statusKey, value: statusValue }]),
     ];
     const budget = this.#calls.budget();

@@ -25,6 +25,8 @@ export interface Keys {
   readonly elected: string;
   /** Left behind by the transaction that releases the leader key on purpose (rule F4). */
   readonly handover: string;
+  /** A copy of the last of those that says where a shutdown ended; no election removes it (rule F4). */
+  readonly floor: string;
   /** Commits that no standby had confirmed when their wait was ended (field D38). */
   readonly unconfirmed: string;
   /** Name of the agent whose bootstrap `initialize` = "" stands for. */
@@ -50,6 +52,7 @@ export function keysOf(namespace: string, scope: string): Keys {
     timeline: `${base}/tenure/timeline`,
     elected: `${base}/tenure/elected`,
     handover: `${base}/tenure/handover`,
+    floor: `${base}/tenure/floor`,
     unconfirmed: `${base}/tenure/unconfirmed`,
     bootstrap: `${base}/tenure/bootstrap`,
   };

@@ -1,5 +1,5 @@
 /** Values of our own keys, below `tenure/` (design 4, rules S6 and F4). */
-import type { Elected, Handover, PassedFloor, TimelineClaims, Unconfirmed } from '../core/model.ts';
+import type { Elected, Handover, TimelineClaims, Unconfirmed } from '../core/model.ts';
 import {
   compactJson,
   described,
@@ -64,18 +64,11 @@ export function decodeElected(kv: KeyValue | undefined, report: Report): Elected
 }
 
 export function encodeHandover(handover: Omit<Handover, 'modRevision'>): string {
-  const { passed } = handover;
   return compactJson({
     leader: handover.leader,
     floor_lsn: handover.floorLsn ?? undefined,
     timeline: handover.timeline ?? undefined,
     candidate: handover.candidate ?? undefined,
-    passed: passed && {
-      leader: passed.leader,
-      floor_lsn: passed.floorLsn,
-      timeline: passed.timeline,
-      through: passed.through,
-    },
   });
 }
 
@@ -97,24 +90,13 @@ export function decodeHandover(kv: KeyValue | undefined, report: Report): Handov
   if (timeline != null && !isTimeline(timeline)) {
     report(`timeline ${described(timeline)}`, TIMELINES);
   }
-  const passed = fields.passed == null ? null : decodePassed(fields.passed, report);
   return {
     leader: typeof leader === 'string' ? leader : '',
     floorLsn: isPosition(floorLsn) ? floorLsn : null,
     timeline: isTimeline(timeline) ? timeline : null,
     candidate: typeof candidate === 'string' ? candidate : null,
-    ...(passed !== null && { passed }),
     modRevision: kv.modRevision,
   };
-}
-
-function decodePassed(value: unknown, report: Report): PassedFloor | null {
-  const { leader, floor_lsn: floorLsn, timeline, through } = isObject(value) ? value : {};
-  const areNames = Array.isArray(through) && through.every((name) => typeof name === 'string');
-  if (typeof leader === 'string' && isPosition(floorLsn) && isTimeline(timeline) && areNames)
-    return { leader, floorLsn, timeline, through };
-  report(`passed ${described(value)}`, '{"leader","floor_lsn","timeline","through"}');
-  return null;
 }
 
 /** Null: there are none any more. */

@@ -24,6 +24,7 @@ export class KnownBefore {
   readonly status = new Unchanged<StatusKey>();
   readonly history = new Unchanged<ClusterView['history']>();
   readonly timelines = new Unchanged<ClusterView['timelines']>();
+  readonly floor = new Unchanged<ClusterView['floor']>();
   view: { readonly of: readonly KeyValue[]; readonly decoded: ClusterView } | null = null;
 }
 
@@ -68,6 +69,7 @@ export function decodeView(
       decodeHandover(...at(keys.handover)),
       [keys.leader, keys.status, keys.history].map((key) => found.get(key)),
     ),
+    floor: before.floor.readOne(...at(keys.floor), decodeHandover) ?? null,
     unconfirmed: decodeUnconfirmed(...at(keys.unconfirmed)),
     // The last: all others have reported by now.
     problems: [...(wentBack === null ? [] : [wentBack]), ...problems.lines()],

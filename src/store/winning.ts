@@ -149,6 +149,7 @@ export async function finishBootstrap(
       ...putLeader(calls, contender),
       { put: keys.timeline, value: encodeClaims([[1, contender.name]]) },
       { delete: keys.handover },
+      { delete: keys.floor },
       { delete: keys.bootstrap },
     ],
     witness: keys.initialize,

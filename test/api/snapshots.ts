@@ -107,6 +107,7 @@ export const view = (change: Partial<ClusterView> = {}): ClusterView => ({
   timelines: null,
   elected: null,
   handover: null,
+  floor: null,
   unconfirmed: null,
   problems: [],
   ...change,

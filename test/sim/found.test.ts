@@ -13,8 +13,12 @@ it.each(readdirSync(FOUND))('%s ends well', async (name) => {
   expect((await play(name)).violations).toEqual([]);
 });
 
-it('a hand-over to a member that cannot be promoted loses nothing', async () => {
-  expect((await play('key-gone-during-a-promotion.json')).lost).toBe(0);
+it.each([
+  'key-gone-during-a-promotion.json',
+  'unpromoted-heir-tries-again.json',
+  'unpromoted-heir-is-restarted.json',
+])('a hand-over to a member that cannot be promoted loses nothing: %s', async (name) => {
+  expect((await play(name)).lost).toBe(0);
 });
 
 // The checks take any start after a shutdown for a crash, which may lose writes.

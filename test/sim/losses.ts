@@ -13,6 +13,9 @@ import type { Machine, World } from './world.ts';
 /** A member counts as living when nothing has disturbed it for this long, ms. */
 const STEADY_MS = 4000;
 
+/** Of a ttl: a member's clock may run fast. */
+const WAITED_SHARE = 0.8;
+
 /** By name of the member, bytes. */
 type Ends = ReadonlyMap<string, number>;
 
@@ -40,11 +43,12 @@ export class Losses {
   #askedAt = Number.POSITIVE_INFINITY;
   /** The one that the last election ended: the winner's own key may be gone again before it is promoted (test-725870). */
   #filled: Vacancy | null = null;
-  /** The daemon that won after a planned hand-over, with the end of that. */
-  #heir: { readonly of: string; readonly end: WalRecord; readonly daemon: Node['daemon'] } | null =
-    null;
-  /** The end that the present winner was to wait for, as the one before it gave the key back unpromoted a moment ago. */
-  #passed: WalRecord | null = null;
+  /** When a winner first gave the key back after the hand-over with this end, virtual ms. */
+  #unmet: { readonly end: WalRecord; readonly at: number } | null = null;
+  /** The end that the present winner was to wait for. */
+  #awaited: WalRecord | null = null;
+  /** Shortest in force at any election, ms. */
+  #ttlMs = Number.POSITIVE_INFINITY;
 
   constructor(
     world: World,
@@ -89,22 +93,19 @@ export class Losses {
     this.#askedAt = at;
     this.#endsKnown = ends;
     this.#filled = this.#truth.vacancy;
-    this.#passed = this.#passedEnd();
-    const { by = name, floor } = this.#filled ?? {};
-    const winner = this.#node(name);
-    const end = floor?.record ?? null;
-    const inherits = by !== name && end !== null && winner?.disk.wal.holds(end) === true;
-    this.#heir = inherits ? { of: by, end, daemon: winner.daemon } : null;
+    this.#ttlMs = Math.min(this.#ttlMs, 1000 * Number(this.#truth.config.ttl ?? 30));
+    this.#awaited = this.#awaitedEnd();
   }
 
-  #passedEnd(): WalRecord | null {
-    const { vacancy, since, replaced } = this.#truth;
-    if (this.#heir === null || vacancy === null || vacancy.marker === 'none') return null;
-    if (replaced || since - vacancy.at > STEADY_MS) return null;
-    const { of, end, daemon } = this.#heir;
-    const [former, heir] = [this.#node(of), this.#node(vacancy.by)];
-    const unpromoted = heir?.daemon === daemon && heir.disk.wal.timeline === end.timeline;
-    return unpromoted && former !== undefined && !neverLeads(former) ? end : null;
+  #awaitedEnd(): WalRecord | null {
+    const { since, replaced, failsafe } = this.#truth;
+    const unmet = unmetHandover(this.#truth, this.#nodes);
+    if (unmet === null || replaced) return null;
+    if (this.#unmet?.end !== unmet.end) this.#unmet = unmet;
+    const former = this.#node(unmet.by);
+    if (former === undefined || neverLeads(former)) return null;
+    if (failsafe.length > 0 && !failsafe.includes(unmet.by)) return null;
+    return since - this.#unmet.at < WAITED_SHARE * this.#ttlMs ? unmet.end : null;
   }
 
   #node(name: string): Node | undefined {
@@ -234,8 +235,8 @@ export class Losses {
 
   /** F4 holds beyond a winner that could not be promoted (test-725870). */
   #unwaited({ name, disk }: Machine, lost: readonly WalRecord[]): void {
-    if (this.#passed === null || lost.length === 0 || isWanted(this.#truth, name)) return;
-    if (disk.wal.holds(this.#passed)) return;
+    if (this.#awaited === null || lost.length === 0 || isWanted(this.#truth, name)) return;
+    if (disk.wal.holds(this.#awaited)) return;
     this.#violate('hand-over lost', `${name} has not waited for its end: ${lost.length} writes`);
   }
 
@@ -323,4 +324,14 @@ export function isWanted(truth: StoreTruth, name: string): boolean {
   const { requests, chosen, leader, since, replaced } = truth;
   // A backup of the store may bring back a request of any age.
   return requests.named(name, replaced ? 0 : since) || (chosen && leader === name);
+}
+
+/** The last planned hand-over, if nobody was promoted since and another member has given the key back; `at`: when it did. */
+export function unmetHandover(
+  { handedOver, vacancy }: StoreTruth,
+  nodes: readonly Node[],
+): { readonly by: string; readonly end: WalRecord; readonly at: number } | null {
+  if (!handedOver || vacancy?.released !== true || vacancy.by === handedOver.by) return null;
+  const promoted = nodes.some(({ disk }) => disk.wal.timeline > handedOver.end.timeline);
+  return promoted ? null : { ...handedOver, at: vacancy.at };
 }

@@ -4,6 +4,7 @@
  */
 
 import type { FaultKind } from './fault-kinds.ts';
+import { unmetHandover } from './losses.ts';
 import type { Node } from './node.ts';
 import type { Schedule } from './schedule.ts';
 import type { Watched } from './watched.ts';
@@ -75,7 +76,8 @@ export class Outages {
     const unreadMs = this.#ttlMs + 1000 * Number(truth.config.loop_wait ?? 10) + UNREAD_MS;
     const blindMs = blind && !this.#isKnownToLead() ? unreadMs : 0;
     // Who has handed over to a member that could not be promoted is waited for.
-    const electionMs = ELECTION_MS + lost + (truth.vacancy?.marker === 'passed' ? this.#ttlMs : 0);
+    const electionMs =
+      ELECTION_MS + lost + (unmetHandover(truth, nodes) === null ? 0 : this.#ttlMs);
     const allowedMs = blindMs + (truth.leader === null ? electionMs : this.#heldMs(truth.leader));
     if (now - this.#since <= allowedMs) return;
     const least = (truth.optime ?? 0) - Number(allowed);

@@ -36,6 +36,7 @@ function viewOf(values: Readonly<Record<string, unknown>>): ClusterView {
     timelines: null,
     elected: null,
     handover: null,
+    floor: null,
     unconfirmed: null,
     problems: [],
   };

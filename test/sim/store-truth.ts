@@ -22,8 +22,8 @@ export interface Vacancy {
   } | null;
   /** Named in the marker of a hand-over. */
   readonly candidate: string | null;
-  /** Its holder gave the key back, and its marker says so; `passed`: with the floor of an earlier hand-over. */
-  readonly marker: 'none' | 'own' | 'passed';
+  /** Its holder gave the key back, and its marker says so. */
+  readonly released: boolean;
 }
 
 /** `/sync` as it stands. */
@@ -66,6 +66,8 @@ export class StoreTruth {
   since = 0;
   /** The last one before the present leader. */
   vacancy: Vacancy | null = null;
+  /** The last planned hand-over, while the store can know of it. */
+  handedOver: { readonly by: string; readonly end: WalRecord } | null = null;
   /** Took the key as the candidate of a hand-over, whatever became of the key since. */
   named: string | null = null;
   /** An operator has chosen the present leader by a failover while nobody led: he has taken losses upon himself. */
@@ -134,8 +136,9 @@ export class StoreTruth {
     const claims = keys.includes(this.keys.timeline) ? this.#deleted.get(this.keys.timeline) : null;
     for (const [claimed, winner] of claimsIn(claims)) this.#forgotten.set(claimed, winner);
     // Nobody can know any more where a planned stop ended.
+    if (keys.includes(this.keys.floor)) this.handedOver = null;
     if (this.vacancy !== null && keys.includes(this.keys.handover))
-      this.vacancy = { ...this.vacancy, floor: null, marker: 'none' };
+      this.vacancy = { ...this.vacancy, floor: null, released: false };
   }
 
   /**
@@ -284,7 +287,6 @@ export class StoreTruth {
       readonly leader?: string;
       readonly floor_lsn?: number;
       readonly candidate?: string;
-      readonly passed?: object;
     };
     const planned = fields.leader === by && fields.floor_lsn !== undefined;
     const record = this.#world.machine(by)?.disk.wal.head ?? null;
@@ -293,8 +295,9 @@ export class StoreTruth {
     const end = fields.leader === by ? this.#endOf(by) : null;
     // In a pause it names itself: the others wait for it as long as it lives (m-4-1237).
     if (end !== null && candidate === by) end.unshared = false;
-    const said = fields.leader !== by ? 'none' : fields.passed === undefined ? 'own' : 'passed';
-    this.vacancy = { at: this.#scheduler.now, by, floor, end, candidate, marker: said };
+    const released = fields.leader === by;
+    this.vacancy = { at: this.#scheduler.now, by, floor, end, candidate, released };
+    if (floor?.record) this.handedOver = { by, end: floor.record };
     this.#world.witness.note(
       'store',
       `leader key of ${by} is gone${planned ? ', handed over' : ''}`,

@@ -113,17 +113,12 @@ describe('properties', () => {
   test('failover, claims, hand-over', () => {
     const name = fc.string({ minLength: 1 });
     const maybe = fc.option(name);
-    const passed = fc.record({ leader: name, floorLsn: lsn, timeline, through: fc.array(name) });
-    const handover = fc.record(
-      {
-        leader: name,
-        floorLsn: fc.option(lsn),
-        timeline: fc.option(timeline),
-        candidate: maybe,
-        passed,
-      },
-      { requiredKeys: ['leader', 'floorLsn', 'timeline', 'candidate'] },
-    );
+    const handover = fc.record({
+      leader: name,
+      floorLsn: fc.option(lsn),
+      timeline: fc.option(timeline),
+      candidate: maybe,
+    });
     const claim = fc.tuple(timeline, name);
     fc.assert(
       fc.property(

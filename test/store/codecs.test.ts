@@ -251,16 +251,13 @@ describe('what Patroni tolerates is tolerated', () => {
     });
     const marker = JSON.stringify({ leader: 'n1', floor_lsn: lsn });
     expect(decodeHandover(kv('h', marker), report)?.floorLsn).toBeNull();
-    const passed = { leader: 'n1', floor_lsn: lsn, timeline: 1, through: ['n2'] };
-    const givenBack = JSON.stringify({ leader: 'n2', passed });
-    expect(decodeHandover(kv('h', givenBack), report)).not.toHaveProperty('passed');
     const status = JSON.stringify({ optime: lsn, slots: { a: lsn, b: 5 } });
     expect(decodeStatus(status, undefined, report, report)).toMatchObject({
       optime: null,
       slots: { b: 5 },
     });
     expect(decodeStatus(String(lsn), undefined, report, report).optime).toBeNull();
-    expect(found).toHaveLength(8);
+    expect(found).toHaveLength(7);
   });
 
   test.each([

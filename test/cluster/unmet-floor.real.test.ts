@@ -9,7 +9,7 @@ afterAll(() => lab.close());
 
 it('the former leader is waited for, and nothing is lost', async () => {
   // Time enough for a daemon and its PostgreSQL to start on a busy machine.
-  const cluster = await Cluster.create(lab, { scope: 'passed', haproxy: false, dcs: { ttl: 60 } });
+  const cluster = await Cluster.create(lab, { scope: 'unmet', haproxy: false, dcs: { ttl: 60 } });
   const vetoes = (name: string): string => `${cluster.node(name).folder}/veto`;
   for (const node of cluster.nodes)
     node.configure({ postgresql: { pre_promote: `test ! -e '${vetoes(node.name)}'` } });

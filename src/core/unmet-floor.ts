@@ -1,0 +1,58 @@
+/**
+ * The floor of a planned hand-over outlives winners that give the key back unpromoted, though their markers take the
+ * place of the former leader's (rule F4; simulator, test-725870). This only ever makes members wait: nobody may lead by it.
+ */
+import {
+  answerOf,
+  type Candidacy,
+  type CandidateSituation,
+  mayLead,
+  neverLeads,
+  wait,
+} from './candidacy.ts';
+import { clusterTimeline } from './history.ts';
+import { isLeftOut } from './left-out.ts';
+import { formatLsn } from './lsn.ts';
+import type { ClusterView, Handover, Known, Memory } from './model.ts';
+import { activeSync } from './vouching.ts';
+
+/** The last hand-over, if somebody else has given the key back since and no promotion is on record. */
+function unmetFloor({ floor, handover, history }: ClusterView): Handover | null {
+  if (floor === null || handover === null || handover.leader === floor.leader) return null;
+  return (clusterTimeline(history) ?? 0) > (floor.timeline ?? 0) ? null : floor;
+}
+
+/** From the first winner on: one that tries again and again neither ends the wait nor makes it longer. */
+export function rememberUnmetFloor(
+  before: Memory['unmetFloor'],
+  now: number,
+  cluster: Known<ClusterView>,
+): Memory['unmetFloor'] {
+  if (!cluster.known || cluster.value.floor?.modRevision === before?.modRevision) return before;
+  const floor = unmetFloor(cluster.value);
+  return floor === null ? null : { modRevision: floor.modRevision, since: now };
+}
+
+/**
+ * The former leader gets a ttl to come back, as if it had kept its key. Whom `/sync` lets lead lacks nothing that was
+ * acknowledged.
+ */
+export function belowUnmetFloor(situation: CandidateSituation): Candidacy | null {
+  const { position, name, cluster, unmetFloorMs, settings } = situation;
+  const { leader = name, floorLsn = null, timeline = null } = unmetFloor(cluster) ?? {};
+  if (leader === name || floorLsn === null || timeline === null) return null;
+  const holds =
+    position.timeline === timeline ? position.lsn >= floorLsn : position.timeline > timeline;
+  if (holds || unmetFloorMs > settings.ttlMs || activeSync(situation) !== null) return null;
+  if (cannotLead(leader, situation)) return null;
+  return wait(
+    `at ${formatLsn(position.lsn)}, below the end ${formatLsn(floorLsn)} of the hand-over by ${leader}; nobody has been promoted since, and ${leader} has a ttl to come back`,
+  );
+}
+
+function cannotLead(name: string, situation: CandidateSituation): boolean {
+  const member = situation.cluster.members.find((one) => one.name === name);
+  if (isLeftOut(name, situation) || (member !== undefined && !mayLead(member))) return true;
+  const answer = answerOf(name, situation);
+  return answer !== null && neverLeads(name, answer, situation);
+}
