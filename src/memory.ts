@@ -162,7 +162,7 @@ export function remember(before: Memory, look: Look): Memory {
     members,
     withdrawingSince: before.withdrawingSince,
     lastLeader,
-    unmetFloor: rememberUnmetFloor(before.unmetFloor, now, cluster),
+    unmetFloor: rememberUnmetFloor(before.unmetFloor, look),
     leaderlessSince,
     held,
     memberSince: memberSince(before, now, own),

@@ -45,7 +45,7 @@ async function crash(server: PostgresServer): Promise<void> {
   server.process?.signal('SIGKILL');
   // It would refuse to start beside backends that have not noticed yet.
   await soon('its processes to end', async () => processesIn(server.dataDir).length === 0);
-  await soon('a query', async () => {
+  await soon(`a query after a crash (the server's log: ${server.log})`, async () => {
     // It refuses to start, too, while the postmaster that was killed has not been reaped.
     if (!server.process?.isAlive()) await server.begin();
     return (await server.query('SELECT 1')).length === 1;
@@ -70,8 +70,13 @@ async function handOver(primary: PostgresServer, standby: PostgresServer): Promi
 /** As often as the bench's writer tries: each login costs a server that starts some time. */
 async function soon(what: string, holds: () => Promise<boolean>): Promise<void> {
   const end = performance.now() + LONGEST_MS;
-  while (!(await holds().catch(() => false))) {
-    if (performance.now() > end) throw new Error(`waited ${LONGEST_MS} ms for ${what}`);
+  let cause: unknown;
+  const failed = (error: unknown): false => {
+    cause = error;
+    return false;
+  };
+  while (!(await holds().catch(failed))) {
+    if (performance.now() > end) throw new Error(`waited ${LONGEST_MS} ms for ${what}`, { cause });
     await pause(10);
   }
 }

@@ -28,7 +28,7 @@ export interface CandidateSituation {
   readonly requested: string | null;
   /** How long the leader key has been free, ms. */
   readonly leaderlessMs: number;
-  /** How long ago a winner first gave the key back after the last planned hand-over, ms; 0: none has. */
+  /** How long ago the first winner after the last planned hand-over was without the key again, ms; 0: none was. */
   readonly unmetFloorMs: number;
   /** How long this node's own member key has been there, ms: little after an outage of the store. */
   readonly memberMs: number;

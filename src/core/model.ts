@@ -184,7 +184,7 @@ export interface Memory {
   readonly startedAt: number;
   /** Last seen holder of the leader key, with the lease that backed it. */
   readonly lastLeader: LastLeader | null;
-  /** Since when a winner is known to have given the key back after the hand-over that wrote this `tenure/floor`. */
+  /** When the key was first seen free again, with nobody promoted, after the hand-over that wrote this `tenure/floor`. */
   readonly unmetFloor: { readonly modRevision: number; readonly since: number } | null;
   readonly store: StoreMemory;
   /** It held the leader key, and its time was over before it could renew: others may have led since. */

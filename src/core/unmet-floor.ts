@@ -1,6 +1,6 @@
 /**
- * The floor of a planned hand-over outlives winners that give the key back unpromoted, though their markers take the
- * place of the former leader's (rule F4; simulator, test-725870). This only ever makes members wait: nobody may lead by it.
+ * The floor of a planned hand-over outlives winners that give the key back or lose it unpromoted, though its marker
+ * has gone with their election (rule F4; simulator, test-725870). This only ever makes members wait: nobody may lead by it.
  */
 import {
   answerOf,
@@ -16,20 +16,27 @@ import { formatLsn } from './lsn.ts';
 import type { ClusterView, Handover, Known, Memory } from './model.ts';
 import { activeSync } from './vouching.ts';
 
-/** The last hand-over, if somebody else has given the key back since and no promotion is on record. */
+/** The last hand-over, if its marker no longer stands and no promotion is on record. */
 function unmetFloor({ floor, handover, history }: ClusterView): Handover | null {
-  if (floor === null || handover === null || handover.leader === floor.leader) return null;
+  if (floor === null || handover?.leader === floor.leader) return null;
   return (clusterTimeline(history) ?? 0) > (floor.timeline ?? 0) ? null : floor;
 }
 
-/** From the first winner on: one that tries again and again neither ends the wait nor makes it longer. */
+/**
+ * From the first vacancy on: a winner that tries again and again neither ends the wait nor makes it longer. A pause begins
+ * it anew, as nothing starts the former leader's PostgreSQL then.
+ */
 export function rememberUnmetFloor(
   before: Memory['unmetFloor'],
-  now: number,
-  cluster: Known<ClusterView>,
+  {
+    now,
+    cluster,
+    paused,
+  }: { readonly now: number; readonly cluster: Known<ClusterView>; readonly paused?: boolean },
 ): Memory['unmetFloor'] {
+  if (paused === true) return null;
   if (!cluster.known || cluster.value.floor?.modRevision === before?.modRevision) return before;
-  const floor = unmetFloor(cluster.value);
+  const floor = cluster.value.leader === null ? unmetFloor(cluster.value) : null;
   return floor === null ? null : { modRevision: floor.modRevision, since: now };
 }
 

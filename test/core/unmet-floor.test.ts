@@ -47,6 +47,12 @@ const cases: readonly (readonly [string, Observation, readonly string[], string]
     [],
     'it went another way (S6)',
   ],
+  [
+    'the same after a crash of the winner',
+    after({ handover: null }),
+    [],
+    'the former leader was not started under it',
+  ],
   ['one that holds the end', ending({ floorLsn: 5000 }), race, 'nothing is lost'],
   ['more than a ttl', after({}, ttlMs + 1), race, 'the former leader may be gone for good'],
   ['a former leader that may not lead', after({ members: [barred] }), race, 'it never will'],
@@ -73,16 +79,21 @@ describe('the wait for the former leader', () => {
   const seeing = (
     before: Memory['unmetFloor'],
     change?: Partial<ClusterView>,
-  ): Memory['unmetFloor'] => rememberUnmetFloor(before, 2, view(change));
+  ): Memory['unmetFloor'] => rememberUnmetFloor(before, { now: 2, cluster: view(change) });
 
   it('begins when a winner has given the key back', () => {
     expect(seeing(null, { handover: FLOOR })).toBeNull();
+    expect(seeing(null, { handover: null, leader: given.cluster().leader })).toBeNull();
     expect(seeing(null)).toEqual({ modRevision: 50, since: 2 });
   });
 
   it('goes on through further tries, and is another one after the next hand-over', () => {
     expect(seeing(seeing(first, { handover: null }))).toEqual(first);
     expect(seeing(first, { floor: { ...FLOOR, modRevision: 55 } })?.since).toBe(2);
+  });
+
+  it('begins anew after a pause', () => {
+    expect(rememberUnmetFloor(first, { now: 2, cluster: view(), paused: true })).toBeNull();
   });
 
   it('is none after a promotion', () => {

@@ -10,7 +10,14 @@ const AT_ONCE = 4;
 
 /** Who leads, and whose cluster it is, are left alone here: garbage.real.test.ts has those. */
 const KEYS = ['config', 'status', 'history', 'failover', 'sync', 'failsafe', 'members/x'].concat(
-  ['members/n1', 'members/n2', 'tenure/timeline', 'tenure/handover', 'tenure/bootstrap'],
+  [
+    'members/n1',
+    'members/n2',
+    'tenure/timeline',
+    'tenure/handover',
+    'tenure/floor',
+    'tenure/bootstrap',
+  ],
   ['tenure/elected', 'optime/leader', 'nonsense', 'tenure/', 'members/'],
 );
 

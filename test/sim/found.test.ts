@@ -17,6 +17,8 @@ it.each([
   'key-gone-during-a-promotion.json',
   'unpromoted-heir-tries-again.json',
   'unpromoted-heir-is-restarted.json',
+  'unpromoted-heir-crashes.json',
+  'unpromoted-heir-and-a-pause.json',
 ])('a hand-over to a member that cannot be promoted loses nothing: %s', async (name) => {
   expect((await play(name)).lost).toBe(0);
 });

@@ -43,8 +43,10 @@ export class Losses {
   #askedAt = Number.POSITIVE_INFINITY;
   /** The one that the last election ended: the winner's own key may be gone again before it is promoted (test-725870). */
   #filled: Vacancy | null = null;
-  /** When a winner first gave the key back after the hand-over with this end, virtual ms. */
+  /** When a winner was first without the key again after the hand-over with this end, virtual ms. */
   #unmet: { readonly end: WalRecord; readonly at: number } | null = null;
+  /** The end of the last hand-over that a promotion has followed. */
+  #met: WalRecord | null = null;
   /** The end that the present winner was to wait for. */
   #awaited: WalRecord | null = null;
   /** Shortest in force at any election, ms. */
@@ -98,14 +100,17 @@ export class Losses {
   }
 
   #awaitedEnd(): WalRecord | null {
-    const { since, replaced, failsafe } = this.#truth;
-    const unmet = unmetHandover(this.#truth, this.#nodes);
-    if (unmet === null || replaced) return null;
-    if (this.#unmet?.end !== unmet.end) this.#unmet = unmet;
-    const former = this.#node(unmet.by);
+    const { handedOver, vacancy, since, replaced, failsafe } = this.#truth;
+    if (!handedOver || vacancy === null || replaced || handedOver.end === this.#met) return null;
+    const { by, end } = handedOver;
+    if (vacancy.by === by && vacancy.released) return null;
+    if (this.#unmet?.end !== end) this.#unmet = { end, at: vacancy.at };
+    // A Patroni leaves the marker of the hand-over where it is.
+    if (vacancy.by === by || this.#node(vacancy.by)?.patroni !== null) return null;
+    const former = this.#node(by);
     if (former === undefined || neverLeads(former)) return null;
-    if (failsafe.length > 0 && !failsafe.includes(unmet.by)) return null;
-    return since - this.#unmet.at < WAITED_SHARE * this.#ttlMs ? unmet.end : null;
+    if (failsafe.length > 0 && !failsafe.includes(by)) return null;
+    return since - this.#unmet.at < WAITED_SHARE * this.#ttlMs ? end : null;
   }
 
   #node(name: string): Node | undefined {
@@ -144,6 +149,7 @@ export class Losses {
   }
 
   promoted(machine: Machine, before: WalRecord | null): void {
+    this.#met = this.#truth.handedOver?.end ?? null;
     // It stood still since its own election, and somebody else leads: nothing is lost with it (rf0-28539).
     const { leader = null } = this.#truth;
     if (leader !== null && leader !== machine.name) return;
@@ -324,14 +330,4 @@ export function isWanted(truth: StoreTruth, name: string): boolean {
   const { requests, chosen, leader, since, replaced } = truth;
   // A backup of the store may bring back a request of any age.
   return requests.named(name, replaced ? 0 : since) || (chosen && leader === name);
-}
-
-/** The last planned hand-over, if nobody was promoted since and another member has given the key back; `at`: when it did. */
-export function unmetHandover(
-  { handedOver, vacancy }: StoreTruth,
-  nodes: readonly Node[],
-): { readonly by: string; readonly end: WalRecord; readonly at: number } | null {
-  if (!handedOver || vacancy?.released !== true || vacancy.by === handedOver.by) return null;
-  const promoted = nodes.some(({ disk }) => disk.wal.timeline > handedOver.end.timeline);
-  return promoted ? null : { ...handedOver, at: vacancy.at };
 }

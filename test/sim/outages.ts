@@ -4,7 +4,6 @@
  */
 
 import type { FaultKind } from './fault-kinds.ts';
-import { unmetHandover } from './losses.ts';
 import type { Node } from './node.ts';
 import type { Schedule } from './schedule.ts';
 import type { Watched } from './watched.ts';
@@ -75,21 +74,31 @@ export class Outages {
     const blind = nodes.some(({ up }, index) => up && states[index] === 'gone');
     const unreadMs = this.#ttlMs + 1000 * Number(truth.config.loop_wait ?? 10) + UNREAD_MS;
     const blindMs = blind && !this.#isKnownToLead() ? unreadMs : 0;
-    // Who has handed over to a member that could not be promoted is waited for.
-    const electionMs =
-      ELECTION_MS + lost + (unmetHandover(truth, nodes) === null ? 0 : this.#ttlMs);
-    const allowedMs = blindMs + (truth.leader === null ? electionMs : this.#heldMs(truth.leader));
+    const allowedMs =
+      blindMs + (truth.leader === null ? ELECTION_MS + lost : this.#heldMs(truth.leader));
     if (now - this.#since <= allowedMs) return;
     const least = (truth.optime ?? 0) - Number(allowed);
     const heir = nodes.find(
       (node, index) => states[index] === 'well' && this.#mayLead(node, least),
     );
+    if (
+      heir !== undefined &&
+      this.#lacksHandover(heir) &&
+      now - this.#since <= allowedMs + this.#ttlMs
+    )
+      return;
     if (heir !== undefined)
       violate(
         'long outage',
         `nobody takes writes for ${now - this.#since} ms, and ${heir.name} could`,
       );
     this.#since = now;
+  }
+
+  /** Then it waits a ttl for the former leader, when the winner of that hand-over is gone. */
+  #lacksHandover({ disk }: Node): boolean {
+    const { handedOver, leader } = this.#options.truth;
+    return leader === null && handedOver !== null && !disk.wal.holds(handedOver.end);
   }
 
   /**
