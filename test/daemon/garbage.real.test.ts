@@ -26,7 +26,7 @@ const GARBAGE: readonly (readonly [key: string, contents: readonly string[]])[] 
   ['tenure/timeline', ['rubbish', '{"claims":1}']],
   ['tenure/elected', ['rubbish', '{"leader":"n1","lease":7}']],
   ['tenure/handover', ['rubbish', '[]', '{"leader":1}']],
-  ['tenure/floor', ['rubbish', '{"leader":"n1","floor_lsn":-1}']],
+  ['tenure/floor', ['rubbish', '{"leader":1}']],
 ];
 
 let lab: Lab;

@@ -21,7 +21,10 @@ describe('the guard process', { timeout: 60_000 }, () => {
     const guard = await scene.guard();
     const server = await scene.server();
     const children = await scene.childrenOf(server, 1);
-    expect(children[0]?.command).toBe('sleep');
+    // Until it has run another program a child has the name of its parent.
+    await waitFor('a child that is not named like a server', DEADLINE_MS, () =>
+      children.some(({ pid }) => readProcess(pid)?.command === 'sleep'),
+    );
     expect(await scene.told(guard, scene.arming(LATER_MS))).toBe('armed 0');
     expect(isAlive(server)).toBe(true);
     await scene.told(guard, scene.arming(50));
