@@ -50,10 +50,12 @@ it('nobody is promoted against the word of pre_promote, and the key is free for 
   rmSync(veto);
   expect((await cluster.waitForPrimary({ deadlineMs: DEADLINE_MS })).name).toBe(heir.name);
   const told = join(heir.folder, 'told');
-  await waitFor('the callback', DEADLINE_MS, () => existsSync(told));
-  expect(readFileSync(told, 'utf8').trim().split('\n').at(-1)).toBe(
-    'on_role_change primary scripts',
-  );
+  // The shell makes the file before it writes the line.
+  await waitFor('the callback', DEADLINE_MS, (seen) => {
+    const lines = existsSync(told) ? readFileSync(told, 'utf8') : '';
+    seen(lines);
+    return lines.endsWith('on_role_change primary scripts\n');
+  });
   await old.start();
   await cluster.healthy(DEADLINE_MS);
 }, 240_000);

@@ -45,6 +45,15 @@ function untilSync(
   }).then(({ found }) => found);
 }
 
+/** Each member hears of a change of the store in its own time. */
+async function untilHealthy(node: Node, path: string): Promise<void> {
+  await waitFor(
+    `200 from ${path} of ${node.name}`,
+    DEADLINE_MS,
+    async () => (await node.rest(path)).status === 200,
+  );
+}
+
 async function namesOf(node: Node): Promise<string> {
   const [row] = await node.query<{ names: string }>(
     "SELECT current_setting('synchronous_standby_names') AS names",
@@ -129,10 +138,10 @@ describe('priority mode', () => {
     );
     const standby = cluster.node(named);
     const other = cluster.others(primary.name).find((one) => one.name !== named) as Node;
-    expect((await standby.rest('/sync')).status).toBe(200);
+    await untilHealthy(standby, '/sync');
     expect((await standby.rest('/async')).status).toBe(503);
     expect((await other.rest('/sync')).status).toBe(503);
-    expect((await other.rest('/asynchronous')).status).toBe(200);
+    await untilHealthy(other, '/asynchronous');
     expect((await primary.rest('/read-only-sync')).status).toBe(200);
     expect((await standby.rest('/patroni')).json).toMatchObject({ sync_standby: true });
     expect(await commits(primary, 10_000)).toBe(true);
@@ -284,7 +293,7 @@ describe('quorum mode', () => {
     await untilSync('both', (one) => one?.sync_standby === all && one.quorum === 1);
     const expected = `ANY 1 (${names.map((name) => `"${name}"`).join(',')})`;
     await waitFor('ANY 1 of both', DEADLINE_MS, async () => (await namesOf(primary)) === expected);
-    expect((await cluster.node(names[0] ?? '').rest('/quorum')).status).toBe(200);
+    await untilHealthy(cluster.node(names[0] ?? ''), '/quorum');
     expect((await cluster.node(names[0] ?? '').rest('/sync')).status).toBe(503);
     expect((await primary.rest('/read-only-quorum')).status).toBe(200);
     const writer = await write('quorum');
