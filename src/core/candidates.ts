@@ -15,7 +15,7 @@ import {
 } from './candidacy.ts';
 import { startingHeir } from './claims.ts';
 import { COMING_BACK_MS } from './former-members.ts';
-import { clusterTimeline, type Position } from './history.ts';
+import { clusterTimeline, isAhead, type Position } from './history.ts';
 import { isLeftOut, whyLeftOut } from './left-out.ts';
 import { livePrimary } from './live-primary.ts';
 import { formatLsn } from './lsn.ts';
@@ -346,12 +346,6 @@ function unheardLeader({ cluster, name, peers, handover }: CandidateSituation): 
   const last = cluster.timelines?.claims.at(-1)?.[1] ?? name;
   const heard = peers.some((peer) => peer.name === last && peer.answer.known);
   return last === name || last === handover?.leader || heard ? [] : [last];
-}
-
-function isAhead(theirs: Position, ours: Position): boolean {
-  return theirs.timeline === ours.timeline
-    ? theirs.lsn > ours.lsn
-    : theirs.timeline > ours.timeline;
 }
 
 function at(position: Position): string {

@@ -21,6 +21,13 @@ export interface Position {
   readonly lsn: number;
 }
 
+/** The order of a race: a later timeline before a higher LSN. It says nothing of ancestry. */
+export function isAhead(theirs: Position, ours: Position): boolean {
+  return theirs.timeline === ours.timeline
+    ? theirs.lsn > ours.lsn
+    : theirs.timeline > ours.timeline;
+}
+
 /**
  * The last position that `timeline` shares with the server whose history is given: the switch
  * point when it is an ancestor, Infinity when it is the server's own timeline, null when it is no

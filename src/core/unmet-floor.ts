@@ -10,7 +10,7 @@ import {
   neverLeads,
   wait,
 } from './candidacy.ts';
-import { clusterTimeline } from './history.ts';
+import { clusterTimeline, isAhead } from './history.ts';
 import { isLeftOut } from './left-out.ts';
 import { formatLsn } from './lsn.ts';
 import type { ClusterView, Handover, Known, Memory } from './model.ts';
@@ -48,8 +48,7 @@ export function belowUnmetFloor(situation: CandidateSituation): Candidacy | null
   const { position, name, cluster, unmetFloorMs, settings } = situation;
   const { leader = name, floorLsn = null, timeline = null } = unmetFloor(cluster) ?? {};
   if (leader === name || floorLsn === null || timeline === null) return null;
-  const holds =
-    position.timeline === timeline ? position.lsn >= floorLsn : position.timeline > timeline;
+  const holds = !isAhead({ timeline, lsn: floorLsn }, position);
   if (holds || unmetFloorMs > settings.ttlMs || activeSync(situation) !== null) return null;
   if (cannotLead(leader, situation)) return null;
   return wait(

@@ -4,6 +4,7 @@
  * behind the last published position; nothing is destroyed while it is the only copy.
  */
 import { COMING_BACK_MS } from '../../src/core/former-members.ts';
+import { AwaitedEnd } from './awaited-end.ts';
 import type { Node } from './node.ts';
 import type { StoreTruth, Vacancy } from './store-truth.ts';
 import { neverLeads } from './tags.ts';
@@ -12,9 +13,6 @@ import type { Machine, World } from './world.ts';
 
 /** A member counts as living when nothing has disturbed it for this long, ms. */
 const STEADY_MS = 4000;
-
-/** Of a ttl: a member's clock may run fast. */
-const WAITED_SHARE = 0.8;
 
 /** By name of the member, bytes. */
 type Ends = ReadonlyMap<string, number>;
@@ -43,14 +41,7 @@ export class Losses {
   #askedAt = Number.POSITIVE_INFINITY;
   /** The one that the last election ended: the winner's own key may be gone again before it is promoted (test-725870). */
   #filled: Vacancy | null = null;
-  /** When a winner was first without the key again after the hand-over with this end, virtual ms. */
-  #unmet: { readonly end: WalRecord; readonly at: number } | null = null;
-  /** The end of the last hand-over that a promotion has followed. */
-  #met: WalRecord | null = null;
-  /** The end that the present winner was to wait for. */
-  #awaited: WalRecord | null = null;
-  /** Shortest in force at any election, ms. */
-  #ttlMs = Number.POSITIVE_INFINITY;
+  readonly #end: AwaitedEnd;
 
   constructor(
     world: World,
@@ -64,6 +55,7 @@ export class Losses {
     this.#nodes = nodes;
     this.#truth = truth;
     this.#violate = violate;
+    this.#end = new AwaitedEnd(nodes, truth);
   }
 
   acknowledged(record: WalRecord, guarded: boolean): void {
@@ -95,26 +87,7 @@ export class Losses {
     this.#askedAt = at;
     this.#endsKnown = ends;
     this.#filled = this.#truth.vacancy;
-    this.#ttlMs = Math.min(this.#ttlMs, 1000 * Number(this.#truth.config.ttl ?? 30));
-    this.#awaited = this.#awaitedEnd();
-  }
-
-  #awaitedEnd(): WalRecord | null {
-    const { handedOver, vacancy, since, replaced, failsafe } = this.#truth;
-    if (!handedOver || vacancy === null || replaced || handedOver.end === this.#met) return null;
-    const { by, end } = handedOver;
-    if (vacancy.by === by && vacancy.released) return null;
-    if (this.#unmet?.end !== end) this.#unmet = { end, at: vacancy.at };
-    // A Patroni leaves the marker of the hand-over where it is.
-    if (vacancy.by === by || this.#node(vacancy.by)?.patroni !== null) return null;
-    const former = this.#node(by);
-    if (former === undefined || neverLeads(former)) return null;
-    if (failsafe.length > 0 && !failsafe.includes(by)) return null;
-    return since - this.#unmet.at < WAITED_SHARE * this.#ttlMs ? end : null;
-  }
-
-  #node(name: string): Node | undefined {
-    return this.#nodes.find((node) => node.name === name);
+    this.#end.elected();
   }
 
   /** Its key came while the winner, whose own one had been there for long enough, waited for the answers of others. */
@@ -149,7 +122,7 @@ export class Losses {
   }
 
   promoted(machine: Machine, before: WalRecord | null): void {
-    this.#met = this.#truth.handedOver?.end ?? null;
+    this.#end.promoted();
     // It stood still since its own election, and somebody else leads: nothing is lost with it (rf0-28539).
     const { leader = null } = this.#truth;
     if (leader !== null && leader !== machine.name) return;
@@ -203,7 +176,7 @@ export class Losses {
 
   /** Whom it elects and what it gives up is its own affair. */
   #runsPatroni({ name }: Machine): boolean {
-    return (this.#node(name)?.patroni ?? null) !== null;
+    return (this.#nodes.find((node) => node.name === name)?.patroni ?? null) !== null;
   }
 
   /** F4: the end of the hand-over is the floor of the race while a living member has it. */
@@ -241,8 +214,8 @@ export class Losses {
 
   /** F4 holds beyond a winner that could not be promoted (test-725870). */
   #unwaited({ name, disk }: Machine, lost: readonly WalRecord[]): void {
-    if (this.#awaited === null || lost.length === 0 || isWanted(this.#truth, name)) return;
-    if (disk.wal.holds(this.#awaited)) return;
+    if (lost.length === 0 || isWanted(this.#truth, name) || !this.#end.isMissingIn(disk.wal))
+      return;
     this.#violate('hand-over lost', `${name} has not waited for its end: ${lost.length} writes`);
   }
 

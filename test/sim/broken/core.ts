@@ -19,7 +19,7 @@ export const coreVariants: readonly Variant[] = [
     modes: { failsafe: false, synchronous: 'off' },
     edits: [
       {
-        file: 'src/core/candidates.ts',
+        file: 'src/core/history.ts',
         find: `  return theirs.timeline === ours.timeline
     ? theirs.lsn > ours.lsn
     : theirs.timeline > ours.timeline;`,
