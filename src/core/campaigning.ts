@@ -162,15 +162,12 @@ function vanishedLease(s: Situation): Decision | null {
   const { ttlMs } = seen.settings;
   if (leaderlessMs(s) > Math.max(ttlMs, seen.vanishedTtlMs, last.ttlMs ?? 0)) return null;
   const why = whyVanished(seen, last.name);
-  return why === null
-    ? null
-    : decision(
-        seen,
-        'campaign.vanished-lease',
-        `the leader key is gone without a hand-over, but ${why}`,
-        [],
-        SOON_MS,
-      );
+  if (why === null) return null;
+  const said =
+    s.cluster.handover?.leader === last.name
+      ? `the hand-over by ${last.name} may be from a backup, as a later timeline is known; waiting one ttl at most`
+      : `the leader key is gone without a hand-over, but ${why}`;
+  return decision(seen, 'campaign.vanished-lease', said, [], SOON_MS);
 }
 
 function whyVanished({ vanishedLeaseMs: left, peers }: Observation, last: string): string | null {

@@ -1,5 +1,5 @@
 /** A planned hand-over to a member that cannot be promoted, beside one that lacks its end (rule F4). */
-import { readFileSync, writeFileSync } from 'node:fs';
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { afterAll, expect, it } from 'vitest';
 import { Cluster, Lab, waitFor } from '../../scripts/lab/index.ts';
 
@@ -10,20 +10,26 @@ afterAll(() => lab.close());
 it('the former leader is waited for, and nothing is lost', async () => {
   // Time enough for a daemon and its PostgreSQL to start on a busy machine.
   const cluster = await Cluster.create(lab, { scope: 'unmet', haproxy: false, dcs: { ttl: 60 } });
-  const vetoes = (name: string): string => `${cluster.node(name).folder}/veto`;
-  for (const node of cluster.nodes)
-    node.configure({ postgresql: { pre_promote: `test ! -e '${vetoes(node.name)}'` } });
+  for (const node of cluster.nodes) {
+    const script = 'while test -e "$0/hold"; do sleep 0.05; done; test ! -e "$0/veto"';
+    node.configure({ postgresql: { pre_promote: `sh -c '${script}' '${node.folder}'` } });
+  }
   await cluster.startDaemons();
   const old = await cluster.healthy(DEADLINE_MS);
   const [heir, behind] = cluster.others(old.name);
   if (heir === undefined || behind === undefined) throw new Error('there are no two other nodes');
-  writeFileSync(vetoes(heir.name), '');
+  for (const file of ['hold', 'veto']) writeFileSync(`${heir.folder}/${file}`, '');
   const [receiver] = await behind.query<{ pid: number }>('SELECT pid FROM pg_stat_wal_receiver');
   if (receiver === undefined) throw new Error(`${behind.name} does not stream`);
   process.kill(receiver.pid, 'SIGSTOP');
   try {
     await old.query('CREATE TABLE kept AS SELECT 1 AS n');
     expect((await old.stop(30_000)).code).toBe(0);
+    // Who has missed the election may take the leaving daemon's word of it for that of another store.
+    await waitFor('the election to be known', DEADLINE_MS, () =>
+      readFileSync(behind.log, 'utf8').includes(`following a leader (${heir.name})`),
+    );
+    rmSync(`${heir.folder}/hold`);
     const word = await waitFor('the word of the member that is behind', DEADLINE_MS, () =>
       /has a ttl to come back|taking the lease with/.exec(readFileSync(behind.log, 'utf8'))?.at(0),
     );
