@@ -15,6 +15,8 @@ const LINEAGE: Lineage = {
   '42896bf0b668': '713b6b69baa1',
   // Two checks share their question whom an operator wants.
   f440a0a23416: '42896bf0b668',
+  // `isAhead` and the check of the awaited end have moved; one reason of `campaign.vanished-lease` has other words.
+  '4e6eecf23745': 'b306c1a42b5d',
 };
 
 /** Its own ranges, and those of the sources before it. A violation there stands until its range was played again. */

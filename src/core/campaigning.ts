@@ -165,7 +165,7 @@ function vanishedLease(s: Situation): Decision | null {
   if (why === null) return null;
   const said =
     s.cluster.handover?.leader === last.name
-      ? `the hand-over by ${last.name} may be from a backup, as a later timeline is known; waiting one ttl at most`
+      ? `the hand-over by ${last.name} may be outdated, as a later timeline is known; waiting for as long as a lease lasts`
       : `the leader key is gone without a hand-over, but ${why}`;
   return decision(seen, 'campaign.vanished-lease', said, [], SOON_MS);
 }

@@ -13,7 +13,6 @@ interface Answers {
   readonly cluster: Known<ClusterView>;
   readonly peers: readonly PeerFacts[];
   readonly settings: { readonly ttlMs: number };
-  readonly memory: Pick<Memory, 'store'>;
 }
 
 /** They refuse it for a ttl at most, and need a moment to be back. */
@@ -21,7 +20,7 @@ const TTLS_KEPT = 2;
 
 export function rememberTold(
   before: readonly Told[],
-  { now, cluster, peers, settings, memory }: Answers,
+  { now, cluster, peers, settings }: Answers,
 ): readonly Told[] {
   if (!cluster.known) return before;
   const view = cluster.value;
@@ -32,24 +31,17 @@ export function rememberTold(
     ({ name, at }) =>
       now - at < TTLS_KEPT * settings.ttlMs && heard.every((one) => one.name !== name),
   );
-  const news = [...kept, ...heard].filter(({ told }) =>
-    isNews(told, view, settings.ttlMs, memory.store.highest),
-  );
+  const news = [...kept, ...heard].filter(({ told }) => isNews(told, view, settings.ttlMs));
   return news.length === 0 && before.length === 0 ? before : news;
 }
 
-/**
- * Only where this store is not the one that they saw, or has lost the key of who leads.
- * @param highest claim that this member has seen in this store: a daemon that ends may not hear that it was given back
- */
-function isNews(word: PeerWord, view: ClusterView, ttlMs: number, highest: number): boolean {
+/** Only where this store is not the one that they saw, or has lost the key of who leads. */
+function isNews(word: PeerWord, view: ClusterView, ttlMs: number): boolean {
   const { claimed = 0, sync, leadsMs, newStore } = word;
   if (newStore !== undefined && newStore.ms < ttlMs) return true;
   if (leadsMs !== undefined && view.leader === null) return true;
   const revision = view.sync?.former ?? view.sync?.modRevision ?? 0;
-  return (
-    claimed > Math.max(recordedTimeline(view) ?? 0, highest) || (sync?.revision ?? 0) > revision
-  );
+  return claimed > (recordedTimeline(view) ?? 0) || (sync?.revision ?? 0) > revision;
 }
 
 /**

@@ -12,9 +12,8 @@ const says = (name: string, told: NonNullable<PeerFacts['told']>): PeerFacts => 
   ...given.peer(name, 1),
   told,
 });
-const memory = given.memory();
 const after = (now: number, before: ReturnType<typeof rememberTold>, peers: readonly PeerFacts[]) =>
-  rememberTold(before, { now, cluster, peers, settings, memory });
+  rememberTold(before, { now, cluster, peers, settings });
 
 it('stands for two ttl after the member was last heard, and not for ever', () => {
   const told = after(0, [], [says('n3', { claimed: 4 })]);
@@ -33,17 +32,13 @@ it('is nothing where this store knows as much', () => {
     given.leaderless({ timelines: { claims: [[4, 'n3']], modRevision: 2 } }),
   );
   const peers = [says('n3', { claimed: 4 })];
-  expect(rememberTold([], { now: 0, cluster: known, peers, settings, memory })).toEqual([]);
+  expect(rememberTold([], { now: 0, cluster: known, peers, settings })).toEqual([]);
 });
 
-it('is nothing where this member saw the claim given back: who leaves may not have heard of that', () => {
+it('stands where this member saw that claim given back: the next winner takes the same number (rule S6)', () => {
   const memory = given.memory({ store: { ...FIRST_STORE, highest: 4 } });
-  const kept = (told: PeerWord) =>
-    rememberTold([], { now: 0, cluster, peers: [says('n3', told)], settings, memory }).length;
-  expect(kept({ claimed: 4 })).toBe(0);
-  expect(kept({ claimed: 5 })).toBe(1);
-  // The number was taken again, in a store that this member has not seen.
-  expect(kept({ claimed: 4, leadsMs: 9000 })).toBe(1);
+  const seen = given.contender({ cluster, memory, peers: [says('n3', { claimed: 4 })] });
+  expect(rememberTold([], seen)).toMatchObject([{ name: 'n3', told: { claimed: 4 } }]);
 });
 
 it('a newer word takes the place of the older one', () => {
