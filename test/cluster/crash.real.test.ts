@@ -177,6 +177,10 @@ describe('a cluster of three', () => {
   it('D13: stops and rewinds an old primary that the boot started before its daemon', async () => {
     const old = await cluster.healthy(DEADLINE_MS);
     await old.query('CREATE TABLE seen_twice (who text)');
+    for (const standby of cluster.others(old.name))
+      await waitFor(`the table on ${standby.name}`, DEADLINE_MS, () =>
+        standby.query('TABLE seen_twice'),
+      );
     await old.killEverything();
     const next = await cluster.waitForPrimary({ not: old.name, deadlineMs: DEADLINE_MS });
     const bin = (old.config.postgresql as { bin_dir: string }).bin_dir;

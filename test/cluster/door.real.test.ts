@@ -59,6 +59,9 @@ it('D39: a crash with a commit that waits, and no standby: clients wait until on
     );
     return row?.names === `"${standby.name}"`;
   });
+  await waitFor('/sync to name it', DEADLINE_MS, async () =>
+    (await cluster.etcd.get('/service/door/sync'))?.value.includes(`"${standby.name}"`),
+  );
   await primary.query('CREATE ROLE app LOGIN');
   await primary.query('CREATE TABLE seen (id int)');
   await primary.query('GRANT ALL ON seen TO app');
@@ -84,8 +87,9 @@ it('D39: a crash with a commit that waits, and no standby: clients wait until on
 
   await leaseOf(cluster, primary, LONG_TTL);
   await primary.kill();
+  const before = told(primary);
   await primary.start();
-  await behindDoor(primary, 2);
+  await behindDoor(primary, before + 1);
   await leaseOf(cluster, primary, TTL);
 
   await standby.start();

@@ -173,7 +173,9 @@ describe('the guard', { timeout: TEST_MS }, () => {
     process.kill(former.pid, signal);
     await waitFor('another guard', DEADLINE_MS, () => guardOf(primary).pid !== former.pid);
     await guardIs(primary, 'armed');
-    expect(readFileSync(primary.log, 'utf8')).toContain(`${former.pid} was ${word}; `);
+    await waitFor('the word of it', DEADLINE_MS, () =>
+      readFileSync(primary.log, 'utf8').includes(`${former.pid} was ${word}; `),
+    );
     const node = await fenced(`replaced_${word}`, (one) => one.kill());
     expect(node.name).toBe(primary.name);
     await node.start();
@@ -233,8 +235,9 @@ describe('the guard', { timeout: TEST_MS }, () => {
     // Gone as it stands: there is nothing left that could wake up.
     await waitFor('the end of the frozen server', DEADLINE_MS, () => !isAlive(frozen));
     // The rule, or the fence where the looks at a frozen server take too long.
-    expect(readFileSync(candidate.log, 'utf8')).toMatch(
-      /was told to promote and has not|stopping PostgreSQL before it ends/,
+    const reason = /was told to promote and has not|stopping PostgreSQL before it ends/;
+    await waitFor('the reason in its log', DEADLINE_MS, () =>
+      reason.test(readFileSync(candidate.log, 'utf8')),
     );
     await old.start();
     expect((await cluster.healthy(DEADLINE_MS)).name).toBe(next.name);

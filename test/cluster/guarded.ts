@@ -78,7 +78,10 @@ export class LeaderWatch {
   }
 
   static async begin(etcd: Etcd, key: string): Promise<LeaderWatch> {
-    const args = [`--endpoints=${etcd.hosts}`, 'watch', key];
+    const found = await etcd.get(key);
+    if (found === undefined) throw new Error(`there is no ${key} to watch`);
+    // The key may change before etcdctl has subscribed.
+    const args = [`--endpoints=${etcd.hosts}`, 'watch', `--rev=${found.modRevision + 1}`, key];
     const child = spawn('etcdctl', args, {
       stdio: ['ignore', 'pipe', 'ignore'],
       env: { PATH: process.env.PATH, ETCDCTL_API: '3' },

@@ -122,7 +122,7 @@ describe('a switchover', () => {
     expect((await ask(old, 'DELETE', '/switchover')).text).toBe('scheduled switchover deleted');
     expect((await ask(old, 'DELETE', '/switchover')).status).toBe(404);
     expect((await cluster.waitForPrimary()).name).toBe(old.name);
-    const due = at(1500);
+    const due = at(4000);
     await ask(candidate, 'POST', '/switchover', { ...request, scheduled_at: due });
     expect((await cluster.waitForPrimary({ not: old.name })).name).toBe(candidate.name);
     expect(Date.now(), 'not before its time').toBeGreaterThanOrEqual(Date.parse(due));
@@ -245,7 +245,7 @@ describe('a restart', () => {
     const primary = await cluster.healthy(DEADLINE_MS);
     const replica = cluster.others(primary.name)[1] as Node;
     const before = await startedAt(replica);
-    const schedule = new Date(Date.now() + 1500).toISOString();
+    const schedule = new Date(Date.now() + 4000).toISOString();
     expect((await ask(replica, 'POST', '/restart', { schedule })).text).toBe('Restart scheduled');
     expect((await ask(replica, 'POST', '/restart', { schedule })).status).toBe(409);
     await waitFor('another postmaster', DEADLINE_MS, async () => {
@@ -333,12 +333,12 @@ describe('the configuration', () => {
         return row?.work_mem === '7MB';
       });
       const reason = { max_connections: { old_value: '60', new_value: '61' } };
-      await waitFor(`pending_restart of ${node.name}`, DEADLINE_MS, async (seen) => {
+      const shown = await waitFor(`pending_restart of ${node.name}`, DEADLINE_MS, async (seen) => {
         const { text, json } = await node.rest('/patroni');
         seen(text);
-        return (json as { pending_restart?: boolean }).pending_restart;
+        return (json as { pending_restart?: boolean }).pending_restart && json;
       });
-      expect((await node.rest('/patroni')).json).toMatchObject({ pending_restart_reason: reason });
+      expect(shown).toMatchObject({ pending_restart_reason: reason });
       await waitFor(`the same in its key and in GET /cluster`, DEADLINE_MS, async () => {
         const record = (await cluster.etcd.get(key(`members/${node.name}`)))?.value ?? '{}';
         const { json } = await primary.rest('/cluster');

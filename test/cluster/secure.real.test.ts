@@ -262,6 +262,12 @@ test('failsafe mode: members agree over https while etcd is silent', async () =>
     const list = (await cluster.etcd.get(key('failsafe')))?.value ?? '';
     return cluster.nodes.every(({ name }) => list.includes(`"${name}":"https://`));
   });
+  for (const node of cluster.nodes) {
+    await waitFor(`failsafe_mode on ${node.name}`, DEADLINE_MS, async () => {
+      const { json } = await node.rest('/config');
+      return (json as { failsafe_mode?: unknown }).failsafe_mode === true;
+    });
+  }
   const mark = logMark(primary);
   cluster.etcd.member(0).pause();
   await logged(primary, mark, /all members have agreed that this node goes on/, DEADLINE_MS);

@@ -143,7 +143,12 @@ describe('priority mode', () => {
     expect((await other.rest('/sync')).status).toBe(503);
     await untilHealthy(other, '/asynchronous');
     expect((await primary.rest('/read-only-sync')).status).toBe(200);
-    expect((await standby.rest('/patroni')).json).toMatchObject({ sync_standby: true });
+    // An answer for which PostgreSQL was too slow has none of its facts.
+    await waitFor('sync_standby in GET /patroni', DEADLINE_MS, async (seen) => {
+      const { text, json } = await standby.rest('/patroni');
+      seen(text);
+      return (json as { sync_standby?: unknown }).sync_standby === true;
+    });
     expect(await commits(primary, 10_000)).toBe(true);
   });
 
@@ -200,8 +205,11 @@ describe('priority mode', () => {
   it('D38: HAProxy lets no cancel request through, where it is told to', async () => {
     const primary = await cluster.healthy(DEADLINE_MS);
     const proxy = await HAProxy.start(lab, cluster.nodes, { dropCancels: true });
-    await waitFor('the primary to be up', DEADLINE_MS, async () =>
-      (await proxy.up('primary')).includes(primary.name),
+    // Every server is up until its first check.
+    await waitFor(
+      'the primary alone to be up',
+      DEADLINE_MS,
+      async () => (await proxy.up('primary')).join() === primary.name,
     );
     const client = await connect({ port: proxy.ports.primary, statementMs: DEADLINE_MS });
     client.on('error', () => undefined);
