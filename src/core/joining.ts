@@ -3,6 +3,7 @@
  * rules S4, S7; field D20).
  */
 import type { Decision, Job, Member, Observation, Upstream } from './model.ts';
+import { slotName } from './names.ts';
 import {
   decision,
   memberNamed,
@@ -239,6 +240,7 @@ export function cloneSource(s: Situation, leader: Member): Upstream | null {
     (member) =>
       member.tags.clonefrom &&
       !member.tags.nostream &&
+      !staysBehind(member, s) &&
       member.state === 'running' &&
       member.name !== seen.name &&
       member.name !== leader.name,
@@ -246,6 +248,19 @@ export function cloneSource(s: Situation, leader: Member): Upstream | null {
   const source = seen.memory.failures.length > 0 ? undefined : tagged[0];
   const member = source ?? memberNamed(cluster, leader.name);
   return member === null ? null : upstreamOf(member);
+}
+
+/**
+ * It does not stream, and has less than the leader keeps for this node. No slot goes back: a copy would depend on WAL
+ * that goes as soon as its source has caught up (simulator, test-193283).
+ */
+function staysBehind(
+  { replicationState, position }: Member,
+  { seen, cluster }: Situation,
+): boolean {
+  const { slots, optime } = cluster.status;
+  const kept = slots[slotName(seen.name)] ?? optime ?? 0;
+  return replicationState !== 'streaming' && (position ?? 0) < kept;
 }
 
 /** What an archive has may be of yesterday, and is consistent all the same: see {@link cloneSource}. */
