@@ -3,7 +3,6 @@
  * rules S4, S7; field D20).
  */
 import type { Decision, Job, Member, Observation, Upstream } from './model.ts';
-import { slotName } from './names.ts';
 import {
   decision,
   memberNamed,
@@ -251,16 +250,13 @@ export function cloneSource(s: Situation, leader: Member): Upstream | null {
 }
 
 /**
- * It does not stream, and has less than the leader keeps for this node. No slot goes back: a copy would depend on WAL
- * that goes as soon as its source has caught up (simulator, test-193283).
+ * No slot goes back: that of this node may be further on than a copy of such a member, at this leader or at the next
+ * (simulator, test-193283, cf-1682).
  */
-function staysBehind(
-  { replicationState, position }: Member,
-  { seen, cluster }: Situation,
-): boolean {
-  const { slots, optime } = cluster.status;
-  const kept = slots[slotName(seen.name)] ?? optime ?? 0;
-  return replicationState !== 'streaming' && (position ?? 0) < kept;
+function staysBehind(member: Member, { cluster }: Situation): boolean {
+  // A copy of a standby is sure to reach only what that one has replayed.
+  const copied = member.replayLsn ?? member.position ?? 0;
+  return member.replicationState !== 'streaming' && copied < (cluster.status.optime ?? 0);
 }
 
 /** What an archive has may be of yesterday, and is consistent all the same: see {@link cloneSource}. */

@@ -165,18 +165,20 @@ describe('a standby whose WAL is gone at the leader', () => {
 });
 
 it.each([
-  ['streams', 'streaming', { n2: 4001 }, 'n3'],
-  ['does not stream, and is behind the slot of this node', null, { n2: 4001 }, 'n1'],
-  ['does not stream, but has come as far as that slot', null, { n2: 4000 }, 'n3'],
-  ['does not stream, and is behind a leader without such a slot', null, {}, 'n1'],
-])('a clonefrom member that %s (simulator, test-193283)', (_how, replicationState, slots, from) => {
-  const tags = { ...given.plainTags, clonefrom: true };
-  const members = [
-    given.member('n1', { role: 'primary' }),
-    given.member('n3', { tags, replicationState, position: 4000 }),
-  ];
-  const status = { ...given.cluster().status, optime: 5000, slots };
-  const cluster = given.known(given.cluster({ members, status }));
-  const job = jobOf(given.replica({ cluster, postgres: given.emptyDirectory() }));
-  expect(job).toMatchObject({ kind: 'clone', from: { name: from } });
-});
+  ['is behind, but streams', 'streaming', 4001, 'n3'],
+  ['is behind, and does not stream', null, 4001, 'n1'],
+  ['does not stream, but has replayed all that the leader published', null, 4000, 'n3'],
+])(
+  'a clonefrom member that %s (simulator, test-193283)',
+  (_how, replicationState, optime, from) => {
+    const tags = { ...given.plainTags, clonefrom: true };
+    const members = [
+      given.member('n1', { role: 'primary' }),
+      given.member('n3', { tags, replicationState, position: 6000, replayLsn: 4000 }),
+    ];
+    const status = { ...given.cluster().status, optime };
+    const cluster = given.known(given.cluster({ members, status }));
+    const job = jobOf(given.replica({ cluster, postgres: given.emptyDirectory() }));
+    expect(job).toMatchObject({ kind: 'clone', from: { name: from } });
+  },
+);
