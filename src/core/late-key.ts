@@ -2,7 +2,7 @@
 import { asCandidate } from './campaigning.ts';
 import { behindPeer } from './candidates.ts';
 import type { Decision } from './model.ts';
-import { resignAsStandby, wonUnasked } from './promoting.ts';
+import { wonUnasked } from './promoting.ts';
 import { decision, memberNamed, type Situation } from './rules.ts';
 import { activeSync } from './vouching.ts';
 
@@ -10,26 +10,34 @@ const SOON_MS = 200;
 
 /**
  * The key goes back where a member that can take it has more by now. Not against an operator's word, nor where `/sync`
- * vouched for the winner: then nothing is lost that was not given up.
+ * vouched for the winner. In one transaction, as the store has just failed: the claim stays, and no marker is left, which
+ * would say that this member cannot lead. Without one the others wait a ttl.
  */
 export function returnLateKey(s: Situation): Decision | null {
   const { seen, cluster, ours } = s;
-  const { leader } = cluster;
-  if (leader?.name !== seen.name || ours || leader.leaseId === null) return null;
+  const { leader, timelines, failover } = cluster;
+  if (leader?.name !== seen.name || ours || leader.leaseId === null || timelines === null)
+    return null;
   if (leader.leaseId !== seen.lease.leaseId || !wonUnasked(seen)) return null;
   const own = asCandidate(s);
-  if (own === null || cluster.failover !== null || activeSync(own) !== null) return null;
-  const peers = own.peers.filter(
-    ({ name }) => (memberNamed(cluster, name)?.leaseId ?? null) !== null,
-  );
-  const better = behindPeer({ ...own, peers });
+  if (own === null || failover?.candidate === seen.name || activeSync(own) !== null) return null;
+  const claims = timelines.claims.slice(0, -1);
+  const [earlier, winner] = claims.at(-1) ?? [0, ''];
+  // Once: whoever is ahead has had its turn, and may be one that cannot be promoted.
+  if (winner === seen.name && earlier > own.position.timeline) return null;
+  const better = behindPeer({
+    ...own,
+    // As the race saw it: this claim makes no timeline below it a recorded one.
+    cluster: { ...cluster, timelines: { ...timelines, claims } },
+    peers: own.peers.filter(({ name }) => (memberNamed(cluster, name)?.leaseId ?? null) !== null),
+  });
   if (better?.outrun !== true) return null;
   const { leaseId, modRevision } = leader;
   return decision(
     seen,
     'lead.late-key',
     `the leader key has come late, and ${better.why}; giving it back`,
-    [{ do: 'takeOver', leaseId, modRevision }, ...resignAsStandby(seen)],
+    [{ do: 'dropLeaderKey', leaseId, modRevision }],
     SOON_MS,
   );
 }

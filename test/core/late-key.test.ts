@@ -10,7 +10,7 @@ itDecides([
     given: 'a late key, and a member that has more',
     observation: lateKey(),
     rule: 'lead.late-key',
-    steps: ['takeOver', 'unclaim', 'resign'],
+    steps: ['dropLeaderKey'],
     because: 'a promotion would lose what that one has',
   },
   {
@@ -33,6 +33,51 @@ itDecides([
     ),
     ...kept,
     because: 'he takes the loss upon himself',
+  },
+  {
+    given: 'a request that names another member',
+    observation: lateKey(
+      {},
+      { failover: { leader: 'n3', candidate: 'n2', scheduledAt: null, modRevision: 4 } },
+    ),
+    rule: 'lead.late-key',
+    steps: ['dropLeaderKey'],
+    because: 'nobody has taken a loss upon himself',
+  },
+  {
+    given: 'the second such key in a row',
+    observation: lateKey(
+      {},
+      {
+        timelines: {
+          claims: [
+            [1, 'n3'],
+            [2, 'n1'],
+            [3, 'n1'],
+          ],
+          modRevision: 5,
+        },
+      },
+    ),
+    ...kept,
+    because: 'the one that has more may never be promoted',
+  },
+  {
+    given: 'one on a timeline that nobody was elected for',
+    observation: lateKey(
+      { peers: [given.peer('n2', 9000, { timeline: 2 })] },
+      {
+        timelines: {
+          claims: [
+            [1, 'n3'],
+            [3, 'n1'],
+          ],
+          modRevision: 5,
+        },
+      },
+    ),
+    ...kept,
+    because: 'the race has passed it over',
   },
   {
     given: 'synchronous mode',
