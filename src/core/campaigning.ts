@@ -1,6 +1,6 @@
 /** Nobody holds the leader key (contract 5.9; rules S1, S6, F3, F4; field D13, D20, D26). */
 
-import type { Candidacy, CandidateSituation } from './candidacy.ts';
+import type { Candidacy } from './candidacy.ts';
 import { candidacy } from './candidates.ts';
 import { nextTimeline } from './claims.ts';
 import { awaitMembers, awaitUnheard, restoreInitialize, wipedStore } from './emptied-store.ts';
@@ -202,15 +202,9 @@ function stillPaused(s: Situation): Decision | null {
 
 /** What this node's chances are, for the race and for whoever asks why. */
 export function ownCandidacy(s: Situation): Candidacy | null {
-  const own = asCandidate(s);
-  return own === null ? null : candidacy(own);
-}
-
-/** Null: it runs no standby. */
-export function asCandidate(s: Situation): CandidateSituation | null {
   const { seen, cluster, sql } = s;
   if (!runsAsStandby(s) || sql === null) return null;
-  return {
+  return candidacy({
     name: seen.name,
     position: {
       timeline: sql.timeline ?? 0,
@@ -228,7 +222,7 @@ export function asCandidate(s: Situation): CandidateSituation | null {
     promotedHere: seen.memory.promotedHere,
     lastLeader: seen.memory.lastLeader,
     watchdogFailure: seen.watchdogFailure,
-  };
+  });
 }
 
 /** In pause nobody leads but the member that an operator named (contract 5.9, step 2). */

@@ -13,8 +13,6 @@ export interface Candidacy {
   readonly waiting: boolean;
   /** Whoever is ahead, and waits for this member to receive nothing more. */
   readonly behind?: string;
-  /** A member that may lead has answered with a later position. */
-  readonly outrun?: true;
 }
 
 export interface CandidateSituation {

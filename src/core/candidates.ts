@@ -250,8 +250,7 @@ function isLeft(optime: number, { timeline: own }: Position, peers: readonly Pee
   });
 }
 
-/** Somebody who answers comes first, by its position or by a preference. */
-export function behindPeer(situation: CandidateSituation): Candidacy | null {
+function behindPeer(situation: CandidateSituation): Candidacy | null {
   const { name, position, cluster, peers, settings, handover } = situation;
   const patientMs = Math.min(settings.ttlMs, NAMED_ALIVE_MS);
   const first = situation.leaderlessMs <= patientMs ? successor(cluster) : null;
@@ -274,13 +273,7 @@ export function behindPeer(situation: CandidateSituation): Candidacy | null {
     if (isAhead(theirs, position)) {
       const why = `${peer.name} is ahead at ${at(theirs)}, own position is ${at(position)}`;
       const moving = unheard || theirs.timeline === position.timeline;
-      return {
-        eligible: false,
-        why,
-        waiting: true,
-        outrun: true,
-        ...(moving && { behind: peer.name }),
-      };
+      return { eligible: false, why, waiting: true, ...(moving && { behind: peer.name }) };
     }
     const equal = theirs.timeline === position.timeline && theirs.lsn === position.lsn;
     if (equal && peer.name === first) return wait(`the switchover is to ${peer.name}, as far on`);

@@ -4,7 +4,6 @@ import { doorFor } from './door.ts';
 import { primaryWithoutLease } from './foreign-lease.ts';
 import { failoverPossible, handoverCandidates } from './heirs.ts';
 import { beforePromotion } from './inheriting.ts';
-import { returnLateKey } from './late-key.ts';
 import { formatLsn } from './lsn.ts';
 import type { ClusterView, Decision, Memory, Observation, Step } from './model.ts';
 import { olderData } from './older-data.ts';
@@ -31,7 +30,6 @@ export const PROMOTION_TRIES = 3;
 
 export const leading: readonly Rule[] = [
   { id: 'lead.backup-key', when: returnBackupKey },
-  { id: 'lead.late-key', when: returnLateKey },
   { id: 'lead.take-over', when: takeOver },
   { id: 'lead.foreign-lease', when: foreignLease },
   { id: 'lead.unproven', when: unproven },

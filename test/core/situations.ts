@@ -313,30 +313,5 @@ export function* all(): Generator<Observation> {
   const lease = given.ownLease('n1', { deadline: given.NOW + 10_000 });
   for (const postgres of servers)
     yield given.leader({ postgres, cluster: emptied, lease, memory: begun });
-  for (const postgres of servers) yield lateKey({ postgres });
   yield* synchronousSituations();
 }
-
-/** A standby finds the key that it asked for in vain, and n2 ahead. */
-export const lateKey = (
-  change: Partial<Observation> = {},
-  view: Partial<ClusterView> = {},
-): Observation =>
-  given.leader({
-    postgres: given.running(given.standbySql()),
-    lease: given.leaderLease({ holdsLeaderKey: false, deadline: null }),
-    peers: [given.peer('n2', 9000)],
-    cluster: given.known(
-      given.cluster({
-        timelines: {
-          claims: [
-            [1, 'n3'],
-            [2, 'n1'],
-          ],
-          modRevision: 5,
-        },
-        ...view,
-      }),
-    ),
-    ...change,
-  });

@@ -49,7 +49,6 @@ export const SHORT_CONSTANTS: Readonly<Record<string, Readonly<Record<string, st
   'src/core/following.ts': { SOON_MS: 'see WAKE_UPS' },
   'src/core/handing.ts': { SOON_MS: 'see WAKE_UPS' },
   'src/core/joining.ts': { SOON_MS: 'see WAKE_UPS' },
-  'src/core/late-key.ts': { SOON_MS: 'see WAKE_UPS' },
   'src/core/leading.ts': { SOON_MS: 'see WAKE_UPS' },
   'src/core/leaving.ts': { SOON_MS: 'see WAKE_UPS' },
   'src/core/older-data.ts': { SOON_MS: 'see WAKE_UPS' },

@@ -307,7 +307,6 @@ export const WAKE_UPS: readonly Listed[] = [
   ['lead.give-up', 'SOON_MS', STORE, STORE_BOUND],
   ['lead.backup-key', '0', 'nothing: the next decision', STORE_BOUND],
   ['lead.backup-key', 'SOON_MS', STORE, STORE_BOUND],
-  ['lead.late-key', 'SOON_MS', STORE, STORE_BOUND],
   ['lead.crash-loop', 'SOON_MS', STORE, STORE_BOUND],
   ['lead.older-data', 'SOON_MS', STORE, STORE_BOUND],
   ['lead.pause', 'Math.min(pause, 1000)', 'the pause after a failed start', 'LONGEST_PAUSE_MS'],
