@@ -17,6 +17,8 @@ const LINEAGE: Lineage = {
   f440a0a23416: '42896bf0b668',
   // `isAhead` and the check of the awaited end have moved; one reason of `campaign.vanished-lease` has other words.
   '4e6eecf23745': 'b306c1a42b5d',
+  // A better candidate has run for a while when the winner sent for the key, not when its request arrived.
+  cd4782470657: 'dbb18973d613',
 };
 
 /** Its own ranges, and those of the sources before it. A violation there stands until its range was played again. */

@@ -327,6 +327,7 @@ export class Checks implements Witness {
   }
 
   decided(machine: Machine, decision: Decision, observation: Observation): void {
+    if (decision.steps[0]?.do === 'campaign') this.losses.campaigns(machine.name);
     this.rules.set(decision.rule, (this.rules.get(decision.rule) ?? 0) + 1);
     this.last.set(machine.name, decision);
     this.note(machine.name, `${decision.why} [${decision.rule}]`);

@@ -39,6 +39,9 @@ export class Losses {
    */
   #endsKnown: Ends = new Map();
   #askedAt = Number.POSITIVE_INFINITY;
+  /** When each member last sent for the key, virtual ms: the request may arrive seconds later (test-285968). */
+  readonly #campaigns = new Map<string, number>();
+  #campaignedAt = Number.POSITIVE_INFINITY;
   /** The one that the last election ended: the winner's own key may be gone again before it is promoted (test-725870). */
   #filled: Vacancy | null = null;
   readonly #end: AwaitedEnd;
@@ -79,7 +82,13 @@ export class Losses {
     this.#asked.set(by, { at: this.#world.scheduler.now, ends: this.#ends() });
   }
 
+  campaigns(name: string): void {
+    this.#campaigns.set(name, this.#world.scheduler.now);
+  }
+
   elected(name: string): void {
+    this.#campaignedAt = this.#campaigns.get(name) ?? Number.POSITIVE_INFINITY;
+    this.#campaigns.delete(name);
     const { at, ends } = this.#asked.get(name) ?? {
       at: Number.POSITIVE_INFINITY,
       ends: this.#ends(),
@@ -237,6 +246,7 @@ export class Losses {
         return false;
       if (missed.end > (this.#endsKnown.get(node.name) ?? Number.POSITIVE_INFINITY)) return false;
       if (node === machine || this.#cameLate(node.name, machine.name)) return false;
+      if (node.server.since > this.#campaignedAt - STEADY_MS) return false;
       if (this.#storeWasBad() && this.#isUnread(node.name, machine.name)) return false;
       const follows = wal.holds(before) || wal.timeline > before.timeline;
       return this.#living(node, machine) && follows && wal.holds(missed);
