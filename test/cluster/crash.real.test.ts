@@ -218,10 +218,15 @@ describe('a cluster of three', () => {
       const [stray] = cluster.others(leader.name) as [Node, Node];
       await leader.query('DROP TABLE IF EXISTS strayed');
       await leader.query('CREATE TABLE strayed (who text)');
-      await waitFor('the table on the standby', DEADLINE_MS, async () => {
-        const rows = await stray.query("SELECT 1 FROM pg_class WHERE relname = 'strayed'");
-        return rows.length === 1;
-      });
+      // By its name alone it may be that of the case before.
+      const oidOn = async (node: Node): Promise<number | undefined> =>
+        (await node.query<{ oid: number }>("SELECT 'strayed'::regclass::oid AS oid"))[0]?.oid;
+      const made = await oidOn(leader);
+      await waitFor(
+        'the table on the standby',
+        DEADLINE_MS,
+        async () => (await oidOn(stray)) === made,
+      );
       stray.configure({ postgresql: { remove_data_directory_on_diverged_timelines: true } });
       await stray.kill();
       rmSync(join(stray.dataDir, 'standby.signal'));
