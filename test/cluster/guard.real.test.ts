@@ -14,6 +14,7 @@ import {
   waitFor,
 } from '../../scripts/lab/index.ts';
 import { processTitle } from '../../src/postgres/proc.ts';
+import { logged, logMark } from '../daemon/watching.ts';
 import { allGone, guardIs, guardOf, LeaderWatch, LONG_TTL, leaseOf } from './guarded.ts';
 
 const DEADLINE_MS = 60_000;
@@ -170,12 +171,11 @@ describe('the guard', { timeout: TEST_MS }, () => {
   ] as const)('is replaced when it is %s, and the new one shoots as well', async (word, signal) => {
     const primary = await cluster.healthy(DEADLINE_MS);
     const former = guardOf(primary);
+    const mark = logMark(primary);
     process.kill(former.pid, signal);
     await waitFor('another guard', DEADLINE_MS, () => guardOf(primary).pid !== former.pid);
     await guardIs(primary, 'armed');
-    await waitFor('the word of it', DEADLINE_MS, () =>
-      readFileSync(primary.log, 'utf8').includes(`${former.pid} was ${word}; `),
-    );
+    await logged(primary, mark, new RegExp(`${former.pid} was ${word}; `), DEADLINE_MS);
     const node = await fenced(`replaced_${word}`, (one) => one.kill());
     expect(node.name).toBe(primary.name);
     await node.start();
@@ -231,14 +231,13 @@ describe('the guard', { timeout: TEST_MS }, () => {
     next.resume();
     await cluster.waitForPrimary({ not: candidate.name, deadlineMs: DEADLINE_MS });
     expect(candidate.postmaster()).toEqual(frozen);
+    const mark = logMark(candidate);
     await candidate.start();
     // Gone as it stands: there is nothing left that could wake up.
     await waitFor('the end of the frozen server', DEADLINE_MS, () => !isAlive(frozen));
     // The rule, or the fence where the looks at a frozen server take too long.
     const reason = /was told to promote and has not|stopping PostgreSQL before it ends/;
-    await waitFor('the reason in its log', DEADLINE_MS, () =>
-      reason.test(readFileSync(candidate.log, 'utf8')),
-    );
+    await logged(candidate, mark, reason, DEADLINE_MS);
     await old.start();
     expect((await cluster.healthy(DEADLINE_MS)).name).toBe(next.name);
     const role = await candidate.query('SELECT pg_is_in_recovery() AS recovery');
