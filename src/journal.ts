@@ -49,7 +49,11 @@ const nodeSchema = z.object({
   owner: electedSchema,
   claim: electedSchema,
   parted: z
-    .object({ timeline: z.number().int().positive(), why: z.string() })
+    .object({
+      timeline: z.number().int().positive(),
+      why: z.string(),
+      stray: z.literal(true).optional(),
+    })
     .nullish()
     .catch(null),
   leaseId: z.string().nullable().catch(null),

@@ -204,11 +204,15 @@ export function remember(before: Memory, look: Look): Memory {
 }
 
 function stillParted(before: Memory['parted'], look: Look): Memory['parted'] {
-  const { dataDirectory, control } = look.postgres;
+  const { dataDirectory, control, sql } = look.postgres;
   // An operator has put other data there while this daemon was down: a copy, or a backup that has reached its target.
   const copied = dataDirectory.kind === 'cluster' && dataDirectory.unused === true;
   const promoted = control.known && control.value.timeline > (before?.timeline ?? 0);
-  const replaced = copied || promoted;
+  const streamsOn =
+    sql.known && sql.value.walReceiver?.status === 'streaming' && sql.value.timeline;
+  const rewound =
+    before?.stray === true && typeof streamsOn === 'number' && streamsOn < before.timeline;
+  const replaced = copied || promoted || rewound;
   // Who leads with these data after all has been told to by an operator.
   return isRemade(look) || replaced || look.lease.holdsLeaderKey ? null : before;
 }

@@ -168,6 +168,12 @@ describe('the journal', () => {
     expect(Object.keys(promotedAs ?? {}).map(Number)).toEqual(promotedHere);
   });
 
+  it('knows of a promotion by hand in the next life', async () => {
+    const parted = { timeline: 2, why: 'by hand', stray: true } as const;
+    await journal().follows({ owner: null, claim: null, parted });
+    expect((await journal().load()).parted).toEqual(parted);
+  });
+
   it('knows that a promotion has come about, if it is the one that was asked for', async () => {
     const asked = { pid: 7, startTicks: 70 };
     const first = journal();

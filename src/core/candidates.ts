@@ -291,7 +291,8 @@ function behindPeer(situation: CandidateSituation): Candidacy | null {
 
 /**
  * A member whose lease lives but whose agent does not answer may hold more than we do: it gets a
- * moment, never the whole cluster.
+ * moment, never the whole cluster. So does one that answers and has long not read the store: it may go by a
+ * longer ttl than this node (simulator, test-361064).
  */
 function behindSilentPeer(situation: CandidateSituation): Candidacy | null {
   const { position, cluster, peers, name, leaderlessMs, settings, handover } = situation;
@@ -301,15 +302,18 @@ function behindSilentPeer(situation: CandidateSituation): Candidacy | null {
   const silent = cluster.members.find((member) => {
     // Whoever gave the lease away has said that it cannot lead.
     if (member.name === name || member.name === handover?.leader) return false;
-    if (!mayLead(member) || member.position === null) return false;
-    if (isLeftOut(member.name, situation)) return false;
+    if (!mayLead(member) || isLeftOut(member.name, situation)) return false;
     const answer = peers.find((peer) => peer.name === member.name)?.answer;
-    if (answer === undefined || answer.known) return false;
-    const theirs = { timeline: member.timeline ?? position.timeline, lsn: member.position };
+    if (answer === undefined || answerOf(member.name, situation) !== null) return false;
+    if (answer.known && neverLeads(member.name, answer.value, situation)) return false;
+    const { timeline, position: lsn } = answer.known ? answer.value : member;
+    if (lsn === null) return false;
+    const theirs = { timeline: timeline ?? position.timeline, lsn };
     return counts(theirs.timeline, situation) && isAhead(theirs, position);
   });
-  return silent === undefined
-    ? null
+  if (silent === undefined) return null;
+  return peers.some((peer) => peer.name === silent.name && peer.answer.known)
+    ? wait(`${silent.name} is ahead, and may yet read the store again`)
     : wait(`${silent.name} does not answer but published a position ahead of ours`);
 }
 

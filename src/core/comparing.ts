@@ -1,10 +1,11 @@
 /** The data here beside those of the leader: what is known of both, for `rejoin` (rule S6). */
 import { isOurs } from './belonging.ts';
-import type { Position } from './history.ts';
+import { type Position, sharedUntil } from './history.ts';
 import type { Known, Member, Observation, UpstreamFacts } from './model.ts';
 import { hiddenDivergence, type LocalHistory, type Rejoin, rejoin } from './rejoin.ts';
 import type { Parted } from './remembered.ts';
 import { memberNamed, type Situation } from './rules.ts';
+import { promotedByHand } from './stray.ts';
 import { isPrimaryData } from './timeline-owner.ts';
 
 type Looked = Omit<Observation, 'lease' | 'job' | 'request'>;
@@ -32,15 +33,20 @@ export function compare(
 export function rememberParted(seen: Looked): Parted | null {
   const { upstream, cluster, name, memory } = seen;
   const { walEnd, control } = seen.postgres;
+  // A stray timeline whose number a leader has taken since is kept from every race, as any other that parts.
+  const firm = memory.parted?.stray === true ? null : memory.parted;
   if (!upstream.known || upstream.value.inRecovery || !walEnd.known || !cluster.known)
-    return memory.parted ?? secondPrimary(seen);
+    return firm ?? secondPrimary(seen) ?? memory.parted ?? promotedByHand(seen);
   // A leader that was upgraded in pause, say, has another cluster's data: should that be taken back, ours are whole.
   if (!control.known || control.value.systemIdentifier !== upstream.value.systemIdentifier)
     return memory.parted;
   const { timelines } = cluster.value;
   const found = hiddenDivergence(name, localHistory(seen, walEnd), upstream.value, timelines);
-  if (found === null) return null;
-  return memory.parted ?? { timeline: walEnd.value.timeline, why: found.why };
+  const { timeline } = walEnd.value;
+  if (found !== null) return firm ?? { timeline, why: found.why };
+  // Numbers tell them from this leader's; the next one may take the same number.
+  const astray = memory.parted?.stray === true && memory.parted.timeline === timeline;
+  return astray && sharedUntil(timeline, upstream.value) === null ? memory.parted : null;
 }
 
 /**

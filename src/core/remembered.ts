@@ -59,11 +59,13 @@ export interface Told {
   readonly told: PeerWord;
 }
 
-/** The data here part from a leader's on a timeline of the same number. */
+/** The data here part from a leader's on a timeline of the same number, or on one whose number a leader may yet take. */
 export interface Parted {
   readonly timeline: number;
   /** How that showed. */
   readonly why: string;
+  /** Nobody was elected for that timeline. */
+  readonly stray?: true | undefined;
 }
 
 /** Who was elected for a timeline. */

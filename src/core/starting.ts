@@ -4,6 +4,7 @@ import { awaitsHeir, pauseAfterFailure } from './joining.ts';
 import type { Decision } from './model.ts';
 import { requestedFailover } from './requested.ts';
 import { decision, type Situation } from './rules.ts';
+import { isStrayNeeded } from './stray.ts';
 
 const SOON_MS = 250;
 /** The longest pause before a standby that ends right after each start is started again: it may be the one to lead, ms. */
@@ -35,7 +36,7 @@ export function startStandby(s: Situation): Decision | null {
     );
   }
   const { parted } = seen.memory;
-  if (parted !== null && requestedFailover(s.cluster) !== seen.name)
+  if (parted !== null && requestedFailover(s.cluster) !== seen.name && !isStrayNeeded(s))
     return decision(
       seen,
       'campaign.start-standby',

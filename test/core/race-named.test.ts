@@ -35,7 +35,10 @@ const gaveBack = (floorLsn: number | null, leaderlessMs = 1000): Observation =>
 /** n3 has more, and read the store last so long ago. */
 const ahead = (readMs: number, keptUntil = 0): Observation =>
   given.contender({
-    memory: given.memory({ members: { ...NO_MEMBERS, keptUntil } }),
+    memory: given.memory({
+      leaderlessSince: given.NOW - 5001,
+      members: { ...NO_MEMBERS, keptUntil },
+    }),
     peers: [{ ...given.peer('n3', 5001), told: { readMs } }],
     postgres: given.running(given.standbySql('n1', { walReceiver: null, follows: false })),
   });

@@ -133,8 +133,8 @@ it('skips the number that a Patroni may have taken unseen (simulator, test-96895
 });
 
 describe('a member that is ahead, and has not read the store for more than a ttl', () => {
-  const blind = (readMs: number): Observation =>
-    race(1, { ...given.peer('n3', 6000), told: { readMs } }, TTL_MS);
+  const blind = (readMs: number, leaderlessMs = TTL_MS, lsn = 6000): Observation =>
+    race(1, { ...given.peer('n3', lsn), told: { readMs } }, leaderlessMs);
   const keyless = (claimed: number): Observation => {
     const seen = race(1, given.peer('n3', 6000, { claimed }), TTL_MS + 500);
     const cluster = given.known(given.leaderless({ members: [given.member('n2')] }));
@@ -150,6 +150,18 @@ describe('a member that is ahead, and has not read the store for more than a ttl
         'it may refuse a restored store, and be back in a moment (simulator, test-196026, test-952978)',
     },
     { given: 'for longer', observation: blind(longestMs + 1), ...leads, because: 'it is cut off' },
+    {
+      given: 'for longer, and the leader has just gone',
+      observation: blind(longestMs + 1, 5000),
+      ...waits,
+      because: 'it has the same moment as one that is silent (simulator, test-361064)',
+    },
+    {
+      given: 'the same, and it is not ahead after all',
+      observation: blind(longestMs + 1, 5000, 4000),
+      ...leads,
+      because: 'nothing is lost with it',
+    },
     {
       given: 'it has no member key, and knows of an election that the store does not',
       observation: keyless(2),

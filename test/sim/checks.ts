@@ -230,6 +230,11 @@ export class Checks implements Witness {
     this.note(machine.name, `PROMOTED to timeline ${timeline} at ${before?.end ?? 0}`);
     const holder = this.#truth.claimant(timeline);
     const node = this.#nodes.find(({ name }) => name === machine.name);
+    if (node?.promotedByHand === machine.server.generation) {
+      this.#unkept.add(timeline);
+      this.losses.strayed(machine, timeline);
+      return;
+    }
     // With neither a daemon that runs nor a guard nothing keeps a promotion that was begun from its end.
     // Nor does a Patroni know of claims.
     const kept = node === undefined || (node.patroni === null && this.guarded(node));

@@ -56,6 +56,7 @@ export type FaultKind =
   | 'leaders fall'
   | 'started by hand'
   | 'started as a primary'
+  | 'promoted by hand'
   | 'key deleted'
   | 'waits cancelled'
   | 'changeover'
@@ -174,8 +175,11 @@ export const MIXED: ReadonlySet<FaultKind> = new Set<FaultKind>([
  */
 const AS_PRIMARY: Weighted = { kind: 'started as a primary', weight: 5, lasts: [0.5, 3] };
 
+/** As rash, and only where it is asked for: a standby takes a timeline that nobody was elected for. */
+const STRAY: Weighted = { kind: 'promoted by hand', weight: 5, lasts: [5, 7] };
+
 const DRAWN: readonly Weighted[] = [...KINDS, ...SELDOM, TAGS, CHANGEOVER];
-export const ALL: readonly Weighted[] = [...DRAWN, AS_PRIMARY];
+export const ALL: readonly Weighted[] = [...DRAWN, AS_PRIMARY, STRAY];
 
 export const FAULT_KINDS: readonly FaultKind[] = ALL.map(({ kind }) => kind);
 /** What happens without being asked for. */

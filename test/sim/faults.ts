@@ -13,6 +13,7 @@ import { replace, restore } from './restores.ts';
 import { revokeLeases } from './revoked.ts';
 import type { Fault } from './schedule.ts';
 import { compactUnderWatch, staleReads } from './store-lags.ts';
+import { promoteByHand } from './strays.ts';
 import { deleteAtElection, fallInTurn, pauseAt, starve } from './traps.ts';
 import { STORE } from './world.ts';
 
@@ -238,6 +239,7 @@ const APPLY: Readonly<Record<Fault['kind'], Apply>> = {
   'leaders fall': fallInTurn,
   'started by hand': startByHand,
   'started as a primary': startByHand,
+  'promoted by hand': promoteByHand,
   'key deleted': deleteOneKey,
   'waits cancelled': cancelWaits,
   changeover: (_target, node) => {

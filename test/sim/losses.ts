@@ -45,6 +45,8 @@ export class Losses {
   /** The one that the last election ended: the winner's own key may be gone again before it is promoted (test-725870). */
   #filled: Vacancy | null = null;
   readonly #end: AwaitedEnd;
+  /** The timeline that each member was promoted to by hand. */
+  readonly #strays = new Map<string, number>();
 
   constructor(
     world: World,
@@ -130,6 +132,10 @@ export class Losses {
     );
   }
 
+  strayed({ name }: Machine, timeline: number): void {
+    this.#strays.set(name, timeline);
+  }
+
   promoted(machine: Machine, before: WalRecord | null): void {
     this.#end.promoted();
     // It stood still since its own election, and somebody else leads: nothing is lost with it (rf0-28539).
@@ -171,6 +177,7 @@ export class Losses {
   }
 
   discarding(machine: Machine, wal: Wal, why: string): void {
+    this.#strays.delete(machine.name);
     // Who was started by hand as a primary may have led since: which of two histories is given up is for an operator.
     if (this.#runsPatroni(machine) || this.#nodes.some(({ besideLeader }) => besideLeader)) return;
     const last = this.#kept.findLast((record) => wal.holds(record));
@@ -237,6 +244,7 @@ export class Losses {
     const missed = lost.findLast(({ at }) => at < asked);
     if (missed === undefined) return;
     const { failsafe } = this.#truth;
+    const stray = this.#strays.get(machine.name) === before.timeline;
     const better = this.#nodes.find((node) => {
       const { wal } = node.disk;
       // Whom `/failsafe` leaves out may not race (contract 5.9a).
@@ -248,7 +256,8 @@ export class Losses {
       if (node === machine || this.#cameLate(node.name, machine.name)) return false;
       if (node.server.since > this.#campaignedAt - STEADY_MS) return false;
       if (this.#storeWasBad() && this.#isUnread(node.name, machine.name)) return false;
-      const follows = wal.holds(before) || wal.timeline > before.timeline;
+      if (this.#strays.get(node.name) === wal.timeline) return false;
+      const follows = stray || wal.holds(before) || wal.timeline > before.timeline;
       return this.#living(node, machine) && follows && wal.holds(missed);
     });
     if (better !== undefined)

@@ -73,6 +73,8 @@ export class Node implements Machine {
   #config: Config;
   /** It has been a primary beside its leader, started by hand: whoever followed it there is lost without a word (h1-250). */
   besideLeader = false;
+  /** The generation of the server that an operator has told to promote. */
+  promotedByHand: number | null = null;
   /** When its tags last changed, virtual ms. */
   taggedAt = Number.NEGATIVE_INFINITY;
   #daemon: Daemon | null = null;

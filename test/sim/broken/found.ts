@@ -121,6 +121,14 @@ export const foundVariants: readonly Variant[] = [
     },
   },
   {
+    name: 'stray-unnoticed',
+    what: 'a standby that was promoted by hand takes part in the race after a winner has taken its number (S6)',
+    edits: [{ file: 'src/core/comparing.ts', find: ' ?? promotedByHand(seen)', replace: '' }],
+    within: 60,
+    kinds: ['promoted by hand'],
+    modes: { synchronous: 'off', failsafe: false, tagged: false, unguarded: false },
+  },
+  {
     name: 'renewed-unread',
     what: 'a leader that can renew and not read keeps its key without a server (F2)',
     edits: [

@@ -1,0 +1,56 @@
+/**
+ * A standby that was promoted by hand beside its leader (rule S6; field D44). The next winner may reserve the same number,
+ * or a higher one, and fall: to the others that timeline is then an elected one, and the latest. Only this member knows better.
+ */
+import { isOurs } from './belonging.ts';
+import { mayLead } from './candidacy.ts';
+import { recordedTimeline } from './claims.ts';
+import type { Observation } from './model.ts';
+import type { Parted } from './remembered.ts';
+import { leaderlessMs, memberNamed, type Situation } from './rules.ts';
+import { knownElections, ownerOf } from './timeline-owner.ts';
+import { activeSync, vouched } from './vouching.ts';
+
+/** A primary on a timeline that nobody was elected for, while another member leads (simulator, st-1). Null: it is none. */
+export function promotedByHand({
+  name,
+  cluster,
+  postgres,
+  memory,
+}: Pick<Observation, 'name' | 'cluster' | 'postgres' | 'memory'>): Parted | null {
+  if (!cluster.known || !postgres.sql.known) return null;
+  const { inRecovery, timeline } = postgres.sql.value;
+  const { leader } = cluster.value;
+  if (inRecovery || timeline === null || leader === null || leader.name === name) return null;
+  const record = memberNamed(cluster.value, leader.name);
+  // Among Patronis no timeline is claimed, and a backup of the store brings back the key of a former leader.
+  if (!record?.tenure || memory.store.leaderKey === leader.modRevision) return null;
+  const known = [recordedTimeline(cluster.value) ?? timeline, record.timeline ?? 0];
+  if (timeline <= Math.max(...known, ...knownElections(memory))) return null;
+  if (!isOurs(postgres, cluster.value)) return null;
+  const why = `this server was promoted to timeline ${timeline} without an election, while ${leader.name} led`;
+  return { timeline, why, stray: true };
+}
+
+/** For the others to elect one of them, in ttl. */
+const OTHERS_TTLS = 2;
+
+/**
+ * Such data take part in the race all the same where `/sync` says that they have all that was acknowledged, or where
+ * nobody else leads: the operator may have promoted them because the leader was dead.
+ */
+export function isStrayNeeded(s: Situation): boolean {
+  const { seen, cluster } = s;
+  const { name, settings, memory } = seen;
+  if (memory.parted?.stray !== true) return false;
+  // Votes would go to them for the number of their timeline, whatever the voters have.
+  if (activeSync({ settings, cluster }) !== null)
+    return vouched(name, { settings, cluster }) === 'alone';
+  if (leaderlessMs(s) > OTHERS_TTLS * settings.ttlMs) return true;
+  // Who is on that timeline has followed this member, unless another one was elected for it.
+  const { timeline } = memory.parted;
+  const unfit = ownerOf(timeline, cluster.timelines) === null ? [null, timeline] : [null];
+  return !cluster.members.some(
+    (member) => member.name !== name && !unfit.includes(member.timeline) && mayLead(member),
+  );
+}
