@@ -5,7 +5,8 @@
 import { isOurs } from './belonging.ts';
 import { mayLead } from './candidacy.ts';
 import { recordedTimeline } from './claims.ts';
-import type { Observation } from './model.ts';
+import { clusterTimeline } from './history.ts';
+import type { ClusterView, Member, Observation } from './model.ts';
 import type { Parted } from './remembered.ts';
 import { leaderlessMs, memberNamed, type Situation } from './rules.ts';
 import { knownElections, ownerOf } from './timeline-owner.ts';
@@ -47,10 +48,15 @@ export function isStrayNeeded(s: Situation): boolean {
   if (activeSync({ settings, cluster }) !== null)
     return vouched(name, { settings, cluster }) === 'alone';
   if (leaderlessMs(s) > OTHERS_TTLS * settings.ttlMs) return true;
-  // Who is on that timeline has followed this member, unless another one was elected for it.
   const { timeline } = memory.parted;
-  const unfit = ownerOf(timeline, cluster.timelines) === null ? [null, timeline] : [null];
   return !cluster.members.some(
-    (member) => member.name !== name && !unfit.includes(member.timeline) && mayLead(member),
+    (member) => member.name !== name && mayLead(member) && isBetter(member, timeline, cluster),
   );
+}
+
+/** It runs, is not older than what the stray timeline began on, and has not followed this member there. */
+function isBetter({ timeline }: Member, stray: number, cluster: ClusterView): boolean {
+  if (timeline === stray) return ownerOf(stray, cluster.timelines) !== null;
+  const oldest = Math.min(stray - 1, clusterTimeline(cluster.history) ?? stray);
+  return timeline !== null && timeline >= oldest;
 }

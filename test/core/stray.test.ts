@@ -74,14 +74,14 @@ describe('while nobody leads', () => {
   function starts(
     n3: Partial<Member>,
     view: Partial<ClusterView> = {},
-    { leaderlessMs = 100, settings = given.settings() } = {},
+    { leaderlessMs = 100, settings = given.settings(), parted = STRAY } = {},
   ): boolean {
     const members = [given.member('n2', { timeline: null }), given.member('n3', n3)];
     const seen: Observation = given.replica({
       settings,
       postgres: given.stopped('shut down'),
       cluster: given.known(given.leaderless({ members, ...view })),
-      memory: given.memory({ parted: STRAY, leaderlessSince: given.NOW - leaderlessMs }),
+      memory: given.memory({ parted, leaderlessSince: given.NOW - leaderlessMs }),
     });
     const { rule, steps } = decide(seen);
     expect(rule).toBe('campaign.start-standby');
@@ -98,6 +98,15 @@ describe('while nobody leads', () => {
     const tags = { ...given.member('n3').tags, nofailover: true };
     for (const n3 of [{ timeline: null }, { timeline: 1, tags }, { timeline: 2 }])
       expect(starts(n3)).toBe(true);
+  });
+
+  test('nor to one on an older timeline than its own began on, whatever was recorded since', () => {
+    const parted = { timeline: 6, why: '', stray: true } as const;
+    for (const last of [4, 5]) {
+      const history = [{ timeline: last, switchLsn: 4000, reason: '' }];
+      const started = [4, 5].map((timeline) => starts({ timeline }, { history }, { parted }));
+      expect(started).toEqual([true, false]);
+    }
   });
 
   test('to one that has followed another leader to the same number', () => {
