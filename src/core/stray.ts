@@ -9,7 +9,7 @@ import { clusterTimeline } from './history.ts';
 import type { ClusterView, Member, Observation } from './model.ts';
 import type { Parted } from './remembered.ts';
 import { leaderlessMs, memberNamed, type Situation } from './rules.ts';
-import { knownElections, ownerOf } from './timeline-owner.ts';
+import { knownElections } from './timeline-owner.ts';
 import { activeSync, vouched } from './vouching.ts';
 
 /** A primary on a timeline that nobody was elected for, while another member leads (simulator, st-1). Null: it is none. */
@@ -38,7 +38,7 @@ const OTHERS_TTLS = 2;
 
 /**
  * Such data take part in the race all the same where `/sync` says that they have all that was acknowledged, or where
- * nobody else leads: the operator may have promoted them because the leader was dead.
+ * nobody else is elected: the operator may have promoted them because the leader was dead.
  */
 export function isStrayNeeded(s: Situation): boolean {
   const { seen, cluster } = s;
@@ -47,16 +47,16 @@ export function isStrayNeeded(s: Situation): boolean {
   // Votes would go to them for the number of their timeline, whatever the voters have.
   if (activeSync({ settings, cluster }) !== null)
     return vouched(name, { settings, cluster }) === 'alone';
-  if (leaderlessMs(s) > OTHERS_TTLS * settings.ttlMs) return true;
   const { timeline } = memory.parted;
+  // Started now, they would lead or be waited for, though a better member has been elected since (simulator, sm2-184).
+  if ((recordedTimeline(cluster) ?? 0) >= timeline) return false;
+  if (leaderlessMs(s) > OTHERS_TTLS * settings.ttlMs) return true;
   return !cluster.members.some(
     (member) => member.name !== name && mayLead(member) && isBetter(member, timeline, cluster),
   );
 }
 
-/** It runs, is not older than what the stray timeline began on, and has not followed this member there. */
-function isBetter({ timeline }: Member, stray: number, cluster: ClusterView): boolean {
-  if (timeline === stray) return ownerOf(stray, cluster.timelines) !== null;
-  const oldest = Math.min(stray - 1, clusterTimeline(cluster.history) ?? stray);
-  return timeline !== null && timeline >= oldest;
+/** It runs on the timeline of the cluster, and has not followed this member to the stray one. */
+function isBetter({ timeline }: Member, stray: number, { history }: ClusterView): boolean {
+  return timeline !== null && timeline < stray && timeline >= (clusterTimeline(history) ?? 0);
 }

@@ -100,18 +100,17 @@ describe('while nobody leads', () => {
       expect(starts(n3)).toBe(true);
   });
 
-  test('nor to one on an older timeline than its own began on, whatever was recorded since', () => {
+  test('nor to one on an older timeline than that of the cluster', () => {
     const parted = { timeline: 6, why: '', stray: true } as const;
-    for (const last of [4, 5]) {
-      const history = [{ timeline: last, switchLsn: 4000, reason: '' }];
-      const started = [4, 5].map((timeline) => starts({ timeline }, { history }, { parted }));
-      expect(started).toEqual([true, false]);
-    }
+    const history = [{ timeline: 4, switchLsn: 4000, reason: '' }];
+    const started = [4, 5].map((timeline) => starts({ timeline }, { history }, { parted }));
+    expect(started).toEqual([true, false]);
   });
 
-  test('to one that has followed another leader to the same number', () => {
+  test('for good once somebody has been elected since', () => {
     const timelines = { claims: [[2, 'n4']], modRevision: 9 } as const;
-    expect(starts({ timeline: 2 }, { timelines })).toBe(false);
+    const leaderlessMs = 3 * given.settings().ttlMs;
+    expect(starts({ timeline: null }, { timelines }, { leaderlessMs })).toBe(false);
   });
 
   test.each([

@@ -112,7 +112,9 @@ export class Outages {
   }
 
   /** Whoever answers and has more is waited for, though it may be cut off from the store (out2-223). */
-  #mayLead({ name, disk }: Node, least: number): boolean {
+  #mayLead({ name, disk, promotedByHand }: Node, least: number): boolean {
+    // It may be left to an operator.
+    if (promotedByHand !== null) return false;
     const { world, nodes } = this.#options;
     const { end, timeline } = disk.wal;
     // The newer timeline counts for more (b1-1141).
