@@ -25,6 +25,7 @@ import { memberNamed } from './core/rules.ts';
 import { DISK_HEARD, HEARD, rememberDisk, rememberSilence } from './core/silence.ts';
 import { rememberSlots } from './core/slots.ts';
 import { FIRST_STORE, rememberBackup, rememberStore } from './core/store-memory.ts';
+import { isRewound } from './core/stray.ts';
 import { NO_STREAMING, rememberStreaming } from './core/streaming.ts';
 import { isRemade, rememberClaim, rememberOwner } from './core/timeline-owner.ts';
 import { rememberTold } from './core/told.ts';
@@ -208,11 +209,7 @@ function stillParted(before: Memory['parted'], look: Look): Memory['parted'] {
   // An operator has put other data there while this daemon was down: a copy, or a backup that has reached its target.
   const copied = dataDirectory.kind === 'cluster' && dataDirectory.unused === true;
   const promoted = control.known && control.value.timeline > (before?.timeline ?? 0);
-  const streamsOn =
-    sql.known && sql.value.walReceiver?.status === 'streaming' && sql.value.timeline;
-  const rewound =
-    before?.stray === true && typeof streamsOn === 'number' && streamsOn < before.timeline;
-  const replaced = copied || promoted || rewound;
+  const replaced = copied || promoted || isRewound(before, sql);
   // Who leads with these data after all has been told to by an operator.
   return isRemade(look) || replaced || look.lease.holdsLeaderKey ? null : before;
 }

@@ -19,6 +19,8 @@ const LINEAGE: Lineage = {
   '4e6eecf23745': 'b306c1a42b5d',
   // A better candidate has run for a while when the winner sent for the key, not when its request arrived.
   cd4782470657: 'dbb18973d613',
+  // `isRewound` has moved.
+  '8cdf4582f9ea': 'a37af60dea92',
 };
 
 /** Its own ranges, and those of the sources before it. A violation there stands until its range was played again. */

@@ -6,7 +6,7 @@ import { isOurs } from './belonging.ts';
 import { mayLead } from './candidacy.ts';
 import { recordedTimeline } from './claims.ts';
 import { clusterTimeline } from './history.ts';
-import type { ClusterView, Member, Observation } from './model.ts';
+import type { ClusterView, Member, Observation, PostgresFacts } from './model.ts';
 import type { Parted } from './remembered.ts';
 import { leaderlessMs, memberNamed, type Situation } from './rules.ts';
 import { knownElections } from './timeline-owner.ts';
@@ -31,6 +31,13 @@ export function promotedByHand({
   if (!isOurs(postgres, cluster.value)) return null;
   const why = `this server was promoted to timeline ${timeline} without an election, while ${leader.name} led`;
   return { timeline, why, stray: true };
+}
+
+/** By an operator, while the daemon was down: the server streams on an earlier timeline again. */
+export function isRewound(parted: Parted | null, sql: PostgresFacts['sql']): boolean {
+  if (parted?.stray !== true || !sql.known) return false;
+  const { walReceiver, timeline } = sql.value;
+  return walReceiver?.status === 'streaming' && timeline !== null && timeline < parted.timeline;
 }
 
 /** For the others to elect one of them, in ttl. */
