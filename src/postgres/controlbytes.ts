@@ -1,5 +1,6 @@
 /** `global/pg_control` as it is on disk, without a child process: clients wait while one starts. */
 import { readFile } from 'node:fs/promises';
+import { endianness } from 'node:os';
 import { join } from 'node:path';
 import { CONTROL_STATES, type ControlData } from './controlfile.ts';
 
@@ -8,32 +9,34 @@ import { CONTROL_STATES, type ControlData } from './controlfile.ts';
  * places in all of them: PostgreSQL 13 to 16, 17, and 18.
  */
 const CHECKSUM_AT: Readonly<Record<number, number>> = { 1300: 288, 1700: 288, 1800: 292 };
+const VERSION_AT = 8;
+const TIMELINE_AT = 48;
+/** The file is in the order of the machine that wrote it: that of another one has no version that is known. */
+const LITTLE = endianness() === 'LE';
+
+export function controlPath(dataDir: string): string {
+  return join(dataDir, 'global', 'pg_control');
+}
 
 /**
  * Null: a version of the file that is not known here, or the checksum is wrong, as in the middle of a write.
  * @throws the file cannot be read
  */
 export async function readControlBytes(dataDir: string): Promise<ControlData | null> {
-  return parseControlBytes(await readFile(join(dataDir, 'global', 'pg_control')));
+  return parseControlBytes(await readFile(controlPath(dataDir)));
 }
 
 export function parseControlBytes(bytes: Buffer): ControlData | null {
-  // In the order of the machine that wrote it: that of another one has no version that is known.
-  if (bytes.length < 512) return null;
-  const little = new Uint8Array(new Uint16Array([1]).buffer)[0] === 1;
-  const word = (at: number): number => (little ? bytes.readUInt32LE(at) : bytes.readUInt32BE(at));
+  if (checksumPlace(bytes) === null) return null;
+  const word = (at: number): number => wordOf(bytes, at);
   const long = (at: number): bigint =>
-    little ? bytes.readBigUInt64LE(at) : bytes.readBigUInt64BE(at);
-  const checksumAt = CHECKSUM_AT[word(8)];
-  if (checksumAt === undefined || crc32c(bytes.subarray(0, checksumAt)) !== word(checksumAt)) {
-    return null;
-  }
+    LITTLE ? bytes.readBigUInt64LE(at) : bytes.readBigUInt64BE(at);
   return {
     systemIdentifier: String(long(0)),
     state: CONTROL_STATES[word(16)] ?? 'unrecognized',
     checkpointLsn: Number(long(32)),
     redoLsn: Number(long(40)),
-    timeline: word(48),
+    timeline: word(TIMELINE_AT),
     minRecoveryEndLsn: Number(long(136)),
     minRecoveryEndTimeline: word(144),
     backupStartLsn: Number(long(152)),
@@ -48,6 +51,27 @@ export function parseControlBytes(bytes: Buffer): ControlData | null {
     walSegmentSize: word(228),
     dataChecksums: word(252) > 0,
   };
+}
+
+/** A copy whose last checkpoint is on another timeline. Null: as for {@link readControlBytes}. */
+export function withTimeline(bytes: Buffer, timeline: number): Buffer | null {
+  const checksumAt = checksumPlace(bytes);
+  if (checksumAt === null) return null;
+  const copy = Buffer.from(bytes);
+  const write = LITTLE ? 'writeUInt32LE' : 'writeUInt32BE';
+  copy[write](timeline, TIMELINE_AT);
+  copy[write](crc32c(copy.subarray(0, checksumAt)), checksumAt);
+  return copy;
+}
+
+/** Null: not known, or what stands there is not the checksum. */
+function checksumPlace(bytes: Buffer): number | null {
+  const at = bytes.length < 512 ? undefined : CHECKSUM_AT[wordOf(bytes, VERSION_AT)];
+  return at !== undefined && crc32c(bytes.subarray(0, at)) === wordOf(bytes, at) ? at : null;
+}
+
+function wordOf(bytes: Buffer, at: number): number {
+  return LITTLE ? bytes.readUInt32LE(at) : bytes.readUInt32BE(at);
 }
 
 /** CRC-32C (Castagnoli), which no library of ours has. */

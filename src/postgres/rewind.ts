@@ -1,14 +1,17 @@
 /** Making a diverged node a standby again with pg_rewind (C-5.14, rules S7, S8). */
 import { readdir, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
+import { formatLsn, parseLsn } from '../core/lsn.ts';
 import type { Upstream } from '../core/model.ts';
 import { dataVersion } from './connect.ts';
 import { toolLogin } from './conninfo.ts';
+import type { ControlData } from './controlfile.ts';
 import { isMissing, messageOf } from './disk.ts';
 import { endOrphans } from './ending.ts';
 import { removeSignals, writeStandbySignal } from './files.ts';
 import { ctlTimeout, databaseOf, type Parts, readControl, toolFor } from './parts.ts';
 import { NotBegun, PostgresError, type Progress } from './postgres.ts';
+import { type TimelineCorrection, timelineCorrection } from './rewind-timeline.ts';
 import { failureOf, type RunResult, run, runOrThrow } from './run.ts';
 import { REWIND_OWN, toolArguments } from './tooloptions.ts';
 
@@ -17,7 +20,7 @@ const REWIND_MS = 24 * 3_600_000;
 /** A leader whose sessions are read-only unless they say otherwise, as before a migration, is none to `target_session_attrs`. */
 const SESSION_SETTINGS = '-c statement_timeout=0 -c default_transaction_read_only=off';
 /** Before it says this, pg_rewind has changed nothing. */
-const BEGUN = /rewinding from last common checkpoint/;
+const BEGUN = /rewinding from last common checkpoint at ([0-9A-F]+\/[0-9A-F]+)/;
 /** libpq's words for a source that is not there, is only starting, turns it away, or has just gone. */
 const NO_SOURCE =
   /connection to server|could not (?:connect to server|translate host name)|server closed the connection|terminating connection/;
@@ -49,27 +52,34 @@ export async function rewindServer(
   });
   let result: RunResult;
   // Hours of output may come after it, from pg_rewind and from a restore_command: the end of that says nothing of it.
-  let begun = false;
+  let begunAt: string | undefined;
+  let control: ControlData;
+  let correction: TimelineCorrection | null = null;
   try {
-    await prepare(parts);
+    control = await prepare(parts);
+    correction = await timelineCorrection(parts, control, from);
+    await correction?.apply();
     progress('pg_rewind');
     result = await runRewind(parts, file, from, (line) => {
-      if (begun || !BEGUN.test(line)) return;
-      begun = true;
-      progress('pg_rewind: copying');
+      if (begunAt !== undefined) return;
+      begunAt = BEGUN.exec(line)?.[1];
+      if (begunAt !== undefined) progress('pg_rewind: copying');
     });
   } catch (error) {
+    await correction?.undo();
     await restoreStandby(parts);
     await markers.end();
     throw new NotBegun(`rewind: ${messageOf(error)}`, { cause: error });
   }
+  await correction?.undo();
   await restoreStandby(parts);
   if (result.exitCode !== 0) {
     const why = failureOf(result, REWIND_MS);
-    if (begun) throw new PostgresError(why);
+    if (begunAt !== undefined) throw new PostgresError(why);
     await markers.end();
     throw NO_SOURCE.test(result.stderr) ? new NotBegun(why) : new PostgresError(why);
   }
+  if (begunAt !== undefined) refuseGap(control, parseLsn(begunAt));
   await removeSlots(places.dataDir);
   await parts.configuration.restoreCopies();
   await parts.configuration.write({ role: 'standby', upstream: from });
@@ -81,25 +91,40 @@ export async function rewindServer(
 }
 
 /**
+ * pg_rewind takes a standby that was shut down to have replayed all its WAL. One that was stopped on its way back from a
+ * crash has not: what lies between its own checkpoint and the common one would be neither copied nor replayed, and nothing
+ * would say so. Any other has made its last restartpoint at the last checkpoint that it replayed.
+ * @throws PostgresError
+ */
+function refuseGap({ state, checkpointLsn }: ControlData, commonLsn: number): void {
+  if (state !== 'shut down in recovery' || commonLsn <= checkpointLsn) return;
+  throw new PostgresError(
+    `pg_rewind began at the checkpoint at ${formatLsn(commonLsn)}, but this standby was stopped before it had replayed that one (its last is at ${formatLsn(checkpointLsn)}): the data may lack changes, and need a new copy`,
+  );
+}
+
+/**
  * pg_rewind wants a clean shutdown and makes one by a server of its own, which refuses to be a
  * standby and reads only the configuration file. Where it would not find that file, it is done for it.
+ * @returns pg_control as it was found
  */
-async function prepare(parts: Parts): Promise<void> {
+async function prepare(parts: Parts): Promise<ControlData> {
   const { places, options, configuration, clock } = parts;
   configuration.required = null;
   // A primary's file has no restore_command; without standby.signal a standby's makes no standby.
   const archived = await hasArchive(parts);
   await configuration.write(archived ? { role: 'standby', upstream: null } : { role: 'primary' });
   const control = await readControl(parts, places.dataDir, ctlTimeout(options));
-  if (control.state === 'shut down' || control.state === 'shut down in recovery') return;
+  if (control.state === 'shut down' || control.state === 'shut down in recovery') return control;
   await removeSignals(places);
-  if (await findsFile(parts)) return;
+  if (await findsFile(parts)) return control;
   await runOrThrow({
     file: await toolFor(parts, 'postgres'),
     args: ['--single', '-D', places.dataDir, '-c', `config_file=${places.conf}`, 'template1'],
     clock,
     timeoutMs: REWIND_MS,
   });
+  return control;
 }
 
 /** Before version 15 pg_rewind cannot be told where the configuration is: it has to be in the data directory. */

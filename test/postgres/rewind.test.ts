@@ -27,7 +27,11 @@ function program(name: string, script: string): void {
 
 test.each([
   ['before it has begun', '', null],
-  ['after it has begun, and said much since', 'rewinding from last common checkpoint', 'rewind'],
+  [
+    'after it has begun, and said much since',
+    'rewinding from last common checkpoint at 0/28',
+    'rewind',
+  ],
 ] as const)('one that loses its source %s', async (_when, said, interrupted) => {
   program('postgres', 'exit 0');
   program('pg_controldata', `cat <<'END'\n${CONTROL}\nEND`);

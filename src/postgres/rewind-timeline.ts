@@ -1,0 +1,52 @@
+/**
+ * Before version 16 pg_rewind takes the timeline of the data from their last checkpoint. Of a standby that has followed a
+ * promotion and seen no checkpoint since, it reads the former timeline beyond its end and fails, or finds nothing to do,
+ * every time. So pg_control names the later timeline while it runs: the one that version 16 goes by (docs/decisions.md).
+ */
+import { readFile, writeFile } from 'node:fs/promises';
+import type { Upstream } from '../core/model.ts';
+import { dataVersion } from './connect.ts';
+import { controlPath, withTimeline } from './controlbytes.ts';
+import type { ControlData } from './controlfile.ts';
+import type { Parts } from './parts.ts';
+
+const ASK_MS = 5000;
+
+/** Both wait for the disk, and throw what it does. */
+export interface TimelineCorrection {
+  /** PostgreSQL does not start from such a file: only while the marker of a rewind is there. */
+  apply(): Promise<void>;
+  /** Leaves alone a file that pg_rewind has written since. */
+  undo(): Promise<void>;
+}
+
+/**
+ * Changes nothing yet. Null: none is needed, or the file has a form that is not known here.
+ * @throws PostgresError `from` does not say its timeline
+ */
+export async function timelineCorrection(
+  { places, upstreams }: Parts,
+  { state, timeline, minRecoveryEndTimeline: reached }: ControlData,
+  from: Upstream,
+): Promise<TimelineCorrection | null> {
+  if ((await dataVersion(places)) >= 16) return null;
+  // After a crash pg_rewind's own server ends the WAL with a checkpoint.
+  if (state !== 'shut down in recovery' || reached <= timeline) return null;
+  // These data are kept for an operator: `idleRewind` (rule S7).
+  if ((await upstreams.ask(from, ASK_MS)).timeline === timeline) return null;
+  const path = controlPath(places.dataDir);
+  const original = await readFile(path);
+  const corrected = withTimeline(original, reached);
+  if (corrected === null) return null;
+  return {
+    apply: async () => await overwrite(path, corrected),
+    undo: async () => {
+      if (corrected.equals(await readFile(path))) await overwrite(path, original);
+    },
+  };
+}
+
+/** In place, as PostgreSQL does it: what differs is within one sector, and a full disk is no obstacle. */
+async function overwrite(path: string, bytes: Buffer): Promise<void> {
+  await writeFile(path, bytes, { flag: 'r+', flush: true });
+}
