@@ -1,7 +1,7 @@
 /** Making a diverged node a standby again with pg_rewind (C-5.14, rules S7, S8). */
 import { readdir, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { formatLsn, parseLsn } from '../core/lsn.ts';
+import { parseLsn } from '../core/lsn.ts';
 import type { Upstream } from '../core/model.ts';
 import { dataVersion } from './connect.ts';
 import { toolLogin } from './conninfo.ts';
@@ -11,6 +11,7 @@ import { endOrphans } from './ending.ts';
 import { removeSignals, writeStandbySignal } from './files.ts';
 import { ctlTimeout, databaseOf, type Parts, readControl, toolFor } from './parts.ts';
 import { NotBegun, PostgresError, type Progress } from './postgres.ts';
+import { NotWhole, refuseShortWal, refuseUnreplayed } from './rewind-gaps.ts';
 import { type TimelineCorrection, timelineCorrection } from './rewind-timeline.ts';
 import { failureOf, type RunResult, run, runOrThrow } from './run.ts';
 import { REWIND_OWN, toolArguments } from './tooloptions.ts';
@@ -28,7 +29,7 @@ const NO_SOURCE =
 /**
  * The server must be stopped.
  * @throws NotBegun it could not be tried, or found nobody to rewind to
- * @throws PostgresError it failed; the marker is left when the data directory was touched
+ * @throws PostgresError it failed; the marker is left when the data directory was touched, or is not whole
  */
 export async function rewindServer(
   parts: Parts,
@@ -56,7 +57,7 @@ export async function rewindServer(
   let control: ControlData;
   let correction: TimelineCorrection | null = null;
   try {
-    control = await prepare(parts);
+    control = await prepare(parts, from);
     correction = await timelineCorrection(parts, control, from);
     await correction?.apply();
     progress('pg_rewind');
@@ -68,6 +69,7 @@ export async function rewindServer(
   } catch (error) {
     await correction?.undo();
     await restoreStandby(parts);
+    if (error instanceof NotWhole) throw error;
     await markers.end();
     throw new NotBegun(`rewind: ${messageOf(error)}`, { cause: error });
   }
@@ -79,7 +81,7 @@ export async function rewindServer(
     await markers.end();
     throw NO_SOURCE.test(result.stderr) ? new NotBegun(why) : new PostgresError(why);
   }
-  if (begunAt !== undefined) refuseGap(control, parseLsn(begunAt));
+  if (begunAt !== undefined) refuseUnreplayed(control, parseLsn(begunAt));
   await removeSlots(places.dataDir);
   await parts.configuration.restoreCopies();
   await parts.configuration.write({ role: 'standby', upstream: from });
@@ -91,24 +93,12 @@ export async function rewindServer(
 }
 
 /**
- * pg_rewind takes a standby that was shut down to have replayed all its WAL. One that was stopped on its way back from a
- * crash has not: what lies between its own checkpoint and the common one would be neither copied nor replayed, and nothing
- * would say so. Any other has made its last restartpoint at the last checkpoint that it replayed.
- * @throws PostgresError
- */
-function refuseGap({ state, checkpointLsn }: ControlData, commonLsn: number): void {
-  if (state !== 'shut down in recovery' || commonLsn <= checkpointLsn) return;
-  throw new PostgresError(
-    `pg_rewind began at the checkpoint at ${formatLsn(commonLsn)}, but this standby was stopped before it had replayed that one (its last is at ${formatLsn(checkpointLsn)}): the data may lack changes, and need a new copy`,
-  );
-}
-
-/**
  * pg_rewind wants a clean shutdown and makes one by a server of its own, which refuses to be a
  * standby and reads only the configuration file. Where it would not find that file, it is done for it.
  * @returns pg_control as it was found
+ * @throws NotWhole
  */
-async function prepare(parts: Parts): Promise<ControlData> {
+async function prepare(parts: Parts, from: Upstream): Promise<ControlData> {
   const { places, options, configuration, clock } = parts;
   configuration.required = null;
   // A primary's file has no restore_command; without standby.signal a standby's makes no standby.
@@ -116,6 +106,7 @@ async function prepare(parts: Parts): Promise<ControlData> {
   await configuration.write(archived ? { role: 'standby', upstream: null } : { role: 'primary' });
   const control = await readControl(parts, places.dataDir, ctlTimeout(options));
   if (control.state === 'shut down' || control.state === 'shut down in recovery') return control;
+  await refuseShortWal(parts, control, from);
   await removeSignals(places);
   if (await findsFile(parts)) return control;
   await runOrThrow({

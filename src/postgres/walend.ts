@@ -17,6 +17,9 @@ import { PostgresError } from './postgres.ts';
 import { failureOf, type RunResult, run } from './run.ts';
 import { isPageAt, PAGE_HEADER, recordEnd, segmentName, shutdownCheckpointEnd } from './walmath.ts';
 
+/** A record that switches to the next segment, and counts up to there: with the longest header of a page within it. */
+const SWITCH_BYTES = 64;
+
 export interface WalSearch {
   readonly places: Places;
   readonly control: ControlData;
@@ -42,6 +45,24 @@ export async function findWalEnd(search: WalSearch): Promise<WalPoint> {
   const start = startOf(control);
   const base = await endOn(search, start.timeline, start.lsn, deadline);
   return (await onNewerTimeline(search, base, deadline)) ?? base;
+}
+
+/**
+ * How far the files themselves reach on the timeline of the minimum recovery point, which {@link findWalEnd} takes on trust.
+ * @throws PostgresError it cannot be found, or not in time
+ */
+export async function findHeldEnd(search: WalSearch): Promise<number> {
+  const { timeline, checkpointLsn, minRecoveryEndTimeline: reached } = search.control;
+  const deadline = search.clock.now() + search.timeoutMs;
+  const history = reached > timeline ? await readHistory(search.places.wal, reached) : null;
+  const start = history?.entries.at(-1)?.switchLsn ?? checkpointLsn;
+  const size = search.control.walSegmentSize;
+  if ((await endOfSegments(search, reached, start)) === start) return start;
+  if (!(await isWritten(search, reached, start - (start % size), 'any'))) return start;
+  const { lsn } = await endOn(search, reached, start, deadline);
+  const range = { from: Math.max(start, lsn - SWITCH_BYTES), until: Math.ceil(lsn / size) * size };
+  const last = await dump(search, reached, range, [`--end=${formatLsn(range.until)}`], deadline);
+  return /rmgr: XLOG .* desc: SWITCH/.test(last.stdout) ? range.until : lsn;
 }
 
 function startOf(control: ControlData): WalPoint {
@@ -146,13 +167,18 @@ async function lastWritten(
   return Math.max(start, written * size);
 }
 
-/** By its first page. */
-async function isWritten(search: WalSearch, timeline: number, lsn: number): Promise<boolean> {
+/** By its first page, which is of the timeline before in the segment where one begins. */
+async function isWritten(
+  search: WalSearch,
+  timeline: number,
+  lsn: number,
+  on: 'own' | 'any' = 'own',
+): Promise<boolean> {
   const { places, control } = search;
   const file = await open(join(places.wal, segmentName(timeline, lsn, control.walSegmentSize)));
   try {
     const { buffer, bytesRead } = await file.read(Buffer.alloc(PAGE_HEADER), 0, PAGE_HEADER, 0);
-    return bytesRead === PAGE_HEADER && isPageAt(buffer, lsn, timeline);
+    return bytesRead === PAGE_HEADER && isPageAt(buffer, lsn, on === 'own' ? timeline : undefined);
   } finally {
     await file.close();
   }

@@ -1,11 +1,14 @@
-/** The rewind of a standby whose last checkpoint is far behind its WAL: on the timeline before, or not replayed again yet. */
+/** The rewind of a standby of which pg_rewind, left alone, has a wrong idea. */
 
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync, readFileSync, truncateSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
-import { controlPath } from '../../src/postgres/controlbytes.ts';
+import { controlPath, parseControlBytes } from '../../src/postgres/controlbytes.ts';
+import { NotBegun } from '../../src/postgres/postgres.ts';
+import { segmentName } from '../../src/postgres/walmath.ts';
 import {
   caughtUp,
+  freePort,
   granted,
   Lab,
   type Node,
@@ -18,7 +21,11 @@ import {
   until,
 } from './lab.ts';
 
-const NO_CHECKPOINT = { state: 'shut down in recovery', timeline: 1, minRecoveryEndTimeline: 2 };
+type StopMode = 'fast' | 'immediate';
+
+const NO_CHECKPOINT = { timeline: 1, minRecoveryEndTimeline: 2 };
+/** As does a page that a standby writes out. pg_rewind sees by that point whether there is something to do. */
+const MOVES_MIN_RECOVERY_POINT = 'DROP TABLE filler';
 
 const lab = new Lab();
 afterAll(async () => await lab.close());
@@ -26,7 +33,10 @@ afterAll(async () => await lab.close());
 const controlOf = async (node: Node) =>
   (await node.postgres.observe({ searchWalEnd: false })).control;
 
-async function stop(node: Node, mode: 'fast' | 'immediate'): Promise<void> {
+const interrupted = async (node: Node) =>
+  (await node.postgres.observe({ searchWalEnd: false })).interrupted;
+
+async function stop(node: Node, mode: StopMode): Promise<void> {
   await node.postgres.stop(mode, { becomeStandby: true, timeoutMs: 20_000 });
 }
 
@@ -53,7 +63,7 @@ async function withoutCheckpoints(node: Node, work: () => Promise<void>): Promis
 }
 
 /** `ahead` has followed `brief` to timeline 2, further than `last` has, if at all. Only `brief` runs. */
-async function failOver(prefix: string, lastFollows: boolean) {
+async function failOver(prefix: string, lastFollows: boolean, mode: StopMode = 'fast') {
   const first = await primary(lab, `${prefix}1`);
   const brief = await standby(lab, `${prefix}2`, first);
   const ahead = await standby(lab, `${prefix}3`, first);
@@ -74,8 +84,9 @@ async function failOver(prefix: string, lastFollows: boolean) {
     }
     await ahead.postgres.follow(brief.upstream);
     await lab.ask(brief, "INSERT INTO t VALUES ('lost')");
+    await lab.ask(brief, MOVES_MIN_RECOVERY_POINT);
     await caughtUp(ahead, brief);
-    await stop(ahead, 'fast');
+    await stop(ahead, mode);
   });
   expect(await controlOf(ahead)).toMatchObject({ value: NO_CHECKPOINT });
   return { first, brief, ahead, last };
@@ -128,7 +139,7 @@ test('S7: before version 16, a leader that is still on the former timeline gets 
   await first.postgres.start('primary', null, 20_000, noProgress, never);
   await ahead.postgres.rewind(first.upstream, noProgress);
   const version = Number(readFileSync(join(ahead.dataDir, 'PG_VERSION'), 'utf8'));
-  const value = version < 16 ? NO_CHECKPOINT : { state: 'in archive recovery' };
+  const value = { state: version < 16 ? 'shut down in recovery' : 'in archive recovery' };
   expect(await controlOf(ahead)).toMatchObject({ value });
 });
 
@@ -142,8 +153,7 @@ test('of one that was stopped on its way back from a crash is not taken for good
   await first.postgres.checkpoint(5000);
   await caughtUp(last, first);
   await stop(last, 'fast');
-  // Its replay moves minRecoveryPoint, by which pg_rewind sees that there is something to do.
-  await lab.ask(first, 'DROP TABLE filler');
+  await lab.ask(first, MOVES_MIN_RECOVERY_POINT);
   await caughtUp(ahead, first);
   await stop(ahead, 'immediate');
   await stop(first, 'immediate');
@@ -166,5 +176,77 @@ test('of one that was stopped on its way back from a crash is not taken for good
   await last.postgres.promote(2, 10_000, granted);
   await last.postgres.checkpoint(5000);
   await expect(ahead.postgres.rewind(last.upstream, noProgress)).rejects.toThrow('a new copy');
-  expect((await ahead.postgres.observe({ searchWalEnd: false })).interrupted).toBe('rewind');
+  expect(await interrupted(ahead)).toBe('rewind');
+});
+
+/** `ahead` has crashed with more WAL than `last`, which runs as a standby. */
+async function crash(prefix: string, lastWords: string) {
+  const first = await primary(lab, `${prefix}1`);
+  const ahead = await standby(lab, `${prefix}2`, first);
+  const last = await standby(lab, `${prefix}3`, first);
+  await lab.ask(first, "CREATE TABLE t AS SELECT 'before' AS x");
+  await caughtUp(last, first);
+  await stop(last, 'fast');
+  await lab.ask(first, "INSERT INTO t VALUES ('lost'); CREATE TABLE filler (x int)");
+  await first.postgres.checkpoint(5000);
+  await lab.ask(first, 'INSERT INTO filler SELECT generate_series(1, 1000)');
+  await lab.ask(first, lastWords);
+  await caughtUp(ahead, first);
+  // It writes the pages out, which moves the minimum recovery point to the end of what is replayed.
+  await lab.ask(ahead, 'CHECKPOINT');
+  await stop(ahead, 'immediate');
+  await stop(first, 'immediate');
+  await last.postgres.start('standby', null, 20_000, noProgress, never);
+  return { ahead, last };
+}
+
+test.each([
+  ['with a commit', 'g', MOVES_MIN_RECOVERY_POINT],
+  ['with the switch to another segment', 'h', 'SELECT pg_switch_wal()'],
+])('of one that has crashed, and whose WAL ends %s', async (_what, prefix, lastWords) => {
+  const { ahead, last } = await crash(prefix, lastWords);
+  await rejoins(ahead, last);
+});
+
+/** Zeroes the WAL of the segment that ends at or has the minimum recovery point, but for the bytes that `keep` says. */
+function cutWal({ dataDir }: Node, keep: (checkpointOffset: number) => number): void {
+  const control = parseControlBytes(readFileSync(controlPath(dataDir)));
+  if (control === null) throw new Error('pg_control cannot be read');
+  const { minRecoveryEndLsn, minRecoveryEndTimeline, walSegmentSize: size } = control;
+  const file = join(
+    dataDir,
+    'pg_wal',
+    segmentName(minRecoveryEndTimeline, minRecoveryEndLsn - 1, size),
+  );
+  truncateSync(file, keep(control.checkpointLsn % size));
+  truncateSync(file, size);
+}
+
+test('of one that has crashed, and whose WAL ends too soon, is not made', async () => {
+  const { ahead, last } = await crash('i', 'SELECT pg_switch_wal()');
+  const before = readFileSync(controlPath(ahead.dataDir));
+  cutWal(ahead, (checkpoint) => checkpoint + 1000);
+  await expect(rejoins(ahead, last)).rejects.toThrow('its pages may be as new as');
+  expect(await interrupted(ahead)).toBeNull();
+  expect(readFileSync(controlPath(ahead.dataDir)).equals(before)).toBe(true);
+});
+
+test('of one that was just rewound, and has not all the WAL for that, asks for a new copy', async () => {
+  const { ahead, last } = await crash('k', MOVES_MIN_RECOVERY_POINT);
+  await last.postgres.promote(2, 10_000, granted);
+  await last.postgres.checkpoint(5000);
+  await ahead.postgres.rewind(last.upstream, noProgress);
+  cutWal(ahead, () => 0);
+  const nobody = { ...last.upstream, port: await freePort() };
+  await expect(ahead.postgres.rewind(nobody, noProgress)).rejects.toThrow(NotBegun);
+  expect(await interrupted(ahead)).toBeNull();
+  await expect(ahead.postgres.rewind(last.upstream, noProgress)).rejects.toThrow('a new copy');
+  expect(await interrupted(ahead)).toBe('rewind');
+});
+
+test('of one that has crashed on a later timeline than its checkpoint', async () => {
+  const { brief, ahead, last } = await failOver('j', true, 'immediate');
+  await stop(brief, 'immediate');
+  await last.postgres.start('standby', null, 20_000, noProgress, never);
+  await rejoins(ahead, last);
 });
