@@ -32,9 +32,9 @@ export interface HandoverOptions {
   readonly candidates: readonly Upstream[];
   /**
    * Where there were none: who has come by the time of the shutdown checkpoint, which may take a minute.
-   * @throws PostgresError some have, and cannot be asked
+   * @throws PostgresError some have, and cannot be asked; or the store does not tell
    */
-  readonly latecomers: () => readonly Upstream[];
+  readonly latecomers: () => Promise<readonly Upstream[]>;
   /** A candidate's `failover_priority`. */
   readonly priorityOf: (name: string) => number;
   readonly named: string | null;
@@ -175,7 +175,9 @@ async function release(
 ): Promise<string> {
   // With the key free one of them would lead at once, with the end or without (simulator, test-226863).
   const options =
-    planned.candidates.length > 0 ? planned : { ...planned, candidates: planned.latecomers() };
+    planned.candidates.length > 0
+      ? planned
+      : { ...planned, candidates: await planned.latecomers() };
   progress(`waiting for a candidate to hold ${formatLsn(end.lsn)}`);
   const holder = await firstHolder(options, end, stopped);
   if (holder === null && options.candidates.length > 0) {

@@ -43,7 +43,7 @@ const UPSTREAM_TIMEOUT_MS = 2000;
 /** For members whose keys are gone with the leader's: most times their machines have fallen, and clients wait. */
 const VANISHED_MS = 200;
 /** Longer than PostgreSQL and the peers are waited for: then other answers are of the past, ms. */
-const OUTDATED_MS = 3000;
+export const OUTDATED_MS = 3000;
 /** While a leader is being promoted it is asked again and again, and each connection costs it a process, ms. */
 const KEEP_MS = 2000;
 /**

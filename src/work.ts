@@ -16,6 +16,7 @@ import { checkpoint, handOver } from './handover.ts';
 import type { Jobs } from './jobs.ts';
 import type { LeaseKeeper } from './lease.ts';
 import type { NodeJournal } from './node-journal.ts';
+import { OUTDATED_MS } from './observe.ts';
 import {
   NotBegun,
   type Postgres,
@@ -26,11 +27,13 @@ import {
 } from './postgres/postgres.ts';
 import type { Scripts } from './postgres/scripts.ts';
 import type { Requests } from './requests.ts';
+import type { Store } from './store/store.ts';
 
 export interface WorkOptions {
   readonly clock: Clock;
   readonly postgres: Postgres;
   readonly lease: LeaseKeeper;
+  readonly store: Pick<Store, 'read'>;
   readonly jobs: Jobs;
   readonly journal: NodeJournal;
   readonly requests: Requests;
@@ -193,7 +196,7 @@ export class Work {
   }
 
   #beginHandover(job: JobOf<'handover'>, seen: Observation): void {
-    const { jobs, postgres, lease, clock, name, log, scripts } = this.#options;
+    const { jobs, postgres, lease, clock, name, log, scripts, lastView } = this.#options;
     const cluster = clusterOf(seen);
     const candidates = upstreamsOf(cluster, job.candidates);
     const work = async (progress: Progress): Promise<string> => {
@@ -209,7 +212,7 @@ export class Work {
           candidates,
           latecomers: () => this.#latecomers(seen),
           priorityOf: (candidate) =>
-            memberNamed(this.#viewNow(seen), candidate)?.tags.failoverPriority ?? 0,
+            memberNamed(lastView() ?? cluster, candidate)?.tags.failoverPriority ?? 0,
           named: job.named,
           canWait: job.request !== null && requestedFailover(cluster) === null,
           patienceMs: HANDOVER_PATIENCE_MS,
@@ -226,12 +229,17 @@ export class Work {
     jobs.begin('handover', detail, work, job.request ?? undefined);
   }
 
-  #viewNow(seen: Observation): ClusterView {
-    return this.#options.lastView() ?? clusterOf(seen);
-  }
-
-  #latecomers(seen: Observation): readonly Upstream[] {
-    const cluster = this.#viewNow(seen);
+  /** The loop's view may be from before the daemon stood still (simulator, test-1060032); so may one answer. */
+  async #latecomers(seen: Observation): Promise<readonly Upstream[]> {
+    const { clock, store } = this.#options;
+    const read = (): Promise<ClusterView> =>
+      store.read().catch((cause: unknown) => {
+        const text = `other members cannot be looked for (${String(cause)}); keeping the lease`;
+        throw new PostgresError(text, { cause });
+      });
+    const askedAt = clock.now();
+    const first = await read();
+    const cluster = clock.now() - askedAt < OUTDATED_MS ? first : await read();
     const names = successors(cluster, seen.name, seen.settings);
     const upstreams = upstreamsOf(cluster, names);
     if (upstreams.length === 0 && names.length > 0)

@@ -81,7 +81,7 @@ class Scene {
         lease: lease as unknown as HandoverOptions['lease'],
         name: 'n1',
         candidates: [upstream('n2'), upstream('n3')],
-        latecomers: () => [],
+        latecomers: async () => [],
         priorityOf: () => 1,
         named: null,
         canWait: false,
@@ -298,7 +298,7 @@ describe('a hand-over', () => {
     async (lsn, outcome) => {
       const scene = new Scene();
       scene.positions.n2 = lsn;
-      const latecomers = () =>
+      const latecomers = async () =>
         scene.done.includes('stop fast, to be a standby') ? [upstream('n2')] : [];
       const done = scene.run({ candidates: [], latecomers }).catch(String);
       await scene.pass(12_000);

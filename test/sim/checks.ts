@@ -172,8 +172,8 @@ export class Checks implements Witness {
 
   /** Failsafe mode: everybody who may race has promised this leader not to, and it still stands. */
   #promised({ name }: Node): boolean {
-    const { failsafe, formerFailsafe } = this.#truth;
-    return [failsafe, formerFailsafe].some((named) => this.#agreed(name, named));
+    const { failsafe, formerFailsafes } = this.#truth;
+    return [failsafe, ...formerFailsafes].some((named) => this.#agreed(name, named));
   }
 
   #agreed(name: string, named: readonly string[]): boolean {

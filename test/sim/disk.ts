@@ -38,6 +38,8 @@ export class Disk {
   hungUntil = Number.NEGATIVE_INFINITY;
   /** Not even the history of a promotion finds room on it. */
   full = false;
+  /** When it was last full, virtual ms. */
+  roomSince = Number.NEGATIVE_INFINITY;
   kind: 'empty' | 'cluster' = 'empty';
   systemIdentifier = '';
   wal = new Wal();

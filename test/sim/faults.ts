@@ -186,7 +186,9 @@ const APPLY: Readonly<Record<Fault['kind'], Apply>> = {
     });
     return () => {
       cancel();
-      if (full !== null) full.disk.full = false;
+      if (full === null) return;
+      full.disk.full = false;
+      full.disk.roomSince = target.world.scheduler.now;
     };
   },
   'scheduled switchover': (target, _node, { other, amount, forMs }) => {

@@ -16,6 +16,8 @@ const ELECTION_MS = 10_000;
 const RESTART_MS = 10_000;
 /** Beyond ttl and loop_wait, for a member that cannot read the store, ms. Not the agent's number, which this holds in check. */
 const UNREAD_MS = 3000;
+/** For a member whose promotions have failed, ms; as docs/operations.md has it. */
+const UNPROMOTED_MS = 30_000;
 
 /** Others wait for a whole ttl after these: leases live on without their keys, and a pause has no deadline. */
 const BY_HAND: ReadonlySet<FaultKind> = new Set<FaultKind>([
@@ -32,8 +34,6 @@ export class Outages {
   readonly #options: Watched;
   #since = 0;
   #before = '';
-  /** When the disk of each node was last seen full. */
-  readonly #fullAt = new Map<string, number>();
   /** Longest in force so far, ms. */
   #ttlMs = 0;
 
@@ -58,7 +58,6 @@ export class Outages {
     const { now } = world.scheduler;
     const { ttl, retry_timeout, pause, maximum_lag_on_failover: allowed } = truth.config;
     this.#ttlMs = Math.max(this.#ttlMs, 1000 * Number(ttl ?? 30));
-    for (const { name, disk } of nodes) if (disk.full) this.#fullAt.set(name, now);
     const states = nodes.map((node) => this.#stateOf(node));
     const served = nodes.some(({ server }) => server.acknowledges);
     const steady = !served && pause !== true && this.#storeIsWell() && !states.includes('changes');
@@ -120,9 +119,8 @@ export class Outages {
     // The newer timeline counts for more (b1-1141).
     const isAhead = ({ disk: { wal } }: Node): boolean =>
       wal.timeline === timeline ? wal.end > end : wal.timeline > timeline;
-    // Whoever could not be promoted leaves it to others for a ttl (t1-0-619).
-    const full = world.scheduler.now - (this.#fullAt.get(name) ?? Number.NEGATIVE_INFINITY);
-    if (full <= this.#ttlMs) return false;
+    // Whoever could not be promoted leaves it to others for a while (t1-0-619), also with a short ttl (test-1006857).
+    if (world.scheduler.now - disk.roomSince <= Math.max(this.#ttlMs, UNPROMOTED_MS)) return false;
     const first = nodes.every(
       (other) => !other.up || !world.network.connected(name, other.name) || !isAhead(other),
     );

@@ -54,8 +54,8 @@ export class StoreTruth {
   readonly #leases = new Map<string, string[]>();
   /** When leases would have ended of a store that is no more: who led there relies on that. */
   readonly #formerLeases = new Map<string, number>();
-  /** `/failsafe` of the store before: whoever goes on without a store goes by the list that it last saw. */
-  #formerFailsafe = '{}';
+  /** `/failsafe` of each store before: whoever goes on without a store goes by the list that it last saw (test-1063370). */
+  readonly formerFailsafes: (readonly string[])[] = [];
   #initialized = false;
   /** Timelines whose claims were deleted by hand, and whose those were. */
   readonly #forgotten = new Map<number, string>();
@@ -153,7 +153,7 @@ export class StoreTruth {
       const end = this.#store.leaseEnd(id);
       if (end !== null) this.#formerLeases.set(id, end);
     }
-    this.#formerFailsafe = this.#text(this.keys.failsafe);
+    this.formerFailsafes.push(this.failsafe);
     const { leader, since, vacancy, named, chosen } = this;
     this.#leaderKey(null);
     change();
@@ -214,10 +214,6 @@ export class StoreTruth {
   /** Whom `/failsafe` names; empty: nobody. A leader that is cut off goes by the list that it last saw. */
   get failsafe(): readonly string[] {
     return Object.keys(JSON.parse(this.#text(this.keys.failsafe)) as object);
-  }
-
-  get formerFailsafe(): readonly string[] {
-    return Object.keys(JSON.parse(this.#formerFailsafe) as object);
   }
 
   #text(key: string): string {
