@@ -3,11 +3,13 @@
  * to do, and the first that fails ends the tick. Each write re-proves its premise (rule S2).
  */
 
+import { othersMayLead } from './core/heirs.ts';
 import { recordedHistory } from './core/history.ts';
 import { validHandover } from './core/last-leader.ts';
 import type { ClusterView, Observation, Step } from './core/model.ts';
 import type { NamesInForce } from './core/streaming.ts';
 import type { Failsafe } from './failsafe/failsafe.ts';
+import { freshView } from './fresh-view.ts';
 import type { Measures } from './measures.ts';
 import { StoreRefused } from './store/keyvalue.ts';
 import type { Leadership, Store } from './store/store.ts';
@@ -259,7 +261,7 @@ export class Act {
 
   async #resign(
     step: Extract<Step, { do: 'unclaim' | 'resign' }>,
-    { stopping }: Observation,
+    { stopping, settings }: Observation,
   ): Promise<void> {
     const { lease, name, store, log } = this.#options;
     if (step.do === 'unclaim') {
@@ -267,6 +269,8 @@ export class Act {
       await store.unclaimTimeline(this.#leadership(), step.modRevision);
       return;
     }
+    const doubt = step.ifAlone ? await this.#whyNotAlone(settings) : null;
+    if (doubt !== null) return log('warning', `the leader key is left to run out: ${doubt}`);
     const marker = {
       leader: name,
       floorLsn: step.floorLsn,
@@ -280,6 +284,15 @@ export class Act {
       if (!stopping || !(error instanceof StoreRefused)) throw error;
       log('warning', `the leader key is left to run out: ${error.message}`);
     }
+  }
+
+  /** Null: nobody else may lead, as of now. Never rejects. */
+  #whyNotAlone(settings: Observation['settings']): Promise<string | null> {
+    const { clock, store, name } = this.#options;
+    return freshView(clock, store).then(
+      (view) => (othersMayLead(view, name, settings) ? 'another member has come' : null),
+      (error: unknown) => `other members cannot be looked for (${String(error)})`,
+    );
   }
 
   async #writeHistory(timeline: number, cluster: ClusterView, maximum: number): Promise<void> {

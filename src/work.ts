@@ -12,11 +12,11 @@ import { afterFailedPlan, memberNamed, upstreamOf } from './core/rules.ts';
 import { publishedSlots, retainedSlots } from './core/slots.ts';
 import { promotionMarginMs } from './core/timing.ts';
 import type { Fence } from './fence/fence.ts';
+import { freshView } from './fresh-view.ts';
 import { checkpoint, handOver } from './handover.ts';
 import type { Jobs } from './jobs.ts';
 import type { LeaseKeeper } from './lease.ts';
 import type { NodeJournal } from './node-journal.ts';
-import { OUTDATED_MS } from './observe.ts';
 import {
   NotBegun,
   type Postgres,
@@ -229,17 +229,12 @@ export class Work {
     jobs.begin('handover', detail, work, job.request ?? undefined);
   }
 
-  /** The loop's view may be from before the daemon stood still (simulator, test-1060032); so may one answer. */
   async #latecomers(seen: Observation): Promise<readonly Upstream[]> {
     const { clock, store } = this.#options;
-    const read = (): Promise<ClusterView> =>
-      store.read().catch((cause: unknown) => {
-        const text = `other members cannot be looked for (${String(cause)}); keeping the lease`;
-        throw new PostgresError(text, { cause });
-      });
-    const askedAt = clock.now();
-    const first = await read();
-    const cluster = clock.now() - askedAt < OUTDATED_MS ? first : await read();
+    const cluster = await freshView(clock, store).catch((cause: unknown) => {
+      const text = `other members cannot be looked for (${String(cause)}); keeping the lease`;
+      throw new PostgresError(text, { cause });
+    });
     const names = successors(cluster, seen.name, seen.settings);
     const upstreams = upstreamsOf(cluster, names);
     if (upstreams.length === 0 && names.length > 0)

@@ -1,8 +1,11 @@
 /** Giving the leader key back: what has to end before, and a store that cannot take it. */
 import { expect, it } from 'vitest';
 import { Act, type ActOptions } from '../src/act.ts';
+import type { ClusterView } from '../src/core/model.ts';
 import { StoreRefused, StoreUnavailable } from '../src/store/keyvalue.ts';
+import { clusterOf } from '../src/work.ts';
 import * as given from './core/observations.ts';
+import { ManualClock } from './store/manual-clock.ts';
 
 const RESIGN = { do: 'resign', floorLsn: null, timeline: null, candidate: null } as const;
 
@@ -27,6 +30,62 @@ it('tries again where the store could not be asked', async () => {
   const away = new StoreUnavailable('no answer', true);
   await expect(resign(true, away)).rejects.toBe(away);
 });
+
+/** Each answer of the store: how long it takes, ms, and who is there beside the leader. */
+it.each<[string, readonly (readonly [number, 'nobody' | 'others'])[], string]>([
+  ['nobody has come', [[0, 'nobody']], 'released'],
+  ['others have come', [[0, 'others']], 'another member has come'],
+  [
+    'they came while the daemon stood still',
+    [
+      [3000, 'nobody'],
+      [0, 'others'],
+    ],
+    'another member has come',
+  ],
+  [
+    'one answer was slow',
+    [
+      [3000, 'nobody'],
+      [0, 'nobody'],
+    ],
+    'released',
+  ],
+  [
+    'both were',
+    [
+      [3000, 'nobody'],
+      [3000, 'nobody'],
+      [0, 'nobody'],
+    ],
+    'no answer of the store within 3000 ms',
+  ],
+  ['there is none', [], 'cannot be looked for'],
+])(
+  'F4: a leader that was alone looks again before it gives the key away: %s',
+  async (_, answers, outcome) => {
+    const seen = given.leader({ stopping: true });
+    const cluster = clusterOf(seen);
+    const clock = new ManualClock();
+    const left = [...answers];
+    const done: string[] = [];
+    const read = async (): Promise<ClusterView> => {
+      const [ms, there] = left.shift() ?? [];
+      if (ms === undefined) throw new StoreUnavailable('no answer', false);
+      clock.advance(ms);
+      return there === 'others' ? cluster : { ...cluster, members: [] };
+    };
+    const options = {
+      name: 'n1',
+      clock,
+      store: { read },
+      lease: { resign: async () => done.push('released') > 0 },
+      log: (_level: string, text: string) => done.push(text),
+    } as unknown as ActOptions;
+    await new Act(options).carryOut({ ...RESIGN, ifAlone: true }, seen);
+    expect(done).toEqual([expect.stringContaining(outcome)]);
+  },
+);
 
 it('S1: ends also what is about to start PostgreSQL, as the lease is given away next', async () => {
   const done: string[] = [];

@@ -44,6 +44,13 @@ export function awaited(cluster: ClusterView, leader: string, settings: Heirs): 
     .map(({ name }) => name);
 }
 
+/** With the key free somebody else would lead, at once or as soon as it is up. */
+export function othersMayLead(cluster: ClusterView, leader: string, settings: Heirs): boolean {
+  return (
+    failoverPossible(cluster, leader, settings) || awaited(cluster, leader, settings).length > 0
+  );
+}
+
 /** One of these has to hold the end of a leader that is told to stop, or it keeps its key. None: nobody else would lead. */
 export function successors(
   cluster: ClusterView,

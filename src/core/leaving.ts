@@ -1,6 +1,6 @@
 /** The agent was told to stop: hand the lease over, stop PostgreSQL, go (contract 5.13; F4, S8). */
 import { AS_STANDBY } from './belonging.ts';
-import { awaited, failoverPossible, handoverCandidates, successors } from './heirs.ts';
+import { failoverPossible, handoverCandidates, othersMayLead, successors } from './heirs.ts';
 import type { Decision, Observation, Step } from './model.ts';
 import { endAndResign, mayStillPromote } from './promoting.ts';
 import {
@@ -124,9 +124,7 @@ function stopped(s: Situation): Decision | null {
   const unpromoted =
     control.known && AS_STANDBY.includes(control.value.state) && !seen.settings.standbyCluster;
   const mayHoldMore = clean || elected || unpromoted;
-  const others =
-    failoverPossible(s.cluster, seen.name, seen.settings) ||
-    awaited(s.cluster, seen.name, seen.settings).length > 0;
+  const others = othersMayLead(s.cluster, seen.name, seen.settings);
   // With a standby_cluster configured nobody may take a free key, this node in its next life included.
   if (ours && mayHoldMore && (others || seen.settings.standbyCluster)) {
     return decision(
@@ -139,9 +137,10 @@ function stopped(s: Situation): Decision | null {
       ],
     );
   }
+  const resign = { do: 'resign', floorLsn: null, timeline: null, candidate: null } as const;
   return decision(seen, 'leave.stopped', 'PostgreSQL is stopped', [
     ...markOnce(seen),
-    ...(ours ? [{ do: 'resign', floorLsn: null, timeline: null, candidate: null } as const] : []),
+    ...(ours ? [mayHoldMore ? ({ ...resign, ifAlone: true } as const) : resign] : []),
     { do: 'exit', code: 0, message: 'stopped' },
   ]);
 }

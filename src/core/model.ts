@@ -298,6 +298,8 @@ export type Step =
       readonly floorLsn: number | null;
       readonly timeline: number | null;
       readonly candidate: string | null;
+      /** Only while nobody else may lead: this node may hold more. */
+      readonly ifAlone?: true;
     }
   | { readonly do: 'startJob'; readonly job: Job }
   | { readonly do: 'cancelJob' }

@@ -16,8 +16,8 @@ const ELECTION_MS = 10_000;
 const RESTART_MS = 10_000;
 /** Beyond ttl and loop_wait, for a member that cannot read the store, ms. Not the agent's number, which this holds in check. */
 const UNREAD_MS = 3000;
-/** For a member whose promotions have failed, ms; as docs/operations.md has it. */
-const UNPROMOTED_MS = 30_000;
+/** The 30 s for which a member stays out after promotions that failed (docs/operations.md), and its election, ms. */
+const UNPROMOTED_MS = 35_000;
 
 /** Others wait for a whole ttl after these: leases live on without their keys, and a pause has no deadline. */
 const BY_HAND: ReadonlySet<FaultKind> = new Set<FaultKind>([
@@ -120,7 +120,7 @@ export class Outages {
     const isAhead = ({ disk: { wal } }: Node): boolean =>
       wal.timeline === timeline ? wal.end > end : wal.timeline > timeline;
     // Whoever could not be promoted leaves it to others for a while (t1-0-619), also with a short ttl (test-1006857).
-    if (world.scheduler.now - disk.roomSince <= Math.max(this.#ttlMs, UNPROMOTED_MS)) return false;
+    if (world.scheduler.now - disk.roomSince <= UNPROMOTED_MS) return false;
     const first = nodes.every(
       (other) => !other.up || !world.network.connected(name, other.name) || !isAhead(other),
     );

@@ -113,6 +113,9 @@ export class StoreTruth {
           if (key === this.keys.elected) this.addressed = value === null ? null : this.leader;
           if (key === this.keys.failover) this.#failoverKey(value);
           if (key === this.keys.sync) this.#syncKey(value);
+          // A leader of this store has spoken: only one of the last can still go by an older list.
+          if (key === this.keys.failsafe && value !== null)
+            this.formerFailsafes.splice(0, this.formerFailsafes.length - 1);
           if (key === this.keys.config) this.onConfig(false);
           if (key === this.keys.status) this.statusAt = this.#scheduler.now;
           if (key === this.keys.unconfirmed) this.onUnconfirmed();
