@@ -108,6 +108,8 @@ test('killEverything of an agent that has just begun finds a server and its orph
   const fresh = lab.restarted(node);
   expect(fresh.postgres.killEverything().signalled).toBeGreaterThan(0);
   await until('the orphan is gone', () => readProcess(backend) === null);
+  // Killed first, the postmaster may still be the last to end.
+  await until('the death is seen', async () => (await look(node)).postmaster.kind === 'none');
   await start(node);
   const late = lab.restarted(node);
   expect(late.postgres.killEverything().signalled).toBeGreaterThan(3);
