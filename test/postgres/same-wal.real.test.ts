@@ -35,6 +35,19 @@ async function startByHand(node: Node): Promise<void> {
   await node.postgres.start('primary', null, 20_000, noProgress, never);
 }
 
+/**
+ * pg_rewind asks its source for the position to recover to when it has copied all files. That question itself writes
+ * some pages of WAL then: a client beside it may not get its turn in time on a busy machine.
+ */
+async function writeAtEndOfRewind(source: Node): Promise<void> {
+  await lab.ask(source, 'ALTER FUNCTION pg_current_wal_insert_lsn RENAME TO former_insert_lsn');
+  await lab.ask(
+    source,
+    `CREATE FUNCTION pg_catalog.pg_current_wal_insert_lsn() RETURNS pg_lsn LANGUAGE sql
+     AS $$ SELECT pg_logical_emit_message(false, 'meanwhile', repeat('x', 20000)) $$`,
+  );
+}
+
 test('a copy is unused until it is started', async () => {
   const a = await primary(lab, 'source');
   const b = await lab.node('copy');
@@ -97,14 +110,10 @@ test('what pg_rewind left is never other WAL, though not all that was written me
   await lab.ask(a, 'INSERT INTO t VALUES (0)');
   await stop(a, 'fast');
 
-  const busy = await lab.sql(b);
-  let writing = true;
-  const writes = (async () => {
-    while (writing) await busy.query('INSERT INTO t SELECT generate_series(1, 1000)');
-  })();
+  await writeAtEndOfRewind(b);
   await a.postgres.rewind(b.upstream, noProgress);
-  writing = false;
-  await writes;
+  // The commit puts that on disk, so that it outlasts the crash below.
+  await lab.ask(b, 'INSERT INTO t VALUES (1)');
   expect(await sameWal(a, b)).not.toBe(false);
 
   // Nor is it before its recovery has come that far.
