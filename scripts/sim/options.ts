@@ -174,6 +174,7 @@ const MODES: Readonly<Record<keyof Modes, readonly unknown[]>> = {
   keepsData: YES_OR_NO,
   switched: YES_OR_NO,
   tagged: YES_OR_NO,
+  watchdog: YES_OR_NO,
 };
 
 function modesOf(text: string): Partial<Modes> {

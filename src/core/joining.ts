@@ -2,7 +2,7 @@
  * The data directory: is it ours, is it there, where does it come from (contract 5.3.10–11, 5.7;
  * rules S4, S7; field D20).
  */
-import type { Decision, Job, Member, Observation, Upstream } from './model.ts';
+import type { Decision, Job, Member, Observation, Step, Upstream } from './model.ts';
 import {
   decision,
   memberNamed,
@@ -108,6 +108,9 @@ function bootstrapFailed(s: Situation): Decision | null {
       SOON_MS,
     );
   }
+  const release = { do: 'releaseInitialize', modRevision: cluster.initialize.modRevision } as const;
+  const kept = keepBootstrapped(s, release);
+  if (kept !== null) return kept;
   const why =
     seen.job?.kind === 'bootstrap'
       ? (seen.job.outcome?.why ?? '')
@@ -116,9 +119,34 @@ function bootstrapFailed(s: Situation): Decision | null {
     seen,
     'join.bootstrap-failed',
     `the bootstrap did not finish (${why}); releasing /initialize`,
-    [{ do: 'releaseInitialize', modRevision: cluster.initialize.modRevision }],
+    [release],
     SOON_MS,
   );
+}
+
+/**
+ * PostgreSQL has ended between its bootstrap and the word of that in the store. Whole data are never given up: beside a
+ * cluster that another member made now, this one would stay out (S7, S8; simulator, bootstrapbreaks-232).
+ */
+function keepBootstrapped(s: Situation, release: Step): Decision | null {
+  const { seen, cluster } = s;
+  const { dataDirectory, interrupted, control, standbySignal } = seen.postgres;
+  if (dataDirectory.kind !== 'cluster' || interrupted !== null || !control.known) return null;
+  const shown = cluster.members.some((member) => member.name === seen.name && showsData(member));
+  // Somebody else may lead, or have led: that is for the rules of an emptied store.
+  if (shown && (standbySignal || cluster.leader !== null || forgotten(s) !== null)) return null;
+  const { systemIdentifier } = control.value;
+  return decision(
+    seen,
+    'join.bootstrap-failed',
+    `PostgreSQL has ended after the bootstrap; ${shown ? 'writing its system identifier to /initialize' : 'keeping /initialize until the member key shows its data'}`,
+    shown ? [release, { do: 'restoreInitialize', systemIdentifier }] : [],
+    1000,
+  );
+}
+
+function showsData({ leaseId, role, timeline }: Member): boolean {
+  return leaseId !== null && (timeline !== null || !['', 'uninitialized'].includes(role));
 }
 
 function empty(seen: Observation): boolean {
@@ -162,12 +190,7 @@ function lostServer({ seen }: Situation): Decision | null {
  * beside it would be empty, and shut out all that have the data. Null: nobody knows of any.
  */
 function forgotten({ seen, cluster }: Situation): string | null {
-  const holder = cluster.members.find(
-    ({ name, leaseId, role, timeline }) =>
-      name !== seen.name &&
-      leaseId !== null &&
-      (timeline !== null || !['', 'uninitialized'].includes(role)),
-  );
+  const holder = cluster.members.find((member) => member.name !== seen.name && showsData(member));
   if (holder !== undefined) return `${holder.name} has a data directory`;
   const last = seen.memory.lastLeader;
   // One that is only presumed may have failed to make the cluster.

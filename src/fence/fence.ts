@@ -18,6 +18,12 @@ export interface FenceOptions extends Omit<SelfFenceOptions, 'onStage'> {
   readonly look?: () => Promise<void>;
 }
 
+interface Proof {
+  /** Monotonic ms. */
+  readonly until: number;
+  readonly ttlMs: number;
+}
+
 /** For the guard to confirm what it was told, ms. It takes one; more when it has to be replaced. */
 const READY_MS = 1000;
 /** From look to look for the end of a PostgreSQL that was stopped, ms: the watchdog is counting. */
@@ -29,6 +35,8 @@ export class Fence {
   readonly #watchdog: Watchdog;
   readonly #self: SelfFence;
   #turningOff = false;
+  /** The proof that the deadline rests on; null: none does. */
+  #proof: Proof | null = null;
 
   constructor(options: FenceOptions) {
     this.#options = options;
@@ -54,18 +62,34 @@ export class Fence {
    * Leadership was proven until `proven`, monotonic ms. `ttlMs` as in {@link arm}.
    */
   extend(proven: number, ttlMs: number): void {
-    const resetAt = this.#watchdog.proven(proven);
-    this.arm(resetAt === null ? proven : Math.min(proven, stopBefore(resetAt)), ttlMs);
+    const proof = { until: proven, ttlMs };
+    this.#proof = proof;
+    this.#armBy(proof, this.#watchdog.proven(proven));
+    // With a longer ttl the next proof may come after the watchdog's former timeout.
+    void this.#watchdog.changed()?.then((resetAt) => {
+      const inTime = this.#options.clock.now() < (this.#self.deadline ?? 0);
+      if (this.#proof === proof && inTime) this.#armBy(proof, resetAt);
+    });
   }
 
   /** Sets or moves the deadline, monotonic ms. `ttlMs` decides how early a fast stop is worth beginning. */
   arm(deadline: number, ttlMs: number): void {
+    // The leader key moves to a shorter lease, and no proof may follow: the watchdog must not outlast that either.
+    const shortened = deadline < (this.#proof?.until ?? 0);
+    this.#proof = null;
+    if (shortened && this.watchdog.state === 'active') this.extend(deadline, ttlMs);
+    else this.#armBy({ until: deadline, ttlMs }, null);
+  }
+
+  #armBy({ until, ttlMs }: Proof, resetAt: number | null): void {
+    const deadline = resetAt === null ? until : Math.min(until, stopBefore(resetAt));
     this.#guard.arm(deadline);
     this.#self.arm(deadline, ttlMs);
   }
 
   /** Only when the caller has proof that PostgreSQL is stopped or in recovery, or in pause. */
   disarm(): void {
+    this.#proof = null;
     this.#self.disarm();
     this.#guard.disarm();
     this.#watchdog.release();

@@ -41,6 +41,8 @@ export class WatchdogKeeper implements Watchdog {
   #seconds = 0;
   /** Monotonic ms. */
   #resetAt: number | null = null;
+  /** Until when leadership was last proven, monotonic ms. */
+  #deadline = 0;
   /** Opening it, or changing its timeout. */
   #changing: Promise<void> | null = null;
   /** Let go while it was being opened. */
@@ -56,11 +58,16 @@ export class WatchdogKeeper implements Watchdog {
   }
 
   proven(deadline: number): number | null {
+    this.#deadline = deadline;
     this.#unwanted = false;
     this.#starve();
     if (this.#changing === null) this.#prepare();
     if (this.#device !== null) this.#keepAlive(this.#device, deadline);
     return this.#resetAt;
+  }
+
+  changed(): Promise<number | null> | null {
+    return this.#changing?.then(() => this.#resetAt) ?? null;
   }
 
   async ready(): Promise<void> {
@@ -134,10 +141,13 @@ export class WatchdogKeeper implements Watchdog {
 
   /** Opens it, or gives it the timeout of a new ttl. */
   #prepare(): void {
-    const { policy, ttlMs } = this.#options;
+    const { clock, policy, ttlMs } = this.#options;
     const seconds = watchdogSeconds(ttlMs(), policy);
     const device = this.#device;
     if (device !== null && seconds === this.#seconds) return;
+    // The leader key may still be on the lease of the former ttl.
+    const longer = device !== null && seconds > this.#seconds;
+    if (longer && keepsTooLong(clock.now(), seconds * 1000, this.#deadline)) return;
     const why = this.#why();
     if (why !== null) {
       if (this.#failedLately() === null) this.#fail(why);
@@ -180,8 +190,7 @@ export class WatchdogKeeper implements Watchdog {
 
   async #retime(device: WatchdogDevice, seconds: number): Promise<void> {
     const { clock, device: name, log } = this.#options;
-    // What was heard under the former timeout says nothing of the new one.
-    const heardAt = (this.#resetAt ?? clock.now()) - device.timeoutMs;
+    const [askedAt, formerMs] = [clock.now(), device.timeoutMs];
     try {
       await device.retime(seconds);
       const unfit = watchdogUnfit(device.timeoutMs, this.#options.ttlMs());
@@ -191,7 +200,9 @@ export class WatchdogKeeper implements Watchdog {
       throw error;
     }
     this.#seconds = seconds;
-    if (this.#device === device) this.#resetAt = heardAt + device.timeoutMs;
+    // Linux takes a new timeout for a keep-alive; not one that the driver refuses.
+    if (this.#device === device && device.timeoutMs !== formerMs)
+      this.#resetAt = askedAt + device.timeoutMs;
     log('info', `the watchdog ${name} has a timeout of ${device.timeoutMs} ms now`);
   }
 

@@ -13,6 +13,12 @@ export interface Watchdog {
   proven(deadline: number): number | null;
 
   /**
+   * While it is being activated or given another timeout: when it resets the machine afterwards, as of {@link proven}.
+   * Null: nothing is changing. Never rejects.
+   */
+  changed(): Promise<number | null> | null;
+
+  /**
    * Active, or not wanted; `automatic` goes on without. Awaited before PostgreSQL becomes a primary.
    * @throws WatchdogError it is required and cannot be activated
    */
@@ -35,6 +41,7 @@ export class WatchdogError extends Error {
 /** `watchdog.mode: off` */
 export const noWatchdog: Watchdog = {
   proven: () => null,
+  changed: () => null,
   ready: async () => undefined,
   release: () => undefined,
   facts: () => ({ state: 'off', failure: null }),

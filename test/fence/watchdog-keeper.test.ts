@@ -155,6 +155,16 @@ describe('the watchdog', () => {
     expect(told).toEqual(['1']);
   });
 
+  it('gets no longer timeout while the leader key is on the lease of the former ttl', async () => {
+    const one = await active();
+    ttlMs = 60_000;
+    one.proven(clock.now() + 29_950);
+    await one.ready();
+    expect(told).toEqual(['1']);
+    proven(one);
+    expect(await one.changed()).toBe(clock.now() + 55_000);
+  });
+
   it.each([
     ['does not exist', () => (obstacle = 'ENOENT: no such file'), 'ENOENT'],
     ['fails', () => (broken = true), 'EIO'],

@@ -209,7 +209,7 @@ export class Checks implements Witness {
     if (node.frozen || now - node.thawedAt < THAW_MS) return false;
     const daemonActs = daemon?.process.runs === true && now - daemon.process.resumedAt >= RESUME_MS;
     const guardActs = guard?.runs === true && now - guard.resumedAt >= GUARD_MS;
-    if (!daemonActs && !guardActs) return false;
+    if (!daemonActs && !guardActs && node.watchdog === null) return false;
     if (paused) return false;
     // A primary found running, and no guard that knew of its lease, gets its time to be proven (S8).
     if (now < Math.max(node.adoptedUntil, this.#unheardUntil.get(node.name) ?? 0)) return false;
@@ -260,6 +260,8 @@ export class Checks implements Witness {
   }
 
   acknowledged(machine: Machine, record: WalRecord): void {
+    // No client has an account there yet.
+    if (machine.disk.marker?.kind === 'bootstrap') return;
     const writer = this.#writers.get(record.timeline);
     if (writer === undefined) this.#writers.set(record.timeline, machine.name);
     else if (writer !== machine.name && !this.#unkept.has(record.timeline))
@@ -279,6 +281,7 @@ export class Checks implements Witness {
   opened(machine: Machine, how: string): void {
     this.#attempt(machine.name);
     this.note(machine.name, `takes writes: ${how}`);
+    if (machine.disk.ofAnotherCluster) this.violate('other cluster', `${machine.name} serves it`);
     const node = this.#nodes.find(({ name }) => name === machine.name);
     // Started without its daemon, perhaps beside the leader of that timeline.
     if (node?.daemon === null) this.#unkept.add(machine.disk.wal.timeline);
@@ -308,6 +311,7 @@ export class Checks implements Witness {
   discarding(machine: Machine, wal: Wal, why: string, _from: Machine | null): void {
     this.#attempt(machine.name);
     this.note(machine.name, `gives up its data directory (${why})`);
+    if (machine.disk.ofAnotherCluster) this.violate('other cluster', `${machine.name} destroys it`);
     this.losses.discarding(machine, wal, why);
     this.promises.discarding(machine, why);
   }

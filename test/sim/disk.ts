@@ -42,6 +42,10 @@ export class Disk {
   roomSince = Number.NEGATIVE_INFINITY;
   kind: 'empty' | 'cluster' = 'empty';
   systemIdentifier = '';
+  /** Only the simulator knows; the agent has the system identifier. */
+  ofAnotherCluster = false;
+  /** It was moved away, and only its server still has it: called when that ends. */
+  unlinked: (() => void) | null = null;
   wal = new Wal();
   histories = new Map<number, History>();
   control: ControlData = freshControl();
@@ -88,6 +92,7 @@ export class Disk {
     this.conf = '';
     this.kind = 'empty';
     this.systemIdentifier = '';
+    this.ofAnotherCluster = false;
     this.wal = new Wal();
     this.histories = new Map();
     this.control = freshControl();

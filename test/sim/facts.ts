@@ -39,12 +39,13 @@ export function factsOf(
     interrupted: marker?.kind ?? null,
     incarnation: disk.incarnation,
     walEnd: walEnd(machine, ask.searchWalEnd),
+    ...(server.replication.pausedAt !== null && { replayNeeds: { max_connections: 200 } }),
     ...(server.doorShut && server.serves && { doorShut: true }),
   };
 }
 
 function directoryOf({ disk }: Machine): DataDirectory {
-  if (disk.kind === 'empty') return { kind: 'empty' };
+  if (disk.kind === 'empty' || disk.unlinked !== null) return { kind: 'empty' };
   // A copy that has begun in place is no cluster yet, and no longer empty.
   if (disk.broken === 'clone') return { kind: 'foreign', why: 'not empty and without PG_VERSION' };
   return { kind: 'cluster', majorVersion: 15 };
@@ -57,7 +58,7 @@ function readiness({ server }: Machine): PostgresFacts['ready'] {
 }
 
 function controlOf({ disk, server }: Machine): Known<ControlFile> {
-  if (disk.kind === 'empty' || disk.broken === 'clone')
+  if (disk.kind === 'empty' || disk.unlinked !== null || disk.broken === 'clone')
     return { known: false, why: 'there is no data directory' };
   const { control } = disk;
   const state = server.state === 'standby' ? 'in archive recovery' : control.state;
@@ -95,9 +96,9 @@ function sqlOf(machine: Machine): Known<SqlFacts> {
       timeline,
       currentLsn: inRecovery ? null : end,
       receiveLsn: inRecovery ? replication.received : null,
-      replayLsn: inRecovery ? end : null,
+      replayLsn: inRecovery ? (replication.pausedAt ?? end) : null,
       replayTimestamp: null,
-      replayPaused: false,
+      replayPaused: replication.pausedAt !== null,
       walReceiver: receiverOf(machine),
       walSenders: inRecovery ? [] : server.followers().map(senderOf),
       follows: inRecovery && disk.upstream !== null,

@@ -59,6 +59,16 @@ export type FaultKind =
   | 'promoted by hand'
   | 'key deleted'
   | 'waits cancelled'
+  | 'directory lost'
+  | 'other cluster'
+  | 'bootstrap breaks'
+  | 'source falls'
+  | 'promotion hindered'
+  | 'watchdog fails'
+  | 'watchdog alone'
+  | 'setting raised'
+  | 'hangs unheard'
+  | 'promisers restart'
   | 'changeover'
   | 'tags changed';
 
@@ -118,11 +128,15 @@ export const KINDS: readonly Weighted[] = [
   { kind: 'ttl', weight: 2, lasts: [0.5, 2] },
 ];
 
-/**
- * Drawn by a stream of their own, so that what else happens stays as it was; each with its share of the schedules
- * in asynchronous mode, and in a synchronous one.
- */
-export const SELDOM: readonly (Weighted & { readonly share: readonly [number, number] })[] = [
+interface Seldom extends Weighted {
+  /** Of the schedules in asynchronous mode, and in a synchronous one. */
+  readonly share: readonly [number, number];
+  /** Only of those in this mode. */
+  readonly mode?: 'failsafe' | 'watchdog';
+}
+
+/** Drawn by a stream of their own, so that what else happens stays as it was. */
+export const SELDOM: readonly Seldom[] = [
   { kind: 'synchronous mode', weight: 5, lasts: [0.3, 4], share: [0.008, 0.4] },
   { kind: 'store wiped', weight: 5, lasts: [1, 4], share: [0.01, 0.1] },
   { kind: 'key deleted', weight: 5, lasts: [0, 0], share: [0.03, 0.3] },
@@ -134,6 +148,16 @@ export const SELDOM: readonly (Weighted & { readonly share: readonly [number, nu
   { kind: 'started by hand', weight: 5, lasts: [0.5, 3], share: [0.05, 0.05] },
   { kind: 'watch compacted', weight: 5, lasts: [0.5, 3], share: [0.05, 0.05] },
   { kind: 'stale reads', weight: 5, lasts: [0.5, 3], share: [0.05, 0.05] },
+  { kind: 'directory lost', weight: 5, lasts: [0.5, 1], share: [0.01, 0] },
+  { kind: 'other cluster', weight: 5, lasts: [0.5, 2], share: [0.01, 0] },
+  { kind: 'bootstrap breaks', weight: 5, lasts: [0.5, 1], share: [0.02, 0.02] },
+  { kind: 'source falls', weight: 5, lasts: [1, 4], share: [0.01, 0.03] },
+  { kind: 'promotion hindered', weight: 5, lasts: [2, 4], share: [0.01, 0.03] },
+  { kind: 'setting raised', weight: 5, lasts: [0, 0], share: [0.01, 0.03] },
+  { kind: 'hangs unheard', weight: 5, lasts: [1, 3], share: [0.01, 0.01] },
+  { kind: 'watchdog fails', weight: 5, lasts: [0.2, 2], share: [0.4, 0.4], mode: 'watchdog' },
+  { kind: 'watchdog alone', weight: 5, lasts: [0.2, 2], share: [0.4, 0.4], mode: 'watchdog' },
+  { kind: 'promisers restart', weight: 5, lasts: [2, 4], share: [0.2, 0.2], mode: 'failsafe' },
 ];
 
 /** Only where members have tags. */
@@ -141,6 +165,9 @@ export const TAGS: Weighted = { kind: 'tags changed', weight: 5, lasts: [0, 0] }
 
 /** The store may not know the cluster afterwards. */
 export const EMPTYING: readonly FaultKind[] = ['store wiped', 'store restored', 'store replaced'];
+
+/** A member is without its data afterwards. */
+export const LOSING: readonly FaultKind[] = ['disk lost', 'directory lost', 'other cluster'];
 
 /** A member runs Patroni for a while. */
 const CHANGEOVER: Weighted = { kind: 'changeover', weight: 15, lasts: [3, 12] };

@@ -1,4 +1,5 @@
-/** What faults have to do with, and links that are cut. */
+/** What faults have to do with: requests to a daemon, and links that are cut. */
+import type { Ask } from '../../src/requests.ts';
 import type { Hangs } from './hangs.ts';
 import type { Node } from './node.ts';
 import type { Backups } from './restores.ts';
@@ -30,6 +31,14 @@ export interface FaultTarget {
 }
 
 export type Undo = () => void;
+
+/** Over the REST API; whoever asked waits as long as the fault lasts. */
+export function ask({ daemon }: Node, request: Ask): Undo {
+  const patience = new AbortController();
+  const { signal } = patience;
+  daemon?.process.deliver(() => void daemon.runtime.requests.submit(request, signal));
+  return () => daemon?.process.deliver(() => patience.abort());
+}
 
 export function both(one: string, other: string): [string, string][] {
   return [

@@ -1,6 +1,19 @@
 /** Carries the faults of a schedule out, and undoes them. */
-import type { Ask } from '../../src/requests.ts';
-import { both, cut, type FaultTarget, type Undo } from './fault-target.ts';
+import {
+  breakBootstrap,
+  fellSource,
+  loseDirectory,
+  loseDisk,
+  mountAnother,
+} from './directories.ts';
+import { ask, both, cut, type FaultTarget, type Undo } from './fault-target.ts';
+import {
+  failWatchdog,
+  hangUnheard,
+  hinderPromotion,
+  leaveToWatchdog,
+  raiseSetting,
+} from './hindrances.ts';
 import type { Node } from './node.ts';
 import {
   cancelWaits,
@@ -14,7 +27,7 @@ import { revokeLeases } from './revoked.ts';
 import type { Fault } from './schedule.ts';
 import { compactUnderWatch, staleReads } from './store-lags.ts';
 import { promoteByHand } from './strays.ts';
-import { deleteAtElection, fallInTurn, pauseAt, starve } from './traps.ts';
+import { deleteAtElection, fallInTurn, pauseAt, restartPromisers, starve } from './traps.ts';
 import { STORE } from './world.ts';
 
 /** Seconds. */
@@ -111,16 +124,17 @@ const APPLY: Readonly<Record<Fault['kind'], Apply>> = {
     node.crash();
     return () => node.boot();
   },
-  'disk lost': (target, node) => {
-    node.crash();
-    const others = target.nodes.filter((other) => other !== node);
-    // With the last copy the cluster is gone, and an operator has to bring it back from his backup.
-    if (others.some(({ disk }) => disk.kind === 'cluster' && disk.broken === null)) {
-      target.diskLost(node);
-      node.disk.replace();
-    }
-    return () => node.boot();
-  },
+  'disk lost': loseDisk,
+  'directory lost': loseDirectory,
+  'other cluster': mountAnother,
+  'bootstrap breaks': breakBootstrap,
+  'source falls': fellSource,
+  'promotion hindered': hinderPromotion,
+  'watchdog fails': failWatchdog,
+  'watchdog alone': leaveToWatchdog,
+  'setting raised': raiseSetting,
+  'hangs unheard': hangUnheard,
+  'promisers restart': restartPromisers,
   'cut from store': (target, { name }) => cut(target, [[STORE, name]]),
   'cut to store': (target, { name }) => cut(target, [[name, STORE]]),
   'cut off store': (target, { name }) => cut(target, both(name, STORE)),
@@ -261,14 +275,6 @@ const APPLY: Readonly<Record<Fault['kind'], Apply>> = {
 /** By the clock of that node's daemons. */
 function isoIn({ daemon }: Node, ms: number): string {
   return new Date((daemon?.clock.wall().getTime() ?? 0) + ms).toISOString();
-}
-
-/** Over the REST API; whoever asked waits as long as the fault lasts. */
-export function ask({ daemon }: Node, request: Ask): Undo {
-  const patience = new AbortController();
-  const { signal } = patience;
-  daemon?.process.deliver(() => void daemon.runtime.requests.submit(request, signal));
-  return () => daemon?.process.deliver(() => patience.abort());
 }
 
 function isolate(target: FaultTarget, { name }: Node): Undo {

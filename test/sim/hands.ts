@@ -148,6 +148,7 @@ export class SimPostgres implements Postgres {
     const { server, disk } = this.#machine;
     const deadline = this.#clock.now() + timeoutMs;
     if (server.alive) throw new PostgresError('PostgreSQL already runs');
+    if (disk.kind === 'empty') throw new PostgresError('there is no data directory');
     progress('ending processes without a postmaster');
     await this.killOrphans(LEFTOVERS_MS);
     await this.#clock.wait(this.#chance.between(2, 20));

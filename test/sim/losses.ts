@@ -127,7 +127,7 @@ export class Losses {
     return new Map(
       this.#nodes.map((node) => [
         node.name,
-        neverLeads(node) ? Number.NEGATIVE_INFINITY : node.disk.wal.end,
+        neverLeads(node) || node.watchdog?.bars ? Number.NEGATIVE_INFINITY : node.disk.wal.end,
       ]),
     );
   }

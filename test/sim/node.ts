@@ -3,6 +3,7 @@
 import type { Clock } from '../../src/clock.ts';
 import type { Config } from '../../src/config/index.ts';
 import { noGuard } from '../../src/fence/guard.ts';
+import { noWatchdog } from '../../src/fence/watchdog.ts';
 import type { Exit } from '../../src/loop.ts';
 import type { Policy } from '../../src/policy.ts';
 import { Runtime } from '../../src/runtime.ts';
@@ -14,10 +15,12 @@ import { SimJournal } from './journal.ts';
 import { Patroni } from './patroni/patroni.ts';
 import { type Answering, type Api, SimPeers } from './peers.ts';
 import { SimPolicy } from './policy.ts';
+import { PrePromote } from './pre-promote.ts';
 import { DaemonProcess, SimClock } from './process.ts';
 import { Server } from './server.ts';
 import { StoreClient } from './store-client.ts';
 import type { MemberTags } from './tags.ts';
+import { SimWatchdog } from './watchdog.ts';
 import { WatchedStore } from './watched-store.ts';
 import type { Machine, World } from './world.ts';
 
@@ -31,6 +34,8 @@ const QUEUED = -2;
 const QUEUED_MS = [1, 3, 6];
 /** Before the supervisor starts a daemon that ended again, ms. */
 const SUPERVISOR_MS = 1000;
+/** From a reset by the watchdog to the next daemon, ms. */
+const REBOOT_MS = 5000;
 
 export interface NodeOptions {
   readonly config: Config;
@@ -38,6 +43,7 @@ export interface NodeOptions {
   readonly clockRate: number;
   readonly narrow: boolean;
   readonly unguarded?: boolean;
+  readonly watchdog?: boolean;
 }
 
 interface Daemon extends Api {
@@ -63,6 +69,8 @@ export class Node implements Machine {
   /** When a suspend of the machine last ended, also by a crash (test-595463). */
   thawedAt = Number.NEGATIVE_INFINITY;
   guard: GuardProcess | null = null;
+  readonly watchdog: SimWatchdog | null;
+  readonly prePromote = new PrePromote();
   /** Until when a primary that was found running without an armed guard may be proven (S8); not found yet: for ever. */
   adoptedUntil = Number.NEGATIVE_INFINITY;
   /** Daemons that did not end by themselves. */
@@ -93,6 +101,9 @@ export class Node implements Machine {
     this.#config = options.config;
     this.narrow = options.narrow;
     this.server = new Server(world, () => this);
+    this.watchdog = options.watchdog
+      ? new SimWatchdog(world.scheduler, this, () => this.#reset())
+      : null;
   }
 
   /** This machine's monotonic clock, as its daemons read it, ms. */
@@ -235,6 +246,12 @@ export class Node implements Machine {
     this.startDaemon();
   }
 
+  #reset(): void {
+    this.#world.witness.note(this.name, 'the watchdog resets the machine');
+    this.crash();
+    this.#world.scheduler.after(REBOOT_MS, () => this.boot());
+  }
+
   #adopt({ policy }: Daemon): void {
     const { server, guard } = this;
     const { now } = this.#world.scheduler;
@@ -331,6 +348,8 @@ export class Node implements Machine {
       onShot: (why) => told(why),
     });
     const postgres = new SimPostgres(world, this, process, clock, policy.server);
+    const ttlMs = (): number => policy.settings.ttlMs;
+    const onChange = (why: string): void => runtime.hint(why);
     const runtime = new Runtime({
       identity: {
         scope: SCOPE,
@@ -353,6 +372,8 @@ export class Node implements Machine {
       }),
       policy,
       guard: this.#options.unguarded ? noGuard : guard,
+      watchdog: this.watchdog?.keeper({ clock, ttlMs, log: say, onChange }) ?? noWatchdog,
+      scripts: this.prePromote.scripts(world.scheduler, clock),
       say,
     });
     told = (why) => runtime.guardShot(why);

@@ -30,6 +30,11 @@ const BY_HAND: ReadonlySet<FaultKind> = new Set<FaultKind>([
   'store wiped',
 ]);
 
+/** It gives that up a ttl after the key of a silent source has gone. */
+function copies({ disk }: Node): boolean {
+  return disk.marker?.kind === 'clone';
+}
+
 export class Outages {
   readonly #options: Watched;
   #since = 0;
@@ -64,7 +69,8 @@ export class Outages {
     // With a new leader of the store every lease begins anew.
     // And who is back for less than a look has had the time to renew its own (v1-1-18319).
     const links = nodes.map(({ name }) => world.network.changedAt(name, STORE));
-    const present = `${world.store.raftTerm} ${truth.leader} ${states.join()} ${links.join()}`;
+    const copying = nodes.map(copies);
+    const present = `${world.store.raftTerm} ${truth.leader} ${states.join()} ${links.join()} ${copying.join()}`;
     if (!steady || present !== this.#before) this.#since = now;
     this.#before = present;
     // A request that was lost before all was well is waited for.
@@ -82,7 +88,7 @@ export class Outages {
     );
     if (
       heir !== undefined &&
-      this.#lacksHandover(heir) &&
+      (this.#lacksHandover(heir) || copies(heir)) &&
       now - this.#since <= allowedMs + this.#ttlMs
     )
       return;
@@ -111,16 +117,18 @@ export class Outages {
   }
 
   /** Whoever answers and has more is waited for, though it may be cut off from the store (out2-223). */
-  #mayLead({ name, disk, promotedByHand }: Node, least: number): boolean {
+  #mayLead({ name, disk, promotedByHand, watchdog, prePromote }: Node, least: number): boolean {
     // It may be left to an operator.
     if (promotedByHand !== null) return false;
+    if (watchdog?.bars === true) return false;
     const { world, nodes } = this.#options;
     const { end, timeline } = disk.wal;
     // The newer timeline counts for more (b1-1141).
     const isAhead = ({ disk: { wal } }: Node): boolean =>
       wal.timeline === timeline ? wal.end > end : wal.timeline > timeline;
     // Whoever could not be promoted leaves it to others for a while (t1-0-619), also with a short ttl (test-1006857).
-    if (world.scheduler.now - disk.roomSince <= UNPROMOTED_MS) return false;
+    if (world.scheduler.now - Math.max(disk.roomSince, prePromote.endsAt) <= UNPROMOTED_MS)
+      return false;
     const first = nodes.every(
       (other) => !other.up || !world.network.connected(name, other.name) || !isAhead(other),
     );
@@ -150,6 +158,7 @@ export class Outages {
     const { world, nodes } = this.#options;
     const { name, server, disk, daemon } = node;
     if (!node.up || !world.network.connected(name, STORE)) return 'gone';
+    if (world.scheduler.now < node.prePromote.endsAt) return 'changes';
     const runs = !node.frozen && daemon?.process.runs === true;
     // A stop that hangs has its own time (t4-0-10133).
     const works =

@@ -37,6 +37,8 @@ export async function promote(
     server.whenItHears(() => {
       server.replication.advance();
       taken = claim !== null && disk.histories.has(claim);
+      // "recovery aborted because of insufficient parameter settings"
+      if (!taken && server.replication.pausedAt !== null) server.kill();
       if (!taken) server.promote();
     });
     // What was asked lies in the socket: it is done when the server goes on, whoever has given up.

@@ -22,6 +22,8 @@ export class Replication {
   lagMs = 0;
   /** Position received since the start; null before the first try to connect. */
   received: number | null = null;
+  /** Where replay waits for a setting that only a start can raise, bytes; WAL is still received. */
+  pausedAt: number | null = null;
   #advancing = false;
   #cancelTry: () => void = () => undefined;
 
@@ -86,6 +88,7 @@ export class Replication {
   }
 
   end(): void {
+    this.pausedAt = null;
     if (this.source !== null) this.#lose(this.source);
   }
 

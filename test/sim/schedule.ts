@@ -7,6 +7,7 @@ import {
   EMPTYING,
   type FaultKind,
   KINDS,
+  LOSING,
   MIXED,
   SELDOM,
   TAGS,
@@ -52,6 +53,8 @@ export interface Modes {
   readonly switched?: boolean;
   /** Members have tags, which change while they run. */
   readonly tagged?: boolean;
+  /** Every machine has a hardware watchdog, and watchdog.mode is required. */
+  readonly watchdog?: boolean;
 }
 
 export interface Schedule {
@@ -84,9 +87,16 @@ const SYNCHRONOUS = 0.04;
 const UNGUARDED = 0.03;
 const KEEPS_DATA = 0.3;
 const TAGGED = 0.1;
+const WATCHDOG = 0.02;
 const MIXED_SHARE = 0.02;
 /** What the simulated Patroni has not. */
-const PLAIN = { failsafe: false, synchronous: 'off', tagged: false, unguarded: false } as const;
+const PLAIN = {
+  failsafe: false,
+  synchronous: 'off',
+  tagged: false,
+  unguarded: false,
+  watchdog: false,
+} as const;
 
 /** When the cluster has surely been set up, virtual ms. */
 const SETTLED_MS = 15_000;
@@ -107,7 +117,8 @@ function drawModes(seed: string): Modes {
   const unguarded = chance.chance(UNGUARDED);
   const keepsData = chance.chance(KEEPS_DATA);
   const tagged = chance.chance(TAGGED);
-  return { failsafe, synchronous, strict, standbys, unguarded, keepsData, tagged };
+  const watchdog = chance.chance(WATCHDOG);
+  return { failsafe, synchronous, strict, standbys, unguarded, keepsData, tagged, watchdog };
 }
 
 /** Only the given kinds, if any are given, and modes: for variants that need a certain weather. */
@@ -161,7 +172,7 @@ export function generate(
     // Who is too far behind never leads while the leader's disk is lost, or the leader itself must not lead again: that
     // is what was asked for (n5-1-2611).
     maximumLag:
-      chance.chance(0.2) && !happens('disk lost') && !barsAnybody({}, faults) ? 4096 : 1_048_576,
+      chance.chance(0.2) && !LOSING.some(happens) && !barsAnybody({}, faults) ? 4096 : 1_048_576,
     usePgRewind: chance.chance(0.8),
     narrow: names.filter(() => chance.chance(0.15)),
     modes: all,
@@ -174,14 +185,15 @@ export function generate(
 
 function drawSeldom(
   seed: string,
-  { synchronous }: Modes,
+  modes: Modes,
   names: readonly string[],
   ttlMs: number,
   spread: number,
 ): readonly Fault[] {
   const chance = new Random(`seldom ${seed}`);
   return SELDOM.flatMap((one) => {
-    const happens = chance.chance(one.share[synchronous === 'off' ? 0 : 1]);
+    if (one.mode !== undefined && modes[one.mode] !== true) return [];
+    const happens = chance.chance(one.share[modes.synchronous === 'off' ? 0 : 1]);
     const times = happens ? chance.whole(1, 3) : 0;
     return Array.from({ length: times }, () => fault(chance, one, names, ttlMs, spread));
   });
@@ -208,7 +220,7 @@ function fault(
   const who = chance.chance(0.5) ? 'leader' : chance.chance(0.3) ? 'standby' : chance.pick(names);
   return {
     kind,
-    at: Math.round(SETTLED_MS + chance.next() * spread),
+    at: kind === 'bootstrap breaks' ? 0 : Math.round(SETTLED_MS + chance.next() * spread),
     forMs: Math.round(chance.between(lasts[0], lasts[1]) * ttlMs),
     who,
     other: chance.pick(names),
@@ -217,7 +229,7 @@ function fault(
 }
 
 function keepingDisk(fault: Fault): Fault {
-  return fault.kind === 'disk lost' ? { ...fault, kind: 'node crash' } : fault;
+  return LOSING.includes(fault.kind) ? { ...fault, kind: 'node crash' } : fault;
 }
 
 function weighted<T extends { readonly weight: number }>(chance: Random, list: readonly T[]): T {

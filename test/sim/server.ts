@@ -278,13 +278,10 @@ export class Server {
   killPostmaster(orphans: number): void {
     if (!this.alive) return;
     // A stop ends the clients first: while it waits for walsenders, nobody is left who could write.
-    const hadClients =
-      this.state === 'primary' &&
-      !this.hung &&
-      this.#world.scheduler.now < this.#clientsUntil &&
-      !this.shutDown;
+    const { now } = this.#world.scheduler;
+    const hadClients = this.serves && !this.hung && now < this.#clientsUntil && !this.shutDown;
     this.#end('the postmaster was killed');
-    if (!hadClients || orphans === 0) return;
+    if (!hadClients || orphans === 0 || this.#machine().disk.kind === 'empty') return;
     this.orphans = orphans;
     this.#orphansWrite();
   }
@@ -368,6 +365,7 @@ export class Server {
     this.hung = false;
     this.#backlog.clear();
     this.#world.witness.note(this.#machine().name, `PostgreSQL ${why}`);
+    this.#machine().disk.unlinked?.();
     if (tell) this.#onEnd(why);
   }
 

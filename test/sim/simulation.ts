@@ -5,8 +5,8 @@ import { Checks, type Line, type Violation } from './checks.ts';
 import { Clients } from './clients.ts';
 import { configOf } from './config.ts';
 import type { FaultKind } from './fault-kinds.ts';
-import type { FaultTarget } from './fault-target.ts';
-import { ask, inflict } from './faults.ts';
+import { ask, type FaultTarget } from './fault-target.ts';
+import { inflict } from './faults.ts';
 import { Hangs } from './hangs.ts';
 import { EmptyWorld } from './making.ts';
 import { Node } from './node.ts';
@@ -103,6 +103,7 @@ export class Simulation {
           clockRate: 1 + random(`clock ${name}`).between(-0.0005, 0.0005),
           narrow: schedule.narrow.includes(name),
           unguarded: schedule.modes.unguarded === true,
+          watchdog: schedule.modes.watchdog === true,
         }),
       );
     }

@@ -5,6 +5,7 @@ import type { MemoryStore } from '../store/memory.ts';
 import { NAMESPACE, SCOPE } from './node.ts';
 import { Requests } from './requests.ts';
 import type { Scheduler } from './scheduler.ts';
+import { Tenures } from './tenures.ts';
 import type { WalRecord } from './wal.ts';
 import type { World } from './world.ts';
 
@@ -52,8 +53,7 @@ export class StoreTruth {
   readonly #world: World;
   /** Leases that ever backed the leader key of each node, newest last. */
   readonly #leases = new Map<string, string[]>();
-  /** When leases would have ended of a store that is no more: who led there relies on that. */
-  readonly #formerLeases = new Map<string, number>();
+  readonly #tenures: Tenures;
   /** `/failsafe` of each store before: whoever goes on without a store goes by the list that it last saw (test-1063370). */
   readonly formerFailsafes: (readonly string[])[] = [];
   #initialized = false;
@@ -105,6 +105,7 @@ export class StoreTruth {
     this.#world = world;
     this.#store = world.store;
     this.#scheduler = world.scheduler;
+    this.#tenures = new Tenures(world.store);
     this.#store.watch({
       prefix: this.keys.prefix,
       onChange: (changes) => {
@@ -152,10 +153,6 @@ export class StoreTruth {
     this.replaced = true;
     this.addressed = null;
     this.deleting(this.#store.now().kvs.map(({ key }) => key));
-    for (const id of [...this.#leases.values()].flat()) {
-      const end = this.#store.leaseEnd(id);
-      if (end !== null) this.#formerLeases.set(id, end);
-    }
     this.formerFailsafes.push(this.failsafe);
     const { leader, since, vacancy, named, chosen } = this;
     this.#leaderKey(null);
@@ -177,10 +174,8 @@ export class StoreTruth {
   /** Its holder relies on it for as long as it would have lived. */
   revoking(leaseId: string): void {
     const end = this.#store.leaseEnd(leaseId);
-    if (end !== null) {
-      this.#formerLeases.set(leaseId, end);
-      this.#revoked.set(leaseId, { at: this.#scheduler.now, until: end });
-    }
+    if (end !== null) this.#revoked.set(leaseId, { at: this.#scheduler.now, until: end });
+    this.#tenures.revoking(leaseId);
     this.#store.revoke(leaseId);
   }
 
@@ -206,12 +201,9 @@ export class StoreTruth {
     return (this.#offeredAt.get(name) ?? at) > at;
   }
 
-  /** A lease under which this node led still lives. */
+  /** The time that the leader key has given this node is not over. */
   leased(name: string): boolean {
-    const { now } = this.#scheduler;
-    const lives = (id: string): boolean =>
-      (this.#store.leaseEnd(id) ?? 0) > now || (this.#formerLeases.get(id) ?? 0) > now;
-    return this.#leases.get(name)?.some(lives) === true;
+    return this.#tenures.until(name) > this.#scheduler.now;
   }
 
   /** Whom `/failsafe` names; empty: nobody. A leader that is cut off goes by the list that it last saw. */
@@ -266,6 +258,7 @@ export class StoreTruth {
     this.#leaderRevision = modRevision;
     const leases = this.#leases.get(value) ?? [];
     if (lease != null && !leases.includes(lease)) this.#leases.set(value, [...leases, lease]);
+    if (lease != null) this.#tenures.held(value, lease);
     if (this.leader !== value) {
       this.since = now;
       this.named = this.vacancy?.candidate === value ? value : null;
@@ -295,6 +288,8 @@ export class StoreTruth {
     // In a pause it names itself: the others wait for it as long as it lives (m-4-1237).
     if (end !== null && candidate === by) end.unshared = false;
     const released = fields.leader === by;
+    if (released) this.#tenures.released(by);
+    else this.#tenures.lost();
     this.vacancy = { at: this.#scheduler.now, by, floor, end, candidate, released };
     if (floor?.record) this.handedOver = { by, end: floor.record };
     this.#world.witness.note(
@@ -304,13 +299,16 @@ export class StoreTruth {
   }
 
   #endOf(name: string): { record: WalRecord; unshared: boolean } | null {
-    const { disk, server } = this.#world.machine(name) ?? {};
+    const { disk, server, watchdog } = this.#world.machine(name) ?? {};
     const record = disk?.wal.head ?? null;
     if (record === null || disk?.control.state !== 'shut down') return null;
     // A start that came to nothing since is no hand-over any more, but a crash (fin-784).
     if (server?.shutDown !== true) return null;
     // Nor is it one when the disk hangs since: nobody can say where it ended, or how long that lasts (x-259).
     if (disk.hangs !== null) return null;
+    // Nor where it has failed, and the operator's settings forbid it to serve again.
+    const hung = this.#scheduler.now - server.wentOnAt < HANDOVER_MS;
+    if (watchdog?.bars || (hung && 'primary_start_timeout' in this.config)) return null;
     const others = this.#world.machines.filter((one) => one.name !== name);
     for (const { server } of others) server.replication.advance();
     const holders = others.filter((other) => other.disk.wal.holds(record));

@@ -41,12 +41,17 @@ export async function initialise(
   disk.kind = 'cluster';
   disk.systemIdentifier = String(7_000_000_000_000_000_000n + BigInt(chance.whole(1, 1_000_000)));
   disk.wal = new Wal();
-  disk.wal.append(1, CHECKPOINT_RECORD, null, world.scheduler.now);
-  disk.control = { ...disk.control, state: 'shut down', timeline: 1, checkpointLsn: disk.wal.end };
+  const { start } = disk.wal.append(1, CHECKPOINT_RECORD, null, world.scheduler.now);
+  disk.control = { ...disk.control, state: 'shut down', timeline: 1, checkpointLsn: start };
   disk.incarnation = `i${chance.whole(1, 1e9)}`;
   server.start('primary', 0);
   while (server.state === 'starting') await clock.wait(20);
-  if (!server.serves) throw new PostgresError('bootstrap: PostgreSQL ended');
+  if (!server.serves) {
+    server.kill();
+    disk.empty();
+    disk.marker = null;
+    throw new PostgresError('bootstrap: PostgreSQL ended');
+  }
   disk.marker = null;
   return { systemIdentifier: disk.systemIdentifier };
 }
@@ -63,9 +68,9 @@ export async function cloneDirectory(
   if (server.alive) throw new PostgresError('clone: PostgreSQL runs in the data directory');
   server.endOrphans();
   const facts = await tools.ask(from, 3000);
-  if (disk.systemIdentifier !== '' && disk.systemIdentifier !== facts.systemIdentifier)
-    throw new PostgresError('clone: another cluster');
   const replaces = abandoned(disk.marker)?.kind ?? null;
+  if (replaces !== 'bootstrap' && !['', facts.systemIdentifier].includes(disk.systemIdentifier))
+    throw new PostgresError('clone: another cluster');
   disk.marker = { kind: 'clone', beside: !machine.narrow, replaces };
   if (machine.narrow) empty(tools, from);
   let source: Machine;
@@ -110,8 +115,10 @@ async function copy(
   let why = '';
   for (let attempt = 1; attempt <= 2 && !signal.aborted; attempt += 1) {
     progress('copying');
+    world.trap('copying', machine);
     const source = world.machine(from.name);
     const generation = source?.server.generation;
+    const connected = source?.server.accepts === true;
     const inRecovery = source?.server.inRecovery;
     // It streams the WAL of the backup itself, and gets no older one.
     const walFrom = source?.disk.wal.end ?? 0;
@@ -119,6 +126,8 @@ async function copy(
     let step = 0;
     for (; step < steps && !signal.aborted; step += 1) {
       await clock.wait(100);
+      // A machine that loses its power ends no connection.
+      while (connected && !source.up && !signal.aborted) await clock.wait(100);
       if (source !== null && (source.disk.hangs ?? machine.disk.hangs) !== null) step -= 1;
       if (source === null || !source.server.accepts || source.server.generation !== generation)
         break;

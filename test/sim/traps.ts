@@ -103,3 +103,27 @@ export function fallInTurn(target: FaultTarget, first: Node, { forMs, amount }: 
     next?.boot();
   };
 }
+
+/**
+ * In failsafe mode the leader goes on without the store until its key has gone. Then it loses the others, whose daemons or
+ * machines all begin anew: nothing but their disks knows what they have promised.
+ */
+export function restartPromisers(target: FaultTarget, node: Node, { forMs, amount }: Fault): Undo {
+  const leader = target.leader() ?? node;
+  const others = target.nodes.filter((one) => one !== leader);
+  const heals = [cut(target, both(leader.name, STORE))];
+  const cancel = target.world.scheduler.after(forMs / 2, () => {
+    for (const other of others) {
+      heals.push(cut(target, both(leader.name, other.name)));
+      if (!other.up) continue;
+      if (amount < 0.7) other.killDaemon();
+      else other.crash();
+      other.boot();
+      other.startDaemon();
+    }
+  });
+  return () => {
+    cancel();
+    for (const heal of heals) heal();
+  };
+}

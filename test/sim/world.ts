@@ -26,12 +26,20 @@ export interface Machine {
   readonly suspendedMs: number;
   /** The guard process of this node, whichever daemon started it. */
   guard: GuardProcess | null;
+  /** Null: it has none. */
+  readonly watchdog: { readonly bars: boolean } | null;
   /** Runs `call` when the machine is not suspended; never when it has crashed since. */
   later(ms: number, call: () => void): () => void;
 }
 
 /** Moments that a fault at a random time would seldom hit. */
-export type TrapEvent = 'elected' | 'permitted' | 'starting' | 'promoting' | 'shut down';
+export type TrapEvent =
+  | 'elected'
+  | 'permitted'
+  | 'starting'
+  | 'promoting'
+  | 'shut down'
+  | 'copying';
 
 /** Everything that checkers and the timeline want to know. */
 export interface Witness {

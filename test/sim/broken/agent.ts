@@ -72,8 +72,7 @@ export const agentVariants: readonly Variant[] = [
   {
     name: 'outlives-move',
     what: 'the leader key moves to a shorter lease, and the deadline stays that of the former one (S1)',
-    within: 250,
-    slow: true,
+    within: 50,
     kinds: ['ttl'],
     edits: [
       {

@@ -5,6 +5,7 @@ import { failsafeVariants } from './failsafe.ts';
 import { foundVariants } from './found.ts';
 import { guardVariants } from './guard.ts';
 import { hangVariants } from './hangs.ts';
+import { rareVariants } from './rare.ts';
 import { slotVariants } from './slots.ts';
 import { synchronousVariants } from './synchronous.ts';
 import { tagVariants } from './tags.ts';
@@ -20,4 +21,5 @@ export const catalogue: readonly Variant[] = [
   ...hangVariants,
   ...slotVariants,
   ...tagVariants,
+  ...rareVariants,
 ];

@@ -7,9 +7,8 @@ export const failsafeVariants: readonly Variant[] = [
   {
     name: 'promise-forgotten',
     what: 'a promise to a leader without the store does not survive the restart of the daemon',
-    within: 1500,
-    slow: true,
-    kinds: ['cut off store', 'daemon crash', 'daemon restart', 'node crash'],
+    within: 100,
+    kinds: ['promisers restart', 'watch break'],
     modes,
     edits: [
       {

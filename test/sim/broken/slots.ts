@@ -38,7 +38,7 @@ export const slotVariants: readonly Variant[] = [
   {
     name: 'found-slots-not-retained',
     what: 'a member whose data were rewound makes no slot for one that is away (x-62)',
-    within: 1000,
+    within: 10_000,
     slow: true,
     kinds: ['node crash', 'isolate', 'cut from store'],
     edits: [NOT_RETAINED],

@@ -1,0 +1,51 @@
+/** A bootstrap that did not come to its end in the store (contract 5.7; rule S8). */
+import type { MemberRole, Observation, PostgresFacts } from '../../src/core/model.ts';
+import { itDecides } from './decisions.ts';
+import * as given from './observations.ts';
+
+const owner = (postgres: PostgresFacts, role: MemberRole): Observation =>
+  given.contender({
+    name: 'n2',
+    postgres,
+    memory: given.memory({ lastLeader: null }),
+    cluster: given.known(
+      given.leaderless({
+        initialize: { kind: 'bootstrapping', owner: 'n2', modRevision: 3 },
+        members: [given.member('n2', { role, timeline: null })],
+      }),
+    ),
+  });
+
+itDecides([
+  {
+    given: 'whole data, of which the member key says nothing yet',
+    observation: owner(given.stopped('in production'), 'uninitialized'),
+    rule: 'join.bootstrap-failed',
+    steps: [],
+    because: 'another member would make a second cluster, and shut this one out',
+  },
+  {
+    given: 'whole data that the member key shows',
+    observation: owner(given.stopped('in production'), 'demoted'),
+    rule: 'join.bootstrap-failed',
+    steps: ['releaseInitialize', 'restoreInitialize'],
+    because: 'the others wait for this member, also when its key goes',
+  },
+  {
+    given: 'the data of a standby',
+    observation: owner(given.stopped('shut down in recovery', { standbySignal: true }), 'replica'),
+    rule: 'join.bootstrap-failed',
+    steps: ['releaseInitialize'],
+    because: 'its primary may serve where this store does not know of it',
+  },
+  {
+    given: 'data that were never finished',
+    observation: owner(
+      given.stopped('in production', { interrupted: 'bootstrap' }),
+      'uninitialized',
+    ),
+    rule: 'join.bootstrap-failed',
+    steps: ['releaseInitialize'],
+    because: 'anybody may begin anew',
+  },
+]);
