@@ -125,7 +125,7 @@ function bootstrapFailed(s: Situation): Decision | null {
 }
 
 /**
- * PostgreSQL has ended between its bootstrap and the word of that in the store. Whole data are never given up: beside a
+ * PostgreSQL has ended between its bootstrap and the word of that in the store. No clone replaces whole data: beside a
  * cluster that another member made now, this one would stay out (S7, S8; simulator, bootstrapbreaks-232).
  */
 function keepBootstrapped(s: Situation, release: Step): Decision | null {

@@ -64,11 +64,11 @@ export class Fence {
   extend(proven: number, ttlMs: number): void {
     const proof = { until: proven, ttlMs };
     this.#proof = proof;
-    this.#armBy(proof, this.#watchdog.proven(proven));
+    this.#armBy(proof, this.#watchdog.proven(proven, ttlMs));
     // With a longer ttl the next proof may come after the watchdog's former timeout.
     void this.#watchdog.changed()?.then((resetAt) => {
       const inTime = this.#options.clock.now() < (this.#self.deadline ?? 0);
-      if (this.#proof === proof && inTime) this.#armBy(proof, resetAt);
+      if (this.#proof === proof && inTime && resetAt !== null) this.#armBy(proof, resetAt);
     });
   }
 
@@ -77,7 +77,7 @@ export class Fence {
     // The leader key moves to a shorter lease, and no proof may follow: the watchdog must not outlast that either.
     const shortened = deadline < (this.#proof?.until ?? 0);
     this.#proof = null;
-    if (shortened && this.watchdog.state === 'active') this.extend(deadline, ttlMs);
+    if (shortened && this.#mayReset) this.extend(deadline, ttlMs);
     else this.#armBy({ until: deadline, ttlMs }, null);
   }
 
@@ -145,6 +145,12 @@ export class Fence {
     this.#watchdog.close(stopped);
   }
 
+  /** One that is required and has failed may go on counting (simulator, wd-444). */
+  get #mayReset(): boolean {
+    const { state, failure } = this.#watchdog.facts();
+    return state === 'active' || failure !== null;
+  }
+
   #restore(deadline: number | null): void {
     if (deadline !== null) {
       this.#guard.arm(deadline);
@@ -158,12 +164,13 @@ export class Fence {
   #stage(mayTakeWrites: boolean): void {
     const { deadline } = this.#self;
     if (!mayTakeWrites) {
+      this.#proof = null;
       this.#guard.disarm();
       this.#watchdog.release();
       return;
     }
     if (deadline !== null) this.#guard.arm(deadline);
-    if (this.#watchdog.facts().state === 'active') this.#turnOffOnceStopped();
+    if (this.#mayReset) this.#turnOffOnceStopped();
   }
 
   /** The loop may be waiting for the store, whose silence is why PostgreSQL is being stopped. */
@@ -173,10 +180,10 @@ export class Fence {
     if (this.#turningOff || look === undefined || deadline === null) return;
     this.#turningOff = true;
     const untilStopped = async (): Promise<void> => {
-      while (this.#self.deadline === deadline && this.#watchdog.facts().state === 'active') {
+      while (this.#self.deadline === deadline && this.#mayReset) {
         await clock.wait(LOOK_MS);
         await look();
-        if (this.#self.deadline === deadline && !mayTakeWrites()) this.#watchdog.release();
+        if (this.#self.deadline === deadline && !mayTakeWrites()) return this.#watchdog.release();
       }
     };
     untilStopped()

@@ -41,8 +41,8 @@ export class WatchdogKeeper implements Watchdog {
   #seconds = 0;
   /** Monotonic ms. */
   #resetAt: number | null = null;
-  /** Until when leadership was last proven, monotonic ms. */
-  #deadline = 0;
+  /** Of the lease that was last proven, ms. */
+  #leaseTtlMs = Number.POSITIVE_INFINITY;
   /** Opening it, or changing its timeout. */
   #changing: Promise<void> | null = null;
   /** Let go while it was being opened. */
@@ -57,8 +57,8 @@ export class WatchdogKeeper implements Watchdog {
     this.#options = options;
   }
 
-  proven(deadline: number): number | null {
-    this.#deadline = deadline;
+  proven(deadline: number, leaseTtlMs = Number.POSITIVE_INFINITY): number | null {
+    this.#leaseTtlMs = leaseTtlMs;
     this.#unwanted = false;
     this.#starve();
     if (this.#changing === null) this.#prepare();
@@ -79,6 +79,7 @@ export class WatchdogKeeper implements Watchdog {
   }
 
   release(): void {
+    this.#leaseTtlMs = Number.POSITIVE_INFINITY;
     this.#unwanted = true;
     const device = this.#device;
     if (device === null || this.#feeding !== null) return;
@@ -111,6 +112,11 @@ export class WatchdogKeeper implements Watchdog {
     this.#letGo(stopped);
   }
 
+  /** After ttl was raised the leader key may still be on the lease of before. */
+  get #ttlMs(): number {
+    return Math.min(this.#options.ttlMs(), this.#leaseTtlMs);
+  }
+
   #failedLately(): string | null {
     const failed = this.#failure;
     return failed !== null && this.#options.clock.now() - failed.at < RETRY_MS ? failed.why : null;
@@ -126,7 +132,7 @@ export class WatchdogKeeper implements Watchdog {
 
   /** Why it cannot be used; null: nothing is known against it. */
   #why(): string | null {
-    const { device, driver, policy, ttlMs } = this.#options;
+    const { device, driver, policy } = this.#options;
     const failed = this.#failedLately();
     if (failed !== null) return failed;
     if (this.#device !== null) return null;
@@ -134,21 +140,18 @@ export class WatchdogKeeper implements Watchdog {
     if (obstacle !== null) return `the watchdog ${device} cannot be used: ${obstacle}`;
     if (policy.mode === 'automatic' && driver.endless())
       return `the watchdog ${device} is left alone: nothing turns it off again (nowayout), so a planned stop would end in a reset; watchdog.mode: required uses it all the same`;
-    const seconds = watchdogSeconds(ttlMs(), policy);
-    const unfit = watchdogUnfit(seconds * 1000, ttlMs());
+    const seconds = watchdogSeconds(this.#ttlMs, policy);
+    const unfit = watchdogUnfit(seconds * 1000, this.#ttlMs);
     return unfit === null ? null : `the watchdog ${device} cannot be used: ${unfit}`;
   }
 
   /** Opens it, or gives it the timeout of a new ttl. */
   #prepare(): void {
-    const { clock, policy, ttlMs } = this.#options;
-    const seconds = watchdogSeconds(ttlMs(), policy);
+    const seconds = watchdogSeconds(this.#ttlMs, this.#options.policy);
     const device = this.#device;
     if (device !== null && seconds === this.#seconds) return;
-    // The leader key may still be on the lease of the former ttl.
-    const longer = device !== null && seconds > this.#seconds;
-    if (longer && keepsTooLong(clock.now(), seconds * 1000, this.#deadline)) return;
-    const why = this.#why();
+    // One that is open counts, whatever has failed lately.
+    const why = device === null ? this.#why() : null;
     if (why !== null) {
       if (this.#failedLately() === null) this.#fail(why);
       return;
@@ -161,10 +164,10 @@ export class WatchdogKeeper implements Watchdog {
   }
 
   async #open(seconds: number): Promise<void> {
-    const { clock, device: name, driver, log, onChange, ttlMs } = this.#options;
+    const { clock, device: name, driver, log, onChange } = this.#options;
     const openedAt = clock.now();
     const device = await driver.open(seconds);
-    const unfit = watchdogUnfit(device.timeoutMs, ttlMs());
+    const unfit = watchdogUnfit(device.timeoutMs, this.#ttlMs);
     if (unfit !== null || this.#unwanted) {
       device.close(true);
       if (unfit !== null) throw new WatchdogError(`the watchdog ${name} cannot be used: ${unfit}`);
@@ -193,7 +196,7 @@ export class WatchdogKeeper implements Watchdog {
     const [askedAt, formerMs] = [clock.now(), device.timeoutMs];
     try {
       await device.retime(seconds);
-      const unfit = watchdogUnfit(device.timeoutMs, this.#options.ttlMs());
+      const unfit = watchdogUnfit(device.timeoutMs, this.#ttlMs);
       if (unfit !== null) throw new WatchdogError(`the watchdog ${name} cannot be used: ${unfit}`);
     } catch (error) {
       if (this.#device === device) this.#letGo(true);

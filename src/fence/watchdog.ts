@@ -9,8 +9,9 @@ export interface Watchdog {
    * Leadership was proven until `deadline` (monotonic ms): keeps the machine running for one timeout,
    * if that ends before the lease, and begins to activate a device that is not active. Returns when
    * the machine is reset without another one, monotonic ms; null: nothing resets it. Never waits, never throws.
+   * @param leaseTtlMs of the lease that was proven, which may be shorter than the ttl in force
    */
-  proven(deadline: number): number | null;
+  proven(deadline: number, leaseTtlMs?: number): number | null;
 
   /**
    * While it is being activated or given another timeout: when it resets the machine afterwards, as of {@link proven}.

@@ -14,6 +14,7 @@ let fence: Fence;
 /** When it resets the machine, monotonic ms; null: it is not active. */
 let resetAt: number | null;
 let watched: boolean;
+let changed: Promise<number | null> | null;
 
 beforeEach(() => {
   clock = new ManualClock();
@@ -22,6 +23,7 @@ beforeEach(() => {
   confirms = true;
   resetAt = null;
   watched = true;
+  changed = null;
   const start = clock.now();
   const guard: Guard = {
     ...noGuard,
@@ -36,6 +38,7 @@ beforeEach(() => {
   const watchdog: Watchdog = {
     ...noWatchdog,
     proven: () => resetAt,
+    changed: () => changed,
     ready: async () => {
       if (!watched) throw new WatchdogError('there is none');
       told.push('watched');
@@ -67,6 +70,25 @@ beforeEach(() => {
 });
 
 const inMs = (ms: number): number => clock.now() + ms;
+
+describe('the fence, while the watchdog gets another timeout', () => {
+  it('does not arm the guard again beside a standby', async () => {
+    mayWrite = false;
+    changed = Promise.resolve(inMs(20_000));
+    fence.extend(inMs(10_000), TTL_MS);
+    clock.advance(9950);
+    await changed;
+    expect(told.at(-1)).toBe('disarm');
+  });
+
+  it('keeps to the former one where that fails', async () => {
+    resetAt = inMs(5000);
+    changed = Promise.resolve(null);
+    fence.extend(inMs(10_000), TTL_MS);
+    await changed;
+    expect(fence.deadline).toBe(inMs(4500));
+  });
+});
 
 describe('the fence', () => {
   it('D1: arms the guard with each deadline, and disarms it with itself', () => {

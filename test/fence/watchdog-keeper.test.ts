@@ -158,11 +158,30 @@ describe('the watchdog', () => {
   it('gets no longer timeout while the leader key is on the lease of the former ttl', async () => {
     const one = await active();
     ttlMs = 60_000;
-    one.proven(clock.now() + 29_950);
+    one.proven(clock.now() + 29_950, 30_000);
     await one.ready();
     expect(told).toEqual(['1']);
-    proven(one);
+    // A proof that took 6 s: the next one comes at the pace of the new ttl.
+    one.proven(clock.now() + 54_000, 60_000);
     expect(await one.changed()).toBe(clock.now() + 55_000);
+  });
+
+  it('is opened for the lease that was proven, though ttl is longer by now', async () => {
+    ttlMs = 60_000;
+    const one = watchdog();
+    one.proven(clock.now() + 29_950, 30_000);
+    await one.ready();
+    expect(told).toEqual(['open 25']);
+  });
+
+  it('gets a shorter timeout although a keep-alive has failed lately', async () => {
+    const one = await active();
+    broken = true;
+    proven(one);
+    broken = false;
+    ttlMs = 20_000;
+    proven(one);
+    expect(await one.changed()).toBe(clock.now() + 15_000);
   });
 
   it.each([

@@ -70,6 +70,8 @@ export class Node implements Machine {
   thawedAt = Number.NEGATIVE_INFINITY;
   guard: GuardProcess | null = null;
   readonly watchdog: SimWatchdog | null;
+  /** Told before its watchdog resets it, with the time of the last keep-alive. */
+  onReset: (heardAt: number) => void = () => undefined;
   readonly prePromote = new PrePromote();
   /** Until when a primary that was found running without an armed guard may be proven (S8); not found yet: for ever. */
   adoptedUntil = Number.NEGATIVE_INFINITY;
@@ -102,7 +104,7 @@ export class Node implements Machine {
     this.narrow = options.narrow;
     this.server = new Server(world, () => this);
     this.watchdog = options.watchdog
-      ? new SimWatchdog(world.scheduler, this, () => this.#reset())
+      ? new SimWatchdog(world.scheduler, this, (heardAt) => this.#reset(heardAt))
       : null;
   }
 
@@ -246,7 +248,8 @@ export class Node implements Machine {
     this.startDaemon();
   }
 
-  #reset(): void {
+  #reset(heardAt: number): void {
+    this.onReset(heardAt);
     this.#world.witness.note(this.name, 'the watchdog resets the machine');
     this.crash();
     this.#world.scheduler.after(REBOOT_MS, () => this.boot());

@@ -30,15 +30,12 @@ const BY_HAND: ReadonlySet<FaultKind> = new Set<FaultKind>([
   'store wiped',
 ]);
 
-/** It gives that up a ttl after the key of a silent source has gone. */
-function copies({ disk }: Node): boolean {
-  return disk.marker?.kind === 'clone';
-}
-
 export class Outages {
   readonly #options: Watched;
   #since = 0;
   #before = '';
+  /** When each was last seen being copied: it gives that up a ttl after the key of a silent source has gone. */
+  readonly #copiedAt = new Map<Node, number>();
   /** Longest in force so far, ms. */
   #ttlMs = 0;
 
@@ -69,8 +66,8 @@ export class Outages {
     // With a new leader of the store every lease begins anew.
     // And who is back for less than a look has had the time to renew its own (v1-1-18319).
     const links = nodes.map(({ name }) => world.network.changedAt(name, STORE));
-    const copying = nodes.map(copies);
-    const present = `${world.store.raftTerm} ${truth.leader} ${states.join()} ${links.join()} ${copying.join()}`;
+    for (const node of nodes) if (node.disk.marker?.kind === 'clone') this.#copiedAt.set(node, now);
+    const present = `${world.store.raftTerm} ${truth.leader} ${states.join()} ${links.join()}`;
     if (!steady || present !== this.#before) this.#since = now;
     this.#before = present;
     // A request that was lost before all was well is waited for.
@@ -88,7 +85,7 @@ export class Outages {
     );
     if (
       heir !== undefined &&
-      (this.#lacksHandover(heir) || copies(heir)) &&
+      (this.#lacksHandover(heir) || (this.#copiedAt.get(heir) ?? 0) > this.#since) &&
       now - this.#since <= allowedMs + this.#ttlMs
     )
       return;

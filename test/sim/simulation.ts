@@ -11,6 +11,7 @@ import { Hangs } from './hangs.ts';
 import { EmptyWorld } from './making.ts';
 import { Node } from './node.ts';
 import { Outages } from './outages.ts';
+import { watchResets } from './resets.ts';
 import { Backups } from './restores.ts';
 import { type Fault, nodeNames, type Schedule } from './schedule.ts';
 import { StoreTruth } from './store-truth.ts';
@@ -133,6 +134,7 @@ export class Simulation {
       this.#backups.begin(scheduler, this.#world.store, () => !this.#world.weather.outage);
     const violate = (kind: string, text: string): void => this.#checks.violate(kind, text);
     const watched = { world: this.#world, nodes: this.#nodes, truth: this.#truth, violate };
+    watchResets(watched);
     new Outages(watched).begin(this.#schedule);
     this.#clients.begin(this.#schedule.writers);
     scheduler.at(this.#schedule.quietAt, () => this.#quiet());

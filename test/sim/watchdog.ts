@@ -17,10 +17,10 @@ export class SimWatchdog {
   #failedAt = Number.NEGATIVE_INFINITY;
   readonly #machine: Machine;
   readonly #scheduler: Scheduler;
-  readonly #reset: () => void;
+  readonly #reset: (heardAt: number) => void;
   #turnOff: () => void = () => undefined;
 
-  constructor(scheduler: Scheduler, machine: Machine, reset: () => void) {
+  constructor(scheduler: Scheduler, machine: Machine, reset: (heardAt: number) => void) {
     this.#scheduler = scheduler;
     this.#machine = machine;
     this.#reset = reset;
@@ -72,6 +72,7 @@ export class SimWatchdog {
       throw new WatchdogError('/dev/watchdog: EIO');
     }
     this.#turnOff();
-    this.#turnOff = this.#machine.later(ms, this.#reset);
+    const { now } = this.#scheduler;
+    this.#turnOff = this.#machine.later(ms, () => this.#reset(now));
   }
 }

@@ -17,6 +17,16 @@ export const rareVariants: readonly Variant[] = [
     ],
   },
   {
+    name: 'watchdog-left-on',
+    what: 'the watchdog is not turned off when PostgreSQL has stopped',
+    within: 50,
+    kinds: ['cut off store'],
+    modes: { watchdog: true },
+    edits: [
+      { file: 'src/fence/watchdog-keeper.ts', find: '?.close(off)', replace: '?.close(false)' },
+    ],
+  },
+  {
     name: 'lost-directory-serves',
     what: 'a leader without its data directory gives the key away before its server is ended (S1)',
     within: 50,
