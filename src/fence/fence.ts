@@ -37,6 +37,8 @@ export class Fence {
   #turningOff = false;
   /** The proof that the deadline rests on; null: none does. */
   #proof: Proof | null = null;
+  /** A stage has found nothing to stop since the deadline was set. */
+  #quiet = false;
 
   constructor(options: FenceOptions) {
     this.#options = options;
@@ -67,7 +69,7 @@ export class Fence {
     this.#armBy(proof, this.#watchdog.proven(proven, ttlMs));
     // With a longer ttl the next proof may come after the watchdog's former timeout.
     void this.#watchdog.changed()?.then((resetAt) => {
-      const inTime = this.#options.clock.now() < (this.#self.deadline ?? 0);
+      const inTime = !this.#quiet && this.#options.clock.now() < (this.#self.deadline ?? 0);
       if (this.#proof === proof && inTime && resetAt !== null) this.#armBy(proof, resetAt);
     });
   }
@@ -83,6 +85,7 @@ export class Fence {
 
   #armBy({ until, ttlMs }: Proof, resetAt: number | null): void {
     const deadline = resetAt === null ? until : Math.min(until, stopBefore(resetAt));
+    this.#quiet = false;
     this.#guard.arm(deadline);
     this.#self.arm(deadline, ttlMs);
   }
@@ -109,6 +112,10 @@ export class Fence {
    * @throws GuardError, WatchdogError
    */
   async readyToLead(): Promise<void> {
+    // A watchdog that is off by now may have had all stages run while the lease still lasts (S1; simulator, wd-1656).
+    const proof = this.#proof;
+    const early = proof !== null && (this.#self.deadline ?? proof.until) < proof.until;
+    if (early && this.watchdog.state !== 'active') this.#armBy(proof, null);
     // One after the other: a device is not started for a primary that does not come.
     await this.ready();
     // In pause there is no deadline, and no watchdog.
@@ -164,7 +171,7 @@ export class Fence {
   #stage(mayTakeWrites: boolean): void {
     const { deadline } = this.#self;
     if (!mayTakeWrites) {
-      this.#proof = null;
+      this.#quiet = true;
       this.#guard.disarm();
       this.#watchdog.release();
       return;

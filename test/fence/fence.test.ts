@@ -91,6 +91,19 @@ describe('the fence, while the watchdog gets another timeout', () => {
 });
 
 describe('the fence', () => {
+  it('S1: ends a primary that is started between the time of the watchdog and that of the lease', async () => {
+    resetAt = inMs(25_000);
+    fence.extend(inMs(29_950), TTL_MS);
+    mayWrite = false;
+    clock.advance(25_000);
+    told = [];
+    await fence.readyToLead();
+    expect(told).toEqual(['arm 29950', 'confirmed', 'watched']);
+    mayWrite = true;
+    clock.advance(4900);
+    expect(told).toContain('kill');
+  });
+
   it('D1: arms the guard with each deadline, and disarms it with itself', () => {
     fence.arm(inMs(10_000), TTL_MS);
     fence.arm(inMs(12_000), TTL_MS);
