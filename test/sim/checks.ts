@@ -209,7 +209,8 @@ export class Checks implements Witness {
     if (node.frozen || now - node.thawedAt < THAW_MS) return false;
     const daemonActs = daemon?.process.runs === true && now - daemon.process.resumedAt >= RESUME_MS;
     const guardActs = guard?.runs === true && now - guard.resumedAt >= GUARD_MS;
-    if (!daemonActs && !guardActs && node.watchdog === null) return false;
+    const watchdogActs = node.watchdog?.bars === false;
+    if (!daemonActs && !guardActs && !watchdogActs) return false;
     if (paused) return false;
     // A primary found running, and no guard that knew of its lease, gets its time to be proven (S8).
     if (now < Math.max(node.adoptedUntil, this.#unheardUntil.get(node.name) ?? 0)) return false;
