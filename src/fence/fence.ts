@@ -112,10 +112,7 @@ export class Fence {
    * @throws GuardError, WatchdogError
    */
   async readyToLead(): Promise<void> {
-    // A watchdog that is off by now may have had all stages run while the lease still lasts (S1; simulator, wd-1656).
-    const proof = this.#proof;
-    const early = proof !== null && (this.#self.deadline ?? proof.until) < proof.until;
-    if (early && this.watchdog.state !== 'active') this.#armBy(proof, null);
+    this.#armAgain();
     // One after the other: a device is not started for a primary that does not come.
     await this.ready();
     // In pause there is no deadline, and no watchdog.
@@ -150,6 +147,17 @@ export class Fence {
     this.#self.disarm();
     this.#guard.close(stopped);
     this.#watchdog.close(stopped);
+  }
+
+  /** Stages may have run, and disarmed the guard, while the lease still allows a start (S1; simulator, wd-1656). */
+  #armAgain(): void {
+    const { deadline } = this.#self;
+    const proof = this.#proof;
+    if (deadline === null) return;
+    // It was earlier for the sake of a watchdog.
+    if (proof !== null && deadline < proof.until && this.watchdog.state !== 'active')
+      this.#armBy(proof, null);
+    else if (this.#quiet && this.#options.clock.now() < deadline) this.#guard.arm(deadline);
   }
 
   /** One that is required and has failed may go on counting (simulator, wd-444). */

@@ -91,6 +91,14 @@ describe('the fence, while the watchdog gets another timeout', () => {
 });
 
 describe('the fence', () => {
+  it('S9: arms the guard for a primary that is started after a stage has found none', async () => {
+    mayWrite = false;
+    fence.arm(inMs(10_000), TTL_MS);
+    clock.advance(7000);
+    await fence.readyToLead();
+    expect(told).toEqual(['arm 10000', 'disarm', 'arm 10000', 'confirmed', 'watched']);
+  });
+
   it('S1: ends a primary that is started between the time of the watchdog and that of the lease', async () => {
     resetAt = inMs(25_000);
     fence.extend(inMs(29_950), TTL_MS);
