@@ -98,7 +98,7 @@ export const guards: readonly Guard[] = [
     name: 'D4',
     file: 'src/fence/fence.ts',
     guard:
-      '        if (this.#self.deadline === deadline && !mayTakeWrites()) this.#watchdog.release();',
+      '        if (this.#self.deadline === deadline && !mayTakeWrites()) return this.#watchdog.release();',
     without: '        if (this.#self.deadline === deadline) this.#watchdog.release();',
   },
   {
