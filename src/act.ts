@@ -62,7 +62,7 @@ export class Act {
         return refuseUnless(await store.raceInitialize(name), 'failed to acquire initialize lock');
       case 'releaseInitialize':
         return refuseUnless(
-          await store.releaseInitialize(name, step.modRevision),
+          await store.releaseInitialize(name, step.modRevision, step.leaving),
           '/initialize is not ours to release',
         );
       case 'restoreInitialize':

@@ -108,8 +108,8 @@ function bootstrapFailed(s: Situation): Decision | null {
       SOON_MS,
     );
   }
-  const release = { do: 'releaseInitialize', modRevision: cluster.initialize.modRevision } as const;
-  const kept = keepBootstrapped(s, release);
+  const { modRevision } = cluster.initialize;
+  const kept = keepBootstrapped(s, modRevision);
   if (kept !== null) return kept;
   const why =
     seen.job?.kind === 'bootstrap'
@@ -119,7 +119,7 @@ function bootstrapFailed(s: Situation): Decision | null {
     seen,
     'join.bootstrap-failed',
     `the bootstrap did not finish (${why}); releasing /initialize`,
-    [release],
+    [{ do: 'releaseInitialize', modRevision }],
     SOON_MS,
   );
 }
@@ -128,21 +128,29 @@ function bootstrapFailed(s: Situation): Decision | null {
  * PostgreSQL has ended between its bootstrap and the word of that in the store. No clone replaces whole data: beside a
  * cluster that another member made now, this one would stay out (S7, S8; simulator, bootstrapbreaks-232).
  */
-function keepBootstrapped(s: Situation, release: Step): Decision | null {
+function keepBootstrapped(s: Situation, modRevision: number): Decision | null {
   const { seen, cluster } = s;
   const { dataDirectory, interrupted, control, standbySignal } = seen.postgres;
   if (dataDirectory.kind !== 'cluster' || interrupted !== null || !control.known) return null;
+  const keep = (how: string, ...steps: Step[]): Decision =>
+    decision(
+      seen,
+      'join.bootstrap-failed',
+      `PostgreSQL has ended after the bootstrap; ${how}`,
+      steps,
+      1000,
+    );
+  if (!standbySignal && cluster.leader === null && forgotten(s) === null) {
+    const leaving = control.value.systemIdentifier;
+    return keep('writing its system identifier to /initialize', {
+      do: 'releaseInitialize',
+      modRevision,
+      leaving,
+    });
+  }
+  // Somebody else may lead, or have led: that is for the rules of an emptied store, which go by member keys.
   const shown = cluster.members.some((member) => member.name === seen.name && showsData(member));
-  // Somebody else may lead, or have led: that is for the rules of an emptied store.
-  if (shown && (standbySignal || cluster.leader !== null || forgotten(s) !== null)) return null;
-  const { systemIdentifier } = control.value;
-  return decision(
-    seen,
-    'join.bootstrap-failed',
-    `PostgreSQL has ended after the bootstrap; ${shown ? 'writing its system identifier to /initialize' : 'keeping /initialize until the member key shows its data'}`,
-    shown ? [release, { do: 'restoreInitialize', systemIdentifier }] : [],
-    1000,
-  );
+  return shown ? null : keep('keeping /initialize until the member key shows its data');
 }
 
 function showsData({ leaseId, role, timeline }: Member): boolean {

@@ -278,7 +278,8 @@ export interface Memory {
 /** One concrete thing to do. Nothing is left to choose when acting. */
 export type Step =
   | { readonly do: 'raceInitialize' }
-  | { readonly do: 'releaseInitialize'; readonly modRevision: number }
+  /** `leaving`: the system identifier that takes its place. */
+  | { readonly do: 'releaseInitialize'; readonly modRevision: number; readonly leaving?: string }
   | { readonly do: 'writeInitialize'; readonly systemIdentifier: string }
   /** The same without a leader: only where there is none. */
   | { readonly do: 'restoreInitialize'; readonly systemIdentifier: string }

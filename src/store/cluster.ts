@@ -259,8 +259,9 @@ export class ClusterStore implements Store {
     );
   }
 
-  async releaseInitialize(name: string, modRevision: number): Promise<boolean> {
+  async releaseInitialize(name: string, modRevision: number, value?: string): Promise<boolean> {
     const { initialize, bootstrap } = this.#calls.keys;
+    const ending = value === undefined ? { delete: initialize } : { put: initialize, value };
     const budget = this.#calls.budget();
     return settled(budget, async (repeated) => {
       const answer = await this.#calls.transact(
@@ -269,7 +270,7 @@ export class ClusterStore implements Store {
           { key: initialize, modRevision },
           { key: bootstrap, value: name },
         ],
-        [{ delete: initialize }, { delete: bootstrap }],
+        [ending, { delete: bootstrap }],
         [{ get: initialize }],
         budget,
       );

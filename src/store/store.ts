@@ -136,8 +136,8 @@ export interface Store {
   raceInitialize(name: string): Promise<boolean>;
   /** Puts the system identifier into `/initialize` if that is absent: somebody else's stays. */
   restoreInitialize(systemIdentifier: string): Promise<void>;
-  /** Deletes an unfinished `/initialize` that `name` put. */
-  releaseInitialize(name: string, modRevision: number): Promise<boolean>;
+  /** Deletes an unfinished `/initialize` that `name` put; or puts `systemIdentifier` in its place, with no moment between. */
+  releaseInitialize(name: string, modRevision: number, systemIdentifier?: string): Promise<boolean>;
   /** One transaction: `/initialize`, `/config`, leader key, first claim. */
   finishBootstrap(
     name: string,

@@ -1,4 +1,6 @@
 /** A bootstrap that did not come to its end in the store (contract 5.7; rule S8). */
+import { expect, it } from 'vitest';
+import { decide } from '../../src/core/decide.ts';
 import type { MemberRole, Observation, PostgresFacts } from '../../src/core/model.ts';
 import { itDecides } from './decisions.ts';
 import * as given from './observations.ts';
@@ -16,20 +18,23 @@ const owner = (postgres: PostgresFacts, role: MemberRole): Observation =>
     ),
   });
 
+it('whole data put their system identifier in the place of the bootstrap, in one step', () => {
+  const { steps } = decide(owner(given.stopped('in production'), 'uninitialized'));
+  expect(steps).toEqual([
+    { do: 'releaseInitialize', modRevision: 3, leaving: expect.stringMatching(/^\d+$/) },
+  ]);
+});
+
 itDecides([
   {
-    given: 'whole data, of which the member key says nothing yet',
-    observation: owner(given.stopped('in production'), 'uninitialized'),
+    given: 'the data of a standby, of which the member key says nothing yet',
+    observation: owner(
+      given.stopped('shut down in recovery', { standbySignal: true }),
+      'uninitialized',
+    ),
     rule: 'join.bootstrap-failed',
     steps: [],
     because: 'another member would make a second cluster, and shut this one out',
-  },
-  {
-    given: 'whole data that the member key shows',
-    observation: owner(given.stopped('in production'), 'demoted'),
-    rule: 'join.bootstrap-failed',
-    steps: ['releaseInitialize', 'restoreInitialize'],
-    because: 'the others wait for this member, also when its key goes',
   },
   {
     given: 'the data of a standby',

@@ -56,6 +56,15 @@ export function describeCluster(name: string, subject: () => Subject, clock: () 
       });
     });
 
+    test('a bootstrap that has left whole data is given up for their system identifier', async () => {
+      await one.raceInitialize('n1');
+      const { initialize } = await one.read();
+      const revision = initialize.kind === 'bootstrapping' ? initialize.modRevision : 0;
+      expect(await one.releaseInitialize('n1', revision, '1234567890')).toBe(true);
+      expect(await two.raceInitialize('n2')).toBe(false);
+      expect((await two.read()).initialize).toMatchObject({ systemIdentifier: '1234567890' });
+    });
+
     test('only an unfinished bootstrap of our own is given up', async () => {
       await one.raceInitialize('n1');
       const { initialize } = await one.read();
