@@ -214,7 +214,7 @@ export class Loop {
     const frame = {
       name,
       settings,
-      lease: lease.facts(),
+      lease: this.#options.fence.limit(lease.facts()),
       job,
       request: this.#options.requests.waiting,
       scheduledRestart: this.#options.requests.scheduled,

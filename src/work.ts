@@ -37,7 +37,7 @@ export interface WorkOptions {
   readonly jobs: Jobs;
   readonly journal: NodeJournal;
   readonly requests: Requests;
-  readonly fence: Pick<Fence, 'ready' | 'readyToLead' | 'during'>;
+  readonly fence: Pick<Fence, 'ready' | 'readyToLead' | 'during' | 'limit'>;
   /** The operator's own programs. */
   readonly scripts: Scripts;
   readonly name: string;
@@ -186,7 +186,7 @@ export class Work {
 
   /** Proven, and for long enough: re-proved at the moment of acting (S1, field D6). */
   #mustHoldLease(ttlMs: number): void {
-    const { holdsLeaderKey, deadline } = this.#options.lease.facts();
+    const { holdsLeaderKey, deadline } = this.#options.fence.limit(this.#options.lease.facts());
     const left = deadline === null ? 0 : deadline - this.#options.clock.now();
     if (!holdsLeaderKey || left < promotionMarginMs(ttlMs)) {
       throw new StepRefused(

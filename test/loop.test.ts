@@ -98,7 +98,7 @@ async function play(
         deadline = until;
       },
     },
-    fence: { watchdog: { failure: null }, disarm: nothing },
+    fence: { limit: (facts: unknown) => facts, watchdog: { failure: null }, disarm: nothing },
     jobs: { state: null, running: false, takeEnded: () => null },
     requests: { waiting: null, scheduled: null },
     failsafe: { standing: null },
@@ -290,7 +290,7 @@ async function looksWhilePromoted(leadership: object | null): Promise<readonly n
       postgres: { observe: async () => postgres },
     },
     lease: { leadership, facts: () => lease },
-    fence: { watchdog: { failure: null } },
+    fence: { limit: (facts: unknown) => facts, watchdog: { failure: null } },
     jobs: {
       state: { ...given.ended('promote', true), outcome: null },
       running: true,

@@ -1,7 +1,7 @@
 /** Nothing of PostgreSQL is started or promoted without a guard that has confirmed (rules S1, S9). */
 import { describe, expect, it, test } from 'vitest';
 import { TimeoutError } from '../src/clock.ts';
-import type { Job, Memory, Observation } from '../src/core/model.ts';
+import type { Job, LeaseFacts, Memory, Observation } from '../src/core/model.ts';
 import { GuardError } from '../src/fence/guard.ts';
 import { Jobs } from '../src/jobs.ts';
 import { type Postgres, PostgresError, StillStarting } from '../src/postgres/postgres.ts';
@@ -16,6 +16,8 @@ interface Scene {
   /** What a start ends with. */
   readonly starts?: Error;
   readonly deadlineMs?: number;
+  /** What a watchdog leaves of it. */
+  readonly fenceMs?: number;
   /** The store is silent while PostgreSQL is being stopped: nothing is left of the proven time. */
   readonly silentStore?: boolean;
   readonly observation?: Observation;
@@ -36,6 +38,7 @@ async function done(
   ready: () => Promise<void>,
   {
     deadlineMs = 60_000,
+    fenceMs,
     silentStore = false,
     observation = given.leader(),
     prePromote = allow,
@@ -106,6 +109,8 @@ async function done(
         calls.push('ready');
         await ready();
       },
+      limit: (facts: LeaseFacts) =>
+        fenceMs === undefined ? facts : { ...facts, deadline: clock.now() + fenceMs },
       readyToLead: async () => {
         calls.push('ready to lead');
         await ready();
@@ -155,6 +160,11 @@ const JOBS: readonly (readonly [Job, readonly string[]])[] = [
   ],
   [{ kind: 'reinitialize', from: UPSTREAM, request: 1 }, ['stop', 'ready', 'clone']],
 ];
+
+it('S1: no primary is started that the fence is about to end for a watchdog', async () => {
+  const start = done({ kind: 'start', as: 'primary' }, allow, { fenceMs: 50 });
+  await expect(start).rejects.toThrow('50 ms left');
+});
 
 describe('the guard', () => {
   it.each(JOBS)('has confirmed before $kind', async (job, calls) => {

@@ -26,8 +26,8 @@ export const guards: readonly Guard[] = [
     test: 'test/fence/fence.test.ts',
     name: 'arms the guard with each deadline',
     file: 'src/fence/fence.ts',
-    guard: '    this.#guard.arm(deadline);\n    this.#self.arm(deadline, ttlMs);\n',
-    without: '    this.#self.arm(deadline, ttlMs);\n',
+    guard: '    this.#guard.arm(deadline);\n    this.#self.arm(deadline, term.ttlMs);\n',
+    without: '    this.#self.arm(deadline, term.ttlMs);\n',
   },
   {
     id: 'D1-late',
@@ -97,9 +97,8 @@ export const guards: readonly Guard[] = [
     test: 'test/fence/fence.test.ts',
     name: 'D4',
     file: 'src/fence/fence.ts',
-    guard:
-      '        if (this.#self.deadline === deadline && !mayTakeWrites()) return this.#watchdog.release();',
-    without: '        if (this.#self.deadline === deadline) this.#watchdog.release();',
+    guard: '        if (stopping() && !mayTakeWrites()) return this.#watchdog.release();',
+    without: '        if (stopping()) this.#watchdog.release();',
   },
   {
     id: 'D5',

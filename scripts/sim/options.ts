@@ -1,4 +1,5 @@
 /** The command line of `npm run sim`, checked before anything is begun. */
+
 import { accessSync, constants, readFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { parseArgs } from 'node:util';
@@ -6,6 +7,7 @@ import { catalogue } from '../../test/sim/broken/catalogue.ts';
 import type { Variant } from '../../test/sim/broken/variant.ts';
 import { FAULT_KINDS, type FaultKind } from '../../test/sim/fault-kinds.ts';
 import type { Modes, Schedule } from '../../test/sim/schedule.ts';
+import { SETUPS } from '../../test/sim/watchdog.ts';
 
 export const USAGE = `usage: npm run sim -- [options]
   --schedules N     how many (default 1000)
@@ -175,6 +177,7 @@ const MODES: Readonly<Record<keyof Modes, readonly unknown[]>> = {
   switched: YES_OR_NO,
   tagged: YES_OR_NO,
   watchdog: YES_OR_NO,
+  device: SETUPS,
 };
 
 function modesOf(text: string): Partial<Modes> {

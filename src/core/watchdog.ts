@@ -14,11 +14,18 @@ export interface WatchdogPolicy {
 const PROOF_MS = 1000;
 /** To see that PostgreSQL is gone and to turn the watchdog off, ms. */
 const ROOM_MS = 500;
+/** From asking for a timeout until the device has it, ms. It takes twenty. */
+const SETTING_MS = 250;
 
 /** What the device is asked for, whole seconds: it knows no others. 0: ttl is too short for any. */
 export function watchdogSeconds(ttlMs: number, { safetyMarginMs }: WatchdogPolicy): number {
   const wantedMs = safetyMarginMs === null ? ttlMs / 2 : ttlMs - safetyMarginMs;
   return Math.max(0, Math.floor(Math.min(wantedMs, ttlMs - driftMs(ttlMs) - PROOF_MS) / 1000));
+}
+
+/** The longest timeout that, asked for now, ends before `deadline` (monotonic ms), whole seconds. 0: none does. */
+export function secondsBefore(deadline: number, now: number): number {
+  return Math.max(0, Math.floor((deadline - now - SETTING_MS) / 1000));
 }
 
 /** A keep-alive now keeps the machine running beyond `deadline`: it has come too late (field D5). */

@@ -4,7 +4,8 @@
  * A hardware watchdog, where there is one, resets the machine when neither does; an outage of the
  * store alone must not come to that, so PostgreSQL is stopped before it.
  */
-import type { GuardFacts, WatchdogFacts } from '../core/model.ts';
+import type { GuardFacts, LeaseFacts, WatchdogFacts } from '../core/model.ts';
+import { fenceStages } from '../core/timing.ts';
 import { stopBefore } from '../core/watchdog.ts';
 import type { Guard } from './guard.ts';
 import { SelfFence, type FenceOptions as SelfFenceOptions } from './self-fence.ts';
@@ -18,7 +19,8 @@ export interface FenceOptions extends Omit<SelfFenceOptions, 'onStage'> {
   readonly look?: () => Promise<void>;
 }
 
-interface Proof {
+/** How long the lease allows writes. */
+interface Term {
   /** Monotonic ms. */
   readonly until: number;
   readonly ttlMs: number;
@@ -35,10 +37,10 @@ export class Fence {
   readonly #watchdog: Watchdog;
   readonly #self: SelfFence;
   #turningOff = false;
-  /** The proof that the deadline rests on; null: none does. */
-  #proof: Proof | null = null;
-  /** A stage has found nothing to stop since the deadline was set. */
-  #quiet = false;
+  /** Null: the fence is down. */
+  #term: Term | null = null;
+  /** What the last stage has found; null: none has come since the deadline was set. */
+  #found: 'nothing' | 'a primary' | null = null;
 
   constructor(options: FenceOptions) {
     this.#options = options;
@@ -60,39 +62,33 @@ export class Fence {
     return this.#watchdog.facts();
   }
 
+  /** `lease` with the earlier deadline that a watchdog asks for: nothing is to be begun that this fence would end. */
+  limit(lease: LeaseFacts): LeaseFacts {
+    const { deadline } = this.#self;
+    if (deadline === null || deadline === this.#term?.until) return lease;
+    return deadline < (lease.deadline ?? 0) ? { ...lease, deadline } : lease;
+  }
+
   /**
    * Leadership was proven until `proven`, monotonic ms. `ttlMs` as in {@link arm}.
    */
   extend(proven: number, ttlMs: number): void {
-    const proof = { until: proven, ttlMs };
-    this.#proof = proof;
-    this.#armBy(proof, this.#watchdog.proven(proven, ttlMs));
-    // With a longer ttl the next proof may come after the watchdog's former timeout.
-    void this.#watchdog.changed()?.then((resetAt) => {
-      const inTime = !this.#quiet && this.#options.clock.now() < (this.#self.deadline ?? 0);
-      if (this.#proof === proof && inTime && resetAt !== null) this.#armBy(proof, resetAt);
-    });
+    this.#watchdog.proven(proven, ttlMs);
+    this.#armFor({ until: proven, ttlMs });
+    void this.#watchdog.changing?.then(() => this.#followWatchdog());
   }
 
   /** Sets or moves the deadline, monotonic ms. `ttlMs` decides how early a fast stop is worth beginning. */
   arm(deadline: number, ttlMs: number): void {
     // The leader key moves to a shorter lease, and no proof may follow: the watchdog must not outlast that either.
-    const shortened = deadline < (this.#proof?.until ?? 0);
-    this.#proof = null;
-    if (shortened && this.#mayReset) this.extend(deadline, ttlMs);
-    else this.#armBy({ until: deadline, ttlMs }, null);
-  }
-
-  #armBy({ until, ttlMs }: Proof, resetAt: number | null): void {
-    const deadline = resetAt === null ? until : Math.min(until, stopBefore(resetAt));
-    this.#quiet = false;
-    this.#guard.arm(deadline);
-    this.#self.arm(deadline, ttlMs);
+    if (deadline < (this.#term?.until ?? 0) && this.#mayReset) this.extend(deadline, ttlMs);
+    else this.#armFor({ until: deadline, ttlMs });
   }
 
   /** Only when the caller has proof that PostgreSQL is stopped or in recovery, or in pause. */
   disarm(): void {
-    this.#proof = null;
+    this.#term = null;
+    this.#found = null;
     this.#self.disarm();
     this.#guard.disarm();
     this.#watchdog.release();
@@ -112,11 +108,22 @@ export class Fence {
    * @throws GuardError, WatchdogError
    */
   async readyToLead(): Promise<void> {
-    this.#armAgain();
+    const { deadline } = this.#self;
+    // A stage may have disarmed the guard while the lease still allows a start (S1; simulator, wd-1656).
+    if (deadline !== null && this.#found === 'nothing' && this.#stagesLeft) {
+      this.#found = null;
+      this.#guard.arm(deadline);
+    }
     // One after the other: a device is not started for a primary that does not come.
     await this.ready();
     // In pause there is no deadline, and no watchdog.
-    if (this.#self.deadline !== null) await this.#watchdog.ready();
+    if (this.#term === null) return;
+    try {
+      // After the stages nothing would turn it off again.
+      await this.#watchdog.ready(this.#stagesLeft ? this.#term.until : this.#options.clock.now());
+    } finally {
+      this.#followWatchdog();
+    }
   }
 
   /**
@@ -144,26 +151,38 @@ export class Fence {
 
   /** `stopped`: PostgreSQL is proven not to run, or the cluster is paused. */
   close(stopped: boolean): void {
+    this.#term = null;
     this.#self.disarm();
     this.#guard.close(stopped);
     this.#watchdog.close(stopped);
   }
 
-  /** Stages may have run, and disarmed the guard, while the lease still allows a start (S1; simulator, wd-1656). */
-  #armAgain(): void {
-    const { deadline } = this.#self;
-    const proof = this.#proof;
-    if (deadline === null) return;
-    // It was earlier for the sake of a watchdog.
-    if (proof !== null && deadline < proof.until && this.watchdog.state !== 'active')
-      this.#armBy(proof, null);
-    else if (this.#quiet && this.#options.clock.now() < deadline) this.#guard.arm(deadline);
+  #deadlineOf({ until }: Term): number {
+    const { resetAt } = this.#watchdog;
+    return resetAt === null ? until : Math.min(until, stopBefore(resetAt));
   }
 
-  /** One that is required and has failed may go on counting (simulator, wd-444). */
+  #armFor(term: Term): void {
+    const deadline = this.#deadlineOf(term);
+    this.#term = term;
+    this.#found = null;
+    this.#guard.arm(deadline);
+    this.#self.arm(deadline, term.ttlMs);
+  }
+
+  /** It was opened, has another timeout, or was given up. Only a proof revives a deadline that is over. */
+  #followWatchdog(): void {
+    const term = this.#term;
+    if (term === null || this.#found === 'nothing' || !this.#stagesLeft) return;
+    if (this.#deadlineOf(term) !== this.#self.deadline) this.#armFor(term);
+  }
+
+  get #stagesLeft(): boolean {
+    return this.#options.clock.now() < (this.#self.deadline ?? 0) - fenceStages.immediateMs;
+  }
+
   get #mayReset(): boolean {
-    const { state, failure } = this.#watchdog.facts();
-    return state === 'active' || failure !== null;
+    return this.#watchdog.resetAt !== null || this.#watchdog.changing !== null;
   }
 
   #restore(deadline: number | null): void {
@@ -178,8 +197,8 @@ export class Fence {
   /** The guard cannot tell a standby from a primary. It is armed again before anything could change that. */
   #stage(mayTakeWrites: boolean): void {
     const { deadline } = this.#self;
+    this.#found = mayTakeWrites ? 'a primary' : 'nothing';
     if (!mayTakeWrites) {
-      this.#quiet = true;
       this.#guard.disarm();
       this.#watchdog.release();
       return;
@@ -191,14 +210,14 @@ export class Fence {
   /** The loop may be waiting for the store, whose silence is why PostgreSQL is being stopped. */
   #turnOffOnceStopped(): void {
     const { clock, look, mayTakeWrites } = this.#options;
-    const { deadline } = this.#self;
-    if (this.#turningOff || look === undefined || deadline === null) return;
+    const stopping = (): boolean => this.#found === 'a primary';
+    if (this.#turningOff || look === undefined) return;
     this.#turningOff = true;
     const untilStopped = async (): Promise<void> => {
-      while (this.#self.deadline === deadline && this.#mayReset) {
+      while (stopping() && this.#mayReset) {
         await clock.wait(LOOK_MS);
         await look();
-        if (this.#self.deadline === deadline && !mayTakeWrites()) return this.#watchdog.release();
+        if (stopping() && !mayTakeWrites()) return this.#watchdog.release();
       }
     };
     untilStopped()

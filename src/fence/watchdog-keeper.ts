@@ -6,6 +6,7 @@ import type { Clock } from '../clock.ts';
 import type { WatchdogFacts } from '../core/model.ts';
 import {
   keepsTooLong,
+  secondsBefore,
   type WatchdogPolicy,
   watchdogSeconds,
   watchdogUnfit,
@@ -45,8 +46,9 @@ export class WatchdogKeeper implements Watchdog {
   #leaseTtlMs = Number.POSITIVE_INFINITY;
   /** Opening it, or changing its timeout. */
   #changing: Promise<void> | null = null;
-  /** Let go while it was being opened. */
-  #unwanted = false;
+  /** By when it must reset the machine, monotonic ms; null: it is let go. */
+  #deadline: number | null = null;
+  #closed = false;
   #failure: { readonly why: string; readonly at: number } | null = null;
   #checked: { readonly at: number; readonly why: string | null } | null = null;
   #complaint = '';
@@ -57,34 +59,40 @@ export class WatchdogKeeper implements Watchdog {
     this.#options = options;
   }
 
-  proven(deadline: number, leaseTtlMs = Number.POSITIVE_INFINITY): number | null {
+  get resetAt(): number | null {
+    return this.#feeding === null ? this.#resetAt : null;
+  }
+
+  get changing(): Promise<void> | null {
+    return this.#changing;
+  }
+
+  proven(deadline: number, leaseTtlMs = Number.POSITIVE_INFINITY): void {
     this.#leaseTtlMs = leaseTtlMs;
-    this.#unwanted = false;
-    this.#starve();
-    if (this.#changing === null) this.#prepare();
-    if (this.#device !== null) this.#keepAlive(this.#device, deadline);
-    return this.#resetAt;
+    this.#want(deadline);
+    // While it changes, nobody knows which timeout a keep-alive would begin.
+    if (this.#device !== null && this.#changing === null) this.#keepAlive(this.#device, deadline);
   }
 
-  changed(): Promise<number | null> | null {
-    return this.#changing?.then(() => this.#resetAt) ?? null;
-  }
-
-  async ready(): Promise<void> {
-    this.#unwanted = false;
-    if (this.#changing === null) this.#prepare();
+  async ready(deadline = this.#deadline ?? Number.POSITIVE_INFINITY): Promise<void> {
+    const { clock, device, policy } = this.#options;
+    if (secondsBefore(deadline, clock.now()) > 0) this.#want(deadline);
     await this.#changing;
-    if (this.#device === null && this.#options.policy.mode === 'required')
-      throw new WatchdogError(this.facts().failure ?? `${this.#options.device} is not active`);
+    if (policy.mode !== 'required') return;
+    const { failure } = this.facts();
+    if (failure !== null || this.resetAt === null || this.resetAt > deadline)
+      throw new WatchdogError(failure ?? `${device} would not reset the machine in time`);
   }
 
   release(): void {
     this.#leaseTtlMs = Number.POSITIVE_INFINITY;
-    this.#unwanted = true;
+    this.#deadline = null;
     const device = this.#device;
     if (device === null || this.#feeding !== null) return;
     if (device.endless) {
       this.#feed(device);
+      // With what was left of a lease, a daemon that is busy for a second would lose its machine.
+      if (this.#changing === null && this.#failedLately() === null) this.#prepare();
       return;
     }
     this.#letGo(true);
@@ -103,7 +111,7 @@ export class WatchdogKeeper implements Watchdog {
     this.#starve();
     const { log, device } = this.#options;
     const { timeoutMs, endless } = this.#device ?? { timeoutMs: 0, endless: false };
-    this.#unwanted = true;
+    this.#closed = true;
     if (this.#device !== null && (endless || !stopped))
       log(
         'critical',
@@ -145,37 +153,76 @@ export class WatchdogKeeper implements Watchdog {
     return unfit === null ? null : `the watchdog ${device} cannot be used: ${unfit}`;
   }
 
-  /** Opens it, or gives it the timeout of a new ttl. */
+  #want(deadline: number): void {
+    this.#deadline = deadline;
+    this.#starve();
+    if (this.#changing === null) this.#prepare();
+  }
+
+  get #usualSeconds(): number {
+    return watchdogSeconds(this.#ttlMs, this.#options.policy);
+  }
+
+  /** Opens it, or gives it another timeout. Either is a keep-alive, so it gets no more than the lease has left (field D5). */
   #prepare(): void {
-    const seconds = watchdogSeconds(this.#ttlMs, this.#options.policy);
     const device = this.#device;
-    if (device !== null && seconds === this.#seconds) return;
-    // One that is open counts, whatever has failed lately.
-    const why = device === null ? this.#why() : null;
-    if (why !== null) {
-      if (this.#failedLately() === null) this.#fail(why);
+    const deadline = this.#deadline ?? Number.POSITIVE_INFINITY;
+    const usual = this.#usualSeconds;
+    const seconds = Math.min(usual, secondsBefore(deadline, this.#options.clock.now()));
+    if (device === null) {
+      const why = this.#why();
+      if (why !== null && this.#failedLately() === null) this.#fail(why);
+      if (why === null && seconds > 0 && !this.#closed) this.#change(this.#open(seconds));
       return;
     }
-    this.#changing = (device === null ? this.#open(seconds) : this.#retime(device, seconds))
+    // One that is open counts, whatever has failed lately.
+    if (this.#seconds === usual && (this.#resetAt ?? 0) <= deadline) return;
+    const least = Math.max(1, seconds);
+    if (least !== this.#seconds) this.#change(this.#retime(device, least));
+  }
+
+  /** What is wanted may be something else by its end. */
+  #change(work: Promise<void>): void {
+    const deadline = this.#deadline;
+    this.#changing = work
       .catch((error: unknown) => this.#fail(messageOf(error)))
-      .finally(() => {
+      .then(async () => {
         this.#changing = null;
+        this.#starve();
+        if (this.#deadline === null) this.release();
+        else if (this.#deadline !== deadline) this.proven(this.#deadline, this.#leaseTtlMs);
+        await this.#changing;
       });
+  }
+
+  /** @throws WatchdogError what it has made of `seconds` will not do between two renewals */
+  #accept(device: WatchdogDevice, seconds: number): void {
+    const obeys = device.timeoutMs === seconds * 1000;
+    const unfit = watchdogUnfit(obeys ? this.#usualSeconds * 1000 : device.timeoutMs, this.#ttlMs);
+    if (unfit !== null)
+      throw new WatchdogError(`the watchdog ${this.#options.device} cannot be used: ${unfit}`);
+    this.#seconds = seconds;
+  }
+
+  /** One that nothing turns off is kept, to be fed. */
+  #giveUp(device: WatchdogDevice): void {
+    this.#seconds = 0;
+    if (this.#device === device && !device.endless) this.#letGo(true);
   }
 
   async #open(seconds: number): Promise<void> {
     const { clock, device: name, driver, log, onChange } = this.#options;
     const openedAt = clock.now();
     const device = await driver.open(seconds);
-    const unfit = watchdogUnfit(device.timeoutMs, this.#ttlMs);
-    if (unfit !== null || this.#unwanted) {
-      device.close(true);
-      if (unfit !== null) throw new WatchdogError(`the watchdog ${name} cannot be used: ${unfit}`);
-      return;
-    }
+    if (this.#closed) return device.close(true);
     this.#device = device;
-    this.#seconds = seconds;
     this.#resetAt = openedAt + device.timeoutMs;
+    try {
+      this.#accept(device, seconds);
+    } catch (error) {
+      this.#giveUp(device);
+      throw error;
+    }
     this.#failure = null;
     this.#checked = null;
     this.#complaint = '';
@@ -196,16 +243,16 @@ export class WatchdogKeeper implements Watchdog {
     const [askedAt, formerMs] = [clock.now(), device.timeoutMs];
     try {
       await device.retime(seconds);
-      const unfit = watchdogUnfit(device.timeoutMs, this.#ttlMs);
-      if (unfit !== null) throw new WatchdogError(`the watchdog ${name} cannot be used: ${unfit}`);
+      if (this.#device !== device) return;
+      // Linux takes a new timeout for a keep-alive (scripts/watchdog-kernel.sh); not one that the driver refuses.
+      if (device.timeoutMs !== formerMs) this.#resetAt = askedAt + device.timeoutMs;
+      this.#accept(device, seconds);
     } catch (error) {
-      if (this.#device === device) this.#letGo(true);
+      this.#giveUp(device);
       throw error;
     }
-    this.#seconds = seconds;
-    // Linux takes a new timeout for a keep-alive; not one that the driver refuses.
-    if (this.#device === device && device.timeoutMs !== formerMs)
-      this.#resetAt = askedAt + device.timeoutMs;
+    if (device.timeoutMs === formerMs && this.#deadline !== null)
+      this.#keepAlive(device, this.#deadline);
     log('info', `the watchdog ${name} has a timeout of ${device.timeoutMs} ms now`);
   }
 

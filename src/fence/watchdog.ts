@@ -5,25 +5,25 @@
 import type { WatchdogFacts } from '../core/model.ts';
 
 export interface Watchdog {
-  /**
-   * Leadership was proven until `deadline` (monotonic ms): keeps the machine running for one timeout,
-   * if that ends before the lease, and begins to activate a device that is not active. Returns when
-   * the machine is reset without another one, monotonic ms; null: nothing resets it. Never waits, never throws.
-   * @param leaseTtlMs of the lease that was proven, which may be shorter than the ttl in force
-   */
-  proven(deadline: number, leaseTtlMs?: number): number | null;
+  /** When it resets the machine unless it hears of another proof, monotonic ms; null: it does not. */
+  readonly resetAt: number | null;
+
+  /** Until it is activated or has another timeout, or that has failed; null: nothing is changing. Never rejects. */
+  readonly changing: Promise<void> | null;
 
   /**
-   * While it is being activated or given another timeout: when it resets the machine afterwards, as of {@link proven}.
-   * Null: nothing is changing. Never rejects.
+   * Leadership was proven until `deadline` (monotonic ms): keeps the machine running for one timeout,
+   * if that ends before the lease, and begins to activate a device that is not active. Never waits, never throws.
+   * @param leaseTtlMs of the lease that was proven, which may be shorter than the ttl in force
    */
-  changed(): Promise<number | null> | null;
+  proven(deadline: number, leaseTtlMs?: number): void;
 
   /**
    * Active, or not wanted; `automatic` goes on without. Awaited before PostgreSQL becomes a primary.
-   * @throws WatchdogError it is required and cannot be activated
+   * @param deadline by when it must reset the machine, monotonic ms; absent: as the last proof has it, if any
+   * @throws WatchdogError it is required and cannot be activated, or not for so short a time
    */
-  ready(): Promise<void>;
+  ready(deadline?: number): Promise<void>;
 
   /** Turns it off. Only on proof that PostgreSQL is stopped or in recovery, or in pause. Never waits, never throws. */
   release(): void;
@@ -41,8 +41,9 @@ export class WatchdogError extends Error {
 
 /** `watchdog.mode: off` */
 export const noWatchdog: Watchdog = {
-  proven: () => null,
-  changed: () => null,
+  resetAt: null,
+  changing: null,
+  proven: () => undefined,
   ready: async () => undefined,
   release: () => undefined,
   facts: () => ({ state: 'off', failure: null }),

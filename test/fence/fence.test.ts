@@ -3,6 +3,7 @@ import { beforeEach, describe, expect, it } from 'vitest';
 import { Fence } from '../../src/fence/fence.ts';
 import { type Guard, GuardError, noGuard } from '../../src/fence/guard.ts';
 import { noWatchdog, type Watchdog, WatchdogError } from '../../src/fence/watchdog.ts';
+import * as given from '../core/observations.ts';
 import { ManualClock } from '../store/manual-clock.ts';
 
 const TTL_MS = 30_000;
@@ -14,7 +15,7 @@ let fence: Fence;
 /** When it resets the machine, monotonic ms; null: it is not active. */
 let resetAt: number | null;
 let watched: boolean;
-let changed: Promise<number | null> | null;
+let changed: Promise<void> | null;
 
 beforeEach(() => {
   clock = new ManualClock();
@@ -37,8 +38,12 @@ beforeEach(() => {
   };
   const watchdog: Watchdog = {
     ...noWatchdog,
-    proven: () => resetAt,
-    changed: () => changed,
+    get resetAt() {
+      return resetAt;
+    },
+    get changing() {
+      return changed;
+    },
     ready: async () => {
       if (!watched) throw new WatchdogError('there is none');
       told.push('watched');
@@ -74,19 +79,25 @@ const inMs = (ms: number): number => clock.now() + ms;
 describe('the fence, while the watchdog gets another timeout', () => {
   it('does not arm the guard again beside a standby', async () => {
     mayWrite = false;
-    changed = Promise.resolve(inMs(20_000));
+    resetAt = inMs(9000);
+    changed = Promise.resolve();
     fence.extend(inMs(10_000), TTL_MS);
-    clock.advance(9950);
+    clock.advance(7000);
     await changed;
-    expect(told.at(-1)).toBe('disarm');
+    expect(told).toEqual(['arm 8500', 'disarm', 'V']);
   });
 
-  it('keeps to the former one where that fails', async () => {
+  it.each([
+    ['keeps to the former one where that stays', 5000, 4500],
+    ['follows the new one', 9000, 8500],
+    ['keeps to the lease alone where the device is given up', null, 10_000],
+  ])('%s', async (_what, afterMs, expectedMs) => {
     resetAt = inMs(5000);
-    changed = Promise.resolve(null);
+    changed = Promise.resolve();
     fence.extend(inMs(10_000), TTL_MS);
+    resetAt = afterMs === null ? null : inMs(afterMs);
     await changed;
-    expect(fence.deadline).toBe(inMs(4500));
+    expect(fence.deadline).toBe(inMs(expectedMs));
   });
 });
 
@@ -99,17 +110,22 @@ describe('the fence', () => {
     expect(told).toEqual(['arm 10000', 'disarm', 'arm 10000', 'confirmed', 'watched']);
   });
 
-  it('S1: ends a primary that is started between the time of the watchdog and that of the lease', async () => {
+  it('S1: allows nothing between the time of the watchdog and that of the lease, until the next proof', () => {
+    const lease = { ...given.contender().lease, deadline: inMs(29_950) };
     resetAt = inMs(25_000);
-    fence.extend(inMs(29_950), TTL_MS);
+    fence.extend(lease.deadline, TTL_MS);
     mayWrite = false;
     clock.advance(25_000);
-    told = [];
+    expect(fence.limit(lease).deadline).toBe(inMs(-500));
+    fence.extend(lease.deadline, TTL_MS);
+    expect(fence.limit(lease)).toEqual(lease);
+  });
+
+  it('keeps to a watchdog that is opened for a start', async () => {
+    fence.arm(inMs(10_000), TTL_MS);
+    resetAt = inMs(9000);
     await fence.readyToLead();
-    expect(told).toEqual(['arm 29950', 'confirmed', 'watched']);
-    mayWrite = true;
-    clock.advance(4900);
-    expect(told).toContain('kill');
+    expect(fence.deadline).toBe(inMs(8500));
   });
 
   it('D1: arms the guard with each deadline, and disarms it with itself', () => {

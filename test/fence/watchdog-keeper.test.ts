@@ -16,6 +16,7 @@ let stubborn: number | null;
 let obstacle: string | null;
 let endless: boolean;
 let broken: boolean;
+let helperFails: boolean;
 
 beforeEach(() => {
   clock = new ManualClock();
@@ -26,6 +27,7 @@ beforeEach(() => {
   obstacle = null;
   endless = false;
   broken = false;
+  helperFails = false;
 });
 
 const driver: WatchdogDriver = {
@@ -43,6 +45,7 @@ const driver: WatchdogDriver = {
       magicClose: true,
       endless,
       retime: async (next) => {
+        if (helperFails) throw new WatchdogError('EAGAIN');
         timeoutMs = (stubborn ?? next) * 1000;
         told.push(`timeout ${next}`);
       },
@@ -71,7 +74,10 @@ const settle = async (): Promise<void> => {
   for (let turn = 0; turn < 20; turn++) await Promise.resolve();
 };
 /** As a renewal that was sent now and answered at once. */
-const proven = (one: WatchdogKeeper): number | null => one.proven(clock.now() + ttlMs - 50);
+const proven = (one: WatchdogKeeper, forMs = ttlMs - 50): number | null => {
+  one.proven(clock.now() + forMs);
+  return one.resetAt;
+};
 
 async function active(change: Partial<WatchdogPolicy> = {}): Promise<WatchdogKeeper> {
   const one = watchdog(change);
@@ -108,10 +114,32 @@ describe('the watchdog', () => {
     const one = await active();
     clock.advance(1000);
     const before = clock.now() - 1000 + 25_000;
-    expect(one.proven(clock.now() + 24_999)).toBe(before);
+    expect(proven(one, 24_999)).toBe(before);
     expect(told).toEqual([]);
-    expect(one.proven(clock.now() + 25_000)).toBe(clock.now() + 25_000);
+    expect(proven(one, 25_000)).toBe(clock.now() + 25_000);
     expect(told).toEqual(['1']);
+  });
+
+  it('S1: that is opened late in a lease waits for what is left of it, until the next proof', async () => {
+    const one = watchdog({ mode: 'required' });
+    await one.ready(clock.now() + 4500);
+    proven(one);
+    await one.changing;
+    expect(told).toEqual(['open 4', 'timeout 25']);
+  });
+
+  it('is not opened for less than a second, which is not held against it', async () => {
+    const one = watchdog({ mode: 'required' });
+    await expect(one.ready(clock.now() + 900)).rejects.toThrow('in time');
+    expect([told, one.facts().failure]).toEqual([[], null]);
+  });
+
+  it('S1: keeps to a lease that became shorter while it was being opened', async () => {
+    const one = watchdog();
+    proven(one);
+    proven(one, 9500);
+    await one.changing;
+    expect(one.resetAt).toBe(clock.now() + 9000);
   });
 
   it('is turned off when it is let go, once', async () => {
@@ -163,7 +191,11 @@ describe('the watchdog', () => {
     expect(told).toEqual(['1']);
     // A proof that took 6 s: the next one comes at the pace of the new ttl.
     one.proven(clock.now() + 54_000, 60_000);
-    expect(await one.changed()).toBe(clock.now() + 55_000);
+    await one.changing;
+    expect(one.resetAt).toBe(clock.now() + 53_000);
+    proven(one);
+    await one.changing;
+    expect(one.resetAt).toBe(clock.now() + 55_000);
   });
 
   it('is opened for the lease that was proven, though ttl is longer by now', async () => {
@@ -181,7 +213,8 @@ describe('the watchdog', () => {
     broken = false;
     ttlMs = 20_000;
     proven(one);
-    expect(await one.changed()).toBe(clock.now() + 15_000);
+    await one.changing;
+    expect(one.resetAt).toBe(clock.now() + 15_000);
   });
 
   it.each([
@@ -238,6 +271,36 @@ describe('a watchdog that nothing turns off', () => {
     await one.ready();
     expect(told).toEqual([]);
     expect(logged.at(-1)).toContain('nowayout');
+  });
+
+  it('S1: is not fed below a primary that is started again', async () => {
+    const one = await active({ mode: 'required' });
+    one.release();
+    await one.ready(clock.now() + 10_000);
+    clock.advance(8000);
+    expect(told).toEqual(['1', 'timeout 9']);
+    one.release();
+    await one.changing;
+    expect(told).toContain('timeout 25');
+  });
+
+  it('is fed when it was let go while it was being opened', async () => {
+    const one = watchdog({ mode: 'required' });
+    proven(one);
+    one.release();
+    await settle();
+    clock.advance(7000);
+    expect(told).toEqual(['open 25', '1', '1']);
+  });
+
+  it('is fed after it could not be given another timeout', async () => {
+    const one = await active({ mode: 'required' });
+    helperFails = true;
+    ttlMs = 60_000;
+    await expect(one.ready(clock.now() + 59_000)).rejects.toThrow('EAGAIN');
+    one.release();
+    clock.advance(7000);
+    expect(told).toEqual(['1', '1']);
   });
 
   it('is kept alive by the daemon while there is nothing to fence, and only then', async () => {

@@ -209,7 +209,7 @@ export class Checks implements Witness {
     if (node.frozen || now - node.thawedAt < THAW_MS) return false;
     const daemonActs = daemon?.process.runs === true && now - daemon.process.resumedAt >= RESUME_MS;
     const guardActs = guard?.runs === true && now - guard.resumedAt >= GUARD_MS;
-    const watchdogActs = node.watchdog?.bars === false;
+    const watchdogActs = node.watchdog?.fences === true;
     if (!daemonActs && !guardActs && !watchdogActs) return false;
     if (paused) return false;
     // A primary found running, and no guard that knew of its lease, gets its time to be proven (S8).

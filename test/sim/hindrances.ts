@@ -31,8 +31,14 @@ export function failWatchdog(_target: FaultTarget, { watchdog }: Node): Undo | u
   };
 }
 
-/** Nothing is left to end a primary but the hardware. */
-export function leaveToWatchdog(_target: FaultTarget, node: Node): Undo {
+/** Nothing is left to end a primary but the hardware: the guard is killed, the daemon mostly stands still. */
+export function leaveToWatchdog(_target: FaultTarget, node: Node, { amount }: Fault): Undo {
+  const process = node.daemon?.process;
+  if (process !== undefined && amount < 0.7) {
+    process.stop('signal');
+    node.killGuard();
+    return () => process.goOn('signal');
+  }
   node.killDaemon();
   node.killGuard();
   return () => node.startDaemon();

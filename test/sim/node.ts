@@ -20,7 +20,7 @@ import { DaemonProcess, SimClock } from './process.ts';
 import { Server } from './server.ts';
 import { StoreClient } from './store-client.ts';
 import type { MemberTags } from './tags.ts';
-import { SimWatchdog } from './watchdog.ts';
+import { type Setup, SimWatchdog } from './watchdog.ts';
 import { WatchedStore } from './watched-store.ts';
 import type { Machine, World } from './world.ts';
 
@@ -43,7 +43,7 @@ export interface NodeOptions {
   readonly clockRate: number;
   readonly narrow: boolean;
   readonly unguarded?: boolean;
-  readonly watchdog?: boolean;
+  readonly watchdog?: Setup | null;
 }
 
 interface Daemon extends Api {
@@ -104,7 +104,7 @@ export class Node implements Machine {
     this.narrow = options.narrow;
     this.server = new Server(world, () => this);
     this.watchdog = options.watchdog
-      ? new SimWatchdog(world.scheduler, this, (heardAt) => this.#reset(heardAt))
+      ? new SimWatchdog(world.scheduler, this, options.watchdog, (heardAt) => this.#reset(heardAt))
       : null;
   }
 
@@ -166,6 +166,7 @@ export class Node implements Machine {
   /** SIGKILL: at whatever await it was. */
   killDaemon(): void {
     if (this.#daemon !== null) this.kills += 1;
+    this.watchdog?.abandon();
     this.api?.process.end();
     this.#daemon = null;
     this.#patroni = null;
@@ -234,6 +235,7 @@ export class Node implements Machine {
   crash(): void {
     this.killDaemon();
     this.killGuard();
+    this.watchdog?.turnOff();
     this.server.powerOff();
     this.up = false;
     if (this.frozen) this.thawedAt = this.#world.scheduler.now;

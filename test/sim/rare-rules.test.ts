@@ -18,7 +18,7 @@ it.each<[string, FaultKind]>([
   ['lead.stuck', 'hangs unheard'],
   ['lead.watchdog', 'watchdog fails'],
 ])('%s decides after "%s", and all ends well', async (rule, kind) => {
-  const modes = { watchdog: kind === 'watchdog fails' };
+  const modes = { watchdog: kind === 'watchdog fails', device: 'tight' } as const;
   for (let index = 0; index < MOST_SCHEDULES; index += 1) {
     const schedule = generate(`rare-${index}`, [3, 3], [kind, 'wall jump'], modes);
     const { rules, violations } = await simulate(schedule);

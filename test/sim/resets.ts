@@ -8,7 +8,7 @@ const NOTICE_MS = 1000;
 export function watchResets({ world, nodes, violate }: Watched): void {
   for (const node of nodes)
     node.onReset = (heardAt) => {
-      if (isNeedless(node, heardAt, world.scheduler.now))
+      if (!node.watchdog?.doomed && isNeedless(node, heardAt, world.scheduler.now))
         violate('needless reset', `${node.name} takes no writes, and its watchdog was left on`);
     };
 }
@@ -17,7 +17,9 @@ export function watchResets({ world, nodes, violate }: Watched): void {
 function isNeedless({ daemon, server, disk }: Node, heardAt: number, now: number): boolean {
   if (daemon?.process.runs !== true || disk.hangs !== null || server.deaf) return false;
   const { startedAt, resumedAt } = daemon.process;
-  if (Math.max(startedAt, resumedAt, disk.hungUntil, server.wentOnAt) > heardAt) return false;
+  // The end of the daemon before it was a keep-alive, perhaps in the same instant.
+  if (startedAt >= heardAt) return false;
+  if (Math.max(resumedAt, disk.hungUntil, server.wentOnAt) > heardAt) return false;
   const quiet = server.state === 'standby' || (!server.alive && server.orphans === 0);
   return quiet && now - server.since > NOTICE_MS;
 }

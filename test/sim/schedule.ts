@@ -2,6 +2,7 @@
  * A schedule: everything that makes one run what it is, as plain data. The generator draws one from
  * a seed; shrinking takes things away from it; a file holds it for replay.
  */
+
 import {
   ALL,
   EMPTYING,
@@ -15,6 +16,7 @@ import {
 } from './fault-kinds.ts';
 import { Random } from './random.ts';
 import { barsAnybody, drawTags, type MemberTags, type TagsOfAll, withTags } from './tags.ts';
+import { SETUPS, type Setup } from './watchdog.ts';
 
 export interface Timing {
   /** Seconds, as in `/config`. */
@@ -53,8 +55,10 @@ export interface Modes {
   readonly switched?: boolean;
   /** Members have tags, which change while they run. */
   readonly tagged?: boolean;
-  /** Every machine has a hardware watchdog, and watchdog.mode is required. */
+  /** Every machine has a hardware watchdog. */
   readonly watchdog?: boolean;
+  /** Of what kind that is; absent: `tight`. */
+  readonly device?: Setup;
 }
 
 export interface Schedule {
@@ -118,7 +122,18 @@ function drawModes(seed: string): Modes {
   const keepsData = chance.chance(KEEPS_DATA);
   const tagged = chance.chance(TAGGED);
   const watchdog = chance.chance(WATCHDOG);
-  return { failsafe, synchronous, strict, standbys, unguarded, keepsData, tagged, watchdog };
+  const device = chance.pick(SETUPS);
+  return {
+    failsafe,
+    synchronous,
+    strict,
+    standbys,
+    unguarded,
+    keepsData,
+    tagged,
+    watchdog,
+    device,
+  };
 }
 
 /** Only the given kinds, if any are given, and modes: for variants that need a certain weather. */

@@ -104,7 +104,7 @@ export class Simulation {
           clockRate: 1 + random(`clock ${name}`).between(-0.0005, 0.0005),
           narrow: schedule.narrow.includes(name),
           unguarded: schedule.modes.unguarded === true,
-          watchdog: schedule.modes.watchdog === true,
+          watchdog: schedule.modes.watchdog ? (schedule.modes.device ?? 'tight') : null,
         }),
       );
     }

@@ -6,7 +6,11 @@ import { type Fault, generate } from './schedule.ts';
 const TTL = { kind: 'ttl', who: 'leader', other: 'n1', forMs: 10_000, amount: 0 } as const;
 
 async function story(...faults: readonly Fault[]): Promise<string> {
-  const drawn = generate('watchdog', [3, 3], ['ttl'], { watchdog: true, failsafe: false });
+  const drawn = generate('watchdog', [3, 3], ['ttl'], {
+    watchdog: true,
+    device: 'tight',
+    failsafe: false,
+  });
   const timing = { ttl: 30, loop_wait: 10, retry_timeout: 10 };
   const { violations, lines } = await simulate({ ...drawn, timing, faults }, true);
   expect(violations).toEqual([]);

@@ -1,5 +1,6 @@
 /** A hardware watchdog below the real `WatchdogKeeper`: it outlives daemon and guard, and stands still with its machine. */
 import type { Clock } from '../../src/clock.ts';
+import type { WatchdogPolicy } from '../../src/core/watchdog.ts';
 import { type Watchdog, WatchdogError } from '../../src/fence/watchdog.ts';
 import type { WatchdogDevice } from '../../src/fence/watchdog-device.ts';
 import { WatchdogKeeper, type WatchdogKeeperOptions } from '../../src/fence/watchdog-keeper.ts';
@@ -11,6 +12,21 @@ const HELPER_MS = 20;
 /** The minute for which a daemon does not try it again, and an election, ms. */
 const BARRED_MS = 65_000;
 
+/** How it is configured, and what the hardware is like. */
+export const SETUPS = ['tight', 'default', 'half', 'nowayout', 'fixed'] as const;
+export type Setup = (typeof SETUPS)[number];
+
+const POLICIES: Readonly<Record<Setup, WatchdogPolicy>> = {
+  tight: { mode: 'required', safetyMarginMs: 0 },
+  default: { mode: 'automatic', safetyMarginMs: 5000 },
+  half: { mode: 'automatic', safetyMarginMs: null },
+  nowayout: { mode: 'required', safetyMarginMs: 0 },
+  fixed: { mode: 'automatic', safetyMarginMs: 0 },
+};
+/** Of a device that takes no other timeout, ms. */
+const FIXED_MS = 8000;
+
+/** As scripts/watchdog-kernel.sh finds Linux to be. */
 export class SimWatchdog {
   /** It cannot be opened, and hears no keep-alives; it goes on counting. */
   fails = false;
@@ -18,31 +34,68 @@ export class SimWatchdog {
   readonly #machine: Machine;
   readonly #scheduler: Scheduler;
   readonly #reset: (heardAt: number) => void;
-  #turnOff: () => void = () => undefined;
+  readonly #setup: Setup;
+  #timeoutMs = FIXED_MS;
+  /** `abandoned`: closed and counting. */
+  #state: 'off' | 'open' | 'abandoned' = 'off';
+  #cancel: () => void = () => undefined;
 
-  constructor(scheduler: Scheduler, machine: Machine, reset: (heardAt: number) => void) {
+  constructor(
+    scheduler: Scheduler,
+    machine: Machine,
+    setup: Setup,
+    reset: (heardAt: number) => void,
+  ) {
     this.#scheduler = scheduler;
     this.#machine = machine;
+    this.#setup = setup;
     this.#reset = reset;
+  }
+
+  get failedLately(): boolean {
+    return this.#scheduler.now - this.#failedAt < BARRED_MS;
   }
 
   /** Its member may not lead for it. */
   get bars(): boolean {
-    return this.#scheduler.now - this.#failedAt < BARRED_MS;
+    return this.failedLately && POLICIES[this.#setup].mode === 'required';
   }
 
-  /** For one life of a daemon, with `watchdog.mode: required`. */
+  /** It answers for the lease by itself. Not once it was closed: that is a keep-alive which no proof has allowed. */
+  get fences(): boolean {
+    if (this.failedLately || this.#state === 'abandoned') return false;
+    return this.#state === 'open' || POLICIES[this.#setup].mode === 'required';
+  }
+
+  /** Nothing turns it off, and it hears nothing: no daemon can avert the reset. */
+  get doomed(): boolean {
+    return this.#setup === 'nowayout' && this.failedLately;
+  }
+
+  /** For one life of a daemon. */
   keeper(daemon: Omit<WatchdogKeeperOptions, 'policy' | 'device' | 'driver'>): Watchdog {
     return new WatchdogKeeper({
       ...daemon,
-      policy: { mode: 'required', safetyMarginMs: 0 },
+      policy: POLICIES[this.#setup],
       device: '/dev/watchdog',
       driver: {
         obstacle: () => null,
-        endless: () => false,
+        endless: () => this.#setup === 'nowayout',
         open: (seconds) => this.#open(seconds, daemon.clock),
       },
     });
+  }
+
+  /** Closed without being turned off, as when its daemon is killed. */
+  abandon(): void {
+    if (this.#state !== 'open') return;
+    this.#state = 'abandoned';
+    if (!this.fails) this.#count();
+  }
+
+  turnOff(): void {
+    this.#cancel();
+    this.#state = 'off';
   }
 
   async #open(seconds: number, clock: Clock): Promise<WatchdogDevice> {
@@ -50,29 +103,35 @@ export class SimWatchdog {
       timeoutMs: 0,
       identity: 'simulated',
       magicClose: true,
-      endless: false,
-      keepAlive: () => this.#count(device.timeoutMs),
-      // Linux takes a new timeout for a keep-alive.
+      endless: this.#setup === 'nowayout',
+      keepAlive: () => this.#count(),
       retime: async (next: number) => {
-        this.#count(next * 1000);
+        if (this.#setup !== 'fixed') this.#count(next * 1000);
+        const refused = this.#timeoutMs > next * 1000;
+        if (refused) this.#failedAt = this.#scheduler.now;
         await clock.wait(HELPER_MS);
-        device.timeoutMs = next * 1000;
+        if (refused) throw new WatchdogError(`/dev/watchdog cannot be told to wait for ${next} s`);
+        device.timeoutMs = this.#timeoutMs;
       },
-      close: (off: boolean) => {
-        if (off) this.#turnOff();
-      },
+      close: (off: boolean) => (off && !device.endless ? this.turnOff() : this.abandon()),
     };
-    await device.retime(seconds);
+    if (this.#state === 'off' || this.fails) this.#count();
+    this.#state = 'open';
+    await device.retime(seconds).catch((error: unknown) => {
+      device.close(true);
+      throw error;
+    });
     return device;
   }
 
-  #count(ms: number): void {
+  #count(timeoutMs = this.#timeoutMs): void {
+    const { now } = this.#scheduler;
     if (this.fails) {
-      this.#failedAt = this.#scheduler.now;
+      this.#failedAt = now;
       throw new WatchdogError('/dev/watchdog: EIO');
     }
-    this.#turnOff();
-    const { now } = this.#scheduler;
-    this.#turnOff = this.#machine.later(ms, () => this.#reset(now));
+    this.#cancel();
+    this.#timeoutMs = timeoutMs;
+    this.#cancel = this.#machine.later(timeoutMs, () => this.#reset(now));
   }
 }

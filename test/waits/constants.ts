@@ -42,7 +42,10 @@ export const SHORT_CONSTANTS: Readonly<Record<string, Readonly<Record<string, st
   },
   'src/core/silence.ts': { SILENT_LOOK_MS: 'see WAKE_UPS' },
   'src/core/unfit.ts': { SOON_MS: 'see WAKE_UPS' },
-  'src/core/watchdog.ts': { ROOM_MS: 'arithmetic of a deadline' },
+  'src/core/watchdog.ts': {
+    SETTING_MS: 'arithmetic of a deadline',
+    ROOM_MS: 'arithmetic of a deadline',
+  },
   'src/core/withdrawing.ts': { SOON_MS: 'see WAKE_UPS' },
   'src/postgres/synchronous.ts': { LOOK_MS: 'see WAITS' },
   'src/core/emptied-store.ts': { SOON_MS: 'see WAKE_UPS' },

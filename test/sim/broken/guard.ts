@@ -11,9 +11,9 @@ export const guardVariants: readonly Variant[] = [
     edits: [
       {
         file: 'src/fence/fence.ts',
-        find: '    this.#guard.arm(deadline);\n    this.#self.arm(deadline, ttlMs);',
+        find: '    this.#guard.arm(deadline);\n    this.#self.arm(deadline, term.ttlMs);',
         replace:
-          '    if (this.#self.deadline !== null) this.#guard.arm(deadline);\n    this.#self.arm(deadline, ttlMs);',
+          '    if (this.#self.deadline !== null) this.#guard.arm(deadline);\n    this.#self.arm(deadline, term.ttlMs);',
       },
       {
         file: 'src/fence/fence.ts',

@@ -7,7 +7,7 @@ export const rareVariants: readonly Variant[] = [
     what: 'the watchdog waits for longer than the lease lasts (S1)',
     within: 50,
     kinds: ['watchdog alone'],
-    modes: { watchdog: true },
+    modes: { watchdog: true, device: 'tight' },
     edits: [
       {
         file: 'src/fence/watchdog-keeper.ts',
@@ -21,7 +21,7 @@ export const rareVariants: readonly Variant[] = [
     what: 'the watchdog is not turned off when PostgreSQL has stopped',
     within: 50,
     kinds: ['cut off store'],
-    modes: { watchdog: true },
+    modes: { watchdog: true, device: 'tight' },
     edits: [
       { file: 'src/fence/watchdog-keeper.ts', find: '?.close(off)', replace: '?.close(false)' },
     ],
