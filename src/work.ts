@@ -5,7 +5,7 @@
 import type { Clock } from './clock.ts';
 import { successors } from './core/heirs.ts';
 import type { ClusterView, Job, Memory, Observation, Upstream } from './core/model.ts';
-import { mayStillPromote } from './core/promoting.ts';
+import { BEFORE_STOP, mayStillPromote } from './core/promoting.ts';
 import { requestedFailover } from './core/requested.ts';
 import { STILL_STARTING } from './core/requesting.ts';
 import { afterFailedPlan, memberNamed, upstreamOf } from './core/rules.ts';
@@ -251,7 +251,7 @@ export class Work {
     jobs.begin('restart', `as ${job.as}`, (progress, signal) =>
       this.#answering(job.request, 'restart', 'restarted successfully', async () => {
         if (seen.postgres.postmaster.kind !== 'none') {
-          progress('checkpoint while serving');
+          progress(BEFORE_STOP);
           // A replica's is a restartpoint, which spares it replay as well.
           await checkpoint({ clock, postgres, log, canWait: primary }).catch((error: unknown) => {
             throw new StepRefused(error instanceof Error ? error.message : String(error));

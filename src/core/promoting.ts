@@ -35,15 +35,26 @@ export interface ServerKnown {
 /** False only on proof: stopped, or in recovery with nothing under way that would change it (rule S1). */
 export function mayTakeWrites({ postgres, job, seenSince, promotionAsked }: ServerKnown): boolean {
   const running = job !== null && job.outcome === null;
+  const stopped = postgres?.postmaster.kind === 'none' && postgres.orphans === 0;
+  // An operator's script may outlast the watchdog; after it the fence is asked again (simulator, w38s-633).
+  if (running && stopped && seenSince > job.startedAt && awaitsScript(job)) return false;
   if (running && job.kind === 'promote') return true;
   const starts = job?.kind === 'start' || job?.kind === 'restart';
   if (running && starts && job.detail === 'as primary') return true;
   if (postgres === null) return true;
   // What was seen before the last work ended says nothing of what it left running.
   if (job !== null && job.outcome !== null && seenSince <= job.outcome.endedAt) return true;
-  if (postgres.postmaster.kind === 'none' && postgres.orphans === 0) return false;
+  if (stopped) return false;
   if (promotionPending(postgres, promotionAsked)) return true;
   return !(postgres.sql.known && postgres.sql.value.inRecovery);
+}
+
+/** The phase of a restart up to the end of `before_stop`. */
+export const BEFORE_STOP = 'checkpoint while serving';
+
+/** The phases in which `pre_promote` and `before_stop` run. */
+function awaitsScript({ kind, phase }: JobState): boolean {
+  return kind === 'promote' ? phase === 'beginning' : kind === 'restart' && phase === BEFORE_STOP;
 }
 
 /** The same of a server that is known to be a standby: one that says nothing may have done it long ago. */

@@ -198,5 +198,10 @@ export function isBefore(
   sync: SyncKey,
   { timelines }: Pick<ClusterView, 'timelines'>,
 ): boolean {
+  // It has won since, and was never promoted (simulator, r38on-404).
+  const gaveBack = timelines?.claims.some(
+    ([after, , who]) => who === sync.leader && after >= timeline,
+  );
+  if (gaveBack && sync.former === undefined) return false;
   return isOutdated(electedFor(seenOf(sync), timelines), timeline);
 }

@@ -48,6 +48,8 @@ export class WatchdogKeeper implements Watchdog {
   #changing: Promise<void> | null = null;
   /** By when it must reset the machine, monotonic ms; null: it is let go. */
   #deadline: number | null = null;
+  /** While it was changing. */
+  #wantedAgain = false;
   #closed = false;
   #failure: { readonly why: string; readonly at: number } | null = null;
   #checked: { readonly at: number; readonly why: string | null } | null = null;
@@ -69,7 +71,9 @@ export class WatchdogKeeper implements Watchdog {
 
   proven(deadline: number, leaseTtlMs = Number.POSITIVE_INFINITY): void {
     this.#leaseTtlMs = leaseTtlMs;
-    this.#want(deadline);
+    const { timeoutMs = 0 } = this.#device ?? {};
+    // A store that is slow for good would end a primary whose every renewal is proven.
+    this.#want(deadline, keepsTooLong(this.#options.clock.now(), timeoutMs, deadline));
     // While it changes, nobody knows which timeout a keep-alive would begin.
     if (this.#device !== null && this.#changing === null) this.#keepAlive(this.#device, deadline);
   }
@@ -153,10 +157,15 @@ export class WatchdogKeeper implements Watchdog {
     return unfit === null ? null : `the watchdog ${device} cannot be used: ${unfit}`;
   }
 
-  #want(deadline: number): void {
+  #want(deadline: number, shorten = false): void {
+    this.#wantedAgain ||= deadline !== this.#deadline;
     this.#deadline = deadline;
     this.#starve();
-    if (this.#changing === null) this.#prepare();
+    if (this.#changing === null) this.#prepare(shorten);
+  }
+
+  get #inTime(): boolean {
+    return this.#deadline === null || (this.#resetAt ?? 0) <= this.#deadline;
   }
 
   get #usualSeconds(): number {
@@ -164,7 +173,7 @@ export class WatchdogKeeper implements Watchdog {
   }
 
   /** Opens it, or gives it another timeout. Either is a keep-alive, so it gets no more than the lease has left (field D5). */
-  #prepare(): void {
+  #prepare(shorten = false): void {
     const device = this.#device;
     const deadline = this.#deadline ?? Number.POSITIVE_INFINITY;
     const usual = this.#usualSeconds;
@@ -176,21 +185,21 @@ export class WatchdogKeeper implements Watchdog {
       return;
     }
     // One that is open counts, whatever has failed lately.
-    if (this.#seconds === usual && (this.#resetAt ?? 0) <= deadline) return;
+    if (this.#seconds === usual && this.#inTime && !(shorten && seconds > 0)) return;
     const least = Math.max(1, seconds);
     if (least !== this.#seconds) this.#change(this.#retime(device, least));
   }
 
   /** What is wanted may be something else by its end. */
   #change(work: Promise<void>): void {
-    const deadline = this.#deadline;
+    this.#wantedAgain = false;
     this.#changing = work
       .catch((error: unknown) => this.#fail(messageOf(error)))
       .then(async () => {
         this.#changing = null;
         this.#starve();
         if (this.#deadline === null) this.release();
-        else if (this.#deadline !== deadline) this.proven(this.#deadline, this.#leaseTtlMs);
+        else if (this.#wantedAgain) this.proven(this.#deadline, this.#leaseTtlMs);
         await this.#changing;
       });
   }
@@ -213,7 +222,14 @@ export class WatchdogKeeper implements Watchdog {
   async #open(seconds: number): Promise<void> {
     const { clock, device: name, driver, log, onChange } = this.#options;
     const openedAt = clock.now();
-    const device = await driver.open(seconds);
+    let device: WatchdogDevice;
+    try {
+      device = await driver.open(seconds);
+    } catch (error) {
+      // Some have one timeout, which may do all the same.
+      if (seconds < this.#usualSeconds) return this.#open(this.#usualSeconds);
+      throw error;
+    }
     if (this.#closed) return device.close(true);
     this.#device = device;
     this.#resetAt = openedAt + device.timeoutMs;
@@ -235,6 +251,8 @@ export class WatchdogKeeper implements Watchdog {
         'warning',
         `${name} is turned off by closing it: a daemon that is killed is left to the guard`,
       );
+    // One that an earlier life left counting has heard nothing yet, unless it took the timeout.
+    if (this.#deadline !== null) this.#keepAlive(device, this.#deadline);
     onChange('the watchdog is active');
   }
 
@@ -248,6 +266,9 @@ export class WatchdogKeeper implements Watchdog {
       if (device.timeoutMs !== formerMs) this.#resetAt = askedAt + device.timeoutMs;
       this.#accept(device, seconds);
     } catch (error) {
+      this.#seconds = 0;
+      // It takes no shorter timeout, and has missed one keep-alive by that.
+      if (seconds < this.#usualSeconds && formerMs === device.timeoutMs && this.#inTime) return;
       this.#giveUp(device);
       throw error;
     }

@@ -47,7 +47,11 @@ export class FormerClaims {
       missing.length === 0
         ? found
         : {
-            claims: [...(found?.claims ?? []), ...missing],
+            // Who gave a claim back there says nothing of the `/sync` here.
+            claims: [
+              ...(found?.claims ?? []),
+              ...missing.map(([timeline, winner]): Claim => [timeline, winner]),
+            ],
             modRevision: found?.modRevision ?? 0,
             forgotten: true,
           };

@@ -13,12 +13,12 @@ import {
 import type { KeyValue } from './keyvalue.ts';
 import type { Report } from './problems.ts';
 
-export type Claim = readonly [timeline: number, member: string];
+export type Claim = TimelineClaims['claims'][number];
 
 /** Claims only ever grow in number; the newest say all that a later claim has to be above. */
 const KEPT_CLAIMS = 50;
 
-/** `[[timeline,member],…]`, newest last. */
+/** `[[timeline,member],…]`, newest last; older daemons pass over a third element, and keep it. */
 export function encodeClaims(claims: readonly Claim[]): string {
   return compactJson(claims.slice(-KEPT_CLAIMS));
 }

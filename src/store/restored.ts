@@ -35,7 +35,7 @@ const NOBODY: SyncContent = { leader: null, standbys: [], quorum: 0 };
 const NOT_KEPT: KeptSync = { last: null, keep: () => undefined };
 
 /** Newest timeline that the store knows of, and who was elected for it; null: a Patroni, which claims nothing. */
-type Newest = readonly [timeline: number, winner: string | null];
+type Newest = readonly [timeline: number, winner: string | null, gaveBack?: string];
 
 /**
  * `/sync` of the store before this one. A backup says who was synchronous when it was taken, and who leads by that may

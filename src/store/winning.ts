@@ -81,7 +81,7 @@ export async function claimTimeline(
   return 'value' in reserved && replaceClaims(calls, leadership, reserved.value, seen, budget);
 }
 
-/** Takes the newest claim back. @returns false when a premise has changed */
+/** Takes the newest claim back, and notes whose it was: the `/sync` that came with it stays. @returns false when a premise has changed */
 export async function unclaimTimeline(
   calls: Calls,
   leadership: Leadership,
@@ -90,7 +90,10 @@ export async function unclaimTimeline(
 ): Promise<boolean> {
   const claims = await claimsAt(calls, seen, budget);
   if (claims === null) return false;
-  return replaceClaims(calls, leadership, encodeClaims(claims.slice(0, -1)), seen, budget);
+  const [before, given] = [claims.at(-2), claims.at(-1)];
+  const left: Claim[] =
+    before && given ? [...claims.slice(0, -2), [before[0], before[1], given[1]]] : [];
+  return replaceClaims(calls, leadership, encodeClaims(left), seen, budget);
 }
 
 function replaceClaims(

@@ -1,7 +1,7 @@
 /** A promotion that was asked for and has not come about: nobody else leads beside it (rules S1, S8). */
 import { describe, expect, it } from 'vitest';
 import type { Memory, Observation } from '../../src/core/model.ts';
-import { promotionPending } from '../../src/core/promoting.ts';
+import { BEFORE_STOP, mayTakeWrites, promotionPending } from '../../src/core/promoting.ts';
 import { type Case, itDecides } from './decisions.ts';
 import * as given from './observations.ts';
 
@@ -220,3 +220,19 @@ describe('a promotion that is pending', () => {
     expect(promotionPending(facts, null)).toBe(false);
   });
 });
+
+it.each([
+  ['promote', 'beginning', 2, false],
+  ['promote', 'beginning', 1, true],
+  ['promote', 'promoting', 2, true],
+  ['restart', BEFORE_STOP, 2, false],
+  ['restart', 'stopping', 2, true],
+  ['start', 'beginning', 2, true],
+] as const)(
+  'D4: %s, %s, begun at 1 and seen stopped at %i, may take writes: %s',
+  (kind, phase, seenSince, may) => {
+    const job = { kind, phase, detail: 'as primary', startedAt: 1, outcome: null };
+    const postgres = given.stopped('shut down');
+    expect(mayTakeWrites({ postgres, job, seenSince, promotionAsked: null })).toBe(may);
+  },
+);

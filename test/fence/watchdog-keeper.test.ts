@@ -30,12 +30,17 @@ beforeEach(() => {
   helperFails = false;
 });
 
+function taken(seconds: number): number {
+  if ((stubborn ?? 0) > seconds) throw new WatchdogError('it cannot be told to wait for less');
+  return (stubborn ?? seconds) * 1000;
+}
+
 const driver: WatchdogDriver = {
   obstacle: () => obstacle,
   endless: () => endless,
   open: async (seconds) => {
     if (broken) throw new WatchdogError('EIO');
-    let timeoutMs = (stubborn ?? seconds) * 1000;
+    let timeoutMs = taken(seconds);
     told.push(`open ${seconds}`);
     const device: WatchdogDevice = {
       get timeoutMs() {
@@ -46,7 +51,7 @@ const driver: WatchdogDriver = {
       endless,
       retime: async (next) => {
         if (helperFails) throw new WatchdogError('EAGAIN');
-        timeoutMs = (stubborn ?? next) * 1000;
+        timeoutMs = taken(next);
         told.push(`timeout ${next}`);
       },
       keepAlive: () => {
@@ -97,7 +102,7 @@ describe('the watchdog', () => {
     expect(one.facts().state).toBe('active');
     clock.advance(5000);
     expect(proven(one)).toBe(clock.now() + 25_000);
-    expect(told).toEqual(['open 25', '1']);
+    expect(told).toEqual(['open 25', '1', '1']);
   });
 
   it.each([
@@ -107,17 +112,44 @@ describe('the watchdog', () => {
     [0, 'open 28'],
   ])('waits for what the safety margin %j leaves of ttl', async (safetyMarginMs, expected) => {
     await watchdog({ safetyMarginMs }).ready();
-    expect(told).toEqual([expected]);
+    expect(told).toEqual([expected, '1']);
   });
 
   it('D5: hears nothing of a proof that came so late that it would wait beyond the lease', async () => {
     const one = await active();
-    clock.advance(1000);
-    const before = clock.now() - 1000 + 25_000;
-    expect(proven(one, 24_999)).toBe(before);
-    expect(told).toEqual([]);
-    expect(proven(one, 25_000)).toBe(clock.now() + 25_000);
-    expect(told).toEqual(['1']);
+    proven(one, 900);
+    await one.changing;
+    proven(one, 900);
+    expect(told).toEqual(['timeout 1']);
+  });
+
+  it('is kept alive for what a slow proof has left of the lease', async () => {
+    const one = await active();
+    clock.advance(10_000);
+    proven(one, 24_000);
+    await one.changing;
+    expect(one.resetAt).toBe(clock.now() + 23_000);
+  });
+
+  it('that has one timeout is not given up for a slow proof', async () => {
+    stubborn = 25;
+    const one = watchdog({ mode: 'required' });
+    await one.ready(clock.now() + 25_100);
+    clock.advance(10_000);
+    proven(one, 24_000);
+    await one.changing;
+    expect([one.facts().state, one.resetAt]).toEqual(['active', clock.now() + 15_000]);
+    proven(one);
+    await one.changing;
+    expect(one.resetAt).toBe(clock.now() + 25_000);
+  });
+
+  it('is opened again when it was let go and wanted while it got another timeout', async () => {
+    const one = await active({ mode: 'required' });
+    proven(one, 9500);
+    one.release();
+    await one.ready(clock.now() + 9500);
+    expect(one.resetAt).toBe(clock.now() + 9000);
   });
 
   it('S1: that is opened late in a lease waits for what is left of it, until the next proof', async () => {
@@ -125,7 +157,7 @@ describe('the watchdog', () => {
     await one.ready(clock.now() + 4500);
     proven(one);
     await one.changing;
-    expect(told).toEqual(['open 4', 'timeout 25']);
+    expect(told).toEqual(['open 4', '1', 'timeout 25']);
   });
 
   it('is not opened for less than a second, which is not held against it', async () => {
@@ -150,7 +182,7 @@ describe('the watchdog', () => {
     expect(one.facts().state).toBe('idle');
     proven(one);
     await settle();
-    expect(told).toEqual(['V', 'open 25']);
+    expect(told).toEqual(['V', 'open 25', '1']);
   });
 
   it('does not stay open when it was let go while it was being opened', async () => {
@@ -203,7 +235,7 @@ describe('the watchdog', () => {
     const one = watchdog();
     one.proven(clock.now() + 29_950, 30_000);
     await one.ready();
-    expect(told).toEqual(['open 25']);
+    expect(told).toEqual(['open 25', '1']);
   });
 
   it('gets a shorter timeout although a keep-alive has failed lately', async () => {

@@ -38,6 +38,8 @@ export class SimWatchdog {
   #timeoutMs = FIXED_MS;
   /** `abandoned`: closed and counting. */
   #state: 'off' | 'open' | 'abandoned' = 'off';
+  /** The last that a daemon has said of it is that it cannot be used. */
+  #declined = false;
   #cancel: () => void = () => undefined;
 
   constructor(
@@ -64,7 +66,7 @@ export class SimWatchdog {
   /** It answers for the lease by itself. Not once it was closed: that is a keep-alive which no proof has allowed. */
   get fences(): boolean {
     if (this.failedLately || this.#state === 'abandoned') return false;
-    return this.#state === 'open' || POLICIES[this.#setup].mode === 'required';
+    return this.#state === 'open' || !this.#declined || POLICIES[this.#setup].mode === 'required';
   }
 
   /** Nothing turns it off, and it hears nothing: no daemon can avert the reset. */
@@ -76,6 +78,10 @@ export class SimWatchdog {
   keeper(daemon: Omit<WatchdogKeeperOptions, 'policy' | 'device' | 'driver'>): Watchdog {
     return new WatchdogKeeper({
       ...daemon,
+      onChange: (why) => {
+        this.#declined = why.includes('cannot be used');
+        daemon.onChange(why);
+      },
       policy: POLICIES[this.#setup],
       device: '/dev/watchdog',
       driver: {

@@ -154,7 +154,7 @@ describe('what a leader wrote to /sync before its daemon ended', () => {
     await store.read();
     const view = await next(kept).read();
     expect(view.replaced).toBeUndefined();
-    expect(view.timelines?.claims).toEqual([[2, 'n2']]);
+    expect(view.timelines?.claims).toEqual([[2, 'n2', 'n1']]);
   });
 
   it('is no sign of a restore either where it was taken away just before the power went (simulator, pi1-2310)', async () => {

@@ -113,6 +113,15 @@ it('so are claims whose key was deleted by hand, also one that nobody has read (
   expect(timelines).toMatchObject({ claims: [[1, 'n1']], forgotten: true });
 });
 
+it('but not who gave a claim back: the /sync that came with that may be gone', async () => {
+  const { memory, store } = faulty;
+  const key = '/service/demo/tenure/timeline';
+  memory.transact([], [{ put: key, value: '[[2,"n1","n2"]]' }], []);
+  await store.read();
+  memory.transact([], [{ delete: key }], []);
+  expect((await store.read()).timelines?.claims).toEqual([[2, 'n1']]);
+});
+
 it('but not those of another cluster that was set up under the same name', async () => {
   const { memory, store } = faulty;
   const cluster = (put: string) =>

@@ -205,7 +205,7 @@ export const agentVariants: readonly Variant[] = [
     edits: [
       {
         file: 'src/core/promoting.ts',
-        find: "if (postgres.postmaster.kind === 'none' && postgres.orphans === 0) return false;",
+        find: 'if (stopped) return false;',
         replace: "if (postgres.postmaster.kind === 'none') return false;",
       },
     ],
