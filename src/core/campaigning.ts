@@ -294,8 +294,12 @@ function promise(s: Situation): Decision | null {
  * no receiver yet: a former primary that was suspended sends again as soon as it goes on.
  */
 function standStill(s: Situation): Decision | null {
-  const { seen, sql } = s;
-  if (sql === null || validHandover(s) !== null) return null;
+  const { seen, cluster, sql } = s;
+  const handover = validHandover(s);
+  // Without the end of a clean shutdown, who is ahead may need this vote (simulator, p38quorum-207).
+  const votes =
+    handover?.floorLsn === null && activeSync({ settings: seen.settings, cluster }) !== null;
+  if (sql === null || (handover !== null && !votes)) return null;
   if (!sql.follows && sql.walReceiver === null) return null;
   const { behind } = ownCandidacy(s) ?? {};
   if (behind === undefined) return null;

@@ -56,6 +56,8 @@ export class FormerSync {
   /** Of this store, and of the one before. */
   #newest: Newest = [0, null];
   #before: Newest = [0, null];
+  /** Revision of the newest claim, if its number had been given back before; else 0. */
+  #reusedAt = 0;
   #recalled = false;
   /** mod_revision of what an earlier life wrote last. */
   #own = 0;
@@ -150,8 +152,11 @@ export class FormerSync {
     if (former === null) return this.#presently(view, newest);
     const seen = { ...seenOf(former), timeline: former.timeline ?? timeline };
     const found = sync && seenOf(sync);
+    // A backup may hold the claim that was given back (simulator, p38on-268).
+    const undone = newest[0] === timeline && (view.timelines?.modRevision ?? 0) < this.#reusedAt;
     // Who is elected writes both; a claim alone was only written down again (simulator, foc-synchronouson-472).
-    const elected = isLater(newest, this.#before) && [null, sync?.leader].includes(newest[1]);
+    const elected =
+      !undone && isLater(newest, this.#before) && [null, sync?.leader].includes(newest[1]);
     // Another backup was restored, and nobody has noticed (simulator, fd2-185).
     const outdated = found !== null && isOutdated(electedFor(found, claims), seen.timeline);
     // Deleted by hand it says nothing (simulator, fe1-348).
@@ -175,6 +180,7 @@ export class FormerSync {
     const isOff = synchronousModeOf(values.synchronous_mode) === 'off';
     this.#last = sync ?? (isOff ? { ...NOBODY, modRevision: revision } : null);
     this.#newest = newest;
+    this.#reusedAt = view.timelines?.claims.at(-2)?.[2] ? view.timelines.modRevision : 0;
     this.#keepUp(view);
     return sync?.modRevision === this.#own ? { ...sync, last: true } : sync;
   }

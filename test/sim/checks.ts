@@ -185,13 +185,14 @@ export class Checks implements Witness {
     });
   }
 
-  #notePause({ name, daemon }: Node): void {
+  #notePause({ name, daemon, watchdog }: Node): void {
     if (daemon?.policy.settings.paused !== true) {
       const ended = this.#pausedSince.size > 0 && this.#pausedSince.delete(name);
       if (ended && daemon != null) this.#settings.set(name, daemon.policy.settings);
       return;
     }
     this.#settings.set(name, daemon.policy.settings);
+    if (watchdog !== null) watchdog.proven = false;
     // Also of a server that acknowledges nothing just now: it may go on after the pause.
     this.#pausedAt.set(name, this.#lookedAt);
     if (!this.#pausedSince.has(name)) this.#pausedSince.set(name, this.#lookedAt);

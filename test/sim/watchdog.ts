@@ -30,6 +30,8 @@ const FIXED_MS = 8000;
 export class SimWatchdog {
   /** It cannot be opened, and hears no keep-alives; it goes on counting. */
   fails = false;
+  /** Its daemon has proven a lease since it began, and since the last pause: only that activates it. */
+  proven = false;
   #failedAt = Number.NEGATIVE_INFINITY;
   readonly #machine: Machine;
   readonly #scheduler: Scheduler;
@@ -65,7 +67,7 @@ export class SimWatchdog {
 
   /** It answers for the lease by itself. Not once it was closed: that is a keep-alive which no proof has allowed. */
   get fences(): boolean {
-    if (this.failedLately || this.#state === 'abandoned') return false;
+    if (!this.proven || this.failedLately || this.#state === 'abandoned') return false;
     return this.#state === 'open' || !this.#declined || POLICIES[this.#setup].mode === 'required';
   }
 
@@ -76,7 +78,8 @@ export class SimWatchdog {
 
   /** For one life of a daemon. */
   keeper(daemon: Omit<WatchdogKeeperOptions, 'policy' | 'device' | 'driver'>): Watchdog {
-    return new WatchdogKeeper({
+    this.proven = false;
+    const keeper = new WatchdogKeeper({
       ...daemon,
       onChange: (why) => {
         this.#declined = why.includes('cannot be used');
@@ -90,6 +93,12 @@ export class SimWatchdog {
         open: (seconds) => this.#open(seconds, daemon.clock),
       },
     });
+    const proven = keeper.proven.bind(keeper);
+    keeper.proven = (...proof) => {
+      this.proven = true;
+      proven(...proof);
+    };
+    return keeper;
   }
 
   /** Closed without being turned off, as when its daemon is killed. */
