@@ -15,7 +15,7 @@ import type { Clock } from '../clock.ts';
 import { ownFile } from '../own-files.ts';
 import { messageOf } from '../postgres/disk.ts';
 import { failureOf, run } from '../postgres/run.ts';
-import { WatchdogError } from './watchdog.ts';
+import { TimeoutRefused, WatchdogError } from './watchdog.ts';
 
 export interface WatchdogDevice {
   /** What it has taken, ms. */
@@ -120,7 +120,7 @@ export function linuxWatchdog(
     if (result.exitCode !== 0 || timeout === undefined)
       throw new WatchdogError(`${device}: ${failureOf(result, HELPER_MS)}`);
     if (Number(timeout) > seconds)
-      throw new WatchdogError(
+      throw new TimeoutRefused(
         `${device} (${identity}) waits for ${timeout} s and cannot be told to wait for ${seconds} s`,
       );
     return {

@@ -12,7 +12,7 @@ import {
   watchdogUnfit,
 } from '../core/watchdog.ts';
 import { messageOf } from '../postgres/disk.ts';
-import { type Watchdog, WatchdogError } from './watchdog.ts';
+import { TimeoutRefused, type Watchdog, WatchdogError } from './watchdog.ts';
 import type { WatchdogDevice, WatchdogDriver } from './watchdog-device.ts';
 
 /** After it could not be used, ms: meanwhile others lead, where it is required. */
@@ -213,6 +213,10 @@ export class WatchdogKeeper implements Watchdog {
     this.#seconds = seconds;
   }
 
+  #onlyTooShort(error: unknown, seconds: number): boolean {
+    return error instanceof TimeoutRefused && seconds < this.#usualSeconds;
+  }
+
   /** One that nothing turns off is kept, to be fed. */
   #giveUp(device: WatchdogDevice): void {
     this.#seconds = 0;
@@ -227,8 +231,8 @@ export class WatchdogKeeper implements Watchdog {
       device = await driver.open(seconds);
     } catch (error) {
       // Some have one timeout, which may do all the same.
-      if (seconds < this.#usualSeconds) return this.#open(this.#usualSeconds);
-      throw error;
+      if (!this.#onlyTooShort(error, seconds) || this.#closed) throw error;
+      return this.#open(this.#usualSeconds);
     }
     if (this.#closed) return device.close(true);
     this.#device = device;
@@ -266,9 +270,13 @@ export class WatchdogKeeper implements Watchdog {
       if (device.timeoutMs !== formerMs) this.#resetAt = askedAt + device.timeoutMs;
       this.#accept(device, seconds);
     } catch (error) {
+      const first = this.#seconds !== 0;
       this.#seconds = 0;
-      // It takes no shorter timeout, and has missed one keep-alive by that.
-      if (seconds < this.#usualSeconds && formerMs === device.timeoutMs && this.#inTime) return;
+      // It has missed one keep-alive by that.
+      if (this.#onlyTooShort(error, seconds) && this.#inTime) return;
+      // One failure of the helper, under the load that made a proof slow, is no reason for a failover.
+      this.#wantedAgain ||= first;
+      if (first) return;
       this.#giveUp(device);
       throw error;
     }

@@ -39,6 +39,9 @@ export class WatchdogError extends Error {
   override readonly name = 'WatchdogError';
 }
 
+/** The device is as it was: it takes no timeout so short. */
+export class TimeoutRefused extends WatchdogError {}
+
 /** `watchdog.mode: off` */
 export const noWatchdog: Watchdog = {
   resetAt: null,

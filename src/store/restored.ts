@@ -1,4 +1,5 @@
 /** What a daemon that has seen the store become another one, from a backup or empty, puts right in it. */
+
 import { isDeepStrictEqual } from 'node:util';
 import { clusterTimeline } from '../core/history.ts';
 import type { ClusterView, SeenSync, SyncContent, SyncKey, TimelineClaims } from '../core/model.ts';
@@ -6,6 +7,7 @@ import { synchronousModeOf } from '../core/settings.ts';
 import { electedFor, isNewer, isOutdated, seenOf, sureOf } from '../core/vouching.ts';
 import type { Budget, Calls } from './calls.ts';
 import { guard } from './renewal.ts';
+import { ReturnedClaims } from './returned-claims.ts';
 import type { Leadership } from './store.ts';
 
 /** What this node wrote to `/sync` last, as leader, or saw there. */
@@ -56,8 +58,7 @@ export class FormerSync {
   /** Of this store, and of the one before. */
   #newest: Newest = [0, null];
   #before: Newest = [0, null];
-  /** Revision of the newest claim, if its number had been given back before; else 0. */
-  #reusedAt = 0;
+  readonly #returned = new ReturnedClaims();
   #recalled = false;
   /** mod_revision of what an earlier life wrote last. */
   #own = 0;
@@ -152,8 +153,7 @@ export class FormerSync {
     if (former === null) return this.#presently(view, newest);
     const seen = { ...seenOf(former), timeline: former.timeline ?? timeline };
     const found = sync && seenOf(sync);
-    // A backup may hold the claim that was given back (simulator, p38on-268).
-    const undone = newest[0] === timeline && (view.timelines?.modRevision ?? 0) < this.#reusedAt;
+    const undone = newest[0] === timeline && this.#returned.has(view.timelines);
     // Who is elected writes both; a claim alone was only written down again (simulator, foc-synchronouson-472).
     const elected =
       !undone && isLater(newest, this.#before) && [null, sync?.leader].includes(newest[1]);
@@ -180,7 +180,7 @@ export class FormerSync {
     const isOff = synchronousModeOf(values.synchronous_mode) === 'off';
     this.#last = sync ?? (isOff ? { ...NOBODY, modRevision: revision } : null);
     this.#newest = newest;
-    this.#reusedAt = view.timelines?.claims.at(-2)?.[2] ? view.timelines.modRevision : 0;
+    this.#returned.saw(view.timelines);
     this.#keepUp(view);
     return sync?.modRevision === this.#own ? { ...sync, last: true } : sync;
   }

@@ -1,7 +1,7 @@
 /** The hardware watchdog over a device of the test's own (contract 5.18; field D4, D5). */
 import { beforeEach, describe, expect, it } from 'vitest';
 import type { WatchdogPolicy } from '../../src/core/watchdog.ts';
-import { WatchdogError } from '../../src/fence/watchdog.ts';
+import { TimeoutRefused, WatchdogError } from '../../src/fence/watchdog.ts';
 import type { WatchdogDevice, WatchdogDriver } from '../../src/fence/watchdog-device.ts';
 import { WatchdogKeeper } from '../../src/fence/watchdog-keeper.ts';
 import { ManualClock } from '../store/manual-clock.ts';
@@ -31,7 +31,7 @@ beforeEach(() => {
 });
 
 function taken(seconds: number): number {
-  if ((stubborn ?? 0) > seconds) throw new WatchdogError('it cannot be told to wait for less');
+  if ((stubborn ?? 0) > seconds) throw new TimeoutRefused('it cannot be told to wait for less');
   return (stubborn ?? seconds) * 1000;
 }
 
@@ -129,6 +129,24 @@ describe('the watchdog', () => {
     proven(one, 24_000);
     await one.changing;
     expect(one.resetAt).toBe(clock.now() + 23_000);
+  });
+
+  it('is not given up for one failure of its helper', async () => {
+    const one = await active({ mode: 'required' });
+    helperFails = true;
+    proven(one, 9500);
+    helperFails = false;
+    await one.changing;
+    expect([one.facts().state, one.resetAt]).toEqual(['active', clock.now() + 9000]);
+  });
+
+  it('S1: that fails late in a lease is not opened for longer', async () => {
+    const one = watchdog({ mode: 'required' });
+    broken = true;
+    proven(one, 9500);
+    broken = false;
+    await one.changing;
+    expect([one.facts().state, told]).toEqual(['failed', []]);
   });
 
   it('that has one timeout is not given up for a slow proof', async () => {

@@ -1,7 +1,7 @@
 /** A hardware watchdog below the real `WatchdogKeeper`: it outlives daemon and guard, and stands still with its machine. */
 import type { Clock } from '../../src/clock.ts';
 import type { WatchdogPolicy } from '../../src/core/watchdog.ts';
-import { type Watchdog, WatchdogError } from '../../src/fence/watchdog.ts';
+import { TimeoutRefused, type Watchdog, WatchdogError } from '../../src/fence/watchdog.ts';
 import type { WatchdogDevice } from '../../src/fence/watchdog-device.ts';
 import { WatchdogKeeper, type WatchdogKeeperOptions } from '../../src/fence/watchdog-keeper.ts';
 import type { Scheduler } from './scheduler.ts';
@@ -125,7 +125,7 @@ export class SimWatchdog {
         const refused = this.#timeoutMs > next * 1000;
         if (refused) this.#failedAt = this.#scheduler.now;
         await clock.wait(HELPER_MS);
-        if (refused) throw new WatchdogError(`/dev/watchdog cannot be told to wait for ${next} s`);
+        if (refused) throw new TimeoutRefused(`/dev/watchdog cannot be told to wait for ${next} s`);
         device.timeoutMs = this.#timeoutMs;
       },
       close: (off: boolean) => (off && !device.endless ? this.turnOff() : this.abandon()),
