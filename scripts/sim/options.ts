@@ -7,7 +7,7 @@ import { catalogue } from '../../test/sim/broken/catalogue.ts';
 import type { Variant } from '../../test/sim/broken/variant.ts';
 import { FAULT_KINDS, type FaultKind } from '../../test/sim/fault-kinds.ts';
 import type { Modes, Schedule } from '../../test/sim/schedule.ts';
-import { SETUPS } from '../../test/sim/watchdog.ts';
+import { SETUPS } from '../../test/sim/watchdog-setups.ts';
 
 export const USAGE = `usage: npm run sim -- [options]
   --schedules N     how many (default 1000)

@@ -20,7 +20,8 @@ import { DaemonProcess, SimClock } from './process.ts';
 import { Server } from './server.ts';
 import { StoreClient } from './store-client.ts';
 import type { MemberTags } from './tags.ts';
-import { type Setup, SimWatchdog } from './watchdog.ts';
+import { SimWatchdog } from './watchdog.ts';
+import type { Setup } from './watchdog-setups.ts';
 import { WatchedStore } from './watched-store.ts';
 import type { Machine, World } from './world.ts';
 

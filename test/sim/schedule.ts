@@ -16,7 +16,7 @@ import {
 } from './fault-kinds.ts';
 import { Random } from './random.ts';
 import { barsAnybody, drawTags, type MemberTags, type TagsOfAll, withTags } from './tags.ts';
-import { SETUPS, type Setup } from './watchdog.ts';
+import { SETUPS, type Setup } from './watchdog-setups.ts';
 
 export interface Timing {
   /** Seconds, as in `/config`. */

@@ -5,16 +5,13 @@ import { TimeoutRefused, type Watchdog, WatchdogError } from '../../src/fence/wa
 import type { WatchdogDevice } from '../../src/fence/watchdog-device.ts';
 import { WatchdogKeeper, type WatchdogKeeperOptions } from '../../src/fence/watchdog-keeper.ts';
 import type { Scheduler } from './scheduler.ts';
+import type { Setup } from './watchdog-setups.ts';
 import type { Machine } from './world.ts';
 
 /** For the helper that sets a timeout, ms. */
 const HELPER_MS = 20;
 /** The minute for which a daemon does not try it again, and an election, ms. */
 const BARRED_MS = 65_000;
-
-/** How it is configured, and what the hardware is like. */
-export const SETUPS = ['tight', 'default', 'half', 'nowayout', 'fixed'] as const;
-export type Setup = (typeof SETUPS)[number];
 
 const POLICIES: Readonly<Record<Setup, WatchdogPolicy>> = {
   tight: { mode: 'required', safetyMarginMs: 0 },
