@@ -195,10 +195,11 @@ function neededBy(s: Situation, sql: SqlFacts): Record<string, number> {
   const needed: Record<string, number> = { ...unpublished(s, sql), ...status.slots };
   // Nor may that of one whose key is away: it may only be cut off from the store (simulator, test-2485).
   for (const slot of retained(cluster)) needed[slot] = 0;
-  for (const { name, state, position } of members) {
+  for (const { name, role, state, position } of members) {
     const slot = slotName(name);
     const published = needed[slot];
-    if (published === undefined || name === leader?.name) continue;
+    // Who holds the key may never be promoted, and `/status` is that of the leader before (simulator, test-32118).
+    if (published === undefined || (name === leader?.name && role === 'primary')) continue;
     needed[slot] = state === 'running' ? Math.min(published, position ?? 0) : 0;
   }
   return needed;
