@@ -169,13 +169,18 @@ function empty(seen: Observation): boolean {
  * there before (something was mounted over it, it was moved) goes on taking writes, so it is ended
  * first (contract 5.3.10).
  */
-function lostDirectory({ seen, ours }: Situation): Decision | null {
-  if (!ours || !empty(seen)) return null;
+function lostDirectory({ seen, ours, cluster: { leader } }: Situation): Decision | null {
+  const { leaseId } = seen.lease;
+  if (!empty(seen) || leader?.name !== seen.name || leaseId === null || leader.leaseId !== leaseId)
+    return null;
+  const resign = { do: 'resign', floorLsn: null, timeline: null, candidate: null } as const;
+  // Won without an answer, it would live for as long as the member key does (simulator, test-9593).
+  const takeOver = { do: 'takeOver', leaseId, modRevision: leader.modRevision } as const;
   return decision(
     seen,
     'join.lost-directory',
     'the data directory is empty, so PostgreSQL is ended and the lease is released',
-    [{ do: 'killEverything' }, { do: 'resign', floorLsn: null, timeline: null, candidate: null }],
+    [{ do: 'killEverything' }, ours ? resign : takeOver],
     SOON_MS,
   );
 }
