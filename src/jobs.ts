@@ -1,6 +1,7 @@
 /** The one piece of long work on the local PostgreSQL (rule S9). */
 import type { Clock } from './clock.ts';
 import type { JobKind, JobState } from './core/model.ts';
+import { FIRST_PHASE } from './core/promoting.ts';
 import { GuardError } from './fence/guard.ts';
 import { NotBegun, type Progress } from './postgres/postgres.ts';
 import { PromotionRefused } from './postgres/scripts.ts';
@@ -70,7 +71,7 @@ export class Jobs {
     this.#abort = abort;
     const startedAt = this.#clock.now();
     const asked = request === undefined ? {} : { request };
-    this.#state = { kind, detail, startedAt, outcome: null, phase: 'beginning', ...asked };
+    this.#state = { kind, detail, startedAt, outcome: null, phase: FIRST_PHASE, ...asked };
     const progress: Progress = (phase) => this.#progress(phase);
     this.#current = work(progress, abort.signal).then(
       (why) => this.#end(true, why),

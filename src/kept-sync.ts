@@ -20,6 +20,7 @@ const schema = z.object({
   standbys: z.array(z.string()),
   quorum: z.number().int().nonnegative(),
   seen: z.literal(true).optional(),
+  returned: z.array(z.string()).optional(),
 });
 
 export class KeptSync implements Kept {

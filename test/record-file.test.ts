@@ -218,6 +218,7 @@ describe('what was last written to /sync', () => {
     leader: 'n1',
     standbys,
     quorum: 0,
+    returned: ['2:5:n3'],
   });
 
   it('is there in the next life, without anybody who waits for the disk', async () => {

@@ -157,7 +157,8 @@ function sizes(text: string): readonly [number, number] {
 }
 
 function kindsOf(text: string): readonly FaultKind[] {
-  return text.split(',').map((name) => {
+  // One name has a comma of its own.
+  return text.split(/,(?! then )/).map((name) => {
     const kind = FAULT_KINDS.find((one) => one === name.trim());
     if (kind === undefined) throw BadOption.of('kinds', `"${name}"`, FAULT_KINDS.join(', '));
     return kind;

@@ -113,8 +113,11 @@ export interface StatusKey {
 
 /** `tenure/timeline`: timeline numbers reserved by winners of the leader key (rule S6). */
 export interface TimelineClaims {
-  /** Newest last: [timeline, member that reserved it, the last who won after it in this store and gave its claim back]. */
-  readonly claims: readonly (readonly [number, string, string?])[];
+  /**
+   * Newest last: [timeline, member that reserved it, the last who won after it in this store and gave its claim back,
+   * the last elections that ended so (store/returned-claims.ts)].
+   */
+  readonly claims: readonly (readonly [number, string, string?, unknown?])[];
   readonly modRevision: number;
   /** The newest are from the store before this one, which was restored or replaced, and not written yet. */
   readonly forgotten?: true;

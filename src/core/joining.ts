@@ -2,7 +2,9 @@
  * The data directory: is it ours, is it there, where does it come from (contract 5.3.10–11, 5.7;
  * rules S4, S7; field D20).
  */
+import { takeOver } from './leading.ts';
 import type { Decision, Job, Member, Observation, Step, Upstream } from './model.ts';
+import { returnBackupKey } from './restored.ts';
 import {
   decision,
   memberNamed,
@@ -17,6 +19,7 @@ import { isNamed, withdraw } from './withdrawing.ts';
 const SOON_MS = 250;
 
 export const joining: readonly Rule[] = [
+  { id: 'join.unheard-key', when: unheardKey },
   { id: 'join.unreadable', when: ({ seen }) => unreadableDirectory(seen) },
   { id: 'join.foreign-directory', when: ({ seen }) => foreignDirectory(seen) },
   { id: 'join.other-cluster', when: otherCluster },
@@ -28,6 +31,26 @@ export const joining: readonly Rule[] = [
   { id: 'join.clone', when: clone },
   { id: 'join.wait-for-leader', when: waitForLeader },
 ];
+
+/**
+ * Won without an answer, the key lives for as long as the member key does, and the rules below would never let it come
+ * to those of a leader. Only who holds it can release it (simulator, test-9593).
+ */
+function unheardKey(s: Situation): Decision | null {
+  const { seen, cluster, ours } = s;
+  if (ours || cluster.leader?.leaseId !== seen.lease.leaseId) return null;
+  const settle = (known: Situation, ...first: Step[]): Decision | null => {
+    const decided = returnBackupKey(known) ?? takeOver(known);
+    return decided && { ...decided, rule: 'join.unheard-key', steps: [...first, ...decided.steps] };
+  };
+  const unusable = unreadableDirectory(seen) ?? foreignDirectory(seen) ?? otherCluster(s);
+  // A primary has its deadline, or is left alone in pause; the lease of a daemon that ends runs out.
+  if (unusable !== null) return runsAsPrimary(s) || unusable.steps.length > 0 ? null : settle(s);
+  if (!empty(seen)) return null;
+  // With SIGKILL pending it is as good as gone, and on a lost volume it may never be more than that (rule S1).
+  const postgres = { ...seen.postgres, postmaster: { kind: 'none' }, orphans: 0 } as const;
+  return settle({ ...s, sql: null, seen: { ...seen, postgres } }, { do: 'killEverything' });
+}
 
 /**
  * Whatever is in it: never touched, never guessed at (S4, S7). Below a server that runs it is the disk that
@@ -169,18 +192,14 @@ function empty(seen: Observation): boolean {
  * there before (something was mounted over it, it was moved) goes on taking writes, so it is ended
  * first (contract 5.3.10).
  */
-function lostDirectory({ seen, ours, cluster: { leader } }: Situation): Decision | null {
-  const { leaseId } = seen.lease;
-  if (!empty(seen) || leader?.name !== seen.name || leaseId === null || leader.leaseId !== leaseId)
-    return null;
+function lostDirectory({ seen, ours }: Situation): Decision | null {
+  if (!ours || !empty(seen)) return null;
   const resign = { do: 'resign', floorLsn: null, timeline: null, candidate: null } as const;
-  // Won without an answer, it would live for as long as the member key does (simulator, test-9593).
-  const takeOver = { do: 'takeOver', leaseId, modRevision: leader.modRevision } as const;
   return decision(
     seen,
     'join.lost-directory',
     'the data directory is empty, so PostgreSQL is ended and the lease is released',
-    [{ do: 'killEverything' }, ours ? resign : takeOver],
+    [{ do: 'killEverything' }, resign],
     SOON_MS,
   );
 }

@@ -49,12 +49,14 @@ export function mayTakeWrites({ postgres, job, seenSince, promotionAsked }: Serv
   return !(postgres.sql.known && postgres.sql.value.inRecovery);
 }
 
+/** The phase of a job until it tells of another: of a promotion, up to the end of `pre_promote`. */
+export const FIRST_PHASE = 'beginning';
 /** The phase of a restart up to the end of `before_stop`. */
 export const BEFORE_STOP = 'checkpoint while serving';
 
 /** The phases in which `pre_promote` and `before_stop` run. */
 function awaitsScript({ kind, phase }: JobState): boolean {
-  return kind === 'promote' ? phase === 'beginning' : kind === 'restart' && phase === BEFORE_STOP;
+  return kind === 'promote' ? phase === FIRST_PHASE : kind === 'restart' && phase === BEFORE_STOP;
 }
 
 /** The same of a server that is known to be a standby: one that says nothing may have done it long ago. */

@@ -23,7 +23,7 @@ export function watchdogSeconds(ttlMs: number, { safetyMarginMs }: WatchdogPolic
   return Math.max(0, Math.floor(Math.min(wantedMs, ttlMs - driftMs(ttlMs) - PROOF_MS) / 1000));
 }
 
-/** The longest timeout that, asked for now, ends before `deadline` (monotonic ms), whole seconds. 0: none does. */
+/** The longest timeout that, requested at `now`, ends before `deadline` (monotonic ms), whole seconds. 0: none does. */
 export function secondsBefore(deadline: number, now: number): number {
   return Math.max(0, Math.floor((deadline - now - SETTING_MS) / 1000));
 }

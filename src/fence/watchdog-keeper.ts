@@ -38,8 +38,8 @@ export interface WatchdogKeeperOptions {
 export class WatchdogKeeper implements Watchdog {
   readonly #options: WatchdogKeeperOptions;
   #device: WatchdogDevice | null = null;
-  /** What it was asked for. */
-  #seconds = 0;
+  /** What it was last asked for, and has taken; or that this has failed. */
+  #seconds: number | 'failed' = 0;
   /** Monotonic ms. */
   #resetAt: number | null = null;
   /** Of the lease that was last proven, ms. */
@@ -219,7 +219,7 @@ export class WatchdogKeeper implements Watchdog {
 
   /** One that nothing turns off is kept, to be fed. */
   #giveUp(device: WatchdogDevice): void {
-    this.#seconds = 0;
+    this.#seconds = 'failed';
     if (this.#device === device && !device.endless) this.#letGo(true);
   }
 
@@ -270,8 +270,8 @@ export class WatchdogKeeper implements Watchdog {
       if (device.timeoutMs !== formerMs) this.#resetAt = askedAt + device.timeoutMs;
       this.#accept(device, seconds);
     } catch (error) {
-      const first = this.#seconds !== 0;
-      this.#seconds = 0;
+      const first = this.#seconds !== 'failed';
+      this.#seconds = 'failed';
       // It has missed one keep-alive by that.
       if (this.#onlyTooShort(error, seconds) && this.#inTime) return;
       // One failure of the helper, under the load that made a proof slow, is no reason for a failover.

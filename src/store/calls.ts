@@ -45,6 +45,13 @@ export class Budget {
 const TWO_CLUSTERS =
   'the endpoints of the store belong to more than one cluster of it, each with keys of its own: members may lead there at the same time; give all of them the endpoints of one';
 
+/**
+ * More revisions than etcd makes by writes: at once, and in each second. Its manual has a restore add 1,000,000,000; the
+ * cluster id may stay, and every key be what this member last saw (rule S1; simulator, test-917688).
+ */
+const LEAP = 10_000_000;
+const LEAP_PER_SECOND = 100_000;
+
 export class Calls {
   readonly keys: Keys;
   readonly store: KeyValueStore;
@@ -199,11 +206,19 @@ export class Calls {
   }
 
   saw(header: Header): void {
+    const silentSeconds = (this.#clock.now() - this.#answeredAt) / 1000;
     this.#answeredAt = this.#clock.now();
     this.electionUnheard = false;
     const last = this.#lastSeen;
     this.#lastSeen = newer(last, header);
-    if (last === null || last.clusterId === header.clusterId) return;
+    if (last === null) return;
+    if (last.clusterId === header.clusterId) {
+      if (header.revision - last.revision > LEAP + LEAP_PER_SECOND * silentSeconds)
+        this.isAnother(
+          `the store leapt from revision ${last.revision} to ${header.revision}: it was restored`,
+        );
+      return;
+    }
     const changed =
       header.revision < last.revision
         ? `the store went back from revision ${last.revision} to ${header.revision}: it was restored or wiped`

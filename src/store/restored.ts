@@ -18,6 +18,8 @@ export interface WrittenSync extends SeenSync {
   readonly timeline: number;
   /** System identifier of the cluster, as `/initialize` had it; not there: it was not known. */
   readonly system?: string | undefined;
+  /** The last elections whose claims were given back. */
+  readonly returned?: readonly string[] | undefined;
 }
 
 /** Where it outlives this process. */
@@ -37,7 +39,7 @@ const NOBODY: SyncContent = { leader: null, standbys: [], quorum: 0 };
 const NOT_KEPT: KeptSync = { last: null, keep: () => undefined };
 
 /** Newest timeline that the store knows of, and who was elected for it; null: a Patroni, which claims nothing. */
-type Newest = readonly [timeline: number, winner: string | null, gaveBack?: string];
+type Newest = readonly [timeline: number, winner: string | null, ...rest: unknown[]];
 
 /**
  * `/sync` of the store before this one. A backup says who was synchronous when it was taken, and who leads by that may
@@ -76,13 +78,14 @@ export class FormerSync {
     const last = this.#recalled ? null : this.#kept.last;
     this.#recalled = true;
     if (last === null) return false;
-    const { timeline, revision, system, seen, ...content } = last;
+    const { timeline, revision, system, seen, returned = [], ...content } = last;
     const present = systemOf(view);
     // Another cluster was set up under the same name, and this node's record is older than its data.
     if (system !== undefined && present !== undefined && system !== present) {
       this.#kept.keep(null);
       return false;
     }
+    this.#returned.add(returned);
     const written: Newest = [timeline, content.leader];
     const newest = newestOf(view);
     // An emptied store began with low revisions again, and a backup of the one before may have taken its place.
@@ -95,7 +98,7 @@ export class FormerSync {
     const there = !lacks && (removed || (view.sync?.modRevision ?? 0) >= revision);
     if (there && !seen && view.sync !== null && sameContent(view.sync, content))
       this.#own = view.sync.modRevision;
-    if (there || isLater(newest, written)) return false;
+    if (there || this.#electedAfter(written, view)) return false;
     this.#last = { ...content, modRevision: revision };
     this.#newest = written;
     return true;
@@ -120,10 +123,7 @@ export class FormerSync {
     this.#former = null;
     this.#last = { ...(content ?? NOBODY), modRevision: revision };
     if (claim !== null) this.#newest = [claim, content?.leader ?? null];
-    const system = this.#system;
-    const [timeline] = this.#newest;
-    const written = content && { timeline, revision, ...content, ...(system && { system }) };
-    this.#kept.keep(written, isFirst);
+    this.#kept.keep(content && this.#record(content, revision), isFirst);
   }
 
   /** The claim that it came with: a store without that one would look like a backup to the next life. */
@@ -153,10 +153,9 @@ export class FormerSync {
     if (former === null) return this.#presently(view, newest);
     const seen = { ...seenOf(former), timeline: former.timeline ?? timeline };
     const found = sync && seenOf(sync);
-    const undone = newest[0] === timeline && this.#returned.has(view.timelines);
     // Who is elected writes both; a claim alone was only written down again (simulator, foc-synchronouson-472).
     const elected =
-      !undone && isLater(newest, this.#before) && [null, sync?.leader].includes(newest[1]);
+      this.#electedAfter(this.#before, view) && [null, sync?.leader].includes(newest[1]);
     // Another backup was restored, and nobody has noticed (simulator, fd2-185).
     const outdated = found !== null && isOutdated(electedFor(found, claims), seen.timeline);
     // Deleted by hand it says nothing (simulator, fe1-348).
@@ -171,6 +170,21 @@ export class FormerSync {
     const { revision: before, timeline: then } = seen;
     this.#last = counts && { ...counts, modRevision: revision, former: before, timeline: then };
     return this.#last;
+  }
+
+  /** Not by a claim of the same number that was given back before. */
+  #electedAfter(known: Newest, view: ClusterView): boolean {
+    const newest = newestOf(view);
+    const undone = newest[0] === known[0] && this.#returned.has(view.timelines);
+    return !undone && isLater(newest, known);
+  }
+
+  #record({ leader, standbys, quorum }: SyncContent, revision: number): WrittenSync {
+    const [timeline] = this.#newest;
+    const system = this.#system;
+    const returned = this.#returned.newest;
+    const known = { ...(system && { system }), ...(returned.length > 0 && { returned }) };
+    return { timeline, revision, leader, standbys, quorum, ...known };
   }
 
   /** What stands there counts. */
@@ -192,10 +206,10 @@ export class FormerSync {
     if (last !== null && last.seen !== true) {
       if (!isLater(this.#newest, [last.timeline, last.leader])) return;
       // Where claims were deleted with all other keys, `/history` names the timeline and nobody who was elected for it.
-      const [timeline, winner] = this.#newest;
+      const [, winner] = this.#newest;
       const own = sync?.leader === last.leader && (winner === null || winner === last.leader);
       if (own) {
-        this.#kept.keep({ ...last, timeline });
+        this.#kept.keep(this.#record(last, last.revision));
         return;
       }
     }
@@ -209,11 +223,7 @@ export class FormerSync {
    */
   #seenIn({ sync, timelines }: ClusterView): WrittenSync | null {
     if (sync === null || timelines === null) return null;
-    const { leader, standbys, quorum, modRevision: revision } = sync;
-    const system = this.#system;
-    const [timeline] = this.#newest;
-    const content = { leader, standbys, quorum };
-    return { timeline, revision, ...content, ...(system && { system }), seen: true };
+    return { ...this.#record(sync, sync.modRevision), seen: true };
   }
 }
 

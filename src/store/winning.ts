@@ -8,6 +8,7 @@ import { encodeSync } from './codecs.ts';
 import { type Compare, type KeyValue, type Operation, StoreUnavailable } from './keyvalue.ts';
 import { type Claim, decodeClaims, encodeClaims, encodeElected } from './ours.ts';
 import { guard } from './renewal.ts';
+import { withoutNewest } from './returned-claims.ts';
 import { settled } from './settled.ts';
 import type { CampaignResult, Leadership } from './store.ts';
 
@@ -90,9 +91,7 @@ export async function unclaimTimeline(
 ): Promise<boolean> {
   const claims = await claimsAt(calls, seen, budget);
   if (claims === null) return false;
-  const [before, given] = [claims.at(-2), claims.at(-1)];
-  const left: Claim[] =
-    before && given ? [...claims.slice(0, -2), [before[0], before[1], given[1]]] : [];
+  const left = withoutNewest({ claims, modRevision: seen.revision });
   return replaceClaims(calls, leadership, encodeClaims(left), seen, budget);
 }
 

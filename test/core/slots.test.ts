@@ -34,6 +34,7 @@ interface Scene {
   readonly old?: true;
   /** Of n3, which holds no more than its slots unless this says so. */
   readonly n3?: Partial<Member>;
+  readonly n1?: Partial<Member>;
 }
 
 /** n1 leads, n2 and n3 are there: their slots are always wanted on n1. */
@@ -42,6 +43,7 @@ function scene({
   settings = {},
   gone = {},
   standby = false,
+  n1 = {},
   n3 = {},
   retained = [],
   old,
@@ -49,7 +51,7 @@ function scene({
   const named = slots.map((one) => (typeof one === 'string' ? slot(one) : one));
   const view = given.cluster({
     members: [
-      given.member('n1', { role: 'primary', ...(old && { tenure: null }) }),
+      given.member('n1', { role: 'primary', ...(old && { tenure: null }), ...n1 }),
       given.member('n2', { position: 100 }),
       given.member('n3', { position: 100, ...n3 }),
     ],
@@ -142,6 +144,11 @@ describe('slots', () => {
       { slots: [slot('n1'), slot('n3', { restartLsn: 50 })], standby: true, n3 },
       { advance: { n1: 450, ...advance } },
     ]),
+    [
+      'keep what a winner lacks that is not promoted yet (simulator, test-32118)',
+      { slots: [slot('n1'), slot('n3')], standby: true, n1: { role: 'replica', position: 200 } },
+      { advance: { n1: 200 } },
+    ],
     [
       'follow what members hold, on a standby of a Patroni that does not publish them',
       { slots: [slot('n1'), slot('n3')], standby: true, n3: { position: 300 }, old: true },

@@ -137,7 +137,7 @@ export function keptSync(disk: Disk, clock: Clock): KeptSync {
   };
 }
 
-function freshControl(): ControlData {
+export function freshControl(): ControlData {
   return {
     state: 'shut down',
     timeline: 1,

@@ -36,12 +36,14 @@ test('takes what is right', () => {
   });
   const args = '--schedules 5 --first 0 --nodes 4 --workers 8 --kinds'.split(' ');
   const modes = '{"synchronous":"quorum","standbys":2,"failsafe":true}';
-  expect(parseOptions([...args, 'node crash, switchover', '--modes', modes])).toMatchObject({
+  expect(
+    parseOptions([...args, 'node crash, pause, then cut,pause', '--modes', modes]),
+  ).toMatchObject({
     schedules: 5,
     first: 0,
     nodes: [4, 4],
     workers: 2,
-    kinds: ['node crash', 'switchover'],
+    kinds: ['node crash', 'pause, then cut', 'pause'],
     modes: { synchronous: 'quorum', standbys: 2, failsafe: true },
   });
   const schedule = generate('1-7', [3, 7]);

@@ -15,6 +15,8 @@ const EVERY_MS = 1500;
 const FIRST_MS = 15_000;
 /** As in etcd's own examples. */
 const BUMP = 1_000_000_000;
+/** One that writes might have made: only the keys tell of such a restore. */
+const SMALL_BUMP = 1_000_000;
 
 /** Taken while the store answers, as by a job of the operators'. */
 export class Backups {
@@ -43,13 +45,14 @@ export function restore(target: FaultTarget, _node: Node, { amount }: Fault): Un
   weather.outage = true;
   return () => {
     const [other, bumped] = [amount < 0.5, amount % 0.5 < 0.25];
+    const bump = Math.round(amount * 1000) % 3 === 0 ? BUMP : SMALL_BUMP;
     witness.note(
       'FAULT',
-      `restored at revision ${backup.revision}${bumped ? ', bumped' : ''}, ${other ? 'another' : 'the same'} cluster id`,
+      `restored at revision ${backup.revision}${bumped ? `, bumped by ${bump}` : ''}, ${other ? 'another' : 'the same'} cluster id`,
     );
     target.replaceStore(() => {
       if (other) store.replace();
-      store.restore(backup, bumped ? BUMP : 0);
+      store.restore(backup, bumped ? bump : 0);
     });
     weather.outage = false;
   };

@@ -10,7 +10,7 @@ import {
   type Progress,
 } from '../../src/postgres/postgres.ts';
 import type { Question } from './asking.ts';
-import { abandoned } from './disk.ts';
+import { abandoned, freshControl } from './disk.ts';
 import type { DaemonProcess } from './process.ts';
 import type { Random } from './random.ts';
 import { CHECKPOINT_RECORD, Wal } from './wal.ts';
@@ -160,7 +160,17 @@ function takeContents({ disk }: Machine, source: Machine): void {
   disk.upstream = source.name;
 }
 
-/** pg_rewind: first crash recovery where it is needed, then the comparison by timeline numbers. */
+/** In single-user mode, as a primary would: it ends with WAL of its own, also where the data were a standby's. */
+async function recoverAlone({ world, machine, clock, chance }: Tools): Promise<void> {
+  const { disk } = machine;
+  world.trap('copying', machine);
+  await clock.wait(chance.between(100, 800));
+  const { timeline } = disk.wal;
+  const { start } = disk.wal.append(timeline, CHECKPOINT_RECORD, null, world.scheduler.now);
+  disk.control = { ...freshControl(), timeline, checkpointLsn: start };
+}
+
+/** pg_rewind: it connects, does crash recovery where that is needed, and compares by timeline numbers. */
 export async function rewindDirectory(
   tools: Tools,
   from: Upstream,
@@ -171,21 +181,18 @@ export async function rewindDirectory(
   if (server.alive) throw new PostgresError('rewind: PostgreSQL runs in the data directory');
   server.endOrphans();
   disk.marker = { kind: 'rewind', beside: false };
-  if (!disk.control.state.startsWith('shut down')) {
-    disk.standbySignal = false;
-    await clock.wait(chance.between(100, 800));
-    disk.control.state = 'shut down';
-    disk.control.timeline = disk.wal.timeline;
-  }
+  const crashed = !disk.control.state.startsWith('shut down');
+  if (crashed) disk.standbySignal = false;
   progress('pg_rewind');
   await clock.wait(chance.between(20, 100));
-  disk.standbySignal = true;
   const source = world.machine(from.name);
   const reachable = (): boolean =>
     source?.server.accepts === true &&
     source.server.serves &&
     !source.frozen &&
     world.network.connected(machine.name, source.name);
+  if (crashed && reachable()) await recoverAlone(tools);
+  disk.standbySignal = true;
   if (source === null || !reachable()) {
     disk.marker = null;
     throw new NotBegun(`rewind: cannot connect to ${from.name}`);

@@ -159,7 +159,7 @@ export function describeGuards(name: string, subject: () => Subject, clock: () =
       expect(await one.unclaimTimeline(former, seen)).toBe(false);
       expect(await one.unclaimTimeline(leadership, seen)).toBe(true);
       expect(await one.unclaimTimeline(leadership, seen)).toBe(false);
-      expect((await two.read()).timelines?.claims).toEqual([[1, 'n1', 'n1']]);
+      expect((await two.read()).timelines?.claims).toEqual([[1, 'n1', 'n1', [`2:${seen}:n1`]]]);
     });
 
     test('a request that came meanwhile is not cleared', async () => {

@@ -154,7 +154,7 @@ describe('what a leader wrote to /sync before its daemon ended', () => {
     await store.read();
     const view = await next(kept).read();
     expect(view.replaced).toBeUndefined();
-    expect(view.timelines?.claims).toEqual([[2, 'n2', 'n1']]);
+    expect(view.timelines?.claims).toEqual([[2, 'n2', 'n1', ['3:4:n1']]]);
   });
 
   it('is no sign of a restore either where it was taken away just before the power went (simulator, pi1-2310)', async () => {
@@ -294,4 +294,34 @@ describe('what a member saw in /sync before its daemon ended (simulator, d-1-2-6
     expect(await view()).toEqual([undefined, undefined]);
     expect(kept.last).toBeNull();
   });
+});
+
+it.each([
+  ['the next winner', 'restarted'],
+  ['a member that began after the refusal', 'restarted'],
+  ['a member that began after the refusal', 'running'],
+])('S5: a backup of a claim that was given back does not count for %s, %s', async (who, how) => {
+  const [kept, ofWinner] = [disk(), disk()];
+  const start = (record: KeptSync): ClusterStore => faulty.over(faulty.memory.client(), record);
+  const win = async (store: ClusterStore, leader: string, claim: number) => {
+    const { timelines, sync } = await store.read();
+    const write = { content: { ...syncOf('n4'), leader }, modRevision: sync?.modRevision ?? 0 };
+    const seen = timelines?.modRevision ?? 0;
+    return leadershipOf(await store.campaign(leader, await faulty.lease(), claim, seen, write));
+  };
+  const marker = { leader: 'n1', floorLsn: null, timeline: null, candidate: null };
+  const first = start(disk());
+  await first.resign(await win(first, 'n1', 2), marker, null);
+  const refused = await win(first, 'n1', 3);
+  const backup = faulty.memory.save();
+  await first.unclaimTimeline(refused, refused.modRevision);
+  await first.resign(refused, marker, null);
+  await win(start(ofWinner), 'n2', 3);
+  const member = start(kept);
+  await member.read();
+
+  faulty.memory.replace();
+  faulty.memory.restore(backup, BUMP);
+  const store = how === 'running' ? member : start(who === 'the next winner' ? ofWinner : kept);
+  expect(await store.read()).toMatchObject({ replaced: 1, sync: { leader: 'n2' } });
 });

@@ -10,7 +10,7 @@ beforeEach(() => {
   faulty = new Faulty();
 });
 
-it.each([0, BUMP])(
+it.each([0, 1_000_000])(
   'a backup is noticed by its keys, where revisions went on by %i',
   async (bump) => {
     const { memory, store } = faulty;
@@ -288,3 +288,16 @@ it.each(['its answer', 'one before'])(
     if (leader === null) expect((await store.campaign('n1', leaseId, 2, 0)).won).toBe(true);
   },
 );
+
+it.each([
+  ['a restore', 1_000_000_000, false],
+  ['writes of others', 1_000_000, true],
+])('S1: an election in a store whose revision was raised as by %s', async (_by, bump, won) => {
+  const { memory, store } = faulty;
+  const leaseId = await faulty.lease();
+  const backup = memory.save();
+  await store.read();
+  memory.restore(backup, bump);
+  expect(await store.campaign('n1', leaseId, 2, 0)).toMatchObject({ won });
+  expect((await store.read()).replaced).toBe(won ? undefined : 1);
+});

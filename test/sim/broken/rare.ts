@@ -34,8 +34,8 @@ export const rareVariants: readonly Variant[] = [
     edits: [
       {
         file: 'src/core/joining.ts',
-        find: "[{ do: 'killEverything' }, ours ?",
-        replace: '[ours ?',
+        find: "[{ do: 'killEverything' }, resign",
+        replace: '[resign',
       },
     ],
   },

@@ -372,6 +372,12 @@ export function describeFidelity(name: string, build: () => Rig): void {
       await expect(b.postgres.follow(a.upstream)).rejects.toThrow();
       await expect(b.postgres.checkpoint(TIMEOUT_MS)).rejects.toThrow();
       await expect(b.postgres.askUpstream(b.upstream, 3000)).rejects.toThrow();
+      // pg_rewind recovers a crashed standby as a primary, but not before it has reached its source.
+      const control = async () => (await b.postgres.observe({ searchWalEnd: false })).control;
+      await expect(b.postgres.rewind(b.upstream, quiet)).rejects.toThrow();
+      expect(await control()).toMatchObject({ value: { state: 'in archive recovery' } });
+      await b.postgres.rewind(a.upstream, quiet);
+      expect(await control()).toMatchObject({ value: { state: 'shut down' } });
     });
 
     test('a clone that is broken off leaves nothing that must not be started', async () => {

@@ -1,0 +1,54 @@
+/** The leader key was won without an answer, and the data directory is of no use (simulator, test-9593). */
+import { describe, expect, it } from 'vitest';
+import { decide } from '../../src/core/decide.ts';
+import type { Observation, PostgresFacts } from '../../src/core/model.ts';
+import * as given from './observations.ts';
+
+const stepsOf = (seen: Observation): string[] => decide(seen).steps.map((step) => step.do);
+const unheard = given.leaderLease({
+  holdsLeaderKey: false,
+  leaderModRevision: null,
+  deadline: null,
+});
+
+describe.each<PostgresFacts['dataDirectory']>([
+  { kind: 'empty' },
+  { kind: 'unreadable', why: 'EIO' },
+  { kind: 'unreadable', why: 'no answer', late: true },
+  { kind: 'foreign', why: 'no PG_VERSION' },
+])('%j', (dataDirectory) => {
+  const memory = given.memory({ lastRole: 'replica', primaryDownSince: given.NOW - 60_000 });
+  const postgres = { ...given.emptyDirectory(), dataDirectory, diskPendingSince: 0 };
+  const held = given.leader({ postgres, memory });
+  const first = dataDirectory.kind === 'empty' ? ['killEverything'] : [];
+
+  it('the key is taken over, and then released', () => {
+    expect(stepsOf({ ...held, lease: unheard })).toEqual([...first, 'takeOver']);
+    expect(stepsOf(held)).toContain('resign');
+  });
+
+  it('one from a backup is deleted: it must leave no word of a hand-over', () => {
+    const leaderKey = held.cluster.known ? (held.cluster.value.leader?.modRevision ?? 0) : 0;
+    const store = { ...memory.store, since: given.NOW, leaderKey };
+    const restored = { ...held, lease: unheard, memory: { ...memory, store } };
+    expect(stepsOf(restored)).toEqual([...first, 'dropLeaderKey']);
+  });
+
+  it('one on another lease is left to run out', () => {
+    expect(stepsOf({ ...held, lease: { ...unheard, leaseId: 'another' } })).toEqual([]);
+  });
+});
+
+it('a process that outlives SIGKILL does not keep the key', () => {
+  const postgres = { ...given.emptyDirectory(), orphans: 1 };
+  expect(stepsOf(given.leader({ postgres, lease: unheard }))).toEqual([
+    'killEverything',
+    'takeOver',
+  ]);
+});
+
+it('in pause a primary is left alone when its disk is late', () => {
+  const seen = given.leader({ lease: unheard, settings: given.settings({ paused: true }) });
+  const dataDirectory = { kind: 'unreadable', why: 'no answer', late: true } as const;
+  expect(stepsOf({ ...seen, postgres: { ...seen.postgres, dataDirectory } })).toEqual([]);
+});
