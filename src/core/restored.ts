@@ -44,13 +44,14 @@ export function returnBackupKey(s: Situation): Decision | null {
       0,
     );
   const { postmaster, orphans } = seen.postgres;
-  const quiet = runsAsStandby(s) || (postmaster.kind === 'none' && orphans === 0);
+  const down = postmaster.kind === 'none';
+  const first = down && orphans > 0 ? [{ do: 'killOrphans' } as const] : [];
   return decision(
     seen,
     'lead.backup-key',
     `the leader key carries our name, but ${ahead ?? 'it is from a backup of the store'}; giving it back`,
-    quiet
-      ? [{ do: 'dropLeaderKey', leaseId: leaseId ?? '0', modRevision }]
+    down || runsAsStandby(s)
+      ? [...first, { do: 'dropLeaderKey', leaseId: leaseId ?? '0', modRevision }]
       : primaryWithoutLease(seen),
     SOON_MS,
   );

@@ -11,6 +11,15 @@ const unheard = given.leaderLease({
   deadline: null,
 });
 
+function fromBackup(seen: Observation): Observation {
+  const { cluster, memory } = seen;
+  const leaderKey = cluster.known ? (cluster.value.leader?.modRevision ?? 0) : 0;
+  return {
+    ...seen,
+    memory: { ...memory, store: { ...memory.store, since: given.NOW, leaderKey } },
+  };
+}
+
 describe.each<PostgresFacts['dataDirectory']>([
   { kind: 'empty' },
   { kind: 'unreadable', why: 'EIO' },
@@ -28,9 +37,7 @@ describe.each<PostgresFacts['dataDirectory']>([
   });
 
   it('one from a backup is deleted: it must leave no word of a hand-over', () => {
-    const leaderKey = held.cluster.known ? (held.cluster.value.leader?.modRevision ?? 0) : 0;
-    const store = { ...memory.store, since: given.NOW, leaderKey };
-    const restored = { ...held, lease: unheard, memory: { ...memory, store } };
+    const restored = fromBackup({ ...held, lease: unheard });
     expect(stepsOf(restored)).toEqual([...first, 'dropLeaderKey']);
   });
 
@@ -51,4 +58,12 @@ it('in pause a primary is left alone when its disk is late', () => {
   const seen = given.leader({ lease: unheard, settings: given.settings({ paused: true }) });
   const dataDirectory = { kind: 'unreadable', why: 'no answer', late: true } as const;
   expect(stepsOf({ ...seen, postgres: { ...seen.postgres, dataDirectory } })).toEqual([]);
+});
+
+it('backends that outlived their postmaster are ended before the key of a backup is deleted', () => {
+  const seen = given.leader({
+    lease: unheard,
+    postgres: { ...given.stopped('in production'), orphans: 2 },
+  });
+  expect(stepsOf(fromBackup(seen))).toEqual(['killOrphans', 'dropLeaderKey']);
 });

@@ -66,7 +66,10 @@ export class Outages {
     // With a new leader of the store every lease begins anew.
     // And who is back for less than a look has had the time to renew its own (v1-1-18319).
     const links = nodes.map(({ name }) => world.network.changedAt(name, STORE));
-    for (const node of nodes) if (node.disk.marker?.kind === 'clone') this.#copiedAt.set(node, now);
+    // A copy into an empty directory may begin and end between two looks (s39b2-317).
+    for (const node of nodes)
+      if (node.disk.marker?.kind === 'clone' || node.disk.kind === 'empty')
+        this.#copiedAt.set(node, now);
     const present = `${world.store.raftTerm} ${truth.leader} ${states.join()} ${links.join()}`;
     if (!steady || present !== this.#before) this.#since = now;
     this.#before = present;

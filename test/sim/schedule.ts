@@ -177,7 +177,9 @@ export function generate(
   };
   // Nobody can know of the cluster on an empty disk beside an empty store, and who is alone there makes a new one.
   const tags = drawn.tagged ? drawTags(seed, names) : {};
-  const needsDisks = synchronous || EMPTYING.some(happens) || barsAnybody(tags, faults);
+  // Nor of whose data are the right ones without `/initialize`: deleting it is how others are brought in (Open 23).
+  const disowned = happens('other cluster') && happens('key deleted');
+  const needsDisks = synchronous || disowned || EMPTYING.some(happens) || barsAnybody(tags, faults);
   const end = Math.max(...faults.map(({ at, forMs }) => at + forMs));
   return {
     seed,
