@@ -90,7 +90,8 @@ export function startByHand({ world, leader }: FaultTarget, node: Node, { kind }
     if (node.supervised || looks <= 0) return;
     if (node.up && !node.frozen && node.daemon === null && !server.alive) {
       if (disk.kind !== 'cluster' || disk.broken !== null || disk.hangs !== null) return;
-      if (node.kills > kills) return;
+      // Beside another cluster's data the daemon has ended by itself, and made no standby of them (s39d6-381).
+      if (node.kills > kills || disk.ofAnotherCluster) return;
       const beside = kind === 'started as a primary' && ![null, node].includes(leader());
       if (beside) disk.standbySignal = false;
       const how = disk.standbySignal ? '' : ', as a primary';
