@@ -144,9 +144,7 @@ export function remember(before: Memory, look: Look): Memory {
   const replay = rememberReplay(before.replay, now, postgres);
   // What pg_rewind found at one leader says nothing about the next.
   const moved = lastLeader?.name !== before.lastLeader?.name;
-  const known = moved
-    ? { ...before, failures: before.failures.filter(({ kind }) => kind !== 'rewind') }
-    : before;
+  const known = moved ? { ...before, failures: underNextLeader(before.failures) } : before;
   const { postmaster, crashes, earlyEnds } = ends(before, look);
   const own = look.cluster.known ? memberNamed(look.cluster.value, look.name) : null;
   const members = rememberMembers(before.members, look.cluster, now, look.ttlMs ?? 30_000);
@@ -336,6 +334,15 @@ function primaryDownSince(before: Memory, { now, postgres, lease, ended }: Look)
   // Hours of replay are no time in which the new primary was down: its first look may fail.
   if (ended?.kind === 'promote' && ended.outcome?.ok === true) return now;
   return before.primaryDownSince ?? now;
+}
+
+/**
+ * No copy is put off because the last leader gave none (simulator, s39d38-255). One failure makes no pause, and has
+ * the data compared before they are started.
+ */
+function underNextLeader(failed: Memory['failures']): Memory['failures'] {
+  const clone = failed.findLast(({ kind }) => kind === 'clone');
+  return failed.filter((one) => one === clone || !['rewind', 'clone'].includes(one.kind));
 }
 
 function failures(before: Memory, look: Look, healthy: boolean): Memory['failures'] {

@@ -299,7 +299,7 @@ test('a primary is not down since before its promotion, however long that took',
   expect(after([...looks, look(9_000_500, silent)]).primaryDownSince).toBe(9_000_000);
 });
 
-test('what pg_rewind found at one leader is not held against the next', () => {
+test('what pg_rewind or a clone found at one leader is not held against the next', () => {
   const led = (name: string) =>
     given.known(
       given.cluster({ leader: { name, leaseId: 'x', createRevision: 9, modRevision: 9 } }),
@@ -309,6 +309,9 @@ test('what pg_rewind found at one leader is not held against the next', () => {
   const next = look(60_001, down, { cluster: led('n3') });
   expect(after([failed, still]).failures).toHaveLength(1);
   expect(after([failed, still, next]).failures).toEqual([]);
+  const clones = [2, 3, 4].map((now) => ({ ...failed, now, ended: ended('clone', false) }));
+  expect(after([...clones, still]).failures).toHaveLength(3);
+  expect(after([...clones, still, next]).failures).toHaveLength(1);
 });
 
 test('a standby stands still while it is behind and gets nothing, whatever its walreceiver says', () => {
