@@ -1,33 +1,10 @@
 /** What one tick tells the next about ends that nobody asked for (field D69) and requests that failed (D28). */
 import { describe, expect, it, test } from 'vitest';
-import type {
-  JobState,
-  LeaseFacts,
-  Memory,
-  PostgresFacts,
-  WalSenderFacts,
-} from '../src/core/model.ts';
+import type { LeaseFacts, Memory, PostgresFacts, WalSenderFacts } from '../src/core/model.ts';
 import { type Look, newMemory, remember, rememberAnswer } from '../src/memory.ts';
 import * as given from './core/observations.ts';
 import { sender } from './core/synchronous-scenes.ts';
-
-const look = (now: number, postgres: PostgresFacts, change: Partial<Look> = {}): Look => ({
-  now,
-  name: 'n1',
-  cluster: given.known(given.cluster()),
-  postgres,
-  lease: given.leaderLease({ deadline: now + 20_000 }),
-  job: null,
-  ended: null,
-  ...change,
-});
-const up = (pid: number): PostgresFacts =>
-  given.running(given.primarySql(), {
-    postmaster: { kind: 'alive', pid, startTicks: pid, adopted: false },
-  });
-const down = given.stopped('in production');
-const after = (looks: readonly Look[]): Memory =>
-  looks.reduce(remember, newMemory(0, { promotedHere: [], leaseId: null }));
+import { after, down, ended, look, up } from './looks.ts';
 
 it('knows whether the machine was started since the lease was recorded', () => {
   const since = (leaseBoot?: string) =>
@@ -77,8 +54,6 @@ it('a leader that could not prove its key before it was cut off may have lost it
   expect(lapsed({ known: false, why: 'no answer in time' })).toBe(true);
   expect(lapsed(given.known(given.cluster()))).toBe(false);
 });
-
-const ended = (kind: JobState['kind'], ok = true): JobState => given.ended(kind, ok);
 
 it('what standbys did is known of when the server was asked, not of when a slow store answered', () => {
   const sql = given.primarySql({ commitsWait: true });
