@@ -45,8 +45,11 @@ function unheardKey(s: Situation): Decision | null {
   };
   const unusable = unreadableDirectory(seen) ?? foreignDirectory(seen) ?? otherCluster(s);
   // A primary has its deadline, or is left alone in pause; the lease of a daemon that ends runs out.
-  if (unusable !== null) return runsAsPrimary(s) || unusable.steps.length > 0 ? null : settle(s);
-  if (!empty(seen)) return null;
+  if (unusable === null ? !empty(seen) : runsAsPrimary(s) || unusable.steps.length > 0) return null;
+  // The key of a backup waits for word that no primary runs, and a disk that hangs gives none.
+  const waits = returnBackupKey(s)?.steps.length === 0;
+  const mayWrite = seen.settings.paused || seen.now < (seen.lease.deadline ?? 0);
+  if (unusable !== null && (mayWrite || !waits)) return settle(s);
   // With SIGKILL pending it is as good as gone, and on a lost volume it may never be more than that (rule S1).
   const postgres = { ...seen.postgres, postmaster: { kind: 'none' }, orphans: 0 } as const;
   return settle({ ...s, sql: null, seen: { ...seen, postgres } }, { do: 'killEverything' });

@@ -51,6 +51,8 @@ const TWO_CLUSTERS =
  */
 const LEAP = 10_000_000;
 const LEAP_PER_SECOND = 100_000;
+/** However long it was away: hours may pass before somebody restores it. */
+const CERTAIN_LEAP = 500_000_000;
 
 export class Calls {
   readonly keys: Keys;
@@ -213,7 +215,8 @@ export class Calls {
     this.#lastSeen = newer(last, header);
     if (last === null) return;
     if (last.clusterId === header.clusterId) {
-      if (header.revision - last.revision > LEAP + LEAP_PER_SECOND * silentSeconds)
+      const mostWrites = Math.min(LEAP + LEAP_PER_SECOND * silentSeconds, CERTAIN_LEAP);
+      if (header.revision - last.revision > mostWrites)
         this.isAnother(
           `the store leapt from revision ${last.revision} to ${header.revision}: it was restored`,
         );

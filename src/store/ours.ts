@@ -18,7 +18,7 @@ export type Claim = TimelineClaims['claims'][number];
 /** Claims only ever grow in number; the newest say all that a later claim has to be above. */
 const KEPT_CLAIMS = 50;
 
-/** `[[timeline,member],…]`, newest last; older daemons pass over further elements, and keep them. */
+/** `[[timeline,member],…]`, newest last; further elements of a row are for `returned-claims.ts`. */
 export function encodeClaims(claims: readonly Claim[]): string {
   return compactJson(claims.slice(-KEPT_CLAIMS));
 }

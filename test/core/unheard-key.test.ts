@@ -46,6 +46,27 @@ describe.each<PostgresFacts['dataDirectory']>([
   });
 });
 
+describe('a disk that hangs does not say whether PostgreSQL runs', () => {
+  const postgres = {
+    ...given.emptyDirectory(),
+    dataDirectory: { kind: 'unreadable', why: 'no answer', late: true },
+    postmaster: { kind: 'unknown', why: 'no answer' },
+  } as const;
+  const seen = given.leader({ postgres, lease: unheard });
+
+  it('it is ended before the key of a backup is deleted', () => {
+    expect(stepsOf(fromBackup(seen))).toEqual(['killEverything', 'dropLeaderKey']);
+  });
+
+  it('but not in pause, within the time of a primary, or for a key that is taken over', () => {
+    const lease = { ...unheard, deadline: given.NOW + 1 };
+    expect(stepsOf(fromBackup({ ...seen, lease }))).toEqual([]);
+    const settings = given.settings({ paused: true });
+    expect(stepsOf(fromBackup({ ...seen, settings }))).toEqual([]);
+    expect(stepsOf(seen)).toEqual(['takeOver']);
+  });
+});
+
 it('a process that outlives SIGKILL does not keep the key', () => {
   const postgres = { ...given.emptyDirectory(), orphans: 1 };
   expect(stepsOf(given.leader({ postgres, lease: unheard }))).toEqual([

@@ -1,7 +1,7 @@
 /** What operators seldom do: change the synchronous mode while the cluster runs, delete keys by hand. */
 import { both, cut, type FaultTarget, type Undo } from './fault-target.ts';
 import type { Node } from './node.ts';
-import type { Fault } from './schedule.ts';
+import { deletedKey, type Fault } from './schedule.ts';
 
 /** How long a client waits before it cancels, and how often one looks at its watch, ms. */
 const PATIENCE_MS = 1000;
@@ -28,11 +28,9 @@ export function changeSynchronousMode(target: FaultTarget, _node: Node, { amount
   return () => target.put('config', JSON.stringify({ ...target.config(), ...before }));
 }
 
-const KEYS = ['sync', 'status', 'history', 'config', 'initialize', 'members/'] as const;
-
 /** By hand, with etcdctl; of the members that of the node which is hit. */
-export function deleteOneKey(target: FaultTarget, { name }: Node, { amount }: Fault): undefined {
-  const wanted = KEYS[Math.floor(amount * KEYS.length)] ?? 'sync';
+export function deleteOneKey(target: FaultTarget, { name }: Node, fault: Fault): undefined {
+  const wanted = deletedKey(fault);
   target.deleteKeys((key) => key === (wanted === 'members/' ? wanted + name : wanted));
 }
 

@@ -178,7 +178,9 @@ export function generate(
   // Nobody can know of the cluster on an empty disk beside an empty store, and who is alone there makes a new one.
   const tags = drawn.tagged ? drawTags(seed, names) : {};
   // Nor of whose data are the right ones without `/initialize`: deleting it is how others are brought in (Open 23).
-  const disowned = happens('other cluster') && happens('key deleted');
+  const disowned =
+    happens('other cluster') &&
+    faults.some((one) => one.kind === 'key deleted' && deletedKey(one) === 'initialize');
   const needsDisks = synchronous || disowned || EMPTYING.some(happens) || barsAnybody(tags, faults);
   const end = Math.max(...faults.map(({ at, forMs }) => at + forMs));
   return {
@@ -243,6 +245,13 @@ function fault(
     other: chance.pick(names),
     amount: Math.round(chance.next() * 1000) / 1000,
   };
+}
+
+const KEYS = ['sync', 'status', 'history', 'config', 'initialize', 'members/'] as const;
+
+/** The one that a fault `key deleted` is about. */
+export function deletedKey({ amount }: Fault): (typeof KEYS)[number] {
+  return KEYS[Math.floor(amount * KEYS.length)] ?? 'sync';
 }
 
 function keepingDisk(fault: Fault): Fault {

@@ -231,7 +231,8 @@ export async function rewindDirectory(
   disk.slots = new Map();
   // It recovers from the last checkpoint that both have had; no new slot can keep older WAL (wal2-1368).
   disk.redo = { lsn: Math.min(redo, shared ?? 0), at: world.scheduler.now };
-  disk.firstWal = disk.redo.lsn;
+  // Nor has it any that its source lacks (dec28-5555).
+  disk.firstWal = Math.max(disk.walFrom, disk.redo.lsn);
   disk.control.state = 'in archive recovery';
   disk.control.minRecoveryEndLsn = disk.wal.end;
   disk.control.minRecoveryEndTimeline = disk.wal.timeline;

@@ -290,13 +290,16 @@ it.each(['its answer', 'one before'])(
 );
 
 it.each([
-  ['a restore', 1_000_000_000, false],
-  ['writes of others', 1_000_000, true],
-])('S1: an election in a store whose revision was raised as by %s', async (_by, bump, won) => {
-  const { memory, store } = faulty;
+  ['a restore', BUMP, 0, false],
+  ['a restore after a day', BUMP, 86_400_000, false],
+  ['writes of others', 1_000_000, 0, true],
+  ['writes of others in a day', 100_000_000, 86_400_000, true],
+])('S1: an election in a store whose revision was raised as by %s', async (_by, bump, ms, won) => {
+  const { memory, store, clock } = faulty;
   const leaseId = await faulty.lease();
   const backup = memory.save();
   await store.read();
+  await clock.advance(ms);
   memory.restore(backup, bump);
   expect(await store.campaign('n1', leaseId, 2, 0)).toMatchObject({ won });
   expect((await store.read()).replaced).toBe(won ? undefined : 1);
