@@ -36,8 +36,8 @@ async function main(): Promise<number> {
   if (replay !== undefined) return story(replay);
   if (summary) return summed();
   if (seedOf !== undefined) {
-    const { generate } = await import('../test/sim/schedule.ts');
-    return story(generate(seedOf, options.nodes, options.kinds, options.modes));
+    const { scheduleOf } = await import('../test/sim/batch.ts');
+    return story(scheduleOf(batch(), seedOf));
   }
   return coverage ? covered() : search();
 }
@@ -61,8 +61,8 @@ function say(text: string): number {
 }
 
 function batch(): Batch {
-  const { seed, nodes, kinds, modes } = options;
-  return { seed, nodes, kinds, modes, mostViolations: 5 };
+  const { seed, nodes, kinds, modes, swarm } = options;
+  return { seed, nodes, kinds, modes, swarm, mostViolations: 5 };
 }
 
 async function story(schedule: Schedule): Promise<number> {

@@ -16,6 +16,7 @@ export const USAGE = `usage: npm run sim -- [options]
   --nodes A..B      members of a cluster (default 3..7)
   --modes JSON      instead of what the seed draws, as {"failsafe":true,"synchronous":"quorum"}
   --kinds LIST      only these faults, as 'node crash,switchover'
+  --swarm           a few kinds that each seed draws, close together (not with --modes, --kinds or --ledger)
   --workers N       threads, no more than 2 (default 2)
   --out DIR         where violations are written (default ./sim-violations)
   --ledger FILE     enter what was run into FILE, and go on where it ends for this source and seed
@@ -51,6 +52,7 @@ export interface Options {
   readonly nodes: readonly [number, number];
   readonly modes: Partial<Modes>;
   readonly kinds: readonly FaultKind[];
+  readonly swarm: boolean;
   readonly workers: number;
   readonly out: string;
   readonly ledger: string | undefined;
@@ -70,6 +72,7 @@ const KINDS = {
   nodes: { type: 'string', default: '3..7' },
   modes: { type: 'string' },
   kinds: { type: 'string' },
+  swarm: { type: 'boolean', default: false },
   workers: { type: 'string', default: '2' },
   out: { type: 'string', default: 'sim-violations' },
   replay: { type: 'string' },
@@ -99,9 +102,9 @@ export function parseOptions(args: readonly string[]): Options {
   const values = given(args);
   refuseMixture(values);
   refuseUnusable(values);
-  const { seed, nodes, out, ledger, summary, coverage, variants, help } = values;
+  const { seed, nodes, out, ledger, summary, coverage, variants, swarm, help } = values;
   return {
-    ...{ seed, out, ledger, summary, coverage, variants, help },
+    ...{ seed, out, ledger, summary, coverage, variants, swarm, help },
     schedules: whole('schedules', values.schedules, 1),
     first: values.first === undefined ? undefined : whole('first', values.first, 0),
     nodesText: nodes,
@@ -118,10 +121,12 @@ export function parseOptions(args: readonly string[]): Options {
 /** Its sum is what the source has stood, in all of the weather that seeds draw. */
 function refuseMixture(values: Given): void {
   const other = (['kinds', 'modes'] as const).find((name) => values[name] !== undefined);
-  if (values.ledger !== undefined && other !== undefined)
+  if (values.swarm && other !== undefined)
+    throw BadOption.of('swarm', `it together with --${other}`, 'either of them');
+  if (values.ledger !== undefined && (other !== undefined || values.swarm))
     throw BadOption.of(
       'ledger',
-      `it together with --${other}`,
+      `it together with --${other ?? 'swarm'}`,
       'either of them, as a ledger counts schedules with all faults and modes that their seeds draw',
     );
 }

@@ -26,7 +26,7 @@ const callbacksSchema = z
 export const scripts = {
   pre_promote: optionalText('a command line').meta({
     description:
-      'Program that is run before a promotion, without a shell: anything but exit code 0 within 60 s, and this member gives the leader key back and does not race for ttl.',
+      'Program that is run before a promotion, without a shell: anything but exit code 0 within 60 s, and this member gives the leader key back and does not race for ttl (with a ttl below 8 s up to 3 s longer).',
   }),
   before_stop: optionalText('a command line').meta({
     description:

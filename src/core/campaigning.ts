@@ -21,6 +21,7 @@ import {
   runsAsStandby,
   type Situation,
 } from './rules.ts';
+import { firstSlots } from './slots.ts';
 import { endOrphans, startStandby } from './starting.ts';
 import { mayHaveTakenNext } from './unrecorded.ts';
 import { activeSync } from './vouching.ts';
@@ -265,6 +266,7 @@ function race(s: Situation): Decision | null {
     `taking the lease with timeline ${claim}: ${chances.why}`,
     [
       { do: 'campaign', claim, ...(sync === null ? {} : { sync }) },
+      ...firstSlots(s),
       ...names,
       { do: 'startJob', job: { kind: 'promote', claim } },
     ],

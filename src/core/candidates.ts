@@ -23,6 +23,7 @@ import type { ClusterView, Handover, PeerFacts } from './model.ts';
 import { slotName } from './names.ts';
 import { successor } from './requested.ts';
 import { absentSlots } from './slots.ts';
+import { awaitOthersMs } from './timing.ts';
 import { belowUnmetFloor } from './unmet-floor.ts';
 import { counts, isAfterSync, unrecordedTimeline } from './unrecorded.ts';
 import { activeSync, ballot, electors, holdsEnd, vouched } from './vouching.ts';
@@ -296,7 +297,7 @@ function behindPeer(situation: CandidateSituation): Candidacy | null {
  */
 function behindSilentPeer(situation: CandidateSituation): Candidacy | null {
   const { position, cluster, peers, name, leaderlessMs, settings, handover } = situation;
-  if (leaderlessMs > Math.min(settings.ttlMs, 5000) || activeSync(situation) !== null) return null;
+  if (leaderlessMs > awaitOthersMs(settings.ttlMs) || activeSync(situation) !== null) return null;
   const heir = startingHeir(position, cluster, peers);
   if (heir !== null) return wait(`${heir} may have been on a later timeline, and is not up yet`);
   const silent = cluster.members.find((member) => {
@@ -327,7 +328,7 @@ function behindSilentPeer(situation: CandidateSituation): Candidacy | null {
 function behindAbsentMember(situation: CandidateSituation): Candidacy | null {
   const { position, cluster, name, leaderlessMs, memberMs, settings, handover } = situation;
   if (activeSync(situation) !== null) return null;
-  const patient = leaderlessMs <= Math.min(settings.ttlMs, 5000);
+  const patient = leaderlessMs <= awaitOthersMs(settings.ttlMs);
   const promoted = clusterTimeline(cluster.history) ?? 0;
   if (patient && position.timeline < promoted)
     return wait(`own position is ${at(position)}, and others may be on timeline ${promoted}`);

@@ -10,7 +10,9 @@ import type { Known } from './known.ts';
 import { ledSince } from './last-leader.ts';
 import { livePrimary } from './live-primary.ts';
 import type { Memory, Observation, PeerFacts } from './model.ts';
+import { nameKey } from './names.ts';
 import type { FormerMembers } from './remembered.ts';
+import { lookedAt } from './streaming.ts';
 
 export const NO_MEMBERS: FormerMembers = {
   urls: {},
@@ -145,16 +147,22 @@ export function withoutKey(
 }
 
 /**
- * Whose keys an outage of the store has taken, for half a ttl after it: they are back a moment later than a leader that
- * went on, and still its synchronous standbys (simulator, ma0-2556).
+ * Synchronous standbys whose keys are away, and are expected back. Those that an outage of the store has taken are back a
+ * moment later than a leader that went on (simulator, ma0-2556). Nor has a member gone that streamed just now: etcd may
+ * have revoked its lease by mistake, and all others with it (wb-1273).
  */
 export function keyless(
   { memory, settings, now, name: own }: Observation,
   { members, sync }: ClusterView,
 ): readonly { readonly name: string }[] {
-  const { urls, keptUntil } = memory.members;
-  if (now >= keptUntil - settings.ttlMs / 2) return [];
+  const { urls, keptUntil, missedAt } = memory.members;
+  const afterOutage = now < keptUntil - settings.ttlMs / 2;
+  const hasJustStreamed = (name: string): boolean => {
+    const at = memory.streaming.standbys[nameKey(name)]?.streamingAt;
+    return at !== undefined && lookedAt({ memory, now }) - at < settings.ttlMs / 2;
+  };
   return (sync?.standbys ?? [])
-    .filter((name) => name !== own && name in urls && members.every((one) => one.name !== name))
+    .filter((name) => (afterOutage && name in urls) || (name in missedAt && hasJustStreamed(name)))
+    .filter((name) => name !== own && members.every((one) => one.name !== name))
     .map((name) => ({ name }));
 }

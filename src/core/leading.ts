@@ -222,6 +222,7 @@ function giveUp(s: Situation): Decision | null {
   if (failed === 0 && seen.settings.primaryStartTimeoutMs > 0 && since === null) return null;
   // A planned stop that ended in nothing: starting again comes first, it loses nothing (F4).
   if (failed === 0 && afterFailedPlan(seen)) return null;
+  if (failed === 0 && seen.settings.primaryStartTimeoutMs > 0 && isShutDown(seen)) return null;
   const why =
     failed > 0
       ? `starting PostgreSQL failed: ${seen.memory.failures.at(-1)?.why ?? ''}`
@@ -235,6 +236,14 @@ function giveUp(s: Situation): Decision | null {
       : [{ do: 'startJob', job: { kind: 'stop', mode: 'immediate', becomeStandby: true } }],
     SOON_MS,
   );
+}
+
+/**
+ * Its time went by with the shutdown, or without a proven lease. A start needs no recovery, and a standby that was away
+ * lacks the end (simulator, wb-64175).
+ */
+function isShutDown({ postgres: { postmaster, control } }: Observation): boolean {
+  return postmaster.kind === 'none' && control.known && control.value.state === 'shut down';
 }
 
 /**

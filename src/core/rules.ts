@@ -13,7 +13,7 @@ import type {
   Step,
   Upstream,
 } from './model.ts';
-import { promotionMarginMs } from './timing.ts';
+import { awaitOthersMs, promotionMarginMs } from './timing.ts';
 import { newestSync } from './vouching.ts';
 
 /** The observation, with the questions that most rules ask already answered. */
@@ -152,10 +152,17 @@ export function afterFailedPlan({ job, postgres, memory }: Observation): boolean
   return failed && postgres.postmaster.kind === 'none';
 }
 
-/** For how long yet pre_promote's word keeps this node out of the race, ms; null: not at all (contract 5.9). */
+/** From the end of a standby's wait for others to its campaign, ms: a silent member is asked for 2 s. */
+const TURN_MS = 3000;
+
+/**
+ * For how long yet pre_promote's word keeps this node out of the race, ms; null: not at all (contract 5.9). Each election
+ * begins the wait of the others anew: with a short ttl their turn would never come (simulator, wa-38478).
+ */
 export function refusalMs({ memory, settings, now }: Observation): number | null {
   if (memory.promotionRefused === null) return null;
-  const left = memory.promotionRefused + settings.ttlMs - now;
+  const forMs = Math.max(settings.ttlMs, awaitOthersMs(settings.ttlMs) + TURN_MS);
+  const left = memory.promotionRefused + forMs - now;
   return left > 0 ? left : null;
 }
 

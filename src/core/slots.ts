@@ -49,6 +49,15 @@ export function wantedSlots(s: Situation): (Step & { do: 'slots' }) | null {
 }
 
 /**
+ * Before a promotion, for data that were rewound or copied and have followed nobody since: a slot that is made after it
+ * begins at its checkpoint, and keeps nothing of what the others lack up to there (simulator, wb-108069).
+ */
+export function firstSlots(s: Situation): readonly Step[] {
+  const create = s.sql?.slots.length === 0 ? (wantedSlots(s)?.create ?? []) : [];
+  return create.length === 0 ? [] : [{ do: 'slots', create, drop: [], advance: {} }];
+}
+
+/**
  * Of members that are away, and that the leader keeps a slot for: a data directory that was rewound or copied
  * meanwhile has none, and as the next leader it would have removed their WAL (simulator, x-62).
  */

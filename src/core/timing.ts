@@ -66,3 +66,8 @@ export function longestTickMs({
 }: Readonly<Record<'ttlMs' | 'loopWaitMs' | 'retryTimeoutMs', number>>): number {
   return loopWaitMs + 2 * retryTimeoutMs + ttlMs + STUCK_AFTER_MS;
 }
+
+/** The longest that a standby waits in a race for members that are away, or silent, and may have more. */
+export function awaitOthersMs(ttlMs: number): number {
+  return Math.min(ttlMs, 5000);
+}

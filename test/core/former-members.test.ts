@@ -11,7 +11,7 @@ import {
 } from '../../src/core/former-members.ts';
 import type { ClusterView, PeerFacts } from '../../src/core/model.ts';
 import * as given from './observations.ts';
-import { leading, named } from './synchronous-scenes.ts';
+import { done, leading, named, seenAgo, sender } from './synchronous-scenes.ts';
 
 /** n1 leads alone, and /sync names n2, which streams no more. */
 function alone(keptUntil: number): readonly string[] {
@@ -121,3 +121,25 @@ it.each([
     expect(vanishedMembers(known, gone, 'n2')).toEqual(asked.map((name) => ({ name, apiUrl })));
   },
 );
+
+it.each([
+  ['streams, and its key has just gone', 0, COMING_BACK_MS - 1, []],
+  ['streams, and its key stays away', 0, COMING_BACK_MS, ['sync n1:/0@40']],
+  ['has not streamed for half a ttl', given.settings().ttlMs / 2, 0, ['sync n1:/0@40']],
+])('the only synchronous standby %s (simulator, wb-1273)', (_given, awayMs, keylessMs, does) => {
+  const here = [given.member('n1', { role: 'primary' })];
+  const seen = leading({
+    sync: named(['n2']),
+    names: '"n2"',
+    senders: awayMs === 0 ? [sender('n2')] : [],
+    members: here,
+    memory: seenAgo(awayMs, 'n2'),
+  });
+  const before = given.known(given.cluster({ members: [...here, given.member('n2')] }));
+  const { ttlMs } = seen.settings;
+  const wentAt = given.NOW - keylessMs;
+  const known = rememberMembers(NO_MEMBERS, before, wentAt - 1, ttlMs);
+  const missed = rememberMembers(known, seen.cluster, wentAt, ttlMs);
+  const members = rememberMembers(missed, seen.cluster, given.NOW, ttlMs);
+  expect(done({ ...seen, memory: { ...seen.memory, members } }).slice(0, 1)).toEqual(does);
+});

@@ -91,6 +91,27 @@ describe('a stop that failed', () => {
       because: 'this is no planned stop any more',
     },
     {
+      given: 'a clean shutdown, and no start until primary_start_timeout was over',
+      observation: given.leader({
+        postgres: given.stopped('shut down'),
+        memory: given.memory({ lastRole: 'primary', primaryDownSince: given.NOW - 300_001 }),
+      }),
+      rule: 'lead.restart-in-place',
+      steps: ['startJob'],
+      because: 'a standby that was away lacks its end (simulator, wb-64175)',
+    },
+    {
+      given: 'a clean shutdown, and primary_start_timeout 0',
+      observation: given.leader({
+        settings: given.settings({ primaryStartTimeoutMs: 0 }),
+        postgres: given.stopped('shut down'),
+        memory: given.memory({ lastRole: 'primary', primaryDownSince: given.NOW - 10 }),
+      }),
+      rule: 'lead.give-up',
+      steps: ['killEverything', 'markStandby', 'resign'],
+      because: 'the operator wants a failover at once (contract 5.8)',
+    },
+    {
       given: 'SIGTERM long after a switchover that failed before PostgreSQL was stopped',
       observation: given.leader({ stopping: true, job: failed({ request: 8 }), memory: since }),
       rule: 'leave.hand-over',

@@ -76,6 +76,13 @@ const cases: readonly Case[] = [
     steps: ['campaign', 'startJob'],
     because: 'it may be the last one left',
   },
+  {
+    given: 'a free key, a short ttl after the refusal',
+    observation: free({ ...refused(5001), settings: given.settings({ ttlMs: 5000 }) }),
+    rule: 'campaign.pre-promote',
+    steps: [],
+    because: 'others may wait that long for members that are away (simulator, wa-38478)',
+  },
 ];
 
 const promoted = (outcome: Partial<NonNullable<JobState['outcome']>>): JobState => {

@@ -1,5 +1,6 @@
 /** Which slots are made, kept and given up (contract 5.16). */
 import { describe, expect, it } from 'vitest';
+import { decide } from '../../src/core/decide.ts';
 import type { Member, SlotFacts } from '../../src/core/model.ts';
 import { situation } from '../../src/core/rules.ts';
 import type { Settings } from '../../src/core/settings.ts';
@@ -326,4 +327,19 @@ describe('slots', () => {
     });
     expect(absentSlots(view, ['n2'])).toEqual(['n3', 'n1']);
   });
+});
+
+it('makes the first slots of rewound data before their promotion (simulator, wb-108069)', () => {
+  const { steps } = decide(
+    given.replica({
+      cluster: given.known(given.leaderless()),
+      postgres: given.running(given.standbySql('n1', { slots: [] })),
+      peers: [given.peer('n3', 5000)],
+    }),
+  );
+  expect(steps).toMatchObject([
+    { do: 'campaign' },
+    { do: 'slots', create: expect.arrayContaining(['n3']) },
+    { do: 'startJob' },
+  ]);
 });

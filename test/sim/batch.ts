@@ -2,6 +2,7 @@
 import type { FaultKind } from './fault-kinds.ts';
 import { generate, type Modes, type Schedule } from './schedule.ts';
 import { type Outcome, Simulation } from './simulation.ts';
+import { swarm } from './swarm.ts';
 import { count, newTotals, type Totals } from './totals.ts';
 
 export interface Batch {
@@ -10,6 +11,8 @@ export interface Batch {
   readonly nodes: readonly [number, number];
   readonly kinds: readonly FaultKind[];
   readonly modes?: Partial<Modes>;
+  /** In place of kinds and modes: a few kinds that each seed draws for itself. */
+  readonly swarm?: boolean;
   /** Ends after this many violations. */
   readonly mostViolations: number;
 }
@@ -31,6 +34,12 @@ export async function simulate(schedule: Schedule, recording = false): Promise<O
     Error.stackTraceLimit = stackTraceLimit;
     running = null;
   }
+}
+
+/** The one with exactly this seed. */
+export function scheduleOf(batch: Batch, seed: string): Schedule {
+  const { nodes, kinds, modes } = batch;
+  return batch.swarm === true ? swarm(seed, nodes) : generate(seed, nodes, kinds, modes);
 }
 
 /** Null: there are no more. */
@@ -55,7 +64,7 @@ export async function runBatch(
     const number = next();
     if (number === null) break;
     const seed = `${batch.seed}-${number}`;
-    const schedule = generate(seed, batch.nodes, batch.kinds, batch.modes);
+    const schedule = scheduleOf(batch, seed);
     count(totals, schedule, await simulate(schedule));
     onProgress(totals);
   }

@@ -72,6 +72,8 @@ test.each([
   ['--variant none', '--variant: found "none"; allowed: no-deadline, '],
   ['--replay /none.json', '--replay: found no file "/none.json"; allowed: a schedule that a viol'],
   ['--ledger x --kinds isolate', '--ledger: found it together with --kinds; allowed: either of'],
+  ['--ledger x --swarm', '--ledger: found it together with --swarm; allowed: either of them'],
+  ['--swarm --modes {}', '--swarm: found it together with --modes; allowed: either of them'],
   ['--ledger x --modes {}', '--ledger: found it together with --modes; allowed: either of them'],
   ['--nodes 99', '--nodes: found "99"; allowed: a number of members up to 9'],
   ['--ledger /none/x', '--ledger: found "/none/x" (ENOENT); allowed: a file in a folder to write'],

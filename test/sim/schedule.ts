@@ -103,7 +103,7 @@ const PLAIN = {
 } as const;
 
 /** When the cluster has surely been set up, virtual ms. */
-const SETTLED_MS = 15_000;
+export const SETTLED_MS = 15_000;
 const LEAST_MS = 120_000;
 
 export function nodeNames(count: number): readonly string[] {

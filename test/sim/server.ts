@@ -362,6 +362,7 @@ export class Server {
     this.generation += 1;
     this.stopping = null;
     this.postmasterStopped = false;
+    if (this.hung) this.wentOnAt = this.#world.scheduler.now;
     this.hung = false;
     this.#backlog.clear();
     this.#world.witness.note(this.#machine().name, `PostgreSQL ${why}`);

@@ -306,9 +306,8 @@ export class StoreTruth {
     if (server?.shutDown !== true) return null;
     // Nor is it one when the disk hangs since: nobody can say where it ended, or how long that lasts (x-259).
     if (disk.hangs !== null) return null;
-    // Nor where it has failed, and the operator's settings forbid it to serve again.
-    const hung = this.#scheduler.now - server.wentOnAt < HANDOVER_MS;
-    if (watchdog?.bars || (hung && 'primary_start_timeout' in this.config)) return null;
+    // Nor where the operator's settings forbid it to serve again.
+    if (watchdog?.bars) return null;
     const others = this.#world.machines.filter((one) => one.name !== name);
     for (const { server } of others) server.replication.advance();
     const holders = others.filter((other) => other.disk.wal.holds(record));
