@@ -314,7 +314,7 @@ function standStill(s: Situation): Decision | null {
   );
 }
 
-/** Others have ttl to take the key in place of this node, whose script said no (contract 5.9). */
+/** Others have ttl or more to take the key in place of this node, whose script said no (contract 5.9). */
 function keptBack(s: Situation): Decision | null {
   const left = refusalMs(s.seen);
   if (left === null || !runsAsStandby(s)) return null;

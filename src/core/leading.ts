@@ -19,6 +19,7 @@ import {
   type Situation,
   stopHangs,
 } from './rules.ts';
+import { firstSlots } from './slots.ts';
 import { waitsFor, watchMs } from './synchronous.ts';
 import { rejoinBackoffMs } from './timing.ts';
 import { fateOf } from './unconfirmed.ts';
@@ -176,7 +177,8 @@ export function promote(s: Situation): Decision | null {
   if (!ours || !runsAsStandby(s) || sql === null) return null;
   const own = sql.timeline ?? 0;
   const { sync, names } = beforePromotion(s);
-  const prepared = [...(sync === null ? [] : [{ do: 'writeSync', ...sync } as const]), ...names];
+  const written = sync === null ? [] : [{ do: 'writeSync', ...sync } as const];
+  const prepared = [...written, ...firstSlots(s), ...names];
   const claim = cluster.timelines?.claims.findLast(([, member]) => member === seen.name)?.[0] ?? 0;
   const newest = cluster.timelines?.claims.at(-1)?.[0] ?? 0;
   if (claim <= own || claim !== newest || seen.memory.promotedHere.includes(claim)) {

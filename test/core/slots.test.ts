@@ -343,3 +343,9 @@ it('makes the first slots of rewound data before their promotion (simulator, wb-
     { do: 'startJob' },
   ]);
 });
+
+it('makes them also where the key was won before', () => {
+  const postgres = given.running(given.standbySql('n1', { slots: [] }));
+  const { steps } = decide(given.leader({ postgres }));
+  expect(steps.map((step) => step.do)).toEqual(['claim', 'slots', 'startJob']);
+});
