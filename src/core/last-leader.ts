@@ -39,8 +39,11 @@ export function rememberLeader(earlier: Vacancy, look: LeaderLook, replaced: boo
     const led = ledBy(leader, members, last);
     // Its member key may be away: what it left of its election says as much (simulator, test-6582).
     const tenure = led.tenure || elected?.leaseId === leader.leaseId;
+    // A lease keeps the ttl that it was granted with: once it is revoked, the store cannot tell (simulator, dec29-93609).
+    const grantedMs = last?.leaseId === leader.leaseId ? (last.ttlMs ?? 0) : 0;
+    const lasts = ttlMs !== undefined && { ttlMs: Math.max(ttlMs, grantedMs) };
     return {
-      lastLeader: { ...led, tenure, ...(ttlMs !== undefined && { ttlMs }) },
+      lastLeader: { ...led, tenure, ...lasts },
       leaderlessSince: null,
     };
   }
