@@ -221,10 +221,10 @@ function giveUp(s: Situation): Decision | null {
   const failed = failedStarts(seen).filter(({ notBegun }) => !(notBegun && found)).length;
   if (perhapsServes(seen, failed > 0)) return null;
   if (failed === 0 && down <= seen.settings.primaryStartTimeoutMs) return null;
-  if (failed === 0 && seen.settings.primaryStartTimeoutMs > 0 && since === null) return null;
+  const hasTime = seen.settings.primaryStartTimeoutMs > 0;
+  if (failed === 0 && hasTime && (since === null || isShutDown(seen))) return null;
   // A planned stop that ended in nothing: starting again comes first, it loses nothing (F4).
   if (failed === 0 && afterFailedPlan(seen)) return null;
-  if (failed === 0 && seen.settings.primaryStartTimeoutMs > 0 && isShutDown(seen)) return null;
   const why =
     failed > 0
       ? `starting PostgreSQL failed: ${seen.memory.failures.at(-1)?.why ?? ''}`

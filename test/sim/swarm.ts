@@ -38,7 +38,7 @@ export function swarm(seed: string, nodes: readonly [number, number]): Schedule 
   const schedule = generate(seed, nodes, [...kinds, chance.pick(UNSEATING)], modes);
   const scale = chance.pick([1, 0.5, 0.25]);
   const closer = (at: number): number =>
-    Math.min(at, Math.round(SETTLED_MS + Math.abs(at - SETTLED_MS) * scale));
+    at < SETTLED_MS ? at : Math.round(SETTLED_MS + (at - SETTLED_MS) * scale);
   return { ...schedule, faults: schedule.faults.map((one) => ({ ...one, at: closer(one.at) })) };
 }
 
