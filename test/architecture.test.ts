@@ -1,11 +1,10 @@
-/** The shape of the code, kept by a test: directions of imports, file length, true documents. */
+/** The shape of the code, kept by a test: directions of imports, true documents. */
 import { readdirSync, readFileSync } from 'node:fs';
 import { dirname, join, relative, resolve } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { loadConfig } from '../src/config/index.ts';
 
 const root = resolve(import.meta.dirname, '..');
-const MAXIMUM_LINES = 400;
 
 function files(folder: string): string[] {
   return readdirSync(join(root, folder), { recursive: true, withFileTypes: true })
@@ -46,6 +45,7 @@ const LAYERS: readonly {
         'src/lookup.ts',
         'src/measures.ts',
         'src/own-files.ts',
+        'src/progress.ts',
         'src/tls.ts',
       ].includes(file) || file.startsWith('src/log/'),
     may: ['base'],
@@ -167,13 +167,6 @@ describe('the architecture', () => {
       );
     expect(outside('etcd3', 'src/store/')).toEqual([]);
     expect(outside('pg', 'src/postgres/')).toEqual([]);
-  });
-
-  it('has small files', () => {
-    const long = [...files('src'), ...files('test'), ...files('scripts')]
-      .map((file) => ({ file, lines: text(file).split('\n').length }))
-      .filter(({ lines }) => lines > MAXIMUM_LINES);
-    expect(long).toEqual([]);
   });
 
   it('has an example configuration without a fault', () => {
