@@ -7,9 +7,9 @@ const OLDEST = 12;
 
 let found: string | undefined;
 
-/** The folder of the newest PostgreSQL's programs. */
+/** The folder of the newest PostgreSQL's programs, unless `TENURE_LAB_BIN_DIR` names another. */
 export function binDir(): string {
-  found ??= findBinDir();
+  found ??= process.env.TENURE_LAB_BIN_DIR || findBinDir();
   return found;
 }
 

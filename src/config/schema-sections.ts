@@ -155,6 +155,21 @@ export const tenureSchema = z
         description:
           'Time that the other members have to agree in failsafe mode, seconds; never more than a quarter of ttl. Default: 2.',
       }),
+      stall_timeout: duration(1).optional().meta({
+        description:
+          'Long work (checkpoint, shutdown, archiving, pg_rewind, pg_basebackup) is given up after this time without progress, seconds. Default: 60.',
+      }),
+      stop_timeout: duration(1).optional().meta({
+        description:
+          'Limit for a fast shutdown even while it makes progress, seconds; an immediate shutdown follows. Default: none.',
+      }),
+      rewind_timeout: duration(1).optional().meta({
+        description: 'Limit for pg_rewind even while it makes progress, seconds. Default: none.',
+      }),
+      clone_timeout: duration(1).optional().meta({
+        description:
+          'Limit for each method of creating a replica even while it makes progress, seconds. Default: none.',
+      }),
       guard: oneOf('required', 'off').default('required').meta({
         description:
           'The process that kills PostgreSQL before the lease ends while the daemon is dead or stopped. Default: required.',

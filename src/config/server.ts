@@ -30,6 +30,12 @@ export function serverSettings(
       replica: roleSettings([local, dynamic], 'replica', warnings),
     },
     making: makingSettings([local, dynamic], warnings),
+    timeouts: {
+      stallMs: config.tenure.stall_timeout,
+      stopMs: config.tenure.stop_timeout,
+      rewindMs: config.tenure.rewind_timeout,
+      cloneMs: config.tenure.clone_timeout,
+    },
   };
 }
 

@@ -7,7 +7,7 @@ import { type ControlData, parseControlData } from './controlfile.ts';
 import type { Instance } from './instance.ts';
 import type { Markers } from './markers.ts';
 import type { Listen, LocalPostgresOptions, Log, Places } from './options.ts';
-import { PostgresError } from './postgres.ts';
+import { PostgresError, type Timeouts } from './postgres.ts';
 import type { Postmaster } from './postmaster.ts';
 import { run, runOrThrow } from './run.ts';
 import type { Session } from './session.ts';
@@ -50,6 +50,16 @@ const LEAST_MS = 10_000;
 /** Bound of small pieces of work, ms. */
 export function ctlTimeout(options: LocalPostgresOptions): number {
   return Math.max(LEAST_MS, options.ctlTimeoutMs ?? 60_000);
+}
+
+const DEFAULT_STALL_MS = 60_000;
+
+/** The operator's limits for long work, with the default of `tenure.stall_timeout`. */
+export function timeoutsOf({
+  configuration,
+}: Pick<Parts, 'configuration'>): Timeouts & { readonly stallMs: number } {
+  const { timeouts } = configuration.settings;
+  return { ...timeouts, stallMs: timeouts?.stallMs ?? DEFAULT_STALL_MS };
 }
 
 /** A tool of the data directory's version. @throws PostgresError no data directory, too old, no tool */

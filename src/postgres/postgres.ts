@@ -24,6 +24,15 @@ export interface ServerSettings {
   readonly byRole?: { readonly [R in 'primary' | 'replica']: RoleSettings };
   /** How replicas are made; absent: with pg_basebackup. */
   readonly making?: MakingSettings;
+  readonly timeouts?: Timeouts;
+}
+
+/** The operator's `tenure.*_timeout` settings for long work (rule S11), ms; absent: not set. */
+export interface Timeouts {
+  readonly stallMs?: number | undefined;
+  readonly stopMs?: number | undefined;
+  readonly rewindMs?: number | undefined;
+  readonly cloneMs?: number | undefined;
 }
 
 /** Laid over the settings for everybody; null: nothing of its own. */
