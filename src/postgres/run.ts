@@ -1,12 +1,15 @@
 /**
  * The one place that runs PostgreSQL's tools. Each gets a process group of its own, so that a
  * signal to the agent's terminal does not reach it (field D62) and so that nothing of it is left
- * behind when it is given up. The wait is bounded whatever the tool or its children do.
+ * behind when it is given up. Its time limits and cancellation hold whatever the tool or its children do.
  */
 import { execa } from 'execa';
-import type { Clock } from '../clock.ts';
+import { type Clock, TimeoutError } from '../clock.ts';
 import { Redactor, secretsAmong } from '../log/redact.ts';
+import { type ProgressMark, whileProgressing } from '../progress.ts';
+import { activityOf } from './activity.ts';
 import { PostgresError } from './postgres.ts';
+import { allProcesses, type ProcessEntry } from './proc.ts';
 
 /** Kept of each output stream, bytes: the end of it. */
 const KEPT_BYTES = 256 * 1024;
@@ -19,7 +22,13 @@ export interface RunRequest {
   readonly file: string;
   readonly args: readonly string[];
   readonly clock: Clock;
-  readonly timeoutMs: number;
+  /** Limit for the whole run, ms; absent: none. */
+  readonly timeoutMs?: number | undefined;
+  /** Longest time without progress, ms; absent: progress is not watched. */
+  readonly stallMs?: number | undefined;
+  /** Measures progress, given the tool and its children. Default: any I/O or CPU use of theirs. */
+  readonly measure?: (processes: readonly ProcessEntry[]) => ProgressMark | Promise<ProgressMark>;
+  readonly onProgress?: (() => void) | undefined;
   readonly signal?: AbortSignal;
   readonly env?: Readonly<Record<string, string>>;
   readonly cwd?: string;
@@ -42,7 +51,10 @@ export interface RunResult {
   /** Null: did not start, or was ended by a signal. */
   readonly exitCode: number | null;
   readonly signal: NodeJS.Signals | null;
+  /** It reached `timeoutMs` or `stallMs`. */
   readonly timedOut: boolean;
+  /** Set when it was ended for lack of progress: the request's `stallMs`. */
+  readonly stalledMs?: number | undefined;
   readonly cancelled: boolean;
   readonly durationMs: number;
   readonly stdout: string;
@@ -141,7 +153,8 @@ export async function run(request: RunRequest): Promise<RunResult> {
     what: [request.file, ...request.args.map(request.own ? withoutValue : String)].join(' '),
     exitCode: end?.code ?? null,
     signal: end?.signal ?? null,
-    timedOut: ending === 'timeout',
+    timedOut: ending === 'timeout' || ending === 'stalled',
+    stalledMs: ending === 'stalled' ? request.stallMs : undefined,
     cancelled: ending === 'cancelled' || (signal?.aborted ?? false),
     durationMs: clock.now() - startedAt,
     stdout: redactor.text(stdout.text()),
@@ -150,12 +163,14 @@ export async function run(request: RunRequest): Promise<RunResult> {
   };
 }
 
+type Ending = 'ended' | 'timeout' | 'stalled' | 'cancelled';
+
 async function boundedEnd(
   request: RunRequest,
   exit: Promise<void>,
   pid: number | undefined,
-): Promise<'ended' | 'timeout' | 'cancelled'> {
-  const { clock, timeoutMs, signal } = request;
+): Promise<Ending> {
+  const { clock, timeoutMs, stallMs, signal, onProgress, measure = activityOf } = request;
   const stopWaiting = new AbortController();
   const cancelled = new Promise<'cancelled'>((resolve) => {
     if (signal?.aborted) return resolve('cancelled');
@@ -165,8 +180,25 @@ async function boundedEnd(
       signal?.removeEventListener('abort', listen),
     );
   });
-  const timeout = clock.wait(timeoutMs, stopWaiting.signal).then(() => 'timeout' as const);
-  const ending = await Promise.race([exit.then(() => 'ended' as const), cancelled, timeout]);
+  const ended = exit.then(() => 'ended' as const);
+  const endings: Promise<Ending>[] = [ended, cancelled];
+  if (timeoutMs !== undefined)
+    endings.push(clock.wait(timeoutMs, stopWaiting.signal).then(() => 'timeout'));
+  if (stallMs !== undefined) {
+    const wait = {
+      what: request.file,
+      stallMs,
+      measure: () => measure(allProcesses().filter(({ session }) => session === pid)),
+      onProgress,
+      signal: stopWaiting.signal,
+    };
+    endings.push(
+      whileProgressing(clock, wait, ended).catch((error: unknown) =>
+        error instanceof TimeoutError ? 'stalled' : 'cancelled',
+      ),
+    );
+  }
+  const ending = await Promise.race(endings);
   stopWaiting.abort();
   if (ending === 'ended') return ending;
   killGroup(pid, 'SIGTERM');
@@ -222,17 +254,19 @@ function withoutValue(word: string): string {
 }
 
 /** One line: what was run, how it ended, what it said last. */
-export function failureOf(result: RunResult, timeoutMs: number): string {
+export function failureOf(result: RunResult, timeoutMs: number = result.durationMs): string {
   const tool = result.what.split(' ')[0]?.split('/').pop() ?? result.what;
   if (result.notStarted !== null) return `${tool} could not be started: ${result.notStarted}`;
-  const how = result.cancelled
-    ? 'was cancelled'
-    : result.timedOut
-      ? `did not end in ${Math.round(timeoutMs)} ms`
-      : result.signal !== null
-        ? `was ended by ${result.signal}`
-        : `failed with exit code ${result.exitCode}`;
-  return `${tool} ${how}${lastLines(result.stderr || result.stdout)} (${result.what})`;
+  const said = lastLines(result.stderr || result.stdout);
+  return `${tool} ${howItEnded(result, timeoutMs)}${said} (${result.what})`;
+}
+
+function howItEnded(result: RunResult, timeoutMs: number): string {
+  if (result.cancelled) return 'was cancelled';
+  if (result.stalledMs !== undefined) return `made no progress for ${result.stalledMs / 1000} s`;
+  if (result.timedOut) return `did not end in ${Math.round(timeoutMs)} ms`;
+  if (result.signal !== null) return `was ended by ${result.signal}`;
+  return `failed with exit code ${result.exitCode}`;
 }
 
 /** `: ` and the last lines that say something, or ''. */
