@@ -67,7 +67,10 @@ export interface Asker {
   readonly clock: Clock;
   readonly replication: Credentials;
   readonly superuser: Credentials;
+  readonly rewind?: Credentials | undefined;
   readonly database: string;
+  /** Limit for one login, ms. */
+  readonly loginMs?: number;
 }
 
 /**
