@@ -28,6 +28,17 @@ export function nameKey(name: string): string {
   return applicationName(name).toLowerCase();
 }
 
+/** In synchronous_standby_names, it makes commits wait while no standby is available. */
+export const PLACEHOLDER = '__patroni_strict_sync_replica_placeholder__';
+
+/** Why a member of this name cannot be a synchronous standby; null: it can. */
+export function syncNameProblem(name: string): string | null {
+  if (name.includes(',')) return 'a comma separates the names in /sync';
+  if (name !== name.trim()) return 'spaces around a name are lost in /sync';
+  if (name === '*') return '* matches every standby in synchronous_standby_names';
+  return nameKey(name) === PLACEHOLDER ? 'the name is reserved for synchronous_mode_strict' : null;
+}
+
 /** FNV-1a, 8 hexadecimal digits. */
 function checksum(text: string): string {
   let hash = 0x811c9dc5;
