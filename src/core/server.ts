@@ -73,6 +73,8 @@ export interface WalSenderFacts {
   readonly slotName: string | null;
   /** When the connection was made, as PostgreSQL says it: with the pid, its identity. */
   readonly startedAt: string;
+  /** Time of the client's last reply, by the client's clock. Absent: none yet. */
+  readonly repliedAt?: string;
 }
 
 export interface SlotFacts {
@@ -95,6 +97,8 @@ export interface SqlFacts {
   readonly systemIdentifier: string;
   /** `2026-07-01 12:00:00.123456+00:00` (contract 3.3). */
   readonly postmasterStartTime: string;
+  /** Changes under one postmaster only when a child has crashed. Absent: unknown. */
+  readonly checkpointerPid?: number;
   /** Primary: its timeline. Standby: that of the walreceiver, else of the latest replayed WAL; null if neither is known. */
   readonly timeline: number | null;
   /** Primary only: flushed position. */

@@ -18,6 +18,7 @@ export const FACTS_SQL = `SELECT json_build_object(
   'recovery', pg_is_in_recovery(),
   'version', current_setting('server_version_num')::int,
   'started', to_char(pg_postmaster_start_time(), ${TIME}),
+  'checkpointer', (SELECT min(pid) FROM ${ACTIVITY} a WHERE backend_type = 'checkpointer'),
   'walFile', CASE WHEN pg_is_in_recovery() THEN NULL ELSE pg_walfile_name(pg_current_wal_lsn()) END,
   'current', CASE WHEN pg_is_in_recovery() THEN NULL ELSE pg_current_wal_flush_lsn()::text END,
   'received', CASE WHEN pg_is_in_recovery() THEN pg_last_wal_receive_lsn()::text END,
@@ -41,6 +42,7 @@ export const FACTS_SQL = `SELECT json_build_object(
   'senders', (SELECT coalesce(json_agg(json_build_object('pid', r.pid, 'name', a.application_name,
       'user', pg_get_userbyid(a.usesysid), 'address', host(a.client_addr), 'state', r.state,
       'sync', sync_state, 'priority', sync_priority, 'flush', flush_lsn::text, 'slot', s.slot_name,
+      'replied', to_char(r.reply_time, ${TIME}),
       'started', to_char(a.backend_start, ${TIME})) ORDER BY r.pid), '[]')
       FROM ${SENDERS} r JOIN ${ACTIVITY} a ON a.pid = r.pid LEFT JOIN ${SLOTS} s ON s.active_pid = r.pid
       WHERE NOT (r.state = 'startup' AND a.application_name = 'Tenure')),
@@ -67,6 +69,7 @@ interface Document {
   readonly recovery: boolean;
   readonly version: number;
   readonly started: string;
+  readonly checkpointer?: number | null;
   readonly walFile: string | null;
   readonly current: string | null;
   readonly received: string | null;
@@ -101,6 +104,7 @@ interface Document {
     readonly flush: string | null;
     readonly slot: string | null;
     readonly started: string | null;
+    readonly replied?: string | null;
   }[];
   readonly slots: readonly {
     readonly name: string;
@@ -154,6 +158,7 @@ export function parseFacts(text: string | null | undefined): ServerFacts {
       serverVersion: document.version,
       systemIdentifier: document.system,
       postmasterStartTime: document.started,
+      ...(document.checkpointer && { checkpointerPid: document.checkpointer }),
       timeline: timelineOf(document, control, walReceiver),
       currentLsn: position(document.current),
       receiveLsn: receivedBy(document),
@@ -173,6 +178,7 @@ export function parseFacts(text: string | null | undefined): ServerFacts {
         flushLsn: position(sender.flush),
         slotName: sender.slot,
         startedAt: sender.started ?? '',
+        ...(sender.replied && { repliedAt: sender.replied }),
       })),
       slots: document.slots.map((slot) => ({
         name: slot.name,
