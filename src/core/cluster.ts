@@ -1,4 +1,5 @@
 /** What the store says about the cluster (contract section 2), decoded. Terms and units: model.ts. */
+import type { ArchiveReport } from './archive.ts';
 import type { HistoryEntry } from './history.ts';
 import type { Tags } from './settings.ts';
 
@@ -58,6 +59,8 @@ export interface MemberRecord {
   readonly pause: boolean;
   /** Our own addition; null for members that run Patroni. */
   readonly tenure: TenureRecord | null;
+  /** Stored as `tenure.archive`; absent where archiving is off, and for Patroni and older daemons. */
+  readonly archive?: ArchiveReport;
 }
 
 /** Our object in the member key. Unknown fields of newer versions are ignored. */
