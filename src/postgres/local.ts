@@ -16,7 +16,7 @@ import { type Changeable, localSession, withOwnSession } from './localsession.ts
 import { Looker } from './look.ts';
 import { Markers, type WorkMarker } from './markers.ts';
 import { type LocalPostgresOptions, parseListen, placesOf } from './options.ts';
-import { databaseOf, type Parts, wrongVersion } from './parts.ts';
+import { databaseOf, type Parts, timeoutsOf, wrongVersion } from './parts.ts';
 import {
   type Asking,
   type BootstrapOutcome,
@@ -102,6 +102,12 @@ export class LocalPostgres implements Postgres {
         },
         get superuser() {
           return options.superuser;
+        },
+        get rewind() {
+          return options.rewind;
+        },
+        get loginMs() {
+          return timeoutsOf({ configuration }).stallMs;
         },
         database: databaseOf(options),
       }),

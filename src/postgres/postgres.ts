@@ -58,6 +58,15 @@ export interface Asking {
   readonly walAt?: number;
   /** Where the WAL of our stopped server ends: whether a primary has the same before it. */
   readonly walEnd?: WalPoint;
+  /**
+   * For jobs: wait for a slow login, up to `tenure.stall_timeout`. Otherwise the call fails when the login
+   * outlasts its timeout, and the login continues for the next call.
+   */
+  readonly waitForLogin?: boolean;
+  /** Cancels the wait for a login. */
+  readonly signal?: AbortSignal | undefined;
+  /** The connection stays open until this aborts. */
+  readonly keepUntil?: AbortSignal;
 }
 
 /**
