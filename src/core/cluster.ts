@@ -68,6 +68,8 @@ export interface TenureRecord {
   readonly version: string;
   /** Identity of the data directory's life: changes with every initdb and clone (rule S5). */
   readonly incarnation: string | null;
+  /** Its PostgreSQL recently kept crashing as the primary. */
+  readonly crashLoop?: true;
 }
 
 export interface Member extends MemberRecord {

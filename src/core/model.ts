@@ -25,6 +25,7 @@ import type { Known } from './known.ts';
 import type { LeaderAnswers } from './leader-answers.ts';
 import type {
   FormerMembers,
+  HealthMemory,
   LastLeader,
   Parted,
   PeerWord,
@@ -179,7 +180,7 @@ export interface Observation {
 }
 
 /** What has to be remembered from one tick to the next. Written only by the agent. */
-export interface Memory {
+export interface Memory extends HealthMemory {
   /** When the agent started. */
   readonly startedAt: number;
   /** Last seen holder of the leader key, with the lease that backed it. */
@@ -396,4 +397,6 @@ export interface Decision {
   readonly steps: readonly Step[];
   /** Longest wait until the next look, ms. */
   readonly wakeInMs: number;
+  /** Log level, for a rule whose outcomes differ in severity; absent: see log-level.ts. */
+  readonly level?: 'info' | 'warning' | 'error';
 }
