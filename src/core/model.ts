@@ -345,6 +345,8 @@ export type Job =
       readonly from: Upstream;
       readonly why: string;
       readonly basebackup?: true;
+      /** The operator has not allowed the removal of the present data directory. */
+      readonly oldData?: 'keep';
     }
   | { readonly kind: 'rewind'; readonly from: Upstream; readonly why: string }
   /** `door`: nobody but the daemon's own accounts and standbys gets in until `openDoor` (field D39). */

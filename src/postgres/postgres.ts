@@ -200,16 +200,19 @@ export interface Postgres {
   /**
    * pg_basebackup into a marked folder, swapped in when complete. The server must be stopped or absent.
    * @param basebackup no other method; default: as `create_replica_methods` has it
+   * @param oldData `keep`: moved aside, or the clone is refused; `discard`: left-over WAL and tablespace
+   * directories are cleared too; default: the data directory and what it links to are replaced
    */
   clone(
     from: Upstream,
     progress: Progress,
     signal: AbortSignal,
     basebackup?: boolean,
+    oldData?: 'keep' | 'discard',
   ): Promise<void>;
 
   /** pg_rewind, marked before it begins; then configuration and standby.signal again. The server must be stopped. */
-  rewind(from: Upstream, progress: Progress): Promise<void>;
+  rewind(from: Upstream, progress: Progress, signal?: AbortSignal): Promise<void>;
 
   /** Physical slots on the local server: created, dropped when inactive, made anew, advanced. */
   slots(change: {
