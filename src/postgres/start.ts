@@ -130,7 +130,7 @@ function writeInTime(
  * in another container. Beside it neither a pid file may be removed nor a server started. One that starts
  * or stops cannot be asked for its directory.
  */
-async function refuseUnseen({ session, instance, places, listen }: Parts): Promise<void> {
+export async function refuseUnseen({ session, instance, places, listen }: Parts): Promise<void> {
   session.reset();
   const found = await session.connect().then(
     () => 'a server',
@@ -299,7 +299,7 @@ export async function ensureOwnSlot(parts: Parts, upstream: Upstream): Promise<v
  * its socket if that names the same process. A server that an operator restarts may have begun since the
  * first look, and without this file PostgreSQL ends itself within a minute.
  */
-async function removeStalePid(parts: Parts): Promise<void> {
+export async function removeStalePid(parts: Parts): Promise<void> {
   const { places, log } = parts;
   const text = await readIfThere(places.postmasterPid);
   if (text === null) return;
