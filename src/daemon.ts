@@ -189,6 +189,9 @@ export class Daemon {
     if (earlier.kind === 'healthy') return { code: 1, message: earlier.why };
     if (earlier.kind === 'ended') this.#say('warning', earlier.why);
     if (missing.length > 0) return { code: 1, message: missing.join('; ') };
+    // The first release kept no list of slots; the cached /config names those that it created.
+    if (this.#policy.seenConfig !== null)
+      this.#journal.slots.add(this.#policy.settings.permanentSlots);
     // A second daemon on this address must find that out before it touches anything.
     const { host, port } = restOptions(this.#config).listen;
     let api: ApiServer;

@@ -13,6 +13,7 @@ import { CombinedChanges } from './combined-changes.ts';
 import { Complaints } from './complaints.ts';
 import type { PromiseRecord } from './failsafe/promises.ts';
 import { KeptMembers } from './kept-members.ts';
+import { KeptSlots } from './kept-slots.ts';
 import { KeptSync } from './kept-sync.ts';
 import type { NodeJournal } from './node-journal.ts';
 import { makePrivateFolder } from './postgres/disk.ts';
@@ -23,6 +24,7 @@ const BOOT_FILE = '/proc/sys/kernel/random/boot_id';
 const NODE_FILE = 'node.record';
 const SYNC_FILE = 'sync.record';
 const ETCD_FILE = 'etcd.json';
+const SLOTS_FILE = 'slots.json';
 const STORY_FILE = 'journal.jsonl';
 /** The story is turned over at this size, bytes; one older file is kept. */
 const STORY_BYTES = 4_000_000;
@@ -75,6 +77,7 @@ export type NodeRecord = z.infer<typeof nodeSchema>;
 export class Journal implements NodeJournal {
   readonly sync: KeptSync;
   readonly etcd: KeptMembers;
+  readonly slots: KeptSlots;
   readonly #directory: string;
   readonly #complain: (text: string) => void;
   /** On a full disk every line fails: the log is where the reason of all else is looked for then. */
@@ -101,6 +104,7 @@ export class Journal implements NodeJournal {
     this.#complain = complain;
     this.#story = new Complaints(complain);
     this.etcd = new KeptMembers(join(directory, ETCD_FILE));
+    this.slots = new KeptSlots(join(directory, SLOTS_FILE), complain);
     this.sync = new KeptSync(join(directory, SYNC_FILE), clock, complain);
   }
 
@@ -116,7 +120,7 @@ export class Journal implements NodeJournal {
   async load(): Promise<NodeRecord> {
     const path = join(this.#directory, NODE_FILE);
     this.#boot = await readFile(BOOT_FILE, 'utf8').catch(() => randomUUID());
-    await Promise.all([this.sync.load(), this.etcd.load()]);
+    await Promise.all([this.sync.load(), this.etcd.load(), this.slots.load()]);
     try {
       const text = await this.#record.read();
       if (text !== null) this.#node = this.#named(nodeSchema.parse(JSON.parse(text)));

@@ -1,5 +1,5 @@
 /** What the agent keeps on disk for its next life: the seam between the agent and Journal. */
-import type { Memory } from './core/model.ts';
+import type { Memory, Observation } from './core/model.ts';
 import type { PromiseRecord } from './failsafe/promises.ts';
 
 /** Leases that the leader key may have been on when an earlier life ended. */
@@ -8,6 +8,17 @@ export function formerLeases({
   nextLeaseId = null,
 }: Pick<NodeJournal['node'], 'leaseId' | 'nextLeaseId'>): readonly string[] {
   return [leaseId, nextLeaseId].filter((id) => id !== null);
+}
+
+/** The replication slots of this server that are, or were, permanent slots of the configuration. */
+export interface ConfiguredSlots {
+  /** Updates and returns their names; waits for nothing. */
+  track(
+    seen: Pick<Observation, 'cluster' | 'postgres'>,
+    configured: readonly string[],
+  ): readonly string[];
+  /** A slot that somebody creates later under one of these names is that person's own. */
+  forget(dropped: readonly string[]): void;
 }
 
 /** This node's own memory on disk; see Journal. */
@@ -32,6 +43,8 @@ export interface NodeJournal {
     readonly leaseBoot?: string | undefined;
     readonly promise: PromiseRecord | null;
   };
+  /** Absent: slots that are removed from the configuration stay. */
+  readonly slots?: ConfiguredSlots;
   /** Which start of the machine this is. */
   readonly boot: string;
   /**
