@@ -1,4 +1,5 @@
 /** What can be seen of a PostgreSQL server, the local one or the leader's. Terms and units: model.ts. */
+import type { ArchiveFacts } from './archive.ts';
 import type { HistoryEntry } from './history.ts';
 import type { Known } from './known.ts';
 
@@ -161,6 +162,8 @@ export interface PostgresFacts {
   readonly incarnation: string | null;
   /** End of the local WAL, looked for only while PostgreSQL is stopped. */
   readonly walEnd: Known<WalPoint>;
+  /** Absent: archiving is off and no file is kept aside. */
+  readonly archive?: ArchiveFacts;
 }
 
 export interface WalPoint {
