@@ -1,6 +1,7 @@
 /**
  * npm run chaos: a cluster of three nodes and three etcd members under random faults of processes,
- * network, disks and clocks, with clients that write all the time. Exit code 1 when a promise was broken.
+ * network, disks and clocks, with clients that write all the time. At the end the first base backup is
+ * restored from the WAL archive and compared with the leader. Exit code 1 when a promise was broken.
  */
 import { copyFileSync, mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -8,9 +9,11 @@ import { parseArgs } from 'node:util';
 import { enter, nextOf, readLedger, summary } from './chaos/ledger.ts';
 import { MODES, type Mode } from './chaos/modes.ts';
 import { Network } from './chaos/network.ts';
+import { checkRestore } from './chaos/restore.ts';
 import { type Played, play } from './chaos/round.ts';
 import { Scene } from './chaos/scene.ts';
 import { kindsFor, plan } from './chaos/schedule.ts';
+import { WalArchive } from './lab/archive.ts';
 import type { Lab } from './lab/index.ts';
 import { runScript } from './lab/script.ts';
 import { mustBeWritable } from './output.ts';
@@ -84,7 +87,8 @@ async function chaos(lab: Lab, stopped: AbortSignal): Promise<number> {
   const kinds = kindsFor(namespaces ? 'namespaces' : 'loopback');
   const first = out === undefined ? 0 : nextOf(readLedger(out), seed, mode);
   const network = namespaces ? await Network.create(Scene.members()) : null;
-  const scene = await Scene.start(lab, mode, network);
+  const archive = new WalArchive(lab);
+  const scene = await Scene.start(lab, mode, network, archive);
   console.log(
     `${mode}, seed ${seed}, from fault ${first}; ${namespaces ? 'networks of their own' : 'on the loopback'}`,
   );
@@ -100,6 +104,12 @@ async function chaos(lab: Lab, stopped: AbortSignal): Promise<number> {
     if (result.healedMs === null) break;
   }
   const violations = played.flatMap((one) => one.violations);
+  if (!stopped.aborted && played.at(-1)?.healedMs !== null) {
+    await checkRestore(scene, archive).then(console.log, (error: Error) => {
+      violations.push(error.message);
+      showLogs(scene, { violations: [error.message], number: first + played.length });
+    });
+  }
   console.log(`${played.length} faults, ${violations.length} violations (${mode}, seed ${seed})`);
   return violations.length === 0 ? 0 : 1;
 }
@@ -120,7 +130,10 @@ const ownLines = (log: string): readonly string[] =>
     .split('\n')
     .filter((line) => OWN_LINE.test(line));
 
-function showLogs(scene: Scene, { violations, number: which }: Played): void {
+function showLogs(
+  scene: Scene,
+  { violations, number: which }: Pick<Played, 'violations' | 'number'>,
+): void {
   for (const violation of violations) {
     console.error(`VIOLATION (${mode}, seed ${seed}, fault ${which}): ${violation}`);
   }

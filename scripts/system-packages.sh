@@ -31,6 +31,7 @@ why() {
     haproxy) echo "HAProxy, which sends clients to the primary" ;;
     patroni) echo "Patroni, beside which a cluster is tested while it changes over" ;;
     python3-etcd) echo "what Patroni needs for etcd" ;;
+    pgbackrest) echo "pgBackRest, with which WAL archiving is tested" ;;
     wrk) echo "wrk, with which the bench asks for health checks" ;;
     util-linux) echo "setpriv, with which root runs all this as an unprivileged user" ;;
   esac

@@ -4,7 +4,7 @@
 set -eu
 cd "$(dirname "$0")/.."
 sh scripts/setup.sh
-sh scripts/system-packages.sh
+sh scripts/system-packages.sh pgbackrest
 # Where there is none to be had, its tests are skipped.
 sh scripts/system-packages.sh --optional patroni || echo "test: no Patroni; the tests of a change-over are skipped" >&2
 PATH=$PWD/node_modules/.bin:$PATH

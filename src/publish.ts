@@ -50,7 +50,8 @@ export class Publisher {
     const { store, lease, status, name, clock } = this.#options;
     const { leaseId } = lease.facts();
     if (leaseId === null) return;
-    const record = status.record(checkpointDone(status));
+    const archive = status.postgres?.archive?.report;
+    const record = { ...status.record(checkpointDone(status)), ...(archive && { archive }) };
     const written = this.#written;
     const due = written === null || clock.now() - written.at >= loopWaitMs * 0.9;
     if (!due && written.leaseId === leaseId && sameButPositions(written.record, record)) return;
@@ -144,7 +145,7 @@ export class Publisher {
   }
 }
 
-const POSITIONS: readonly string[] = ['position', 'replayLsn', 'receiveLsn'];
+const POSITIONS: readonly string[] = ['position', 'replayLsn', 'receiveLsn', 'archive'];
 
 function sameButPositions(one: MemberRecord, other: MemberRecord): boolean {
   const names = Object.keys(other) as (keyof MemberRecord)[];

@@ -1,6 +1,7 @@
 /** A cluster under chaos: its members, the network and disks between them, its writers and what they told. */
 import { join } from 'node:path';
-import { Cluster, type Lab, type Node, type Place, waitFor } from '../lab/index.ts';
+import type { WalArchive } from '../lab/archive.ts';
+import { Cluster, type Lab, merge, type Node, type Place, waitFor } from '../lab/index.ts';
 import { mountSmall } from './disk.ts';
 import type { Acknowledgement, History, Thaw } from './history.ts';
 import { LeaderKey } from './leader-key.ts';
@@ -41,7 +42,12 @@ export class Scene {
   }
 
   /** Starts everything and waits until the cluster is whole and clients write. */
-  static async start(lab: Lab, mode: Mode, network: Network | null): Promise<Scene> {
+  static async start(
+    lab: Lab,
+    mode: Mode,
+    network: Network | null,
+    archive: WalArchive,
+  ): Promise<Scene> {
     const disks = new Map<string, string>();
     for (const name of network === null ? [] : NODES) {
       disks.set(name, await mountSmall(lab, name));
@@ -63,7 +69,7 @@ export class Scene {
             members.map(({ name, clientPort: port }) => ({ name, host: '127.0.0.1', port })),
           ),
       }),
-      dcs: dynamicConfiguration(mode),
+      dcs: merge(dynamicConfiguration(mode), { postgresql: { parameters: archive.parameters } }),
       // Each promotion begins a segment; PostgreSQL keeps those of all timelines until WAL has gone on far enough.
       config: {
         bootstrap: { initdb: [{ encoding: 'UTF8' }, 'data-checksums', { 'wal-segsize': 1 }] },
@@ -76,6 +82,7 @@ export class Scene {
     await cluster.startDaemons();
     const primary = await cluster.healthy(START_MS);
     await primary.query(CREATE_TABLE);
+    await archive.backUp(primary);
     const scene = new Scene(mode, cluster, network, network ?? links);
     lab.onClose(() => scene.end());
     await scene.whole(performance.now(), START_MS);

@@ -39,6 +39,7 @@ With \`by (scope)\` where several clusters are scraped. Times assume ttl 30.
 - The guard is not there: \`tenure_guard_state{state="missing"} == 1\` for 10 s. It has fired: \`tenure_guard_state{state="fired"} == 1\` at once.
 - The watchdog fails, where \`watchdog.mode\` is required (with automatic it is 1 on every machine without a watchdog): \`tenure_watchdog_state{state="failed"} == 1\`. Commits that a failover may lose: \`tenure_unconfirmed_commits > 0\`.
 - etcd: \`time() - patroni_dcs_last_seen > 60\`; \`increase(tenure_etcd_requests_total{outcome!="answered"}[5m]) > 10\`.
+- The WAL archive may have a gap: \`tenure_archive_failed_files > 0\` for 5 min.
 - The loop hangs: \`tenure_tick_overdue_seconds > 30\`.
 - Somebody forgot: \`patroni_is_paused == 1\` for 1 h; \`patroni_pending_restart == 1\` for 1 d.
 - A failover happened: \`changes(patroni_postgres_timeline[10m]) > 0\`.

@@ -98,6 +98,18 @@ export const OWN_METRICS: readonly Metric<Snapshot>[] = [
     samples: ({ cluster }) => number(cluster === null ? null : (cluster.unconfirmed?.count ?? 0)),
   },
   {
+    name: 'tenure_archive_pending_files',
+    type: 'gauge',
+    help: 'WAL files that the daemon keeps aside until it has archived them.',
+    samples: ({ postgres }) => number(postgres && (postgres.archive?.pending ?? 0)),
+  },
+  {
+    name: 'tenure_archive_failed_files',
+    type: 'gauge',
+    help: 'WAL files kept aside whose last archive attempt failed: the archive may have a gap.',
+    samples: ({ postgres }) => number(postgres && (postgres.archive?.failed ?? 0)),
+  },
+  {
     name: 'tenure_etcd_requests_total',
     type: 'counter',
     help: 'Requests to etcd, by kind (harmless: of leases) and outcome.',

@@ -17,8 +17,7 @@ export interface ArchiveReport {
 }
 
 export interface ArchiveFacts {
-  /** Null: archiving is off, or that is not known yet. */
-  readonly report: ArchiveReport | null;
+  readonly report: ArchiveReport;
   /** Files that the daemon keeps aside until it has archived them. */
   readonly pending: number;
   /** Files that the daemon has tried to archive, without success so far. */
@@ -45,9 +44,14 @@ export function covers(ranges: readonly WalRange[], [timeline, from, to]: WalRan
 /** Reads a report from a member key or a state file. Null: it is none. */
 export function archiveReportOf(value: unknown): ArchiveReport | null {
   if (typeof value !== 'object' || value === null) return null;
-  const { systemIdentifier, archived, contiguousBelow, primaryOn } = value as Record<string, unknown>;
-  if (typeof systemIdentifier !== 'string' || !isCount(contiguousBelow) || !isCount(primaryOn)) return null;
-  if (!Array.isArray(archived) || archived.length > MOST_RANGES || !archived.every(isRange)) return null;
+  const { systemIdentifier, archived, contiguousBelow, primaryOn } = value as Record<
+    string,
+    unknown
+  >;
+  if (typeof systemIdentifier !== 'string' || !isCount(contiguousBelow) || !isCount(primaryOn))
+    return null;
+  if (!Array.isArray(archived) || archived.length > MOST_RANGES || !archived.every(isRange))
+    return null;
   return { systemIdentifier, archived, contiguousBelow, primaryOn };
 }
 

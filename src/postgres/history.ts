@@ -117,10 +117,7 @@ export async function writeStubs(
   const whole = [...entries, { timeline, switchLsn: replayed - 1, reason: STUB_REASON }];
   const mode = await fileMode(places.dataDir);
   const write = async (number: number): Promise<void> => {
-    const before = whole.filter((entry) => entry.timeline < number);
-    // An ancestor's own history is known: only numbers that nobody was promoted to are stubs.
-    const ancestor = whole.some((entry) => entry.timeline === number);
-    const text = formatHistory(number > timeline || ancestor ? before : unused(before));
+    const text = number > timeline ? formatHistory(whole) : missingHistory(whole, number);
     await replaceFile(join(places.wal, historyName(number)), text, mode);
   };
   for (let first = 0; first < missing.length; first += STUBS_AT_ONCE) {
@@ -151,6 +148,14 @@ function missingNumbers(taken: ReadonlySet<number>, timeline: number, claim: num
     missing.push(number);
   }
   return missing;
+}
+
+/** The history file of an earlier timeline number: the real one for an ancestor, else a stub. */
+export function missingHistory(ancestors: readonly HistoryEntry[], number: number): string {
+  const before = ancestors.filter((entry) => entry.timeline < number);
+  return formatHistory(
+    ancestors.some((entry) => entry.timeline === number) ? before : unused(before),
+  );
 }
 
 /** As if it had been left at the very beginning: no standby ever takes it for its way on. */

@@ -1,6 +1,7 @@
 /** The real side of the seam in postgres.ts: puts the parts of this folder together. */
 import { within } from '../clock.ts';
 import type { PostgresFacts, Upstream, UpstreamFacts } from '../core/model.ts';
+import { ArchiveKeeper } from './archive/keeper.ts';
 import { bootstrapServer, isAnother } from './bootstrap.ts';
 import { cloneServer } from './clone.ts';
 import { Configuration } from './configuration.ts';
@@ -49,6 +50,7 @@ const FILE_MS = 2000;
 const STRAY_MS = 5000;
 
 export class LocalPostgres implements Postgres {
+  readonly archive: ArchiveKeeper;
   readonly #parts: Parts;
   readonly #looker: Looker;
   readonly #listeners: ((why: string) => void)[] = [];
@@ -113,6 +115,7 @@ export class LocalPostgres implements Postgres {
       }),
     };
     this.#looker = new Looker(this.#parts);
+    this.archive = new ArchiveKeeper(this.#parts);
   }
 
   /** Names that a process of this server may have. */
@@ -128,7 +131,8 @@ export class LocalPostgres implements Postgres {
   async observe(ask: { readonly searchWalEnd: boolean }): Promise<PostgresFacts> {
     await this.#tidy();
     const facts = await this.#looker.look(ask.searchWalEnd);
-    return this.#working ? { ...facts, interrupted: null } : facts;
+    const archive = this.archive.observe(facts, this.#working);
+    return { ...facts, ...(archive && { archive }), ...(this.#working && { interrupted: null }) };
   }
 
   /**
@@ -179,6 +183,7 @@ export class LocalPostgres implements Postgres {
     door = false,
   ): Promise<void> {
     await this.#refuseUnfinished();
+    if (as === 'standby') await this.archive.beforeStandbyStart();
     await startServer(this.#parts, { as, upstream, timeoutMs, progress, signal, door });
   }
 
@@ -209,6 +214,7 @@ export class LocalPostgres implements Postgres {
     );
     const running = this.#parts.postmaster.current();
     if (running !== null) signalProcess(running, 'SIGHUP');
+    await this.archive.promoted(timeline);
     return timeline;
   }
 
@@ -220,12 +226,19 @@ export class LocalPostgres implements Postgres {
     await this.#tidy();
     // A complete copy that cannot be put in place, as on a disk that has just become full, is put there later.
     this.#tidied = null;
-    await this.#work(async () => await cloneServer(this.#parts, ...how));
+    await this.#work(async () => {
+      const [, progress, signal] = how;
+      await this.archive.saveBacklog({ progress, signal });
+      await cloneServer(this.#parts, ...how);
+    });
   }
 
   async rewind(from: Upstream, progress: Progress): Promise<void> {
     await this.#refuseUnfinished();
-    await this.#work(async () => await rewindServer(this.#parts, from, progress));
+    await this.#work(async () => {
+      await this.archive.saveBacklog({ progress });
+      await rewindServer(this.#parts, from, progress);
+    });
   }
 
   async slots(change: SlotChange): Promise<void> {
@@ -274,6 +287,7 @@ export class LocalPostgres implements Postgres {
   }
 
   async close(): Promise<void> {
+    await this.archive.close();
     this.#parts.session.close();
     this.#parts.upstreams.close();
     await leaveNoStubs(this.#parts);

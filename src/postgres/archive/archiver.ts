@@ -1,0 +1,64 @@
+/** PostgreSQL's own archiver process. */
+import { copyFile, rename, rm } from 'node:fs/promises';
+import { basename, join } from 'node:path';
+import { type ProgressMark, ProgressWatch } from '../../progress.ts';
+import { createEmpty, exists, fileMode, syncFile } from '../disk.ts';
+import { type Parts, timeoutsOf } from '../parts.ts';
+import { PostgresError } from '../postgres.ts';
+import { type ProcessEntry, processTitle, signalProcess } from '../proc.ts';
+import { changeMark, marked, markPath } from './wal-files.ts';
+
+const POLL_MS = 100;
+
+/** The archiver, followed by the processes of the command that it runs; [] when there is no archiver. */
+export function archiverProcesses({ instance, postmaster }: Parts): ProcessEntry[] {
+  const all = instance.processes(postmaster.current());
+  const archiver = all.find(({ pid }) => /^postgres: (?:.*: )?archiver\b/.test(processTitle(pid)));
+  if (archiver === undefined) return [];
+  return [archiver, ...all.filter((one) => one !== archiver && one.session === archiver.pid)];
+}
+
+/** By itself the archiver looks for work only once a minute, and when a segment is complete. */
+export function wakeArchiver(parts: Parts): void {
+  const [archiver] = archiverProcesses(parts);
+  if (archiver !== undefined) signalProcess(archiver, 'SIGHUP');
+}
+
+/**
+ * Archives a file through a running primary, which is the only way to use an `archive_library`.
+ * @param isPrimary whether the same server still runs as the primary
+ * @throws PostgresError
+ */
+export async function archiveThroughServer(
+  parts: Parts,
+  path: string,
+  isPrimary: () => boolean,
+): Promise<void> {
+  const { clock, places } = parts;
+  const name = basename(path);
+  const mustBePrimary = (): void => {
+    if (!isPrimary()) throw new PostgresError('archive_library works only on a running primary');
+  };
+  mustBePrimary();
+  const temporary = join(places.wal, 'tenure-incoming');
+  const ready = markPath(places.wal, name, 'ready');
+  // Without this mark no checkpoint removes the file before it is archived.
+  await rm(markPath(places.wal, name, 'done'), { force: true });
+  await copyFile(path, temporary);
+  await syncFile(temporary);
+  await rename(temporary, join(places.wal, name));
+  await createEmpty(ready, await fileMode(places.dataDir));
+  wakeArchiver(parts);
+  const watch = new ProgressWatch(clock, timeoutsOf(parts));
+  const oldest = async (): Promise<ProgressMark> => (await marked(places.wal, 'ready'))[0] ?? null;
+  while (isPrimary() && (await exists(ready))) {
+    watch.note(await oldest());
+    if (watch.expired() !== null) {
+      await changeMark(places.wal, name, 'ready', 'done');
+      wakeArchiver(parts);
+      throw new PostgresError("archive_library did not take the file; see PostgreSQL's log");
+    }
+    await clock.wait(POLL_MS);
+  }
+  mustBePrimary();
+}

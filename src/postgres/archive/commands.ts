@@ -1,0 +1,141 @@
+/** Runs the operator's `archive_command` and `restore_command` the way PostgreSQL runs them. */
+import { createHash } from 'node:crypto';
+import { createReadStream } from 'node:fs';
+import { mkdir, open, realpath, rm } from 'node:fs/promises';
+import { basename, dirname, join, relative, resolve } from 'node:path';
+import { PassThrough } from 'node:stream';
+import { pipeline } from 'node:stream/promises';
+import { createGunzip } from 'node:zlib';
+import { exists } from '../disk.ts';
+import { type Parts, timeoutsOf, toolFor } from '../parts.ts';
+import { PostgresError } from '../postgres.ts';
+import { failureOf, run } from '../run.ts';
+
+export interface ArchiveSettings {
+  readonly mode: string;
+  readonly command: string;
+  readonly library: string;
+  readonly restoreCommand: string;
+}
+
+/** The settings that this member has as a primary. Works while PostgreSQL is stopped. */
+export async function archiveSettings(parts: Parts): Promise<ArchiveSettings> {
+  const { parameters, byRole, recoveryConf } = parts.configuration.settings;
+  const setting = async (name: string): Promise<string> =>
+    byRole?.primary.parameters[name] ??
+    recoveryConf[name] ??
+    (await settingInFiles(parts, name).catch(() => null)) ??
+    parameters[name] ??
+    '';
+  return {
+    mode: await setting('archive_mode'),
+    command: await setting('archive_command'),
+    library: await setting('archive_library'),
+    restoreCommand: await setting('restore_command'),
+  };
+}
+
+/** PostgreSQL is asked, because the value may come from an included file or from ALTER SYSTEM. */
+async function settingInFiles(parts: Parts, name: string): Promise<string | null> {
+  const { places, clock } = parts;
+  const { exitCode, stdout } = await run({
+    file: await toolFor(parts, 'postgres'),
+    args: ['-C', name, '-D', places.dataDir, `--config-file=${places.conf}`],
+    clock,
+    stallMs: timeoutsOf(parts).stallMs,
+  });
+  return exitCode === 0 ? stdout.trim() : null;
+}
+
+/** @throws PostgresError */
+export async function runArchiveCommand(
+  parts: Parts,
+  { command }: ArchiveSettings,
+  path: string,
+): Promise<void> {
+  if (command === '') throw new PostgresError('archive_command is not set');
+  await runCommand(parts, 'archive_command', command, path);
+}
+
+/** What the archive holds under a file's name. `unknown` includes a file that was not found. */
+export type InArchive = 'same' | 'different' | 'unknown';
+
+/**
+ * Many commands fail for a name that the archive already has, and that looks like any other failure.
+ * @param scratch a folder for the fetched copy
+ */
+export async function compareWithArchive(
+  parts: Parts,
+  { command, restoreCommand }: ArchiveSettings,
+  path: string,
+  scratch: string,
+): Promise<InArchive> {
+  const name = basename(path);
+  const compare = async (copy: string): Promise<InArchive> =>
+    (await digestOf(copy)) === (await digestOf(path)) ? 'same' : 'different';
+  try {
+    const target = localTarget(command, name);
+    if (target !== null) return await compare(resolve(parts.places.dataDir, target));
+    if (restoreCommand === '') return 'unknown';
+    await mkdir(scratch, { recursive: true });
+    await runCommand(parts, 'restore_command', restoreCommand, join(scratch, name));
+    return await compare(join(scratch, name));
+  } catch {
+    return 'unknown';
+  } finally {
+    await rm(scratch, { recursive: true, force: true });
+  }
+}
+
+/** The archived file of the commands in PostgreSQL's manual, `test ! -f FILE && …` and `cp %p FILE`. */
+export function localTarget(command: string, name: string): string | null {
+  const tested = /(?:^|&&|;)\s*(?:test|\[) +! +-[ef] +(["']?)([\w./-]*%f(?:\.gz)?)\1(?: +\])? *&&/;
+  const copied = /^cp +"?%p"? +(["']?)([\w./-]*%f)\1$/;
+  return (tested.exec(command) ?? copied.exec(command))?.[2]?.replace('%f', name) ?? null;
+}
+
+async function digestOf(path: string): Promise<string> {
+  const hash = createHash('sha256');
+  await pipeline(
+    createReadStream(path),
+    path.endsWith('.gz') ? createGunzip() : new PassThrough(),
+    hash,
+  );
+  return hash.digest('hex');
+}
+
+async function runCommand(
+  parts: Parts,
+  setting: string,
+  command: string,
+  path: string,
+): Promise<void> {
+  const { places, clock } = parts;
+  const cwd = await realpath((await exists(places.dataDir)) ? places.dataDir : dirname(path));
+  const name = basename(path);
+  const folder = await open(dirname(path));
+  try {
+    // PostgreSQL passes a relative path and does not quote it, so the path must mean nothing to the shell.
+    const near = relative(cwd, await realpath(dirname(path)));
+    const safe = /^[\w./-]*$/.test(near) ? near : `/proc/${process.pid}/fd/${folder.fd}`;
+    const values: Record<string, string> = {
+      '%p': join(safe, name),
+      '%f': name,
+      '%r': '0'.repeat(24),
+      '%%': '%',
+    };
+    const result = await run({
+      file: '/bin/sh',
+      args: ['-c', command.replace(/%./g, (placeholder) => values[placeholder] ?? placeholder)],
+      cwd,
+      clock,
+      stallMs: timeoutsOf(parts).stallMs,
+      own: true,
+      locale: 'inherited',
+    });
+    if (result.exitCode !== 0 || result.timedOut)
+      throw new PostgresError(failureOf({ ...result, what: setting }).replace(` (${setting})`, ''));
+  } finally {
+    await folder.close();
+  }
+}

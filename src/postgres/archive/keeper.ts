@@ -1,0 +1,376 @@
+/**
+ * Keeps the archive restorable across role changes (rule S12). PostgreSQL archives only what it wrote as the
+ * running primary; the keeper archives the rest in the background, so that no backlog lengthens an outage.
+ */
+import { join } from 'node:path';
+import { within } from '../../clock.ts';
+import type { ArchiveFacts, ArchiveReport } from '../../core/archive.ts';
+import type { Member, PostgresFacts } from '../../core/model.ts';
+import { type ControlData, recoveryTimeline } from '../controlfile.ts';
+import { messageOf } from '../disk.ts';
+import { readHistory } from '../history.ts';
+import { ctlTimeout, type Parts, readControl } from '../parts.ts';
+import { isAlive, type ProcessIdentity } from '../proc.ts';
+import {
+  type ArchiveState,
+  collectAncestors,
+  type SetAsideOptions,
+  setAside,
+  unblockArchiver,
+} from './collect.ts';
+import { archiveSettings } from './commands.ts';
+import { ArchiveKnowledge } from './knowledge.ts';
+import { SpoolSender } from './sender.ts';
+import { Spool } from './spool.ts';
+import { archivedRange, isHistory, marked, timelineOf } from './wal-files.ts';
+
+const INTERVAL_MS = 1000;
+const QUERY_MS = 5000;
+/** Longest delay of a start or a promotion for opening the files that have to be saved. */
+const OPEN_MS = 1000;
+/** A former primary archives its own WAL. The primary steps in after this time without progress, a standby after twice that. */
+const STEP_IN_MS = 15_000;
+/** For a command to finish at the daemon's exit; it is never killed, as that could leave half a file in the archive. */
+const CLOSE_MS = 3000;
+const REPEAT_ERROR_MS = 60_000;
+
+interface Server {
+  readonly postmaster: ProcessIdentity;
+  readonly timeline: number;
+  readonly primary: boolean;
+}
+
+type State = ArchiveState & { readonly sender: SpoolSender };
+
+export class ArchiveKeeper {
+  readonly #parts: Parts;
+  readonly #closed = new AbortController();
+  #state: State | null = null;
+  #systemIdentifier: string | null = null;
+  #server: Server | null = null;
+  #stoppedSince: number | null = null;
+  #mode: { readonly value: string; readonly startTicks: number } | null = null;
+  #reports: readonly ArchiveReport[] = [];
+  /** When the other members last reported progress on an earlier timeline. */
+  #progress = { mark: '', at: 0 };
+  #pending: readonly string[] = [];
+  #unsaved = 0;
+  #archiverFailures = '';
+  #loggedAt = Number.NEGATIVE_INFINITY;
+  #polling = false;
+  #sending: Promise<void> | null = null;
+  /** Work on pg_wal takes turns: one check, and what the current job asks for. */
+  #turn: Promise<void> = Promise.resolve();
+
+  constructor(parts: Parts) {
+    this.#parts = parts;
+  }
+
+  /** Takes the other members' reports from their member keys. */
+  hear(members: readonly Member[]): void {
+    const others = members.filter(({ name }) => name !== this.#parts.options.name);
+    this.#reports = others.flatMap(({ archive }) => archive ?? []);
+    this.#mergeReports();
+  }
+
+  /** Answers from memory. Null: there is nothing to show. */
+  observe({ control, sql, postmaster }: PostgresFacts, busy: boolean): ArchiveFacts | null {
+    if (control.known && !busy) this.#systemIdentifier = control.value.systemIdentifier;
+    if (postmaster.kind === 'alive' && sql.known && sql.value.timeline !== null)
+      this.#server = { postmaster, timeline: sql.value.timeline, primary: !sql.value.inRecovery };
+    this.#stoppedSince =
+      postmaster.kind === 'none' && !busy ? (this.#stoppedSince ?? this.#parts.clock.now()) : null;
+    this.#poll().catch((error: unknown) => this.#logError(error));
+    const state = this.#state;
+    if (state === null || !this.#isActive()) return null;
+    return {
+      report: state.knowledge.report,
+      pending: this.#pending.length + this.#unsaved,
+      failed: state.sender.failures.size + this.#unsaved,
+    };
+  }
+
+  /**
+   * Before a rewind or a clone: saves the WAL of the stopped server that waits for the archive.
+   * @throws NotBegun some of it would be lost
+   */
+  async saveBacklog(options: SetAsideOptions): Promise<void> {
+    if ((await marked(this.#parts.places.wal, 'ready')).length === 0) return;
+    await this.#inTurn(() => this.#saveBacklog(['off'], options));
+  }
+
+  /** A standby deletes unarchived WAL at its restartpoints. Commits may be waiting for it, so the copying goes on beside it. */
+  async beforeStandbyStart(): Promise<void> {
+    await this.#untilOpen((onOpen) => this.#saveBacklog(['off', 'always'], { onOpen }));
+  }
+
+  /** The first checkpoint after a promotion deletes WAL that the former primary may not have archived. */
+  async promoted(timeline: number): Promise<void> {
+    const postmaster = this.#parts.postmaster.current();
+    if (postmaster === null) return;
+    const server = { postmaster, timeline, primary: true };
+    this.#server = server;
+    if (this.#mode?.value === 'off' && this.#mode.startTicks === postmaster.startTicks) return;
+    await this.#untilOpen(async (onOpen) => {
+      const mode = await this.#archiveMode(server);
+      if (mode === 'off') return;
+      const state = await this.#open(await this.#control());
+      // A former primary that runs Patroni or an older Tenure has not reported its timeline.
+      const { entries } = await readHistory(this.#parts.places.wal, timeline);
+      state.knowledge.learn({
+        archived: entries.slice(-1).map((parent) => [parent.timeline, 0, 0]),
+      });
+      this.#mergeReports();
+      await this.#collect(state, { ...server, mode }, onOpen);
+    });
+  }
+
+  async close(): Promise<void> {
+    const { clock, log } = this.#parts;
+    this.#closed.abort();
+    if (this.#state === null || !this.#isActive()) return;
+    const { spool } = this.#state;
+    const rest = Promise.all([this.#turn, this.#sending]).then(() => spool.names());
+    const left = await within(clock, CLOSE_MS, 'archiving', rest).catch(() => this.#pending);
+    if (left.length > 0)
+      log(
+        'warn',
+        `${left.length} WAL files in ${spool.folder} are not archived yet; the daemon goes on with them at its next start`,
+      );
+  }
+
+  #isActive(): boolean {
+    const archives =
+      this.#mode === null
+        ? (this.#state?.knowledge.report.archived.length ?? 0) > 0
+        : this.#mode.value !== 'off';
+    return archives || this.#pending.length + this.#unsaved > 0;
+  }
+
+  #running(): Server | null {
+    return this.#server !== null && isAlive(this.#server.postmaster) ? this.#server : null;
+  }
+
+  /** Without archiving this makes one check for each HA cycle, and has no timer. */
+  async #poll(): Promise<void> {
+    if (this.#polling) return;
+    this.#polling = true;
+    const { signal } = this.#closed;
+    while (!signal.aborted) {
+      await this.#inTurn(() => this.#check()).catch((error: unknown) => this.#logError(error));
+      if (!this.#isActive()) break;
+      await this.#parts.clock.wait(INTERVAL_MS, signal);
+    }
+    this.#polling = false;
+  }
+
+  async #check(): Promise<void> {
+    if (this.#systemIdentifier === null) return;
+    const known =
+      this.#state?.knowledge.report.systemIdentifier === this.#systemIdentifier
+        ? this.#state
+        : null;
+    const state = known ?? (await this.#open(await this.#control()));
+    const server = this.#running();
+    const mode = server === null ? null : await this.#archiveMode(server).catch(() => null);
+    if (!this.#isActive()) return;
+    this.#mergeReports();
+    try {
+      if (server === null) await this.#checkStopped(state);
+      else if (mode !== null && mode !== 'off')
+        await this.#checkRunning(state, { ...server, mode });
+    } finally {
+      this.#pending = await state.spool.names();
+      this.#sending ??= state.sender
+        .round()
+        .catch((error: unknown) => this.#logError(error))
+        .finally(() => {
+          this.#sending = null;
+        });
+    }
+    await state.knowledge.save();
+  }
+
+  async #checkRunning(state: State, server: Server & { readonly mode: string }): Promise<void> {
+    const { knowledge, spool } = state;
+    const { timeline } = server;
+    if (!server.primary) {
+      if (this.#unsaved > 0) await this.#saveBacklog(['off', 'always'], {});
+      if (this.#othersStalled(2 * STEP_IN_MS)) await this.#collect(state, server);
+      return;
+    }
+    this.#unsaved = 0;
+    knowledge.report = { ...knowledge.report, primaryOn: timeline };
+    await this.#learnOwnRange(state);
+    await this.#collect(state, server);
+    if (!(await spool.names()).some(isHistory)) knowledge.learn({ contiguousBelow: timeline });
+    const ready = await marked(this.#parts.places.wal, 'ready');
+    if (ready.length === 0) return;
+    const [last] = await this.#parts.session
+      .query(
+        'SELECT last_failed_wal AS name, last_failed_time::text AS at FROM pg_stat_get_archiver()',
+        QUERY_MS,
+      )
+      .catch(() => []);
+    if (!last?.name || !last.at || last.at === this.#archiverFailures || !ready.includes(last.name))
+      return;
+    this.#archiverFailures = last.at;
+    await unblockArchiver(state, last.name, timeline);
+  }
+
+  /** A former primary that cannot rejoin still has its WAL archived. */
+  async #checkStopped({ knowledge }: State): Promise<void> {
+    const { clock, postmaster } = this.#parts;
+    const replaced = this.#reports.some(({ primaryOn }) => primaryOn > knowledge.report.primaryOn);
+    const idle = this.#stoppedSince !== null && clock.now() - this.#stoppedSince >= STEP_IN_MS;
+    if (replaced && idle && postmaster.current() === null) await this.#saveBacklog(['off'], {});
+  }
+
+  async #collect(
+    state: State,
+    server: Server & { readonly mode: string },
+    onOpen?: () => void,
+  ): Promise<void> {
+    if (state.knowledge.collectedOn === server.timeline) return;
+    await collectAncestors(state, server, onOpen);
+    state.knowledge.collectedOn = server.timeline;
+  }
+
+  /** @param unless values of archive_mode with which nothing has to be saved */
+  async #saveBacklog(unless: readonly string[], options: SetAsideOptions): Promise<void> {
+    const { places, log, markers } = this.#parts;
+    const marker = await markers.read();
+    // The backlog was saved before that work began; what is marked now may be half copied from another member.
+    if (marker !== null && (marker.folder === null || marker.replaces !== null)) return;
+    const ready = await marked(places.wal, 'ready');
+    this.#unsaved = 0;
+    if (ready.length === 0 && !this.#isActive()) return;
+    // A damaged data directory may still hold WAL that the archive lacks.
+    const control = await this.#control().catch(() => null);
+    const state = control === null ? this.#state : await this.#open(control);
+    if (state === null) return;
+    if (control !== null && wasPrimaryOn(control, state.knowledge.report.primaryOn))
+      await this.#learnOwnRange(state);
+    if (ready.length === 0 || unless.includes((await archiveSettings(this.#parts)).mode)) return;
+    try {
+      await setAside(state, ready, { ...options, movableBefore: control?.redoLsn ?? 0 });
+      log(
+        'info',
+        `saved ${ready.length} unarchived WAL files in ${state.spool.folder}; archiving them in the background`,
+      );
+    } catch (error) {
+      this.#unsaved = (await marked(places.wal, 'ready')).length;
+      throw error;
+    } finally {
+      this.#pending = await state.spool.names();
+    }
+  }
+
+  async #learnOwnRange({ knowledge, spool, segmentSize }: State): Promise<void> {
+    const { wal } = this.#parts.places;
+    const range = await archivedRange(
+      wal,
+      knowledge.report.primaryOn,
+      segmentSize,
+      await spool.names(),
+    );
+    knowledge.learn({ archived: [range] });
+  }
+
+  #mergeReports(): void {
+    const knowledge = this.#state?.knowledge;
+    if (knowledge === undefined) return;
+    const before = JSON.stringify(this.#earlierRanges());
+    for (const report of this.#reports)
+      if (report.systemIdentifier === knowledge.report.systemIdentifier) knowledge.learn(report);
+    const mark = String(this.#server?.timeline);
+    if (mark !== this.#progress.mark || before !== JSON.stringify(this.#earlierRanges()))
+      this.#progress = { mark, at: this.#parts.clock.now() };
+  }
+
+  #earlierRanges(): ArchiveReport['archived'] {
+    const current = this.#server?.timeline ?? 0;
+    return this.#state?.knowledge.report.archived.filter(([timeline]) => timeline < current) ?? [];
+  }
+
+  #othersStalled(ms: number): boolean {
+    return this.#parts.clock.now() - this.#progress.at >= ms;
+  }
+
+  #isDue({ inherited, knowledge }: ArchiveState, name: string): boolean {
+    const timeline = timelineOf(name);
+    if (isHistory(name)) {
+      // The newest history goes first, or recovery would take a skipped or abandoned timeline for the latest.
+      const newest = knowledge.report.archived.at(-1)?.[0] ?? 0;
+      if (timeline < newest && !knowledge.isArchived([newest, 0, 1])) return false;
+    }
+    const writerRuns = this.#reports.some(({ primaryOn }) => primaryOn === timeline);
+    return !inherited.has(name) || !writerRuns || this.#othersStalled(STEP_IN_MS);
+  }
+
+  async #archiveMode({ postmaster: { startTicks } }: Server): Promise<string> {
+    if (this.#mode?.startTicks !== startTicks) {
+      const [row] = await this.#parts.session.query('SHOW archive_mode', QUERY_MS);
+      this.#mode = { value: row?.archive_mode ?? 'off', startTicks };
+    }
+    return this.#mode.value;
+  }
+
+  #control(): Promise<ControlData> {
+    return readControl(this.#parts, this.#parts.places.dataDir, ctlTimeout(this.#parts.options));
+  }
+
+  /** Each database system has a folder of its own: WAL of an earlier cluster must never reach this one's archive. */
+  async #open({ systemIdentifier, walSegmentSize }: ControlData): Promise<State> {
+    this.#systemIdentifier = systemIdentifier;
+    if (this.#state?.knowledge.report.systemIdentifier === systemIdentifier) return this.#state;
+    const folder = join(this.#parts.places.stateDir, 'archive', systemIdentifier);
+    const state: ArchiveState = {
+      parts: this.#parts,
+      spool: new Spool(join(folder, 'pg_wal')),
+      knowledge: new ArchiveKnowledge(join(folder, 'archived.json'), systemIdentifier),
+      segmentSize: walSegmentSize,
+      inherited: new Set(),
+    };
+    await state.knowledge.load();
+    this.#pending = await state.spool.names();
+    const sender = new SpoolSender(state, {
+      isDue: (name) => this.#isDue(state, name),
+      isPrimary: () => this.#running()?.primary === true,
+      signal: this.#closed.signal,
+    });
+    this.#state = { ...state, sender };
+    return this.#state;
+  }
+
+  #inTurn(work: () => Promise<void>): Promise<void> {
+    const done = this.#turn.then(work);
+    this.#turn = done.catch(() => undefined);
+    return done;
+  }
+
+  /** Waits until `work` has opened its files, and leaves it running. Never rejects. */
+  async #untilOpen(work: (onOpen: () => void) => Promise<void>): Promise<void> {
+    const opened = new AbortController();
+    const onOpen = (): void => opened.abort();
+    this.#inTurn(() => work(onOpen))
+      .finally(onOpen)
+      .catch((error: unknown) => this.#logError(error));
+    await this.#parts.clock.wait(OPEN_MS, opened.signal);
+  }
+
+  #logError(error: unknown): void {
+    const { clock, log } = this.#parts;
+    if (!this.#isActive() || clock.now() - this.#loggedAt < REPEAT_ERROR_MS) return;
+    this.#loggedAt = clock.now();
+    log('error', `cannot keep the WAL archive complete: ${messageOf(error)}`);
+  }
+}
+
+/** Only on a primary does a `.done` mark mean that the file is archived. */
+function wasPrimaryOn(control: ControlData, timeline: number): boolean {
+  return (
+    ['shut down', 'shutting down', 'in production'].includes(control.state) &&
+    recoveryTimeline(control) === timeline
+  );
+}

@@ -1,0 +1,59 @@
+/** What this member knows about the archive: its own findings merged with the other members' reports. */
+import { dirname } from 'node:path';
+import {
+  type ArchiveReport,
+  archiveReportOf,
+  covers,
+  mergeRanges,
+  type WalRange,
+} from '../../core/archive.ts';
+import { makePrivateFolder, readIfThere, writeAtomically } from '../disk.ts';
+
+export class ArchiveKnowledge {
+  report: ArchiveReport;
+  /** The timeline whose ancestors' files were last set aside. It is done once, so that a file which the operator deletes stays deleted. */
+  collectedOn = 0;
+  readonly #path: string;
+  #saved = '';
+
+  constructor(path: string, systemIdentifier: string) {
+    this.#path = path;
+    this.report = { systemIdentifier, archived: [], contiguousBelow: 0, primaryOn: 0 };
+  }
+
+  async load(): Promise<void> {
+    const text = (await readIfThere(this.#path)) ?? '{}';
+    try {
+      const { report, collectedOn } = JSON.parse(text) as Record<string, unknown>;
+      this.report = archiveReportOf(report) ?? this.report;
+      if (typeof collectedOn === 'number') this.collectedOn = collectedOn;
+    } catch {
+      // Without the file, some WAL is at worst offered to the archive a second time.
+    }
+  }
+
+  async save(): Promise<void> {
+    const text = JSON.stringify({ report: this.report, collectedOn: this.collectedOn });
+    if (text === this.#saved) return;
+    await makePrivateFolder(dirname(this.#path));
+    await writeAtomically(this.#path, text, 0o600);
+    this.#saved = text;
+  }
+
+  learn({ archived = [], contiguousBelow = 0 }: Partial<ArchiveReport>): void {
+    this.report = {
+      ...this.report,
+      archived: mergeRanges([...this.report.archived, ...archived]),
+      contiguousBelow: Math.max(this.report.contiguousBelow, contiguousBelow),
+    };
+  }
+
+  isArchived(range: WalRange): boolean {
+    return covers(this.report.archived, range);
+  }
+
+  /** Whether a member has reported on the timeline from its beginning. Older timelines are left alone. */
+  tracks(timeline: number): boolean {
+    return this.isArchived([timeline, 0, 0]);
+  }
+}

@@ -1,0 +1,80 @@
+/** The files of pg_wal that belong in the archive, and their marks in `archive_status`. */
+import { open, readdir, rename } from 'node:fs/promises';
+import { join } from 'node:path';
+import type { WalRange } from '../../core/archive.ts';
+import { isMissing } from '../disk.ts';
+import { historyName } from '../history.ts';
+import { isPageAt, PAGE_HEADER } from '../walmath.ts';
+
+const ARCHIVABLE = /^(?:[0-9A-F]{8}\.history|[0-9A-F]{24}(?:\.partial|\.[0-9A-F]{8}\.backup)?)$/;
+
+export const isArchivable = (name: string): boolean => ARCHIVABLE.test(name);
+export const isSegment = (name: string): boolean => /^[0-9A-F]{24}$/.test(name);
+export const isHistory = (name: string): boolean => name.endsWith('.history');
+export const timelineOf = (name: string): number => Number.parseInt(name.slice(0, 8), 16);
+
+/** Of a segment or a history file. */
+export function rangeOf(name: string, segmentSize: number): WalRange {
+  if (isHistory(name)) return [timelineOf(name), 0, 1];
+  const part = (at: number): number => Number.parseInt(name.slice(at, at + 8), 16);
+  const from = part(8) * 2 ** 32 + part(16) * segmentSize;
+  return [timelineOf(name), from, from + segmentSize];
+}
+
+/** Sorted; [] where the folder does not exist. */
+export async function filesIn(folder: string): Promise<string[]> {
+  return (await readdir(folder).catch(ignoreMissing))?.sort() ?? [];
+}
+
+export function ignoreMissing(error: unknown): undefined {
+  if (!isMissing(error)) throw error;
+}
+
+type Mark = 'ready' | 'done';
+
+export function markPath(wal: string, name: string, mark: Mark): string {
+  return join(wal, 'archive_status', `${name}.${mark}`);
+}
+
+export async function marked(wal: string, mark: Mark): Promise<string[]> {
+  return (await filesIn(join(wal, 'archive_status')))
+    .filter((name) => name.endsWith(`.${mark}`))
+    .map((name) => name.slice(0, -mark.length - 1))
+    .filter(isArchivable);
+}
+
+export async function changeMark(wal: string, name: string, from: Mark, to: Mark): Promise<void> {
+  await rename(markPath(wal, name, from), markPath(wal, name, to)).catch(ignoreMissing);
+}
+
+/** False for a segment that was recycled: its first page then has another address than its name. */
+export async function matchesName(path: string, name: string): Promise<boolean> {
+  if (!isSegment(name)) return true;
+  const file = await open(path);
+  try {
+    const { buffer, bytesRead } = await file.read(Buffer.alloc(PAGE_HEADER), 0, PAGE_HEADER, 0);
+    return isPageAt(buffer.subarray(0, bytesRead), rangeOf(name, (await file.stat()).size)[1]);
+  } finally {
+    await file.close();
+  }
+}
+
+/**
+ * How far a primary has archived its own timeline without a gap.
+ * @param setAside files that are marked as done although they are not archived yet
+ */
+export async function archivedRange(
+  wal: string,
+  timeline: number,
+  segmentSize: number,
+  setAside: readonly string[],
+): Promise<WalRange> {
+  const waiting = new Set([...setAside, ...(await marked(wal, 'ready'))]);
+  if (waiting.has(historyName(timeline))) return [timeline, 0, 0];
+  const done = new Set(await marked(wal, 'done'));
+  const first = [...(await filesIn(wal)), ...waiting]
+    .filter((name) => isSegment(name) && timelineOf(name) === timeline)
+    .sort()
+    .find((name) => waiting.has(name) || !done.has(name));
+  return [timeline, 0, first === undefined ? 1 : rangeOf(first, segmentSize)[1]];
+}
