@@ -274,6 +274,8 @@ export interface Memory extends HealthMemory {
   readonly told: readonly Told[];
   /** Slots that are or were a member's: when it was last in the store. */
   readonly memberSlots: Readonly<Record<string, number>>;
+  /** Slots of this server that are, or were, permanent slots of the configuration. */
+  readonly configuredSlots?: readonly string[];
 }
 
 /** One concrete thing to do. Nothing is left to choose when acting. */
