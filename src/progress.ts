@@ -4,6 +4,9 @@
  */
 import { type Clock, TimeoutError } from './clock.ts';
 
+/** Default of `tenure.stall_timeout`. */
+export const DEFAULT_STALL_MS = 60_000;
+
 /** Any value that changes when the work advances. Null: unknown, which never counts as progress. */
 export type ProgressMark = string | number | null;
 

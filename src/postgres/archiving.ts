@@ -1,33 +1,29 @@
 /**
- * What a shut-down primary still brings to its archive. Nobody else does: as a standby it archives nothing and removes
- * those segments, and the next primary takes what it has received for archived. Without them no restore gets beyond
- * that point.
+ * Waits for the archiver of a primary that is shut down, while it makes progress. What it leaves is
+ * archived by the daemon (archive/keeper.ts).
  */
-import { readdir } from 'node:fs/promises';
-import { join } from 'node:path';
 import { within } from '../clock.ts';
-import type { Parts } from './parts.ts';
+import { ProgressWatch } from '../progress.ts';
+import { outputOf } from './activity.ts';
+import { marked } from './archive/wal-files.ts';
+import { Children } from './children.ts';
+import { type Parts, timeoutsOf } from './parts.ts';
 
-/** For one segment, ms: a command that takes longer hangs. */
-const SEGMENT_MS = 10_000;
-/** For all, ms: the cluster has one member less meanwhile. */
-const ALL_MS = 30_000;
-/** From look to look at the folder, and for the disk to answer, ms. */
+/** Between two listings of archive_status, and for one of them, ms. */
 const LOOK_MS = 500;
-
-const WAITING = /^[0-9A-F]{24}\.ready$/;
 
 export class Archiving {
   readonly #parts: Parts;
-  readonly #until: number;
-  #left = Number.POSITIVE_INFINITY;
-  #movedAt = 0;
+  readonly #deadline: number;
+  readonly #watch: ProgressWatch;
+  #left: number | null = null;
   #lookedAt = Number.NEGATIVE_INFINITY;
 
-  /** @param deadline whatever is left then */
+  /** @param deadline the operator's limit for the shutdown */
   constructor(parts: Parts, deadline: number) {
     this.#parts = parts;
-    this.#until = Math.min(deadline, parts.clock.now() + ALL_MS);
+    this.#deadline = deadline;
+    this.#watch = new ProgressWatch(parts.clock, timeoutsOf(parts));
   }
 
   /** Whether it is worth waiting for. Never rejects. */
@@ -35,27 +31,31 @@ export class Archiving {
     const now = this.#parts.clock.now();
     if (now - this.#lookedAt >= LOOK_MS) {
       this.#lookedAt = now;
-      const left = await this.#waiting();
-      if (left < this.#left) this.#movedAt = now;
-      this.#left = left;
+      this.#left = (await this.#waiting()) ?? this.#left;
+      const children = Children.of(this.#parts, this.#parts.postmaster.current());
+      this.#watch.note(
+        `${this.#left} ${outputOf(children?.below(children.ofKind('archiver')) ?? [])}`,
+      );
     }
-    return this.#left > 0 && now - this.#movedAt < SEGMENT_MS && now < this.#until;
+    return this.#left !== 0 && this.#watch.expired() === null && now < this.#deadline;
   }
 
   /** When the server is gone. Never rejects. */
   async sayWhatIsLeft(): Promise<void> {
     const left = await this.#waiting();
-    if (left === 0) return;
+    if (!left) return;
     this.#parts.log(
       'warn',
-      `${left} WAL segments are not in the archive, and may never be: make a new backup, as restores of older ones end before them`,
+      `PostgreSQL stopped with ${left} WAL files not in the archive; the daemon archives them when this member rejoins`,
     );
   }
 
-  async #waiting(): Promise<number> {
+  /** Null: not known. */
+  async #waiting(): Promise<number | null> {
     const { clock, places } = this.#parts;
-    const looking = readdir(join(places.wal, 'archive_status'));
-    const names = await within(clock, LOOK_MS, 'archive_status', looking).catch(() => []);
-    return names.filter((name) => WAITING.test(name)).length;
+    const names = await within(clock, LOOK_MS, 'archive_status', marked(places.wal, 'ready')).catch(
+      () => null,
+    );
+    return names?.length ?? null;
   }
 }

@@ -3,6 +3,7 @@ import { within } from '../clock.ts';
 import type { PostgresFacts, Upstream, UpstreamFacts } from '../core/model.ts';
 import { ArchiveKeeper } from './archive/keeper.ts';
 import { bootstrapServer, isAnother } from './bootstrap.ts';
+import { checkpointServer } from './checkpoint.ts';
 import { cloneServer } from './clone.ts';
 import { Configuration } from './configuration.ts';
 import { dataVersion } from './connect.ts';
@@ -13,7 +14,7 @@ import { readUsers, type Users } from './encryption.ts';
 import { endOrphans, endStrayTools } from './ending.ts';
 import { readHistory } from './history.ts';
 import { Instance } from './instance.ts';
-import { type Changeable, localSession, withOwnSession } from './localsession.ts';
+import { type Changeable, localSession } from './localsession.ts';
 import { Looker } from './look.ts';
 import { Markers, type WorkMarker } from './markers.ts';
 import { type LocalPostgresOptions, parseListen, placesOf } from './options.ts';
@@ -25,8 +26,10 @@ import {
   PostgresError,
   type Progress,
   type ServerSettings,
+  type StopPreparation,
 } from './postgres.ts';
 import { Postmaster } from './postmaster.ts';
+import { prepareStop } from './prepare-stop.ts';
 import { signalProcess } from './proc.ts';
 import { promoteServer } from './promote.ts';
 import { applySettings, followUpstream } from './reconfigure.ts';
@@ -181,10 +184,12 @@ export class LocalPostgres implements Postgres {
     progress: Progress,
     signal: AbortSignal,
     door = false,
+    whileAdvancing = false,
   ): Promise<void> {
     await this.#refuseUnfinished();
     if (as === 'standby') await this.archive.beforeStandbyStart();
-    await startServer(this.#parts, { as, upstream, timeoutMs, progress, signal, door });
+    const request = { as, upstream, timeoutMs, progress, signal, door, whileAdvancing };
+    await startServer(this.#parts, request);
   }
 
   async openDoor(): Promise<void> {
@@ -195,15 +200,12 @@ export class LocalPostgres implements Postgres {
     await stopServer(this.#parts, { mode, ...options });
   }
 
-  async checkpoint(timeoutMs: number): Promise<void> {
-    // Not on the kept session: it would be blocked for as long, and has a statement_timeout.
-    try {
-      await withOwnSession(this.#parts, '-c statement_timeout=0', async (session) => {
-        await session.query('CHECKPOINT', timeoutMs);
-      });
-    } catch (error) {
-      throw new PostgresError(`checkpoint: ${messageOf(error)}`, { cause: error });
-    }
+  async prepareStop(how: StopPreparation): Promise<void> {
+    await prepareStop(this.#parts, how);
+  }
+
+  async checkpoint(stallMs: number): Promise<void> {
+    await checkpointServer(this.#parts, stallMs);
   }
 
   async promote(...how: Parameters<Postgres['promote']>): Promise<number> {

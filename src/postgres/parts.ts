@@ -1,5 +1,6 @@
 /** What the operations on the local server share. Made once, by LocalPostgres. */
 import { type Clock, TimeoutError, within } from '../clock.ts';
+import { DEFAULT_STALL_MS } from '../progress.ts';
 import type { Configuration } from './configuration.ts';
 import { dataVersion } from './connect.ts';
 import { readControlBytes } from './controlbytes.ts';
@@ -51,8 +52,6 @@ const LEAST_MS = 10_000;
 export function ctlTimeout(options: LocalPostgresOptions): number {
   return Math.max(LEAST_MS, options.ctlTimeoutMs ?? 60_000);
 }
-
-const DEFAULT_STALL_MS = 60_000;
 
 /** The operator's limits for long work, with the default of `tenure.stall_timeout`. */
 export function timeoutsOf({

@@ -84,6 +84,15 @@ export interface ProcessId {
   readonly startTicks: number;
 }
 
+export interface StopPreparation {
+  /** Members that may take over; they stay connected when all of them are stalled. */
+  readonly candidates?: readonly string[];
+  /** How long logical subscribers may work off their backlog, ms; default: 0. */
+  readonly catchUpMs?: number;
+  /** The archiver finishes its current file now, and starts no other. */
+  readonly stopArchiver?: boolean;
+}
+
 export interface BootstrapOutcome {
   readonly systemIdentifier: string;
 }
@@ -139,6 +148,8 @@ export interface Postgres {
     progress: Progress,
     signal: AbortSignal,
     door?: boolean,
+    /** `timeoutMs` counts from the last progress of recovery. */
+    whileAdvancing?: boolean,
   ): Promise<void>;
 
   /** Lets everybody in whom the user's rules let in. Does nothing where the door is open. @throws PostgresError */
@@ -157,7 +168,13 @@ export interface Postgres {
     mode: 'fast' | 'immediate',
     options: {
       readonly becomeStandby: boolean;
+      /** Fast stop: longest time without progress. Immediate stop: time until SIGKILL. In ms. */
       readonly timeoutMs: number;
+      /** Fast stop: limit for all of it, ms; absent: none. */
+      readonly limitMs?: number | undefined;
+      readonly onProgress?: () => void;
+      /** Fast stop: once it returns false the archiver only finishes its current file. Default: `becomeStandby`. */
+      readonly awaitArchiver?: () => boolean;
       readonly onShutDown?: (end: WalPoint) => void;
       /**
        * Fast stop: while it returns true, walsenders are left to deliver the end of the shutdown,
@@ -172,8 +189,11 @@ export interface Postgres {
     },
   ): Promise<void>;
 
-  /** CHECKPOINT while serving. @throws PostgresError on deadline */
-  checkpoint(timeoutMs: number): Promise<void>;
+  /** Before a fast stop, while serving: disconnects stalled WAL readers. Never rejects. Absent: nothing to do. */
+  prepareStop?(how: StopPreparation): Promise<void>;
+
+  /** CHECKPOINT while serving. @throws PostgresError it failed, or made no progress for `stallMs` */
+  checkpoint(stallMs: number): Promise<void>;
 
   /**
    * Writes stub histories up to `claim` - 1 (rule S6), promotes, waits until it takes writes.

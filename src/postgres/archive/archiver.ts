@@ -2,25 +2,18 @@
 import { copyFile, rename, rm } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { type ProgressMark, ProgressWatch } from '../../progress.ts';
+import { Children } from '../children.ts';
 import { createEmpty, exists, fileMode, syncFile } from '../disk.ts';
 import { type Parts, timeoutsOf } from '../parts.ts';
 import { PostgresError } from '../postgres.ts';
-import { type ProcessEntry, processTitle, signalProcess } from '../proc.ts';
+import { signalProcess } from '../proc.ts';
 import { changeMark, marked, markPath } from './wal-files.ts';
 
 const POLL_MS = 100;
 
-/** The archiver, followed by the processes of the command that it runs; [] when there is no archiver. */
-export function archiverProcesses({ instance, postmaster }: Parts): ProcessEntry[] {
-  const all = instance.processes(postmaster.current());
-  const archiver = all.find(({ pid }) => /^postgres: (?:.*: )?archiver\b/.test(processTitle(pid)));
-  if (archiver === undefined) return [];
-  return [archiver, ...all.filter((one) => one !== archiver && one.session === archiver.pid)];
-}
-
 /** By itself the archiver looks for work only once a minute, and when a segment is complete. */
 export function wakeArchiver(parts: Parts): void {
-  const [archiver] = archiverProcesses(parts);
+  const [archiver] = Children.of(parts, parts.postmaster.current())?.ofKind('archiver') ?? [];
   if (archiver !== undefined) signalProcess(archiver, 'SIGHUP');
 }
 

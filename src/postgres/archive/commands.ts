@@ -131,6 +131,8 @@ async function runCommand(
       clock,
       stallMs: timeoutsOf(parts).stallMs,
       own: true,
+      // pgBackRest has one asynchronous worker for a stanza, and PostgreSQL's archiver needs it.
+      env: command.includes('--spool-path') ? {} : { PGBACKREST_ARCHIVE_ASYNC: 'n' },
       locale: 'inherited',
     });
     if (result.exitCode !== 0 || result.timedOut)

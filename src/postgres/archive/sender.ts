@@ -136,7 +136,7 @@ export class SpoolSender {
     const { parts, spool } = this.#state;
     if (settings.library !== '')
       return await archiveThroughServer(parts, spool.path(name), this.#options.isPrimary);
-    // pgBackRest with archive-async pushes the files that are marked as ready beside the one it is given.
+    // pgBackRest with --archive-async pushes the files that are marked as ready beside the one it is given.
     const mark = markPath(spool.folder, name, 'ready');
     await writeFile(mark, '').catch(() => undefined);
     try {
