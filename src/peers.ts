@@ -4,9 +4,9 @@
  */
 import type { IncomingMessage } from 'node:http';
 import { z } from 'zod';
+import { cutToDepth } from './core/input-limits.ts';
 import type { PeerFacts } from './core/model.ts';
-import type { Tags } from './core/settings.ts';
-import { textOf } from './core/text.ts';
+import { parseTags } from './core/tags.ts';
 import { bodyOf, type Credentials, exchange, type PeerTls, type Sent } from './exchange.ts';
 import { tlsName } from './tls.ts';
 
@@ -212,7 +212,7 @@ const Told = z.object({
 export function peerFacts(name: string, text: string): PeerFacts {
   let json: unknown;
   try {
-    json = JSON.parse(text);
+    json = cutToDepth(JSON.parse(text));
   } catch {
     return { name, answer: unknown('the answer is not JSON') };
   }
@@ -284,24 +284,4 @@ function furthest(...positions: readonly (number | null | undefined)[]): number 
 
 function unknown(why: string): Answer {
   return { known: false, why };
-}
-
-/** Tags as published. `nofailover` wins over `failover_priority` (C-5.12). */
-function parseTags(raw: Readonly<Record<string, unknown>>): Tags {
-  const priority = textOf(raw.failover_priority);
-  const published = /^-?\d+$/.test(priority) ? Number(priority) : 1;
-  const nofailover = raw.nofailover === undefined ? published <= 0 : Boolean(raw.nofailover);
-  const syncPriority = /^-?\d+$/.test(textOf(raw.sync_priority)) ? Number(raw.sync_priority) : 1;
-  const nosync = raw.nosync === undefined ? syncPriority <= 0 : Boolean(raw.nosync);
-  return {
-    nofailover,
-    failoverPriority: nofailover ? 0 : Math.max(1, published),
-    noloadbalance: Boolean(raw.noloadbalance),
-    clonefrom: Boolean(raw.clonefrom),
-    nostream: Boolean(raw.nostream),
-    nosync,
-    syncPriority: nosync ? 0 : Math.max(1, syncPriority),
-    replicatefrom: typeof raw.replicatefrom === 'string' ? raw.replicatefrom : null,
-    raw,
-  };
 }

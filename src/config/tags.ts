@@ -1,5 +1,7 @@
 /** Tags of this member: what they mean and what is published (C-5.12). */
+
 import type { Tags } from '../core/settings.ts';
+import { parseTags } from '../core/tags.ts';
 import type { LocalConfig } from './schema.ts';
 
 type LocalTags = LocalConfig['tags'];
@@ -13,22 +15,7 @@ const PRIORITY_OF: Readonly<Record<string, string>> = {
 };
 
 export function effectiveTags(tags: LocalTags): Tags {
-  // The boolean wins over the priority: with nofailover false, priority 0 counts as the default.
-  const priority = tags.failover_priority ?? 1;
-  const nofailover = tags.nofailover ?? priority <= 0;
-  const syncPriority = tags.sync_priority ?? 1;
-  const nosync = tags.nosync ?? syncPriority <= 0;
-  return {
-    nofailover,
-    failoverPriority: nofailover ? 0 : priority <= 0 ? 1 : priority,
-    noloadbalance: tags.noloadbalance ?? false,
-    clonefrom: tags.clonefrom ?? false,
-    nostream: tags.nostream ?? false,
-    nosync,
-    syncPriority: nosync ? 0 : syncPriority <= 0 ? 1 : syncPriority,
-    replicatefrom: tags.replicatefrom ?? null,
-    raw: publishedTags(tags),
-  };
+  return { ...parseTags(tags), raw: publishedTags(tags) };
 }
 
 function publishedTags(tags: LocalTags): Readonly<Record<string, unknown>> {

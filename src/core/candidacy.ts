@@ -1,9 +1,11 @@
 /** What is known when members race for the free leader key, and whose answer counts in it. */
+
 import { claimedElsewhere, recordedTimeline } from './claims.ts';
 import { COMING_BACK_MS } from './former-members.ts';
 import type { Position } from './history.ts';
 import type { ClusterView, Handover, Member, PeerFacts } from './model.ts';
 import type { Settings } from './settings.ts';
+import { staysOutOfRace } from './tags.ts';
 import { activeSync, isBefore } from './vouching.ts';
 
 export interface Candidacy {
@@ -50,7 +52,7 @@ type Answered = Extract<PeerFacts['answer'], { known: true }>['value'];
 
 /** As far as its tags go. */
 export function mayLead(member: Member): boolean {
-  return !member.tags.nofailover && member.tags.failoverPriority > 0;
+  return !staysOutOfRace(member.tags);
 }
 
 /** It answers, and never takes the key: it must not, or has had none of its own for a ttl and cannot reach the store. */
@@ -59,7 +61,7 @@ export function neverLeads(
   { tags, ...facts }: Answered,
   s: CandidateSituation,
 ): boolean {
-  if (facts.watchdogFailed || tags.nofailover || tags.failoverPriority <= 0) return true;
+  if (facts.watchdogFailed || staysOutOfRace(tags)) return true;
   const here = s.cluster.members.some((member) => member.name === name);
   // This node may have stood still for almost a ttl of that time, and kept its own key (simulator, test-62276).
   const patienceMs = (s.wasBlind || refusesStore(name, s) ? 2 : 1) * s.settings.ttlMs;

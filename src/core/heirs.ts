@@ -1,7 +1,9 @@
 /** Who could take over from a leader that is about to go. */
+
 import { mayLead } from './candidacy.ts';
 import type { ClusterView } from './model.ts';
 import type { Settings } from './settings.ts';
+import { staysOutOfRace } from './tags.ts';
 import { activeSync, isSynchronous } from './vouching.ts';
 
 type Heirs = Pick<Settings, 'synchronousMode'> & Partial<Pick<Settings, 'standbyCluster'>>;
@@ -40,7 +42,7 @@ export function awaited(cluster: ClusterView, leader: string, settings: Heirs): 
   if (activeSync({ settings, cluster }) !== null) return [];
   return cluster.members
     .filter(({ name, leaseId }) => name !== leader && leaseId !== null)
-    .filter(({ tags }) => !tags.nofailover && tags.failoverPriority > 0)
+    .filter(({ tags }) => !staysOutOfRace(tags))
     .map(({ name }) => name);
 }
 

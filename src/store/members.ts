@@ -2,8 +2,10 @@
  * `members/<name>` (contract 2.5): what other agents and tools read of a member. Fields of others
  * that we do not know are ignored; the order of ours is the contract's.
  */
+import { archiveReportOf } from '../core/archive.ts';
 import type { MemberRecord, TenureRecord } from '../core/model.ts';
 import type { Tags } from '../core/settings.ts';
+import { parseTags } from '../core/tags.ts';
 import {
   compactJson,
   described,
@@ -47,15 +49,17 @@ export function encodeMember(record: PublishedMember): string {
   };
   const { tenure: ourExtra, ...extra } = record.extra ?? {};
   const more = Object.entries(extra).filter(([name]) => fields[name] === undefined);
-  const tenure = encodeTenure(record.tenure, ourExtra);
+  const tenure = encodeTenure(record, ourExtra);
   return compactJson({ ...fields, ...Object.fromEntries(more), tenure });
 }
 
-function encodeTenure(tenure: TenureRecord | null, extra: unknown): Fields | undefined {
+function encodeTenure({ tenure, archive }: MemberRecord, extra: unknown): Fields | undefined {
   if (tenure === null) return undefined;
   return {
     version: tenure.version,
     incarnation: tenure.incarnation ?? undefined,
+    archive,
+    ...(tenure.crashLoop && { crash_loop: true }),
     ...(isObject(extra) ? extra : {}),
   };
 }
@@ -88,6 +92,7 @@ function decodeFields(fields: Fields, report: Report): MemberRecord {
     report(`timeline ${described(timeline)}`, TIMELINES);
   }
   const role = text('role') ?? '';
+  const archive = archiveReportOf(object(fields.tenure)?.archive);
   return {
     connUrl: text('conn_url'),
     apiUrl: text('api_url'),
@@ -106,6 +111,7 @@ function decodeFields(fields: Fields, report: Report): MemberRecord {
     timeline: isTimeline(timeline) ? timeline : null,
     pause: fields.pause === true,
     tenure: decodeTenure(fields.tenure),
+    ...(archive && { archive }),
   };
 }
 
@@ -116,47 +122,12 @@ function object(value: unknown): Fields | null {
 function decodeTenure(value: unknown): TenureRecord | null {
   if (!isObject(value) || typeof value.version !== 'string') return null;
   const incarnation = typeof value.incarnation === 'string' ? value.incarnation : null;
-  return { version: value.version, incarnation };
+  const crashLoop = value.crash_loop === true;
+  return { version: value.version, incarnation, ...(crashLoop && { crashLoop }) };
 }
 
-/** Contract 5.12: a boolean wins over its priority; a priority of 0 or less means never. */
 export function decodeTags(value: unknown): Tags {
-  const raw = isObject(value) ? value : {};
-  const known = priorityOf(raw.failover_priority);
-  const syncPriority = priorityOf(raw.sync_priority);
-  const nosync = flag(raw.nosync);
-  const explicit = flag(raw.nofailover);
-  return {
-    nofailover: explicit ?? known <= 0,
-    failoverPriority: explicit === false ? Math.max(1, known) : known,
-    noloadbalance: flag(raw.noloadbalance) ?? false,
-    clonefrom: flag(raw.clonefrom) ?? false,
-    nostream: flag(raw.nostream) ?? false,
-    nosync: nosync ?? syncPriority <= 0,
-    syncPriority: nosync === false ? Math.max(1, syncPriority) : syncPriority,
-    replicatefrom:
-      typeof raw.replicatefrom === 'string' && raw.replicatefrom !== '' ? raw.replicatefrom : null,
-    raw,
-  };
-}
-
-/** 1 when it is not there or no number. */
-function priorityOf(value: unknown): number {
-  const priority = Number.parseInt(plain(value) || '1', 10);
-  return Number.isSafeInteger(priority) ? priority : 1;
-}
-
-/** Null when it is not there or says neither yes nor no. */
-function flag(value: unknown): boolean | null {
-  const word = plain(value).toLowerCase();
-  if (['true', 'on', 'yes', '1'].includes(word)) return true;
-  if (['false', 'off', 'no', '0'].includes(word)) return false;
-  return null;
-}
-
-/** Text of a plain value; foreign objects are not asked for theirs, which may throw. */
-function plain(value: unknown): string {
-  return ['string', 'number', 'boolean'].includes(typeof value) ? String(value) : '';
+  return parseTags(isObject(value) ? value : {});
 }
 
 function unescaped(text: string | undefined): string | undefined {

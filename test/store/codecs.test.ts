@@ -262,8 +262,8 @@ describe('what Patroni tolerates is tolerated', () => {
 
   test.each([
     [{}, false, 1],
-    [{ nofailover: true }, true, 1],
-    [{ nofailover: 'true' }, true, 1],
+    [{ nofailover: true }, true, 0],
+    [{ nofailover: 'true' }, true, 0],
     [{ failover_priority: 0 }, true, 0],
     [{ failover_priority: '2' }, false, 2],
     [{ nofailover: false, failover_priority: 0 }, false, 1],
@@ -274,7 +274,7 @@ describe('what Patroni tolerates is tolerated', () => {
 
   test.each([
     [{}, false, 1],
-    [{ nosync: true, sync_priority: 5 }, true, 5],
+    [{ nosync: true, sync_priority: 5 }, true, 0],
     [{ sync_priority: 0 }, true, 0],
     [{ sync_priority: '2' }, false, 2],
     [{ nosync: false, sync_priority: 0 }, false, 1],
