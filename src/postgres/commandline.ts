@@ -53,6 +53,7 @@ const KEEP_SIZE = {
   minimumMb: 16,
   maximumMb: 2 ** 31 - 1,
 } as const;
+const NO_KEEP_SIZE = `is not a size from ${KEEP_SIZE.minimumMb}MB to ${KEEP_SIZE.maximumMb}MB`;
 
 export interface Identity {
   readonly listenAddresses: string;
@@ -124,6 +125,18 @@ export function isControlled(name: string): boolean {
   );
 }
 
+/** Why {@link controlledSettings} would not take this value; null: it would, or it does not decide on that name. */
+export function controlledProblem(name: string, value: string): string | null {
+  const found = JSON.stringify(value);
+  const rule = RULES.find((one) => one.name === name);
+  if (rule !== undefined)
+    return fitting(rule, value) === null ? `${found} ${expectation(rule)}` : null;
+  if (name === 'wal_keep_segments' && !/^\d+$/.test(value)) return `${found} is not an integer`;
+  const rejected: string[] = [];
+  keepSize({ [name]: value }, rejected);
+  return rejected.length > 0 ? `${found} ${NO_KEEP_SIZE}` : null;
+}
+
 function fitting(rule: Rule, asked: string): string | null {
   const text = asked.trim();
   switch (rule.kind) {
@@ -177,7 +190,7 @@ function keepSize(parameters: Readonly<Record<string, string>>, warnings: string
   const mb = Number(size) * (UNIT_MB[unit] ?? 1);
   if (mb >= KEEP_SIZE.minimumMb && mb <= KEEP_SIZE.maximumMb) return `${size}${unit}`;
   warnings.push(
-    `wal_keep_size = ${JSON.stringify(asked)} is not a size from ${KEEP_SIZE.minimumMb}MB to ${KEEP_SIZE.maximumMb}MB; using ${KEEP_SIZE.fallback}`,
+    `wal_keep_size = ${JSON.stringify(asked)} ${NO_KEEP_SIZE}; using ${KEEP_SIZE.fallback}`,
   );
   return KEEP_SIZE.fallback;
 }

@@ -1,13 +1,14 @@
 /**
- * Settings that PostgreSQL would not start with are left out (C-6.5). It is asked once for each set of them,
+ * Settings that PostgreSQL would not start with keep their previous value, or are left out (C-6.5).
+ * It is asked once for each set of them,
  * by dry runs, and not for those that the file has already: a daemon that comes back to its server has no time for
  * that. Nor has a write that clients wait for: then what nobody has looked through yet comes later.
  */
 import type { Clock } from '../clock.ts';
 import { isControlled } from './commandline.ts';
-import { readSetting } from './conftext.ts';
+import { parseSettingLine, unquoteSetting } from './conftext.ts';
 import { dataVersion } from './connect.ts';
-import { messageOf } from './disk.ts';
+import { messageOf, readIfThere } from './disk.ts';
 import type { FilesToWrite } from './files.ts';
 import type { Places } from './options.ts';
 import type { ServerSettings } from './postgres.ts';
@@ -22,14 +23,16 @@ const ASK_AGAIN_MS = 10_000;
 
 type Conf = FilesToWrite['conf'];
 type Values = ServerSettings['parameters'];
-/** Names with the reason. */
-type Unfit = ReadonlyMap<string, string>;
+/** Names with the reason, and the previous value that stays in force; null: there is no usable one. */
+type Unfit = ReadonlyMap<string, { readonly why: string; readonly kept: string | null }>;
 
 interface Question {
   readonly conf: Conf;
   readonly parameters: Values;
   /** The user's among the recovery settings. */
   readonly more: Values;
+  /** The file before these settings came; empty: it has to be read. */
+  readonly before: string;
   /** When it may be asked, ms. */
   readonly at: number;
 }
@@ -60,6 +63,8 @@ export class Judgement {
   /** There are other settings: nobody asks about the former ones any more. */
   forget(): void {
     this.#open.clear();
+    // The value to keep may be another by the time the same bad one comes again.
+    for (const [key, unfit] of this.#judged) if (unfit.size > 0) this.#judged.delete(key);
   }
 
   /** PostgreSQL may say something else by now. */
@@ -102,29 +107,40 @@ export class Judgement {
       const asItWas = this.#asked.text(kept) === this.#asked.text(conf);
       // A former primary that comes back as a standby has the user's settings as they were.
       if (asItWas && !(look && due)) return conf;
+      const question = {
+        conf,
+        parameters,
+        more,
+        before: this.#open.get(key)?.before ?? before,
+        at: this.#asked.clock.now(),
+      };
       if (!look) {
         // It gave no answer a moment ago: they are in force as they were given.
         if (!due && this.#open.has(key)) return conf;
-        this.#open.set(key, { conf, parameters, more, at: this.#asked.clock.now() });
+        this.#open.set(key, question);
         return kept;
       }
-      this.#open.set(key, { conf, parameters, more, at: this.#asked.clock.now() });
+      this.#open.set(key, question);
       await this.#runs.next(async () => await this.#ask(key));
     }
     const unfit = this.#judged.get(key);
     if (unfit === undefined) return conf;
     this.#remember(key, unfit);
-    for (const [name, why] of unfit)
-      this.#asked.warn(`${name} is left out, as PostgreSQL would not start with it: ${why}`);
-    return withoutSettings(conf, new Set(unfit.keys()));
+    for (const [name, { why, kept }] of unfit)
+      this.#asked.warn(
+        kept === null
+          ? `${name} is left out, as PostgreSQL would not start with it: ${why}`
+          : `${name} keeps its previous value, as PostgreSQL rejects the new one: ${why}`,
+      );
+    return withKept(conf, unfit);
   }
 
   /** In its turn. Nothing to do when somebody else has asked meanwhile, or nobody wants to know any more. */
   async #ask(key: string): Promise<void> {
     const question = this.#open.get(key);
     if (question === undefined || !this.#isDue(key)) return;
-    const { conf, parameters, more } = question;
-    const unfit = await this.#run(conf, namesOf(parameters, more));
+    const { conf, parameters, more, before } = question;
+    const unfit = await this.#run(conf, namesOf(parameters, more), before);
     if (unfit !== null) {
       this.#open.delete(key);
       // What a standby may have, the primary that it becomes may have too: a promotion asks nobody.
@@ -142,15 +158,24 @@ export class Judgement {
   }
 
   /** Null: it gave no answer. */
-  async #run(conf: Conf, names: ReadonlySet<string>): Promise<Unfit | null> {
+  async #run(conf: Conf, names: ReadonlySet<string>, before: string): Promise<Unfit | null> {
     const { clock, places, tools, text, warn } = this.#asked;
     try {
       const postgres = tools.find('postgres', await dataVersion(places));
-      return await unfitSettings(
-        { clock, postgres, dataDir: places.dataDir, path: `${places.conf}.check` },
-        (left) => text(withoutSettings(conf, left)),
-        names,
+      const dry = { clock, postgres, dataDir: places.dataDir, path: `${places.conf}.check` };
+      const rejectedIn = (tried: Conf): Promise<ReadonlyMap<string, string>> =>
+        unfitSettings(dry, (left) => text(withoutSettings(tried, left)), names);
+      const rejected = await rejectedIn(conf);
+      if (rejected.size === 0) return new Map();
+      const previous = settingsIn(before || ((await readIfThere(places.conf)) ?? ''));
+      const unfit = new Map(
+        [...rejected].map(([name, why]) => [name, { why, kept: previous.get(name) ?? null }]),
       );
+      if ([...unfit.values()].every(({ kept }) => kept === null)) return unfit;
+      // The file may come from another version of PostgreSQL, so its values are tried too.
+      for (const [name, why] of await rejectedIn(withKept(conf, unfit)))
+        unfit.set(name, { why: rejected.get(name) ?? why, kept: null });
+      return unfit;
     } catch (error) {
       warn(`not looked through: ${messageOf(error)}`);
       return null;
@@ -171,15 +196,28 @@ function withoutSettings(conf: Conf, names: ReadonlySet<string>): Conf {
   return changed(conf, (name, value) => (names.has(name.toLowerCase()) ? null : value));
 }
 
+function withKept(conf: Conf, unfit: Unfit): Conf {
+  return changed(conf, (name, value) => {
+    const found = unfit.get(name.toLowerCase());
+    return found === undefined ? value : found.kept;
+  });
+}
+
+function settingsIn(text: string): ReadonlyMap<string, string> {
+  const settings = text.split('\n').flatMap((line) => parseSettingLine(line) ?? []);
+  return new Map(settings.map(({ name, value }) => [name, unquoteSetting(value)]));
+}
+
 /** Not the user's alone, and right in any case. */
 const OURS: readonly string[] = ['synchronous_standby_names', 'hba_file', 'ident_file'];
 
 /** With the values of the file for `names`, and without those that are not in it. */
 function asBefore(conf: Conf, names: ReadonlySet<string>, before: string): Conf {
+  const previous = settingsIn(before);
   return changed(conf, (name, value) => {
     const lower = name.toLowerCase();
     const stays = !names.has(name) || isControlled(lower) || OURS.includes(lower);
-    return stays ? value : readSetting(before, lower);
+    return stays ? value : (previous.get(lower) ?? null);
   });
 }
 

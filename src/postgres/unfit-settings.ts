@@ -51,7 +51,9 @@ export async function unfitSettings(
       if (result.exitCode === null) throw new PostgresError(failureOf(result, DRY_RUN_MS));
       const found = result.exitCode === 0 ? null : complaint(result.stderr, dry.path);
       if (found === null || !names.has(found.name) || left.has(found.name)) break;
-      unfit.set(found.name, found.why);
+      // The hint that follows lists the valid units or values.
+      const hint = /^.*\n.*\bHINT: +(.*)/.exec(result.stderr.split(found.why)[1] ?? '')?.[1];
+      unfit.set(found.name, hint === undefined ? found.why : `${found.why}. ${hint}`);
     }
   } finally {
     await rm(dry.path, { force: true });

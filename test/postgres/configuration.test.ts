@@ -146,7 +146,7 @@ it('S5: names come into force while PostgreSQL is still asked about new settings
   expect([conf('work_mem'), conf('log_min_messages')]).toEqual(['5MB', null]);
   letGo();
   await applied;
-  expect([conf('work_mem'), conf('log_min_messages')]).toEqual([null, 'info']);
+  expect([conf('work_mem'), conf('log_min_messages')]).toEqual(['5MB', 'info']);
   expect(conf('synchronous_standby_names')).toBe('"n2"');
 });
 
