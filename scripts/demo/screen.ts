@@ -25,6 +25,13 @@ function lines(out: NodeJS.WriteStream): Screen {
   };
 }
 
+/** Blank lines go first. The last line always stays: it says how to end the demo. */
+function fitted(picture: readonly string[], rows: number): readonly string[] {
+  if (picture.length <= rows) return picture;
+  const filled = picture.filter((line) => line !== '');
+  return [...filled.slice(0, -1).slice(0, rows - 1), ...filled.slice(-1)];
+}
+
 function terminal(out: NodeJS.WriteStream): Screen {
   let drawn = 0;
   const erase = () => {
@@ -39,7 +46,7 @@ function terminal(out: NodeJS.WriteStream): Screen {
     show: (picture) => {
       // A line longer than the terminal is wide would wrap, and the picture could not be taken back.
       const width = out.columns || 80;
-      const fitting = picture.slice(0, Math.max(1, (out.rows || 40) - 1));
+      const fitting = fitted(picture, Math.max(1, (out.rows || 40) - 1));
       const text = fitting.map((line) => `${line.slice(0, width - 1)}\n`).join('');
       const back = drawn > 0 ? `\x1b[${drawn}A\x1b[J` : '';
       out.write(`\x1b[?25l${back}${text}`);

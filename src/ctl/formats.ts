@@ -1,5 +1,5 @@
 /** The layouts of `-f`: a table for people, and tsv, json and yaml for programs (C-7.1). */
-import { stringify } from 'yaml';
+import { Document, visit } from 'yaml';
 import type { Terminal } from './session.ts';
 import { type Column, table } from './table.ts';
 
@@ -8,14 +8,20 @@ export type Format = (typeof FORMATS)[number];
 
 /** As PyYAML writes it: keys sorted, lists not indented, single quotes where there have to be any. */
 export function yamlText(value: unknown, flow = false): string {
-  return stringify(value, {
-    version: '1.1',
-    sortMapEntries: true,
+  const document = new Document(value, { version: '1.1', sortMapEntries: true });
+  // Flow style is one line, and only double quotes can escape a line break or a tab.
+  if (flow)
+    visit(document, {
+      Scalar: (_key, node) => {
+        if (/[\t\n\r]/.test(String(node.value))) node.type = 'QUOTE_DOUBLE';
+      },
+    });
+  return document.toString({
     indentSeq: false,
-    lineWidth: 200,
+    lineWidth: flow ? 0 : 200,
     singleQuote: true,
     flowCollectionPadding: false,
-    ...(flow && { collectionStyle: 'flow' }),
+    ...(flow && { collectionStyle: 'flow', doubleQuotedAsJSON: true }),
   });
 }
 
@@ -30,6 +36,10 @@ export function jsonText(value: unknown): string {
     /[\u007f-\uffff]/g,
     (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`,
   );
+}
+
+function tsvCell(text: string): string {
+  return text.replace(/[\t\n\r]/g, (character) => JSON.stringify(character).slice(1, -1));
 }
 
 /**
@@ -47,7 +57,7 @@ export function printRows(
     const texts = rows.map((row) => row.map((value) => String(value ?? '')));
     const lines = [columns.map((column) => column.title), ...texts];
     if (format === 'pretty') terminal.say(table(title, columns, texts));
-    else terminal.say(lines.map((line) => line.join('\t')).join('\n'));
+    else terminal.say(lines.map((line) => line.map(tsvCell).join('\t')).join('\n'));
     return;
   }
   const objects = rows.map((row) => {
