@@ -20,11 +20,14 @@ const WRONG_USAGE = 2;
 const { env, stdin, stdout, stderr } = process;
 const terminal = new StreamTerminal({ input: stdin, output: stdout, errors: stderr });
 
+/** The `postgresql` section of the configuration file, once a session is open. */
+let localPostgresql: unknown;
+
 const wiring: Wiring = {
   terminal,
   open,
   editTools: async () => {
-    const [{ parseYaml }, { dynamicFaults }, { plainly }] = await Promise.all([
+    const [{ parseYaml }, { dynamicFaults, dynamicWarnings }, { plainly }] = await Promise.all([
       import('./config/yaml.ts'),
       import('./config/check.ts'),
       import('./config/plain.ts'),
@@ -33,6 +36,12 @@ const wiring: Wiring = {
     const { EDITOR: editor } = env;
     return {
       parse: parseYaml,
+      warnings: async (before, after) => {
+        const { parametersOf } = await import('./config/unusable-parameters.ts');
+        const { rejectedParameters } = await import('./parameter-check.ts');
+        const rejected = await rejectedParameters(parametersOf(after, before), localPostgresql);
+        return [...dynamicWarnings(before, after), ...rejected];
+      },
       faults: dynamicFaults,
       plain: plainly,
       keep,
@@ -50,6 +59,7 @@ async function open(globals: Globals, clusters: readonly string[]): Promise<read
   const { dcsUrl: storeUrl = env.DCS_URL || undefined, insecure = false } = globals;
   const path = configFile(globals.configFile);
   const config = loadClient({ path, storeUrl, insecure }, env);
+  localPostgresql = config.postgresql;
   const scopes = clusters.length > 0 ? clusters : [config.scope];
   const clock = new RealClock();
   const etcd = new EtcdKeyValueStore(config.store, clock);

@@ -2,6 +2,7 @@
  * What `--validate-config` finds beyond the file itself: in the settings that all members share, and in the
  * operator's own programs. A failover is no time to find out.
  */
+
 import { constants, type Stats } from 'node:fs';
 import { access, readFile, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
@@ -10,9 +11,13 @@ import {
   type Effective,
   effectiveSettings,
   initialDynamicConfiguration,
+  parametersOf,
+  parameterWarnings,
 } from './config/index.ts';
+import { rejectedParameters } from './parameter-check.ts';
 import { CACHE_FILE } from './policy.ts';
 import { shellWords } from './postgres/tooloptions.ts';
+import { parseJson } from './store/json.ts';
 
 /** Larger files are programs of a machine, not of a person, bytes. */
 const SCRIPT_BYTES = 256 * 1024;
@@ -20,9 +25,15 @@ const SCRIPT_BYTES = 256 * 1024;
 export async function sharedWarnings(config: Config): Promise<readonly string[]> {
   const { dynamic, name, problem } = await sharedSettings(config);
   const { warnings, scripts } = effectiveSettings(config, dynamic, { allMembersRunTenure: true });
+  const parameters = [
+    ...parametersOf(dynamic).map((one) => ({ ...one, section: `${name}${one.section}` })),
+    ...parametersOf({ postgresql: config.postgresql }),
+  ];
   return [
     ...problem,
     ...warnings.map((warning) => warning.replace(/^\/config /, name)),
+    ...parameterWarnings(parameters),
+    ...(await rejectedParameters(parameters, config.postgresql)),
     ...(await scriptWarnings(scripts)),
   ];
 }
@@ -39,8 +50,9 @@ async function sharedSettings(config: Config): Promise<{
 }> {
   const path = join(config.postgresql.data_dir, CACHE_FILE);
   try {
-    const dynamic: unknown = JSON.parse(await readFile(path, 'utf8'));
-    if (typeof dynamic !== 'object' || dynamic === null) throw new TypeError('no map');
+    const dynamic: unknown = parseJson(await readFile(path, 'utf8'));
+    if (typeof dynamic !== 'object' || dynamic === null)
+      throw new TypeError('it holds no JSON object');
     return { dynamic: dynamic as Record<string, unknown>, name: '/config ', problem: [] };
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException;

@@ -2,6 +2,7 @@
  * The configuration in force: the local file, `/config`, and what follows from who is in the
  * cluster. Applied to the parts that depend on it whenever one of them changes.
  */
+
 import { readFile, rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import {
@@ -9,11 +10,13 @@ import {
   type Effective,
   effectiveSettings,
   initialDynamicConfiguration,
+  keepUsable,
 } from './config/index.ts';
 import type { ClusterView } from './core/model.ts';
 import type { Settings } from './core/settings.ts';
 import type { PolicySource } from './policy-source.ts';
 import type { ServerSettings } from './postgres/postgres.ts';
+import { parseJson } from './store/json.ts';
 
 /** Patroni's name for its copy of `/config` in the data directory (contract 6.1): both read it. */
 export const CACHE_FILE = 'patroni.dynamic.json';
@@ -24,6 +27,8 @@ export class Policy implements PolicySource {
   readonly #log: (level: 'info' | 'warning', text: string) => void;
   #config: Config;
   #dynamic: Tree | null = null;
+  /** `/config` with earlier values in place of unusable parameters. It is what the cache file keeps over a restart. */
+  #usable: Tree | null = null;
   #allMembersRunTenure = true;
   #saved = '';
   #saving: Promise<void> | null = null;
@@ -75,13 +80,13 @@ export class Policy implements PolicySource {
   /** The copy of `/config` that an earlier life left: better than the bootstrap section until etcd answers. */
   async loadCache(): Promise<void> {
     try {
-      const cached: unknown = JSON.parse(
+      const cached: unknown = parseJson(
         await readFile(join(this.#config.postgresql.data_dir, CACHE_FILE), 'utf8'),
       );
       if (typeof cached === 'object' && cached !== null && !Array.isArray(cached)) {
         this.#dynamic = cached as Tree;
         this.#apply();
-      } else throw new TypeError('no map');
+      } else throw new TypeError('it holds no JSON object');
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code === 'ENOENT') return;
       const why = error instanceof Error ? error.message : String(error);
@@ -131,7 +136,7 @@ export class Policy implements PolicySource {
   }
 
   async #save(incarnation: string | null): Promise<void> {
-    const text = this.#dynamic === null ? '' : JSON.stringify(this.#dynamic);
+    const text = this.#usable === null ? '' : JSON.stringify(this.#usable);
     const state = `${incarnation} ${text}`;
     if (text === '' || state === this.#saved) return;
     const path = join(this.#config.postgresql.data_dir, CACHE_FILE);
@@ -146,8 +151,10 @@ export class Policy implements PolicySource {
 
   #apply(): boolean {
     const before = JSON.stringify([this.#settings, this.#server]);
-    const effective = this.by(this.#dynamic);
-    for (const warning of effective.warnings) {
+    const kept: string[] = [];
+    this.#usable = this.#dynamic && keepUsable(this.#usable, this.#dynamic, kept);
+    const effective = this.by(this.#usable);
+    for (const warning of [...kept, ...effective.warnings]) {
       if (!this.#warned.has(warning)) this.#log('warning', warning);
       this.#warned.add(warning);
     }

@@ -51,7 +51,9 @@ export async function validate(
     ...(await machineWarnings(config, ignorePorts)),
   ];
   for (const warning of new Set(found)) process.stderr.write(`warning: ${warning}\n`);
-  process.stdout.write(print ? printConfig(path, process.env) : 'the configuration is valid\n');
+  process.stdout.write(
+    print ? printConfig(path, process.env, found) : 'the configuration is valid\n',
+  );
   return 0;
 }
 

@@ -41,11 +41,9 @@ function sameSecret(one: string, other: string): boolean {
 }
 
 function isListed(access: Access, address: string, view: ClusterView | null): boolean {
-  const { allowlist, includeMembers, addressesOf } = access;
-  if (allowlist === null && !includeMembers) return true;
-  const members = includeMembers ? memberAddresses(view, addressesOf) : [];
+  if (access.allowlist === null && !access.includeMembers) return true;
   const list = new BlockList();
-  for (const entry of [...(allowlist ?? []), ...members]) {
+  for (const entry of allowedNetworks(access, view)) {
     const [base = '', bits] = entry.split('/');
     const version = isIP(base);
     if (version === 0) continue;
@@ -56,6 +54,15 @@ function isListed(access: Access, address: string, view: ClusterView | null): bo
   // A connection to a dual-stack socket shows an IPv4 address in IPv6 clothes.
   const plain = address.replace(/^::ffff:(?=\d+\.)/i, '');
   return list.check(plain, isIP(plain) === 6 ? 'ipv6' : 'ipv4');
+}
+
+/** Addresses and networks. A host name admits nobody until it has been resolved, which this call starts. */
+export function allowedNetworks(access: Access, view: ClusterView | null): readonly string[] {
+  const { allowlist, includeMembers, addressesOf } = access;
+  const listed = (allowlist ?? []).flatMap((entry) =>
+    entry.includes('/') || isIP(entry) !== 0 ? [entry] : (addressesOf?.(entry) ?? []),
+  );
+  return includeMembers ? [...listed, ...memberAddresses(view, addressesOf)] : listed;
 }
 
 /** Where the members' REST APIs are; `addressesOf` knows those that are named. */

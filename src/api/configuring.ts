@@ -46,7 +46,7 @@ async function write(
   }
   if (!written) return failed('config_changed');
   operator.hint('/config was changed');
-  return reply(200, after);
+  return reply(200, after, operator.configWarnings?.(before, after).join('; '));
 }
 
 /** The order of keys says nothing. */

@@ -2,10 +2,12 @@
  * Everything the REST API can refuse, in one table. Bodies say what a caller may know and never
  * carry the message of an inner error.
  */
+import { TOO_DEEP } from '../core/input-limits.ts';
 import type { Answer } from './answer.ts';
 
 const PROBLEMS = {
   bad_request: { status: 400, message: 'The request cannot be understood.' },
+  too_deep: { status: 400, message: `The request body is ${TOO_DEEP}.` },
   length_required: { status: 411, message: 'The request needs a body and its Content-Length.' },
   config_changed: {
     status: 409,

@@ -28,11 +28,11 @@ export interface RequestDesk {
 export interface Access {
   /** Null: nobody is asked for a password. */
   readonly credentials: { readonly username: string; readonly password: string } | null;
-  /** Addresses and networks; null: every address may. */
+  /** Addresses, networks and host names; null: every address may. */
   readonly allowlist: readonly string[] | null;
   /** Members' addresses too. */
   readonly includeMembers: boolean;
-  /** Of a member's host name, as far as they are known now. */
+  /** Of a host name, as far as they are known now. */
   readonly addressesOf?: (host: string) => readonly string[];
   /** Whoever changes something has to show a certificate (`restapi.verify_client`). */
   readonly clientCertificates: boolean;
@@ -62,6 +62,11 @@ export interface Operator {
     before: Readonly<Record<string, unknown>>,
     after: Readonly<Record<string, unknown>>,
     cluster: ClusterView,
+  ) => readonly string[];
+  /** One line for each part of a change that is accepted, but will not take effect. */
+  readonly configWarnings?: (
+    before: Readonly<Record<string, unknown>>,
+    after: Readonly<Record<string, unknown>>,
   ) => readonly string[];
   /** The same `/config` as Patroni reads it: without units. */
   readonly plainConfig: (

@@ -2,7 +2,9 @@
  * Requests that change something (C-3.6): who may, what the body has to be, and who answers. The
  * first segment of the path and the method name the handler.
  */
+
 import type { FastifyReply, FastifyRequest } from 'fastify';
+import { isTooDeep } from '../core/input-limits.ts';
 import { denied, listedOnly } from './access.ts';
 import { patchConfig, putConfig } from './configuring.ts';
 import { type ProblemName, problem } from './errors.ts';
@@ -108,6 +110,7 @@ function fieldsOf(request: FastifyRequest, optional: boolean): Fields | ProblemN
   if (optional && (body === undefined || body === '')) return {};
   try {
     const parsed: unknown = JSON.parse(typeof body === 'string' ? body : '');
+    if (isTooDeep(parsed)) return 'too_deep';
     const isObject = typeof parsed === 'object' && parsed !== null && !Array.isArray(parsed);
     if (!isObject) return 'bad_request';
     const empty = Object.keys(parsed).length === 0;

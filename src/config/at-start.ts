@@ -67,3 +67,13 @@ export function refuseAnotherNode(before: Config, after: Config): void {
   });
   if (faults.length > 0) throw new ConfigError('it is for another node', faults);
 }
+
+/**
+ * A start tolerates some bad values, as Patroni does. At a reload they would replace a good value with the default.
+ * @throws ConfigError the file has such a value that the one in force does not have
+ */
+export function refuseNewFaults(before: Config, after: Config): void {
+  const known = new Set(before.tolerated);
+  const faults = (after.tolerated ?? []).filter((line) => !known.has(line));
+  if (faults.length > 0) throw new ConfigError('it has new values that cannot be used', faults);
+}

@@ -1,11 +1,17 @@
 /** What may not be written into `/config`: checked where it is asked for, so that it can be said (C-6.3). */
+
 import * as z from 'zod';
+import { MAX_BYTES, TOO_LARGE } from '../core/input-limits.ts';
 import { textOf } from '../core/text.ts';
-import { describeFound, isSecretPath, pathText } from './errors.ts';
-import { isTree, type Tree } from './merge.ts';
+import { readDynamic } from './dynamic.ts';
+import { describeFound, mayHoldSecret, pathText } from './errors.ts';
+import { isTree, type Tree, withoutNulls } from './merge.ts';
 import { plainly } from './plain.ts';
 import { dynamicPostgresqlSchema, dynamicSchema } from './schema-dynamic.ts';
-import { OUR_FLOORS, PATRONI_FLOORS } from './timing.ts';
+import { permanentSlots } from './slots.ts';
+import { effectiveTiming, OUR_FLOORS, PATRONI_FLOORS, wantedTiming } from './timing.ts';
+import { withoutBlankEntries } from './tolerance.ts';
+import { parametersOf, parameterWarnings } from './unusable-parameters.ts';
 import { parseDuration } from './values.ts';
 
 const TIMES = [
@@ -20,6 +26,32 @@ const TIMES = [
  * @param patroni members that do not run Tenure: their floors are higher, and they hold for all
  */
 export function dynamicFaults(before: Tree, after: Tree, patroni: readonly string[]): string[] {
+  const size = (tree: Tree): number => Buffer.byteLength(JSON.stringify(tree));
+  // One that is too large already must still take a pause.
+  if (size(after) > MAX_BYTES && size(before) <= MAX_BYTES)
+    return [`the configuration would be ${TOO_LARGE}`];
+  const asRead = (tree: Tree): Tree => withoutBlankEntries(dynamicSchema, withoutNulls(tree));
+  return valueFaults(asRead(before), asRead(after), patroni);
+}
+
+/** What a change adds that is stored but will not take effect. It is not refused: scripts keep their own keys there. */
+export function dynamicWarnings(before: Tree, after: Tree): string[] {
+  const known = new Set(warningsOf(before));
+  return warningsOf(after).filter((line) => !known.has(line));
+}
+
+function warningsOf(tree: Tree): string[] {
+  const { values, warnings: read } = readDynamic(tree);
+  const warnings = [...read];
+  permanentSlots(values, warnings);
+  return [
+    ...warnings.map((line) => line.replace(/^\/config /, '')),
+    ...effectiveTiming(wantedTiming(values), true).warnings,
+    ...parameterWarnings(parametersOf(tree)),
+  ];
+}
+
+function valueFaults(before: Tree, after: Tree, patroni: readonly string[]): string[] {
   const { postgresql, ...shape } = dynamicSchema.shape;
   const faults = faultsOf(shape, before, after, []);
   const section = after.postgresql;
@@ -94,7 +126,7 @@ function faultsOf(
 }
 
 function fault(path: readonly PropertyKey[], found: unknown, allowed: string): string {
-  return `${pathText(path)}: found ${describeFound(found, isSecretPath(path))}, allowed: ${allowed}`;
+  return `${pathText(path)}: found ${describeFound(found, mayHoldSecret(path))}, allowed: ${allowed}`;
 }
 
 function same(one: unknown, other: unknown): boolean {

@@ -2,10 +2,11 @@
  * The configuration of somebody who asks and is no member: a member's own file will do, and so will
  * one with `scope`, `etcd3` and `ctl` alone, or the address of etcd without any file (C-7).
  */
+
 import * as z from 'zod';
 import { textOf } from '../core/text.ts';
 import { addressText, parseAddress } from './address.ts';
-import { ConfigError, describeFound, faultLine } from './errors.ts';
+import { ConfigError, describeFound } from './errors.ts';
 import type { Environment } from './file-variables.ts';
 import { isTree, type Tree } from './merge.ts';
 import { peerCredentials } from './parts.ts';
@@ -13,6 +14,7 @@ import { readSource, type Source } from './read.ts';
 import { storeFaults } from './rules.ts';
 import { ctlSchema, etcd3Schema, restapiSchema } from './schema-network.ts';
 import { readClientTls } from './tls.ts';
+import { parseTolerantly } from './tolerance.ts';
 import { text } from './values.ts';
 
 export interface ClientOptions {
@@ -43,19 +45,18 @@ export type ClientConfig = ReturnType<typeof loadClient>;
 export function loadClient(options: ClientOptions, environment: Environment) {
   const { name, tree: written } = sourceOf(options, environment);
   const tree = options.storeUrl === undefined ? written : withStore(written, options.storeUrl);
-  const faults = tree.etcd3 === undefined ? [withoutStore(tree)] : storeFaults(tree);
-  if (faults.length > 0) throw new ConfigError(name, faults);
-  const parsed = clientSchema.safeParse(tree);
-  if (!parsed.success) {
-    const lines = parsed.error.issues.map(({ path, message }) => faultLine(tree, path, message));
-    throw new ConfigError(name, lines);
-  }
+  if (tree.etcd3 === undefined) throw new ConfigError(name, [withoutStore(tree)]);
+  const parsed = parseTolerantly(clientSchema, tree);
+  const faults = [...storeFaults(parsed.tree), ...parsed.faults];
   const config = parsed.data;
+  if (config === null || faults.length > 0) throw new ConfigError(name, faults);
   const { store } = readClientTls({ ...config, ctl: { insecure: false }, restapi: {} });
   return {
     scope: config.scope ?? null,
     namespace: config.namespace,
     store,
+    /** Of a member's own file, unchecked: it says where PostgreSQL is installed. */
+    postgresql: tree.postgresql,
     credentials: peerCredentials(config),
     /** Read when a member is asked: who may not read its key can look at the cluster. @throws ConfigError */
     get tls() {
@@ -75,6 +76,7 @@ function sourceOf(
   } catch (error) {
     if (path !== undefined || !(error instanceof ConfigError)) throw error;
     if (storeUrl !== undefined) return { name: 'environment', tree: {} };
+    if (!error.message.startsWith('configuration:')) throw error;
     const allowed = '-c FILE, or -d etcd3://host:port for the address of etcd';
     throw new ConfigError('configuration', [`found none, allowed: ${allowed}`], { cause: error });
   }

@@ -12,6 +12,10 @@ export interface Config extends LocalConfig {
     readonly pgpass: string;
   };
   readonly tenure: LocalConfig['tenure'] & { readonly state_dir: string };
-  /** `bootstrap.dcs` as written: it becomes `/config`, so nothing in it may be rounded or dropped. */
+  /** `bootstrap.dcs` as written, without unusable values: it becomes `/config`, so nothing in it may be rounded. */
   readonly bootstrapDynamic: Tree;
+  /** Bad values outside `bootstrap` that cost a warning only, one line each. */
+  readonly tolerated?: readonly string[];
+  /** Keys of `postgresql` that the file names and leaves empty. */
+  readonly emptyPostgresqlKeys?: readonly string[];
 }

@@ -1,10 +1,12 @@
 /** Reads `/config` key by key: a value that cannot be used costs that key alone, never the tick (S4). */
+
 import * as z from 'zod';
 import { describeFound, isSecretPath } from './errors.ts';
 import { renamedPostgresql } from './former-names.ts';
 import { inspect, jsonSchema } from './inspect.ts';
 import { isTree, type Tree, withoutNulls } from './merge.ts';
 import { dynamicPostgresqlSchema, dynamicSchema, LOCAL_ONLY_POSTGRESQL } from './schema-dynamic.ts';
+import { withoutBlankEntries } from './tolerance.ts';
 
 type Values<T extends z.ZodObject> = Partial<z.output<T>>;
 
@@ -46,7 +48,7 @@ function onlyKnown(tree: Tree): Tree {
 }
 
 export function readDynamic(tree: Tree): Dynamic {
-  const clean = withoutNulls(tree);
+  const clean = withoutBlankEntries(dynamicSchema, withoutNulls(tree));
   const warnings: string[] = [];
   const { postgresql: section, ...rest } = clean;
   const { postgresql: _postgresql, ...shape } = dynamicSchema.shape;

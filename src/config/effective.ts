@@ -13,7 +13,7 @@ import { plainly } from './plain.ts';
 import { serverSettings } from './server.ts';
 import { ignoredSlots, permanentSlots } from './slots.ts';
 import { effectiveTags } from './tags.ts';
-import { DEFAULT_TIMING, effectiveTiming } from './timing.ts';
+import { DEFAULT_TIMING, effectiveTiming, wantedTiming } from './timing.ts';
 
 const DEFAULT_MAXIMUM_LAG = 1_048_576;
 const DEFAULT_PRIMARY_START_TIMEOUT_MS = 300_000;
@@ -39,15 +39,8 @@ export function effectiveSettings(
   cluster: { readonly allMembersRunTenure: boolean },
 ): Effective {
   const read = readDynamic(dynamic ?? initialDynamicConfiguration(config));
-  const warnings = [...read.warnings, ...missingFeatures(read)];
-  const timing = effectiveTiming(
-    {
-      ttlMs: read.values.ttl ?? DEFAULT_TIMING.ttlMs,
-      loopWaitMs: read.values.loop_wait ?? DEFAULT_TIMING.loopWaitMs,
-      retryTimeoutMs: read.values.retry_timeout ?? DEFAULT_TIMING.retryTimeoutMs,
-    },
-    cluster.allMembersRunTenure,
-  );
+  const warnings = [...read.warnings, ...missingFeatures(read), ...notMasked(config, read)];
+  const timing = effectiveTiming(wantedTiming(read.values), cluster.allMembersRunTenure);
   warnings.push(...timing.warnings);
   const useSlots = read.postgresql.use_slots ?? true;
   const synchronous = synchronousPolicy(read).synchronousMode !== 'off';
@@ -123,6 +116,16 @@ function synchronousPolicy({ values, raw }: Dynamic) {
     synchronousNodeCount: values.synchronous_node_count ?? 1,
     maximumLagOnSyncnode: values.maximum_lag_on_syncnode ?? -1,
   };
+}
+
+/** In Patroni an empty local key hides the shared one. Here it counts as not set. */
+function notMasked({ emptyPostgresqlKeys = [] }: Config, { postgresql }: Dynamic): string[] {
+  return emptyPostgresqlKeys
+    .filter((key) => key !== 'parameters' && key !== 'use_slots' && Boolean(postgresql[key]))
+    .map(
+      (key) =>
+        `/config postgresql.${key} is in force, although Patroni ignores it when the local file leaves that key empty; remove one of the two`,
+    );
 }
 
 function missingFeatures(read: Dynamic): string[] {

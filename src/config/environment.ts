@@ -1,6 +1,7 @@
 /**
  * `PATRONI_*` and `TENURE_*` variables. `TENURE_*` wins. Values lie over the file's (C-6.1).
  */
+import { TOO_DEEP } from '../core/input-limits.ts';
 import { ConfigError } from './errors.ts';
 import { type Environment, withFileVariables } from './file-variables.ts';
 import { overlay, type Tree } from './merge.ts';
@@ -174,6 +175,9 @@ function readOne(name: string, environment: Environment, warnings: string[]): Tr
     warnings.push(`TENURE_${name} and PATRONI_${name} are both set: TENURE_${name} is used`);
   const text = ours ? ours : (theirs ?? '');
   const [path, kind] = target;
+  // For JSON logs the format is a list of fields.
+  if (path.join('.') === 'log.format' && !text.includes('%('))
+    return nested(path, listed(/^\s*[-[]/.test(text) ? text : `[${text}]`, variable));
   if (kind === 'text') return nested(path, text);
   return nested(path, kind === 'list' ? listed(text, variable) : mapped(text, variable));
 }
@@ -207,7 +211,7 @@ function listed(text: string, variable: string): unknown {
     if (Array.isArray(value)) return value;
   } catch (error) {
     // `'a','b'` and `[::1]:1,[::2]:1` are none.
-    if (!(error instanceof ConfigError)) throw error;
+    if (!(error instanceof ConfigError) || error.message.includes(TOO_DEEP)) throw error;
   }
   return text
     .split(',')
@@ -217,7 +221,7 @@ function listed(text: string, variable: string): unknown {
 
 function yamlValue(text: string, variable: string): unknown {
   return parseYaml(
-    `value: ${text.includes('\n') ? `\n${text.replace(/^/gm, '  ')}` : text}`,
+    `value: ${/\n|^\s*- /.test(text) ? `\n${text.replace(/^/gm, '  ')}` : text}`,
     variable,
   ).value;
 }

@@ -1,3 +1,6 @@
+/** More faults than this come from a file that is no configuration. */
+const MAX_LINES = 50;
+
 /** The configuration cannot be used. The message lists every fault, one line each, without secrets. */
 export class ConfigError extends Error {
   override readonly name = 'ConfigError';
@@ -5,16 +8,25 @@ export class ConfigError extends Error {
   readonly lines: readonly string[];
 
   constructor(source: string, lines: readonly string[], options?: ErrorOptions) {
-    super([`${source}:`, ...lines.map((line) => `  ${line}`)].join('\n'), options);
+    const shown = lines.slice(0, MAX_LINES);
+    if (lines.length > MAX_LINES) shown.push(`and ${lines.length - MAX_LINES} more`);
+    super([`${source}:`, ...shown.map((line) => `  ${line}`)].join('\n'), options);
     this.lines = lines;
   }
 }
 
 /** Last part of a path that names a secret: its value never appears in a message. */
-const SECRET_NAME = /password|passphrase|secret|token(?!s$)/i;
+const SECRET_NAME = /password|passphrase|secret|token(?!s$)|^auth$/i;
 
 export function isSecretPath(path: readonly PropertyKey[]): boolean {
   return path.some((part) => SECRET_NAME.test(String(part)));
+}
+
+/** A secret, or a login that was written as one value in place of its map. */
+export function mayHoldSecret(path: readonly PropertyKey[]): boolean {
+  return (
+    isSecretPath(path) || /authentication(\.(superuser|replication|rewind))?$/.test(pathText(path))
+  );
 }
 
 /** What was found, short and fit for a log line. */
@@ -24,8 +36,10 @@ export function describeFound(value: unknown, secret: boolean): string {
   if (typeof value === 'object' && value !== null) return 'a map';
   if (secret) return `a ${typeof value} (not shown)`;
   const text = typeof value === 'string' ? JSON.stringify(value) : String(value);
-  // The user and password of a URL.
-  const shown = text.replace(/\/\/[^@/\s]*@/g, '//***@');
+  // The login of a URL or an address, and a password inside a longer text.
+  const shown = text
+    .replace(/^"(.{0,200}?\/\/|(?=[^@:]*:)).*@/, '"$1***@')
+    .replace(/(password\s*[:=]).*/i, '$1***"');
   return shown.length > 80 ? `${shown.slice(0, 77)}...` : shown;
 }
 
@@ -51,6 +65,6 @@ export function valueAt(root: unknown, path: readonly PropertyKey[]): unknown {
 
 /** `path: found X, allowed: Y`. */
 export function faultLine(root: unknown, path: readonly PropertyKey[], allowed: string): string {
-  const found = describeFound(valueAt(root, path), isSecretPath(path));
+  const found = describeFound(valueAt(root, path), mayHoldSecret(path));
   return `${pathText(path)}: found ${found}, allowed: ${allowed}`;
 }

@@ -1,6 +1,8 @@
 /** Variables whose value is in a file, as secrets of containers are: `TENURE_SUPERUSER_PASSWORD_FILE=/run/secrets/it`. */
-import { readFileSync } from 'node:fs';
+
+import { TOO_LARGE } from '../core/input-limits.ts';
 import { ConfigError } from './errors.ts';
+import { readLimited } from './limited-file.ts';
 
 /** As a process is given it. */
 export type Environment = Readonly<Record<string, string | undefined>>;
@@ -34,9 +36,10 @@ export function withFileVariables(
 
 function contents(path: string): string | { readonly fault: string } {
   try {
-    const value = readFileSync(path, 'utf8').replace(/\r?\n$/, '');
+    const value = readLimited(path).replace(/\r?\n$/, '');
     return value === '' ? { fault: 'is empty' } : value;
   } catch (error) {
+    if (error instanceof ConfigError) return { fault: `is ${TOO_LARGE}` };
     return { fault: `cannot be read (${(error as NodeJS.ErrnoException).code ?? String(error)})` };
   }
 }

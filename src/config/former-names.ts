@@ -10,6 +10,28 @@ export function renamedPostgresql(section: Tree): Tree {
   return former === undefined ? section : { create_replica_methods: former, ...others };
 }
 
+/** Before `authentication` existed, the users stood in `postgresql` itself, and `pg_rewind` named a superuser. */
+function renamedUsers(section: Tree): Tree {
+  const { replication, pg_rewind: rewind, superuser = rewind, ...others } = section;
+  if (section.authentication !== undefined || !isTree(replication)) return section;
+  return {
+    ...(rewind !== undefined && { use_pg_rewind: true }),
+    ...others,
+    authentication: { replication, ...(superuser !== undefined && { superuser }) },
+  };
+}
+
+/** `etcd3.url` may hold the login, which Patroni does not percent-decode, and a path, which it ignores. */
+export function withUrlLogin(tree: Tree): Tree {
+  const { etcd3 } = tree;
+  if (!isTree(etcd3) || typeof etcd3.url !== 'string') return tree;
+  const [, scheme, username, password, host] =
+    /^(https?:\/\/)(?:([^:/]+):([^/]*)@)?([^/@\s]+)(?:\/[^@]*)?$/.exec(etcd3.url) ?? [];
+  if (host === undefined) return tree;
+  const login = username === undefined ? {} : { username, password };
+  return { ...tree, etcd3: { ...etcd3, ...login, url: `${scheme}${host}` } };
+}
+
 /** `auth: user:password` is what Patroni's REST API itself goes by. Left empty it is not set. */
 function renamedAuth(section: Tree, today: boolean): Tree {
   const { auth, ...others } = section;
@@ -46,7 +68,7 @@ export function renamed(files: readonly Layer[]): readonly Layer[] {
     }
     if (isTree(tree.watchdog)) read.watchdog = renamedMode(tree.watchdog);
     if (!isTree(tree.postgresql)) return [file, read];
-    const { name, ...postgresql } = renamedPostgresql(tree.postgresql);
+    const { name, ...postgresql } = renamedUsers(renamedPostgresql(tree.postgresql));
     return [file, { ...(named || name === undefined ? {} : { name }), ...read, postgresql }];
   });
 }

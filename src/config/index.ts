@@ -1,6 +1,6 @@
 /** What the rest of the daemon may use of the configuration. */
-export { changedAtStartOnly, notInForce, refuseAnotherNode } from './at-start.ts';
-export { dynamicFaults } from './check.ts';
+export { changedAtStartOnly, notInForce, refuseAnotherNode, refuseNewFaults } from './at-start.ts';
+export { dynamicFaults, dynamicWarnings } from './check.ts';
 export type { Config } from './config.ts';
 export { type Effective, effectiveSettings, initialDynamicConfiguration } from './effective.ts';
 export { ConfigError } from './errors.ts';
@@ -21,3 +21,4 @@ export {
 export { plainly } from './plain.ts';
 export { printConfig } from './printing.ts';
 export { expiring, type PeerTls, type RestTls, readTls, type TlsInForce } from './tls.ts';
+export { keepUsable, parametersOf, parameterWarnings } from './unusable-parameters.ts';

@@ -35,8 +35,8 @@ export function inspect(node: SchemaNode, tree: Tree, at: readonly string[] = []
     const path = [...at, key];
     const below = known[key];
     if (below === undefined) {
-      if (node.properties && node.open !== true)
-        warnings.push(unknownKey(path, Object.keys(known)));
+      if (node.open === true) warnings.push(...misspelledTag(path, Object.keys(known)));
+      else if (node.properties) warnings.push(unknownKey(path, Object.keys(known)));
     } else if (below.refused !== undefined) {
       if (!isOff(value))
         faults.push(faultLine(nest(path, value), path, `not set (${below.refused})`));
@@ -69,6 +69,14 @@ function unknownKey(path: readonly string[], known: readonly string[]): string {
     return `${pathText(path)} is without effect here: all members share it, in /config (PATCH /config), which a new cluster begins with as bootstrap.dcs`;
   const near = nearest(path.at(-1) ?? '', known);
   return `${pathText(path)} is not known: kept, without effect${near ? ` (did you mean ${near}?)` : ''}`;
+}
+
+/** Any tag is allowed, so only a very close name is suspicious: `upstream` is not a slip for `nostream`. */
+function misspelledTag(path: readonly string[], known: readonly string[]): string[] {
+  const key = (path.at(-1) ?? '').toLowerCase();
+  const near = known.find((name) => edits(key, name, 2) <= (key.length >= 9 ? 2 : 1));
+  if (near === undefined) return [];
+  return [`${pathText(path)} is published as a custom tag, without effect (did you mean ${near}?)`];
 }
 
 /** The known key within two edits (one for short keys), null when there is none. */

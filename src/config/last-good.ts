@@ -10,6 +10,7 @@ import { join, resolve } from 'node:path';
 import type { Config } from './config.ts';
 import { ConfigError, valueAt } from './errors.ts';
 import type { Environment } from './file-variables.ts';
+import { readHead } from './limited-file.ts';
 import { type Loaded, loadTree } from './load.ts';
 import { isTree, type Tree } from './merge.ts';
 import { readSource } from './read.ts';
@@ -109,7 +110,7 @@ function readable(path: string | undefined, environment: Environment): Tree | nu
 
 function textOf(path: string): string {
   try {
-    return readFileSync(path, 'utf8');
+    return readHead(path).toString('utf8');
   } catch {
     return '';
   }

@@ -1,4 +1,5 @@
 /** From file and environment to a checked configuration, or to one list of everything that is wrong. */
+
 import { homedir } from 'node:os';
 import { isAbsolute, join, relative, resolve } from 'node:path';
 import { INITDB_OWN } from '../postgres/tooloptions.ts';
@@ -13,6 +14,7 @@ import { allowedOptions } from './options.ts';
 import { readSource, type Source } from './read.ts';
 import { refusals, remarks } from './rules.ts';
 import { type LocalConfig, localSchema } from './schema.ts';
+import { parseTolerantly } from './tolerance.ts';
 
 export interface Loaded {
   readonly config: Config;
@@ -36,19 +38,29 @@ export function loadConfig(path: string | undefined, environment: Environment): 
 /** @throws ConfigError with every fault */
 export function loadTree(source: Source, environment: Environment): Loaded {
   const found = inspect(withMethods(localJsonSchema, source.tree), source.tree);
-  const parsed = localSchema.safeParse(source.tree);
-  const faults = [...found.faults, ...refusals(source.tree)];
-  if (!parsed.success) {
-    faults.push(
-      ...parsed.error.issues.map((issue) => faultLine(source.tree, issue.path, issue.message)),
-    );
-    // What is missing may be there under a name that was mistyped.
+  const parsed = parseTolerantly(localSchema, source.tree);
+  const faults = [...found.faults, ...refusals(parsed.tree), ...parsed.faults];
+  if (parsed.data === null) {
+    // What is missing may be there under a name that was mistyped, or in a form that YAML reads differently.
     const slips = found.warnings.filter((warning) => warning.includes('did you mean'));
-    throw new ConfigError(source.name, [...faults, ...slips]);
+    const misread = source.warnings.filter((warning) => warning.includes('no value'));
+    throw new ConfigError(source.name, [...faults, ...slips, ...misread]);
   }
-  const config = completed(parsed.data, source.tree, environment, faults);
-  if (config === null || faults.length > 0) throw new ConfigError(source.name, faults);
-  const warnings = [...source.warnings, ...found.warnings, ...remarks(config)];
+  const complete = completed(parsed.data, parsed.tree, environment, faults);
+  if (complete === null || faults.length > 0) throw new ConfigError(source.name, faults);
+  const config: Config = {
+    ...complete,
+    tolerated: parsed.warnings
+      .map(([fault]) => fault)
+      .filter((fault) => !fault.startsWith('bootstrap.')),
+    emptyPostgresqlKeys: source.emptyPostgresqlKeys ?? [],
+  };
+  const warnings = [
+    ...source.warnings,
+    ...found.warnings,
+    ...parsed.warnings.map((warning) => warning.join(': ')),
+    ...remarks(config),
+  ];
   return { config: withAllowedOptions(config, warnings), tree: source.tree, warnings };
 }
 

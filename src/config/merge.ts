@@ -1,4 +1,5 @@
 /** Maps laid over each other. */
+import { SLOT_KEYS } from '../core/slot-keys.ts';
 
 export type Tree = Readonly<Record<string, unknown>>;
 
@@ -16,12 +17,38 @@ export function overlay(base: Tree, over: Tree): Record<string, unknown> {
   return merged;
 }
 
-/** A key without a value counts as not set. */
-export function withoutNulls(tree: Tree): Record<string, unknown> {
+/**
+ * A later file over the earlier ones, as Patroni merges them: null removes the key, and a map with nothing
+ * below it is taken whole.
+ * @param onRemoved told of each value that a null removes
+ */
+export function patched(
+  base: Tree,
+  over: Tree,
+  onRemoved: (path: string, value: unknown) => void,
+): Tree {
+  const merged = new Map(Object.entries(base));
+  for (const [key, value] of Object.entries(over)) {
+    const below = merged.get(key);
+    if (value === null) {
+      if (merged.delete(key)) onRemoved(key, below);
+    } else if (isTree(below) && isTree(value))
+      merged.set(
+        key,
+        patched(below, value, (path, old) => onRemoved(`${key}.${path}`, old)),
+      );
+    else merged.set(key, value);
+  }
+  return Object.fromEntries(merged);
+}
+
+/** A key without a value counts as not set, except among permanent slots, where it names a physical slot. */
+export function withoutNulls(tree: Tree, at = ''): Record<string, unknown> {
+  const slots = SLOT_KEYS.some((key) => at === `${key}.` || at === `bootstrap.dcs.${key}.`);
   return Object.fromEntries(
     Object.entries(tree).flatMap(([key, value]) => {
-      if (value === null || value === undefined) return [];
-      return [[key, isTree(value) ? withoutNulls(value) : value]];
+      if (value === undefined || (value === null && !slots)) return [];
+      return [[key, isTree(value) ? withoutNulls(value, `${at}${key}.`) : value]];
     }),
   );
 }

@@ -59,6 +59,14 @@ export function effectiveRecovery(dynamic: Layer, local: Layer, warnings: string
     ...recoveryAmong(dynamic.parameters),
     ...recoveryAmong(local.parameters),
   };
+  for (const name of Object.keys(dynamic.recovery_conf ?? {})) {
+    const own =
+      local.recovery_conf?.[name] ?? dynamic.parameters?.[name] ?? local.parameters?.[name];
+    if (local.recovery_conf === undefined || own !== undefined || OWN_RECOVERY.test(name)) continue;
+    warnings.push(
+      `/config postgresql.recovery_conf.${name} is in force, although Patroni ignores it when the local file has a recovery_conf; copy it there, or remove it from /config`,
+    );
+  }
   const ignored = Object.keys(all).filter((name) => OWN_RECOVERY.test(name));
   for (const name of ignored) {
     warnings.push(`postgresql.recovery_conf.${name} is ignored: the daemon sets it itself`);

@@ -2,7 +2,7 @@
 import { Redactor } from '../log/redact.ts';
 import { addressText } from './address.ts';
 import { initialDynamicConfiguration } from './effective.ts';
-import { isSecretPath, valueAt } from './errors.ts';
+import { isSecretPath, mayHoldSecret, valueAt } from './errors.ts';
 import type { Environment } from './file-variables.ts';
 import { jsonSchema, type SchemaNode } from './inspect.ts';
 import { loadConfig } from './load.ts';
@@ -15,9 +15,14 @@ const HIDDEN = '***';
 
 /**
  * One line for each value, secrets hidden.
+ * @param warnings a value that one of them is about is marked
  * @throws ConfigError it is not valid
  */
-export function printConfig(path: string | undefined, environment: Environment): string {
+export function printConfig(
+  path: string | undefined,
+  environment: Environment,
+  warnings: readonly string[] = [],
+): string {
   const { config } = loadConfig(path, environment);
   const source = readSource(path, environment);
   const derived: Tree = {
@@ -32,10 +37,15 @@ export function printConfig(path: string | undefined, environment: Environment):
   };
   const filled = defaultsOf(jsonSchema(localSchema), { ...config }, source.tree);
   const standard = overlay(filled, derived);
-  const layers = [['default', standard] as const, ...source.layers];
-  const tree = layers.reduce<Tree>((all, [, layer]) => overlay(all, layer), {});
-  const origin = (at: readonly string[]): string =>
-    layers.findLast(([, layer]) => valueAt(layer, at) !== undefined)?.[0] ?? 'default';
+  const { layers } = source;
+  const tree = overlay(standard, source.tree);
+  const warned = new Set(warnings.map((warning) => /^[^\s:[]*/.exec(warning)?.[0]));
+  const origin = (at: readonly string[]): string => {
+    const from =
+      layers.findLast(([, layer]) => valueAt(layer, at) !== undefined)?.[0] ?? source.name;
+    const set = valueAt(source.tree, at) === undefined ? 'default' : from;
+    return warned.has(at.join('.')) ? `${set}; may not apply, see the warning` : set;
+  };
   // A command or a connection string may repeat a password.
   const redactor = new Redactor();
   redactor.add(secretsOf(config));
@@ -54,11 +64,19 @@ function linesOf(
     const name = /^[A-Za-z_][\w.-]*$/.test(key) ? key : JSON.stringify(key);
     if (isTree(value) && Object.keys(value).length > 0)
       return [`${indent}${name}:`, ...linesOf(value, path, origin, redactor)];
-    const shown = isSecretPath(path)
+    const shown = mayHoldSecret(path)
       ? JSON.stringify(HIDDEN)
-      : redactor.text(JSON.stringify(value));
+      : redactor.text(valueText(path, value));
     return [`${indent}${name}: ${shown} # ${origin(path)}`];
   });
+}
+
+const FILE_MODE = /^log\.mode$|\.(unix_socket_permissions|log_file_mode)$/;
+
+function valueText(path: readonly string[], value: unknown): string {
+  if (typeof value === 'number' && FILE_MODE.test(path.join('.'))) return `0${value.toString(8)}`;
+  // Lists may hold maps, such as options with a password.
+  return JSON.stringify(value, (key, inner: unknown) => (isSecretPath([key]) ? HIDDEN : inner));
 }
 
 /** Values that the schema has filled in, as people would write them. */

@@ -1,11 +1,14 @@
 /** Finds the configuration: a file, a folder of files, or the environment alone (C-6.1). */
-import { readdirSync, readFileSync, statSync } from 'node:fs';
+
+import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { readEnvironment } from './environment.ts';
+import { MAX_BYTES, TOO_LARGE } from '../core/input-limits.ts';
+import { type EnvironmentRead, readEnvironment } from './environment.ts';
 import { ConfigError } from './errors.ts';
 import type { Environment } from './file-variables.ts';
-import { renamed } from './former-names.ts';
-import { overlay, type Tree, withoutNulls } from './merge.ts';
+import { renamed, withUrlLogin } from './former-names.ts';
+import { readLimited } from './limited-file.ts';
+import { isTree, overlay, patched, type Tree, withoutNulls } from './merge.ts';
 import { parseYaml } from './yaml.ts';
 
 export interface Source {
@@ -15,15 +18,14 @@ export interface Source {
   /** What the tree was put together from: files and variables, what wins last. */
   readonly layers: readonly (readonly [name: string, tree: Tree])[];
   readonly warnings: readonly string[];
+  /** Keys of `postgresql` that are named and left empty. */
+  readonly emptyPostgresqlKeys?: readonly string[];
 }
 
 /** @throws ConfigError nothing to read, or it is not YAML */
 export function readSource(path: string | undefined, environment: Environment): Source {
   if (path !== undefined && exists(path)) {
-    const read = readEnvironment(environment);
-    const layers = [...renamed(readPath(path)), ...read.layers];
-    const tree = layers.reduce<Tree>((all, [, layer]) => overlay(all, layer), {});
-    return { name: path, tree, layers, warnings: read.warnings };
+    return sourceOf(path, readPath(path), readEnvironment(environment));
   }
   const gone =
     path === undefined ? [] : [`${path} does not exist: the environment is used instead`];
@@ -32,8 +34,7 @@ export function readSource(path: string | undefined, environment: Environment): 
     : 'PATRONI_CONFIGURATION';
   const inline = environment[variable];
   if (inline) {
-    const layers = renamed([[variable, withoutNulls(parseYaml(inline, variable))]]);
-    return { name: variable, tree: layers[0]?.[1] ?? {}, layers, warnings: gone };
+    return sourceOf(variable, [[variable, inline]], { values: {}, layers: [], warnings: gone });
   }
   const read = readEnvironment(environment);
   if (Object.keys(read.values).length === 0) {
@@ -45,9 +46,41 @@ export function readSource(path: string | undefined, environment: Environment): 
   }
   return {
     name: path ?? 'environment',
-    tree: read.values,
+    tree: withUrlLogin(read.values),
     layers: read.layers,
     warnings: [...gone, ...read.warnings],
+  };
+}
+
+type Text = readonly [name: string, content: string];
+
+function sourceOf(name: string, texts: readonly Text[], variables: EnvironmentRead): Source {
+  const warnings: string[] = [];
+  const files: [string, Tree][] = [];
+  let merged: Tree = {};
+  for (const [file, content] of texts) {
+    const tree = parseYaml(content, file, warnings);
+    files.push([file, withoutNulls(tree)]);
+    merged = patched(merged, tree, (path, value) => {
+      // A heading whose entries are all commented out is null too.
+      if (typeof value === 'object' && value !== null)
+        warnings.push(
+          `${file}: ${path} has no value, which removes all that earlier files set in it`,
+        );
+    });
+  }
+  const written = renamed([[name, withoutNulls(merged)]])[0]?.[1] ?? {};
+  return {
+    name,
+    tree: withUrlLogin(overlay(written, variables.values)),
+    layers: [...renamed(files), ...variables.layers],
+    warnings: [...warnings, ...variables.warnings],
+    emptyPostgresqlKeys: Object.entries(isTree(merged.postgresql) ? merged.postgresql : {})
+      .filter(
+        ([, value]) =>
+          value === null || value === '' || (Array.isArray(value) && value.length === 0),
+      )
+      .map(([key]) => key),
   };
 }
 
@@ -55,17 +88,22 @@ function exists(path: string): boolean {
   return statSync(path, { throwIfNoEntry: false }) !== undefined;
 }
 
-/** Each file with what it says. */
-function readPath(path: string): (readonly [string, Tree])[] {
-  const read = (file: string): readonly [string, Tree] => [
-    file,
-    withoutNulls(parseYaml(readFileSync(file, 'utf8'), file)),
-  ];
+/** The limit on the size applies to the files of a folder together. */
+function readPath(path: string): readonly Text[] {
   try {
-    if (!statSync(path).isDirectory()) return [read(path)];
-    const names = readdirSync(path).filter((name) => /\.ya?ml$/.test(name));
-    if (names.length === 0) throw new ConfigError(path, ['no *.yml file in this folder']);
-    return names.sort().map((name) => read(join(path, name)));
+    if (!statSync(path).isDirectory()) return [[path, readLimited(path)]];
+    const files = readdirSync(path)
+      .filter((name) => /\.ya?ml$/.test(name))
+      .map((name) => join(path, name))
+      .filter((file) => statSync(file, { throwIfNoEntry: false })?.isFile());
+    if (files.length === 0) throw new ConfigError(path, ['no *.yml file in this folder']);
+    let bytes = 0;
+    return files.sort().map((file) => {
+      const content = readLimited(file);
+      bytes += Buffer.byteLength(content);
+      if (bytes > MAX_BYTES) throw new ConfigError(path, [`the files together are ${TOO_LARGE}`]);
+      return [file, content];
+    });
   } catch (error) {
     if (error instanceof ConfigError) throw error;
     throw new ConfigError(path, [`cannot be read: ${(error as Error).message}`], { cause: error });

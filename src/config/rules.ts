@@ -1,5 +1,6 @@
 /** What depends on a value or on several keys, and so cannot stand in the schema. */
 
+import { syncNameProblem } from '../core/names.ts';
 import { textOf } from '../core/text.ts';
 import type { Config } from './config.ts';
 import { faultLine, valueAt } from './errors.ts';
@@ -74,6 +75,15 @@ export function storeFaults(tree: Tree): string[] {
 export function remarks(config: Config): string[] {
   const warnings = [...tagConflicts(config.tags)];
   warnings.push(...tlsRemarks(config));
+  const problem = syncNameProblem(config.name);
+  if (problem !== null)
+    warnings.push(
+      `name: ${config.name} can never be a synchronous standby: ${problem}; rename the member`,
+    );
+  if (config.restapi.authentication?.password.trim() === '')
+    warnings.push(
+      'restapi.authentication.password is empty, so anybody who knows the user name can change the cluster; set a password',
+    );
   if (valueAt(config.bootstrapDynamic, ['postgresql', 'authentication']) !== undefined)
     warnings.push(
       'bootstrap.dcs.postgresql.authentication has no effect and is left out of /config, which everybody may read',

@@ -1,7 +1,9 @@
 /** The sections about other programs: the REST API, requests to other members, etcd. */
+
 import { validateHeaderName, validateHeaderValue } from 'node:http';
 import * as z from 'zod';
 import { connectAddress, listenAddress, parseAddress } from './address.ts';
+import { allowlist } from './allowlist.ts';
 import { refused, withoutEffect } from './marks.ts';
 import { boolean, integer, oneOf, optionalText, secret, text } from './values.ts';
 
@@ -44,17 +46,6 @@ function isHeader(name: string, value: string): boolean {
   }
 }
 
-/** An address or a network: a host name could be looked up to anything at the moment of asking. */
-const network =
-  /^(?:(?:\d{1,3}\.){3}\d{1,3}(?:\/(?:[12]?\d|3[0-2]))?|[0-9a-f:.]*:[0-9a-f:.]*(?:\/(?:\d{1,2}|1[01]\d|12[0-8]))?)$/i;
-
-function networks() {
-  const allowed = 'a list of IP addresses and networks, such as 10.0.0.0/8';
-  return z
-    .array(z.string({ error: allowed }).regex(network, { error: allowed }), { error: allowed })
-    .meta({ allowed });
-}
-
 export const restapiSchema = z
   .looseObject(
     {
@@ -81,8 +72,9 @@ export const restapiSchema = z
       authentication: basic().optional().meta({
         description: 'What requests that change something have to show (HTTP Basic).',
       }),
-      allowlist: networks().optional().meta({
-        description: 'From where requests that change something may come. Default: anywhere.',
+      allowlist: allowlist().optional().meta({
+        description:
+          'From where requests that change something may come. Host names are resolved again every 10 s. Default: anywhere.',
       }),
       allowlist_include_members: boolean()
         .default(false)

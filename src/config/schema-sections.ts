@@ -24,7 +24,10 @@ export const logSchema = z
         .meta({ description: 'One line of text, or one JSON object, each. Default: plain.' }),
       level: oneOf('DEBUG', 'INFO', 'WARNING', 'WARN', 'ERROR', 'CRITICAL', 'FATAL')
         .default('INFO')
-        .meta({ description: 'Lowest level that is written. Default: INFO.' }),
+        .meta({
+          description:
+            'Lowest level that is written; NOTSET and Python’s numbers are accepted too. Default: INFO.',
+        }),
       format: z.unknown().optional().meta({
         description:
           'Layout of plain lines, such as %(asctime)s %(levelname)s: %(message)s; for type json a list of fields, such as [message, {levelname: level}].',
@@ -46,9 +49,9 @@ export const logSchema = z
         description:
           'Folder of the log: patroni.log, and full ones as patroni.log.1 and so on. Not set: lines go to standard output.',
       }),
-      file_size: bytes(1024)
-        .optional()
-        .meta({ description: 'Size from which on the next file is begun. Default: 25000000.' }),
+      file_size: bytes(1024).optional().meta({
+        description: 'Size from which on the next file is begun; 0: never. Default: 25000000.',
+      }),
       file_num: integer(0, 1000).optional().meta({
         description: 'Full files that are kept; 0: one file that grows for ever. Default: 4.',
       }),

@@ -1,11 +1,12 @@
 /** Permanent slots and slots to be left alone, as `/config` has them (contract 5.16, 6.3). */
+
 import * as z from 'zod';
 import type { SlotMatcher } from '../core/settings.ts';
+import { SLOT_KEYS } from '../core/slot-keys.ts';
 import { textOf } from '../core/text.ts';
 import { isTree, type Tree } from './merge.ts';
 
 const NAME = /^[a-z0-9_]{1,63}$/;
-const KEYS = ['permanent_replication_slots', 'permanent_slots', 'slots'] as const;
 
 /** `{name: {type: physical}}`, or a name with anything that is no map. */
 export function slotMap() {
@@ -18,7 +19,7 @@ export function slotMap() {
 /** `[{name: a}, {type: logical, plugin: b}]`. */
 export function slotMatchers() {
   const allowed = 'a list of maps with name, type, database or plugin';
-  const word = z.union([z.string(), z.number()], { error: allowed }).optional();
+  const word = z.union([z.string(), z.number()], { error: allowed }).nullish();
   const matcher = z.looseObject(
     { name: word, type: word, database: word, plugin: word },
     { error: allowed },
@@ -26,11 +27,11 @@ export function slotMatchers() {
   return z.array(matcher, { error: allowed }).meta({ allowed });
 }
 
-type Maps = { readonly [K in (typeof KEYS)[number]]?: Tree | undefined };
+type Maps = { readonly [K in (typeof SLOT_KEYS)[number]]?: Tree | undefined };
 
 /** The first of the three maps that has anything counts. */
 export function permanentSlots(values: Maps, warnings: string[]): readonly string[] {
-  const key = KEYS.find((one) => Object.keys(values[one] ?? {}).length > 0);
+  const key = SLOT_KEYS.find((one) => Object.keys(values[one] ?? {}).length > 0);
   if (key === undefined) return [];
   return Object.entries(values[key] ?? {}).flatMap(([name, what]) => {
     const said: Tree = isTree(what) ? what : {};
@@ -49,8 +50,8 @@ export function ignoredSlots(
   matchers: readonly Readonly<Record<string, unknown>>[],
 ): readonly SlotMatcher[] {
   return matchers.map(({ name, type, database, plugin }) => ({
-    name: name === undefined ? null : textOf(name),
-    type: type === undefined ? null : textOf(type),
-    logicalOnly: database !== undefined || plugin !== undefined,
+    name: name == null ? null : textOf(name),
+    type: type == null ? null : textOf(type),
+    logicalOnly: database != null || plugin != null,
   }));
 }

@@ -19,6 +19,17 @@ const KEYS = [
   ['retryTimeoutMs', 'retry_timeout'],
 ] as const;
 
+/** What `/config` asks for, with the defaults. */
+export function wantedTiming(
+  values: { readonly [K in (typeof KEYS)[number][1]]?: number | undefined },
+): Timing {
+  return {
+    ttlMs: values.ttl ?? DEFAULT_TIMING.ttlMs,
+    loopWaitMs: values.loop_wait ?? DEFAULT_TIMING.loopWaitMs,
+    retryTimeoutMs: values.retry_timeout ?? DEFAULT_TIMING.retryTimeoutMs,
+  };
+}
+
 /** Whole seconds, raised to the floors, and loop_wait + 2 * retry_timeout <= ttl; in memory only. */
 export function effectiveTiming(
   wanted: Timing,

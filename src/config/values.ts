@@ -30,7 +30,9 @@ function withUnit(
 ): number | undefined {
   if (typeof value === 'number') return Number.isFinite(value) ? value * base : undefined;
   if (typeof value !== 'string') return undefined;
-  const match = /^\s*([-+]?(?:\d+\.?\d*|\.\d+))\s*([a-z]*)\s*$/i.exec(value);
+  const match = /^(0x[\da-f]+|[-+]?(?:\d+(?:\.\d*)?|\.\d+)(?:e[-+]?\d{1,2})?)\s*([a-z]*)$/i.exec(
+    value.trim(),
+  );
   if (!match) return undefined;
   const unit = match[2] === '' ? base : units[(match[2] ?? '').toLowerCase()];
   return unit === undefined ? undefined : Number(match[1]) * unit;
@@ -91,7 +93,7 @@ function words(...names: readonly string[]): string {
 
 function numberPattern(units: readonly string[]): string {
   const unit = units.length === 0 ? '' : `(?:${units.map(anyCase).join('|')})?`;
-  return `^\\s*[-+]?(?:\\d+\\.?\\d*|\\.\\d+)\\s*${unit}\\s*$`;
+  return `^\\s*(?:0[xX][\\da-fA-F]+|[-+]?(?:\\d+\\.?\\d*|\\.\\d+)(?:[eE][-+]?\\d+)?)\\s*${unit}\\s*$`;
 }
 
 /**

@@ -3,14 +3,27 @@
  * that hurt: it takes `y` and `n` as booleans, `0987` and `12e5` (passwords, often) as numbers, and
  * dates as instants.
  */
-import { isMap, isScalar, type Pair, parseDocument, type ScalarTag, type Tags, visit } from 'yaml';
+import {
+  Composer,
+  type CST,
+  type ErrorCode,
+  LineCounter,
+  Parser,
+  type ScalarTag,
+  type Tags,
+} from 'yaml';
+import { MAX_BYTES, MAX_DEPTH, TOO_DEEP, TOO_LARGE } from '../core/input-limits.ts';
 import { ConfigError } from './errors.ts';
+import { isTree } from './merge.ts';
+import { lexemesOf } from './yaml-lexemes.ts';
+import { QUOTE_IT, type Reporter, UNKNOWN_TAG, YamlValues } from './yaml-values.ts';
 
 /** What PyYAML takes as a value of each kind, narrower than the library. */
 const NARROWER: Readonly<Record<string, RegExp>> = {
   'bool true': /^(?:yes|Yes|YES|true|True|TRUE|on|On|ON)$/,
   'bool false': /^(?:no|No|NO|false|False|FALSE|off|Off|OFF)$/,
   int: /^[-+]?(?:0|[1-9][0-9_]*)$/,
+  'int TIME': /^[-+]?[1-9][0-9_]*(?::[0-5]?[0-9])+$/,
   'float EXP': /^[-+]?(?:[0-9][0-9_]*)?\.[0-9_]*[eE][-+][0-9]+$/,
   float: /^[-+]?(?:[0-9][0-9_]*\.[0-9_]*|\.[0-9][0-9_]*)$/,
 };
@@ -49,61 +62,108 @@ function unseen(content: string): readonly string[] {
   return [];
 }
 
+/** Words, punctuation, blanks and line ends. Each costs the parser up to 500 bytes, so 1 MB of them would exhaust the heap. */
+const MAX_TOKENS = 150_000;
+
 /**
  * Parses one document; an empty one is an empty map. Keys are text as written; numbers too long to
  * be exact are text as written.
- * @throws ConfigError with file, line, column and reason
+ * @param warnings receives what is read, but perhaps not as its author meant it
+ * @throws ConfigError with line, column and reason of the first fault: later ones mostly follow from it
  */
-export function parseYaml(content: string, source: string): Record<string, unknown> {
-  const document = parseDocument(content, {
+export function parseYaml(
+  written: string,
+  source: string,
+  warnings: string[] = [],
+): Record<string, unknown> {
+  if (Buffer.byteLength(written) > MAX_BYTES)
+    throw new ConfigError(source, [`the text is ${TOO_LARGE}`]);
+  const content = written.replace(/^\ufeff/, '').replace(/\r\n?/g, '\n');
+  const lines = new LineCounter();
+  lines.addNewLine(0);
+  const reporter: Reporter = {
+    fail: (offset, text) => {
+      const { line, col } = lines.linePos(offset);
+      throw new ConfigError(source, [...unseen(content), `line ${line}, column ${col}: ${text}`]);
+    },
+    warn: (offset, text) => warnings.push(`${source}, line ${lines.linePos(offset).line}: ${text}`),
+  };
+  const root = compose(tokensOf(content, new Parser(lines.addNewLine), reporter), reporter);
+  const value = new YamlValues(reporter).read(root, []) ?? {};
+  if (isTree(value)) return value;
+  throw new ConfigError(source, [
+    ...unseen(content),
+    'line 1: found no map, allowed: a map of sections',
+  ]);
+}
+
+/** Enforces the limits while the parser runs, before anything recurses. */
+function* tokensOf(content: string, parser: Parser, { fail }: Reporter): Generator<CST.Token> {
+  let tokens = 0;
+  const count = (): void => {
+    if (++tokens > MAX_TOKENS)
+      fail(parser.offset, `more than the limit of ${MAX_TOKENS} YAML tokens`);
+  };
+  for (const lexeme of lexemesOf(content, count)) {
+    yield* parser.next(lexeme);
+    // The document and a scalar are on the stack too.
+    if (parser.stack.length > MAX_DEPTH + 2) fail(parser.offset, TOO_DEEP);
+  }
+  yield* parser.end();
+}
+
+type Place = number | readonly [number, ...number[]] | { readonly offset: number };
+
+/** The root node of the only document. */
+function compose(tokens: Iterable<CST.Token>, { fail }: Reporter): unknown {
+  // The library's check for unique keys takes quadratic time, and does not compare the values.
+  const composer = new Composer({
     version: '1.1',
     customTags: dialect,
     intAsBigInt: true,
-    prettyErrors: true,
-    logLevel: 'silent',
+    uniqueKeys: false,
   });
-  const faults = document.errors.map((error) => {
-    const at = error.linePos?.[0];
-    const where = at ? `line ${at.line}, column ${at.col}: ` : '';
-    // The rest of the message quotes the file, which may hold passwords.
-    const reason = error.message.split(/ at line \d+|\n/)[0] ?? error.message;
-    const key =
-      error.code === 'DUPLICATE_KEY'
-        ? ` (${/^[\w.-]*/.exec(content.slice(error.pos[0]))?.[0]})`
-        : '';
-    return `${where}${reason}${key}`;
+  let first: readonly [offset: number, reason: string] | undefined;
+  // Replaces a private handler that keeps an Error for each fault: those of a log file would fill the heap.
+  Object.assign(composer, {
+    onError: (at: Place, code: ErrorCode, message: string, warning = false): void => {
+      if (warning || message.startsWith('Comments must be separated')) return;
+      first ??= [offsetOf(at), reasonOf(code, message)];
+    },
   });
-  if (faults.length > 0) throw new ConfigError(source, [...unseen(content), ...faults]);
-  visit(document, { Pair: (_index, pair) => keepKeyAsWritten(pair) });
-  if (document.contents === null) return {};
-  if (!isMap(document.contents))
-    throw new ConfigError(source, [
-      ...unseen(content),
-      'line 1: found no map, allowed: a map of sections',
-    ]);
-  try {
-    return plain(document.toJS()) as Record<string, unknown>;
-  } catch (error) {
-    // Aliases and merges are followed only now.
-    throw new ConfigError(source, [(error as Error).message], { cause: error });
+  let documents = 0;
+  for (const token of tokens) {
+    if (token.type === 'error') fail(token.offset, UNEXPECTED);
+    if (token.type === 'document' && ++documents > 1)
+      fail(token.offset, 'a second YAML document begins; remove the --- line');
+    Array.from(composer.next(token));
+    if (first !== undefined) fail(...first);
   }
+  const [document] = composer.end();
+  for (const { pos, code, message } of document?.errors ?? [])
+    fail(pos[0], reasonOf(code, message));
+  return document?.contents;
 }
 
-function keepKeyAsWritten(pair: Pair): void {
-  const key = pair.key;
-  if (isScalar(key) && typeof key.value !== 'symbol' && key.source !== undefined)
-    key.value = key.source;
+function offsetOf(at: Place): number {
+  if (typeof at === 'number') return at;
+  return 'offset' in at ? at.offset : at[0];
 }
 
-/** BigInt to number where that is exact, to text elsewhere. */
-function plain(value: unknown): unknown {
-  if (typeof value === 'bigint') {
-    const number = Number(value);
-    return Number.isSafeInteger(number) ? number : value.toString();
-  }
-  if (Array.isArray(value)) return value.map(plain);
-  if (typeof value === 'object' && value !== null) {
-    return Object.fromEntries(Object.entries(value).map(([key, item]) => [key, plain(item)]));
-  }
-  return value;
+const UNEXPECTED = `unexpected text; check the indentation, and ${QUOTE_IT}`;
+
+/** In place of the library's messages that name no remedy, or that quote the text, which may be a password. */
+const REASONS: Readonly<Partial<Record<ErrorCode, string>>> = {
+  BAD_DIRECTIVE: 'a line that begins with % is not a valid YAML directive',
+  BAD_DQ_ESCAPE: 'a backslash in double quotes begins no known escape; use single quotes',
+  BAD_SCALAR_START: `the value begins with a character that YAML reserves; ${QUOTE_IT}`,
+  BLOCK_AS_IMPLICIT_KEY: `a value is followed by a colon; check the indentation, and ${QUOTE_IT}`,
+  TAG_RESOLVE_FAILED: UNKNOWN_TAG,
+  UNEXPECTED_TOKEN: UNEXPECTED,
+};
+
+function reasonOf(code: ErrorCode, message: string): string {
+  if (message.startsWith('Missing closing'))
+    return 'the closing quote is missing; add it, or indent the rest of the text further than its key';
+  return REASONS[code] ?? message;
 }

@@ -1,17 +1,23 @@
 /** `show-config` and `edit-config` (C-7): the dynamic configuration, replaced only as it was seen. */
-import { readFileSync } from 'node:fs';
-import { merge } from '../api/merge.ts';
+
+import { createReadStream } from 'node:fs';
+import { isMap, merge } from '../api/merge.ts';
+import { isTooDeep, MAX_DEPTH, TOO_DEEP } from '../core/input-limits.ts';
 import type { ClusterView } from '../core/model.ts';
+import { SLOT_KEYS } from '../core/slot-keys.ts';
 import { difference } from './difference.ts';
 import { yamlText } from './formats.ts';
 import { CtlError, type Done, type Session } from './session.ts';
+import { limitedText } from './terminal.ts';
 
 type Fields = Readonly<Record<string, unknown>>;
 
 /** What edits need beside a session. */
 export interface EditTools {
   /** YAML as the daemons read it. @throws Error naming `source` and what is wrong */
-  readonly parse: (text: string, source: string) => Fields;
+  readonly parse: (text: string, source: string, warnings?: string[]) => Fields;
+  /** One line for each part of a change that can be stored, but will not take effect. */
+  readonly warnings?: (before: Fields, after: Fields) => Promise<readonly string[]>;
   /** One line for each new value that Tenure could not use. `patroni`: members that run Patroni. */
   readonly faults: (before: Fields, after: Fields, patroni: readonly string[]) => readonly string[];
   /** The same without units, as every Patroni reads it. */
@@ -80,7 +86,13 @@ async function replaceConfig(
   const before =
     options.replace !== undefined && view.config.kind === 'garbage' ? {} : valuesOf(view);
   const text = yamlText(before);
-  const after = tools.plain(await changed(session, tools, options, before));
+  const warn = (lines: readonly string[] = []): void => {
+    for (const line of lines) terminal.warn(`Warning: ${line}`);
+  };
+  const misread: string[] = [];
+  const parse: EditTools['parse'] = (yaml, source) => tools.parse(yaml, source, misread);
+  const after = tools.plain(await changed(session, { ...tools, parse }, options, before));
+  warn(misread);
   const newText = yamlText(after);
   if (text === newText) {
     if (!options.quiet) terminal.say('Not changed');
@@ -91,6 +103,8 @@ async function replaceConfig(
   const patroni = view.members.filter(({ tenure }) => tenure === null).map(({ name }) => name);
   const faults = ours.length === 0 ? [] : tools.faults(before, after, patroni);
   if (faults.length > 0) throw new CtlError(faults.join('; '));
+  // Patroni knows keys that Tenure does not.
+  if (ours.length > 0 || patroni.length === 0) warn(await tools.warnings?.(before, after));
   if ((options.apply === '-' || options.replace === '-') && !options.force) {
     terminal.say('Use --force option to apply changes');
     return false;
@@ -125,7 +139,7 @@ async function changed(
     throw new CtlError(`${source} is empty: nothing is changed`);
   };
   const read = async (file: string): Promise<Fields> =>
-    parsed(file === '-' ? await terminal.input() : contents(file), file);
+    parsed(file === '-' ? await terminal.input() : await contents(file), file);
   const { apply, replace } = options;
   const pairs = [
     ...options.set,
@@ -137,15 +151,39 @@ async function changed(
       ? tools.parse(text, 'the edited text')
       : parsed(text, 'the edited text');
   }
-  let values = replace === undefined ? before : merge({}, await read(replace));
-  if (apply !== undefined) values = merge(values, await read(apply));
+  let values = replace === undefined ? before : replacement(await read(replace));
+  if (apply !== undefined) {
+    const patch = await read(apply);
+    for (const [key, name] of bareSlots(patch)) {
+      if (isMap(values[key]) && Object.hasOwn(values[key], name)) continue;
+      terminal.warn(
+        `Warning: ${key}.${name} has no value, which removes a key in --apply; to create the slot, write {type: physical}`,
+      );
+    }
+    values = merge(values, patch);
+  }
   for (const pair of pairs) values = withPair(values, pair, tools.parse);
   return values;
 }
 
-function contents(file: string): string {
+/** Permanent slots that are named without a value. */
+function bareSlots(values: Fields): readonly (readonly [key: string, name: string])[] {
+  return SLOT_KEYS.flatMap((key) =>
+    Object.entries(isMap(values[key]) ? values[key] : {})
+      .filter(([, value]) => value === null)
+      .map(([name]) => [key, name] as const),
+  );
+}
+
+/** Keys without a value are dropped, except among permanent slots, where they name physical slots. */
+function replacement(values: Fields): Fields {
+  const slots = SLOT_KEYS.filter((key) => isMap(values[key])).map((key) => [key, values[key]]);
+  return { ...merge({}, values), ...Object.fromEntries(slots) };
+}
+
+async function contents(file: string): Promise<string> {
   try {
-    return readFileSync(file, 'utf8');
+    return await limitedText(createReadStream(file), 'it');
   } catch (error) {
     throw new CtlError(`${file} cannot be read: ${(error as Error).message}`);
   }
@@ -156,8 +194,13 @@ function withPair(values: Fields, pair: string, parse: EditTools['parse']): Fiel
   const [, path = '', text = ''] = /^\s*([^=]*?)\s*=(.*)$/s.exec(pair) ?? [];
   if (path === '')
     throw new CtlError(`Invalid parameter setting ${pair}: allowed: KEY=VALUE, such as ttl=30`);
-  const { value } = parse(`value: ${text}`, pair);
-  return withValue(values, keysOf(path), value ?? null);
+  const keys = keysOf(path);
+  // The parser tells a secret by its key, and keeps it out of messages.
+  const key = keys.at(-1) ?? '';
+  const { [key]: value = null } = parse(`${JSON.stringify(key)}: ${text}`, path);
+  if (keys.length > MAX_DEPTH || isTooDeep(value, MAX_DEPTH - keys.length))
+    throw new CtlError(`${keys[0]} would be ${TOO_DEEP}`);
+  return withValue(values, keys, value);
 }
 
 /** Names of PostgreSQL's parameters may have dots. */

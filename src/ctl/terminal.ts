@@ -1,6 +1,8 @@
 /** Questions and answers on the process's own standard input and output. */
+
 import { createInterface, type Interface } from 'node:readline';
 import type { Readable, Writable } from 'node:stream';
+import { MAX_BYTES, TOO_LARGE } from '../core/input-limits.ts';
 import { CtlError, type Terminal } from './session.ts';
 
 const YES = ['y', 'yes'];
@@ -56,9 +58,7 @@ export class StreamTerminal implements Terminal {
   }
 
   async input(): Promise<string> {
-    const parts: Buffer[] = [];
-    for await (const part of this.#streams.input) parts.push(Buffer.from(part as Buffer));
-    return Buffer.concat(parts).toString('utf8');
+    return await limitedText(this.#streams.input, 'standard input');
   }
 
   clear(): void {
@@ -95,4 +95,17 @@ export class StreamTerminal implements Terminal {
     this.say('');
     throw new CtlError('Aborted: nobody answers (--force, where a command has it, asks nothing)');
   }
+}
+
+/** @throws CtlError the stream is larger than the limit; the rest of it is not read */
+export async function limitedText(stream: Readable, name: string): Promise<string> {
+  const parts: Buffer[] = [];
+  let bytes = 0;
+  for await (const chunk of stream) {
+    const part = Buffer.from(chunk as Buffer);
+    bytes += part.length;
+    if (bytes > MAX_BYTES) throw new CtlError(`${name} is ${TOO_LARGE}`);
+    parts.push(part);
+  }
+  return Buffer.concat(parts).toString('utf8');
 }

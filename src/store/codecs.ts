@@ -2,7 +2,9 @@
  * Values of the keys that Patroni knows, except members (contract 2.3). Readers tolerate what
  * Patroni tolerates; writers write its very bytes. No decoder throws.
  */
+
 import type { HistoryEntry } from '../core/history.ts';
+import { MAX_DEPTH } from '../core/input-limits.ts';
 import type {
   ClusterView,
   FailoverRequest,
@@ -43,7 +45,9 @@ export function decodeInitialize(
 
 export function decodeConfig(kv: KeyValue | undefined, report: Report): ClusterView['config'] {
   if (!kv) return { kind: 'absent' };
-  const values = parseJson(kv.value);
+  const values = parseJson(kv.value, () =>
+    report('deeper nesting', `at most ${MAX_DEPTH} levels; the rest is ignored`),
+  );
   if (isObject(values)) return { kind: 'valid', values, modRevision: kv.modRevision };
   report(kv.value, 'a JSON object');
   return { kind: 'garbage', text: kv.value, modRevision: kv.modRevision };

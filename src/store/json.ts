@@ -1,6 +1,7 @@
 /**
  * JSON as it stands in the store: written like Patroni does (compact, ASCII), read with suspicion.
  */
+import { cutToDepth } from '../core/input-limits.ts';
 
 /** Compact; everything outside printable ASCII as \uXXXX, as Python writes it. */
 export function compactJson(value: unknown): string {
@@ -10,10 +11,13 @@ export function compactJson(value: unknown): string {
   );
 }
 
-/** `undefined` when the text is not JSON. Never throws. */
-export function parseJson(text: string): unknown {
+/** `undefined` when the text is not JSON. What is nested too deeply is cut off, and `onCut` is told. Never throws. */
+export function parseJson(text: string, onCut?: () => void): unknown {
   try {
-    return JSON.parse(text);
+    const parsed: unknown = JSON.parse(text);
+    const value = cutToDepth(parsed);
+    if (value !== parsed) onCut?.();
+    return value;
   } catch {
     return undefined;
   }

@@ -56,7 +56,7 @@ const KINDS: readonly Kind[] = [
   {
     says: /^a list of IP addresses/,
     good: ['10.0.0.0/8'],
-    bad: ['10.0.0.1', 3, ['somewhere.example'], ['10.0.0.0/99']],
+    bad: ['10.0.0.1', 3, ['some where'], ['10.0.0.0/99']],
   },
   { says: /^on, off, true/, good: true, bad: ['maybe', 2, -1, '', ...LISTS] },
   { says: /^seconds/, good: 90, bad: ['soon', -5, '5 weeks', '', true, ...LISTS] },

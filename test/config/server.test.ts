@@ -171,8 +171,9 @@ describe('permanent slots', () => {
   });
 
   it('have names that PostgreSQL takes', () => {
-    expect(faults('bootstrap: {dcs: {slots: {My-Slot: 1}}}\n')).toEqual([
-      'bootstrap.dcs.slots.My-Slot: found 1, allowed: a map from slot name ([a-z0-9_], at most 63) to {type: physical}',
+    const path = file(`${MINIMAL}bootstrap: {dcs: {slots: {My-Slot: 1}}}\n`);
+    expect(loadConfig(path, {}).warnings).toEqual([
+      'bootstrap.dcs.slots.My-Slot: found 1, allowed: a map from slot name ([a-z0-9_], at most 63) to {type: physical}: it is left out',
     ]);
   });
 });

@@ -15,12 +15,25 @@ function merged(base: unknown, over: unknown): unknown {
   return all;
 }
 
+/** Where a wrong value costs a warning; everywhere else it is an error. */
+const TOLERATED =
+  /^(bootstrap\.dcs\.|log\.(?!level|dir)|watchdog\.mode|tags\.\w+_priority|restapi\.(server_tokens|https?_extra)|postgresql\.(parameters\w*\.|recovery_conf\.|basebackup|rewind|pg_ctl_timeout))/;
+
+/** Outside the schema, but read as Patroni reads it. */
+function hasMeaning(path: string, value: unknown): boolean {
+  if (path === 'log.level' || path === 'log.file_size')
+    return typeof value === 'number' || value === '';
+  if (path.endsWith('create_replica_methods')) return JSON.stringify(value) === '[]';
+  return value === '' && path !== 'name';
+}
+
 /** What is said about the least configuration with this over it. */
 function linesFor(over: Record<string, unknown>): readonly string[] {
   const path = file(stringify(merged(minimal, over), { version: '1.1' }));
   try {
-    loadConfig(path, {});
-    return [];
+    return loadConfig(path, {}).warnings.filter(
+      (line) => TOLERATED.test(line) && line.includes(': found '),
+    );
   } catch (error) {
     if (error instanceof ConfigError) return error.lines;
     throw error;
@@ -51,7 +64,7 @@ describe('every key', () => {
   it.each(keys.filter(({ node }) => node.allowed).map((key) => [key.path, key] as const))(
     '%s: wrong values are named, with what is allowed',
     (path, key) => {
-      for (const value of badValues(key)) {
+      for (const value of badValues(key).filter((bad) => !hasMeaning(path, bad))) {
         const lines = linesFor(treeOf([...companions(key), [path, value]]));
         const about = lines.filter((line) => line.startsWith(path));
         expect(about, `${JSON.stringify(value)} for ${path}: ${lines.join(' | ')}`).not.toEqual([]);
@@ -75,7 +88,10 @@ describe('every key', () => {
 
   it('that is wrong is listed beside all others that are', () => {
     const all = keys.filter((key) => key.node.allowed && badValues(key).length > 0);
-    const wrong = all.map((key): [string, unknown] => [key.path, badValues(key)[0]]);
+    const wrong = all.map((key): [string, unknown] => [
+      key.path,
+      badValues(key).find((bad) => bad !== ''),
+    ]);
     const lines = linesFor(treeOf(wrong));
     const silent = all.filter(({ path }) => !lines.some((line) => line.startsWith(path)));
     expect(silent.map(({ path }) => path)).toEqual([]);
