@@ -1,6 +1,7 @@
 /** Whom a standby streams from: the leader, or the member that its tags name (contract 5.10.3). */
 import { answeredFor } from './leader-answers.ts';
 import type { ClusterView, Known, Member, Observation, Upstream } from './model.ts';
+import { syncNameProblem } from './names.ts';
 import { memberNamed, type Situation, upstreamOf } from './rules.ts';
 import { isTakenTwice } from './timeline-owner.ts';
 import { isSynchronous } from './vouching.ts';
@@ -46,6 +47,7 @@ export function staysToConfirm({ seen, cluster }: Situation, name: string): bool
   );
   const relieves = ({ name: other, replicationState, tags }: Member): boolean =>
     other !== leader &&
+    syncNameProblem(other) === null &&
     replicationState === 'streaming' &&
     [null, leader].includes(tags.replicatefrom);
   return willing.some((member) => member.name === name) && !willing.some(relieves);

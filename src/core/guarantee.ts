@@ -10,7 +10,7 @@
  * application name, which is the same one here (names.ts).
  */
 
-import { applicationName, nameKey } from './names.ts';
+import { applicationName, nameKey, PLACEHOLDER, syncNameProblem } from './names.ts';
 
 /** The promise, as `/sync` has it beside the leader's name. */
 export interface Promised {
@@ -27,8 +27,8 @@ export interface Requirement {
 export const NO_PROMISE: Promised = { voters: [], quorum: 0 };
 export const NO_REQUIREMENT: Requirement = { count: 0, names: [] };
 
-/** A name that no member can have (contract 6.2): nobody can acknowledge. Patroni's own word since 4.2. */
-export const PLACEHOLDER = '__patroni_strict_sync_replica_placeholder__';
+export { PLACEHOLDER };
+/** Nobody can acknowledge (contract 6.2). */
 export const NOBODY: Requirement = { count: 1, names: [PLACEHOLDER] };
 
 export function includesName(names: Iterable<string>, name: string): boolean {
@@ -193,5 +193,7 @@ export function inherited(
   const { leader, voters, quorum } = promised;
   if (leader !== null && nameKey(leader) === nameKey(name)) return { voters, quorum };
   if (leader === null || !includesName(voters, name)) return NO_PROMISE;
+  // What is promised of a set holds for each part of it, so the former leader may be left out.
+  if (syncNameProblem(leader) !== null) return { voters: without(voters, [name]), quorum };
   return { voters: union(without(voters, [name]), [leader]), quorum };
 }

@@ -26,8 +26,16 @@ import {
   union,
   without,
 } from './guarantee.ts';
-import type { Decision, Member, SqlFacts, Step, WalSenderFacts } from './model.ts';
-import { nameKey, slotName } from './names.ts';
+import type {
+  ClusterView,
+  Decision,
+  Member,
+  Observation,
+  SqlFacts,
+  Step,
+  WalSenderFacts,
+} from './model.ts';
+import { applicationName, nameKey, slotName, syncNameProblem } from './names.ts';
 import { decision, type Rule, runsAsPrimary, type Situation } from './rules.ts';
 import { commitsComeFirst, isStalled, lookedAt } from './streaming.ts';
 import { confirmedLsn } from './unconfirmed.ts';
@@ -59,6 +67,7 @@ interface Next {
   readonly step: Step | null;
   /** Safe as soon as `step` is done; then commits need not wait for another look. */
   readonly following?: Step;
+  readonly level?: 'warning';
 }
 
 function decided(s: Situation, kind: Step['do']): Decision | null {
@@ -71,7 +80,8 @@ function decided(s: Situation, kind: Step['do']): Decision | null {
   // Clients of a new primary wait. Later, a step that fails again and again must not keep the rest from being done.
   const first = commitsComeFirst(memory.streaming, settings.synchronousMode, now);
   const all = first ? [...steps, ...rest] : [...rest, ...steps];
-  return decision(s.seen, rule, next.why, all, SOON_MS);
+  const { why, level } = next;
+  return { ...decision(s.seen, rule, why, all, SOON_MS), ...(level && { level }) };
 }
 
 /** It runs, and serves nobody yet (field D39). Nothing else waits for that. */
@@ -110,7 +120,10 @@ function synchronize(s: Situation, sql: SqlFacts): Next | null {
   const promised = { voters: sync.standbys, quorum: sync.quorum };
   const required = parseRequirement(sql.synchronousStandbyNames);
   if (seen.postgres.doorShut !== true && !isKept(required, promised))
-    return write(s, { leader: seen.name, standbys: [], quorum: 0 }, notKept(sql));
+    return {
+      ...write(s, { leader: seen.name, standbys: [], quorum: 0 }, notKept(sql)),
+      level: 'warning',
+    };
   const { inForce } = seen.memory.streaming;
   const state = { promised, required, inForce: inForce !== null, holders: holders(s, sql) };
   const first = nextStep(state, wanted);
@@ -213,11 +226,31 @@ function sendersOf(sql: SqlFacts, name: string): readonly WalSenderFacts[] {
   );
 }
 
-/** As far as its tags and its lease go. */
+/** As far as its name, its tags and its lease go. */
 export function mayConfirm(s: Situation, member: Member): boolean {
   const { tags, name, leaseId } = member;
   if (name === s.seen.name || leaseId === null || tags.nostream) return false;
+  if (nameProblem(member, s.cluster) !== null) return false;
   return !tags.nosync && tags.syncPriority > 0;
+}
+
+function nameProblem({ name, tenure }: Member, { members }: ClusterView): string | null {
+  // Tenure connects under a shortened name; Patroni does not.
+  if (tenure === null && applicationName(name) !== name)
+    return 'PostgreSQL keeps only 63 ASCII characters of an application_name';
+  const key = nameKey(name);
+  const twin = members.find((other) => other.name !== name && nameKey(other.name) === key);
+  return twin ? `PostgreSQL cannot tell it from "${twin.name}"` : syncNameProblem(name);
+}
+
+/** For the leader's log. */
+export function syncNameWarnings(seen: Observation, cluster: ClusterView): readonly string[] {
+  if (seen.settings.synchronousMode === 'off' || cluster.leader?.name !== seen.name) return [];
+  return cluster.members.flatMap((member) => {
+    const problem = nameProblem(member, cluster);
+    if (problem === null) return [];
+    return `member "${member.name}" is never chosen as a synchronous standby: ${problem}; rename it`;
+  });
 }
 
 /** Standbys that can confirm now, best first (contract 5.15). */
