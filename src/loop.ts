@@ -6,15 +6,17 @@ import { type Act, StepRefused } from './act.ts';
 import type { Clock } from './clock.ts';
 import { decide } from './core/decide.ts';
 import { wonByTenure } from './core/leading.ts';
+import { levelOf } from './core/log-level.ts';
 import type { Decision, JobKind, Memory, Observation, Step } from './core/model.ts';
 import { mayStillPromote, promotionPending } from './core/promoting.ts';
-import { levelOf, sameReason } from './core/rules.ts';
+import { sameReason } from './core/rules.ts';
 import type { Settings } from './core/settings.ts';
 import type { NamesInForce } from './core/streaming.ts';
 import { leaseDeadline } from './core/timing.ts';
 import type { Failsafe } from './failsafe/failsafe.ts';
 import type { Fence } from './fence/fence.ts';
 import { FirstCheckpoint } from './first-checkpoint.ts';
+import { Incidents } from './incidents.ts';
 import { isHurried, type Jobs } from './jobs.ts';
 import type { LeaseKeeper } from './lease.ts';
 import type { Measures } from './measures.ts';
@@ -73,6 +75,7 @@ export class Loop {
   #failures: readonly string[] = [];
   #refused = '';
   readonly #checkpoint: FirstCheckpoint;
+  readonly #incidents: Incidents;
   #lastTick: number;
   /** The foreign lease that a primary was given time by. */
   #inherited: string | null = null;
@@ -80,6 +83,7 @@ export class Loop {
   constructor(options: LoopOptions) {
     this.#options = options;
     this.#memory = options.memory;
+    this.#incidents = new Incidents(options.log);
     this.#lastTick = options.clock.now();
     this.#checkpoint = new FirstCheckpoint(options, () =>
       this.hint('the checkpoint after the promotion is done'),
@@ -89,6 +93,7 @@ export class Loop {
   /** Cuts the wait in progress short, or skips the next one. */
   hint(why: string): void {
     this.#options.log('debug', `looking again: ${why}`);
+    this.#incidents.hinted(why);
     // Without a reason an error is made for it, with its stack, at every hint.
     if (!this.#hurried()) this.#wake.abort(why);
   }
@@ -228,6 +233,7 @@ export class Loop {
     this.#memory = rememberAnswer(this.#memory, observation);
     const decision = this.#decide(observation);
     this.#withdraw(decision);
+    this.#incidents.observed(observation, decision);
     this.#tell(decision, observation);
     status.decided(decision, sources.clock.now() + decision.wakeInMs);
     const done = await this.#act(decision, observation);
@@ -318,8 +324,9 @@ export class Loop {
   #tell(decision: Decision, observation: Observation): void {
     const last = this.#told;
     this.#told = decision;
-    if (last !== null && sameReason(last, decision)) return;
-    this.#options.log(levelOf(decision), `${decision.why} [${decision.rule}]`);
+    const level = levelOf(decision);
+    if (last !== null && sameReason(last, decision) && levelOf(last) === level) return;
+    this.#options.log(level, `${decision.why} [${decision.rule}]`);
     this.#options.journal.tell({
       at: this.#options.clock.wall().toISOString(),
       decision,
@@ -333,6 +340,7 @@ export class Loop {
     for (const step of decision.steps) {
       try {
         await this.#options.act.carryOut(step, observation);
+        this.#incidents.carriedOut(step, observation);
       } catch (error) {
         const text = `${step.do}: ${error instanceof Error ? error.message : String(error)}`;
         if (!this.#failures.includes(text))

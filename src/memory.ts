@@ -3,8 +3,10 @@
  * observation is complete and any decision replays as a test.
  */
 
+import { rememberSenders } from './core/abandoned-senders.ts';
 import { rememberSuccessor, successorOf } from './core/belonging.ts';
 import { rememberParted } from './core/comparing.ts';
+import { childCrashed } from './core/crashes.ts';
 import { rememberEarlyEnds } from './core/early-ends.ts';
 import { NO_MEMBERS, rememberMembers } from './core/former-members.ts';
 import { rememberLeader } from './core/last-leader.ts';
@@ -20,10 +22,12 @@ import type {
   PostgresFacts,
   SqlFacts,
 } from './core/model.ts';
+import type { UnplannedStop } from './core/remembered.ts';
 import { hasMoreToReplay, type Replay, rememberReplay } from './core/replay.ts';
 import { memberNamed } from './core/rules.ts';
 import { DISK_HEARD, HEARD, rememberDisk, rememberSilence } from './core/silence.ts';
 import { rememberSlots } from './core/slots.ts';
+import { rememberStreamAttempts } from './core/standing.ts';
 import { FIRST_STORE, rememberBackup, rememberStore } from './core/store-memory.ts';
 import { isRewound } from './core/stray.ts';
 import { NO_STREAMING, rememberStreaming } from './core/streaming.ts';
@@ -45,6 +49,8 @@ const COUNTED: readonly string[] = [
 ];
 /** Work that ends PostgreSQL on purpose. */
 const STOPPING: readonly string[] = ['stop', 'handover', 'restart', 'reinitialize'];
+/** Work after whose success PostgreSQL runs. */
+const LEAVE_RUNNING: readonly string[] = ['bootstrap', 'start', 'restart', 'promote'];
 /** After the last of several promotions that failed it is tried again, ms. */
 const PROMOTION_FORGOTTEN_MS = 30_000;
 /** Unplanned ends kept: more than make a loop. */
@@ -145,7 +151,6 @@ export function remember(before: Memory, look: Look): Memory {
   // What pg_rewind found at one leader says nothing about the next.
   const moved = lastLeader?.name !== before.lastLeader?.name;
   const known = moved ? { ...before, failures: underNextLeader(before.failures) } : before;
-  const { postmaster, crashes, earlyEnds } = ends(before, look);
   const own = look.cluster.known ? memberNamed(look.cluster.value, look.name) : null;
   const members = rememberMembers(before.members, look.cluster, now, look.ttlMs ?? 30_000);
   return {
@@ -182,9 +187,9 @@ export function remember(before: Memory, look: Look): Memory {
     receiving: receiving(before, now, sql),
     replay,
     stranded: stranded(before, look, replay),
-    postmaster,
-    crashes,
-    earlyEnds,
+    ...serverFailures(before, look),
+    streamAttempts: before.streamAttempts ?? null,
+    senders: rememberSenders(before.senders, look.since ?? now, postgres),
     stopRefusedSince: stopRefusedSince(before, look),
     failedHandover: failedHandover(before, look),
     promotionRefused: promotionRefused(before, look),
@@ -226,7 +231,8 @@ export function rememberAnswer(earlier: Memory, observation: Observation): Memor
   const told = rememberTold(earlier.told, observation);
   const name = upstream.known && !upstream.value.inRecovery ? upstream.value.name : null;
   const leaderAnswers = rememberLeaderAnswers(earlier.leaderAnswers, name, now);
-  return { ...earlier, parted, told, leaderAnswers };
+  const streamAttempts = rememberStreamAttempts(observation);
+  return { ...earlier, parted, told, leaderAnswers, streamAttempts };
 }
 
 /**
@@ -248,14 +254,23 @@ function stranded(
   return before.stranded?.lsn === lsn ? before.stranded : { lsn, since: now };
 }
 
+function serverFailures(
+  before: Memory,
+  look: Look,
+): Pick<Memory, 'postmaster' | 'crashes' | 'earlyEnds' | 'checkpointer' | 'unplannedStop'> {
+  const exits = ends(before, look);
+  const { crashed, checkpointer } = children(before, look);
+  if (!crashed) return { ...exits, checkpointer, unplannedStop: unplannedStop(before, look) };
+  const crashes = ledAsPrimary(before, look) ? withCrash(exits.crashes, look.now) : exits.crashes;
+  return { ...exits, crashes, checkpointer, unplannedStop: { at: look.now, kind: 'child' } };
+}
+
 /**
  * An end of a primary that nothing of ours had begun, while the lease was good: then the fence was
  * not it either (field D69).
  */
-function ends(
-  before: Memory,
-  { now, postgres, lease, job, ended }: Look,
-): Pick<Memory, 'postmaster' | 'crashes' | 'earlyEnds'> {
+function ends(before: Memory, look: Look): Pick<Memory, 'postmaster' | 'crashes' | 'earlyEnds'> {
+  const { now, postgres, job, ended } = look;
   const { postmaster, control } = postgres;
   const early = (unasked: boolean): Memory['earlyEnds'] =>
     rememberEarlyEnds(before.earlyEnds, now, ended ?? job, postmaster, unasked);
@@ -274,12 +289,47 @@ function ends(
   const meant =
     (job !== null && job.outcome === null) || (ended !== null && STOPPING.includes(ended.kind));
   const earlyEnds = early(!meant);
-  const proven = lease.holdsLeaderKey && lease.deadline !== null && now < lease.deadline;
   // Somebody has stopped it: who tries out settings does so again and again.
   const clean = control.known && control.value.state === 'shut down';
-  if (meant || clean || !proven || before.lastRole !== 'primary')
+  if (meant || clean || !ledAsPrimary(before, look))
     return { postmaster: null, crashes: before.crashes, earlyEnds };
-  return { postmaster: null, crashes: [...before.crashes, now].slice(-CRASHES_KEPT), earlyEnds };
+  return { postmaster: null, crashes: withCrash(before.crashes, now), earlyEnds };
+}
+
+function ledAsPrimary({ lastRole }: Memory, { now, lease }: Look): boolean {
+  const proven = lease.holdsLeaderKey && lease.deadline !== null && now < lease.deadline;
+  return proven && lastRole === 'primary';
+}
+
+function withCrash(crashes: Memory['crashes'], now: number): Memory['crashes'] {
+  return [...crashes, now].slice(-CRASHES_KEPT);
+}
+
+function children(
+  before: Memory,
+  { postgres, job }: Look,
+): { readonly crashed: boolean; readonly checkpointer: number | null } {
+  const { postmaster, sql } = postgres;
+  // While a job replaces the server, the process and the answer may be those of different servers.
+  if (postmaster.kind !== 'alive' || (job?.outcome === null && job.kind !== 'promote'))
+    return { crashed: false, checkpointer: null };
+  const { pid, startTicks } = before.postmaster ?? {};
+  const same = postmaster.pid === pid && postmaster.startTicks === startTicks;
+  const last = same ? (before.checkpointer ?? null) : null;
+  const crashed = last !== null && childCrashed(last, postgres);
+  const present = sql.known ? sql.value.checkpointerPid : undefined;
+  return { crashed, checkpointer: present ?? (crashed ? null : last) };
+}
+
+/** In any role. A job that loses its server reports that itself. */
+function unplannedStop(before: Memory, { now, postgres, job, ended }: Look): UnplannedStop | null {
+  const { postmaster, control } = postgres;
+  const leftRunning = job?.outcome?.ok === true && LEAVE_RUNNING.includes(job.kind);
+  const idle = job === null || (job.outcome !== null && before.answeredSince);
+  const ran = ended === null ? before.postmaster !== null && (idle || leftRunning) : leftRunning;
+  if (postmaster.kind !== 'none' || !ran) return before.unplannedStop ?? null;
+  const clean = control.known && control.value.state.startsWith('shut down');
+  return { at: now, kind: clean ? 'shutdown' : 'postmaster' };
 }
 
 function stopRefusedSince(before: Memory, { ended }: Look): number | null {

@@ -3,6 +3,7 @@
  * is a view of it; nothing here asks anybody anything (rule F6).
  */
 import type { Clock } from './clock.ts';
+import { hadCrashLoop } from './core/crashes.ts';
 import { type LastHeard, lateAnswer, rememberHeard } from './core/last-heard.ts';
 import { isEnding, type MemberFacts, memberRole, memberState } from './core/member-state.ts';
 import type {
@@ -325,7 +326,11 @@ export class Status implements StatusSource {
         sql?.inRecovery === true && sql.walReceiver?.status === 'streaming' ? 'streaming' : null,
       timeline: sql?.timeline ?? null,
       pause: now.paused || this.writesUnbounded(),
-      tenure: { version: TENURE_VERSION, incarnation: now.postgres?.incarnation ?? null },
+      tenure: {
+        version: TENURE_VERSION,
+        incarnation: now.postgres?.incarnation ?? null,
+        ...(this.#memory !== null && hadCrashLoop(this.#memory, now.now) && { crashLoop: true }),
+      },
       ...(this.#identity.proxyUrl && { extra: { proxy_url: this.#identity.proxyUrl } }),
     };
   }

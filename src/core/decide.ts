@@ -4,8 +4,10 @@
  *
  * Read it as a table of contents: what applies first, wins.
  */
+import { withAbandonedSenders } from './abandoned-senders.ts';
 import { busy } from './busy.ts';
 import { campaigning } from './campaigning.ts';
+import { crashing, leavesAfterCrashes } from './crashes.ts';
 import { opening } from './door.ts';
 import { following } from './following.ts';
 import { handing } from './handing.ts';
@@ -41,6 +43,7 @@ export const rules: readonly Rule[] = [
   ...handing,
   ...synchronizing,
   ...paused,
+  ...crashing,
   ...leading,
   ...raising,
   ...only(({ otherLeader }) => otherLeader !== null, following),
@@ -53,23 +56,24 @@ export function decide(seen: Observation): Decision {
   const view = situation(seen, seen.cluster.value);
   for (const rule of rules) {
     const decided = rule.when(view);
-    if (decided !== null) return inTime(decided, view);
+    if (decided !== null) return inTime(withAbandonedSenders(decided, view), view);
   }
   return decision(seen, 'none', 'no rule applies to this situation; nothing is changed', [], 1000);
 }
 
 /**
  * The next look is not after the time that somebody scheduled something for (contract 5.11), and
- * soon while PostgreSQL says nothing.
+ * soon while PostgreSQL says nothing, or a primary that keeps crashing waits for a standby to reconnect.
  */
-function inTime(decided: Decision, { seen, cluster }: Situation): Decision {
+function inTime(decided: Decision, s: Situation): Decision {
+  const { seen, cluster } = s;
   const times = [cluster.failover?.scheduledAt, seen.scheduledRestart?.at].map((at) => {
     const state = at ? due(at, seen) : null;
     return state?.when === 'later' ? state.inMs : decided.wakeInMs;
   });
   const { silence, diskSilence } = seen.memory;
   const heard = silence.since === null && diskSilence.since === null;
-  const heardMs = heard ? decided.wakeInMs : SILENT_LOOK_MS;
+  const heardMs = heard && !leavesAfterCrashes(s) ? decided.wakeInMs : SILENT_LOOK_MS;
   return { ...decided, wakeInMs: Math.min(decided.wakeInMs, heardMs, ...times) };
 }
 

@@ -22,7 +22,7 @@ import {
   upstreamOf,
 } from './rules.ts';
 import { wantedSlots } from './slots.ts';
-import { standing } from './standing.ts';
+import { standing, whyNotStreaming } from './standing.ts';
 import { withdraw } from './withdrawing.ts';
 
 const SOON_MS = 250;
@@ -41,6 +41,7 @@ export const following: readonly Rule[] = [
   { id: 'follow.diverged', when: divergedWhileRunning },
   { id: 'follow.lost-way', when: lostWay },
   { id: 'follow.wal-gone', when: walGone },
+  { id: 'follow.not-streaming', when: cannotStream },
   { id: 'follow.steady', when: steady },
   { id: 'follow.wait-for-server', when: waitForServer },
 ];
@@ -91,7 +92,7 @@ function restartStandby(s: Situation): Decision | null {
   const { control, interrupted, standbySignal, postmaster } = seen.postgres;
   const idle = otherLeader && idleRewind(seen, otherLeader);
   if (idle !== null)
-    return decision(seen, 'follow.restart-standby', `not starting PostgreSQL: ${idle}`, [], 1000);
+    return refusal(seen, 'follow.restart-standby', `not starting PostgreSQL: ${idle}`);
   if (otherLeader === null || postmaster.kind !== 'none' || interrupted !== null) return null;
   if (!control.known || !standbySignal || seen.memory.failures.length > 0) return null;
   // Stopped on purpose to be rewound, cloned or compared (simulator, u-1-622): starting it again would go in circles.
@@ -156,6 +157,10 @@ function rejoinStopped(s: Situation): Decision | null {
   const from = upstreamOf(otherLeader);
   const say = (why: string, steps: readonly Step[]): Decision =>
     decision(seen, 'follow.rejoin', why, steps, SOON_MS);
+  const discard = (why: string, steps: readonly Step[]): Decision => ({
+    ...say(`${why}; any writes that only this member holds are discarded`, steps),
+    level: 'warning',
+  });
   switch (verdict.how) {
     case 'follow':
       if (!target.known) return say(target.why, []);
@@ -164,7 +169,7 @@ function rejoinStopped(s: Situation): Decision | null {
       if (from === null) return say(`${otherLeader.name} has not published how to reach it`, []);
       return (
         withdraw(s, 'follow.rejoin', 'rewinding') ??
-        say(`rewinding to ${from.name}: ${verdict.why}`, [
+        discard(`rewinding to ${from.name}: ${verdict.why}`, [
           { do: 'startJob', job: { kind: 'rewind', from, why: verdict.why } },
         ])
       );
@@ -173,7 +178,7 @@ function rejoinStopped(s: Situation): Decision | null {
       if (source === null) return say(`${otherLeader.name} has not published how to reach it`, []);
       return (
         withdraw(s, 'follow.rejoin', 'cloning') ??
-        say(`cloning from ${source.name}: ${verdict.why}`, [
+        discard(`cloning from ${source.name}: ${verdict.why}`, [
           { do: 'startJob', job: cloneJob(s, source, verdict.why) },
         ])
       );
@@ -181,7 +186,7 @@ function rejoinStopped(s: Situation): Decision | null {
     case 'wait':
       return say(verdict.why, []);
     case 'refuse':
-      return decision(seen, 'follow.rejoin', `not starting PostgreSQL: ${verdict.why}`, [], 1000);
+      return refusal(seen, 'follow.rejoin', `not starting PostgreSQL: ${verdict.why}`);
   }
 }
 
@@ -193,13 +198,15 @@ function partedWhileRunning(s: Situation): Decision | null {
   const known = [null, parted?.timeline].includes(sql?.timeline ?? null) ? parted : null;
   const why = known?.why ?? mayPart(s, otherLeader);
   if (why === null) return null;
-  return decision(
+  const stop = decision(
     seen,
     'follow.parted',
     `stopping the standby: ${why}`,
     [{ do: 'startJob', job: { kind: 'stop', mode: 'fast', becomeStandby: true, why: 'diverged' } }],
     SOON_MS,
   );
+  // A mere comparison is part of every switchover to Patroni.
+  return known === null ? { ...stop, level: 'info' } : stop;
 }
 
 /**
@@ -235,12 +242,10 @@ function divergedWhileRunning(s: Situation): Decision | null {
   const verdict = compare(s, otherLeader, position);
   if (verdict.how === 'follow' || verdict.how === 'wait') return null;
   if (verdict.how === 'refuse') {
-    return decision(
+    return refusal(
       seen,
       'follow.diverged',
       `standby at ${formatLsn(lsn)} cannot follow ${otherLeader.name}: ${verdict.why}`,
-      [],
-      1000,
     );
   }
   return decision(
@@ -319,6 +324,16 @@ function walGone(s: Situation): Decision | null {
     rule: 'follow.wal-gone',
     why: `this standby is stuck at ${formatLsn(stranded.lsn)}: the WAL after it is gone at ${otherLeader?.name}; reinitialize it, or allow remove_data_directory_on_diverged_timelines`,
   };
+}
+
+function cannotStream(s: Situation): Decision | null {
+  const decided = whyNotStreaming(s.seen) === null ? null : steady(s);
+  return decided && { ...decided, rule: 'follow.not-streaming' };
+}
+
+/** This member stays out of the cluster until an operator acts. */
+function refusal(seen: Observation, rule: string, why: string): Decision {
+  return { ...decision(seen, rule, why, [], 1000), level: 'error' };
 }
 
 function notStreaming(seen: Observation): boolean {

@@ -18,6 +18,7 @@ import {
   upstreamOf,
 } from './rules.ts';
 import { wantedSlots } from './slots.ts';
+import { whyNotStreaming } from './standing.ts';
 import { watchMs } from './synchronous.ts';
 import { upkeep } from './upkeep.ts';
 
@@ -113,11 +114,11 @@ function keep(s: Situation): Decision | null {
   if (cluster.leader !== null)
     return (
       takeOver(s) ??
-      decision(seen, 'paused.keep', 'paused: continue to run as primary without the lease')
+      warning(decision(seen, 'paused.keep', 'paused: continue to run as primary without the lease'))
     );
   const behind = leftBehind(s);
   if (behind !== null)
-    return decision(seen, 'paused.keep', `paused: not taking the leader key: ${behind}`);
+    return warning(decision(seen, 'paused.keep', `paused: not taking the leader key: ${behind}`));
   const waits = awaitMembers(s);
   if (waits !== null) return { ...waits, rule: 'paused.keep' };
   return decision(
@@ -160,5 +161,12 @@ function follow(s: Situation): Decision | null {
   const slots = wantedSlots(s);
   if (slots !== null) steps.push(slots);
   if (!connected && upstream !== null) steps.push({ do: 'follow', upstream });
-  return decision(seen, 'paused.follow', `paused: following ${target?.name ?? 'nobody'}`, steps);
+  const why = `paused: following ${target?.name ?? 'nobody'}`;
+  const problem = whyNotStreaming(seen);
+  if (problem === null) return decision(seen, 'paused.follow', why, steps);
+  return warning(decision(seen, 'paused.follow', `${why}, but not streaming: ${problem}`, steps));
+}
+
+function warning(decided: Decision): Decision {
+  return { ...decided, level: 'warning' };
 }

@@ -176,24 +176,22 @@ export function jobName({ kind, detail }: Pick<JobState, 'kind' | 'detail'>): st
   return detail === '' ? kind : `${kind} ${detail}`;
 }
 
-/** Numbers in a reason change at every look; the reason does not. */
+/** LSNs and measurements change in every cycle. Digits in names, addresses and timelines are news. */
 export function sameReason(one: Decision, other: Decision): boolean {
   if (one.rule !== other.rule) return false;
-  return one.why === other.why || withoutNumbers(one.why) === withoutNumbers(other.why);
+  return one.why === other.why || withoutMeasurements(one.why) === withoutMeasurements(other.why);
 }
 
-function withoutNumbers(text: string): string {
-  return text.replace(/\d+/g, '#');
-}
+const LSN = /(?<![\w./-])[0-9A-F]{1,8}\/[0-9A-F]{1,8}(?![\w/])/g;
+const QUANTITY = /(?<![\w.-])-?\d+(?:\.\d+)?(?= ?%| (?:ms|s|seconds|minutes|bytes|[kMGT]B)\b)/g;
+/** The phase of a job may be any output of a tool, with its counters, times and file names. */
+const PHASE = /(?<= in progress: ).*/s;
 
-/**
- * What a person has asked for and does not get is a warning: a switchover or restart that was scheduled for the
- * night has nobody else to tell.
- */
-export function levelOf({ rule, steps }: Decision): 'info' | 'warning' {
-  const has = (what: Step['do']): boolean => steps.some((step) => step.do === what);
-  const dropped = has('dropSchedule') && !has('startJob');
-  return dropped || ['hand-over.refused', 'hand-over.void'].includes(rule) ? 'warning' : 'info';
+function withoutMeasurements(text: string): string {
+  return text
+    .replace(LSN, '#')
+    .replace(QUANTITY, '#')
+    .replace(PHASE, (phase) => phase.replace(/\d[\dA-F]*/g, '#'));
 }
 
 /** How long the leader key has been free for this member, ms. */

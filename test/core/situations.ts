@@ -3,6 +3,7 @@ import type { ClusterView, Known, LeaseFacts, Memory, Observation } from '../../
 import { FIRST_STORE } from '../../src/core/store-memory.ts';
 import * as given from './observations.ts';
 import { servers } from './servers.ts';
+import { sender as walSender } from './synchronous-scenes.ts';
 
 const claims = (timelines: ClusterView['timelines']): Partial<ClusterView> => ({ timelines });
 const clusters: readonly Known<ClusterView>[] = [
@@ -313,5 +314,13 @@ export function* all(): Generator<Observation> {
   const lease = given.ownLease('n1', { deadline: given.NOW + 10_000 });
   for (const postgres of servers)
     yield given.leader({ postgres, cluster: emptied, lease, memory: begun });
+  yield given.replica({
+    memory: given.memory({ notStreamingSince: 1 }),
+    upstream: given.unknown('password authentication failed'),
+  });
+  yield given.leader({
+    postgres: given.running(given.primarySql({ walSenders: [walSender('n2')] })),
+    memory: given.memory({ crashes: [3, 2, 1].map((ago) => given.NOW - ago) }),
+  });
   yield* synchronousSituations();
 }
