@@ -373,7 +373,8 @@ function memberSince(before: Memory, now: number, own: Member | null): number | 
   return own.leaseId === before.memberLeaseId ? (before.memberSince ?? now) : now;
 }
 
-function primaryDownSince(before: Memory, { now, postgres, lease, ended }: Look): number | null {
+function primaryDownSince(before: Memory, look: Look): number | null {
+  const { now, postgres, lease, job, ended } = look;
   if (!lease.holdsLeaderKey) return null;
   const { sql, ready, dataDirectory, control } = postgres;
   if (sql.known && !sql.value.inRecovery) return null;
@@ -383,7 +384,9 @@ function primaryDownSince(before: Memory, { now, postgres, lease, ended }: Look)
     return null;
   // Hours of replay are no time in which the new primary was down: its first look may fail.
   if (ended?.kind === 'promote' && ended.outcome?.ok === true) return now;
-  return before.primaryDownSince ?? now;
+  // A planned stop that makes progress does not use up primary_start_timeout.
+  const advancedAt = job !== null && STOPPING.includes(job.kind) ? job.heardAt : undefined;
+  return Math.max(before.primaryDownSince ?? now, advancedAt ?? Number.NEGATIVE_INFINITY);
 }
 
 /**
@@ -398,7 +401,9 @@ function underNextLeader(failed: Memory['failures']): Memory['failures'] {
 function failures(before: Memory, look: Look, healthy: boolean): Memory['failures'] {
   const { now, ended, job } = look;
   const failed = ended?.outcome?.ok === false && ended.outcome.fenced !== true;
-  if (failed && COUNTED.includes(ended.kind)) {
+  // A restart whose stop failed has tried no start.
+  const stopFailed = ended?.kind === 'restart' && ended.phase === 'stopping';
+  if (failed && !stopFailed && COUNTED.includes(ended.kind)) {
     const { endedAt: at, why, notBegun } = ended.outcome;
     const failure = { kind: ended.kind, at, why, ...(notBegun ? { notBegun } : {}) };
     return [...before.failures, failure].slice(-FAILURES_KEPT);
