@@ -87,7 +87,7 @@ export class Act {
           this.#options.log('info', `following ${step.upstream?.name ?? 'nobody'}`);
         return;
       case 'slots':
-        return postgres.slots(step);
+        return this.#changeSlots(step);
       case 'writeSync':
       case 'setSynchronousNames':
       case 'endSender':
@@ -126,6 +126,14 @@ export class Act {
       case 'exit':
         return; // The loop's to carry out: the member key says the one, the process ends with the other.
     }
+  }
+
+  async #changeSlots(step: Extract<Step, { do: 'slots' }>): Promise<void> {
+    const { postgres, journal, log } = this.#options;
+    await postgres.slots(step);
+    journal.slots?.forget(step.drop);
+    for (const name of step.drop)
+      log('info', `dropped replication slot ${name}: no member and no entry of slots needs it`);
   }
 
   /** Also what is about to start it: held up by a disk that hangs, it would come after the lease was given away (S1). */

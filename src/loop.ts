@@ -207,6 +207,8 @@ export class Loop {
     // A promotion that failed has used its number up all the same (S6).
     const { promotedHere, promotedAs = {}, promotionAsked } = this.#options.journal.node;
     this.#memory = { ...memory, promotedHere, promotedAs, promotionAsked };
+    const configuredSlots = this.#options.journal.slots?.track(seen, settings.permanentSlots);
+    this.#memory = { ...this.#memory, ...(configuredSlots && { configuredSlots }) };
     status.sawPostgres(seen.postgres, seen.since);
     status.looked(seen.cluster, this.#memory);
     this.#standDown(seen);
