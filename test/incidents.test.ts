@@ -69,5 +69,8 @@ it('a standby that cannot stream from a leader that accepts connections is not s
   const memory = given.memory({ notStreamingSince: given.NOW });
   const seen = given.replica({ postgres: disconnected, upstream, memory });
   const later = { ...seen, now: given.NOW + 10_000, memory: rememberAnswer(memory, seen) };
-  expect([decide(seen).rule, decide(later).rule]).toEqual(['follow.steady', 'follow.not-streaming']);
+  expect([decide(seen).rule, decide(later).rule]).toEqual([
+    'follow.steady',
+    'follow.not-streaming',
+  ]);
 });
