@@ -1,6 +1,6 @@
 /** A job is in progress on the local PostgreSQL (rule S9). */
 
-import type { Decision } from './model.ts';
+import type { Decision, JobKind } from './model.ts';
 import { slotName } from './names.ts';
 import { promotionPending } from './promoting.ts';
 import { decision, jobName, memberNamed, type Rule, runningJob, type Situation } from './rules.ts';
@@ -69,11 +69,15 @@ function upstreamGone(s: Situation): Decision | null {
   );
 }
 
-/** What a clone says while its source sends, or is to (postgres/clone.ts). */
-const COPYING = 'copying';
+/** Phases in which a job depends on its source (postgres/basebackup.ts, postgres/rewind-tool.ts). */
+const NEEDS_SOURCE: Partial<Record<JobKind, string>> = {
+  clone: 'copying',
+  reinitialize: 'copying',
+  rewind: 'pg_rewind',
+};
 
 /**
- * A clone from a member that is gone cannot end well; a rewind must not be cut (rule S9). After an outage of
+ * A clone or rewind from a member that is gone cannot finish. After an outage of
  * the store members' keys are gone for a moment, and hours of copying are not thrown away for that: a source
  * that goes on sending is there. One whose machine has lost its power would never end the connection. A copy that
  * is only written to the disk needs nobody any more, nor may a program of the operator, which restores a backup.
@@ -81,13 +85,14 @@ const COPYING = 'copying';
 function sourceGone(s: Situation): Decision | null {
   const { seen } = s;
   const job = runningJob(seen);
-  const copies = job?.kind === 'clone' || job?.kind === 'reinitialize';
-  if (!copies || !job.phase.startsWith(COPYING)) return null;
+  if (job === null) return null;
+  const phase = NEEDS_SOURCE[job.kind];
+  if (phase === undefined || !job.phase.startsWith(phase)) return null;
   if (!isGone(s, job.detail, Math.max(job.startedAt, job.heardAt ?? 0))) return null;
   return decision(
     seen,
     'busy.source-gone',
-    `${job.detail} is gone and sends nothing, cancelling the clone from it`,
+    `${job.detail} is gone and sends nothing, cancelling the ${job.kind === 'rewind' ? 'rewind' : 'clone'} from it`,
     [{ do: 'cancelJob' }],
     100,
   );

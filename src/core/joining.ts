@@ -319,7 +319,21 @@ function staysBehind(member: Member, { cluster }: Situation): boolean {
 
 /** What an archive has may be of yesterday, and is consistent all the same: see {@link cloneSource}. */
 export function cloneJob(s: Situation, from: Upstream, why: string): Job {
-  return { kind: 'clone', from, why, ...(isNamed(s) && { basebackup: true }) };
+  return {
+    kind: 'clone',
+    from,
+    why,
+    ...(isNamed(s) && { basebackup: true }),
+    ...(mustKeepData(s.seen) && { oldData: 'keep' }),
+  };
+}
+
+/** An unfinished rewind calls for a clone, but gives no permission to delete what it left (rule S7). */
+function mustKeepData(seen: Observation): boolean {
+  const { postgres, settings } = seen;
+  const mayRemove =
+    settings.removeDataDirectoryOnRewindFailure || settings.removeDataDirectoryOnDivergedTimelines;
+  return postgres.interrupted === 'rewind' && !empty(seen) && !mayRemove;
 }
 
 /** Remaining pause after failed work, ms; 0 when the next try is due. */

@@ -176,7 +176,7 @@ function scheduledRestart(s: Situation): Decision | null {
 }
 
 /** Work that leaves the data directory as it was, or is about to be replaced anyway (rule S9). */
-const CANCELLABLE: readonly JobKind[] = ['clone', 'reinitialize', 'start'];
+const CANCELLABLE: readonly JobKind[] = ['clone', 'reinitialize', 'rewind', 'start'];
 
 function reinitialize(s: Situation): Decision | null {
   const { seen, cluster, otherLeader } = s;

@@ -10,10 +10,12 @@ import { fileMode, readIfThere, removeIfThere, writeAtomically } from './disk.ts
 import { writeStandbySignal } from './files.ts';
 import { runMethod } from './methods.ts';
 import type { BootstrapMethod } from './options.ts';
-import { ctlTimeout, type Parts, readControl } from './parts.ts';
+import { ctlTimeout, type Parts, readControl, timeoutsOf } from './parts.ts';
 import { PostgresError, type Progress } from './postgres.ts';
 import { signalProcess } from './proc.ts';
 import { startServer } from './start.ts';
+import { stopServer } from './stop.ts';
+import { methodLimits } from './tool-progress.ts';
 
 /** A recovery replays what the archive has: bounded only by whoever cancels it. */
 const RECOVERY_MS = 20 * 24 * 3_600_000;
@@ -39,7 +41,12 @@ export async function runBootstrapMethod(
       ['scope', options.scope],
       ['datadir', places.dataDir],
     ],
-    { clock, signal, onLine: (line) => progress(`${program.name}: ${line}`) },
+    {
+      clock,
+      signal,
+      limits: methodLimits(parts),
+      onLine: (line) => progress(`${program.name}: ${line}`),
+    },
   );
   const there = await access(join(places.dataDir, 'PG_VERSION')).then(
     () => true,
@@ -69,16 +76,24 @@ export async function startRestored(
   const { byRole: _rules, ...rest } = settings;
   configuration.settings = { ...rest, parameters, pgHba: await ownDoor(parts) };
   const recovery = await recoverySettings(parts, method);
-  if (recovery === null) {
-    await startServer(parts, {
-      as: 'primary',
-      upstream: null,
-      // A snapshot of a disk recovers as after a crash.
-      timeoutMs: RECOVERY_MS,
-      progress,
-      signal,
+  if (recovery !== null) {
+    await recover(parts, recovery, progress, signal);
+    // Recovery targets and hot_standby change only with a restart; until then each reload would log errors.
+    progress('restarting after recovery');
+    await stopServer(parts, {
+      mode: 'fast',
+      becomeStandby: false,
+      timeoutMs: timeoutsOf(parts).stallMs,
     });
-  } else await recover(parts, recovery, progress, signal);
+  }
+  await startServer(parts, {
+    as: 'primary',
+    upstream: null,
+    // A snapshot of a disk recovers as after a crash.
+    timeoutMs: RECOVERY_MS,
+    progress,
+    signal,
+  });
   return async () => {
     configuration.settings = settings;
     configuration.required = null;

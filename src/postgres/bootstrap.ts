@@ -18,15 +18,12 @@ import { runOrThrow } from './run.ts';
 import { startServer } from './start.ts';
 import { realDataDir } from './swap.ts';
 import { maySyncWhole, syncWhole } from './syncfs.ts';
+import { localToolLimits } from './tool-progress.ts';
 import { INITDB_OWN, shellWords, toolArguments } from './tooloptions.ts';
 import { parseVersion, refuseOld } from './tools.ts';
 
 /** For one look at pg_control, ms. */
 const GLANCE_MS = 2000;
-/** For initdb, ms. */
-const INITDB_MS = 10 * 60_000;
-/** For the user's own command, ms. */
-const COMMAND_MS = 24 * 3_600_000;
 
 /**
  * @throws PostgresError it failed; nothing runs then, and what it made is kept as `<dataDir>.failed`
@@ -178,7 +175,7 @@ async function runInitdb(
         ...(password === undefined ? [] : [`--pwfile=${passwordFile}`]),
       ],
       clock,
-      timeoutMs: INITDB_MS,
+      ...localToolLimits(parts),
       signal,
       locale: 'inherited',
     });
@@ -186,7 +183,7 @@ async function runInitdb(
   } finally {
     await rm(passwordFile, { force: true });
   }
-  if (whole) await syncWhole(parts, places.dataDir, signal);
+  if (whole) await syncWhole(parts, places.dataDir, signal, localToolLimits(parts));
   refuseOld(await dataVersion(places));
 }
 
@@ -213,7 +210,7 @@ async function runPostBootstrap(parts: Parts, command: string, signal: AbortSign
     file,
     args: [...words, login.dsn],
     clock: parts.clock,
-    timeoutMs: COMMAND_MS,
+    // No limit: the script is idle while the server runs its statements.
     signal,
     locale: 'inherited',
     own: true,
@@ -256,8 +253,9 @@ async function setAside({ places, log, options }: Parts): Promise<void> {
     await rm(aside, { recursive: true, force: true });
     await rename(dataDir, aside);
     if (dataDir !== places.dataDir) await mkdir(dataDir, { mode: 0o700 });
-    log('info', `the failed bootstrap is kept in ${aside}`);
-  } catch {
+    log('warn', `the failed bootstrap is kept in ${aside}`);
+  } catch (error) {
+    log('warn', `deleting the failed bootstrap: cannot move it to ${aside}: ${messageOf(error)}`);
     for (const name of await readdir(places.dataDir)) {
       await rm(join(places.dataDir, name), { recursive: true, force: true });
     }

@@ -4,6 +4,8 @@ import { join } from 'node:path';
 import { sharedUntil } from '../core/history.ts';
 import { formatLsn } from '../core/lsn.ts';
 import type { Upstream, UpstreamFacts } from '../core/model.ts';
+import { type BasebackupRequest, backupOptions, copyFiles } from './basebackup.ts';
+import { leftoverTargets } from './clone-leftovers.ts';
 import { withoutRecoverySettings } from './conftext.ts';
 import { dataVersion } from './connect.ts';
 import { toolLogin } from './conninfo.ts';
@@ -15,15 +17,16 @@ import {
   linkedParts,
   othersData,
   othersInWal,
+  refuseInUse,
 } from './elsewhere.ts';
 import { endOrphans } from './ending.ts';
 import { newIncarnation, type WorkMarker } from './markers.ts';
 import { runMethod } from './methods.ts';
 import type { OwnMethod, Places } from './options.ts';
-import { ctlTimeout, type Parts, readControl } from './parts.ts';
+import { ctlTimeout, type Parts, readControl, timeoutsOf } from './parts.ts';
 import { PostgresError, type Progress } from './postgres.ts';
-import { roomFor } from './room.ts';
-import { failureOf, type RunResult, run } from './run.ts';
+import { moveAside } from './rewind-aside.ts';
+import { refuseUnseen } from './start.ts';
 import {
   emptyInPlace,
   emptyWithoutLinks,
@@ -33,14 +36,8 @@ import {
   swapIn,
 } from './swap.ts';
 import { maySyncWhole, syncWhole } from './syncfs.ts';
-import { BASEBACKUP_OWN, toolArguments } from './tooloptions.ts';
+import { localToolLimits, methodLimits, Source } from './tool-progress.ts';
 import { refuseOld } from './tools.ts';
-
-const TRIES = 2;
-/** For asking the upstream who it is, ms. */
-const ASK_MS = 3000;
-/** Longer than any copy; it is ended by its signal. */
-const COPY_MS = 20 * 24 * 3_600_000;
 
 /**
  * The server must be stopped. The methods of `postgresql.create_replica_methods` are tried in turn, unless it is to be
@@ -56,19 +53,23 @@ export async function cloneServer(
   progress: Progress,
   signal: AbortSignal,
   basebackup = false,
+  oldData?: 'keep' | 'discard',
 ): Promise<void> {
   const { places, options, configuration } = parts;
   const configured = configuration.settings.making?.replicaMethods;
   const methods = (basebackup ? null : configured) ?? ['basebackup'];
   // Options that cannot be used are found before anything is touched.
-  const chosen = methods.includes('basebackup') ? backupOptions(parts) : [];
+  const chosen = methods.includes('basebackup') ? await backupOptions(parts) : [];
   await refuseRunning(parts);
   await endOrphans(parts, ctlTimeout(options));
-  const facts = await parts.upstreams.ask(from, ASK_MS);
+  await refuseUnseen(parts);
+  const source = new Source(parts, from, signal);
+  const facts = await source.identify();
+  if (oldData === 'keep') await moveAside(parts);
+  const request = { parts, from, source, facts, progress, signal, discard: oldData === 'discard' };
   let failure = new PostgresError('create_replica_methods names no method');
   let made = false;
   for (const method of methods) {
-    const request = { parts, from, facts, progress, signal };
     try {
       if (method === 'basebackup') await withBasebackup(request, chosen);
       else await withOwnMethod(request, method);
@@ -92,16 +93,20 @@ export async function cloneServer(
 interface CopyRequest {
   readonly parts: Parts;
   readonly from: Upstream;
+  readonly source: Source;
   readonly facts: UpstreamFacts;
+  /** Left-over WAL and tablespace directories are cleared too. */
+  readonly discard: boolean;
   readonly progress: Progress;
   readonly signal: AbortSignal;
 }
 
 async function markerFor(
-  { parts, from, facts }: CopyRequest,
+  request: CopyRequest,
   folderFor: (incarnation: string) => Promise<string | null>,
   chosen: readonly string[] = [],
 ): Promise<WorkMarker> {
+  const { parts, from, source, facts, signal, discard } = request;
   const former = await unfinishedIn(parts);
   const unfinished = former?.kind ?? null;
   // What an own bootstrap left is nobody's data, nor is what a clone in place was already filling.
@@ -109,11 +114,23 @@ async function markerFor(
   // A program's links may lead to another server's folders.
   const linked = former?.program === true ? [] : await linkedParts(parts.places.dataDir);
   const incarnation = newIncarnation();
-  const tablespaces = await parts.upstreams.tablespaces(from, ASK_MS).catch((error: unknown) => {
-    parts.log('info', `the tablespaces of ${from.name} are not known: ${messageOf(error)}`);
-    return [];
-  });
+  const tablespaces = await source
+    .wait((ms) => parts.upstreams.tablespaces(from, ms))
+    .catch((error: unknown) => {
+      parts.log('info', `the tablespaces of ${from.name} are not known: ${messageOf(error)}`);
+      return [];
+    });
+  if (signal.aborted) throw new PostgresError('the clone was cancelled');
   const targets = await emptyTargets(chosen, tablespaces);
+  // Only pg_basebackup has options here: where a custom method puts tablespaces is not known.
+  const leftovers =
+    discard && chosen.length > 0 ? await leftoverTargets(request, chosen, tablespaces) : [];
+  const elsewhere = [
+    ...new Set([...(former?.elsewhere ?? []), ...linked, ...targets, ...leftovers]),
+  ];
+  await refuseInUse(elsewhere);
+  for (const path of leftovers)
+    parts.log('warn', `reinitialize: removing left-over PostgreSQL files from ${path}`);
   return {
     kind: 'clone',
     startedAt: parts.clock.wall().toISOString(),
@@ -123,7 +140,7 @@ async function markerFor(
     incarnation,
     replaces: unfinished,
     ...(former?.made !== undefined && { made: former.made }),
-    elsewhere: [...new Set([...(former?.elsewhere ?? []), ...linked, ...targets])],
+    elsewhere,
   };
 }
 
@@ -182,6 +199,7 @@ async function withOwnMethod(request: CopyRequest, method: OwnMethod): Promise<v
     {
       clock,
       signal,
+      limits: { ...methodLimits(parts), timeoutMs: timeoutsOf(parts).cloneMs },
       env,
       onLine: (line) => progress(`${method.name}: ${line}`),
     },
@@ -197,9 +215,9 @@ async function withOwnMethod(request: CopyRequest, method: OwnMethod): Promise<v
  * the leader, not even pg_rewind.
  * @throws PostgresError it is
  */
-async function refuseOtherFuture({ parts, from }: CopyRequest): Promise<void> {
+async function refuseOtherFuture({ parts, from, source }: CopyRequest): Promise<void> {
   // Another one may lead since the program began.
-  const facts = await parts.upstreams.ask(from, ASK_MS).catch(() => null);
+  const facts = await source.identify().catch(() => null);
   if (facts === null) return;
   const { dataDir } = parts.places;
   const { timeline, checkpointLsn } = await readControl(parts, dataDir, ctlTimeout(parts.options));
@@ -209,10 +227,7 @@ async function refuseOtherFuture({ parts, from }: CopyRequest): Promise<void> {
   );
 }
 
-interface Copy extends CopyRequest {
-  readonly file: string;
-  readonly chosen: readonly string[];
-}
+type Copy = CopyRequest & BasebackupRequest;
 
 async function beside(
   copy: Copy,
@@ -276,7 +291,7 @@ async function fill(
   await copyFiles(whole ? { ...copy, chosen: [...chosen, '--no-sync'] } : copy, folder, clear);
   if (whole) {
     progress('syncing the copy');
-    await syncWhole(parts, folder, signal);
+    await syncWhole(parts, folder, signal, localToolLimits(parts));
   }
   await makeStandby(copy, folder);
 }
@@ -297,56 +312,6 @@ async function makeStandby({ parts, facts, progress }: CopyRequest, folder: stri
   // Whoever starts this directory gets a standby, never a second primary (S8).
   await writeAtomically(join(folder, 'standby.signal'), '', mode);
   await syncFolder(folder);
-}
-
-async function copyFiles(copy: Copy, folder: string, clear: () => Promise<void>): Promise<void> {
-  const { parts, from, signal } = copy;
-  const { options, clock } = parts;
-  const room = await roomFor(parts.places, folder);
-  let result: RunResult | null = null;
-  for (let attempt = 1; attempt <= TRIES && !signal.aborted; attempt++) {
-    if (result !== null) parts.log('warn', `trying again: ${failureOf(result, COPY_MS)}`);
-    await clear();
-    copy.progress('copying');
-    const { pgpassPath, replication } = options;
-    const login = await toolLogin(pgpassPath, 'postgres', replication, from);
-    result = await run({
-      file: copy.file,
-      args: [`--pgdata=${folder}`, '-X', 'stream', `--dbname=${login.dsn}`, ...copy.chosen],
-      clock,
-      timeoutMs: COPY_MS,
-      signal: AbortSignal.any([signal, room.missing]),
-      env: login.env,
-      onLine: (line) => {
-        const [, total, percent] = /^\s*\d+\/(\d+) kB \((\d+)%\)/.exec(line) ?? [];
-        if (total !== undefined) room.needed(Number(total) * 1024);
-        if (percent !== undefined) copy.progress(`copying: ${percent} %`);
-        // Without an estimate of the size it only counts; that it goes on has to be heard (core/busy.ts).
-        else if (/^\s*\d+ kB/.test(line)) copy.progress('copying');
-        else if (/: syncing data to disk/.test(line)) copy.progress('syncing the copy');
-      },
-    });
-    if (result.exitCode === 0 && !signal.aborted) return;
-    if (room.missing.aborted) throw new PostgresError(String(room.missing.reason));
-  }
-  throw new PostgresError(
-    result === null || signal.aborted ? 'the clone was cancelled' : failureOf(result, COPY_MS),
-  );
-}
-
-function backupOptions({ options, configuration }: Parts): string[] {
-  const chosen = configuration.settings.making?.basebackup ?? options.basebackup;
-  const given = toolArguments('postgresql.basebackup', chosen, BASEBACKUP_OWN);
-  const has = (name: string): boolean =>
-    given.some((option) => option.split('=')[0] === `--${name}`);
-  return [
-    ...given,
-    // A spread checkpoint makes the clone wait for minutes on a busy source.
-    ...(has('checkpoint') ? [] : ['--checkpoint=fast']),
-    ...(has('progress') ? [] : ['--progress']),
-    // Says when it has everything, and only writes it to the disk.
-    ...(has('verbose') ? [] : ['--verbose']),
-  ];
 }
 
 /** @throws PostgresError a server runs in the data directory, or may do so */

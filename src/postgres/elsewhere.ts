@@ -3,9 +3,11 @@
  * leaves them filled, and pg_basebackup refuses folders that are not empty; so a clone writes down
  * which ones it is about to fill (S7, S8).
  */
-import { readdir, readlink, realpath, rm } from 'node:fs/promises';
-import { isAbsolute, join } from 'node:path';
+import { readdir, readlink, realpath, rm, stat } from 'node:fs/promises';
+import { isAbsolute, join, resolve } from 'node:path';
 import { isMissing, readIfThere } from './disk.ts';
+import { PostgresError } from './postgres.ts';
+import { allProcesses } from './proc.ts';
 
 /**
  * Segments, histories and folders of pg_wal, and what a server or a daemon that was killed was just writing there; the
@@ -13,6 +15,10 @@ import { isMissing, readIfThere } from './disk.ts';
  */
 const OF_POSTGRESQL =
   /^(?:[0-9A-F]{24}(?:\.partial|\.[0-9A-F]{8}\.backup)?|[0-9A-F]{8}\.history|archive_status|summaries|xlogtemp\.\d+|RECOVERY(?:XLOG|HISTORY)|\.\d+\.\d+\.tenure-new|PG_\d+_\d+)$/;
+
+export function isPostgresFile(name: string): boolean {
+  return OF_POSTGRESQL.test(name);
+}
 
 /** Where the links of this data directory lead. */
 export async function linkedParts(dataDir: string): Promise<readonly string[]> {
@@ -39,7 +45,7 @@ export async function othersData(dataDir: string): Promise<string | null> {
   return null;
 }
 
-function walFolderOf(option: string): string | undefined {
+export function walFolderOf(option: string): string | undefined {
   return /^--waldir=(.+)$/.exec(option)?.[1];
 }
 
@@ -64,16 +70,56 @@ export async function emptyTargets(
   options: readonly string[],
   tablespaces: readonly string[],
 ): Promise<readonly string[]> {
-  const named = options.flatMap((option) => {
-    const wal = walFolderOf(option);
-    // OLD=NEW, where `\=` is no separator.
-    const mapping = /^--tablespace-mapping=(?:[^\\=]|\\.)+=(.+)$/.exec(option)?.[1];
-    return [wal, mapping?.replaceAll('\\=', '=')].filter((path) => path !== undefined);
-  });
+  const { named } = configuredTargets(options);
   const found = await Promise.all(
     [...named, ...tablespaces].map(async (path) => ({ path, bare: await isBare(path) })),
   );
   return found.filter(({ bare }) => bare).map(({ path }) => path);
+}
+
+/** The directories that pg_basebackup's options name as targets, and the source's tablespaces that they relocate. */
+export function configuredTargets(options: readonly string[]): {
+  readonly named: readonly string[];
+  readonly mapped: readonly string[];
+} {
+  const named = options.flatMap((option) => walFolderOf(option) ?? []);
+  const mapped: string[] = [];
+  for (const option of options) {
+    // OLD=NEW, where `\=` is no separator.
+    const [, from, to] = /^--tablespace-mapping=((?:[^\\=]|\\.)+)=(.+)$/.exec(option) ?? [];
+    if (from === undefined || to === undefined) continue;
+    mapped.push(resolve(from.replaceAll('\\=', '=')));
+    named.push(to.replaceAll('\\=', '='));
+  }
+  return { named, mapped };
+}
+
+/**
+ * A path in a link, a marker or the configuration may lead to another server's files. Our own must be stopped.
+ * @throws PostgresError a running server has its WAL or a tablespace in one of `paths`
+ */
+export async function refuseInUse(paths: readonly string[]): Promise<void> {
+  if (paths.length === 0) return;
+  const identity = (path: string): Promise<string | null> =>
+    stat(path, { bigint: true }).then(
+      ({ dev, ino }) => `${dev}:${ino}`,
+      () => null,
+    );
+  const wanted = await Promise.all(paths.map(identity));
+  for (const { pid, command } of allProcesses()) {
+    if (!/postgres|postmaster/.test(command)) continue;
+    const dataDir = `/proc/${pid}/cwd`;
+    for (const part of [
+      join(dataDir, 'pg_wal'),
+      ...(await linkedParts(dataDir)).map((link) => `/proc/${pid}/root${link}`),
+    ]) {
+      const path = paths[wanted.indexOf((await identity(part)) ?? '')];
+      if (path !== undefined)
+        throw new PostgresError(
+          `not clearing ${path}: a running PostgreSQL (pid ${pid}) uses it; give this member its own directory with waldir or tablespace-mapping in postgresql.basebackup`,
+        );
+    }
+  }
 }
 
 async function isBare(path: string): Promise<boolean> {
@@ -98,7 +144,14 @@ export async function emptyParts(paths: readonly string[]): Promise<void> {
 
 /** As {@link emptyParts}, but nothing that this data directory uses now. */
 export async function emptyUnused(paths: readonly string[], dataDir: string): Promise<void> {
+  await emptyParts(await unusedBy(paths, dataDir));
+}
+
+/** Those of `paths` that this data directory does not link to. */
+export async function unusedBy(paths: readonly string[], dataDir: string): Promise<string[]> {
   const real = async (path: string): Promise<string> => await realpath(path).catch(() => path);
   const used = await Promise.all((await linkedParts(dataDir)).map(real));
-  for (const path of paths) if (!used.includes(await real(path))) await emptyParts([path]);
+  const unused: string[] = [];
+  for (const path of paths) if (!used.includes(await real(path))) unused.push(path);
+  return unused;
 }

@@ -34,6 +34,8 @@ export interface WorkMarker {
   readonly made?: string;
   /** A program of the operator works in the data directory: what its links lead to may be another server's. */
   readonly program?: boolean;
+  /** A rewind that has not got beyond crash recovery: the data directory is intact. */
+  readonly recovering?: boolean;
   /** Folders outside of the data directory that the work fills; what it left there is nobody's. */
   readonly elsewhere?: readonly string[];
 }
@@ -108,6 +110,7 @@ export class Markers {
       replaces: isWork(value.replaces) ? value.replaces : null,
       ...(typeof value.made === 'string' && { made: value.made }),
       ...(value.program === true && { program: true }),
+      ...(value.recovering === true && { recovering: true }),
       ...(Array.isArray(value.elsewhere) && {
         elsewhere: value.elsewhere.filter((path): path is string => typeof path === 'string'),
       }),

@@ -3,13 +3,11 @@ import type { Clock } from '../clock.ts';
 import type { OwnMethod } from './options.ts';
 import { PostgresError } from './postgres.ts';
 import { failureOf, run } from './run.ts';
+import { limitHint, type ToolLimits } from './tool-progress.ts';
 import { shellWords } from './tooloptions.ts';
 
 /** What the program is told beside its options, in this order; null values are left out. */
 export type Parameters = readonly (readonly [name: string, value: string | null])[];
-
-/** Copies of large databases take days. */
-const METHOD_MS = 20 * 24 * 3_600_000;
 
 /**
  * Runs it to its end.
@@ -21,11 +19,12 @@ export async function runMethod(
   context: {
     readonly clock: Clock;
     readonly signal: AbortSignal;
+    readonly limits: ToolLimits;
     readonly env?: Readonly<Record<string, string>>;
     readonly onLine: (line: string) => void;
   },
 ): Promise<void> {
-  const { clock, signal, env = {}, onLine } = context;
+  const { clock, signal, limits, env = {}, onLine } = context;
   const [file, ...words] = shellWords(method.command);
   if (file === undefined) throw new PostgresError(`${method.name}: the command is empty`);
   const given = Object.entries(method.options).map(([name, value]) => `--${name}=${value}`);
@@ -36,7 +35,7 @@ export async function runMethod(
     file,
     args: [...words, ...given, ...(method.noParameters ? [] : fixed)],
     clock,
-    timeoutMs: METHOD_MS,
+    ...limits,
     signal,
     locale: 'inherited',
     own: true,
@@ -44,6 +43,8 @@ export async function runMethod(
     onLine,
   });
   if (signal.aborted) throw new PostgresError(`${method.name} was cancelled`);
-  if (result.exitCode !== 0)
-    throw new PostgresError(`${method.name}: ${failureOf(result, METHOD_MS)}`);
+  // A script may answer SIGTERM with exit code 0.
+  if (result.exitCode === 0 && !result.timedOut) return;
+  const failure = failureOf(result, limits.timeoutMs) + limitHint(result, 'clone_timeout');
+  throw new PostgresError(`${method.name}: ${failure}`);
 }

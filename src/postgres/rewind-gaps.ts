@@ -1,14 +1,11 @@
 /** Data of a standby that pg_rewind takes for whole, and makes a standby of that streams with other rows than its leader. */
 import { formatLsn } from '../core/lsn.ts';
-import type { Upstream } from '../core/model.ts';
 import type { ControlData } from './controlfile.ts';
-import { type Parts, toolFor } from './parts.ts';
+import { type Parts, timeoutsOf, toolFor } from './parts.ts';
 import { PostgresError } from './postgres.ts';
+import type { Source } from './tool-progress.ts';
 import { findHeldEnd, isNewCopy } from './walend.ts';
 import { beforeHeader } from './walmath.ts';
-
-const SEARCH_MS = 60_000;
-const ASK_MS = 5000;
 
 /** The marker of the rewind stays, so that a clone follows (rule S7). */
 export class NotWhole extends PostgresError {
@@ -32,7 +29,7 @@ export function refuseUnreplayed(found: ControlData, commonLsn: number): void {
 }
 
 /**
- * After a crash pg_rewind has the WAL replayed in single-user mode, which ends where the WAL does, and forgets that pages are
+ * After a crash the WAL is replayed in single-user mode, which ends where the WAL does, and forgets that pages are
  * newer, as they can be just after a rewind. Those pages would not be copied back. Changes nothing; waits for pg_waldump.
  * @throws NotWhole the data come from a rewind or clone, and `from` is there to be copied
  * @throws PostgresError other data lack WAL, it cannot be read, or `from` does not answer
@@ -40,17 +37,23 @@ export function refuseUnreplayed(found: ControlData, commonLsn: number): void {
 export async function refuseShortWal(
   parts: Parts,
   control: ControlData,
-  from: Upstream,
+  from: Source,
 ): Promise<void> {
-  const { places, clock, upstreams } = parts;
+  const { places, clock } = parts;
   if (control.minRecoveryEndLsn <= control.checkpointLsn) return;
   const waldump = await toolFor(parts, 'pg_waldump');
-  const end = await findHeldEnd({ places, control, waldump, clock, timeoutMs: SEARCH_MS });
+  const end = await findHeldEnd({
+    places,
+    control,
+    waldump,
+    clock,
+    timeoutMs: timeoutsOf(parts).stallMs,
+  });
   const needed = beforeHeader(control.minRecoveryEndLsn);
   if (end >= needed) return;
   const why = `the WAL of this standby ends at ${formatLsn(end)}, but its pages may be as new as ${formatLsn(needed)}`;
   // Data that have been whole may be so again, by an archive: whether they go is the operator's to say (rule S7).
   const neverWhole = control.backupStartLsn > 0 || (await isNewCopy(places));
-  if (!neverWhole || (await upstreams.ask(from, ASK_MS)).inRecovery) throw new PostgresError(why);
+  if (!neverWhole || (await from.identify()).inRecovery) throw new PostgresError(why);
   throw new NotWhole(why);
 }

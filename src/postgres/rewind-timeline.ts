@@ -4,13 +4,11 @@
  * every time. So pg_control names the later timeline while it runs: the one that version 16 goes by (docs/decisions.md).
  */
 import { readFile, writeFile } from 'node:fs/promises';
-import type { Upstream } from '../core/model.ts';
 import { dataVersion } from './connect.ts';
 import { controlPath, withTimeline } from './controlbytes.ts';
 import type { ControlData } from './controlfile.ts';
 import type { Parts } from './parts.ts';
-
-const ASK_MS = 5000;
+import type { Source } from './tool-progress.ts';
 
 /** Both wait for the disk, and throw what it does. */
 export interface TimelineCorrection {
@@ -25,15 +23,15 @@ export interface TimelineCorrection {
  * @throws PostgresError `from` does not say its timeline
  */
 export async function timelineCorrection(
-  { places, upstreams }: Parts,
+  { places }: Parts,
   { state, timeline, minRecoveryEndTimeline: reached }: ControlData,
-  from: Upstream,
+  from: Source,
 ): Promise<TimelineCorrection | null> {
   if ((await dataVersion(places)) >= 16) return null;
-  // After a crash pg_rewind's own server ends the WAL with a checkpoint.
+  // Crash recovery ends the WAL with a checkpoint.
   if (state !== 'shut down in recovery' || reached <= timeline) return null;
   // These data are kept for an operator: `idleRewind` (rule S7).
-  if ((await upstreams.ask(from, ASK_MS)).timeline === timeline) return null;
+  if ((await from.identify()).timeline === timeline) return null;
   const path = controlPath(places.dataDir);
   const original = await readFile(path);
   const corrected = withTimeline(original, reached);

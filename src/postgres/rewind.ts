@@ -1,48 +1,51 @@
 /** Making a diverged node a standby again with pg_rewind (C-5.14, rules S7, S8). */
 import { readdir, rm } from 'node:fs/promises';
-import { dirname, join } from 'node:path';
-import { parseLsn } from '../core/lsn.ts';
+import { join } from 'node:path';
 import type { Upstream } from '../core/model.ts';
-import { dataVersion } from './connect.ts';
-import { toolLogin } from './conninfo.ts';
 import type { ControlData } from './controlfile.ts';
 import { isMissing, messageOf } from './disk.ts';
 import { endOrphans } from './ending.ts';
-import { removeSignals, writeStandbySignal } from './files.ts';
-import { ctlTimeout, databaseOf, type Parts, readControl, toolFor } from './parts.ts';
+import { writeStandbySignal } from './files.ts';
+import type { WorkMarker } from './markers.ts';
+import { ctlTimeout, databaseOf, type Parts, readControl, timeoutsOf, toolFor } from './parts.ts';
 import { NotBegun, PostgresError, type Progress } from './postgres.ts';
+import { effectiveSetting, resetArchiveStatus, withRestoreCommand } from './rewind-archive.ts';
 import { NotWhole, refuseShortWal, refuseUnreplayed } from './rewind-gaps.ts';
-import { type TimelineCorrection, timelineCorrection } from './rewind-timeline.ts';
-import { failureOf, type RunResult, run, runOrThrow } from './run.ts';
-import { REWIND_OWN, toolArguments } from './tooloptions.ts';
+import { recoverKeepingWal } from './rewind-recovery.ts';
+import { timelineCorrection } from './rewind-timeline.ts';
+import { RewindOutput, type RewindRequest, runRewind } from './rewind-tool.ts';
+import { REWIND_FUNCTIONS } from './roles.ts';
+import { failureOf, type RunResult } from './run.ts';
+import { refuseUnseen, removeStalePid } from './start.ts';
+import { limitHint, Source } from './tool-progress.ts';
 
-/** Longer than any rewind: one that is ended half-way has to be followed by a clone. */
-const REWIND_MS = 24 * 3_600_000;
-/** A leader whose sessions are read-only unless they say otherwise, as before a migration, is none to `target_session_attrs`. */
-const SESSION_SETTINGS = '-c statement_timeout=0 -c default_transaction_read_only=off';
-/** Before it says this, pg_rewind has changed nothing. */
-const BEGUN = /rewinding from last common checkpoint at ([0-9A-F]+\/[0-9A-F]+)/;
 /** libpq's words for a source that is not there, is only starting, turns it away, or has just gone. */
 const NO_SOURCE =
   /connection to server|could not (?:connect to server|translate host name)|server closed the connection|terminating connection/;
 
+/** A failure that the next attempt would meet again, unlike {@link NotBegun}. */
+class RewindFailed extends PostgresError {}
+
 /**
  * The server must be stopped.
- * @throws NotBegun it could not be tried, or found nobody to rewind to
- * @throws PostgresError it failed; the marker is left when the data directory was touched, or is not whole
+ * @throws NotBegun it could not be tried, or lost its source before it changed anything
+ * @throws PostgresError it failed; the marker stays if the data directory must not be started
  */
 export async function rewindServer(
   parts: Parts,
   from: Upstream,
   progress: Progress,
+  signal: AbortSignal = new AbortController().signal,
 ): Promise<void> {
-  const { places, markers, options, clock } = parts;
-  const file = await toolFor(parts, 'pg_rewind');
+  const { places, markers, options, clock, configuration } = parts;
+  await toolFor(parts, 'pg_rewind');
   if ((await parts.postmaster.look()).kind !== 'none') {
     throw new PostgresError('rewind: PostgreSQL runs in the data directory');
   }
   await endOrphans(parts, ctlTimeout(options));
-  await markers.begin({
+  await refuseUnseen(parts);
+  await removeStalePid(parts);
+  const marker: WorkMarker = {
     kind: 'rewind',
     startedAt: clock.wall().toISOString(),
     from: `${from.host}:${from.port}`,
@@ -50,122 +53,116 @@ export async function rewindServer(
     swapping: false,
     incarnation: null,
     replaces: null,
-  });
-  let result: RunResult;
-  // Hours of output may come after it, from pg_rewind and from a restore_command: the end of that says nothing of it.
-  let begunAt: string | undefined;
-  let control: ControlData;
-  let correction: TimelineCorrection | null = null;
+  };
+  const request = { parts, source: new Source(parts, from, signal), progress, signal };
+  const output = new RewindOutput();
   try {
-    control = await prepare(parts, from);
-    correction = await timelineCorrection(parts, control, from);
-    await correction?.apply();
-    progress('pg_rewind');
-    result = await runRewind(parts, file, from, (line) => {
-      if (begunAt !== undefined) return;
-      begunAt = BEGUN.exec(line)?.[1];
-      if (begunAt !== undefined) progress('pg_rewind: copying');
-    });
+    await rewind(request, marker, output);
   } catch (error) {
-    await correction?.undo();
-    await restoreStandby(parts);
-    if (error instanceof NotWhole) throw error;
+    const unusable = error instanceof NotWhole || output.mayHaveWritten;
+    if (error instanceof NotWhole) await markers.begin(marker);
+    // Whatever happened, whoever starts this directory must get a standby (S8).
+    await writeStandbySignal(places);
+    if (unusable) throw new PostgresError(messageOf(error), { cause: error });
     await markers.end();
+    if (error instanceof RewindFailed || error instanceof NotBegun) throw error;
     throw new NotBegun(`rewind: ${messageOf(error)}`, { cause: error });
   }
-  await correction?.undo();
-  await restoreStandby(parts);
-  if (result.exitCode !== 0) {
-    const why = failureOf(result, REWIND_MS);
-    if (begunAt !== undefined) throw new PostgresError(why);
-    await markers.end();
-    throw NO_SOURCE.test(result.stderr) ? new NotBegun(why) : new PostgresError(why);
-  }
-  if (begunAt !== undefined) refuseUnreplayed(control, parseLsn(begunAt));
+  await writeStandbySignal(places);
   await removeSlots(places.dataDir);
-  await parts.configuration.restoreCopies();
-  await parts.configuration.write({ role: 'standby', upstream: from });
+  await configuration.restoreCopies();
+  await configuration.write({ role: 'standby', upstream: from });
   await markers.end();
+}
+
+async function rewind(
+  request: RewindRequest,
+  marker: WorkMarker,
+  output: RewindOutput,
+): Promise<void> {
+  const { parts, source, signal } = request;
+  const control = await prepare(request, marker);
+  const [restoreCommand, archiveMode] = await Promise.all([
+    effectiveSetting(parts, 'restore_command'),
+    effectiveSetting(parts, 'archive_mode'),
+  ]);
+  const flags = restoreCommand === '' ? [] : ['--restore-target-wal'];
+  const correction = await timelineCorrection(parts, control, source);
+  if (signal.aborted) throw new NotBegun('the rewind was cancelled');
+  await parts.markers.begin(marker);
+  let result: RunResult;
+  try {
+    await correction?.apply();
+    result = await withRestoreCommand(parts, restoreCommand, () =>
+      runRewind(request, flags, output),
+    );
+  } finally {
+    await correction?.undo().catch((error: unknown) => {
+      throw new NotWhole(`cannot restore pg_control (${messageOf(error)})`);
+    });
+  }
+  if (result.exitCode !== 0) throw errorOf(parts, result);
+  if (output.commonCheckpointLsn !== null) {
+    refuseUnreplayed(control, output.commonCheckpointLsn);
+    await resetArchiveStatus(parts, archiveMode);
+  }
   parts.log(
     'info',
     `pg_rewind: ${(result.stderr || result.stdout).trim().split('\n').at(-1) ?? 'done'}`,
   );
 }
 
-/**
- * pg_rewind wants a clean shutdown and makes one by a server of its own, which refuses to be a
- * standby and reads only the configuration file. Where it would not find that file, it is done for it.
- * @returns pg_control as it was found
- * @throws NotWhole
- */
-async function prepare(parts: Parts, from: Upstream): Promise<ControlData> {
-  const { places, options, configuration, clock } = parts;
+/** Brings the data directory to a clean shutdown. Returns pg_control as it was before that. */
+async function prepare(request: RewindRequest, marker: WorkMarker): Promise<ControlData> {
+  const { parts, source, progress, signal } = request;
+  const { places, options, configuration, markers } = parts;
+  const connected = await checkPrivileges(request);
   configuration.required = null;
-  // A primary's file has no restore_command; without standby.signal a standby's makes no standby.
-  const archived = await hasArchive(parts);
-  await configuration.write(archived ? { role: 'standby', upstream: null } : { role: 'primary' });
+  // Only a standby's file has restore_command; without standby.signal it does not make a standby.
+  await configuration.write({ role: 'standby', upstream: null });
   const control = await readControl(parts, places.dataDir, ctlTimeout(options));
   if (control.state === 'shut down' || control.state === 'shut down in recovery') return control;
-  await refuseShortWal(parts, control, from);
-  await removeSignals(places);
-  if (await findsFile(parts)) return control;
-  await runOrThrow({
-    file: await toolFor(parts, 'postgres'),
-    args: ['--single', '-D', places.dataDir, '-c', `config_file=${places.conf}`, 'template1'],
-    clock,
-    timeoutMs: REWIND_MS,
+  await refuseShortWal(parts, control, source);
+  if (!connected) {
+    // Recovery writes WAL that no other member has, so it must not run in vain.
+    const error = errorOf(parts, await runRewind(request, ['--dry-run']));
+    if (error instanceof NotBegun) throw error;
+  }
+  await markers.begin({ ...marker, recovering: true });
+  progress('crash recovery');
+  await recoverKeepingWal(parts, signal).catch((error: unknown) => {
+    throw signal.aborted ? error : new RewindFailed(`crash recovery: ${messageOf(error)}`);
   });
   return control;
 }
 
-/** Before version 15 pg_rewind cannot be told where the configuration is: it has to be in the data directory. */
-async function findsFile({ places }: Parts): Promise<boolean> {
-  return (await dataVersion(places)) >= 15 || dirname(places.conf) === places.dataDir;
+/**
+ * pg_rewind first calls one of its functions after it has begun to truncate files. Returns false if no primary
+ * could be asked; libpq may still connect, as with GSSAPI.
+ */
+async function checkPrivileges({ parts: { options }, source }: RewindRequest): Promise<boolean> {
+  const functions = REWIND_FUNCTIONS.map((name) => `'${name}'`).join();
+  const missing = await source
+    .query(
+      `SELECT coalesce(string_agg(name, ', '), '') AS answer FROM unnest(ARRAY[${functions}]) AS name
+        WHERE NOT has_function_privilege(name, 'EXECUTE') HAVING NOT pg_is_in_recovery()`,
+    )
+    .catch((error: unknown) => {
+      if (error instanceof PostgresError) return null;
+      throw error;
+    });
+  if (!missing) return missing !== null;
+  const { username } = options.rewind ?? options.superuser;
+  throw new RewindFailed(
+    `cannot run pg_rewind: permission denied for function ${missing}; in database ${databaseOf(options)} on ${source.upstream.name}, run GRANT EXECUTE ON FUNCTION ${missing} TO "${username}"`,
+  );
 }
 
-/** WAL that is gone from pg_wal can be had back, and pg_rewind finds the file that says how (C-5.14, field D49). */
-async function hasArchive(parts: Parts): Promise<boolean> {
-  const { recoveryConf } = parts.configuration;
-  const command = Object.entries(recoveryConf).find(
-    ([name]) => name.toLowerCase() === 'restore_command',
-  )?.[1];
-  return command !== undefined && command.trim() !== '' && (await findsFile(parts));
-}
-
-async function runRewind(
-  parts: Parts,
-  file: string,
-  from: Upstream,
-  onLine: (line: string) => void,
-): Promise<RunResult> {
-  const { options, places, clock, configuration } = parts;
-  const user = options.rewind ?? options.superuser;
-  const source = await toolLogin(options.pgpassPath, databaseOf(options), user, from, [
-    ['target_session_attrs', 'read-write'],
-  ]);
-  const version = await dataVersion(places);
-  const chosen = configuration.settings.making?.rewind;
-  return await run({
-    file,
-    args: [
-      '-D',
-      places.dataDir,
-      '--source-server',
-      source.dsn,
-      ...(version >= 15 ? [`--config-file=${places.conf}`] : []),
-      ...toolArguments('postgresql.rewind', chosen, REWIND_OWN),
-      ...((await hasArchive(parts)) ? ['--restore-target-wal'] : []),
-    ],
-    clock,
-    timeoutMs: REWIND_MS,
-    env: { ...source.env, PGOPTIONS: SESSION_SETTINGS },
-    onLine,
-  });
-}
-
-/** It was about to become one, whatever happened (S8). */
-async function restoreStandby(parts: Parts): Promise<void> {
-  await writeStandbySignal(parts.places);
+function errorOf(parts: Parts, result: RunResult): PostgresError {
+  const why = failureOf(result, timeoutsOf(parts).rewindMs) + limitHint(result, 'rewind_timeout');
+  const transient =
+    result.cancelled || result.stalledMs !== undefined || NO_SOURCE.test(result.stderr);
+  return transient ? new NotBegun(why) : new RewindFailed(why);
 }
 
 /** Slots that hold WAL of another life: members' slots are made anew. */

@@ -3,7 +3,7 @@ import { statfs } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import type { Places } from './options.ts';
 
-interface Room {
+export interface Room {
   /** Told how large the copy becomes, bytes. */
   readonly needed: (bytes: number) => void;
   readonly missing: AbortSignal;

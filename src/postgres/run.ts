@@ -9,7 +9,7 @@ import { Redactor, secretsAmong } from '../log/redact.ts';
 import { type ProgressMark, whileProgressing } from '../progress.ts';
 import { activityOf } from './activity.ts';
 import { PostgresError } from './postgres.ts';
-import { allProcesses, type ProcessEntry } from './proc.ts';
+import { allProcesses, identify, type ProcessEntry } from './proc.ts';
 
 /** Kept of each output stream, bytes: the end of it. */
 const KEPT_BYTES = 256 * 1024;
@@ -91,6 +91,15 @@ export function serverEnvironment(): Record<string, string> {
   return environmentWithout(OURS, /^KUBERNETES_/);
 }
 
+/** libpq's variables, as opposed to those of other programs, such as PGBACKREST_STANZA. */
+const LIBPQ =
+  /^PG(?:HOST|HOSTADDR|PORT|DATABASE|USER|PASSWORD|PASSFILE|SERVICE|SERVICEFILE|OPTIONS|APPNAME|CHANNELBINDING|CONNECT_TIMEOUT|CLIENTENCODING|TARGETSESSIONATTRS|LOADBALANCEHOSTS|KRBSRVNAME|DATESTYLE|TZ|GEQO|SYSCONFDIR|LOCALEDIR|(?:MIN|MAX)PROTOCOLVERSION|(?:SSL|GSS|REQUIRE|OAUTH)[A-Z]+)$/;
+
+/** The `env` of a tool that runs the operator's commands, as pg_rewind runs restore_command. */
+export function commandEnvironment(): Record<string, string> {
+  return environmentWithout(OURS, /^KUBERNETES_/, /^LC_ALL$/, LIBPQ);
+}
+
 /**
  * PostgreSQL's own tools go without libpq's variables: where they connect to is said on their command line. The
  * operator's programs are told things by variables (PGDATA, PGBACKREST_STANZA, KUBERNETES_SERVICE_HOST).
@@ -120,6 +129,7 @@ export async function run(request: RunRequest): Promise<RunResult> {
     ...(request.cwd === undefined ? {} : { cwd: request.cwd }),
   });
   const { pid } = child;
+  const killGroup = groupKiller(pid);
   const events = child.nodeChildProcess;
   if (pid !== undefined) running.add(pid);
   started += 1;
@@ -143,10 +153,10 @@ export async function run(request: RunRequest): Promise<RunResult> {
     });
   });
   const closed = new Promise<void>((resolve) => events.once('close', () => resolve()));
-  const ending = await boundedEnd(request, exit, pid);
+  const ending = await boundedEnd(request, exit, pid, killGroup);
   if (notStarted === null) await Promise.race([closed, clock.wait(PIPE_GRACE_MS)]);
   // Whatever it has started and left behind, when it did not end by itself.
-  if (ending !== 'ended') killGroup(pid, 'SIGKILL');
+  if (ending !== 'ended') killGroup('SIGKILL');
   if (pid !== undefined) running.delete(pid);
   const end = ended as { code: number | null; signal: NodeJS.Signals | null } | null;
   return {
@@ -169,6 +179,7 @@ async function boundedEnd(
   request: RunRequest,
   exit: Promise<void>,
   pid: number | undefined,
+  killGroup: (signal: NodeJS.Signals) => void,
 ): Promise<Ending> {
   const { clock, timeoutMs, stallMs, signal, onProgress, measure = activityOf } = request;
   const stopWaiting = new AbortController();
@@ -201,20 +212,26 @@ async function boundedEnd(
   const ending = await Promise.race(endings);
   stopWaiting.abort();
   if (ending === 'ended') return ending;
-  killGroup(pid, 'SIGTERM');
+  killGroup('SIGTERM');
   await Promise.race([exit, clock.wait(TERM_GRACE_MS)]);
-  killGroup(pid, 'SIGKILL');
+  killGroup('SIGKILL');
   await Promise.race([exit, clock.wait(TERM_GRACE_MS)]);
   return ending;
 }
 
-function killGroup(pid: number | undefined, signal: NodeJS.Signals): void {
-  if (pid === undefined) return;
-  try {
-    process.kill(-pid, signal);
-  } catch {
-    // The group is empty: what was asked for.
-  }
+/** Once the group is empty its number can be reused: another process under that pid is not signalled. */
+function groupKiller(pid: number | undefined): (signal: NodeJS.Signals) => void {
+  if (pid === undefined) return () => undefined;
+  const leader = identify(pid);
+  return (signal) => {
+    const holder = identify(pid);
+    if (holder !== null && holder.startTicks !== leader?.startTicks) return;
+    try {
+      process.kill(-pid, signal);
+    } catch {
+      // The group is empty: what was asked for.
+    }
+  };
 }
 
 /** The end of a stream of bytes. */

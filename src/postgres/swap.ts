@@ -58,7 +58,7 @@ export async function folderForCopy(places: Places, incarnation: string): Promis
  * Whether the data directory can change places with one in the state directory. Two volumes of containers may
  * be on one device, and nothing can be renamed from one into the other; nor in a folder that belongs to root.
  */
-async function canBeRenamed(dataDir: string, stateDir: string): Promise<boolean> {
+export async function canBeRenamed(dataDir: string, stateDir: string): Promise<boolean> {
   const parent = dirname(dataDir);
   const [from, to] = await Promise.all([stat(stateDir), stat(parent)]);
   if (from.dev !== to.dev || (await isMountPoint(dataDir))) return false;
@@ -87,7 +87,7 @@ export async function refuseMounts(places: Places): Promise<void> {
 }
 
 /** Tablespaces and a linked pg_wal would be written by the copy while the old ones are still there. */
-async function hasPartsElsewhere(dataDir: string): Promise<boolean> {
+export async function hasPartsElsewhere(dataDir: string): Promise<boolean> {
   const wal = await lstat(join(dataDir, 'pg_wal')).catch(() => null);
   if (wal?.isSymbolicLink()) return true;
   return (await readdir(join(dataDir, 'pg_tblspc')).catch(() => [])).length > 0;

@@ -11,6 +11,7 @@ import { exists } from './disk.ts';
 import { linkedParts } from './elsewhere.ts';
 import type { Parts } from './parts.ts';
 import { runOrThrow } from './run.ts';
+import type { ToolLimits } from './tool-progress.ts';
 
 /** Node has no syncfs. */
 const SYNC = '/bin/sync';
@@ -20,8 +21,6 @@ const TRUSTED: readonly number[] = [0xef53, 0x58465342];
 const CHOSEN = /^--(?:no-sync|sync-method|waldir|tablespace-mapping)\b/;
 /** For it to say which one it is, ms. */
 const ASK_MS = 5000;
-/** For all that the page cache can hold to reach a slow disk, ms. */
-const SYNC_MS = 24 * 3_600_000;
 
 /**
  * Whether the tool that fills `folder` may get `--no-sync`, with {@link syncWhole} after it. Never rejects.
@@ -57,7 +56,8 @@ export async function syncWhole(
   { clock }: Pick<Parts, 'clock'>,
   folder: string,
   signal: AbortSignal,
+  limits: ToolLimits = {},
 ): Promise<void> {
   const args = ['-f', folder, ...(await linkedParts(folder))];
-  await runOrThrow({ file: SYNC, args, clock, timeoutMs: SYNC_MS, signal });
+  await runOrThrow({ file: SYNC, args, clock, signal, ...limits });
 }

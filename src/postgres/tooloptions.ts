@@ -44,6 +44,11 @@ export const REWIND_OWN: ReadonlySet<string> = new Set([
   'version',
 ]);
 
+/** Server-side compression only affects the transfer: pg_basebackup still writes plain files. */
+export function isReserved(name: string, value: unknown, reserved: ReadonlySet<string>): boolean {
+  return reserved.has(name) && !(name === 'compress' && String(value).startsWith('server-'));
+}
+
 /**
  * `[{encoding: UTF8}, 'data-checksums']` or `{encoding: UTF8, 'data-checksums': true}` as
  * `--encoding=UTF8 --data-checksums`. True and null stand for an option without a value; false
@@ -61,7 +66,7 @@ export function toolArguments(
     if (!/^[A-Za-z][\w-]*$/.test(bare)) {
       throw new PostgresError(`${where}: ${JSON.stringify(name)} is no option`);
     }
-    if (forbidden.has(bare.toLowerCase())) {
+    if (isReserved(bare.toLowerCase(), value, forbidden)) {
       throw new PostgresError(`${where}: option ${bare} is set by Tenure and cannot be given`);
     }
     if (value === false) return;

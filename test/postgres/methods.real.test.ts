@@ -175,7 +175,9 @@ test('a new cluster out of a backup and its archive, with passwords of its own',
   const { rows } = await client.query(
     'SELECT pg_is_in_recovery() AS recovery, (SELECT array_agg(a ORDER BY a) FROM t) AS rows',
   );
+  const refused = await client.query('SELECT name FROM pg_file_settings WHERE error IS NOT NULL');
   await client.end();
+  expect(refused.rows).toEqual([]);
   expect(rows).toEqual([{ recovery: false, rows: [1, 2] }]);
   const facts = await node.postgres.observe({ searchWalEnd: false });
   expect(facts.sql).toMatchObject({

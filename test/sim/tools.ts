@@ -175,6 +175,7 @@ export async function rewindDirectory(
   tools: Tools,
   from: Upstream,
   progress: Progress,
+  signal?: AbortSignal,
 ): Promise<void> {
   const { world, machine, clock, chance } = tools;
   const { disk, server } = machine;
@@ -216,6 +217,7 @@ export async function rewindDirectory(
   const { generation } = source.server;
   for (let step = 0; step < steps; step += 1) {
     await clock.wait(100);
+    if (signal?.aborted) throw new PostgresError('pg_rewind was cancelled');
     if (!reachable() || source.server.generation !== generation)
       throw new PostgresError('pg_rewind: the connection was lost');
   }
