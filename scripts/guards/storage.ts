@@ -9,8 +9,8 @@ export const storageGuards: readonly Guard[] = [
     test: 'test/postgres/life.real.test.ts',
     name: 'D49',
     file: 'src/postgres/rewind.ts',
-    guard: "...((await hasArchive(parts)) ? ['--restore-target-wal'] : []),",
-    without: '',
+    guard: "['--restore-target-wal']",
+    without: '[]',
     real: true,
   },
   {

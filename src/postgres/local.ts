@@ -1,13 +1,15 @@
 /** The real side of the seam in postgres.ts: puts the parts of this folder together. */
 import { within } from '../clock.ts';
 import type { PostgresFacts, Upstream, UpstreamFacts } from '../core/model.ts';
+import { saveOrphanedWal } from './archive/collect.ts';
 import { ArchiveKeeper } from './archive/keeper.ts';
+import { configuredWalDir } from './basebackup.ts';
 import { bootstrapServer, isAnother } from './bootstrap.ts';
 import { checkpointServer } from './checkpoint.ts';
 import { cloneServer } from './clone.ts';
 import { Configuration } from './configuration.ts';
 import { dataVersion } from './connect.ts';
-import { messageOf } from './disk.ts';
+import { exists, messageOf } from './disk.ts';
 import { openDoor } from './door.ts';
 import { emptyUnused } from './elsewhere.ts';
 import { readUsers, type Users } from './encryption.ts';
@@ -34,6 +36,7 @@ import { signalProcess } from './proc.ts';
 import { promoteServer } from './promote.ts';
 import { applySettings, followUpstream } from './reconfigure.ts';
 import { rewindServer } from './rewind.ts';
+import { abandonRecovery } from './rewind-recovery.ts';
 import { toolSessions } from './run.ts';
 import { askAndCompare } from './same-wal.ts';
 import { aboutAdopted } from './services.ts';
@@ -229,17 +232,21 @@ export class LocalPostgres implements Postgres {
     // A complete copy that cannot be put in place, as on a disk that has just become full, is put there later.
     this.#tidied = null;
     await this.#work(async () => {
-      const [, progress, signal] = how;
+      const [, progress, signal, , oldData] = how;
+      const walDir = oldData === 'discard' ? configuredWalDir(this.#parts) : null;
+      if (walDir !== null && !(await exists(this.#parts.places.wal)))
+        await saveOrphanedWal(this.#parts, walDir);
       await this.archive.saveBacklog({ progress, signal });
       await cloneServer(this.#parts, ...how);
     });
   }
 
-  async rewind(from: Upstream, progress: Progress): Promise<void> {
+  async rewind(...how: Parameters<Postgres['rewind']>): Promise<void> {
     await this.#refuseUnfinished();
     await this.#work(async () => {
-      await this.archive.saveBacklog({ progress });
-      await rewindServer(this.#parts, from, progress);
+      const [, progress, signal] = how;
+      await this.archive.saveBacklog({ progress, signal });
+      await rewindServer(this.#parts, ...how);
     });
   }
 
@@ -365,6 +372,7 @@ export class LocalPostgres implements Postgres {
       );
       await markers.end();
     }
+    if (marker?.recovering === true) await abandonRecovery(this.#parts);
     if (marker?.kind === 'clone' && marker.folder !== null) {
       if (marker.swapping) {
         // Somebody may have started the old directory: it is not taken from under a server.

@@ -8,8 +8,16 @@ import { NotBegun } from '../postgres.ts';
 import { wakeArchiver } from './archiver.ts';
 import { archiveSettings, compareWithArchive, runArchiveCommand } from './commands.ts';
 import type { ArchiveKnowledge } from './knowledge.ts';
-import { type Spool, withOpenFiles } from './spool.ts';
-import { changeMark, filesIn, isSegment, marked, rangeOf, timelineOf } from './wal-files.ts';
+import { Spool, withOpenFiles } from './spool.ts';
+import {
+  changeMark,
+  filesIn,
+  isSegment,
+  marked,
+  rangeOf,
+  systemOf,
+  timelineOf,
+} from './wal-files.ts';
 
 /** The archive of one database system. */
 export interface ArchiveState {
@@ -76,6 +84,17 @@ export async function setAside(
         if (isSegment(name)) knowledge.learn({ archived: [rangeOf(name, segmentSize)] });
       });
       await changeMark(wal, name, 'ready', 'done');
+    }
+  });
+}
+
+/** Saves the unarchived segments of a WAL directory whose pg_control is damaged or gone. */
+export async function saveOrphanedWal({ places }: Parts, wal: string): Promise<void> {
+  await withOpenFiles(wal, (await marked(wal, 'ready')).filter(isSegment), async (paths) => {
+    for (const [name, path] of paths) {
+      const spool = new Spool(places.stateDir, await systemOf(path));
+      await spool.create();
+      await spool.copy(path, name);
     }
   });
 }

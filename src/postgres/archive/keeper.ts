@@ -15,6 +15,7 @@ import {
   type ArchiveState,
   collectAncestors,
   type SetAsideOptions,
+  saveOrphanedWal,
   setAside,
   unblockArchiver,
 } from './collect.ts';
@@ -245,15 +246,13 @@ export class ArchiveKeeper {
     const ready = await marked(places.wal, 'ready');
     this.#unsaved = 0;
     if (ready.length === 0 && !this.#isActive()) return;
-    // A damaged data directory may still hold WAL that the archive lacks.
     const control = await this.#control().catch(() => null);
-    const state = control === null ? this.#state : await this.#open(control);
-    if (state === null) return;
-    if (control !== null && wasPrimaryOn(control, state.knowledge.report.primaryOn))
-      await this.#learnOwnRange(state);
+    if (control === null) return await saveOrphanedWal(this.#parts, places.wal);
+    const state = await this.#open(control);
+    if (wasPrimaryOn(control, state.knowledge.report.primaryOn)) await this.#learnOwnRange(state);
     if (ready.length === 0 || unless.includes((await archiveSettings(this.#parts)).mode)) return;
     try {
-      await setAside(state, ready, { ...options, movableBefore: control?.redoLsn ?? 0 });
+      await setAside(state, ready, { ...options, movableBefore: control.redoLsn });
       log(
         'info',
         `saved ${ready.length} unarchived WAL files in ${state.spool.folder}; archiving them in the background`,
@@ -320,15 +319,14 @@ export class ArchiveKeeper {
     return readControl(this.#parts, this.#parts.places.dataDir, ctlTimeout(this.#parts.options));
   }
 
-  /** Each database system has a folder of its own: WAL of an earlier cluster must never reach this one's archive. */
   async #open({ systemIdentifier, walSegmentSize }: ControlData): Promise<State> {
     this.#systemIdentifier = systemIdentifier;
     if (this.#state?.knowledge.report.systemIdentifier === systemIdentifier) return this.#state;
-    const folder = join(this.#parts.places.stateDir, 'archive', systemIdentifier);
+    const spool = new Spool(this.#parts.places.stateDir, systemIdentifier);
     const state: ArchiveState = {
       parts: this.#parts,
-      spool: new Spool(join(folder, 'pg_wal')),
-      knowledge: new ArchiveKnowledge(join(folder, 'archived.json'), systemIdentifier),
+      spool,
+      knowledge: new ArchiveKnowledge(join(spool.folder, '..', 'archived.json'), systemIdentifier),
       segmentSize: walSegmentSize,
       inherited: new Set(),
     };

@@ -11,8 +11,9 @@ import { filesIn, ignoreMissing, isArchivable, markPath, matchesName } from './w
 export class Spool {
   readonly folder: string;
 
-  constructor(folder: string) {
-    this.folder = folder;
+  /** Each database system has its own: WAL of an earlier cluster must never reach this one's archive. */
+  constructor(stateDir: string, systemIdentifier: string) {
+    this.folder = join(stateDir, 'archive', systemIdentifier, 'pg_wal');
   }
 
   path(name: string): string {

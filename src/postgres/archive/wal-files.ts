@@ -1,5 +1,6 @@
 /** The files of pg_wal that belong in the archive, and their marks in `archive_status`. */
 import { open, readdir, rename } from 'node:fs/promises';
+import { endianness } from 'node:os';
 import { join } from 'node:path';
 import type { WalRange } from '../../core/archive.ts';
 import { isMissing } from '../disk.ts';
@@ -50,10 +51,28 @@ export async function changeMark(wal: string, name: string, from: Mark, to: Mark
 /** False for a segment that was recycled: its first page then has another address than its name. */
 export async function matchesName(path: string, name: string): Promise<boolean> {
   if (!isSegment(name)) return true;
+  const { header, size } = await readHeader(path);
+  return isPageAt(header, rangeOf(name, size)[1]);
+}
+
+/** The system identifier in a segment's first page. */
+export async function systemOf(path: string): Promise<string> {
+  const { header } = await readHeader(path);
+  return String(
+    endianness() === 'LE'
+      ? header.readBigUInt64LE(PAGE_HEADER)
+      : header.readBigUInt64BE(PAGE_HEADER),
+  );
+}
+
+async function readHeader(path: string): Promise<{ header: Buffer; size: number }> {
   const file = await open(path);
   try {
-    const { buffer, bytesRead } = await file.read(Buffer.alloc(PAGE_HEADER), 0, PAGE_HEADER, 0);
-    return isPageAt(buffer.subarray(0, bytesRead), rangeOf(name, (await file.stat()).size)[1]);
+    const { buffer, bytesRead } = await file.read({
+      buffer: Buffer.alloc(PAGE_HEADER + 8),
+      position: 0,
+    });
+    return { header: buffer.subarray(0, bytesRead), size: (await file.stat()).size };
   } finally {
     await file.close();
   }
