@@ -1,5 +1,5 @@
 /** The composition root: the configuration, and from it the real store, server and REST around the agent. */
-import { memberAddresses } from './api/access.ts';
+import { allowedNetworks } from './api/access.ts';
 import { ApiListenError } from './api/errors.ts';
 import type { Operator } from './api/operator.ts';
 import { type ApiServer, startApi } from './api/server.ts';
@@ -9,11 +9,13 @@ import {
   apiUrl,
   type Config,
   dynamicFaults,
+  dynamicWarnings,
   notInForce,
   plainly,
   postgresOptions,
   readTls,
   refuseAnotherNode,
+  refuseNewFaults,
   restOptions,
   watchdogOptions,
 } from './config/index.ts';
@@ -134,7 +136,8 @@ export class Daemon {
       measures: this.#measures,
       // The loop does not wait for a data disk that hangs.
       onSeen: () => {
-        const { postgres } = this.#runtime.status.snapshot();
+        const { postgres, cluster } = this.#runtime.status.snapshot();
+        this.#postgres.archive.hear(cluster?.members ?? []);
         const saving = this.#policy.saveCache(postgres?.incarnation);
         return within(clock, CACHE_MS, 'the copy of /config', saving).catch(() => undefined);
       },
@@ -251,6 +254,7 @@ export class Daemon {
         const names = patroni.map(({ name }) => name).filter((name) => name !== this.#config.name);
         return dynamicFaults(before, after, names);
       },
+      configWarnings: dynamicWarnings,
       settingsBy: (config) => this.#policy.by(config).settings,
       plainConfig: plainly,
       lastConfig: () => this.#policy.seenConfig,
@@ -263,13 +267,12 @@ export class Daemon {
     };
   }
 
-  /** Members' names are looked up before one of them asks for something: it would be turned away. */
+  /** Allowed host names are resolved before the first request from them, which would be refused. */
   #hearOfMembers(): void {
     const { status } = this.#runtime;
-    status.onChange(() => {
-      if (this.#credentials.access.rest.includeMembers)
-        memberAddresses(status.snapshot().cluster, (host) => this.#heard.of(host));
-    });
+    const { access } = this.#operator();
+    allowedNetworks(access(), null);
+    status.onChange(() => allowedNetworks(access(), status.snapshot().cluster));
   }
 
   /** SIGTERM, SIGINT. */
@@ -285,6 +288,7 @@ export class Daemon {
    */
   prepare(config: Config): () => Promise<void> {
     refuseAnotherNode(this.#config, config);
+    refuseNewFaults(this.#local, config);
     const tls = readTls(config);
     const users = postgresOptions(config);
     readUsers(users);
@@ -293,6 +297,7 @@ export class Daemon {
       for (const line of notInForce(this.#config, this.#local, config)) this.#say('warning', line);
       this.#local = config;
       await this.#credentials.reload(tls, users);
+      allowedNetworks(this.#operator().access(), null);
       this.#postgres.askAgain();
       this.#policy.reload(config);
       await this.#runtime.applyPolicy();
