@@ -10,18 +10,18 @@ const HOUR = 3_600_000;
 const STALLED = 'the copy made no progress for 10 s';
 
 it.each([
-  ['advances', { measure: Date.now }, ['done', HOUR]],
+  ['advances', { measure: clock.now }, ['done', HOUR]],
   ['stops after a minute', { measure: () => Math.min(60_000, Date.now()) }, [STALLED, 70_000]],
   ['cannot be measured', { measure: () => Promise.reject(new Error()) }, [STALLED, 10_000]],
   ['is measured on a hung disk', { measure: () => new Promise<null>(() => {}) }, [STALLED, 10_000]],
   [
     'has a limit',
-    { measure: Date.now, limitMs: 30_000 },
+    { measure: clock.now, limitMs: 30_000 },
     ['the copy did not finish within its limit of 30 s', 30_000],
   ],
   [
     'is cancelled',
-    { measure: Date.now, signal: AbortSignal.abort() },
+    { measure: clock.now, signal: AbortSignal.abort() },
     ['the copy was cancelled', 0],
   ],
 ])('an hour of work that %s', async (_name, wait, expected) => {
