@@ -18,13 +18,15 @@ type Row = Readonly<Record<string, string | null>>;
  * (protocol 2.1). Best effort; the next look tells.
  */
 export async function endReceiver(
-  { session, log }: Parts,
+  { session, postmaster, log }: Parts,
   which: (receiver: Row) => boolean = () => true,
 ): Promise<void> {
   try {
     const [row] = await session.query(RECEIVER, ASK_MS);
     const found = row?.pid && which(row) ? readProcess(Number(row.pid)) : null;
-    if (found !== null) signalProcess(found, 'SIGTERM');
+    // The walreceiver may have exited since the query, and its pid may have been reused.
+    if (found !== null && found.parent === postmaster.current()?.pid)
+      signalProcess(found, 'SIGTERM');
   } catch (error) {
     log('warn', `ending the walreceiver: ${messageOf(error)}`);
   }
