@@ -94,7 +94,8 @@ export function rememberDisk(
   const watched = before.lastAt !== null && now - before.lastAt < APART_MS;
   const still = watched && flushedLsn !== null && flushedLsn === before.flushedLsn;
   return {
-    since: still ? (before.since ?? pending) : now,
+    // A later request is pending, so the disk has completed the earlier one.
+    since: still ? Math.max(before.since ?? pending, pending) : now,
     lastAt: now,
     flushedLsn,
     looks: still ? before.looks + 1 : 1,

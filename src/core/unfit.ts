@@ -20,9 +20,9 @@ import { hungAfterMs, hungMs } from './silence.ts';
 
 /** A directory that cannot be read for this long will not be started from, ms. */
 const UNREADABLE_MS = 5000;
-/** Beyond primary_start_timeout, for work that is under way to come to its own end, ms. */
+/** Beyond primary_start_timeout, and since a job last made progress, ms. */
 const STUCK_MS = 30_000;
-/** Where that is 0, which is meant for crashes, what is planned has a minute to stop and one to start (work.ts), ms. */
+/** Where that is 0, which is meant for crashes, the least time that a planned stop and start get, ms. */
 const PLANNED_MS = 120_000;
 const PLANNED: readonly (JobKind | undefined)[] = ['handover', 'restart', 'start'];
 /** For what was sent SIGKILL to be gone, ms. */
@@ -43,6 +43,13 @@ export const unfit: readonly Rule[] = [
 function downMs({ seen }: Situation): number {
   const { primaryDownSince } = seen.memory;
   return primaryDownSince === null ? 0 : seen.now - primaryDownSince;
+}
+
+/** Time since the running job made progress, or since a planned one ended, ms. */
+function jobIdleMs({ seen: { job, now } }: Situation): number {
+  if (job?.outcome === null) return now - Math.max(job.startedAt, job.heardAt ?? job.startedAt);
+  if (job === null || !PLANNED.includes(job.kind)) return Number.POSITIVE_INFINITY;
+  return now - job.outcome.endedAt;
 }
 
 /** Nothing is written to a disk that does not answer, or to a directory that is not ours. */
@@ -114,8 +121,10 @@ function unreadable(s: Situation): Decision | null {
   // A disk that is only busy is late now and then, above all below a server that stops, or recovers. A daemon that
   // leaves has asked for nothing but that stop, and it loses nothing if it comes to its end (F4).
   const late = dataDirectory.kind === 'unreadable' && dataDirectory.late === true;
-  const patienceMs = seen.stopping ? hungAfterMs(seen.settings.ttlMs) : UNREADABLE_MS;
-  if (late && seen.now - (diskPendingSince ?? seen.now) < patienceMs) return null;
+  const mayServe = seen.postgres.ready === 'accepting' && runningJob(seen) === null;
+  const patienceMs = seen.stopping || mayServe ? hungAfterMs(seen.settings.ttlMs) : UNREADABLE_MS;
+  const advancedAt = Math.max(diskPendingSince ?? seen.now, runningJob(seen)?.heardAt ?? 0);
+  if (late && seen.now - advancedAt < patienceMs) return null;
   return letOthersLead(s, 'lead.unreadable', `data directory: ${dataDirectory.why}`);
 }
 
@@ -147,10 +156,9 @@ function stuck(s: Situation): Decision | null {
   const planned = PLANNED.includes(job?.kind) || afterFailedPlan(seen);
   const startMs = seen.settings.primaryStartTimeoutMs || (planned ? PLANNED_MS : 0);
   if (downMs(s) < startMs + STUCK_MS) return null;
-  // A promotion may take as long as replay does; a hand-over has a time of its own.
-  if (job?.kind === 'promote' || (job !== null && seen.now - job.startedAt < STUCK_MS)) return null;
+  // A promotion may take as long as replay does, and any other job as long as it advances.
+  if (job?.kind === 'promote' || jobIdleMs(s) < STUCK_MS) return null;
   if (!failoverPossible(cluster, seen.name, seen.settings)) return null;
-  const what =
-    job === null ? 'PostgreSQL does not come back' : `${job.kind} does not come to its end`;
+  const what = job === null ? 'PostgreSQL does not come back' : `${job.kind} makes no progress`;
   return letOthersLead(s, 'lead.stuck', `${what} (down for ${Math.round(downMs(s) / 1000)} s)`);
 }
