@@ -41,7 +41,9 @@ import type { Store } from './store/store.ts';
 const PEER_TIMEOUT_MS = 2000;
 const UPSTREAM_TIMEOUT_MS = 2000;
 /** For members whose keys are gone with the leader's: most times their machines have fallen, and clients wait. */
-const VANISHED_MS = 200;
+const VANISHED_MS = { least: 200, most: 1000 };
+/** A request over TLS needs up to this many; the read from etcd shows how long one may take. */
+const ROUND_TRIPS = 5;
 /** Longer than PostgreSQL and the peers are waited for: then other answers are of the past, ms. */
 export const OUTDATED_MS = 3000;
 /** While a leader is being promoted it is asked again and again, and each connection costs it a process, ms. */
@@ -120,7 +122,7 @@ export async function complete(
   const matter =
     cluster !== null && !busy && peersMatter(cluster, seen, frame, sources.clock.wall().getTime());
   const ask = async (): Promise<readonly PeerFacts[]> =>
-    matter ? askPeers(sources, cluster, seen.postgres, frame) : [];
+    matter ? askPeers(sources, cluster, seen, frame) : [];
   const whole = async (): Promise<PostgresFacts> => {
     const facts = deservesLastWord(seen, frame) ? await lastWord(sources, seen) : seen.postgres;
     return busy ? facts : await withWalEnd(sources, cluster, facts, frame);
@@ -197,9 +199,11 @@ function isNear({ scheduledAt }: FailoverRequest, wallNow: number, settings: Set
 async function askPeers(
   { peers, clock }: Sources,
   cluster: ClusterView,
-  { sql }: PostgresFacts,
+  seen: Seen,
   frame: Frame,
 ): Promise<readonly PeerFacts[]> {
+  const { sql } = seen.postgres;
+  const requestMs = ROUND_TRIPS * (seen.now - seen.since);
   // Whose key went with an outage of the store may hold more than we do (contract 5.9a).
   const listed = frame.settings.failsafeMode ? (cluster.failsafe ?? {}) : {};
   // A primary takes back its key at once: a member that is down would hold that up (simulator, fd3-901).
@@ -214,7 +218,7 @@ async function askPeers(
     peers.ask(others, Math.min(PEER_TIMEOUT_MS, frame.settings.ttlMs / 4)),
     peers.ask(
       away.filter(({ name }) => !urls.has(name)),
-      VANISHED_MS,
+      Math.min(VANISHED_MS.most, Math.max(VANISHED_MS.least, requestMs)),
     ),
   ]);
   const now = clock.now();
