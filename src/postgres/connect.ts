@@ -2,12 +2,11 @@
 import { readFile, realpath } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import type { Client } from 'pg';
-import type { Clock } from '../clock.ts';
 import { readIfThere } from './disk.ts';
 import { tlsNamesOf, waysOf } from './encryption.ts';
 import { type Credentials, type Listen, localAddress, type Places } from './options.ts';
 import { PostgresError } from './postgres.ts';
-import { ask, type Destination } from './session.ts';
+import type { Destination, Row } from './session.ts';
 
 /**
  * For every session, whatever is set for all, for the database or for the user: a standby refuses any question in a
@@ -78,18 +77,17 @@ export function clientConfig(
 }
 
 /**
- * First question on a connection to our own server: another one may have our port. Also keeps idle
- * timeouts that users set from ending the kept session.
+ * First question on a connection to our own server: another one may have our port. Also keeps
+ * timeouts that users set from ending the session. Bounded as part of the login.
  * @throws PostgresError the server has another data directory
  */
-export async function welcomeLocal(client: Client, clock: Clock, places: Places): Promise<void> {
-  const [row] = await ask(
-    client,
-    clock,
+export async function welcomeLocal(client: Client, places: Places): Promise<void> {
+  const {
+    rows: [row],
+  } = await client.query<Row>(
     `SELECT current_setting('data_directory') AS directory,
        (SELECT count(set_config(name, '0', false)) FROM pg_settings
-         WHERE name IN ('idle_session_timeout', 'idle_in_transaction_session_timeout'))`,
-    1000,
+         WHERE name IN ('idle_session_timeout', 'idle_in_transaction_session_timeout', 'transaction_timeout'))`,
   );
   const theirs = row?.directory ?? '';
   const resolved = async (path: string): Promise<string> => await realpath(path).catch(() => path);

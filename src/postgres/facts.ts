@@ -194,10 +194,19 @@ export function parseFacts(text: string | null | undefined): ServerFacts {
       commitsWait: document.waiting.length > 0,
       waitingCommits: document.waiting,
       pendingRestart: document.restart
-        .filter(({ name }) => !isRecoverySetting(name) && name !== 'hot_standby')
+        .filter(({ name }) => needsRestart(name, document.recovery))
         .map((found) => ({ name: found.name, oldValue: found.old, newValue: found.new })),
     },
   };
+}
+
+/**
+ * Recovery settings mean nothing to a primary, and the recovery target and hot_standby are Tenure's to
+ * set. A standby does need a restart for the others, such as restore_command on PostgreSQL 13.
+ */
+function needsRestart(name: string, inRecovery: boolean): boolean {
+  if (name === 'hot_standby' || name.startsWith('recovery_target')) return false;
+  return inRecovery || !isRecoverySetting(name);
 }
 
 function receiverOf({ receiver }: Document): WalReceiverFacts | null {

@@ -5,12 +5,11 @@
 import { within } from '../clock.ts';
 import type { SqlFacts, WalPoint } from '../core/model.ts';
 import { messageOf } from './disk.ts';
-import { type Parts, readControl, toolFor } from './parts.ts';
+import { type Parts, readControl, timeoutsOf, toolFor } from './parts.ts';
 import { PostgresError } from './postgres.ts';
 import { findWalEnd } from './walend.ts';
 
-/** For the search, ms; and how long one look waits for it, ms. */
-const SEARCH_MS = 30_000;
+/** How long one look waits for the search, ms. */
 const LOOK_MS = 1000;
 
 export class HeldWal {
@@ -45,10 +44,11 @@ export class HeldWal {
   /** Null: it cannot be found. What is replayed has to do then, or nobody might ever lead. */
   async #search(): Promise<WalPoint | null> {
     const { clock, places, log } = this.#parts;
+    const { stallMs } = timeoutsOf(this.#parts);
     try {
-      const control = await readControl(this.#parts, places.dataDir, SEARCH_MS);
+      const control = await readControl(this.#parts, places.dataDir, stallMs);
       const waldump = await toolFor(this.#parts, 'pg_waldump');
-      return await findWalEnd({ places, control, waldump, clock, timeoutMs: SEARCH_MS });
+      return await findWalEnd({ places, control, waldump, clock, timeoutMs: stallMs });
     } catch (error) {
       log('warn', `only what is replayed counts for this standby: ${messageOf(error)}`);
       return null;

@@ -6,7 +6,7 @@ import { type Clock, within } from '../clock.ts';
 import { parseConninfo } from './conninfo.ts';
 import { messageOf, readIfThere } from './disk.ts';
 import { PostgresError } from './postgres.ts';
-import { abandon, ask, newClient, type Row } from './session.ts';
+import { abandon, ask, DEFAULT_LOGIN_MS, newClient, type Row } from './session.ts';
 
 export interface Inventory {
   readonly version: string;
@@ -25,8 +25,8 @@ export interface Inventory {
   readonly ident: readonly string[];
 }
 
-/** For all questions, ms. */
-const ASK_MS = 10_000;
+/** For the login and all questions, ms. */
+const ASK_MS = DEFAULT_LOGIN_MS;
 
 const WHO = `SELECT current_setting('server_version') AS version, current_setting('data_directory') AS data,
   current_setting('config_file') AS config, current_setting('hba_file') AS hba,

@@ -13,11 +13,19 @@ const ENCRYPTION_REQUEST = Buffer.from([0, 0, 0, 8, 4, 210, 22, 48]);
 /** `unknown`: not asked, or failed for a reason that says nothing about the server. */
 export type Knock = 'answered' | 'silent' | 'unknown';
 
-/** Never rejects. */
+/** Between two calls of `accepted`, ms. */
+const CHECK_MS = 100;
+
+/**
+ * Never rejects.
+ * @param accepted whether the postmaster has taken the connection. That counts as an answer: the new
+ * backend may spend seconds on a reverse lookup before it reads anything.
+ */
 export function knock(
   { host, port }: LocalTarget,
   clock: Clock,
   timeoutMs: number,
+  accepted: () => boolean = () => false,
 ): Promise<Knock> {
   const socketFolder = host.startsWith('/');
   // A name would be resolved first, and that may take long without the server's doing.
@@ -30,7 +38,13 @@ export function knock(
       socket.destroy();
       resolve(heard);
     };
-    const cancel = clock.after(timeoutMs, () => end('silent'));
+    const deadline = clock.now() + timeoutMs;
+    const check = (): void => {
+      if (accepted()) end('answered');
+      else if (clock.now() >= deadline) end('silent');
+      else cancel = clock.after(CHECK_MS, check);
+    };
+    let cancel = clock.after(Math.min(CHECK_MS, timeoutMs), check);
     socket.on('data', () => end('answered'));
     socket.on('error', (error: NodeJS.ErrnoException) =>
       end(error.code === 'ECONNREFUSED' ? 'silent' : 'unknown'),

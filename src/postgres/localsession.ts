@@ -7,14 +7,16 @@ import {
   welcomeLocal,
 } from './connect.ts';
 import type { LocalPostgresOptions } from './options.ts';
-import { databaseOf, type Parts } from './parts.ts';
+import { databaseOf, type Parts, timeoutsOf } from './parts.ts';
 import { isTurnedAway, Session } from './session.ts';
+import { isFrozen } from './signs-of-life.ts';
 
-/** For a local connection, ms. */
-const CONNECT_MS = 1000;
+/** The HA loop uses the kept session, so its queries wait only this long for a login, ms. */
+const KEPT_PATIENCE_MS = 1000;
 
 type Needed = Pick<Parts, 'options' | 'places' | 'listen' | 'clock' | 'configuration'> & {
-  readonly postmaster: Pick<Parts['postmaster'], 'port'>;
+  readonly postmaster: Pick<Parts['postmaster'], 'port'> &
+    Partial<Pick<Parts['postmaster'], 'current'>>;
 };
 
 /** Where our server can be reached now. */
@@ -48,14 +50,16 @@ export function localSession(parts: Needed, onEnd: () => void, settings?: string
   let tried = options.superuser;
   return new Session({
     clock,
-    connectTimeoutMs: CONNECT_MS,
+    loginMs: () => timeoutsOf(parts).stallMs,
+    patienceMs: settings === undefined ? KEPT_PATIENCE_MS : undefined,
+    frozen: () => isFrozen(parts.postmaster.current?.() ?? null),
     target: async () => {
       const target = await presentTarget(parts);
       tried = options.superuser;
       const config = clientConfig(target, tried, databaseOf(options), options);
       return settings === undefined ? config : { ...config, options: `${ANY_SESSION} ${settings}` };
     },
-    welcome: async (client) => await welcomeLocal(client, clock, places),
+    welcome: async (client) => await welcomeLocal(client, places),
     onEnd,
     // Another session may have been turned away at the same time: that was the other one's turn already.
     otherwise: (error) =>
@@ -63,7 +67,20 @@ export function localSession(parts: Needed, onEnd: () => void, settings?: string
   });
 }
 
-/** A session for one piece of work. */
+/** For replication commands. Not yet connected. */
+export function localReplicationSession(parts: Needed): Session {
+  const { options, clock } = parts;
+  return new Session({
+    clock,
+    loginMs: () => timeoutsOf(parts).stallMs,
+    target: async () => ({
+      ...clientConfig(await presentTarget(parts), options.superuser, databaseOf(options), options),
+      replication: 'database',
+    }),
+  });
+}
+
+/** A session for one piece of work. Its queries wait for a login up to `tenure.stall_timeout`. */
 export async function withOwnSession<T>(
   parts: Needed,
   settings: string,

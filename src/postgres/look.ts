@@ -10,7 +10,6 @@ import type {
   SqlFacts,
   WalPoint,
 } from '../core/model.ts';
-import { clientConfig } from './connect.ts';
 import type { ControlData } from './controlfile.ts';
 import { exists, isMissing, messageOf } from './disk.ts';
 import { DiskProbe, touchDisk } from './diskprobe.ts';
@@ -19,21 +18,29 @@ import { FACTS_SQL, parseFacts, type ServerFacts } from './facts.ts';
 import { HeldWal } from './held.ts';
 import { localTimelines } from './history.ts';
 import { type Knock, knock } from './knock.ts';
-import { presentTarget } from './localsession.ts';
+import { localReplicationSession, presentTarget } from './localsession.ts';
 import { replayNeeds } from './needs.ts';
-import { databaseOf, type Parts, readControl } from './parts.ts';
+import { type Parts, readControl, timeoutsOf } from './parts.ts';
 import type { ProcessIdentity } from './proc.ts';
-import { isSilence, readiness, sqlState } from './session.ts';
+import { isSilence, LoginPending, readiness, type Session, sqlState } from './session.ts';
+import { SessionPool } from './session-pool.ts';
+import { isFrozen, WalWrites, watchForks } from './signs-of-life.ts';
 import { isAside } from './swap.ts';
-import { overReplication, parseIdentity } from './upstream.ts';
+import { parseIdentity } from './upstream.ts';
 import { findWalEnd } from './walend.ts';
 
 /** For the disk, the server, and pg_controldata, ms. Disk and server are asked at the same time. */
 const DISK_MS = 1500;
 const SQL_MS = 2300;
 const CONTROL_MS = 1000;
-/** For reading the WAL since the last checkpoint, ms. */
-const WAL_END_MS = 30_000;
+/** For pg_control after a slow read of it, ms. */
+const SLOW_CONTROL_MS = 5000;
+/** How long one look waits for the search for the end of the WAL, ms; the search goes on. */
+const WAL_END_MS = 10_000;
+/** For how long a late answer or a WAL write counts as a sign of life, ms: longer than a look takes. */
+const SIGN_OF_LIFE_MS = 4000;
+/** A disk request that is pending for this long may be what holds up a login, ms. */
+const DISK_SUSPECT_MS = 5000;
 const IDENTIFY_MS = 500;
 /** For a server to take a connection, ms; and how often it is tried while it does, ms. */
 const KNOCK_MS = 2000;
@@ -62,6 +69,8 @@ interface Answer {
   readonly facts: Known<ServerFacts>;
   /** How it was silent; null: a sign of life, or none can be expected. */
   readonly silent: string | null;
+  /** No answer yet, but the server shows signs of life. */
+  readonly slow?: true;
 }
 
 /** Looks at one server; remembers what saves the next look some work. */
@@ -71,6 +80,12 @@ export class Looker {
   #diskSince: number | null = null;
   readonly #probe: DiskProbe;
   readonly #held: HeldWal;
+  readonly #walWrites: WalWrites;
+  readonly #sessions: SessionPool;
+  #controlMs = CONTROL_MS;
+  /** A search whose result no look has used yet, and the pg_control that it began with. */
+  #walSearch: { readonly control: string; readonly end: Promise<Known<WalPoint>> } | null = null;
+  #knocking: Promise<Knock> | null = null;
   #knockedAt = Number.NEGATIVE_INFINITY;
   /** Start of the postmaster whose door was last seen open: a door is never shut on a running server. */
   #open: string | null = null;
@@ -84,7 +99,13 @@ export class Looker {
   constructor(parts: Parts) {
     this.#parts = parts;
     this.#held = new HeldWal(parts);
-    this.#probe = new DiskProbe(parts.clock, () => touchDisk(parts.places));
+    this.#probe = new DiskProbe(parts.clock, (advanced) => touchDisk(parts.places, advanced));
+    this.#walWrites = new WalWrites(parts.clock, parts.places.wal);
+    this.#sessions = new SessionPool(parts.clock);
+  }
+
+  close(): void {
+    this.#sessions.close();
   }
 
   async look(searchWalEnd: boolean): Promise<PostgresFacts> {
@@ -101,14 +122,17 @@ export class Looker {
     const pending = this.#pending();
     const needs = answer.facts.known ? await replayNeeds(this.#parts, answer.facts.value) : null;
     const shut = primary && (await this.#behindDoor(answer.facts.value.sql));
-    if (postmaster.kind === 'alive' && primary) this.#probe.look();
+    const inProduction = control.known && control.value.state === 'in production';
+    const slowPrimary = answer.slow === true && postmaster.kind === 'alive' && inProduction;
+    if (postmaster.kind === 'alive' && (primary || slowPrimary)) this.#probe.look();
+    if (!stopped || disk.marker !== null) this.#walSearch = null;
     return {
       dataDirectory: disk.dataDirectory,
       control,
       standbySignal: disk.standbySignal,
       postmaster,
       orphans: orphans.length,
-      ready: answer.ready,
+      ready: slowPrimary ? 'accepting' : answer.ready,
       ...(silent === null ? {} : { silent }),
       ...pending,
       sql: answer.facts.known ? { known: true, value: answer.facts.value.sql } : answer.facts,
@@ -218,21 +242,45 @@ export class Looker {
   async #askServer(): Promise<Answer> {
     const { clock } = this.#parts;
     const deadline = clock.now() + SQL_MS;
-    const knocked = this.#knock();
+    this.#knocking ??= this.#knock().finally(() => {
+      this.#knocking = null;
+    });
+    const knocked = this.#knocking;
     try {
       const facts = await within(clock, SQL_MS, 'PostgreSQL', this.#question(deadline));
+      this.#walWrites.reset();
       const silent = (await knocked) === 'silent' ? 'it takes no connections' : null;
       return { ready: 'accepting', facts: { known: true, value: facts }, silent };
     } catch (error) {
-      const silent = isSilence(error) ? 'it answers nothing' : null;
-      return { ready: readiness(error), facts: unknown(messageOf(error)), silent };
+      const answer: Answer = {
+        ready: readiness(error),
+        facts: unknown(messageOf(error)),
+        silent: null,
+      };
+      if (!isSilence(error)) return answer;
+      const slow = (await knocked) !== 'silent' && this.#showsLife(error);
+      return slow ? { ...answer, slow } : { ...answer, silent: 'it answers nothing' };
     }
+  }
+
+  /** Whether a server that has not answered in time is only slow (rule S11). */
+  #showsLife(error: unknown): boolean {
+    const { clock, session, postmaster } = this.#parts;
+    const running = postmaster.current();
+    if (!(error instanceof TimeoutError) || running === null || isFrozen(running)) return false;
+    const now = clock.now();
+    const heardAt = Math.max(session.lateAnswerAt, this.#walWrites.lastSeenAt());
+    if (now - heardAt < SIGN_OF_LIFE_MS) return true;
+    const { diskPendingSince = now } = this.#pending();
+    return error instanceof LoginPending && now - diskPendingSince < DISK_SUSPECT_MS;
   }
 
   /** Not more often than it may change anything: a connection costs the server a process. */
   async #knock(): Promise<Knock> {
-    const { clock, session } = this.#parts;
-    if (!session.connected || clock.now() - this.#knockedAt < KNOCK_EVERY_MS) return 'unknown';
+    const { clock, session, postmaster } = this.#parts;
+    // Otherwise this look begins a login, which tests the same.
+    const needed = session.connected || session.loggingIn;
+    if (!needed || clock.now() - this.#knockedAt < KNOCK_EVERY_MS) return 'unknown';
     this.#knockedAt = clock.now();
     // The server's socket is named by a file, and a disk that hangs says nothing about the server.
     const target = await within(
@@ -241,7 +289,9 @@ export class Looker {
       'postmaster.pid',
       presentTarget(this.#parts),
     ).catch(() => null);
-    const heard = target === null ? 'unknown' : await knock(target, clock, KNOCK_MS);
+    const running = postmaster.current();
+    const accepted = running === null ? undefined : watchForks(running);
+    const heard = target === null ? 'unknown' : await knock(target, clock, KNOCK_MS, accepted);
     if (heard === 'silent') this.#knockedAt = Number.NEGATIVE_INFINITY;
     return heard;
   }
@@ -282,13 +332,15 @@ export class Looker {
     if (this.#replay?.at === at) return this.#replay.timeline;
     const still = await this.#stillReceived(sql);
     if (still !== null) return still;
-    const { options, clock } = this.#parts;
     try {
-      const target = await presentTarget(this.#parts);
-      const config = clientConfig(target, options.superuser, databaseOf(options), options);
-      const row = await overReplication(clock, config, 'database', IDENTIFY_MS, async (query) => {
-        return (await query('IDENTIFY_SYSTEM'))[0];
-      });
+      const create = (): Session => localReplicationSession(this.#parts);
+      const [row] = await this.#sessions.use(
+        sql.postmasterStartTime,
+        create,
+        IDENTIFY_MS,
+        {},
+        (query) => query('IDENTIFY_SYSTEM'),
+      );
       const { timeline } = parseIdentity(row);
       this.#replay = { at, timeline };
       return timeline;
@@ -299,18 +351,18 @@ export class Looker {
   }
 
   /**
-   * The timeline that a walreceiver has brought, as long as it must be the one that is replayed: PostgreSQL
+   * The timeline of the last walreceiver or of pg_control, as long as it must be the one that is replayed: PostgreSQL
    * moves to another only with its history file in pg_wal. Saves a connection when clients wait (F4).
    */
-  async #stillReceived({ postmasterStartTime }: SqlFacts): Promise<number | null> {
-    const received = this.#received;
-    if (received?.by !== postmasterStartTime) return null;
+  async #stillReceived({ postmasterStartTime, timeline }: SqlFacts): Promise<number | null> {
+    const known = this.#received?.by === postmasterStartTime ? this.#received.timeline : timeline;
+    if (known === null) return null;
     const { clock, places } = this.#parts;
     const newest = await within(clock, IDENTIFY_MS, 'pg_wal', localTimelines(places.wal)).then(
       (timelines) => timelines.at(-1) ?? 0,
       () => Number.POSITIVE_INFINITY,
     );
-    return newest <= received.timeline ? received.timeline : null;
+    return newest <= known ? known : null;
   }
 
   async #control(disk: DiskFacts, answer: Answer): Promise<PostgresFacts['control']> {
@@ -324,7 +376,13 @@ export class Looker {
   }
 
   async #readControl(): Promise<ControlData> {
-    return await readControl(this.#parts, this.#parts.places.dataDir, CONTROL_MS);
+    const { clock, places } = this.#parts;
+    const since = clock.now();
+    try {
+      return await readControl(this.#parts, places.dataDir, this.#controlMs);
+    } finally {
+      this.#controlMs = clock.now() - since < CONTROL_MS / 2 ? CONTROL_MS : SLOW_CONTROL_MS;
+    }
   }
 
   async #walEnd(disk: DiskFacts): Promise<Known<WalPoint>> {
@@ -333,8 +391,18 @@ export class Looker {
     try {
       const control = await this.#readControl();
       const waldump = tools.find('pg_waldump', disk.dataDirectory.majorVersion);
-      const point = await findWalEnd({ places, control, waldump, clock, timeoutMs: WAL_END_MS });
-      return { known: true, value: point };
+      const key = JSON.stringify(control);
+      if (this.#walSearch?.control !== key) {
+        const timeoutMs = timeoutsOf(this.#parts).stallMs;
+        const end = findWalEnd({ places, control, waldump, clock, timeoutMs }).then(
+          (value): Known<WalPoint> => ({ known: true, value }),
+          (error: unknown) => unknown<WalPoint>(messageOf(error)),
+        );
+        this.#walSearch = { control: key, end };
+      }
+      const found = await within(clock, WAL_END_MS, 'pg_waldump', this.#walSearch.end);
+      this.#walSearch = null;
+      return found;
     } catch (error) {
       return unknown(messageOf(error));
     }

@@ -1,6 +1,8 @@
 /** Waiting until a server that was just started accepts connections. */
 
 import type { Upstream } from '../core/model.ts';
+import { ProgressWatch } from '../progress.ts';
+import { recoveryProgress } from './children.ts';
 import { messageOf } from './disk.ts';
 import { giveDoorUp } from './door.ts';
 import { archiveWatch, leaveArchive } from './hung-archive.ts';
@@ -14,6 +16,8 @@ import { sqlState } from './session.ts';
 /** From try to try, ms: first and last. */
 const FIRST_TRY_MS = 10;
 const LAST_TRY_MS = 100;
+/** Between two measurements of recovery, which scan /proc, ms. */
+const MEASURE_MS = 1000;
 
 export interface ReadyRequest {
   readonly as: 'primary' | 'standby';
@@ -21,6 +25,10 @@ export interface ReadyRequest {
   readonly door?: boolean;
   readonly upstream: Upstream | null;
   readonly timeoutMs: number;
+  /** `timeoutMs` counts from the last progress of recovery. */
+  readonly whileAdvancing?: boolean | undefined;
+  /** `tenure.stall_timeout`, for a restore_command that hangs, ms. */
+  readonly stallMs?: number;
   readonly progress: Progress;
   readonly signal: AbortSignal;
 }
@@ -34,11 +42,37 @@ function late({ timeoutMs }: ReadyRequest, turnedAway: boolean, answer: string):
       );
 }
 
+/** Returns a function that reports the progress of recovery to the job, and tells the deadline now in force. */
+function watchRecovery(
+  parts: Parts,
+  { identity }: Started,
+  first: number,
+  request: ReadyRequest,
+): () => number {
+  const { clock } = parts;
+  const watch = new ProgressWatch(clock, { stallMs: request.timeoutMs });
+  let deadline = first;
+  let measuredAt = clock.now();
+  return () => {
+    if (clock.now() - measuredAt < MEASURE_MS) return deadline;
+    measuredAt = clock.now();
+    try {
+      if (!watch.note(recoveryProgress(parts, identity))) return deadline;
+    } catch {
+      // /proc cannot be read: unknown progress, but no reason to fail the start.
+      return deadline;
+    }
+    request.progress('waiting: recovery is advancing');
+    if (request.whileAdvancing) deadline = measuredAt + request.timeoutMs;
+    return deadline;
+  };
+}
+
 /** @throws PostgresError it is not ready in time, or waits for an archive that hangs */
 export async function untilReady(
   parts: Parts,
   started: Started,
-  deadline: number,
+  firstDeadline: number,
   request: ReadyRequest,
 ): Promise<'ready' | 'cancelled' | Exit> {
   const { clock, session } = parts;
@@ -56,14 +90,18 @@ export async function untilReady(
   let shut = request.door === true;
   let turnedAway = false;
   const archiveHangs = archiveWatch(parts, started.identity, request.upstream);
+  const currentDeadline = watchRecovery(parts, started, firstDeadline, request);
+  let starting = false;
   const refused = (error: unknown): string => {
+    starting = sqlState(error) === '57P03';
     turnedAway = sqlState(error)?.startsWith('28') === true;
     return messageOf(error);
   };
   try {
     for (;;) {
+      const triedAt = clock.now();
       const answer = await Promise.race([
-        session.connect().then(() => 'ready' as const, refused),
+        session.connect({ signal: cut.signal }).then(() => 'ready' as const, refused),
         exited,
       ]);
       if (exit !== null || !isAlive(started.identity)) {
@@ -74,7 +112,10 @@ export async function untilReady(
       if (request.signal.aborted) return 'cancelled';
       if (request.as === 'standby' && archiveHangs())
         throw new PostgresError(`PostgreSQL is not ready${await leaveArchive(parts)}`);
-      if (clock.now() >= deadline) throw late(request, turnedAway, answer ?? last);
+      const deadline = currentDeadline();
+      // "Starting up" describes the moment of connecting, however much later a slow login says so.
+      if ((starting ? triedAt : clock.now()) >= deadline)
+        throw late(request, turnedAway, answer ?? last);
       if (turnedAway && shut) {
         shut = false;
         parts.log('error', await giveDoorUp(parts, answer ?? ''));

@@ -3,8 +3,8 @@ import { escapeIdentifier, escapeLiteral } from 'pg';
 import type { Credentials, LocalPostgresOptions } from './options.ts';
 import type { Session } from './session.ts';
 
-/** For one statement, ms. */
-const TIMEOUT_MS = 5000;
+/** For one statement, ms: it may hash a password with many iterations, or wait for a busy disk. */
+const TIMEOUT_MS = 60_000;
 
 /** What pg_rewind calls on its source. */
 export const REWIND_FUNCTIONS = [

@@ -7,12 +7,11 @@ import { join } from 'node:path';
 import { type HistoryEntry, sharedUntil } from '../core/history.ts';
 import type { Upstream, UpstreamFacts } from '../core/model.ts';
 import type { WalPoint } from '../core/server.ts';
-import { clientConfig } from './connect.ts';
 import { messageOf } from './disk.ts';
 import { readHistory } from './history.ts';
-import { databaseOf, type Parts, readControl } from './parts.ts';
+import { type Parts, readControl } from './parts.ts';
 import type { Asking } from './postgres.ts';
-import { answerTo } from './upstream.ts';
+import { LoginPending } from './session.ts';
 import { isNewCopy } from './walend.ts';
 import { beforeHeader, isPageAt, segmentName, WAL_PAGE } from './walmath.ts';
 
@@ -31,7 +30,7 @@ interface Piece {
 
 /**
  * As {@link Upstreams.ask}, and compares the WAL with that of a primary where `how` says where ours ends.
- * @throws PostgresError no answer in time, or one that makes no sense; never for the comparison's sake
+ * @throws PostgresError no answer in time, or one that makes no sense; or the login for the comparison is in progress
  */
 export async function askAndCompare(
   parts: Parts,
@@ -39,14 +38,16 @@ export async function askAndCompare(
   timeoutMs: number,
   { walEnd, ...how }: Asking = {},
 ): Promise<UpstreamFacts> {
-  const deadline = parts.clock.now() + timeoutMs;
   const facts = await parts.upstreams.ask(upstream, timeoutMs, how);
   if (walEnd === undefined || facts.inRecovery) return facts;
-  const left = deadline - parts.clock.now();
-  const sameWal = await compare(parts, upstream, facts, walEnd, left).catch((error: unknown) => {
-    parts.log('debug', `WAL not compared with that of ${upstream.name}: ${messageOf(error)}`);
-    return null;
-  });
+  const sameWal = await compare(parts, upstream, facts, walEnd, timeoutMs).catch(
+    (error: unknown) => {
+      // Without the comparison, diverged data could be started under this leader.
+      if (error instanceof Error && error.cause instanceof LoginPending) throw error;
+      parts.log('debug', `WAL not compared with that of ${upstream.name}: ${messageOf(error)}`);
+      return null;
+    },
+  );
   return sameWal === null ? facts : { ...facts, sameWal };
 }
 
@@ -58,7 +59,7 @@ async function compare(
   { timeline, lsn }: WalPoint,
   timeoutMs: number,
 ): Promise<boolean | null> {
-  const { clock, options, places } = parts;
+  const { places, upstreams } = parts;
   const shared = sharedUntil(timeline, facts);
   if (shared === null) return null;
   const { walSegmentSize: size, backupStartLsn } = await readControl(
@@ -77,11 +78,8 @@ async function compare(
   // What it has not on disk yet it never sent: only a server that took writes itself has more.
   const there = piecesOf(from, Math.min(end, facts.lsn), size);
   if (there.length === 0) return sameBytes(ours, Buffer.alloc(0), from);
-  // Whoever may rewind from there may read its WAL.
-  const user = options.rewind ?? options.superuser;
-  const config = clientConfig(upstream, user, databaseOf(options));
   const question = walQuestion(there, lineage(facts.timeline, facts.history));
-  const theirs = await answerTo(clock, config, timeoutMs, question);
+  const theirs = await upstreams.select(upstream, question, timeoutMs, {});
   return theirs === null ? null : sameBytes(ours, Buffer.from(theirs, 'base64'), from);
 }
 

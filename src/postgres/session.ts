@@ -1,11 +1,12 @@
 /**
- * The one kept connection to the local server. Kept, because a new one may be refused when it is
- * needed most (53300), and because its end is the only event when an adopted postmaster dies.
+ * A connection to a server that is opened on demand and then kept: a new one may be slow, or refused
+ * when it is needed most (53300), and its end is the only event when an adopted postmaster dies.
  */
-import type { Socket } from 'node:net';
+import { isIP, Socket } from 'node:net';
 import { Client, type ClientConfig } from 'pg';
 import { type Clock, TimeoutError, within } from '../clock.ts';
 import type { PostgresFacts } from '../core/model.ts';
+import { CancelledError } from '../progress.ts';
 import { connectionProblem, type TlsNames, tlsProblem } from '../tls.ts';
 import { connectedWithoutTls } from './ask-for-tls.ts';
 import { messageOf } from './disk.ts';
@@ -59,8 +60,16 @@ export interface Destination extends ClientConfig {
   readonly tlsNames?: TlsNames;
   /** The password is sent only where it is bound to the TLS connection (channel_binding=require). */
   readonly bound?: boolean;
+  /** pg knows this option, its types do not. */
+  readonly replication?: 'true' | 'database';
   readonly sslnegotiation?: 'postgres' | 'direct';
 }
+
+/** Idle time before TCP keepalives start, ms. They end a login whose server has lost power. */
+const KEEPALIVE_MS = 2000;
+
+/** libpq has no such limit either. pg's types lack the option. */
+const ANY_SCRAM_ITERATIONS = { scramMaxIterations: 0 };
 
 /** Who let us in with TLS alone: tried so first from then on, or every session would leave a refusal in the log. */
 const insistent = new Set<string>();
@@ -109,7 +118,14 @@ export class Dial {
   abandon(): void {
     this.#givenUp = true;
     this.#socket?.destroy();
-    if (this.#last !== null) abandon(this.#last);
+    // Not end(): pg would leave its connect() unsettled, and wait for a server that may hang.
+    this.#last?.connection.stream.destroy();
+  }
+
+  /** The server's host has not accepted the TCP connection yet. */
+  get unreached(): boolean {
+    const socket = this.#last?.connection.stream ?? this.#socket;
+    return socket instanceof Socket && socket.connecting;
   }
 
   /** The connection over which the server said that it has no TLS; null: it has, or that is not known. */
@@ -117,7 +133,7 @@ export class Dial {
     const key = `${host}:${port}`;
     if (sslnegotiation === 'direct' || encrypted.has(key)) return null;
     const socket = await connectedWithoutTls({ host, port }, (opened) => {
-      this.#socket = opened;
+      this.#socket = opened.setKeepAlive(true, KEEPALIVE_MS);
     });
     if (socket === null) encrypted.add(key);
     return socket;
@@ -186,7 +202,7 @@ function insistOnBinding(client: Client): () => boolean {
   return () => bound;
 }
 
-/** A client that never throws outside of a call and whose connect has a deadline. Not yet connected. */
+/** A client that never throws outside of a call and whose connect has a deadline (0: none). Not yet connected. */
 export function newClient(
   config: ClientConfig,
   connectTimeoutMs: number,
@@ -194,6 +210,8 @@ export function newClient(
 ): Client {
   const client = new Client({
     ...config,
+    ...ANY_SCRAM_ITERATIONS,
+    keepAliveInitialDelayMillis: KEEPALIVE_MS,
     types: AS_TEXT as unknown as NonNullable<ClientConfig['types']>,
     connectionTimeoutMillis: connectTimeoutMs,
   });
@@ -225,100 +243,239 @@ export async function ask(
   return rows;
 }
 
+/** The caller stopped waiting for a login, which continues and will serve a later call. */
+export class LoginPending extends TimeoutError {
+  constructor() {
+    super('login still in progress');
+  }
+}
+
+export interface LoginWait {
+  /** Wait only until the login is this old, ms. Absent: until it ends. */
+  readonly patienceMs?: number | undefined;
+  readonly signal?: AbortSignal | undefined;
+}
+
+/** Limit for a login where `tenure.stall_timeout` is not at hand, ms. */
+export const DEFAULT_LOGIN_MS = 60_000;
+/** For the TCP handshake, ms: a host that is down is not slow. A name may need several DNS servers. */
+const REACH_MS = { address: 2500, name: 15_000 };
+/** Between two calls of {@link SessionOptions.frozen}, ms. */
+const FROZEN_CHECK_MS = 1000;
+
 export interface SessionOptions {
   readonly clock: Clock;
   /** Where to connect to; asked at each connect. */
   readonly target: () => Promise<Destination>;
   /** The first question on a new connection; throws when it is not the server that was meant. */
-  readonly welcome: (client: Client) => Promise<void>;
+  readonly welcome?: (client: Client) => Promise<void>;
   /** The connection ended, and not because of us. */
-  readonly onEnd: () => void;
-  readonly connectTimeoutMs: number;
+  readonly onEnd?: () => void;
+  /** Limit for one login, ms. */
+  readonly loginMs: () => number;
+  /** Default of {@link LoginWait.patienceMs} for queries. */
+  readonly patienceMs?: number | undefined;
+  /** The server cannot complete a login now, so nobody should wait for one. */
+  readonly frozen?: () => boolean;
   /** There is no connection, and why. True: {@link target} is another one now, to be tried at once. */
   readonly otherwise?: (error: unknown) => boolean;
 }
 
+interface Login {
+  readonly since: number;
+  readonly client: Promise<Client>;
+  readonly ended: AbortSignal;
+}
+
+/** Neither a login nor a query is aborted because its caller has stopped waiting (rule S11). */
 export class Session {
   readonly #options: SessionOptions;
   #client: Client | null = null;
-  #connecting: Promise<Client> | null = null;
+  /** Resolves when {@link #client} is free for the next query. */
+  #free: Promise<unknown> = Promise.resolve();
+  /** Owes the answer to a query that timed out. Used again if that comes before a new login does. */
+  #overdue: Client | null = null;
+  #lateAnswerAt = Number.NEGATIVE_INFINITY;
+  #login: Login | null = null;
+  #dial: Dial | null = null;
+  #lastLoginMs = 0;
+  /** Why the last login failed; null: it did not. */
+  #failure: unknown = null;
   #closed = false;
 
   constructor(options: SessionOptions) {
     this.#options = options;
   }
 
-  /** @throws TimeoutError, a refusal of the server, or why there is no connection */
-  async query(sql: string, timeoutMs: number): Promise<Row[]> {
-    const client = await this.connect();
+  /**
+   * @param timeoutMs for the query alone, without the login
+   * @throws TimeoutError, an error of the server, or as {@link connect}
+   */
+  async query(
+    sql: string,
+    timeoutMs: number,
+    wait: LoginWait = { patienceMs: this.#options.patienceMs },
+  ): Promise<Row[]> {
+    const client = await this.connect(wait);
+    let wanted = true;
+    // Queued here and not in pg, which would still send a query that its caller has given up.
+    const answer = this.#free.then(async () => (wanted ? (await client.query<Row>(sql)).rows : []));
+    this.#free = answer.catch(() => undefined);
     try {
-      return await ask(client, this.#options.clock, sql, timeoutMs);
+      return await within(this.#options.clock, timeoutMs, 'PostgreSQL', answer);
     } catch (error) {
-      if (error instanceof TimeoutError || sqlState(error) === null) this.#forget(client);
+      wanted = false;
+      if (error instanceof TimeoutError) this.#setAside(client);
+      else if (sqlState(error) === null) this.#forget(client);
       throw error;
     }
   }
 
-  async connect(): Promise<Client> {
+  /** @throws LoginPending, CancelledError, or why the login failed */
+  async connect({
+    patienceMs = Number.POSITIVE_INFINITY,
+    signal,
+  }: LoginWait = {}): Promise<Client> {
     if (this.#client !== null) return this.#client;
-    this.#connecting ??= this.#open()
-      .catch((error: unknown) => {
-        if (this.#options.otherwise?.(error) !== true) throw error;
-        return this.#open();
-      })
-      .finally(() => {
-        this.#connecting = null;
-      });
-    return await this.#connecting;
+    const { clock, frozen } = this.#options;
+    this.#login ??= this.#beginLogin();
+    const { since, client, ended } = this.#login;
+    const wake = signal === undefined ? ended : AbortSignal.any([ended, signal]);
+    for (;;) {
+      const leftMs = since + patienceMs - clock.now();
+      await clock.wait(Math.max(0, Math.min(FROZEN_CHECK_MS, leftMs)), wake);
+      if (this.#client !== null) return this.#client;
+      if (ended.aborted) return await client;
+      if (signal?.aborted) throw new CancelledError('the login was cancelled');
+      if (frozen?.())
+        throw new TimeoutError('cannot log in: the postmaster is stopped by a signal');
+      if (leftMs <= FROZEN_CHECK_MS) throw this.#whyNotYet(patienceMs);
+    }
   }
 
   get connected(): boolean {
     return this.#client !== null;
   }
 
+  get loggingIn(): boolean {
+    return this.#login !== null;
+  }
+
+  /** Duration of the last login, successful or not. */
+  get lastLoginMs(): number {
+    return this.#lastLoginMs;
+  }
+
+  /** When the server last answered a query after its timeout. */
+  get lateAnswerAt(): number {
+    return this.#lateAnswerAt;
+  }
+
   /** Ends the connection; the next question opens a new one. */
   reset(): void {
-    if (this.#client !== null) this.#forget(this.#client);
+    for (const client of [this.#client, this.#overdue]) if (client !== null) this.#forget(client);
+    this.#failure = null;
   }
 
   close(): void {
     this.#closed = true;
+    this.#dial?.abandon();
     this.reset();
   }
 
+  #whyNotYet(patienceMs: number): unknown {
+    if (this.#overdue !== null)
+      return new TimeoutError('PostgreSQL: no answer to an earlier query');
+    // A caller with so little patience would otherwise never hear of a slow rejection.
+    if (this.#failure !== null && this.#lastLoginMs >= patienceMs) return this.#failure;
+    return new LoginPending();
+  }
+
+  #beginLogin(): Login {
+    const { clock, otherwise } = this.#options;
+    const since = clock.now();
+    const ended = new AbortController();
+    const client = this.#open().catch((error: unknown) => {
+      if (this.#closed || otherwise?.(error) !== true) throw error;
+      return this.#open();
+    });
+    const end = (failure: unknown): void => {
+      this.#login = null;
+      this.#failure = failure;
+      this.#lastLoginMs = clock.now() - since;
+      ended.abort('ended');
+    };
+    client.then(() => end(null), end);
+    return { since, client, ended: ended.signal };
+  }
+
   async #open(): Promise<Client> {
-    const { target, welcome, onEnd, connectTimeoutMs, clock } = this.#options;
+    const { target, welcome, onEnd, loginMs, clock } = this.#options;
+    const config = await target();
     if (this.#closed) throw new Error('the session is closed');
-    const dial = new Dial((config) => {
-      const client: Client = newClient(config, connectTimeoutMs, () => {
-        if (this.#client !== client) return;
-        this.#forget(client);
-        onEnd();
+    const dial = new Dial((one) => {
+      const client: Client = newClient(one, 0, () => {
+        const inUse = this.#client === client;
+        if (inUse || this.#overdue === client) this.#forget(client);
+        if (inUse) onEnd?.();
       });
       return client;
     });
-    const config = await target();
-    let client: Client;
+    const logIn = async (): Promise<Client> => {
+      const client = await dial.connect(config);
+      await welcome?.(client);
+      if (this.#closed) throw new Error('the session is closed');
+      return client;
+    };
+    this.#dial = dial;
+    const login = within(clock, loginMs(), 'login', logIn());
     try {
-      const connecting = dial.connect(config);
-      client = await within(clock, connectTimeoutMs + 50, 'connecting to PostgreSQL', connecting);
-      await welcome(client);
+      const reachMs = isIP(config.host ?? '') === 0 ? REACH_MS.name : REACH_MS.address;
+      const client = await within(clock, reachMs, 'TCP connection', login).catch(
+        (error: unknown) => {
+          if (dial.unreached) throw error;
+          return login;
+        },
+      );
+      return this.#adopt(client);
     } catch (error) {
       dial.abandon();
       const { tlsNames } = config;
       const problem = tlsNames === undefined ? null : tlsProblem(error, tlsNames);
       throw problem === null ? error : new Error(refusalOf(config, error), { cause: error });
+    } finally {
+      this.#dial = null;
     }
-    if (this.#closed) {
-      abandon(client);
-      throw new Error('the session is closed');
+  }
+
+  /** Of a new login and a late answer, the first to arrive provides the connection. */
+  #adopt(client: Client): Client {
+    if (this.#client === null) {
+      this.#client = client;
+      this.#free = Promise.resolve();
+    } else abandon(client);
+    return this.#client;
+  }
+
+  #setAside(client: Client): void {
+    if (this.#client !== client) return;
+    if (this.#overdue !== null) {
+      this.#forget(client);
+      return;
     }
-    this.#client = client;
-    return client;
+    this.#client = null;
+    this.#overdue = client;
+    void this.#free.then(() => {
+      if (this.#overdue !== client) return;
+      this.#overdue = null;
+      this.#lateAnswerAt = this.#options.clock.now();
+      this.#adopt(client);
+    });
   }
 
   #forget(client: Client): void {
     if (this.#client === client) this.#client = null;
+    if (this.#overdue === client) this.#overdue = null;
     abandon(client);
   }
 }

@@ -25,6 +25,7 @@ export interface WalSearch {
   readonly control: ControlData;
   readonly waldump: string;
   readonly clock: Clock;
+  /** Longest time for which pg_waldump may make no progress, ms. */
   readonly timeoutMs: number;
 }
 
@@ -33,35 +34,33 @@ export async function isNewCopy({ dataDir }: Places): Promise<boolean> {
   return await exists(join(dataDir, 'backup_label'));
 }
 
-/** @throws PostgresError it cannot be found, or not in time */
+/** @throws PostgresError it cannot be found, or pg_waldump stalls */
 export async function findWalEnd(search: WalSearch): Promise<WalPoint> {
   const { control } = search;
-  const deadline = search.clock.now() + search.timeoutMs;
   // After a clean stop of a primary nothing follows the shutdown checkpoint.
   if (control.state === 'shut down') {
     const lsn = shutdownCheckpointEnd(control.checkpointLsn, control.walSegmentSize);
     return { timeline: control.timeline, lsn };
   }
   const start = startOf(control);
-  const base = await endOn(search, start.timeline, start.lsn, deadline);
-  return (await onNewerTimeline(search, base, deadline)) ?? base;
+  const base = await endOn(search, start.timeline, start.lsn);
+  return (await onNewerTimeline(search, base)) ?? base;
 }
 
 /**
  * How far the files themselves reach on the timeline of the minimum recovery point, which {@link findWalEnd} takes on trust.
- * @throws PostgresError it cannot be found, or not in time
+ * @throws PostgresError it cannot be found, or pg_waldump stalls
  */
 export async function findHeldEnd(search: WalSearch): Promise<number> {
   const { timeline, checkpointLsn, minRecoveryEndTimeline: reached } = search.control;
-  const deadline = search.clock.now() + search.timeoutMs;
   const history = reached > timeline ? await readHistory(search.places.wal, reached) : null;
   const start = history?.entries.at(-1)?.switchLsn ?? checkpointLsn;
   const size = search.control.walSegmentSize;
   if ((await endOfSegments(search, reached, start)) === start) return start;
   if (!(await isWritten(search, reached, start - (start % size), 'any'))) return start;
-  const { lsn } = await endOn(search, reached, start, deadline);
+  const { lsn } = await endOn(search, reached, start);
   const range = { from: Math.max(start, lsn - SWITCH_BYTES), until: Math.ceil(lsn / size) * size };
-  const last = await dump(search, reached, range, [`--end=${formatLsn(range.until)}`], deadline);
+  const last = await dump(search, reached, range, [`--end=${formatLsn(range.until)}`]);
   return /rmgr: XLOG .* desc: SWITCH/.test(last.stdout) ? range.until : lsn;
 }
 
@@ -73,11 +72,7 @@ function startOf(control: ControlData): WalPoint {
 }
 
 /** WAL that was received after the timeline's end, of its newest descendant that has some here. */
-async function onNewerTimeline(
-  search: WalSearch,
-  base: WalPoint,
-  deadline: number,
-): Promise<WalPoint | null> {
+async function onNewerTimeline(search: WalSearch, base: WalPoint): Promise<WalPoint | null> {
   const { places, control } = search;
   const newer = (await localTimelines(places.wal)).filter((timeline) => timeline > base.timeline);
   for (const timeline of newer.reverse()) {
@@ -91,17 +86,12 @@ async function onNewerTimeline(
       () => false,
     );
     if (!there) continue;
-    return await endOn(search, timeline, begin.switchLsn, deadline);
+    return await endOn(search, timeline, begin.switchLsn);
   }
   return null;
 }
 
-async function endOn(
-  search: WalSearch,
-  timeline: number,
-  start: number,
-  deadline: number,
-): Promise<WalPoint> {
+async function endOn(search: WalSearch, timeline: number, start: number): Promise<WalPoint> {
   const until = await endOfSegments(search, timeline, start);
   // The data are that new, and no WAL came after it; nor before, where a leader went on while pg_rewind copied from it.
   const known = start === search.control.minRecoveryEndLsn;
@@ -110,7 +100,7 @@ async function endOn(
   // Without an end, pg_waldump waits 5 s for a segment after the last one to appear.
   const end = `--end=${formatLsn(until)}`;
   const ask = (from: number, options: readonly string[]): Promise<RunResult> =>
-    dump(search, timeline, { from, until }, options, deadline);
+    dump(search, timeline, { from, until }, options);
   let from = await lastWritten(search, timeline, start, until);
   let quiet = await ask(from, ['--quiet', end]);
   // No record begins in it: what is there belongs to one that began before.
@@ -190,7 +180,6 @@ async function dump(
   timeline: number,
   { from, until }: { readonly from: number; readonly until: number },
   options: readonly string[],
-  deadline: number,
 ): Promise<RunResult> {
   const size = search.control.walSegmentSize;
   const result = await run({
@@ -205,7 +194,7 @@ async function dump(
       ...(until > from ? [from, until - 1] : []).map((lsn) => segmentName(timeline, lsn, size)),
     ],
     clock: search.clock,
-    timeoutMs: Math.max(1, deadline - search.clock.now()),
+    stallMs: search.timeoutMs,
   });
   if (result.timedOut || result.notStarted !== null || result.signal !== null) {
     throw new PostgresError(failureOf(result, search.timeoutMs));
