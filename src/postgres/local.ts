@@ -299,6 +299,7 @@ export class LocalPostgres implements Postgres {
     await this.archive.close();
     this.#parts.session.close();
     this.#parts.upstreams.close();
+    this.#looker.close();
     await leaveNoStubs(this.#parts);
   }
 
