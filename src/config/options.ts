@@ -1,4 +1,5 @@
 /** Options for PostgreSQL's tools, as far as the daemon leaves them to the user (C-6.7). */
+import { isReserved } from '../postgres/tooloptions.ts';
 import type { ToolOption } from './values.ts';
 
 /** Those that may stay; each of the others gives a warning. */
@@ -9,7 +10,7 @@ export function allowedOptions(
   warnings: string[],
 ): readonly ToolOption[] {
   return options.filter((option) => {
-    if (!own.has(option.name)) return true;
+    if (!isReserved(option.name, option.value, own)) return true;
     warnings.push(`${path}: ${option.name} is ignored: the daemon decides it`);
     return false;
   });
