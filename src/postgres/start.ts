@@ -316,7 +316,8 @@ export async function removeStalePid(parts: Parts): Promise<void> {
   if (socket && port) {
     const lock = join(socket, `.s.PGSQL.${port}.lock`);
     const holder = await readFile(lock, 'utf8').catch(() => '');
-    if (pid !== null && pidOf(holder) === pid)
+    // Another server on this port may have got the same pid: the data directory must match too.
+    if (pid !== null && pidOf(holder) === pid && holder.split('\n')[1] === lines[1])
       await rm(lock, { force: true }).catch(() => undefined);
   }
   // Back after a power cut, it is removed again.
