@@ -2,7 +2,10 @@
  * Waits until somebody else leads (C-3.7, step 9): woken by the watch and by this node's own
  * changes, not by a timer. Beside Patroni's words it says how long nobody took writes.
  */
+
+import { unfinished } from '../core/member-state.ts';
 import type { ClusterView } from '../core/model.ts';
+import { takesWrites } from '../core/promoted.ts';
 import type { Snapshot } from '../status.ts';
 import { type Operator, type Reply, reply, withReason } from './operator.ts';
 
@@ -17,41 +20,70 @@ export interface Awaited {
 
 /** Patroni asks 2 * max(10, loop_wait) times, a second apart. */
 const LEAST_ROUNDS = 10;
-/** A new leader that has the key gets this long to take writes before the answer is given, ms. */
-const PROMOTION_MS = 10_000;
 
+/** Success means that the new leader takes writes: one that only has the key may never be promoted. */
 export async function awaitLeader(operator: Operator, awaited: Awaited): Promise<Reply> {
   const { clock, store } = operator;
-  const loopWaitS = operator.snapshot().settings.loopWaitMs / 1000;
-  let deadline = clock.now() + 2 * Math.max(LEAST_ROUNDS, loopWaitS) * 1000;
+  const patienceMs = 2 * Math.max(LEAST_ROUNDS * 1000, operator.snapshot().settings.loopWaitMs);
+  let deadline = clock.now() + patienceMs;
   const outage = new Outage(awaited.from, clock.now());
+  const advance = new Advance(awaited.from);
   const changes = new Changes(operator);
   try {
-    let changed = false;
-    let vacant = false;
+    let last: ClusterView | null = null;
     for (;;) {
       changes.reset();
       const view = await store.read().catch(() => null);
       if (view !== null) {
-        const now = clock.now();
-        outage.see(view, operator.snapshot(), now);
-        const { leader } = view;
-        vacant = leader === null;
-        if (leader !== null && leader.name !== awaited.from) {
-          if (!changed) deadline = now + PROMOTION_MS;
-          changed = true;
-          if (outage.over || now >= deadline) return success(awaited, leader.name, outage);
-        } else if (view.failover === null && leader !== null)
+        last = view;
+        const snapshot = operator.snapshot();
+        outage.see(view, snapshot, clock.now());
+        if (advance.see(view, snapshot)) deadline = clock.now() + patienceMs;
+        const { leader, failover } = view;
+        if (leader !== null && outage.over) return success(awaited, leader.name, outage);
+        if (leader?.name === awaited.from && failover === null)
           return withReason(503, `${verb(awaited)} failed`, changes.refusal);
       }
       if (clock.now() >= deadline) break;
       await changes.wait(deadline - clock.now());
     }
-    const why = changes.refusal ?? (vacant ? reasonOf(operator, awaited) : null);
+    const why = changes.refusal ?? (last && whyUnknown(operator, awaited, last));
     return withReason(503, `${verb(awaited)} status unknown`, why);
   } finally {
     changes.end();
   }
+}
+
+/** Whether the change of leader is still making progress (rule S11). */
+class Advance {
+  readonly #from: string | null;
+  /** How far each member that has held the key since has replayed, bytes. */
+  readonly #replayed = new Map<string, number>();
+  /** The first promotion of this node: one that is tried again and again is no progress. */
+  #promotionAt: number | null = null;
+
+  constructor(from: string | null) {
+    this.#from = from;
+  }
+
+  /** A job ends by itself when it stalls. */
+  see({ leader, members }: ClusterView, own: Snapshot): boolean {
+    if (leader === null) return false;
+    const job = own.name === leader.name ? unfinished(own.job) : null;
+    const member = members.find(({ name }) => name === leader.name);
+    if (leader.name === this.#from) return job?.kind === 'handover' || member?.state === 'stopping';
+    if (job?.kind === 'promote') this.#promotionAt ??= job.startedAt;
+    const replayed = member?.replayLsn ?? 0;
+    const advanced = replayed > (this.#replayed.get(leader.name) ?? -1);
+    if (advanced) this.#replayed.set(leader.name, replayed);
+    return advanced || job?.startedAt === this.#promotionAt;
+  }
+}
+
+function whyUnknown(operator: Operator, awaited: Awaited, { leader }: ClusterView): string | null {
+  if (leader === null) return reasonOf(operator, awaited);
+  if (leader.name === awaited.from) return null;
+  return `${leader.name} has the leader key, but is not promoted and takes no writes yet; see tenurectl why`;
 }
 
 /** Why nobody leads yet, or who can say it; and that the request is still there, whoever may have forgotten it by then. */
@@ -73,8 +105,6 @@ function success({ action, candidate }: Awaited, leader: string, outage: Outage)
       ? `Successfully ${did} to "${leader}"`
       : `${did[0]?.toUpperCase()}${did.slice(1)} to "${leader}" instead of "${candidate}"`;
   const { ms } = outage;
-  if (!outage.over)
-    return reply(200, text, `${leader} has the leader key, and takes no writes yet`);
   if (ms === null) return reply(200, text);
   return { status: 200, body: text, headers: { 'tenure-outage-ms': String(ms) } };
 }
@@ -108,8 +138,7 @@ class Outage {
     const leader = view.leader?.name ?? null;
     if (leader === null || leader === this.#from || this.#ended !== null) return;
     const own = snapshot.name === leader ? snapshot : null;
-    const { role, state } = own ?? view.members.find(({ name }) => name === leader) ?? {};
-    if (role === 'primary' && state === 'running') this.#ended = now;
+    if (takesWrites(own ?? view.members.find(({ name }) => name === leader))) this.#ended = now;
   }
 
   #stopSeen(view: ClusterView, snapshot: Snapshot, now: number): number | null {

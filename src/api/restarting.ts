@@ -1,5 +1,6 @@
 /** `POST /restart`, `DELETE /restart`, `POST /reinitialize`, `POST /reload` (C-3.6): for this node alone. */
 import { within } from '../clock.ts';
+import { unfinished } from '../core/member-state.ts';
 import type { RestartFilter } from '../core/model.ts';
 import { textOf } from '../core/text.ts';
 import { type Operator, type Reply, reply, settingsNow, withReason } from './operator.ts';
@@ -7,9 +8,7 @@ import { parseSchedule } from './scheduling.ts';
 
 type Fields = Readonly<Record<string, unknown>>;
 
-/** Longest time for checkpoint and stop, beside the start, ms. */
-const BEFORE_START_MS = 135_000;
-/** For the loop to decide about a reinitialization: cancelled work has to end first, ms. */
+/** For the loop to decide about a request: cancelled work has to end first, ms. */
 const DECISION_MS = 60_000;
 /** For the store to say whether the cluster is paused: a restart needs it for nothing else, ms. */
 const STORE_MS = 1000;
@@ -25,13 +24,10 @@ export async function restart(operator: Operator, fields: Fields): Promise<Reply
   const wish = parseWish(fields, operator.clock.wall().getTime());
   if ('schedule' in fields && (await isPausedNow(operator)))
     return reply(500, "Can't schedule restart in the paused state");
-  const { settings, postgres } = operator.snapshot();
+  const { postgres } = operator.snapshot();
   if ('status' in wish) return wish;
   const { filter, timeoutMs, at } = wish;
-  if (at === null) {
-    const patience = (timeoutMs ?? settings.primaryStartTimeoutMs) + BEFORE_START_MS;
-    return submit(operator, { do: 'restart', filter, timeoutMs }, patience);
-  }
+  if (at === null) return submit(operator, { do: 'restart', filter, timeoutMs });
   const sql = postgres?.sql.known === true ? postgres.sql.value : null;
   const postmasterStartTime = sql?.postmasterStartTime ?? null;
   const accepted = operator.requests.schedule({ filter, timeoutMs, at, postmasterStartTime });
@@ -48,10 +44,17 @@ async function isPausedNow(operator: Operator): Promise<boolean> {
 async function submit(
   operator: Operator,
   ask: Parameters<Operator['requests']['submit']>[0],
-  patienceMs: number,
 ): Promise<Reply> {
   const patience = new AbortController();
-  const cancel = operator.clock.after(patienceMs, () => patience.abort());
+  // A synchronous standby gives its leader two loop_wait to name another (withdrawing.ts).
+  const patienceMs = DECISION_MS + 2 * operator.snapshot().settings.loopWaitMs;
+  const expire = (): void => {
+    // A stop or restart ends by itself when it stalls (rule S11).
+    const kind = unfinished(operator.snapshot().job)?.kind;
+    if (kind === 'restart' || kind === 'stop') cancel = operator.clock.after(patienceMs, expire);
+    else patience.abort();
+  };
+  let cancel = operator.clock.after(patienceMs, expire);
   try {
     const { status, text, why } = await operator.requests.submit(ask, patience.signal);
     if (status === 200) return reply(status, text);
@@ -144,9 +147,7 @@ export function reinitialize(operator: Operator, fields: Fields): Promise<Reply>
     force: isYes(fields.force),
     fromLeader: isYes(fields.from_leader),
   } as const;
-  // A synchronous standby gives its leader two loop_wait to name another (withdrawing.ts).
-  const { loopWaitMs } = operator.snapshot().settings;
-  return submit(operator, ask, DECISION_MS + 2 * loopWaitMs);
+  return submit(operator, ask);
 }
 
 function isYes(value: unknown): boolean {

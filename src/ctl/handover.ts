@@ -1,11 +1,13 @@
 /** `switchover` and `failover` (C-7): the same questions, then the leader's REST API, else the store. */
 import { isPaused } from '../core/cluster.ts';
 import type { ClusterView, Member } from '../core/model.ts';
+import { takesWrites } from '../core/promoted.ts';
 import { printMembers } from './members.ts';
 import { type Answer, CtlError, type Done, type Session } from './session.ts';
 import { ANSWER_MS } from './state.ts';
 import { nextHour, parseWhen } from './times.ts';
 import { timestamp } from './viewing.ts';
+import { postAndWait } from './waiting.ts';
 
 export interface HandoverOptions {
   readonly action: 'switchover' | 'failover';
@@ -25,7 +27,7 @@ interface Wish {
 /** `otherwise`: another member leads than was asked for, or nobody can tell yet. */
 type Outcome = 'done' | 'otherwise' | 'refused';
 
-/** The leader answers when another one leads: Patroni after 2 * max(10, loop_wait) seconds at most. */
+/** For a daemon that has stopped answering, ms. */
 const LEAST_PATIENCE_MS = 60_000;
 
 export async function handOver(session: Session, options: HandoverOptions): Promise<Done> {
@@ -147,12 +149,17 @@ async function carryOut(session: Session, view: ClusterView, wish: Wish): Promis
   try {
     // A daemon that stands still takes a request and never answers: a minute would go by in silence.
     await members.send(whom, 'GET', 'patroni', ANSWER_MS);
-    answer = await members.send(whom, 'POST', action, patienceMs(view), body);
+    answer = await postAndWait(session, whom, action, patienceMs(view), body);
   } catch (error) {
     return await throughStore(session, view, wish, (error as Error).message);
   }
   const { status, text, why } = answer;
   const reason = why === '' ? '' : `: ${why}`;
+  // Older daemons answer 200 for a candidate that only has the leader key.
+  if (status === 200 && why.includes('takes no writes yet')) {
+    terminal.say(`${titled(action)} status unknown${reason}`);
+    return 'otherwise';
+  }
   if (status === 200 || status === 202) {
     terminal.say(`${timestamp(clock.wall())} ${text}${reason}`);
     return text.includes(' instead of ') ? 'otherwise' : 'done';
@@ -188,8 +195,11 @@ async function throughStore(
   const now = await store.read();
   const leads = now.leader?.name;
   if (leads && leads !== before.leader?.name) {
+    const promoted = takesWrites(now.members.find(({ name }) => name === leads));
     terminal.say(`${timestamp(clock.wall())} ${leads} leads now, though no answer came: ${why}`);
-    if (scheduledAt === null) return [null, leads].includes(candidate) ? 'done' : 'otherwise';
+    if (!promoted) terminal.say(`${leads} is not promoted yet; check with tenurectl list`);
+    if (scheduledAt === null)
+      return promoted && [null, leads].includes(candidate) ? 'done' : 'otherwise';
     terminal.say(`${titled(action)} failed, details: nothing is scheduled`);
     return 'refused';
   }
@@ -198,7 +208,7 @@ async function throughStore(
     terminal.say(
       `${timestamp(clock.wall())} ${titled(action)} is ${state}, though no answer came: ${why}`,
     );
-    return 'done';
+    return scheduledAt === null ? 'otherwise' : 'done';
   }
   terminal.warn(`No answer from the REST API: ${why}`);
   const text = `Could not ${action} using Patroni api, falling back to DCS`;

@@ -5,6 +5,7 @@ import { confirmAction, leaderFirst, type Role, select } from './selecting.ts';
 import { type Answer, CtlError, type Done, type Session } from './session.ts';
 import { ANSWER_MS, type State, stateOf } from './state.ts';
 import { nextHour, parseWhen } from './times.ts';
+import { postAndWait } from './waiting.ts';
 
 export interface MemberOptions {
   readonly role: Role;
@@ -19,10 +20,8 @@ export interface RestartOptions extends MemberOptions {
   readonly timeout?: string;
 }
 
-/** A restart answers when it is over: a checkpoint before it, and a recovery after, take their time. */
-const RESTART_MS = 900_000;
-/** Work that is in progress has to end before a member is made anew. */
-const REINITIALIZE_MS = 120_000;
+/** For a daemon that stops answering during a restart or before a reinitialization, ms. */
+const SILENCE_MS = 120_000;
 /** A member publishes what has changed at its next look, ms. */
 const PUBLISHED_MS = 15_000;
 const LOOK_EVERY_MS = 1000;
@@ -113,7 +112,7 @@ async function restartOne(
   const { terminal } = session;
   // A daemon that stands still takes a request and never answers: the others would wait for it.
   const alive = await answerOf(session, member, 'GET', 'patroni', ANSWER_MS);
-  const ask = (): Promise<Answer> => answerOf(session, member, 'POST', 'restart', RESTART_MS, body);
+  const ask = (): Promise<Answer> => answerOf(session, member, 'POST', 'restart', SILENCE_MS, body);
   let answer = alive.status < 500 ? await ask() : alive;
   // Only now: what was scheduled before stays where the new time is refused.
   if (answer.status === 409 && instead) {
@@ -187,7 +186,7 @@ async function reinitOne(
 ): Promise<Done> {
   const { terminal } = session;
   const body = { force, ...(fromLeader && { from_leader: true }) };
-  const send = [session, member, 'reinitialize', 'POST', 'reinitialize', REINITIALIZE_MS] as const;
+  const send = [session, member, 'reinitialize', 'POST', 'reinitialize', SILENCE_MS] as const;
   const { status, text } = await tell(...send, body);
   if (status < 400) return true;
   if (force || !text.endsWith(' already in progress')) return false;
@@ -301,7 +300,7 @@ async function tell(
 
 /** No answer at all is one of status 503: the other members are asked all the same. */
 async function answerOf(
-  { members }: Session,
+  session: Session,
   member: Member,
   method: Method,
   path: string,
@@ -309,7 +308,9 @@ async function answerOf(
   body?: Readonly<Record<string, unknown>>,
 ): Promise<Answer> {
   try {
-    return await members.send(member, method, path, timeoutMs, body);
+    // Requests with a body start work on PostgreSQL.
+    if (body !== undefined) return await postAndWait(session, member, path, timeoutMs, body);
+    return await session.members.send(member, method, path, timeoutMs);
   } catch (error) {
     return { status: 503, text: (error as Error).message, why: '' };
   }

@@ -261,7 +261,7 @@ describe('switchover and failover', () => {
 
   test.each([
     ['n1', { status: 503, body: 'Switchover failed' }],
-    ['n2', { status: 200, headers: { 'tenure-why': expect.stringContaining('no writes yet') } }],
+    ['n2', { status: 503, headers: { 'tenure-why': expect.stringContaining('no writes yet') } }],
   ])('the candidate takes the key and no writes, and then %s has it', async (name, expected) => {
     const clock = new ManualClock();
     const leader = { name: 'n2', leaseId: '2', createRevision: 30, modRevision: 30 };
@@ -270,7 +270,7 @@ describe('switchover and failover', () => {
     const answer = awaitLeader({ ...scene.operator, clock }, awaited);
     await new Promise((resolve) => setImmediate(resolve));
     scene.change({ leader: { ...leader, name } });
-    await clock.advance(10_000);
+    await clock.advance(20_000);
     expect(await answer).toMatchObject(expected);
   });
 

@@ -146,7 +146,7 @@ describe('a switchover', () => {
     };
     const args = ['--strict', 'switchover', '--force', '--candidate', 'n2'];
     scene.reply = asked({ leader: 'n1', member: 'n2' });
-    expect(await scene.run(...args)).toBe(0);
+    expect(await scene.run(...args)).toBe(1);
     expect(scene.person.output).toContain(' Switchover is in progress, though no answer came: ');
     scene.reply = asked({ leader: 'n1', member: 'n3' });
     expect(await scene.run(...args)).toBe(1);

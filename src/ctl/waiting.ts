@@ -1,0 +1,31 @@
+/** Waiting for a restart or switchover, which answers only when it is over (rule S11). */
+import type { Member } from '../core/model.ts';
+import { whileProgressing } from '../progress.ts';
+import type { Answer, Session } from './session.ts';
+import { ANSWER_MS } from './state.ts';
+
+/** The longest time that a timer can count, ms. */
+const UNLIMITED_MS = 2 ** 31 - 1;
+
+/**
+ * The daemon decides when its work has stalled, so the answer is awaited while the daemon is alive.
+ * @throws Error the request failed, or the daemon has answered nothing for `silenceMs`
+ */
+export async function postAndWait(
+  { clock, members }: Session,
+  member: Pick<Member, 'name' | 'apiUrl'>,
+  path: string,
+  silenceMs: number,
+  body: Readonly<Record<string, unknown>>,
+): Promise<Answer> {
+  const measure = async (): Promise<number> => {
+    await members.send(member, 'GET', 'patroni', ANSWER_MS);
+    return clock.now();
+  };
+  const wait = { what: `the daemon of ${member.name}`, stallMs: silenceMs, measure };
+  return await whileProgressing(
+    clock,
+    wait,
+    members.send(member, 'POST', path, UNLIMITED_MS, body),
+  );
+}
