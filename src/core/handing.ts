@@ -4,6 +4,7 @@
  * The request stays in the key until somebody else leads, or until it has failed: while it is there
  * a second one is refused, and it can be seen from everywhere that something is going on.
  */
+
 import { STANDBY_CLUSTER } from './candidates.ts';
 import { handoverCandidates } from './heirs.ts';
 import type { ClusterView, Decision, FailoverRequest, Member, PeerFacts, Step } from './model.ts';
@@ -11,6 +12,7 @@ import { isOver, requestedFailover } from './requested.ts';
 import { decision, memberNamed, type Rule, runsAsPrimary, type Situation } from './rules.ts';
 import { due } from './schedule.ts';
 import type { Settings } from './settings.ts';
+import { staysOutOfRace } from './tags.ts';
 import { activeSync, isSynchronous } from './vouching.ts';
 
 const SOON_MS = 200;
@@ -150,12 +152,12 @@ export function candidateProblem(
   manual: boolean,
 ): string | null {
   const { tags } = member;
-  if (tags.nofailover || tags.failoverPriority <= 0) return 'has the nofailover tag';
+  if (staysOutOfRace(tags)) return 'has the nofailover tag';
   const answer = peers.find((peer) => peer.name === member.name)?.answer;
   if (answer === undefined) return 'has not been asked';
   if (!answer.known) return `does not answer: ${answer.why}`;
   const { inRecovery, position, timeline, watchdogFailed } = answer.value;
-  if (answer.value.tags.nofailover) return 'has the nofailover tag';
+  if (staysOutOfRace(answer.value.tags)) return 'has the nofailover tag';
   if (!inRecovery) return 'runs as a primary already';
   if (watchdogFailed) return 'cannot use the watchdog that it needs';
   if (timeline !== null && from.timeline !== null && timeline !== from.timeline)

@@ -1,5 +1,6 @@
 /** This node holds the leader key (contract 5.8, 5.10; rules S1, S2, F4; field D6, D69). */
 import { nextTimeline } from './claims.ts';
+import { CRASH_WINDOW_MS, leavesAfterCrashes, recentCrashes } from './crashes.ts';
 import { doorFor } from './door.ts';
 import { primaryWithoutLease } from './foreign-lease.ts';
 import { failoverPossible, handoverCandidates } from './heirs.ts';
@@ -257,16 +258,11 @@ function perhapsServes({ postgres }: Observation, startFailed: boolean): boolean
   return postgres.ready === 'no answer' && postgres.postmaster.kind !== 'none' && !startFailed;
 }
 
-/** Ends within this time of each other make a loop, ms. */
-const CRASH_WINDOW_MS = 300_000;
-const CRASHES = 3;
-
 /** A primary that ends again and again right after it was restarted serves nobody (field D69). */
 function crashLoop(s: Situation): Decision | null {
-  const { seen, ours, cluster } = s;
-  if (!ours || seen.postgres.postmaster.kind !== 'none') return null;
-  const recent = seen.memory.crashes.filter((at) => seen.now - at < CRASH_WINDOW_MS).length;
-  if (recent < CRASHES || !failoverPossible(cluster, seen.name, seen.settings)) return null;
+  const { seen } = s;
+  if (seen.postgres.postmaster.kind !== 'none' || !leavesAfterCrashes(s)) return null;
+  const recent = recentCrashes(seen.memory, seen.now);
   return decision(
     seen,
     'lead.crash-loop',
@@ -368,20 +364,18 @@ function startThenPromote({ seen, ours }: Situation): Decision | null {
 
 function waitForServer(seen: Observation): Decision {
   const { ready, interrupted, sql } = seen.postgres;
-  const why =
-    interrupted !== null
-      ? `the data directory is not whole (${interrupted} unfinished); releasing the lease`
-      : ready === 'rejecting'
-        ? 'PostgreSQL is still starting up'
-        : `PostgreSQL's state is unknown: ${sql.known ? 'in transition' : sql.why}`;
-  const steps: readonly Step[] =
-    interrupted !== null
-      ? [
-          { do: 'killEverything' },
-          { do: 'resign', floorLsn: null, timeline: null, candidate: null },
-        ]
-      : stopHangs(seen)
-        ? [{ do: 'startJob', job: { kind: 'stop', mode: 'immediate', becomeStandby: true } }]
-        : [];
-  return decision(seen, 'lead.wait-for-server', why, steps, SOON_MS);
+  const decided = (why: string, steps: readonly Step[] = []): Decision =>
+    decision(seen, 'lead.wait-for-server', why, steps, SOON_MS);
+  if (interrupted !== null)
+    return decided(
+      `the data directory is not whole (${interrupted} unfinished); releasing the lease`,
+      [{ do: 'killEverything' }, { do: 'resign', floorLsn: null, timeline: null, candidate: null }],
+    );
+  if (stopHangs(seen))
+    return decided(
+      `stopping PostgreSQL in immediate mode, which empties unlogged tables: ${seen.job?.outcome?.why ?? ''}`,
+      [{ do: 'startJob', job: { kind: 'stop', mode: 'immediate', becomeStandby: true } }],
+    );
+  if (ready === 'rejecting') return decided('PostgreSQL is still starting up');
+  return decided(`PostgreSQL's state is unknown: ${sql.known ? 'in transition' : sql.why}`);
 }
