@@ -7,17 +7,18 @@ import { type Clock, TimeoutError, within } from './clock.ts';
 import { formatLsn } from './core/lsn.ts';
 import type { Upstream, WalPoint } from './core/model.ts';
 import { slotName } from './core/names.ts';
+import { KEY_RELEASED } from './core/promoting.ts';
 import type { LeaseKeeper } from './lease.ts';
 import type { Postgres, Progress } from './postgres/postgres.ts';
 import { NotBegun, PostgresError } from './postgres/postgres.ts';
+import { DEFAULT_STALL_MS, ProgressWatch } from './progress.ts';
 import type { StatusContent } from './store/codecs.ts';
 
 /** Between two questions to the candidates; PostgreSQL has no event for a standby's flush. */
 const ASK_EVERY_MS = 10;
 const ASK_TIMEOUT_MS = 1000;
-/** Connections to the candidates are kept from the checkpoint to the last question, ms. */
+/** Connections to the candidates are kept between two questions, ms. */
 const KEEP_MS = 5000;
-const CHECKPOINT_TIMEOUT_MS = 60_000;
 /** How long WAL that was sent may still be on its way, ms. */
 const AFTER_STOP_MS = 1500;
 /** How much longer than for the first one that holds the end clients wait for one of a higher priority, ms. */
@@ -40,9 +41,20 @@ export interface HandoverOptions {
   readonly named: string | null;
   /** Somebody wants it, and nobody needs it now: rather not at all than with a long outage. */
   readonly canWait: boolean;
-  /** How long to wait for a candidate, ms. */
+  /** How long to wait for a candidate that receives nothing, ms. */
   readonly patienceMs: number;
+  /** Longest time without progress of the checkpoint, ms. */
+  readonly stallMs?: number;
+  /** The operator's limit for the checkpoint, ms. */
+  readonly checkpointLimitMs?: number | undefined;
+  /** Longest time without progress of the stop, ms. */
   readonly stopTimeoutMs: number;
+  /** The operator's limit for the whole stop, ms. */
+  readonly stopLimitMs?: number | undefined;
+  /** PostgreSQL is shut down and the leader key is released. */
+  readonly onReleased?: () => void;
+  /** Whether clients wait for this node to run again, so many ms after the release. Then the archiver is not awaited. */
+  readonly isNeeded?: (afterMs: number) => boolean;
   /** The operator's script, while PostgreSQL still serves. Never rejects. */
   readonly beforeStop: () => Promise<void>;
   /** A candidate of another cluster is none. */
@@ -58,18 +70,48 @@ export interface HandoverOptions {
  * taken too long
  */
 export async function handOver(options: HandoverOptions, progress: Progress): Promise<string> {
-  progress('checkpoint while serving');
-  if (options.canWait) {
-    // The operator's script may hold clients up, so it comes after what may be refused.
-    await checkpoint(options);
-    await mustFollow(options);
-    await options.beforeStop();
-    await connect(options);
-  } else {
-    await options.beforeStop();
-    await Promise.all([connect(options), checkpoint(options)]);
+  const asking = new AbortController();
+  try {
+    progress('checkpoint while serving');
+    await prepare(options, asking.signal);
+    return await stopAndRelease(options, progress, () => asking.abort());
+  } finally {
+    asking.abort();
   }
-  progress('stopping');
+}
+
+/** Everything that can be done while clients are served. @throws NotBegun */
+async function prepare(options: HandoverOptions, asking: AbortSignal): Promise<void> {
+  const { postgres, canWait, stallMs = DEFAULT_STALL_MS } = options;
+  const candidates = options.candidates.map(({ name }) => name);
+  // The operator's script may hold clients up, so it comes after what may be refused.
+  if (!canWait) await options.beforeStop();
+  await Promise.all([connect(options, asking), checkpoint(options)]);
+  await postgres.prepareStop?.({ candidates, catchUpMs: canWait ? stallMs : 0 });
+  if (!canWait) return;
+  await mustFollow(options);
+  await options.beforeStop();
+}
+
+async function stopAndRelease(
+  options: HandoverOptions,
+  report: Progress,
+  onSettled: () => void,
+): Promise<string> {
+  const { clock } = options;
+  let phase = 'stopping';
+  const progress = (next: string = phase): void => {
+    phase = next;
+    report(phase);
+  };
+  progress();
+  let releasedAt: number | null = null;
+  const onReleased = (outcome: string): string => {
+    releasedAt = clock.now();
+    progress(KEY_RELEASED);
+    options.onReleased?.();
+    return outcome;
+  };
   const stopped = new AbortController();
   let end: WalPoint | null = null;
   let released: Promise<string> | null = null;
@@ -77,15 +119,22 @@ export async function handOver(options: HandoverOptions, progress: Progress): Pr
   const stopping = options.postgres.stop('fast', {
     becomeStandby: true,
     timeoutMs: options.stopTimeoutMs,
+    limitMs: options.stopLimitMs,
+    onProgress: progress,
+    awaitArchiver: () =>
+      releasedAt === null ? !settled : !options.isNeeded?.(clock.now() - releasedAt),
     // A candidate's walsender is what delivers the end: it is left alone until that is settled.
     // Where the end is not known nobody waits for it.
     holdSenders: () => released !== null && !settled,
     heirs: options.candidates.map((candidate) => candidate.name),
     onShutDown: (point) => {
       end = point;
-      released = release(options, point, stopped.signal, progress).finally(() => {
-        settled = true;
-      });
+      released = release(options, point, stopped.signal, progress)
+        .then(onReleased)
+        .finally(() => {
+          settled = true;
+          onSettled();
+        });
       released.catch(() => undefined);
     },
   });
@@ -103,25 +152,34 @@ export async function handOver(options: HandoverOptions, progress: Progress): Pr
 }
 
 /**
- * One that takes so long goes on, and the stop would wait for it while nobody is served: until it is given up, and
- * what was not written has to be recovered.
- * @throws NotBegun it takes too long, and nobody needs the stop now
+ * Awaited while it advances. A stop would wait for a stalled checkpoint too, with nobody served.
+ * @throws NotBegun it has stalled, and nobody needs the stop now
  */
 export async function checkpoint({
   clock,
   postgres,
   log,
   canWait,
-}: Pick<HandoverOptions, 'clock' | 'postgres' | 'log' | 'canWait'>): Promise<void> {
+  stallMs = DEFAULT_STALL_MS,
+  checkpointLimitMs: limitMs,
+}: Pick<
+  HandoverOptions,
+  'checkpointLimitMs' | 'stallMs' | 'clock' | 'postgres' | 'log' | 'canWait'
+>): Promise<void> {
   const since = clock.now();
   try {
-    await postgres.checkpoint(CHECKPOINT_TIMEOUT_MS);
+    const done = postgres.checkpoint(stallMs);
+    await (limitMs === undefined ? done : within(clock, limitMs, 'CHECKPOINT', done));
   } catch (error) {
+    if (canWait && limitMs !== undefined && error instanceof TimeoutError)
+      throw new NotBegun(
+        'the checkpoint outlasts tenure.stop_timeout; nothing was stopped: ask again when it is done',
+      );
     // To connect there is less time: a server that takes nobody in does not have its own checkpoint to blame.
-    const late = clock.now() - since >= CHECKPOINT_TIMEOUT_MS;
+    const late = clock.now() - since >= stallMs;
     if (canWait && late && error instanceof Error && error.cause instanceof TimeoutError)
       throw new NotBegun(
-        `the checkpoint before it takes longer than ${CHECKPOINT_TIMEOUT_MS / 1000} s and goes on; nothing was stopped: ask again when it is done`,
+        `the checkpoint made no progress for ${stallMs / 1000} s (tenure.stall_timeout); nothing was stopped: ask again when it is done`,
       );
     log('warning', `checkpoint before the stop: ${String(error)}`);
   }
@@ -159,12 +217,15 @@ async function whyNot(
 }
 
 /** While the server still serves: connecting would take longer than the answers (F3). */
-async function connect({ postgres, candidates }: HandoverOptions): Promise<void> {
-  await Promise.allSettled(
-    candidates.map((candidate) =>
-      postgres.askUpstream(candidate, ASK_TIMEOUT_MS, { keepMs: KEEP_MS }),
-    ),
-  );
+async function connect(
+  { clock, postgres, candidates }: HandoverOptions,
+  asking: AbortSignal,
+): Promise<void> {
+  const how = { keepMs: KEEP_MS, waitForLogin: true, keepUntil: asking, signal: asking };
+  const logins = candidates.map((one) => postgres.askUpstream(one, ASK_TIMEOUT_MS, how));
+  // One is needed, however slow. The others get a moment, as one of them may have a higher priority.
+  const all = within(clock, ASK_TIMEOUT_MS, 'the candidates', Promise.allSettled(logins));
+  await Promise.allSettled([Promise.any(logins), all]);
 }
 
 async function release(
@@ -178,11 +239,12 @@ async function release(
     planned.candidates.length > 0
       ? planned
       : { ...planned, candidates: await planned.latecomers() };
-  progress(`waiting for a candidate to hold ${formatLsn(end.lsn)}`);
-  const holder = await firstHolder(options, end, stopped);
+  const waiting = (): void => progress(`waiting for a candidate to hold ${formatLsn(end.lsn)}`);
+  waiting();
+  const holder = await firstHolder(options, end, stopped, waiting);
   if (holder === null && options.candidates.length > 0) {
     throw new PostgresError(
-      `no candidate of ${options.candidates.map((candidate) => candidate.name).join(', ')} held ${formatLsn(end.lsn)} in ${options.patienceMs} ms; keeping the lease`,
+      `no candidate of ${options.candidates.map((candidate) => candidate.name).join(', ')} received the shutdown checkpoint (${formatLsn(end.lsn)}): each is down or has stopped receiving WAL; keeping the lease`,
     );
   }
   const { slots, retainSlots } = options.kept;
@@ -216,13 +278,14 @@ async function firstHolder(
   options: HandoverOptions,
   end: WalPoint,
   stopped: AbortSignal,
+  onProgress?: () => void,
 ): Promise<string | null> {
   const { clock, priorityOf } = options;
   const over = new AbortController();
   try {
     const asking = options.candidates.map((one) => ({
       name: one.name,
-      held: untilHeld(options, one, end, stopped, over.signal),
+      held: untilHeld(options, one, end, stopped, over.signal, onProgress),
     }));
     let best = await Promise.any(asking.map(({ held }) => held));
     const until = clock.now() + PREFERENCE_MS;
@@ -248,30 +311,33 @@ async function untilHeld(
   end: WalPoint,
   stopped: AbortSignal,
   over: AbortSignal,
+  onProgress?: () => void,
 ): Promise<string> {
   const { clock } = options;
-  let until = clock.now() + options.patienceMs;
+  let watch = new ProgressWatch(clock, { stallMs: options.patienceMs });
   let lastChance = false;
-  while (clock.now() < until && !over.aborted) {
+  while (watch.expired() === null && !over.aborted) {
     // After the server is gone nothing more is sent: what is under way arrives soon or never.
     if (stopped.aborted && !lastChance) {
       lastChance = true;
-      until = Math.min(until, clock.now() + AFTER_STOP_MS);
+      watch = new ProgressWatch(clock, { stallMs: AFTER_STOP_MS });
     }
-    if (await holds(options, candidate, end).catch(() => false)) return candidate.name;
+    const lsn = await received(options, candidate, end).catch(() => null);
+    if (lsn !== null && lsn >= end.lsn) return candidate.name;
+    if (watch.note(lsn) && !over.aborted) onProgress?.();
     await clock.wait(ASK_EVERY_MS, over);
   }
   throw new PostgresError(`${candidate.name} did not hold the end in time`);
 }
 
-/** @throws PostgresError the candidate cannot be asked */
-async function holds(
+/** How far it has our WAL; null: it is no standby of ours. @throws PostgresError it cannot be asked */
+async function received(
   { postgres, systemIdentifier }: Pick<HandoverOptions, 'postgres' | 'systemIdentifier'>,
   candidate: Upstream,
   end: WalPoint,
-): Promise<boolean> {
+): Promise<number | null> {
   const facts = await postgres.askUpstream(candidate, ASK_TIMEOUT_MS, { keepMs: KEEP_MS });
   // A position on another timeline, or of another cluster, says nothing about ours (S6).
   const heir = facts.timeline === end.timeline && facts.systemIdentifier === systemIdentifier;
-  return heir && facts.inRecovery && facts.lsn >= end.lsn;
+  return heir && facts.inRecovery ? facts.lsn : null;
 }

@@ -102,10 +102,11 @@ export class Jobs {
   #progress(phase: string): void {
     if (this.#state === null || this.#state.outcome !== null) return;
     const heardAt = this.#clock.now();
-    const stopping = phase === 'stopping' ? { stoppingSince: heardAt } : {};
+    const stops = phase === 'stopping' && this.#state.stoppingSince === undefined;
+    const stopping = stops ? { stoppingSince: heardAt } : {};
     this.#state = { ...this.#state, phase, heardAt, ...stopping };
     // Whoever is shown this node's state learns at once that it refuses clients now (D7).
-    if (phase === 'stopping') this.#onStopping();
+    if (stops) this.#onStopping();
   }
 
   #end(ok: boolean, why: string, how: { refused?: true; notBegun?: true } = {}): void {

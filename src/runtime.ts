@@ -312,6 +312,8 @@ export class Runtime {
       policy,
       log: say,
       lastView: () => this.status.snapshot().cluster,
+      timeouts: () => policy.server.timeouts,
+      onReleased: () => this.#fence.disarm(),
       onWritable: (timeline) => {
         if (this.status.promoted(timeline)) return;
         this.#lookAtPostgres().then(

@@ -13,7 +13,7 @@ import { publishedSlots, retainedSlots } from './core/slots.ts';
 import { promotionMarginMs } from './core/timing.ts';
 import type { Fence } from './fence/fence.ts';
 import { freshView } from './fresh-view.ts';
-import { checkpoint, handOver } from './handover.ts';
+import { checkpoint, type HandoverOptions, handOver } from './handover.ts';
 import type { Jobs } from './jobs.ts';
 import type { LeaseKeeper } from './lease.ts';
 import type { NodeJournal } from './node-journal.ts';
@@ -24,8 +24,10 @@ import {
   type ProcessId,
   type Progress,
   StillStarting,
+  type Timeouts,
 } from './postgres/postgres.ts';
 import type { Scripts } from './postgres/scripts.ts';
+import { DEFAULT_STALL_MS } from './progress.ts';
 import type { Requests } from './requests.ts';
 import type { Store } from './store/store.ts';
 
@@ -45,6 +47,10 @@ export interface WorkOptions {
   readonly lastView: () => ClusterView | null;
   /** A promoted server takes writes; the job is not over yet. */
   readonly onWritable?: (timeline: number) => void;
+  /** PostgreSQL is shut down and the leader key released; its postmaster may still be archiving. */
+  readonly onReleased?: () => void;
+  /** As configured now; absent: the defaults. */
+  readonly timeouts?: () => Timeouts | undefined;
   readonly log: (level: 'info' | 'warning' | 'error', text: string) => void;
 }
 
@@ -53,17 +59,20 @@ export class StepRefused extends Error {
   override readonly name = 'StepRefused';
 }
 
-/** Time that a fast stop may take before it is called failed, ms: clients that hold on are cut by it. */
-const STOP_TIMEOUT_MS = 60_000;
+/** From SIGQUIT to SIGKILL, ms. An immediate stop saves nothing, so there is no progress to wait for. */
 const IMMEDIATE_TIMEOUT_MS = 15_000;
-/** For replay to stand still during a promotion, ms. */
-const PROMOTE_TIMEOUT_MS = 60_000;
-/** A standby may replay for as long as it needs. */
+/** For a starting standby that replays nothing, ms: it may be waiting for its primary. */
 const STANDBY_START_MS = 3_600_000;
-/** For a primary that was shut down on purpose to be up again where primary_start_timeout is 0, ms. */
-const PLANNED_START_MS = 60_000;
-/** How long a candidate gets to receive the end of the shutdown checkpoint, ms. */
+/** Without a new leader this long after a switchover, the former primary may have to lead again, ms. */
+const ELECTION_MS = 5000;
+/** How long a candidate that lacks the shutdown checkpoint may receive nothing, ms. */
 const HANDOVER_PATIENCE_MS = 10_000;
+
+interface StartLimit {
+  readonly timeoutMs: number;
+  /** `timeoutMs` counts from the last progress of recovery. */
+  readonly whileAdvancing: boolean;
+}
 
 type JobOf<K extends Job['kind']> = Extract<Job, { kind: K }>;
 
@@ -89,15 +98,15 @@ export class Work {
       case 'clone':
         jobs.begin('clone', job.from.name, async (progress, signal) => {
           await fence.ready();
-          await postgres.clone(job.from, progress, signal, job.basebackup);
+          await postgres.clone(job.from, progress, signal, job.basebackup, job.oldData);
           await journal.forgetPromotions();
           return `replica has been created from ${job.from.name}`;
         });
         break;
       case 'rewind':
-        jobs.begin('rewind', job.from.name, async (progress) => {
+        jobs.begin('rewind', job.from.name, async (progress, signal) => {
           await fence.ready();
-          await postgres.rewind(job.from, progress);
+          await postgres.rewind(job.from, progress, signal);
           return `rewound to ${job.from.name}: ${job.why}`;
         });
         break;
@@ -105,17 +114,7 @@ export class Work {
         this.#beginStart(job, seen);
         break;
       case 'stop':
-        jobs.begin(
-          'stop',
-          `${job.mode}${job.why === undefined ? '' : `, ${job.why}`}`,
-          async () => {
-            const fast = job.mode === 'fast';
-            const timeoutMs = fast ? fastStopMs(seen) : IMMEDIATE_TIMEOUT_MS;
-            if (fast && mayWait(seen)) await this.#options.scripts.beforeStop();
-            await postgres.stop(job.mode, { becomeStandby: job.becomeStandby, timeoutMs });
-            return 'PostgreSQL is stopped';
-          },
-        );
+        this.#beginStop(job, seen);
         break;
       case 'promote':
         this.#beginPromotion(job.claim, seen);
@@ -132,17 +131,65 @@ export class Work {
     }
   }
 
+  get #stallMs(): number {
+    return this.#options.timeouts?.()?.stallMs ?? DEFAULT_STALL_MS;
+  }
+
+  #checkpointLimits(): Pick<HandoverOptions, 'stallMs' | 'checkpointLimitMs'> {
+    return { stallMs: this.#stallMs, checkpointLimitMs: this.#options.timeouts?.()?.stopMs };
+  }
+
+  /** primary_stop_timeout applies only where a standby holds everything (contract 5.13). */
+  #fastStopLimits({ settings, postgres }: Observation): {
+    readonly timeoutMs: number;
+    readonly limitMs: number | undefined;
+  } {
+    const limitMs = this.#options.timeouts?.()?.stopMs;
+    const primary = postgres.sql.known && !postgres.sql.value.inRecovery;
+    const bounded = settings.synchronousMode !== 'off' && settings.primaryStopTimeoutMs > 0;
+    if (!primary || !bounded) return { timeoutMs: this.#stallMs, limitMs };
+    const timeoutMs = Math.min(settings.primaryStopTimeoutMs, limitMs ?? Number.POSITIVE_INFINITY);
+    return { timeoutMs, limitMs: timeoutMs };
+  }
+
+  /**
+   * A primary has primary_start_timeout (contract 5.6). A value of 0 is meant for crashes: after a
+   * `planned` stop the start is awaited while it advances, like that of a standby.
+   */
+  #startLimit(as: 'primary' | 'standby', { settings }: Observation, planned: boolean): StartLimit {
+    if (as === 'standby') return { timeoutMs: STANDBY_START_MS, whileAdvancing: true };
+    if (planned && settings.primaryStartTimeoutMs === 0)
+      return { timeoutMs: this.#stallMs, whileAdvancing: true };
+    return { timeoutMs: Math.max(1000, settings.primaryStartTimeoutMs), whileAdvancing: false };
+  }
+
+  #beginStop({ mode, why, becomeStandby }: JobOf<'stop'>, seen: Observation): void {
+    const { jobs, postgres, scripts, lease } = this.#options;
+    jobs.begin('stop', `${mode}${why === undefined ? '' : `, ${why}`}`, async (progress) => {
+      const fast = mode === 'fast';
+      if (fast && mayWait(seen)) await scripts.beforeStop();
+      await postgres.stop(mode, {
+        becomeStandby,
+        ...(fast ? this.#fastStopLimits(seen) : { timeoutMs: IMMEDIATE_TIMEOUT_MS }),
+        onProgress: () => progress('stopping'),
+        // In every other case clients may be waiting for this node, or for its key.
+        awaitArchiver: () => seen.stopping && !lease.facts().holdsLeaderKey,
+      });
+      return 'PostgreSQL is stopped';
+    });
+  }
+
   #beginStart(job: JobOf<'start'>, seen: Observation): void {
     const { jobs, postgres, fence } = this.#options;
     if (job.as === 'primary') this.#mustHoldLease(seen.settings.ttlMs);
-    const timeoutMs = startTimeoutMs(job.as, seen, afterFailedPlan(seen));
+    const { timeoutMs, whileAdvancing } = this.#startLimit(job.as, seen, afterFailedPlan(seen));
     const of = job.as === 'standby' && job.upstream !== null ? ` of ${job.upstream.name}` : '';
     jobs.begin('start', `as ${job.as}${of}`, async (progress, signal) => {
       await (job.as === 'primary' ? fence.readyToLead() : fence.ready());
       if (job.as === 'primary') this.#mustHoldLease(seen.settings.ttlMs);
       const upstream = job.as === 'standby' ? job.upstream : null;
       const door = job.as === 'primary' && job.door === true;
-      await postgres.start(job.as, upstream, timeoutMs, progress, signal, door);
+      await postgres.start(job.as, upstream, timeoutMs, progress, signal, door, whileAdvancing);
       return `PostgreSQL is up as ${job.as}`;
     });
   }
@@ -151,8 +198,8 @@ export class Work {
     const { jobs, postgres, journal, fence, scripts } = this.#options;
     this.#mustHoldLease(seen.settings.ttlMs);
     let asked = mayStillPromote(seen);
-    const promoted = async (progress: Progress): Promise<number> => {
-      await scripts.prePromote();
+    const promoted = async (progress: Progress, signal: AbortSignal): Promise<number> => {
+      await scripts.prePromote(signal);
       progress('promoting');
       // On disk before PostgreSQL is told to, but not before it is prepared: both take their time.
       const record = journal.promoting(claim, postmasterOf(seen));
@@ -165,10 +212,10 @@ export class Work {
         this.#mustHoldLease(seen.settings.ttlMs);
         asked = true;
       };
-      return postgres.promote(claim, PROMOTE_TIMEOUT_MS, permission, this.#options.onWritable);
+      return postgres.promote(claim, this.#stallMs, permission, this.#options.onWritable);
     };
-    jobs.begin('promote', `to timeline ${claim}`, async (progress) => {
-      const timeline = await promoted(progress).catch(async (error: unknown) => {
+    jobs.begin('promote', `to timeline ${claim}`, async (progress, signal) => {
+      const timeline = await promoted(progress, signal).catch(async (error: unknown) => {
         // What was never asked for cannot come later: the standby is left as it is.
         if (!asked) await journal.notAsked(claim).catch(() => undefined);
         throw error;
@@ -199,6 +246,7 @@ export class Work {
     const { jobs, postgres, lease, clock, name, log, scripts, lastView } = this.#options;
     const cluster = clusterOf(seen);
     const candidates = upstreamsOf(cluster, job.candidates);
+    const { timeoutMs, limitMs } = this.#fastStopLimits(seen);
     const work = async (progress: Progress): Promise<string> => {
       // Not the same as nobody to hand over to: then the key is released without asking anybody (F4).
       if (candidates.length === 0 && job.candidates.length > 0)
@@ -216,7 +264,11 @@ export class Work {
           named: job.named,
           canWait: job.request !== null && requestedFailover(cluster) === null,
           patienceMs: HANDOVER_PATIENCE_MS,
-          stopTimeoutMs: fastStopMs(seen),
+          ...this.#checkpointLimits(),
+          stopTimeoutMs: timeoutMs,
+          stopLimitMs: limitMs,
+          onReleased: () => this.#options.onReleased?.(),
+          isNeeded: (afterMs) => job.thenStandby && isNeeded(seen, lastView() ?? cluster, afterMs),
           beforeStop: () => scripts.beforeStop(),
           systemIdentifier: seen.postgres.sql.known ? seen.postgres.sql.value.systemIdentifier : '',
           kept: { slots: publishedSlots(seen), retainSlots: retainedSlots(seen) },
@@ -247,28 +299,46 @@ export class Work {
     const { clock, jobs, postgres, log, fence, scripts, lease } = this.#options;
     const primary = job.as === 'primary';
     if (primary) this.#mustHoldLease(seen.settings.ttlMs);
-    const timeoutMs = job.timeoutMs ?? startTimeoutMs(job.as, seen, true);
+    const { timeoutMs, whileAdvancing } =
+      job.timeoutMs === null
+        ? this.#startLimit(job.as, seen, true)
+        : { timeoutMs: job.timeoutMs, whileAdvancing: false };
+    const before = { clock, postgres, log, canWait: primary, ...this.#checkpointLimits() };
     jobs.begin('restart', `as ${job.as}`, (progress, signal) =>
       this.#answering(job.request, 'restart', 'restarted successfully', async () => {
         if (seen.postgres.postmaster.kind !== 'none') {
           progress(BEFORE_STOP);
           // A replica's is a restartpoint, which spares it replay as well.
-          await checkpoint({ clock, postgres, log, canWait: primary }).catch((error: unknown) => {
+          await checkpoint(before).catch((error: unknown) => {
             throw new StepRefused(error instanceof Error ? error.message : String(error));
           });
+          await postgres.prepareStop?.({ stopArchiver: true });
           await scripts.beforeStop();
         }
         if (signal.aborted) throw new PostgresError('the restart was cancelled');
         progress('stopping');
         // Should this agent die now, whatever starts the directory gets a standby (S8).
-        await postgres.stop('fast', { becomeStandby: true, timeoutMs: fastStopMs(seen) });
+        await postgres.stop('fast', {
+          becomeStandby: true,
+          ...this.#fastStopLimits(seen),
+          onProgress: () => progress('stopping'),
+          awaitArchiver: () => false,
+        });
         if (signal.aborted) throw new PostgresError('the restart was cancelled');
         await (primary ? fence.readyToLead() : fence.ready());
         // In pause no deadline is in force, nobody takes its place, and nothing would start it later.
         const { paused, ttlMs } = seen.settings;
         if (primary && !(paused && lease.leadership !== null)) this.#mustHoldLease(ttlMs);
         progress('starting');
-        await postgres.start(job.as, job.upstream, timeoutMs, progress, signal, job.door);
+        await postgres.start(
+          job.as,
+          job.upstream,
+          timeoutMs,
+          progress,
+          signal,
+          job.door,
+          whileAdvancing,
+        );
         return `PostgreSQL is up again as ${job.as}`;
       }),
     );
@@ -284,7 +354,7 @@ export class Work {
       const timeoutMs = IMMEDIATE_TIMEOUT_MS;
       await postgres.stop('immediate', { becomeStandby, timeoutMs });
       await this.#options.fence.ready();
-      await postgres.clone(job.from, progress, signal, job.basebackup);
+      await postgres.clone(job.from, progress, signal, job.basebackup, 'discard');
       await journal.forgetPromotions();
       return `reinitialized from ${job.from.name}`;
     });
@@ -315,25 +385,14 @@ export class Work {
   }
 }
 
-/**
- * A primary has the time that operators allow before another member is to lead (contract 5.6). None at all is
- * meant for one that has crashed: who was stopped on purpose (`planned`) comes back.
- */
-function startTimeoutMs(
-  as: 'primary' | 'standby',
-  { settings }: Observation,
-  planned: boolean,
-): number {
-  if (as === 'standby') return STANDBY_START_MS;
-  const leastMs = planned && settings.primaryStartTimeoutMs === 0 ? PLANNED_START_MS : 1000;
-  return Math.max(leastMs, settings.primaryStartTimeoutMs);
-}
-
-/** Where a standby holds everything, an operator may bound the wait for clients (contract 5.13). */
-function fastStopMs({ settings, postgres }: Observation): number {
-  const primary = postgres.sql.known && !postgres.sql.value.inRecovery;
-  const bounded = settings.synchronousMode !== 'off' && settings.primaryStopTimeoutMs > 0;
-  return primary && bounded ? settings.primaryStopTimeoutMs : STOP_TIMEOUT_MS;
+/** Whether writes may depend on the former primary: as the next leader, or as a synchronous standby. */
+function isNeeded(
+  { name, settings }: Observation,
+  { leader }: ClusterView,
+  afterMs: number,
+): boolean {
+  if (settings.synchronousMode !== 'off') return true;
+  return afterMs >= ELECTION_MS && (leader === null || leader.name === name);
 }
 
 /** A primary without the key has no time for anybody's script (S1). */

@@ -30,6 +30,7 @@ class Scene {
   /** Gives no answer after the stop. */
   hangs: string | null = null;
   stranger: Partial<UpstreamFacts> = {};
+  awaitArchiver: (() => boolean) | undefined;
   held: (() => boolean) | undefined;
 
   run(change: Partial<HandoverOptions> = {}): Promise<string> {
@@ -43,10 +44,12 @@ class Scene {
         options: {
           becomeStandby: boolean;
           onShutDown?: (end: WalPoint) => void;
+          awaitArchiver?: () => boolean;
           holdSenders?: () => boolean;
         },
       ) => {
         this.done.push(`stop ${mode}${options.becomeStandby ? ', to be a standby' : ''}`);
+        this.awaitArchiver = options.awaitArchiver;
         this.held = options.holdSenders;
         if (this.cleanEnd) options.onShutDown?.(END);
         if (this.stopFails) throw new PostgresError('PostgreSQL did not stop in 5000 ms');
@@ -168,6 +171,40 @@ describe('a hand-over', () => {
     scene.positions.n2 = END.lsn;
     await scene.pass(200);
     expect(await work).toContain('n2 holds everything');
+  });
+
+  it('waits for a slow candidate for as long as it receives WAL', async () => {
+    const scene = new Scene();
+    scene.written = END.lsn - 10;
+    const work = scene.run({ canWait: true, patienceMs: 1000 }).catch(String);
+    for (let left = 20; left >= 0; left -= 1) {
+      scene.positions.n2 = END.lsn - left;
+      await scene.pass(400);
+    }
+    expect(await work).toContain('n2 holds everything');
+  });
+
+  it.each([
+    ['after the release', true, END.lsn, false],
+    ['when clients need this node', false, END.lsn, true],
+    ['after a failure', false, END.lsn - 1, false],
+  ])('waits for the archiver %s: %s', async (_when, expected, lsn, needed) => {
+    const scene = new Scene();
+    scene.positions.n2 = lsn;
+    const work = scene.run({ isNeeded: () => needed }).catch(String);
+    await scene.pass(2000);
+    await work;
+    expect(scene.awaitArchiver?.()).toBe(expected);
+  });
+
+  it('stops nothing when the checkpoint outlasts the limit of the operator', async () => {
+    const scene = new Scene();
+    scene.checkpoint = () => scene.clock.wait(1000);
+    scene.positions.n2 = END.lsn;
+    const work = scene.run({ canWait: true, checkpointLimitMs: 500 }).catch(String);
+    await scene.pass(1200);
+    expect(await work).toContain('outlasts tenure.stop_timeout');
+    expect(scene.done).toEqual(['checkpoint']);
   });
 
   it('asks each candidate for itself: one that hangs holds up nobody', async () => {

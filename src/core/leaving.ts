@@ -2,7 +2,7 @@
 import { AS_STANDBY } from './belonging.ts';
 import { failoverPossible, handoverCandidates, othersMayLead, successors } from './heirs.ts';
 import type { Decision, Observation, Step } from './model.ts';
-import { endAndResign, mayStillPromote } from './promoting.ts';
+import { endAndResign, FIRST_PHASE, mayStillPromote } from './promoting.ts';
 import {
   decision,
   type Rule,
@@ -71,7 +71,10 @@ function finishJob(seen: Observation): Decision | null {
   const needed =
     (restart && job.detail === 'as primary') ||
     (seen.settings.paused && (restart || job.kind === 'start'));
-  const cancel = CANCELLABLE.includes(job.kind) && !needed;
+  // pre_promote may run for as long as it is active.
+  const inScript = job.kind === 'promote' && job.phase === FIRST_PHASE;
+  const overdue = inScript && seen.now - job.startedAt >= PROMOTION_MS;
+  const cancel = overdue || (CANCELLABLE.includes(job.kind) && !needed);
   return decision(
     seen,
     'leave.finish-job',

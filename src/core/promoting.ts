@@ -38,6 +38,8 @@ export function mayTakeWrites({ postgres, job, seenSince, promotionAsked }: Serv
   const stopped = postgres?.postmaster.kind === 'none' && postgres.orphans === 0;
   // An operator's script may outlast the watchdog; after it the fence is asked again (simulator, w38s-633).
   if (running && stopped && seenSince > job.startedAt && awaitsScript(job)) return false;
+  // A postmaster that has written its shutdown checkpoint never serves again, however long it archives.
+  if (running && job.phase === KEY_RELEASED) return false;
   if (running && job.kind === 'promote') return true;
   const starts = job?.kind === 'start' || job?.kind === 'restart';
   if (running && starts && job.detail === 'as primary') return true;
@@ -53,6 +55,8 @@ export function mayTakeWrites({ postgres, job, seenSince, promotionAsked }: Serv
 export const FIRST_PHASE = 'beginning';
 /** The phase of a restart up to the end of `before_stop`. */
 export const BEFORE_STOP = 'checkpoint while serving';
+/** The last phase of a switchover. */
+export const KEY_RELEASED = 'leader key released; waiting for PostgreSQL to exit';
 
 /** The phases in which `pre_promote` and `before_stop` run. */
 function awaitsScript({ kind, phase }: JobState): boolean {

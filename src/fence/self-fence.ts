@@ -106,7 +106,7 @@ export class SelfFence {
     const timeoutMs = Math.max(0, (this.#deadline ?? 0) - this.#options.clock.now());
     // Whether it succeeds is seen by the stages after it, not by this promise.
     this.#options.postgres
-      .stop('fast', { becomeStandby: true, timeoutMs })
+      .stop('fast', { becomeStandby: true, timeoutMs, limitMs: timeoutMs })
       .catch((error: unknown) =>
         this.#options.log('warning', `fast stop before the lease ends: ${String(error)}`),
       );

@@ -2,15 +2,16 @@
  * Operators' callbacks (contract 5.18): `<command> <action> <role> <scope>`, beside everything else.
  * One at a time: the next one ends the one that runs, with its children; on_reload has a lane of its own.
  */
-import { type Clock, within } from '../clock.ts';
+import type { Clock } from '../clock.ts';
 import type { CallbackAction, CallbackEvent } from '../core/events.ts';
+import { whileProgressing } from '../progress.ts';
 import type { Log } from './options.ts';
 import { failureOf, run } from './run.ts';
 import { shellWords } from './tooloptions.ts';
 
-/** Then it is ended, ms: a callback that hangs would otherwise stay for ever. */
+/** A callback that is idle for this long is ended, ms: it would otherwise stay for ever. */
 const CALLBACK_MS = 600_000;
-/** A daemon that ends waits this long for on_stop, ms: half of what docker-compose.yml gives it to stop. */
+/** A daemon that ends waits this long for an idle on_stop, ms. */
 const LAST_MS = 30_000;
 
 export type CallbackCommands = Readonly<Partial<Record<CallbackAction, string>>>;
@@ -39,6 +40,8 @@ export class Callbacks {
   readonly #options: CallbacksOptions;
   readonly #life: Lane = idle();
   readonly #reload: Lane = idle();
+  /** When on_stop was last seen to be active. */
+  #activeAt: number | null = null;
 
   constructor(options: CallbacksOptions) {
     this.#options = options;
@@ -56,12 +59,13 @@ export class Callbacks {
 
   /**
    * For the end of the daemon: on_stop often takes a service address away, and a program that writes when
-   * nobody reads any more is killed in the middle of it. Resolves when it has ended, or after 30 s.
+   * nobody reads any more is killed in the middle of it. Resolves when it has ended, or was idle for 30 s.
    */
   async stopped(): Promise<void> {
     if (this.#life.last !== 'on_stop') return;
     const { clock, log } = this.#options;
-    await within(clock, LAST_MS, 'callback on_stop', this.#life.work).catch((error: unknown) =>
+    const wait = { what: 'callback on_stop', stallMs: LAST_MS, measure: () => this.#activeAt };
+    await whileProgressing(clock, wait, this.#life.work).catch((error: unknown) =>
       log('warn', `${String(error)}: the daemon ends without it`),
     );
   }
@@ -82,18 +86,20 @@ export class Callbacks {
       const [file, ...words] = shellWords(commands()[action] ?? '');
       if (file === undefined) return;
       const args = [...words, action, role, scope];
-      const timeoutMs = CALLBACK_MS;
       const result = await run({
         file,
         args,
         clock,
-        timeoutMs,
+        stallMs: CALLBACK_MS,
+        onProgress: () => {
+          if (action === 'on_stop') this.#activeAt = clock.now();
+        },
         signal,
         locale: 'inherited',
         own: true,
       });
       if (result.exitCode === 0) log('info', `callback ${action} as ${role}: done`);
-      else log('warn', `callback ${action} as ${role}: ${failureOf(result, timeoutMs)}`);
+      else log('warn', `callback ${action} as ${role}: ${failureOf(result)}`);
     } catch (error) {
       log('warn', `callback ${action} as ${role}: ${String(error)}`);
     }

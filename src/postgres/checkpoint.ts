@@ -23,6 +23,7 @@ export async function checkpointServer(parts: Parts, stallMs: number): Promise<v
   try {
     // Not on the kept session: it would be blocked for as long, and has a statement_timeout.
     await withOwnSession(parts, '-c statement_timeout=0', async (session) => {
+      await session.connect();
       const done = session.query('CHECKPOINT', Number.POSITIVE_INFINITY);
       await whileProgressing(parts.clock, { what: 'the checkpointer', stallMs, measure }, done);
     });

@@ -4,14 +4,17 @@
  * without the archive for a while (`Configuration.giveArchiveUp`).
  */
 import type { Upstream } from '../core/model.ts';
+import { DEFAULT_STALL_MS, ProgressWatch } from '../progress.ts';
+import { recoveryProgress } from './children.ts';
 import type { Parts } from './parts.ts';
 import type { ProcessIdentity } from './proc.ts';
 import { leaveStandby } from './stop.ts';
 
-/** So long a standby that starts while nobody leads waits for one command, ms: others may wait for it to say where it is. */
-const HANGS_MS = 60_000;
-/** The same while somebody leads: there it has time, and may need what only the archive has. */
-const HANGS_BESIDE_LEADER_MS = 600_000;
+/**
+ * While somebody leads, a starting standby waits this many times `stall_timeout`: no leader race waits
+ * for it, and it may need what only the archive has.
+ */
+const BESIDE_LEADER = 10;
 /** From look to look, ms: each goes through all processes. */
 const LOOK_MS = 5000;
 
@@ -28,25 +31,25 @@ export async function leaveArchive(parts: Parts): Promise<string> {
   return `: restore_command hangs (process ${command.pid}); PostgreSQL is started again without it`;
 }
 
-/** Tells at each call whether a standby that starts has waited for one and the same command for too long by now. */
+/** Tells at each call whether a starting standby waits for a command that has stopped delivering data. */
 export function archiveWatch(
-  { clock, instance }: Parts,
+  parts: Parts,
   server: ProcessIdentity,
   upstream: Upstream | null,
+  stallMs: number = DEFAULT_STALL_MS,
 ): () => boolean {
-  const hangsMs = upstream === null ? HANGS_MS : HANGS_BESIDE_LEADER_MS;
-  let command: ProcessIdentity | null = null;
-  let since = clock.now();
-  let nextLook = since;
+  const { clock, instance } = parts;
+  const watch = new ProgressWatch(clock, {
+    stallMs: stallMs * (upstream === null ? 1 : BESIDE_LEADER),
+  });
+  let nextLook = clock.now();
   return () => {
     const now = clock.now();
     if (now < nextLook) return false;
     nextLook = now + LOOK_MS;
-    const found = instance.recoveryCommand(server);
-    if (found !== null && found.pid === command?.pid && found.startTicks === command.startTicks)
-      return now - since >= hangsMs;
-    command = found;
-    since = now;
-    return false;
+    const command = instance.recoveryCommand(server);
+    if (command === null) return false;
+    watch.note(`${command.pid}:${command.startTicks} ${recoveryProgress(parts, server)}`);
+    return watch.expired() !== null;
   };
 }

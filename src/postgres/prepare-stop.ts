@@ -6,6 +6,7 @@ import { Children } from './children.ts';
 import { messageOf } from './disk.ts';
 import { waitUntilGone } from './ending.ts';
 import type { Parts } from './parts.ts';
+import type { StopPreparation } from './postgres.ts';
 import { signalProcess } from './proc.ts';
 import { ACTIVITY, SENDERS } from './unlocked.ts';
 
@@ -38,14 +39,8 @@ export interface Reader {
   readonly written: string;
 }
 
-interface Preparation {
-  readonly candidates?: readonly string[];
-  readonly catchUpMs?: number;
-  readonly stopArchiver?: boolean;
-}
-
 /** Never rejects: the stop deals with whatever is left. */
-export async function prepareStop(parts: Parts, how: Preparation): Promise<void> {
+export async function prepareStop(parts: Parts, how: StopPreparation): Promise<void> {
   try {
     if (how.stopArchiver) await finishArchiveCommand(parts);
     await disconnectStalled(parts, how);
@@ -93,7 +88,7 @@ async function finishArchiveCommand(parts: Parts): Promise<void> {
   }
 }
 
-async function disconnectStalled(parts: Parts, how: Preparation): Promise<void> {
+async function disconnectStalled(parts: Parts, how: StopPreparation): Promise<void> {
   const { clock, instance, postmaster, log } = parts;
   const readers = await walReaders(parts, how.candidates ?? []);
   const behind = readers.filter(({ sentLsn, availableLsn }) => sentLsn < availableLsn);

@@ -3,6 +3,8 @@ import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { TimeoutError, within } from '../clock.ts';
 import { parseLsn } from '../core/lsn.ts';
+import { type ProgressMark, ProgressWatch } from '../progress.ts';
+import { recoveryProgress } from './children.ts';
 import { messageOf } from './disk.ts';
 import { explainExit, type LogSizes, noteLogs } from './earlyexit.ts';
 import { namingFullDisk } from './fulldisk.ts';
@@ -178,8 +180,8 @@ async function untilWritable(
   const { session, clock, postmaster } = parts;
   let replayed: string | null = null;
   const begunAt = clock.now();
-  let movedAt = begunAt;
-  let helpAt = movedAt + CONFLICT_MS;
+  const stalled = stallWatch(parts, timeoutMs);
+  let helpAt = begunAt + CONFLICT_MS;
   let againMs = AGAIN_MS;
   for (;;) {
     try {
@@ -191,8 +193,7 @@ async function untilWritable(
       }
       if (row?.replayed && row.replayed !== replayed) {
         replayed = row.replayed;
-        movedAt = clock.now();
-        helpAt = movedAt + CONFLICT_MS;
+        helpAt = clock.now() + CONFLICT_MS;
       } else if (clock.now() >= helpAt) {
         helpAt = clock.now() + CONFLICT_MS;
         await endConflicts(parts);
@@ -208,13 +209,29 @@ async function untilWritable(
         throw new PostgresError(`PostgreSQL ended while it was promoted${said}`);
       }
     }
-    if (clock.now() - movedAt >= timeoutMs) {
+    if (stalled(replayed)) {
       const where = replayed === null ? '' : `, replay stands still at ${replayed}`;
       const why = await leaveArchive(parts);
       throw new PostgresError(`not promoted after ${Math.round(timeoutMs)} ms${where}${why}`);
     }
     await clock.wait(clock.now() - begunAt < USUAL_MS ? LOOK_MS : PATIENT_LOOK_MS);
   }
+}
+
+/** The replay LSN also stands still during one large record, a slow restore, and the syncs at the end of recovery. */
+function stallWatch(parts: Parts, stallMs: number): (replayed: string | null) => boolean {
+  const { clock, postmaster } = parts;
+  const watch = new ProgressWatch(clock, { stallMs });
+  let measureAt = clock.now() + USUAL_MS;
+  let recovery: ProgressMark = null;
+  return (replayed) => {
+    if (clock.now() >= measureAt) {
+      measureAt = clock.now() + USUAL_MS;
+      recovery = recoveryProgress(parts, postmaster.current());
+    }
+    watch.note(`${replayed} ${recovery}`);
+    return watch.expired() !== null;
+  };
 }
 
 /** One that somebody has restarted meanwhile is another server: nobody has permitted that it is promoted (rule S1). */

@@ -3,13 +3,11 @@
  * the configuration; no shell reads them, and nothing else is put among them.
  */
 import type { Clock } from '../clock.ts';
+import { DEFAULT_STALL_MS } from '../progress.ts';
 import type { Log } from './options.ts';
-import { PostgresError } from './postgres.ts';
-import { failureOf, type RunResult, run } from './run.ts';
+import { PostgresError, type Timeouts } from './postgres.ts';
+import { failureOf, lastLines, type RunRequest, type RunResult, run } from './run.ts';
 import { shellWords } from './tooloptions.ts';
-
-/** Longer than this neither a promotion nor a stop waits for a script, ms. */
-const SCRIPT_MS = 60_000;
 
 /** Command lines; null: nothing is to be asked. */
 export interface ScriptCommands {
@@ -24,7 +22,7 @@ export class PromotionRefused extends Error {
 
 export interface Scripts {
   /** @throws PromotionRefused */
-  prePromote(): Promise<void>;
+  prePromote(signal?: AbortSignal): Promise<void>;
   /** Whatever becomes of it, the stop goes on. Never rejects. */
   beforeStop(): Promise<void>;
 }
@@ -34,30 +32,51 @@ export const noScripts: Scripts = {
   beforeStop: async () => undefined,
 };
 
-/** @param commands as they are configured now */
-export function localScripts(commands: () => ScriptCommands, clock: Clock, log: Log): Scripts {
-  const of = async (what: string, command: string | null): Promise<string | null> => {
+/**
+ * A script runs for as long as it or its children are active (rule S11).
+ * @param commands as they are configured now, like `timeouts`
+ */
+export function localScripts(
+  commands: () => ScriptCommands,
+  clock: Clock,
+  log: Log,
+  timeouts: () => Timeouts | undefined = () => undefined,
+): Scripts {
+  const of = async (
+    what: string,
+    command: string | null,
+    bound: Pick<RunRequest, 'timeoutMs' | 'signal'>,
+  ): Promise<string | null> => {
     if (command === null) return null;
     const [file, ...args] = wordsOf(what, command);
     if (file === undefined) return null;
     log('info', `running ${what}`);
+    const stallMs = timeouts()?.stallMs ?? DEFAULT_STALL_MS;
     const result = await run({
       file,
       args,
       clock,
-      timeoutMs: SCRIPT_MS,
+      stallMs,
+      ...bound,
       locale: 'inherited',
       own: true,
     });
-    return succeeded(result) ? null : `${what}: ${failureOf(result, SCRIPT_MS)}`;
+    if (succeeded(result)) return null;
+    if (result.stalledMs === undefined) return `${what}: ${failureOf(result, bound.timeoutMs)}`;
+    return `${what} was idle and did not end in ${stallMs} ms; let it print something, or raise tenure.stall_timeout (${result.what}${lastLines(result.stderr)})`;
   };
   return {
-    prePromote: async () => {
-      const failure = await of('pre_promote', commands().prePromote).catch(String);
+    prePromote: async (signal) => {
+      const failure = await of(
+        'pre_promote',
+        commands().prePromote,
+        signal ? { signal } : {},
+      ).catch(String);
       if (failure !== null) throw new PromotionRefused(failure);
     },
     beforeStop: async () => {
-      const failure = await of('before_stop', commands().beforeStop).catch(String);
+      const bound = { timeoutMs: timeouts()?.stopMs };
+      const failure = await of('before_stop', commands().beforeStop, bound).catch(String);
       if (failure !== null) log('warn', `${failure}; stopping all the same`);
     },
   };

@@ -14,7 +14,7 @@ import { endOrphans, waitUntilGone } from './ending.ts';
 import { awaitedTarget, makeServerFolders, removeSignals, writeStandbySignal } from './files.ts';
 import { namingFullDisk } from './fulldisk.ts';
 import { localTimelines, readHistory, removeHistories, removeStubs } from './history.ts';
-import { ctlTimeout, type Parts, readControl, toolFor } from './parts.ts';
+import { ctlTimeout, type Parts, readControl, timeoutsOf, toolFor } from './parts.ts';
 import { BRIEFLY_MS, NotBegun, PostgresError } from './postgres.ts';
 import { describeExit, pidOf } from './postmaster.ts';
 import { readProcess } from './proc.ts';
@@ -25,8 +25,6 @@ import { findWalEnd } from './walend.ts';
 
 /** For creating our slot on the upstream, ms: without it the start is only slower. */
 const SLOT_TIMEOUT_MS = 1000;
-/** For the end of the local WAL, ms. */
-const WAL_END_MS = 10_000;
 /** For asking the upstream for its history, ms. */
 const ASK_MS = 1000;
 
@@ -80,7 +78,8 @@ async function start(parts: Parts, request: StartRequest, deadline: number): Pro
   if (request.signal.aborted) throw new PostgresError('the start was cancelled');
   request.progress('starting');
   const started = postmaster.start(file, parts.configuration.postmasterArguments());
-  const ending = await untilReady(parts, started, deadline, request);
+  const { stallMs } = timeoutsOf(parts);
+  const ending = await untilReady(parts, started, deadline, { ...request, stallMs });
   if (ending === 'ready') return;
   if (ending === 'cancelled') {
     parts.instance.kill(started.identity);
@@ -246,7 +245,8 @@ async function dropBranch(
   const { clock, places, log } = parts;
   const end = async (): Promise<number | null> => {
     const waldump = await toolFor(parts, 'pg_waldump');
-    const point = await findWalEnd({ places, control, waldump, clock, timeoutMs: WAL_END_MS });
+    const timeoutMs = timeoutsOf(parts).stallMs;
+    const point = await findWalEnd({ places, control, waldump, clock, timeoutMs });
     return point.timeline === timeline ? point.lsn : null;
   };
   const branch = { timeline, switchLsn: left.switchLsn, segmentSize: control.walSegmentSize };

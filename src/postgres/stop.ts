@@ -1,21 +1,28 @@
 /** Stopping the server until nothing of it is left (C-5.13, rules S8, F4). */
 import { join } from 'node:path';
 import { TimeoutError, within } from '../clock.ts';
-import type { PostmasterProcess, WalPoint } from '../core/model.ts';
+import type { PostmasterProcess } from '../core/model.ts';
+import { ProgressWatch } from '../progress.ts';
+import { activityOf } from './activity.ts';
 import { Archiving } from './archiving.ts';
-import { glanceAtControl } from './controlfile.ts';
+import { Children } from './children.ts';
+import { type ControlGlance, glanceAtControl } from './controlfile.ts';
 import { messageOf, removeIfThere } from './disk.ts';
 import { endOrphans, waitUntilGone } from './ending.ts';
 import { writeStandbySignal } from './files.ts';
 import { removeStubs } from './history.ts';
 import type { Parts } from './parts.ts';
-import { NotBegun, PostgresError } from './postgres.ts';
+import { NotBegun, type Postgres, PostgresError } from './postgres.ts';
+import { stopArchiver } from './prepare-stop.ts';
 import { isAlive, type ProcessEntry, type ProcessIdentity, signalProcess } from './proc.ts';
 import { lookAtControl, type Tell, teller } from './shutdown.ts';
+import { ShutdownWatch } from './shutdown-watch.ts';
 import { StuckSenders, sendersTo } from './stuck.ts';
 
 /** From look to look at pg_control and the postmaster, ms. */
 const LOOK_MS = 10;
+/** Between two measurements of progress, ms: each goes through all processes. */
+const MEASURE_MS = 300;
 /** After "shut down", for walsenders to send the last record and have it confirmed, ms. */
 const SENDER_GRACE_MS = 300;
 /** After SIGTERM, before SIGQUIT, ms. */
@@ -33,20 +40,12 @@ const GONE_MS = 1000;
 /** For standby.signal, ms. */
 const SIGNAL_FILE_MS = 2000;
 
-export interface StopRequest {
-  readonly mode: 'fast' | 'immediate';
-  readonly becomeStandby: boolean;
-  readonly timeoutMs: number;
-  readonly onShutDown?: (end: WalPoint) => void;
-  readonly holdSenders?: () => boolean;
-  readonly heirs?: readonly string[];
-}
+export type StopRequest = Parameters<Postgres['stop']>[1] & { readonly mode: 'fast' | 'immediate' };
 
 /** @throws PostgresError something of it is still there in the end */
 export async function stopServer(parts: Parts, request: StopRequest): Promise<void> {
-  const deadline = parts.clock.now() + request.timeoutMs;
-  if (request.mode === 'fast') await stopFast(parts, request, deadline);
-  else await stopImmediately(parts, request, deadline);
+  if (request.mode === 'fast') await stopFast(parts, request);
+  else await stopImmediately(parts, request);
   parts.session.reset();
   await endRest(parts);
   // A promotion that was under way may have removed the signal meanwhile. Not under a server that
@@ -82,31 +81,37 @@ export async function leaveNoStubs({ clock, places, postmaster, log }: Parts): P
   if (removed.length > 0) log('info', `removed reserved timelines ${removed.join(', ')}`);
 }
 
-async function stopFast(parts: Parts, request: StopRequest, deadline: number): Promise<void> {
+async function stopFast(parts: Parts, request: StopRequest): Promise<void> {
+  const { timeoutMs, limitMs = timeoutMs } = request;
+  const watch = new ShutdownWatch(parts.clock, request);
+  // On a busy disk this fsync queues behind everything else.
+  const signalFileMs = Math.max(SIGNAL_FILE_MS, Math.min(timeoutMs, limitMs));
   // A server that could not be kept from coming back as a primary is not stopped for it (S8).
-  if (request.becomeStandby) await markStandby(parts);
+  if (request.becomeStandby) await markStandby(parts, signalFileMs);
   const found = await find(parts);
   if (found.kind === 'unknown') throw new NotBegun(`cannot tell whether it runs: ${found.why}`);
   if (found.kind === 'none') return;
-  const tell = request.onShutDown === undefined ? null : teller(parts, request.onShutDown);
   parts.instance.processes(found);
   const heirs = await sendersTo(request.heirs ?? [], parts);
+  const holdUp = new HoldUp(parts, found, request, watch.deadline);
+  holdUp.reviewArchiver();
   signalProcess(found, 'SIGINT');
-  const stuck = new StuckSenders(parts, found, heirs);
-  if (await watchEnd(parts, found, request, deadline, tell, stuck)) return;
-  throw new PostgresError(`PostgreSQL did not stop in ${Math.round(request.timeoutMs)} ms`);
+  watch.excuse();
+  const tell = request.onShutDown === undefined ? null : teller(parts, request.onShutDown);
+  await watchEnd(parts, found, {
+    watch,
+    holdUp,
+    tell,
+    stuck: new StuckSenders(parts, found, heirs),
+  });
 }
 
 /**
  * Carried through whatever happens: it is asked for when going on is worse than any end. So nothing
  * that may fail or hang comes before the signal, least of all the disk.
  */
-async function stopImmediately(
-  parts: Parts,
-  request: StopRequest,
-  deadline: number,
-): Promise<void> {
-  const { instance, log } = parts;
+async function stopImmediately(parts: Parts, request: StopRequest): Promise<void> {
+  const { clock, instance, log } = parts;
   const found = await find(parts);
   if (found.kind === 'alive') {
     signalProcess(found, 'SIGQUIT');
@@ -118,16 +123,16 @@ async function stopImmediately(
   const marked = request.becomeStandby
     ? markStandby(parts).catch((error: unknown) => log('error', messageOf(error)))
     : null;
-  if (found.kind === 'alive' && !(await watchEnd(parts, found, request, deadline))) {
+  if (found.kind === 'alive' && !(await waitUntilGone(clock, [found], request.timeoutMs))) {
     await insist(parts, found);
   }
   await marked;
 }
 
 /** @throws NotBegun it is not on disk, for all that is known */
-async function markStandby({ clock, places }: Parts): Promise<void> {
+async function markStandby({ clock, places }: Parts, ms: number = SIGNAL_FILE_MS): Promise<void> {
   try {
-    await within(clock, SIGNAL_FILE_MS, 'the disk', writeStandbySignal(places));
+    await within(clock, ms, 'the disk', writeStandbySignal(places));
   } catch (error) {
     throw new NotBegun(`cannot write standby.signal: ${messageOf(error)}`, { cause: error });
   }
@@ -162,42 +167,60 @@ async function endRest(parts: Parts): Promise<void> {
 }
 
 /** @throws PostgresError it has SIGKILL pending, and waits for a disk */
-async function insist({ clock, instance }: Parts, postmaster: ProcessIdentity): Promise<void> {
+async function insist({ clock, instance, log }: Parts, postmaster: ProcessIdentity): Promise<void> {
   instance.kill(postmaster);
-  if (await waitUntilGone(clock, [postmaster], LEFTOVERS_MS)) return;
+  log('warn', 'killed PostgreSQL: it did not exit after an immediate shutdown request');
+  // Freeing a large shared_buffers takes its time, even after SIGKILL.
+  const watch = new ProgressWatch(clock, { stallMs: LEFTOVERS_MS });
+  while (watch.expired() === null) {
+    if (await waitUntilGone(clock, [postmaster], MEASURE_MS)) return;
+    watch.note(activityOf([postmaster]));
+  }
   throw new PostgresError(`postmaster ${postmaster.pid} does not end, not even by SIGKILL`);
 }
 
-/** Watches until the postmaster is gone (true) or the time is over (false). */
+interface Shutdown {
+  readonly watch: ShutdownWatch;
+  readonly stuck: StuckSenders;
+  readonly holdUp: HoldUp;
+  readonly tell: Tell | null;
+}
+
+/** Watches a fast shutdown until the postmaster is gone. @throws PostgresError it stalled or reached its limit */
 async function watchEnd(
   parts: Parts,
   postmaster: ProcessIdentity,
-  request: StopRequest,
-  deadline: number,
-  tell: Tell | null = null,
-  stuck: StuckSenders | null = null,
-): Promise<boolean> {
+  { watch, stuck, holdUp, tell }: Shutdown,
+): Promise<void> {
   const { clock } = parts;
-  let shutDown = false;
-  const holdUp = new HoldUp(parts, postmaster, request.holdSenders ?? (() => false));
+  let glance: ControlGlance | null = null;
+  let measureAt = clock.now() + MEASURE_MS;
+  const measure = (): void => {
+    const children = Children.of(parts, postmaster);
+    measureAt = clock.now() + MEASURE_MS;
+    if (children === null) return;
+    watch.note(glance, children);
+    stuck.end(glance, children);
+  };
   while (isAlive(postmaster)) {
-    if (clock.now() >= deadline) return false;
-    if (request.mode === 'fast' && !shutDown) {
-      const glance = await lookAtControl(parts);
-      if (glance?.state === 'shut down' || glance?.state === 'shut down in recovery') {
-        shutDown = true;
-        if (glance.state === 'shut down') await tell?.(glance);
-        // One that is started again as a primary goes on with its archive.
-        if (glance.state === 'shut down' && request.becomeStandby)
-          holdUp.archiving = new Archiving(parts, deadline - LAST_MS);
-      } else stuck?.end(glance);
+    if (!isShutDown(glance)) {
+      glance = await lookAtControl(parts);
+      if (glance?.state === 'shut down') {
+        await tell?.(glance);
+        holdUp.watchArchive();
+      }
     }
-    if (shutDown) await holdUp.end();
+    if (isShutDown(glance) && (await holdUp.end())) watch.excuse();
+    else if (clock.now() >= measureAt) measure();
+    watch.check();
     await clock.wait(LOOK_MS);
   }
-  if (request.mode === 'fast' && !shutDown) await tellLate(parts, tell);
+  if (!isShutDown(glance)) await tellLate(parts, tell);
   await holdUp.archiving?.sayWhatIsLeft();
-  return true;
+}
+
+function isShutDown(glance: ControlGlance | null): boolean {
+  return glance?.state === 'shut down' || glance?.state === 'shut down in recovery';
 }
 
 /** The last look may have come after the end. */
@@ -217,31 +240,52 @@ class HoldUp {
   archiving: Archiving | null = null;
   readonly #parts: Parts;
   readonly #postmaster: ProcessIdentity;
-  readonly #held: () => boolean;
+  readonly #request: StopRequest;
+  readonly #deadline: number;
+  #archiverStoppedAt: number | null = null;
   #releasedAt: number | null = null;
   #told: readonly ProcessEntry[] | null = null;
   #quit = false;
   #over = false;
 
-  constructor(parts: Parts, postmaster: ProcessIdentity, held: () => boolean) {
+  constructor(parts: Parts, postmaster: ProcessIdentity, request: StopRequest, deadline: number) {
     this.#parts = parts;
     this.#postmaster = postmaster;
-    this.#held = held;
+    this.#request = request;
+    this.#deadline = deadline;
   }
 
-  /** Takes the next step when it is due. */
-  async end(): Promise<void> {
-    const { clock } = this.#parts;
+  /** The postmaster would wait for the whole backlog, also when clients wait for this stop. */
+  reviewArchiver(): void {
+    const { awaitArchiver, becomeStandby } = this.#request;
+    if (this.#archiverStoppedAt !== null || (awaitArchiver?.() ?? becomeStandby)) return;
+    this.#archiverStoppedAt = this.#parts.clock.now();
+    stopArchiver(Children.of(this.#parts, this.#postmaster));
+  }
+
+  /** Called when a primary has written its shutdown checkpoint. */
+  watchArchive(): void {
+    if (this.#archiverStoppedAt === null)
+      this.archiving = new Archiving(this.#parts, this.#deadline - LAST_MS);
+  }
+
+  /** Takes the next step when it is due. Returns whether it is waiting on purpose, under a limit of its own. */
+  async end(): Promise<boolean> {
+    const now = this.#parts.clock.now();
+    this.reviewArchiver();
     if (this.#releasedAt === null) {
-      if (this.#held()) return;
-      this.#releasedAt = clock.now();
+      if (this.#request.holdSenders?.()) return false;
+      this.#releasedAt = now;
     }
-    const since = clock.now() - this.#releasedAt;
-    if (since >= SENDER_GRACE_MS) this.#terminateSenders();
-    if (since >= SENDER_GRACE_MS + SENDER_TERM_MS) this.#quitSenders();
-    if (since >= SENDER_GRACE_MS + SENDER_TERM_MS + POSTMASTER_GRACE_MS) {
-      await this.#quitPostmaster();
-    }
+    const quitAt = this.#releasedAt + SENDER_GRACE_MS + SENDER_TERM_MS;
+    if (now >= this.#releasedAt + SENDER_GRACE_MS) this.#terminateSenders();
+    if (now >= quitAt) this.#quitSenders();
+    if (this.#over) return false;
+    if (now < Math.max(quitAt, this.#archiverStoppedAt ?? quitAt) + POSTMASTER_GRACE_MS)
+      return true;
+    if (this.#archiverStoppedAt === null && (await this.archiving?.goesOn())) return true;
+    await this.#quitPostmaster();
+    return false;
   }
 
   #terminateSenders(): void {
@@ -261,9 +305,7 @@ class HoldUp {
 
   /** Nothing is lost by it: the shutdown checkpoint is in pg_control, asked once more. */
   async #quitPostmaster(): Promise<void> {
-    if (this.#over || (await this.archiving?.goesOn())) return;
-    const state = (await lookAtControl(this.#parts))?.state;
-    if (state !== 'shut down' && state !== 'shut down in recovery') return;
+    if (!isShutDown(await lookAtControl(this.#parts))) return;
     this.#over = true;
     this.#parts.log('warn', 'PostgreSQL is shut down and does not end: sending SIGQUIT');
     signalProcess(this.#postmaster, 'SIGQUIT');

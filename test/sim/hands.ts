@@ -275,9 +275,9 @@ export class SimPostgres implements Postgres {
     await this.#work(() => cloneDirectory(this.#tools(), from, progress, signal));
   }
 
-  async rewind(from: Upstream, progress: Progress): Promise<void> {
+  async rewind(from: Upstream, progress: Progress, signal?: AbortSignal): Promise<void> {
     this.#refuseUnfinished();
-    await this.#work(() => rewindDirectory(this.#tools(), from, progress));
+    await this.#work(() => rewindDirectory(this.#tools(), from, progress, signal));
   }
 
   async slots(change: Parameters<Postgres['slots']>[0]): Promise<void> {

@@ -1,0 +1,114 @@
+/** The REST API, tenurectl and scripts wait for work that advances, and report its real outcome. */
+import { setImmediate } from 'node:timers/promises';
+import { expect, it } from 'vitest';
+import { awaitLeader } from '../src/api/awaiting.ts';
+import { restart } from '../src/api/restarting.ts';
+import { RealClock } from '../src/clock.ts';
+import type { JobKind, JobState } from '../src/core/model.ts';
+import { remember } from '../src/memory.ts';
+import { localScripts } from '../src/postgres/scripts.ts';
+import { Requests } from '../src/requests.ts';
+import { Scene } from './api/operating.ts';
+import * as given from './core/observations.ts';
+import { Scene as CtlScene } from './ctl/scene.ts';
+import { ManualClock } from './store/manual-clock.ts';
+
+const SWITCHOVER = { action: 'switchover', candidate: 'n2', from: 'n1' } as const;
+const KEY = { name: 'n2', leaseId: '2', createRevision: 30, modRevision: 30 };
+
+function running(kind: JobKind): JobState {
+  return { kind, startedAt: 0, outcome: null, phase: 'stopping', detail: '' };
+}
+
+async function pass(clock: ManualClock, seconds: number): Promise<void> {
+  for (let passed = 0; passed < seconds; passed += 1) {
+    await setImmediate();
+    clock.advance(1000);
+  }
+}
+
+it('POST /switchover waits for a long shutdown and for the replay before the promotion', async () => {
+  const [scene, clock] = [new Scene(), new ManualClock()];
+  scene.snapshot = { ...scene.snapshot, job: running('handover') };
+  scene.change({ failover: { leader: 'n1', candidate: 'n2', scheduledAt: null, modRevision: 9 } });
+  const answer = awaitLeader({ ...scene.operator, clock }, SWITCHOVER);
+  await pass(clock, 600);
+  for (let replayLsn = 1; replayLsn < 30; replayLsn += 1) {
+    scene.change({
+      leader: KEY,
+      members: scene.view.members.map((one) => ({ ...one, replayLsn })),
+    });
+    await pass(clock, 10);
+  }
+  scene.lead('n2');
+  expect(await answer).toMatchObject({ status: 200, body: 'Successfully switched over to "n2"' });
+});
+
+it('POST /failover does not succeed when the candidate is never promoted', async () => {
+  const [scene, clock] = [new Scene(), new ManualClock()];
+  scene.change({ leader: KEY });
+  const failover = { action: 'failover', candidate: 'n2', from: null } as const;
+  const answer = awaitLeader({ ...scene.operator, clock }, failover);
+  await pass(clock, 30);
+  expect(await answer).toMatchObject({
+    status: 503,
+    body: expect.stringContaining('not promoted'),
+  });
+});
+
+it('POST /restart waits for a restart of an hour', async () => {
+  const [scene, clock] = [new Scene(), new ManualClock()];
+  const requests = new Requests(() => undefined);
+  const answer = restart({ ...scene.operator, clock, requests }, {});
+  requests.begun(1);
+  scene.snapshot = { ...scene.snapshot, job: running('restart') };
+  await pass(clock, 3600);
+  requests.settle(1, scene.answer);
+  expect(await answer).toEqual({ status: 200, body: 'restarted successfully' });
+});
+
+it.each([
+  ['waits while the daemon is alive', true, 0],
+  ['gives up on a daemon that has fallen silent', false, 1],
+])('tenurectl switchover %s', async (_what, alive, code) => {
+  const scene = await CtlScene.of();
+  scene.reply = async (_member, request) => {
+    if (request.startsWith('POST')) return scene.clock.wait(600_000).then(() => ({}));
+    return alive || scene.requests.length === 0 ? {} : new Error('no answer');
+  };
+  const done = scene.run('--strict', 'switchover', '--force');
+  await pass(scene.clock, 700);
+  expect(await done).toBe(code);
+});
+
+it('tenurectl does not repeat the success that an older daemon reports too early', async () => {
+  const scene = await CtlScene.of();
+  const why = 'n2 has the leader key, and takes no writes yet';
+  scene.reply = () => ({ text: 'Successfully switched over to "n2"', why });
+  expect(await scene.run('--strict', 'switchover', '--force')).toBe(1);
+  expect(scene.person.output).not.toContain('Successfully');
+});
+
+it('a shutdown that advances does not use up primary_start_timeout', () => {
+  const seen = given.leader({ postgres: given.stopped('shut down') });
+  const job = { ...running('restart'), heardAt: seen.now - 1000 };
+  const before = given.memory({ primaryDownSince: seen.now - 3_600_000 });
+  expect(remember(before, { ...seen, job, ended: null }).primaryDownSince).toBe(job.heardAt);
+});
+
+it('pre_promote outlasts stall_timeout only while it is active', async () => {
+  const outcome = (prePromote: string): Promise<string> =>
+    localScripts(
+      () => ({ prePromote, beforeStop: null }),
+      new RealClock(),
+      () => undefined,
+      () => ({ stallMs: 1500 }),
+    )
+      .prePromote()
+      .then(() => 'allowed', String);
+  const active = "sh -c 'for i in $(seq 30); do echo $i; sleep 0.1; done'";
+  expect(await Promise.all([active, 'sleep 10'].map(outcome))).toEqual([
+    'allowed',
+    expect.stringContaining('was idle'),
+  ]);
+}, 30_000);
