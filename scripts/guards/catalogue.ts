@@ -350,8 +350,8 @@ export const guards: readonly Guard[] = [
     test: 'test/handover.test.ts',
     name: 'D68',
     file: 'src/handover.ts',
-    guard: '  await Promise.all([connect(options), checkpoint(options)]);\n',
-    without: '  await connect(options);\n  void checkpoint(options);\n',
+    guard: '  await Promise.all([connect(options, asking), checkpoint(options)]);\n',
+    without: '  await connect(options, asking);\n  void checkpoint(options);\n',
   },
   {
     id: 'D69',

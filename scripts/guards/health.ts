@@ -90,7 +90,7 @@ export const healthGuards: readonly Guard[] = [
     test: 'test/work.test.ts',
     name: 'says no leaves PostgreSQL as it is',
     file: 'src/work.ts',
-    guard: '      await scripts.prePromote();\n',
+    guard: '      await scripts.prePromote(signal);\n',
     without: '',
   },
   {
@@ -120,8 +120,8 @@ export const healthGuards: readonly Guard[] = [
     test: 'test/work.test.ts',
     name: 'has primary_stop_timeout in priority mode',
     file: 'src/work.ts',
-    guard: 'primary && bounded ? settings.primaryStopTimeoutMs : STOP_TIMEOUT_MS',
-    without: 'STOP_TIMEOUT_MS',
+    guard: 'if (!primary || !bounded) return',
+    without: 'return',
   },
   {
     id: 'callbacks, one at a time',

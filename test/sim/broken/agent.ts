@@ -33,9 +33,8 @@ export const agentVariants: readonly Variant[] = [
       },
       {
         file: 'src/work.ts',
-        find: "await postgres.stop('fast', { becomeStandby: true, timeoutMs: fastStopMs(seen) });",
-        replace:
-          "await postgres.stop('fast', { becomeStandby: false, timeoutMs: fastStopMs(seen) });",
+        find: "await postgres.stop('fast', {\n          becomeStandby: true,",
+        replace: "await postgres.stop('fast', {\n          becomeStandby: false,",
       },
     ],
   },
@@ -219,7 +218,7 @@ export const agentVariants: readonly Variant[] = [
     edits: [
       {
         file: 'src/handover.ts',
-        find: 'const holder = await firstHolder(options, end, stopped);',
+        find: 'const holder = await firstHolder(options, end, stopped, waiting);',
         replace: 'void firstHolder, stopped; const holder = options.name;',
       },
       { file: 'src/core/candidates.ts', find: '    belowFloor(situation) ??\n', replace: '' },
@@ -234,7 +233,7 @@ export const agentVariants: readonly Variant[] = [
     edits: [
       {
         file: 'src/handover.ts',
-        find: 'const holder = await firstHolder(options, end, stopped);',
+        find: 'const holder = await firstHolder(options, end, stopped, waiting);',
         replace: 'const holder = options.candidates[0]?.name ?? null;',
       },
       { file: 'src/handover.ts', find: 'floorLsn: end.lsn,', replace: 'floorLsn: null,' },
