@@ -89,7 +89,7 @@ export async function untilReady(
   let saysReady = false;
   let shut = request.door === true;
   let turnedAway = false;
-  const archiveHangs = archiveWatch(parts, started.identity, request.upstream);
+  const archiveHangs = archiveWatch(parts, started.identity, request.upstream, request.stallMs);
   const currentDeadline = watchRecovery(parts, started, firstDeadline, request);
   let starting = false;
   const refused = (error: unknown): string => {
