@@ -4,6 +4,7 @@
  * where the new file names another cluster, member or data directory: then it is not a slip.
  */
 
+import { randomUUID } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { mkdir, rename, writeFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
@@ -12,7 +13,7 @@ import { ConfigError, valueAt } from './errors.ts';
 import type { Environment } from './file-variables.ts';
 import { readHead } from './limited-file.ts';
 import { type Loaded, loadTree } from './load.ts';
-import { isTree, type Tree } from './merge.ts';
+import { isTree, overlay, type Tree } from './merge.ts';
 import { readSource } from './read.ts';
 
 const FILE = 'last-good.json';
@@ -54,12 +55,30 @@ export function lastGood(
   if (kept === null || kept.source !== sourceOf(path)) return null;
   try {
     const name = `${path ?? 'environment'} (the last good one)`;
-    const loaded = loadTree({ name, tree: kept.tree, layers: [], warnings: [] }, environment);
+    const loaded = loadTree(
+      { name, layers: [], ...withoutMisreadPassword(kept.tree, path) },
+      environment,
+    );
     return fits(found, loaded.config) ? { ...loaded, savedAt: kept.savedAt } : null;
   } catch (error) {
     if (error instanceof ConfigError) return null;
     throw error;
   }
+}
+
+/** Earlier versions read `password: !Secret` as the empty password, and kept that as good. */
+function withoutMisreadPassword(
+  tree: Tree,
+  path: string | undefined,
+): Pick<Loaded, 'tree' | 'warnings'> {
+  const empty = valueAt(tree, ['restapi', 'authentication', 'password']) === '';
+  if (!empty || !/password:\s+[!|>]/.test(textOf(path ?? ''))) return { tree, warnings: [] };
+  return {
+    tree: overlay(tree, { restapi: { authentication: { password: randomUUID() } } }),
+    warnings: [
+      'the REST API refuses all requests that need a password, because the last good configuration has an empty one; put restapi.authentication.password in quotes and reload',
+    ],
+  };
 }
 
 function sourceOf(path: string | undefined): string {

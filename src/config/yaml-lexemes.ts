@@ -67,7 +67,8 @@ function* groupsOf(text: string, inDocument: boolean, count: () => void): Genera
     lexemes.push(lexeme);
     if (!MARKERS.includes(lexeme)) {
       length += lexeme.length;
-      count();
+      // The parser splits a scalar into its lines, and each costs as much as a lexeme.
+      for (let at = 0; at >= 0; at = lexeme.indexOf('\n', at + 1)) count();
     }
     if (type === 'flow-map-start' || type === 'flow-seq-start') depth++;
     if (type === 'flow-map-end' || type === 'flow-seq-end') depth--;

@@ -62,7 +62,7 @@ function unseen(content: string): readonly string[] {
   return [];
 }
 
-/** Words, punctuation, blanks and line ends. Each costs the parser up to 500 bytes, so 1 MB of them would exhaust the heap. */
+/** Words, punctuation, blanks and line ends. The parser keeps objects for each, so 1 MB of short ones would exhaust the heap. */
 const MAX_TOKENS = 150_000;
 
 /**

@@ -7,6 +7,8 @@ import { valueAt } from '../../src/config/errors.ts';
 import {
   effectiveSettings,
   initialDynamicConfiguration,
+  keepLastGood,
+  lastGood,
   loadConfig,
   printConfig,
 } from '../../src/config/index.ts';
@@ -165,3 +167,18 @@ it.each([
 ])('keeps the password of %j out of the error', (text) =>
   expect(() => load(text)).toThrow(/^(?!.*Secret1)/s),
 );
+
+it('does not bring an empty REST password back with the last good file', async () => {
+  const text = (password: string): string =>
+    MINIMAL.replace(
+      'restapi:',
+      `restapi:\n  authentication:\n    username: a\n    password: ${password}`,
+    );
+  const state = `tenure:\n  state_dir: ${folder()}\n`;
+  const path = file(text('""') + state);
+  await keepLastGood(path, loadConfig(path, {}), new Date());
+  writeFileSync(path, text('!Secret1') + state);
+  expect(lastGood(path, {})?.config.restapi.authentication?.password).toMatch(/.{32}/);
+  writeFileSync(path, `${text('""') + state}broken: [`);
+  expect(lastGood(path, {})?.config.restapi.authentication?.password).toBe('');
+});

@@ -62,6 +62,7 @@ it.each([
   ['a large text', `a: ${'x'.repeat(2 ** 20)}`, '1 MB'],
   ['aliases that double', `k0: &k0 x\n${doubling.join('\n')}`, '1 MB'],
   ['many tiny values', `a: [${'1,'.repeat(80_000)}]`, '150000 YAML tokens'],
+  ['a text of empty lines', `a: |${'\n'.repeat(1_000_000)} x`, '150000 YAML tokens'],
   ['65 levels', nested(65), '64 levels'],
   ['5,000 levels of lists', `a:\n${'- '.repeat(5000)}x`, '64 levels'],
   ['depth through an alias', `x: &x ${nested(40)}\ny: ${nested(40, '*x ')}`, '64 levels'],

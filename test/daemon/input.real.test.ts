@@ -73,7 +73,7 @@ test('edit-config warns of bad values, and the previous ones stay, also over a r
 }, 180_000);
 
 test('--validate-config warns of parameters that will not be applied', () => {
-  const path = lab.path('other.yml');
+  const path = join(node.folder, 'other.yml');
   const postgresql = {
     ...(node.config.postgresql as object),
     data_dir: lab.path('other'),
