@@ -79,7 +79,7 @@ export const dynamicSchema = z.looseObject(
       .meta({ description: 'Not supported yet. In bootstrap.dcs it is refused.' }),
     primary_stop_timeout: duration(0).optional().meta({
       description:
-        'In synchronous modes: time for a fast stop of a primary, seconds, then it is stopped at once; 0: 60, as without synchronous mode. Default: 0.',
+        'In synchronous modes: time for a fast stop of a primary, seconds, then it is stopped at once; 0: it is awaited while it makes progress, as without synchronous mode. Default: 0.',
     }),
     master_stop_timeout: duration(0)
       .optional()
