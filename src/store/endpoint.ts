@@ -4,14 +4,15 @@
  * keeps dead connections in back-off, and leaks a socket with each peer that accepts but never
  * speaks.
  */
-import { get as getHttp } from 'node:http';
-import { get as getHttps } from 'node:https';
+import { isIP } from 'node:net';
 import { getCACertificates } from 'node:tls';
+import { logVerbosity, setLogVerbosity } from '@grpc/grpc-js';
 import { Etcd3, type IOptions } from 'etcd3';
 import { type Clock, within } from '../clock.ts';
-import { sharedLookup } from '../lookup.ts';
 import { connectionProblem, type TlsNames } from '../tls.ts';
-import { failureOf, ProbeFailed } from './failures.ts';
+import { failureOf, isTimeout, ProbeFailed } from './failures.ts';
+import { Latency, withinLimit } from './latency.ts';
+import { probe } from './probe.ts';
 
 export interface Tls {
   /** PEM. Without it the authorities that Node.js trusts are trusted. */
@@ -29,8 +30,8 @@ export interface Login {
   readonly password: string;
 }
 
-/** The client library must not write to stderr by itself; it reads this when it is first used. */
-process.env.GRPC_VERBOSITY ??= 'NONE';
+// The client library must not write to stderr by itself.
+if (process.env.GRPC_VERBOSITY === undefined) setLogVerbosity(logVerbosity.NONE);
 
 /**
  * etcd answers pings closer than 5 s, or without an open stream, with GOAWAY. Retries are ours. The
@@ -56,18 +57,14 @@ const SECURE_CHANNEL = { ...CHANNEL, 'grpc.use_local_subchannel_pool': 0 };
 
 /** For an endpoint to answer a probe, and for a caller to wait for a new client, ms. */
 export const PROBE_MS = 500;
-/** For a secure connection and a login, ms. */
-const INTRODUCTION_MS = 1000;
-/** Where certificates or logins are needed both get twice as long each time, up to this many times. */
+/** First limits for a secure connection and for a login, ms; they double after each timeout, up to `most`. */
+const INTRODUCTION_MS = { secure: 1000, login: 5000, most: 30_000 };
+/** Where certificates or logins are needed, probe and connection get twice as long each time, up to this many times. */
 const MOST_PATIENCE = 8;
 /** A probe begun in a cut must not hold up the next one for long when that is over, ms. */
 const LONGEST_PROBE_MS = 2000;
-
-/**
- * A probe that is given up leaves its look-up behind. Where nobody answers for the name of one endpoint, these would
- * take all threads, and the names of the others never have their turn.
- */
-const lookup = sharedLookup();
+/** A probe that was given up is listened to for this long, ms: a late answer lengthens the next limit. */
+const LATE_PROBE_MS = 10_000;
 
 type Policy = NonNullable<NonNullable<IOptions['faultHandling']>['global']>;
 
@@ -79,6 +76,13 @@ const passThrough = {
 
 export class Endpoint {
   readonly url: string;
+  readonly reads = new Latency();
+  /** Apart from reads, because writes also wait for etcd's disks. */
+  readonly writes = new Latency();
+  readonly #probes = new Latency();
+  readonly #introductions = new Latency();
+  /** Ends the one probe that is still listened to. */
+  #lateProbe: AbortController | null = null;
   readonly #clock: Clock;
   #tls: Tls;
   #login: Login | null;
@@ -155,6 +159,7 @@ export class Endpoint {
 
   close(): void {
     this.#closed = true;
+    this.#lateProbe?.abort();
     this.suspectNow(this.#client, 'closed');
   }
 
@@ -162,16 +167,18 @@ export class Endpoint {
     const [tls, login, patience] = [this.#tls, this.#login, this.#patience];
     const introduced = this.#isSecure || login !== null;
     if (introduced) this.#patience = Math.min(2 * patience, MOST_PATIENCE);
-    await this.#probe(Math.min(patience * PROBE_MS, LONGEST_PROBE_MS));
-    const client = new Etcd3(this.#options(patience * INTRODUCTION_MS));
+    const probeMs = await this.#probe(Math.min(patience * PROBE_MS, LONGEST_PROBE_MS));
+    // Without TLS each service connects within its first request: three round trips, where the probe took two.
+    if (!this.#isSecure) this.reads.took(1.5 * probeMs);
+    const client = new Etcd3(this.#options());
     if (login !== null) loginAsItself(client);
-    try {
-      const timeoutMs = patience * INTRODUCTION_MS;
-      if (introduced) await within(this.#clock, timeoutMs, this.url, introduce(client));
-    } catch (error) {
-      client.close();
-      throw new ProbeFailed(failureOf(error).message, { cause: error });
-    }
+    if (this.#isSecure) sendNoAddressAsName(client);
+    const leastMs = login === null ? 0 : INTRODUCTION_MS.login;
+    if (introduced)
+      await this.#introduce(
+        client,
+        Math.max(leastMs, patience * INTRODUCTION_MS.secure, 3 * probeMs),
+      );
     this.#patience = 1;
     if (this.#closed || tls !== this.#tls || login !== this.#login) {
       client.close();
@@ -181,11 +188,25 @@ export class Endpoint {
     return client;
   }
 
+  /** @throws ProbeFailed, with the client closed */
+  async #introduce(client: Etcd3, leastMs: number): Promise<void> {
+    const limitMs = Math.min(this.#introductions.limit(leastMs), INTRODUCTION_MS.most);
+    const from = this.#clock.now();
+    try {
+      await within(this.#clock, limitMs, this.url, introduce(client));
+    } catch (error) {
+      client.close();
+      throw new ProbeFailed(failureOf(error).message, { cause: error });
+    } finally {
+      this.#introductions.took(this.#clock.now() - from);
+    }
+  }
+
   get #isSecure(): boolean {
     return this.url.startsWith('https:');
   }
 
-  #options(loginMs: number): IOptions {
+  #options(): IOptions {
     const { ca, cert, key } = this.#tls;
     return {
       hosts: [this.url],
@@ -204,45 +225,47 @@ export class Endpoint {
             auth: {
               ...this.#login,
               // Logging in has no deadline otherwise.
-              callOptions: () => ({ deadline: new Date(Date.now() + loginMs) }),
+              callOptions: () => ({ deadline: new Date(Date.now() + INTRODUCTION_MS.most) }),
             },
           }
         : {}),
     };
   }
 
-  /** `/version` and not `/health`: that is false under a NOSPACE alarm, and asks for a quorum. */
-  #probe(timeoutMs: number): Promise<void> {
-    const limitMs = Math.max(1, Math.ceil(timeoutMs));
-    return new Promise((resolve, reject) => {
-      const { names = NO_NAMES, ...material } = this.#tls;
-      const failed = (error: Error): void => {
-        // Node.js says that the operation was aborted, as if somebody had done so.
-        const late = error.name === 'AbortError';
-        const why = late ? `no answer in ${limitMs} ms` : connectionProblem(error, names);
-        reject(new ProbeFailed(`${this.url}/version: ${why}`, { cause: error }));
-      };
-      const get = this.#isSecure ? getHttps : getHttp;
-      const options = {
-        agent: false,
-        lookup,
-        signal: AbortSignal.timeout(limitMs),
-        ...material,
-      };
-      const request = get(`${this.url}/version`, options, (response) => {
-        response.resume();
-        response.on('error', failed);
-        response.on('end', () => {
-          if (response.statusCode === 200) resolve();
-          else failed(new Error(`status ${response.statusCode}`));
-        });
-      });
-      request.on('error', failed);
+  /** @returns how long the answer took, ms @throws ProbeFailed */
+  async #probe(leastMs: number): Promise<number> {
+    const limit = (): number => Math.ceil(this.#probes.limit(leastMs));
+    const { names = NO_NAMES, ...material } = this.#tls;
+    const from = this.#clock.now();
+    const stop = new AbortController();
+    const answered = probe(this.url, material, stop.signal).then(() => {
+      const ms = this.#clock.now() - from;
+      this.#probes.took(ms);
+      return ms;
     });
+    try {
+      return await withinLimit(this.#clock, limit, this.url, answered);
+    } catch (error) {
+      const late = isTimeout(error);
+      const why = late ? `no answer in ${limit()} ms` : connectionProblem(error, names);
+      if (late) void this.#listenLonger(answered, stop);
+      throw new ProbeFailed(`${this.url}/version: ${why}`, { cause: error });
+    }
+  }
+
+  /** Never rejects. */
+  async #listenLonger(answered: Promise<unknown>, stop: AbortController): Promise<void> {
+    this.#probes.forget();
+    if (this.#lateProbe === null && !this.#closed) {
+      this.#lateProbe = stop;
+      await within(this.#clock, LATE_PROBE_MS, this.url, answered).catch(() => undefined);
+      this.#lateProbe = null;
+    }
+    stop.abort();
   }
 }
 
-/** What of the library's inside a login is made of. */
+/** The internals of etcd3 and grpc-js that are adjusted below. */
 interface Pool {
   readonly authenticator: {
     getCredentialsFromHost: (
@@ -253,8 +276,15 @@ interface Pool {
     ) => Promise<string>;
   };
   readonly hosts: readonly [
-    { getServiceClient(name: 'Auth'): { readonly authenticate: Authenticate } },
+    {
+      getServiceClient(name: 'Auth'): { readonly authenticate: Authenticate };
+      readonly channelCredentials: { _createSecureConnector: (...args: unknown[]) => Connector };
+    },
   ];
+}
+
+interface Connector {
+  readonly connectionOptions: { servername?: string | undefined };
 }
 
 type Authenticate = (
@@ -279,6 +309,22 @@ function loginAsItself(client: Etcd3): void {
         else resolve(response.token);
       });
     });
+}
+
+/**
+ * grpc-js sends the host as the TLS server name even if it is an IP address, which RFC 6066 forbids and newer Node.js
+ * refuses, and has no option against that. Without a name, Node.js verifies the certificate against the host.
+ */
+function sendNoAddressAsName(client: Etcd3): void {
+  const { pool } = client as unknown as { readonly pool: Pool };
+  const [{ channelCredentials: credentials }] = pool.hosts;
+  const create = credentials._createSecureConnector.bind(credentials);
+  credentials._createSecureConnector = (...args): Connector => {
+    const connector = create(...args);
+    const { connectionOptions: options } = connector;
+    if (isIP(options.servername ?? '') !== 0) options.servername = undefined;
+    return connector;
+  };
 }
 
 /** Any answer will do: what is refused, the caller's own request finds out. */

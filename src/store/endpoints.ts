@@ -7,7 +7,7 @@ import type { Etcd3, IResponseHeader } from 'etcd3';
 import { type Clock, within } from '../clock.ts';
 import { Endpoint, type Login, PROBE_MS, type Tls } from './endpoint.ts';
 import { EtcdMembers, type Found, type IsMember, type KeptMembers } from './etcd-members.ts';
-import { type Failure, failureOf, OtherStore, StaleAnswer } from './failures.ts';
+import { type Failure, failureOf, isTimeout, OtherStore, StaleAnswer } from './failures.ts';
 import { Histories } from './histories.ts';
 import {
   type CallKind,
@@ -17,6 +17,7 @@ import {
   StoreRefused,
   StoreUnavailable,
 } from './keyvalue.ts';
+import { withinLimit } from './latency.ts';
 import { Logins } from './logins.ts';
 
 export interface EtcdOptions {
@@ -37,15 +38,27 @@ export type { CallKind } from './keyvalue.ts';
 
 type Attempt<T> = (client: Etcd3, deadline: { readonly deadline: Date }) => Promise<T>;
 
+/** One call, as each of its attempts sees it. */
+interface Call<T> {
+  readonly what: string;
+  readonly kind: CallKind;
+  readonly options: CallOptions;
+  readonly attempt: Attempt<T>;
+  readonly attemptMs: number;
+  /** Of the whole call, monotonic ms. Nothing extends it. */
+  readonly end: number;
+}
+
 /** Our own timer comes this much after gRPC's, which does not always fire. */
 const GRACE_MS = 30;
 /** Shorter attempts are not worth their messages. */
 const LEAST_ATTEMPT_MS = 5;
-/** Longer than any attempt: for calls on connections that have been replaced. */
+/** For calls on connections that have been replaced. */
 const RETIRE_MS = 5_000;
 const PAUSE_MS = { first: 50, last: 400 };
 /** Of other certificates or another login: longer than a call, as a busy etcd takes its time for both. */
-const TRIAL = { ms: 5000, patience: 4 };
+const TRIAL = { ms: 15_000, patience: 4 };
+/** For an endpoint that is not known to be slower. */
 const ATTEMPT_MS = { least: 250, most: 1000 };
 
 export class Endpoints {
@@ -120,18 +133,18 @@ export class Endpoints {
     this.#members.recall();
     const end = this.#clock.now() + options.timeoutMs;
     const attemptMs = options.attemptMs ?? this.#attemptMs(options.timeoutMs);
+    const call = { what, kind, options, attempt, attemptMs, end };
     const failures = new Map<Endpoint, string>();
     for (let round = 0; !this.#closing.signal.aborted; round += 1) {
       for (const endpoint of this.#order()) {
         const left = end - this.#clock.now();
         if (left < LEAST_ATTEMPT_MS) break;
-        const ms = Math.min(attemptMs, left);
-        const outcome = await this.#attempt(endpoint, what, kind, options, ms, attempt);
+        const outcome = await this.#attempt(endpoint, call);
         if ('answer' in outcome) return outcome.answer;
         this.#histories.failed(this.#endpoints.indexOf(endpoint), kind, options);
         const unknown = kind === 'write' && outcome.failed.mayHaveHappened;
         // What was cut short by the end of the call says less than what there was time to find out.
-        if (ms === attemptMs || unknown || !failures.has(endpoint))
+        if (left >= attemptMs || unknown || !failures.has(endpoint))
           failures.set(endpoint, `${endpoint.url}: ${outcome.failed.message}`);
         if (unknown) throw this.#unavailable(what, failures, true);
       }
@@ -183,7 +196,7 @@ export class Endpoints {
     try {
       const asking = async (): Promise<void> => {
         const client = await endpoint.client(ms);
-        const deadline = new Date(Date.now() + ATTEMPT_MS.most);
+        const deadline = new Date(Date.now() + ms);
         await client.kv.range({ key: Buffer.from('/') }, { deadline });
       };
       await within(this.#clock, ms, `trying ${url}`, asking());
@@ -208,15 +221,16 @@ export class Endpoints {
 
   /** See {@link IsMember}. Never rejects. */
   async #isMember(url: string, clusterId: string): Promise<boolean> {
-    const endpoint = this.#endpoint(url);
+    const { ms, patience } = TRIAL;
+    const endpoint = new Endpoint(url, this.#tls, this.#login, this.#clock, patience);
     const ask = async (): Promise<boolean> => {
-      const client = await endpoint.client(ATTEMPT_MS.most);
-      const deadline = new Date(Date.now() + ATTEMPT_MS.most);
+      const client = await endpoint.client(ms);
+      const deadline = new Date(Date.now() + ms);
       const { header } = await client.cluster.memberList({}, { deadline });
       return header.cluster_id === clusterId;
     };
     try {
-      return await within(this.#clock, 2 * ATTEMPT_MS.most, url, ask());
+      return await within(this.#clock, ms, url, ask());
     } catch {
       return false;
     } finally {
@@ -250,37 +264,22 @@ export class Endpoints {
 
   async #attempt<T extends { readonly header: IResponseHeader }>(
     endpoint: Endpoint,
-    what: string,
-    kind: CallKind,
-    options: CallOptions,
-    timeoutMs: number,
-    attempt: Attempt<T>,
+    call: Call<T>,
   ): Promise<{ answer: T } | { failed: Failure & { kind: 'elsewhere' } }> {
-    const end = this.#clock.now() + timeoutMs;
+    const { what, attemptMs, end } = call;
     for (let logins = 0; ; logins += 1) {
-      const used: { client: Etcd3 | null } = { client: null };
-      const left = Math.max(1, end - this.#clock.now());
+      let client: Etcd3 | null = null;
       try {
-        const run = async (): Promise<T> => {
-          used.client = await endpoint.client(Math.min(left, PROBE_MS));
-          const answer = await attempt(used.client, { deadline: new Date(Date.now() + left) });
-          const header = plainHeader(answer.header);
-          if (this.#histories.isStranger(this.#endpoints.indexOf(endpoint), header, options))
-            throw new OtherStore(
-              'belongs to another cluster of etcd than before: not used while leases of that may be alive, unless most addresses do',
-            );
-          const refusal = this.#histories.refusal(header, kind, options);
-          if (refusal !== null) throw new StaleAnswer(refusal);
-          this.#members.answered(endpoint.url, answer.header.member_id, used.client);
-          return answer;
-        };
-        const answer = await within(this.#clock, left + GRACE_MS, what, run());
+        const left = Math.max(1, end - this.#clock.now());
+        client = await endpoint.client(Math.min(left, attemptMs, PROBE_MS));
+        const answer = await this.#send(endpoint, client, call);
+        this.#check(endpoint, plainHeader(answer.header), call);
+        this.#members.answered(endpoint.url, answer.header.member_id, client);
         this.#preferred = endpoint;
         this.#logins.worked();
         return { answer };
       } catch (error) {
         const failure = failureOf(error);
-        const { client } = used;
         if (failure.kind === 'elsewhere') {
           endpoint.suspectNow(client, failure.message);
           const mayHaveHappened = failure.mayHaveHappened && client !== null;
@@ -294,6 +293,40 @@ export class Endpoints {
         endpoint.renewLogin(client, failure.kind === 'login');
       }
     }
+  }
+
+  /** Waits for as long as this endpoint has lately needed, within the time of the call. */
+  async #send<T>(endpoint: Endpoint, client: Etcd3, call: Call<T>): Promise<T> {
+    const writes = call.kind === 'write';
+    const latency = writes ? endpoint.writes : endpoint.reads;
+    const from = this.#clock.now();
+    const left = Math.max(1, call.end - from);
+    const limit = (): number => Math.min(left, latency.limit(endpoint.reads.limit(call.attemptMs)));
+    const limitMs = limit();
+    // A read that is given up stays under way: only a late answer tells a slow member from one without a quorum, which
+    // must not get more time. A write must not take effect late, so it is cancelled and the next one gets longer.
+    const deadline = new Date(Date.now() + (writes ? limitMs : left));
+    const answered = call.attempt(client, { deadline }).then((answer) => {
+      latency.took(this.#clock.now() - from);
+      return answer;
+    });
+    try {
+      return await withinLimit(this.#clock, () => limit() + GRACE_MS, call.what, answered);
+    } catch (error) {
+      if (isTimeout(error) && writes) latency.took(limitMs);
+      if (isTimeout(error) && !writes) latency.forget();
+      throw error;
+    }
+  }
+
+  /** @throws OtherStore, StaleAnswer */
+  #check(endpoint: Endpoint, header: Header, { kind, options }: Call<unknown>): void {
+    if (this.#histories.isStranger(this.#endpoints.indexOf(endpoint), header, options))
+      throw new OtherStore(
+        'belongs to another cluster of etcd than before: not used while leases of that may be alive, unless most addresses do',
+      );
+    const refusal = this.#histories.refusal(header, kind, options);
+    if (refusal !== null) throw new StaleAnswer(refusal);
   }
 
   #final(what: string, failure: Failure, cause: unknown): Error {

@@ -7,8 +7,8 @@ import { type Clock, within } from '../clock.ts';
 
 /** From question to question, ms: as Patroni with its default ttl. */
 const AGAIN_MS = 300_000;
-/** For an answer, ms. */
-const ANSWER_MS = 1000;
+/** For an answer, ms; no call waits for it. */
+const ANSWER_MS = 10_000;
 
 export interface Found {
   /** The cluster of etcd that they belong to. */

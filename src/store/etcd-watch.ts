@@ -97,8 +97,9 @@ export class EtcdWatch {
         resolve({ created, broken, why: `watch: ${why}` });
       };
       const stopped = (): void => finish('stopped', false);
-      const cancelTimer = this.#clock.after(CREATION_MS, () => {
-        if (!created) finish(`not created in ${CREATION_MS} ms`, true);
+      const limitMs = Math.ceil(CREATION_MS + 2 * endpoint.reads.limit(0));
+      const cancelTimer = this.#clock.after(limitMs, () => {
+        if (!created) finish(`not created in ${limitMs} ms`, true);
       });
       const forgetEndpoint = endpoint.onSuspect((why) => finish(why, false));
       this.#stopping.signal.addEventListener('abort', stopped, { once: true });

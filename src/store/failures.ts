@@ -66,6 +66,9 @@ const NO_LOGIN = /authentication is not enabled/i;
 const NOT_PROCESSED =
   /no connection established|ECONNREFUSED|too many requests|not a primary lessor/i;
 
+/** Another member can serve the request. UNAVAILABLE up to etcd 3.5, FAILED_PRECONDITION from 3.6 on. */
+const NOT_THIS_MEMBER = /rpc not supported for learner|not capable/i;
+
 const FINAL: readonly (readonly [new (message: string) => Error, string])[] = [
   [GRPCInvalidArgumentError, 'INVALID_ARGUMENT'],
   [GRPCNotFoundError, 'NOT_FOUND'],
@@ -94,7 +97,7 @@ const ELSEWHERE: readonly (new (message: string) => Error)[] = [
 export function failureOf(thrown: unknown): Failure {
   const error = thrown instanceof Error ? castGrpcError(thrown) : new Error(String(thrown));
   const message = withoutPrefix(error.message);
-  if (NOTHING_DONE.some((type) => error instanceof type)) {
+  if (NOTHING_DONE.some((type) => error instanceof type) || NOT_THIS_MEMBER.test(message)) {
     return { kind: 'elsewhere', mayHaveHappened: false, message };
   }
   if (error instanceof EtcdLeaseInvalidError) return { kind: 'leaseGone', message };
@@ -117,6 +120,12 @@ export function failureOf(thrown: unknown): Failure {
     return { kind: 'elsewhere', mayHaveHappened: !NOT_PROCESSED.test(message), message };
   }
   return { kind: 'refused', code: 'UNKNOWN', message };
+}
+
+/** No answer came in time, by our timer or by gRPC's. */
+export function isTimeout(thrown: unknown): boolean {
+  const error = thrown instanceof Error ? castGrpcError(thrown) : null;
+  return error instanceof TimeoutError || error instanceof GRPCDeadlineExceededError;
 }
 
 /** Neither a class of its own nor a code: seen when a connection breaks under a stream. */
