@@ -3,15 +3,19 @@
  * one that is stopped or silent is ended, or it would go on one day beside us where it was stopped
  * (protocol: two daemons of one name end in one).
  */
+import { stat } from 'node:fs/promises';
+import { uptime } from 'node:os';
 import { join } from 'node:path';
 import { z } from 'zod';
 import type { Clock } from './clock.ts';
 import type { Peers } from './peers.ts';
 import { makePrivateFolder, readIfThere, writeAtomically } from './postgres/disk.ts';
 import { waitUntilGone } from './postgres/ending.ts';
-import { identify, readProcess, signalProcess } from './postgres/proc.ts';
+import { bootId, identify, readProcess, signalProcess } from './postgres/proc.ts';
 
 const FILE = 'daemon.json';
+/** The boot in which {@link FILE} was written. */
+const BOOT_FILE = 'daemon.boot';
 /** For it to answer, ms. */
 const ANSWER_MS = 3000;
 /** For it to be gone after SIGKILL, ms. */
@@ -40,6 +44,7 @@ export async function endEarlier(
   if (record === null || found === null || found.pid === process.pid) return { kind: 'none' };
   // The pid may have gone to another process, and in another container it names another.
   if (found.startTicks !== record.startTicks) return { kind: 'none' };
+  if (!(await isOfThisBoot(stateDir, clock))) return { kind: 'none' };
   const ending = found.state === 'Z';
   const stopped = found.state === 'T' || found.state === 't';
   if (!stopped && !ending && (await peers.liveness(record.apiUrl, ANSWER_MS)))
@@ -64,8 +69,23 @@ export async function recordDaemon(stateDir: string, apiUrl: string): Promise<vo
   try {
     await makePrivateFolder(stateDir);
     await writeAtomically(join(stateDir, FILE), `${JSON.stringify({ ...own, apiUrl })}\n`, 0o600);
+    // Second, so that a crash in between never dates an old record to this boot.
+    await writeAtomically(join(stateDir, BOOT_FILE), bootId() ?? '', 0o600);
   } catch {
     // Whatever else needs the folder will say so.
+  }
+}
+
+/** After a reboot another service can have the same pid and start time. False when it cannot be told. */
+async function isOfThisBoot(stateDir: string, clock: Clock): Promise<boolean> {
+  try {
+    const boot = await readIfThere(join(stateDir, BOOT_FILE));
+    if (boot) return boot === bootId();
+    // The first release recorded no boot.
+    const { mtimeMs } = await stat(join(stateDir, FILE));
+    return clock.wall().getTime() - mtimeMs < uptime() * 1000;
+  } catch {
+    return false;
   }
 }
 

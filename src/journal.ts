@@ -4,7 +4,7 @@
  * directory: pg_rewind deletes what only the target has.
  */
 import { randomUUID } from 'node:crypto';
-import { appendFile, readFile, rename, stat } from 'node:fs/promises';
+import { appendFile, rename, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { z } from 'zod';
@@ -17,10 +17,9 @@ import { KeptSlots } from './kept-slots.ts';
 import { KeptSync } from './kept-sync.ts';
 import type { NodeJournal } from './node-journal.ts';
 import { makePrivateFolder } from './postgres/disk.ts';
+import { bootId } from './postgres/proc.ts';
 import { RECORD_ROOM, RecordFile } from './record-file.ts';
 
-/** Another text after each start of the machine; without it every start of the daemon counts as one. */
-const BOOT_FILE = '/proc/sys/kernel/random/boot_id';
 const NODE_FILE = 'node.record';
 const SYNC_FILE = 'sync.record';
 const ETCD_FILE = 'etcd.json';
@@ -119,11 +118,12 @@ export class Journal implements NodeJournal {
   /** Reads what an earlier life left. A damaged file is set aside and said, never trusted. */
   async load(): Promise<NodeRecord> {
     const path = join(this.#directory, NODE_FILE);
-    this.#boot = await readFile(BOOT_FILE, 'utf8').catch(() => randomUUID());
+    // Without a boot id, every start of the daemon counts as a reboot.
+    this.#boot = bootId() ?? randomUUID();
     await Promise.all([this.sync.load(), this.etcd.load(), this.slots.load()]);
     try {
       const text = await this.#record.read();
-      if (text !== null) this.#node = this.#named(nodeSchema.parse(JSON.parse(text)));
+      if (text !== null) this.#node = this.#named(parseRecord(text));
     } catch (error) {
       const { code } = error as NodeJS.ErrnoException;
       // What only could not be read may be whole, and a promise may stand in it (S4): no start without it.
@@ -250,9 +250,24 @@ export class Journal implements NodeJournal {
   async #save(node: NodeRecord): Promise<void> {
     if (node === this.#node) return;
     const kept = fitting(node);
-    await this.#record.write(JSON.stringify(kept));
+    await this.#record.write(recordText(kept));
     this.#node = kept;
   }
+}
+
+const bootSchema = z.object({ boot: z.string().nullable().catch(null) });
+
+function recordText(node: NodeRecord): string {
+  return JSON.stringify(node.promotionAsked === null ? node : { ...node, boot: bootId() });
+}
+
+/** No promotion is pending after a reboot, although the new postmaster may have the old one's pid and start time. */
+function parseRecord(text: string): NodeRecord {
+  const stored: unknown = JSON.parse(text);
+  const node = nodeSchema.parse(stored);
+  const [then, now] = [bootSchema.parse(stored).boot, bootId()];
+  const rebooted = then !== null && now !== null && then !== now;
+  return rebooted ? { ...node, promotionAsked: null } : node;
 }
 
 /**
@@ -262,7 +277,7 @@ export class Journal implements NodeJournal {
 function fitting(node: NodeRecord): NodeRecord {
   const { promotedHere, promotedAs } = node;
   const [oldest, ...others] = promotedHere;
-  if (others.length === 0 || Buffer.byteLength(JSON.stringify(node)) <= RECORD_ROOM) return node;
+  if (others.length === 0 || Buffer.byteLength(recordText(node)) <= RECORD_ROOM) return node;
   const { [oldest as number]: _name, ...names } = promotedAs ?? {};
   return fitting({ ...node, promotedHere: others, promotedAs: names });
 }

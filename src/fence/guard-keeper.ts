@@ -2,7 +2,7 @@
  * Keeps one guard process: tells it the deadline, has it confirm, notices when it is killed, stopped
  * or silent, and then puts another in its place with the same deadline (rule S1).
  */
-import { stat } from 'node:fs/promises';
+import { rm, stat } from 'node:fs/promises';
 import { uptime } from 'node:os';
 import { type Clock, within } from '../clock.ts';
 import type { GuardFacts } from '../core/model.ts';
@@ -12,7 +12,7 @@ import { waitUntilGone } from '../postgres/ending.ts';
 import { isAlive, type ProcessIdentity, readProcess, signalProcess } from '../postgres/proc.ts';
 import { type Guard, GuardError } from './guard.ts';
 import { type Answer, GuardLink, type GuardState } from './guard-link.ts';
-import { findGuards, startGuard, type Ward } from './guard-start.ts';
+import { findGuards, lockFile, startGuard, type Ward } from './guard-start.ts';
 
 /** From look to look at it, ms. */
 const LOOK_MS = 250;
@@ -55,6 +55,8 @@ export class GuardKeeper implements Guard {
   #shotTold = 0;
   #replacing: Promise<void> | null = null;
   #complaint = '';
+  /** The adopted guard is of the first release: it knows the data directory only by its inode number. */
+  #outdated = false;
 
   constructor(options: GuardKeeperOptions) {
     this.#options = options;
@@ -74,6 +76,10 @@ export class GuardKeeper implements Guard {
     const found = await this.#adopt();
     if (found === null) await this.#start();
     else log('info', `took over the guard process ${this.#link?.identity.pid} (${found.state})`);
+    if (this.#outdated)
+      this.#replacing = this.#upgrade().finally(() => {
+        this.#replacing = null;
+      });
     this.#watch().catch((error: unknown) => log('error', `watching the guard: ${String(error)}`));
     return found === null || found.state === 'disarmed' ? null : this.#deadline;
   }
@@ -228,6 +234,26 @@ export class GuardKeeper implements Guard {
     }
   }
 
+  /** The outdated guard keeps getting orders until its successor has the deadline: PostgreSQL is never unguarded. */
+  async #upgrade(): Promise<void> {
+    const { ward, log } = this.#options;
+    const former = this.#link;
+    if (former === null) return;
+    const what = `guard process ${former.identity.pid} of an earlier release`;
+    try {
+      // The successor locks a new file of the same name.
+      await rm(lockFile(ward), { force: true });
+      await this.#start();
+      if (this.#stop.signal.aborted) return;
+      former.send(`${this.#next()} end`);
+      former.close();
+      await this.#kill(former.identity);
+      log('info', `replaced ${what}`);
+    } catch (error) {
+      log('warning', `could not replace ${what}: ${messageOf(error)}`);
+    }
+  }
+
   async #kill(identity: ProcessIdentity): Promise<void> {
     signalProcess(identity, 'SIGKILL');
     if (!(await waitUntilGone(this.#options.clock, [identity], GONE_MS)))
@@ -263,11 +289,16 @@ export class GuardKeeper implements Guard {
       return null;
     }
     const id = this.#next();
+    link.send(`${id}h holds`);
     link.send(`${id} ask`);
+    let holds = false;
     const until = clock.now() + ADOPT_MS;
     while (clock.now() < until && !isStopped(identity)) {
-      const answer = link.answers().find((one) => one.id === id);
+      const answers = link.answers();
+      holds ||= answers.some((one) => one.id === `${id}h`);
+      const answer = answers.find((one) => one.id === id);
       if (answer !== undefined) {
+        this.#outdated = !holds;
         this.#link = link;
         this.#ordered = id;
         this.#confirmed = id;

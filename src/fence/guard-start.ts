@@ -29,6 +29,10 @@ export interface Ward {
   readonly commands: readonly string[];
 }
 
+export function lockFile({ stateDir }: Ward): string {
+  return join(stateDir, 'guard.lock');
+}
+
 /** @throws GuardError */
 function program(): string {
   const file = ownFile(`bin/${PROGRAM}`);
@@ -67,7 +71,7 @@ export function findGuards({ dataDir, stateDir }: Ward): ProcessIdentity[] {
  * @throws GuardError it does not
  */
 export async function startGuard(ward: Ward, clock: Clock): Promise<ProcessIdentity> {
-  const lock = join(ward.stateDir, 'guard.lock');
+  const lock = lockFile(ward);
   const child = execa('perl', [program(), lock, ward.dataDir, ...ward.commands], {
     // A session of its own: a signal to the daemon's group or terminal does not reach it.
     detached: true,

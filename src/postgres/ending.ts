@@ -4,6 +4,7 @@ import type { Parts } from './parts.ts';
 import { PostgresError } from './postgres.ts';
 import {
   allProcesses,
+  directoryKey,
   isAlive,
   type ProcessIdentity,
   processArguments,
@@ -35,7 +36,8 @@ const WRITERS = ['initdb', 'pg_basebackup', 'pg_rewind'] as const;
 
 /**
  * Ends tools that a former agent left at work on this data directory: beside them no other work
- * can begin. With each goes its session: pg_rewind starts a server of its own.
+ * can begin. Their descendants go too: pg_rewind starts a server of its own. The whole session goes only
+ * if it was started for this directory; it may be an operator's login.
  * @throws PostgresError some are still there after `timeoutMs`
  */
 export async function endStrayTools(parts: Parts, timeoutMs: number): Promise<number> {
@@ -47,12 +49,18 @@ export async function endStrayTools(parts: Parts, timeoutMs: number): Promise<nu
     return path === places.dataDir || folders.some((folder) => path.startsWith(`${folder}/`));
   };
   const everybody = allProcesses().filter(({ session }) => !toolSessions().has(session));
-  const sessions = new Set(
-    everybody
-      .filter(({ command, pid }) => names.has(command) && processArguments(pid).some(isOurs))
-      .map(({ session }) => session),
+  // In another container the same path is another directory.
+  const worksHere = (pid: number): boolean =>
+    processArguments(pid).some(isOurs) &&
+    directoryKey(`/proc/${pid}/root${places.stateDir}`) === directoryKey(places.stateDir);
+  const found = new Set(
+    everybody.filter(({ command, pid }) => names.has(command) && worksHere(pid)),
   );
-  const stray = everybody.filter(({ session }) => sessions.has(session));
+  const sessions = new Set([...found].map(({ session }) => session).filter(worksHere));
+  for (const { pid } of found)
+    for (const other of everybody)
+      if (other.parent === pid || sessions.has(other.session)) found.add(other);
+  const stray = [...found];
   for (const process of stray) signalProcess(process, 'SIGKILL');
   if (await waitUntilGone(clock, stray, timeoutMs)) return stray.length;
   throw new PostgresError('tools of an earlier agent do not end');

@@ -3,10 +3,12 @@
  * A backend outlives its postmaster's `kill -9` and goes on acknowledging commits (protocol 0.5),
  * so "the postmaster is gone" says nothing. Synchronous: it runs against the lease's deadline (S1).
  */
+import { closeSync, openSync, statSync } from 'node:fs';
 import {
   allProcesses,
   type DirectoryKey,
   directoryLife,
+  hasBirthTime,
   type ProcessEntry,
   type ProcessIdentity,
   processTitle,
@@ -21,8 +23,11 @@ const STOP_LOOKS = 200;
 const GLANCE_MS = 5;
 
 export class Instance {
-  /** What the data directory has been: one that was replaced, or deleted, may still have its processes. */
-  readonly #directories = new Set<DirectoryKey>();
+  /**
+   * The data directory, and former ones while they have processes. Where the file system has no birth times, the value
+   * is a descriptor that keeps the inode from being reused.
+   */
+  readonly #directories = new Map<DirectoryKey, number | null>();
   /** Processes once seen in the live tree, by pid: parentage is lost when the postmaster dies. */
   readonly #seen = new Map<number, number>();
   readonly #commands: ReadonlySet<string>;
@@ -41,7 +46,28 @@ export class Instance {
   /** Learns which directory the data directory is. Touches the disk, so not called while stopping everything. */
   learnDirectory(path: string): void {
     const key = directoryLife(path);
-    if (key !== null) this.#directories.add(key);
+    try {
+      if (key !== null && !this.#directories.has(key)) {
+        this.#directories.set(key, null);
+        if (!hasBirthTime(key)) this.#directories.set(key, openSync(path, 'r'));
+      }
+      if (key !== null || statSync(path, { throwIfNoEntry: false }) === undefined)
+        this.#forgetUnused(key);
+    } catch {
+      // The disk or /proc cannot be read now, so nothing is forgotten (S4).
+    }
+  }
+
+  /** A server that somebody starts later in a directory that was moved aside, to rescue rows, is not this instance. */
+  #forgetUnused(current: DirectoryKey | null): void {
+    const former = [...this.#directories].filter(([key]) => key !== current);
+    if (former.length === 0) return;
+    const servers = allProcesses().filter((entry) => this.isServerCommand(entry));
+    const used = new Set(servers.map(({ pid }) => directoryLife(`/proc/${pid}/cwd`)));
+    for (const [key, descriptor] of former.filter(([key]) => !used.has(key))) {
+      this.#directories.delete(key);
+      if (descriptor !== null) closeSync(descriptor);
+    }
   }
 
   livesHere(pid: number): boolean {

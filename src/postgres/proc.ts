@@ -87,6 +87,15 @@ export function isAlive(identity: ProcessIdentity): boolean {
   }
 }
 
+/** Differs after each boot; null: unknown. Pids and start times repeat, so a stored identity needs it too. */
+export function bootId(): string | null {
+  try {
+    return readFileSync('/proc/sys/kernel/random/boot_id', 'utf8');
+  } catch {
+    return null;
+  }
+}
+
 export function identify(pid: number): ProcessIdentity | null {
   const entry = readProcess(pid);
   return entry === null ? null : { pid: entry.pid, startTicks: entry.startTicks };
@@ -141,6 +150,11 @@ export function directoryLife(path: string): DirectoryKey | null {
   } catch {
     return null;
   }
+}
+
+/** False: this result of {@link directoryLife} is only an inode number. */
+export function hasBirthTime(life: DirectoryKey): boolean {
+  return !life.endsWith(':0');
 }
 
 /** Working directory of a process; null when it is gone or belongs to somebody else. */

@@ -1,0 +1,152 @@
+/** Inodes, pids and start times are reused: nothing is signalled on their account alone. */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import {
+  copyFileSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  readlinkSync,
+  renameSync,
+  rmSync,
+  utimesSync,
+  writeFileSync,
+} from 'node:fs';
+import { join } from 'node:path';
+import { afterEach, beforeEach, expect, it, onTestFinished, vi } from 'vitest';
+import { waitFor } from '../../scripts/lab/wait.ts';
+import { endEarlier } from '../../src/earlier.ts';
+import { GuardKeeper } from '../../src/fence/guard-keeper.ts';
+import { GuardLink } from '../../src/fence/guard-link.ts';
+import { findGuards } from '../../src/fence/guard-start.ts';
+import { Journal } from '../../src/journal.ts';
+import { endStrayTools } from '../../src/postgres/ending.ts';
+import { Instance } from '../../src/postgres/instance.ts';
+import type { Parts } from '../../src/postgres/parts.ts';
+import {
+  directoryKey,
+  identify,
+  isAlive,
+  type ProcessIdentity,
+  readProcess,
+  signalProcess,
+} from '../../src/postgres/proc.ts';
+import { RecordFile } from '../../src/record-file.ts';
+import { DEADLINE_MS, GuardScene } from './guard-scene.ts';
+
+vi.setConfig({ testTimeout: 60_000 });
+
+const LATER_MS = 600_000;
+const ignore = (): void => undefined;
+let scene: GuardScene;
+beforeEach(() => {
+  scene = new GuardScene();
+});
+afterEach(() => scene.close());
+
+function openFiles({ pid }: ProcessIdentity): string[] {
+  return readdirSync(`/proc/${pid}/fd`).map((name) => readlinkSync(`/proc/${pid}/fd/${name}`));
+}
+
+it('a guard holds the data directory open until it is disarmed', async () => {
+  const guard = await scene.guard();
+  await scene.told(guard, scene.arming(LATER_MS));
+  await scene.told(guard, 'ask');
+  expect(openFiles(guard.identity)).toContain(scene.ward.dataDir);
+  await scene.told(guard, 'disarm');
+  expect(openFiles(guard.identity)).not.toContain(scene.ward.dataDir);
+});
+
+it('a guard spares a server whose directory has the inode that the daemon remembers', async () => {
+  const other = join(scene.folder, 'other');
+  mkdirSync(other);
+  const stranger = await scene.server(other);
+  const guard = await scene.guard();
+  await scene.told(guard, `arm 0 ${directoryKey(other)}`);
+  expect(await scene.told(guard, 'ask')).toBe('fired 0');
+  expect(isAlive(stranger)).toBe(true);
+});
+
+it('a guard that is armed after the data directory was deleted still kills its server', async () => {
+  const server = await scene.server();
+  const order = scene.arming(0);
+  rmSync(scene.ward.dataDir, { recursive: true });
+  await scene.told(await scene.guard(), order);
+  await scene.gone([server]);
+});
+
+it('a guard of the first release is replaced, and its deadline stays', async () => {
+  const { ward, clock } = scene;
+  const program = join(scene.folder, 'tenure-guard');
+  const source = readFileSync(join(import.meta.dirname, '../../bin/tenure-guard'), 'utf8');
+  writeFileSync(program, source.replace('|holds', ''));
+  const args = [program, join(ward.stateDir, 'guard.lock'), ward.dataDir, 'postgres'];
+  const child = spawn('perl', args, { cwd: ward.stateDir });
+  await once(child.stdout, 'data');
+  const old = new GuardLink(identify(child.pid as number) as ProcessIdentity);
+  const order = scene.arming(LATER_MS);
+  await scene.told(old, order);
+  old.close();
+  const keeper = new GuardKeeper({ clock, ward, log: ignore, onShot: ignore });
+  try {
+    await keeper.open();
+    await scene.gone([old.identity]);
+    await keeper.ready(DEADLINE_MS);
+  } finally {
+    keeper.close(false);
+  }
+  const successor = new GuardLink(findGuards(ward)[0] as ProcessIdentity);
+  onTestFinished(() => successor.close());
+  successor.send('1 ask');
+  const { state, fireAt } = await waitFor('an answer', DEADLINE_MS, () => successor.answers()[0]);
+  expect(state).toBe('armed');
+  expect(Math.abs(fireAt - Number(order.split(' ')[1]))).toBeLessThan(1000);
+});
+
+it.each<[string, (folder: string) => void]>([
+  ['its boot id', (folder) => writeFileSync(join(folder, 'daemon.boot'), 'another\n')],
+  ['its age', (folder) => utimesSync(join(folder, 'daemon.json'), 1, 1)],
+])('a daemon record from before a reboot, by %s, names no process', async (_how, date) => {
+  const { stateDir } = scene.ward;
+  const stranger = await scene.server();
+  writeFileSync(join(stateDir, 'daemon.json'), JSON.stringify({ ...stranger, apiUrl: '' }));
+  date(stateDir);
+  const earlier = await endEarlier(stateDir, scene.clock, { liveness: async () => false });
+  expect(earlier).toEqual({ kind: 'none' });
+  expect(isAlive(stranger)).toBe(true);
+});
+
+it('a promotion is pending after a restart of the daemon, but not after a reboot', async () => {
+  const journal = (): Journal => new Journal(scene.ward.stateDir, ignore, scene.clock, 'n1');
+  const postmaster = { pid: 700, startTicks: 900 };
+  await journal().promoting(2, postmaster);
+  expect((await journal().load()).promotionAsked).toEqual(postmaster);
+  const file = new RecordFile(join(scene.ward.stateDir, 'node.record'));
+  const boot = readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim();
+  await file.write(((await file.read()) ?? '').replaceAll(boot, 'another'));
+  expect(await journal().load()).toMatchObject({ promotionAsked: null, promotedHere: [2] });
+});
+
+it('a server that is started in a former data directory is no orphan of this node', async () => {
+  const { dataDir } = scene.ward;
+  const instance = new Instance(['postgres'], () => new Set());
+  instance.learnDirectory(dataDir);
+  renameSync(dataDir, `${dataDir}.old`);
+  instance.learnDirectory(dataDir);
+  await scene.server(`${dataDir}.old`);
+  expect(instance.orphans(null)).toEqual([]);
+});
+
+it("a stray tool is killed without the operator's shell that started it", async () => {
+  const tool = join(scene.folder, 'pg_basebackup');
+  copyFileSync('/bin/bash', tool);
+  const child = spawn('bash', [], { detached: true });
+  const shell = identify(child.pid as number) as ProcessIdentity;
+  onTestFinished(() => void signalProcess(shell, 'SIGKILL'));
+  child.stdin.write(`${tool} -c 'sleep 60; :' ${scene.ward.dataDir}\n`);
+  const [running] = await scene.childrenOf(shell, 1);
+  await scene.childrenOf(running as ProcessIdentity, 1);
+  const parts = { places: scene.ward, clock: scene.clock, tools: { nameOf: String } };
+  expect(await endStrayTools(parts as unknown as Parts, DEADLINE_MS)).toBe(2);
+  expect(readProcess(shell.pid)?.command).toBe('bash');
+});
