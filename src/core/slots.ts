@@ -21,8 +21,8 @@ import type { Settings } from './settings.ts';
  * the leader published, on the leader to those of members that stream from another one. A member key
  * without a lease was put by hand: nobody would ever use its slot.
  *
- * The slot of a member that went away is kept for member_slots_ttl. Slots that never were a member's
- * are left alone: they may be a user's. In pause none is dropped (contract 5.16).
+ * The slot of a member that went away is kept for member_slots_ttl. A permanent slot is dropped once it is removed
+ * from the configuration. All other slots are left alone: they may be a user's. In pause none is dropped (contract 5.16).
  */
 export function wantedSlots(s: Situation): (Step & { do: 'slots' }) | null {
   const { seen, cluster, sql } = s;
@@ -40,7 +40,7 @@ export function wantedSlots(s: Situation): (Step & { do: 'slots' }) | null {
   const create = [...wanted].filter(
     (wish) => wish !== own && !sql.slots.some(({ name }) => name === wish),
   );
-  const drop = seen.settings.paused ? [] : abandoned(seen, sql, wanted, own);
+  const drop = seen.settings.paused ? [] : abandoned(s, sql, wanted, own);
   // Also those that nobody wants any more: as long as the leader has them they would hold WAL here for ever.
   const advance = advances(sql, sql.inRecovery ? neededBy(s, sql) : heldBy(cluster, sql));
   const steps = create.length + drop.length + renew.length + Object.keys(advance).length;
@@ -98,9 +98,9 @@ function spoiled(s: Situation, sql: SqlFacts, wanted: ReadonlySet<string>): stri
     .map(({ name }) => name);
 }
 
-/** Inactive physical slots that nobody comes back for: our own, and those of members gone for too long. */
+/** Inactive physical slots that nobody comes back for: our own, those of members gone for too long, former permanent ones. */
 function abandoned(
-  { settings, memory, now }: Observation,
+  { seen: { settings, memory, now }, cluster }: Situation,
   sql: SqlFacts,
   wanted: ReadonlySet<string>,
   own: string,
@@ -111,10 +111,25 @@ function abandoned(
     .filter(({ name }) => {
       if (name === own) return !settings.permanentSlots.includes(name);
       const seenAt = memory.memberSlots[name];
+      if (seenAt === undefined && memory.configuredSlots?.includes(name))
+        return isRemoved(name, cluster);
       return seenAt !== undefined && now - seenAt >= settings.memberSlotsTtlMs;
     })
     .filter(({ name }) => !isIgnored(name, settings))
     .map(({ name }) => name);
+}
+
+/**
+ * Whether `/config` is known not to name the slot. The effective settings cannot tell: they also lack a slot whose entry
+ * is malformed, and a typing error must not cost its consumer the retained WAL (S7).
+ */
+function isRemoved(name: string, { config }: ClusterView): boolean {
+  if (config.kind !== 'valid') return false;
+  return ['slots', 'permanent_slots', 'permanent_replication_slots'].every((key) => {
+    const slots = config.values[key] ?? {};
+    if (Array.isArray(slots)) return slots.length === 0;
+    return typeof slots === 'object' && !Object.hasOwn(slots, name);
+  });
 }
 
 /** A matcher that speaks of a database or a plugin means a logical slot (contract 5.16). */
