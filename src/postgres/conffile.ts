@@ -26,7 +26,9 @@ export function syncfsTellsErrors(kernel: string): boolean {
  *
  * wal_retrieve_retry_interval: a standby asks its upstream again after this long. The default of 5 s
  * makes a standby that lost its upstream, or a promotion right after that, wait for 5 s (rule F5, field
- * D70). recovery_init_sync_method: recovery after a crash begins with an fsync of every file of the
+ * D70). A primary keeps PostgreSQL's default, because there it paces the restarts of logical replication workers.
+ *
+ * recovery_init_sync_method: recovery after a crash begins with an fsync of every file of the
  * data directory, one after the other; syncfs does it in one call, and a start takes a third of the time.
  * @param majorVersion of the data directory
  * @param kernel release of Linux, such as 6.1.0-18-amd64
@@ -34,11 +36,38 @@ export function syncfsTellsErrors(kernel: string): boolean {
 export function ownDefaults(
   majorVersion: number,
   kernel: string,
+  role: 'primary' | 'standby' = 'standby',
 ): Readonly<Record<string, string>> {
   return {
-    wal_retrieve_retry_interval: '250ms',
+    ...(role === 'standby' && { wal_retrieve_retry_interval: '250ms' }),
     ...(majorVersion >= 14 && syncfsTellsErrors(kernel) && { recovery_init_sync_method: 'syncfs' }),
   };
+}
+
+/** A standby replays everything, whatever an included file says. These are also PostgreSQL's defaults. */
+const NO_TARGET: Readonly<Record<string, string>> = {
+  recovery_target: '',
+  recovery_target_lsn: '',
+  recovery_target_name: '',
+  recovery_target_time: '',
+  recovery_target_timeline: 'latest',
+  recovery_target_xid: '',
+};
+
+/**
+ * The recovery settings in `text` that a promoted server keeps until its restart. They can only be set at server start,
+ * and if one leaves the file, every reload logs that the file "contains errors". A real recovery target is never kept:
+ * base backups would inherit it.
+ */
+export function keptAfterPromotion(
+  text: string,
+  majorVersion: number,
+): Readonly<Record<string, string>> {
+  const kept = Object.entries(NO_TARGET).filter(
+    ([name, value]) => readSetting(text, name) === value,
+  );
+  const restore = majorVersion < 14 ? readSetting(text, 'restore_command') : null;
+  return { ...Object.fromEntries(kept), ...(restore !== null && { restore_command: restore }) };
 }
 
 /** Recovery as it is to stand in the file; null for a primary, which has none. */
@@ -55,7 +84,7 @@ export interface RecoverySection {
 export interface ConfFile {
   /** What is included: a name beside the file, or a path. */
   readonly include: string;
-  /** See {@link ownDefaults}. */
+  /** Written before the include, so that the included file overrides them. */
   readonly defaults: Readonly<Record<string, string>>;
   readonly parameters: Readonly<Record<string, string>>;
   readonly controlled: Controlled;
@@ -67,7 +96,7 @@ export interface ConfFile {
 }
 
 export function confText(file: ConfFile): string {
-  const settings = new Map<string, string>(Object.entries(file.defaults));
+  const settings = new Map<string, string>();
   for (const [name, value] of Object.entries(file.parameters)) {
     const lower = name.toLowerCase();
     if (!isControlled(lower) && !isRecoverySetting(lower)) settings.set(lower, value);
@@ -80,7 +109,8 @@ export function confText(file: ConfFile): string {
   lines.push(settingLine('hba_file', file.door ?? settings.get('hba_file') ?? file.hbaFile));
   lines.push(settingLine('ident_file', settings.get('ident_file') ?? file.identFile));
   const recovery = file.recovery === null ? '' : `\n${SECTION}\n${recoveryText(file.recovery)}`;
-  return `${HEADER}${settingLine('include', file.include).replace(' = ', ' ')}\n\n${lines.join('\n')}\n${recovery}`;
+  const defaults = sorted(Object.entries(file.defaults).filter(([name]) => !settings.has(name)));
+  return `${HEADER}${defaults}${settingLine('include', file.include).replace(' = ', ' ')}\n\n${lines.join('\n')}\n${recovery}`;
 }
 
 function recoveryText(section: RecoverySection): string {
@@ -93,11 +123,7 @@ function recoveryText(section: RecoverySection): string {
   }
   if (section.primaryConninfo !== null) settings.set('primary_conninfo', section.primaryConninfo);
   if (section.slotName !== null) settings.set('primary_slot_name', section.slotName);
-  for (const target of ['', '_lsn', '_name', '_time', '_xid']) {
-    settings.set(`recovery_target${target}`, '');
-  }
-  settings.set('recovery_target_timeline', 'latest');
-  return sorted([...settings]);
+  return sorted([...settings, ...Object.entries(NO_TARGET)]);
 }
 
 function sorted(settings: readonly (readonly [string, string])[]): string {

@@ -10,7 +10,14 @@ import {
   isControlled,
   postmasterArguments,
 } from './commandline.ts';
-import { doorIn, followedBy, hasRecovery, ownDefaults, type RecoverySection } from './conffile.ts';
+import {
+  doorIn,
+  followedBy,
+  hasRecovery,
+  keptAfterPromotion,
+  ownDefaults,
+  type RecoverySection,
+} from './conffile.ts';
 import { isSettingName, readSetting } from './conftext.ts';
 import { dataVersion } from './connect.ts';
 import { primaryConninfo, writePgpass } from './conninfo.ts';
@@ -205,13 +212,11 @@ export class Configuration {
     this.#closed = as.role === 'recovering' && as.settings.recovery_target_action === 'promote';
     const settings = settingsOf(this.#settings, role);
     await keepOriginal(this.#places);
-    const defaults = {
-      ...ownDefaults(await dataVersion(this.#places), release()),
-      ...(await directorySetting(this.#places, this.#options.customConf ?? null)),
-    };
+    const defaults = await this.#defaults(as, before);
+    const directory = await directorySetting(this.#places, this.#options.customConf ?? null);
     await this.#sayOverridden(settings.parameters);
     const confirms = as.role === 'standby' && as.takesWrites !== true ? 'standby' : 'primary';
-    const wanted = this.#names.parameters(settings, confirms, found);
+    const wanted = { ...this.#names.parameters(settings, confirms, found), ...directory };
     const kept = as.role === 'primary' && as.door === undefined ? doorIn(before) : null;
     const door = as.role === 'primary' ? (as.door ?? kept) : null;
     const conf = { defaults, parameters: wanted, controlled: this.controlled(), recovery, door };
@@ -228,6 +233,17 @@ export class Configuration {
     if (!durable) this.#unsettled ||= changed;
     else await this.settle();
     return changed;
+  }
+
+  /** @param before the text of the file that is being replaced */
+  async #defaults({ role }: RunsAs, before: string): Promise<Values> {
+    const version = await dataVersion(this.#places);
+    if (role !== 'primary') return ownDefaults(version, release(), 'standby');
+    const running = await exists(this.#places.postmasterPid);
+    return {
+      ...ownDefaults(version, release(), 'primary'),
+      ...(running && keptAfterPromotion(before, version)),
+    };
   }
 
   /** The file with a primary's rules of who may connect. */
@@ -247,7 +263,9 @@ export class Configuration {
   async #lookAhead(conf: FilesToWrite['conf'], now: Values, look: boolean): Promise<void> {
     const { parameters } = settingsOf(this.#settings, 'primary');
     if (JSON.stringify(parameters) === JSON.stringify(now)) return;
-    await this.#judgement.fit({ ...conf, parameters, recovery: null }, parameters, '', look);
+    const directory = await directorySetting(this.#places, this.#options.customConf ?? null);
+    const asPrimary = { ...conf, parameters: { ...parameters, ...directory }, recovery: null };
+    await this.#judgement.fit(asPrimary, parameters, '', look);
   }
 
   /** What the files that are there say: a former agent's, when this one has just begun. */
