@@ -65,8 +65,8 @@ export class HealthChecks {
     const path = pathOf(method, url);
     if (path === null) return false;
     const answer = this.#unlessHeld(method, url, path, socket);
-    if (answer === null) this.#hold(request, response, path);
-    else this.#send(response, answer);
+    if (answer === null && !isRoutedTo(request)) this.#hold(request, response, path);
+    else this.#send(response, answer ?? this.#answers.to(method, url));
     return true;
   }
 
@@ -139,6 +139,11 @@ function pathOf(method: string, url: string): string | null {
   if (method !== 'GET' && method !== 'OPTIONS' && method !== 'HEAD') return null;
   const segment = PLAIN.exec(url)?.[1];
   return segment === undefined || Object.hasOwn(ENDPOINTS, segment) ? null : `/${segment}`;
+}
+
+/** HAProxy (`http-check send-state`) still sends clients here, and needs `fall` prompt refusals to stop. */
+function isRoutedTo({ headers }: IncomingMessage): boolean {
+  return String(headers['x-haproxy-server-state']).startsWith('UP');
 }
 
 function addressOf(socket: Socket): string {
