@@ -42,7 +42,7 @@ x-node: &node
     retries: 3
     start_period: 60s
   # A stopping primary writes a checkpoint, waits for a standby to have everything, and lets it lead.
-  stop_grace_period: 60s
+  stop_grace_period: 1h
   # Names of containers that are gone are asked outside of Docker: without an answer, not for 20 s.
   dns_opt: ["timeout:1", "attempts:1"]
   # Parallel queries share memory through /dev/shm, for which Docker's 64 MB are little.

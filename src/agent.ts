@@ -12,10 +12,12 @@ import {
 } from './config/index.ts';
 import { Daemon } from './daemon.ts';
 import { hideMemory } from './dumps.ts';
+import { takeLauncherVariables } from './launcher.ts';
 import { createLogger, type LogOptions, logOptions, type RootLogger } from './log.ts';
 import { PostgresError } from './postgres/postgres.ts';
 import { Reloads } from './reloads.ts';
 import type { Say } from './runtime.ts';
+import { SystemdNotifier } from './systemd.ts';
 import { validate, writeConfigOf, writeSample } from './tasks.ts';
 import { TENURE_VERSION } from './version.ts';
 
@@ -45,6 +47,7 @@ async function main(): Promise<number> {
   // It would end the process until there is a daemon to reload, and systemd calls that a clean end.
   process.on('SIGHUP', () => undefined);
   hideMemory();
+  const notifySocket = takeLauncherVariables();
   const asked = readArguments();
   if (typeof asked === 'number') return asked;
   const { path, options } = asked;
@@ -58,7 +61,7 @@ async function main(): Promise<number> {
   const loaded = readConfig(path, options['validate-config'] !== true);
   if (loaded === null) return 1;
   if (!options['validate-config']) {
-    if (process.geteuid?.() !== 0) return serve(path, loaded);
+    if (process.geteuid?.() !== 0) return serve(path, loaded, notifySocket);
     process.stderr.write(`${AS_ROOT}\n`);
     return 1;
   }
@@ -111,6 +114,7 @@ function readConfig(
 async function serve(
   path: string | undefined,
   loaded: Loaded & { readonly problem?: string },
+  notifySocket: number | null,
 ): Promise<number> {
   const { config, warnings, problem } = loaded;
   const log = logOptions(config.log);
@@ -127,10 +131,15 @@ async function serve(
     await logger.close();
     return 1;
   }
-  process.on('SIGTERM', () => daemon.stop());
-  process.on('SIGINT', () => daemon.stop());
+  const systemd = new SystemdNotifier(notifySocket, (text) => say('warning', text));
+  const stop = (): void => {
+    systemd.stopping();
+    daemon.stop();
+  };
+  process.on('SIGTERM', stop);
+  process.on('SIGINT', stop);
   const reloads = new Reloads((text) => say('error', text));
-  process.on('SIGHUP', () => {
+  const reload = (): void => {
     const reloaded = reloadConfig(path, say, (config) => {
       logger.hide(secretsOf(config));
       const apply = daemon.prepare(config);
@@ -140,15 +149,17 @@ async function serve(
     if (reloaded === null) return;
     for (const warning of reloaded.warnings) say('warning', warning);
     reloads.add(reloaded.apply, () => keepLastGood(path, reloaded, new Date()));
-  });
+  };
+  process.on('SIGHUP', () => systemd.reloading(reload));
   // A promise that nobody looked at is a bug, but no reason to leave a primary without its keeper.
   process.on('unhandledRejection', (reason) =>
     say('error', `unhandled rejection, please report it as a bug: ${String(reason)}`),
   );
-  const keep = (): void => {
+  const onStarted = (): void => {
+    systemd.ready();
     if (problem === undefined) void keepLastGood(path, loaded, new Date());
   };
-  const exit = await daemon.run(keep);
+  const exit = await daemon.run(onStarted);
   say(exit.code === 0 ? 'info' : 'critical', exit.message);
   await logger.close();
   return exit.code;

@@ -110,7 +110,7 @@ export class Postmaster {
       buffer: false,
       reject: false,
       extendEnv: false,
-      env: serverEnvironment(),
+      env: postmasterEnvironment(),
     });
     const exited = child.then(
       (result) => ({ code: result.exitCode ?? null, signal: result.signal ?? null }),
@@ -159,6 +159,13 @@ export class Postmaster {
       this.#instance.livesHere(parent.pid);
     return isChild ? null : { pid, startTicks: entry.startTicks };
   }
+}
+
+/** As with Patroni, PG_MALLOC_ARENA_MAX is PostgreSQL's MALLOC_ARENA_MAX; empty means glibc's default. */
+function postmasterEnvironment(): Record<string, string> {
+  const { PG_MALLOC_ARENA_MAX: own, MALLOC_ARENA_MAX: inherited, ...others } = serverEnvironment();
+  const arenas = own ?? inherited;
+  return arenas ? { ...others, MALLOC_ARENA_MAX: arenas } : others;
 }
 
 export function describeExit(exit: Exit): string {
