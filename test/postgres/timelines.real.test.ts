@@ -312,7 +312,7 @@ test('a standby looks again after at most 500 ms, also right after its walreceiv
   const [row] = await lab.ask(b, 'SELECT pid FROM pg_stat_wal_receiver');
   process.kill(row?.pid as number, 'SIGTERM');
   expect(await b.postgres.promote(null, 10_000, granted)).toBe(2);
-  expect(await setting()).toBe(250);
+  await until('the primary has the default again', async () => (await setting()) === 5000);
   await b.postgres.configure(settings({ parameters: { wal_retrieve_retry_interval: '400ms' } }));
   await until('the reload is done', async () => (await setting()) === 400);
 });
