@@ -131,7 +131,12 @@ export class Daemon {
       guard: config.tenure.guard === 'off' ? noGuard : this.#guard(),
       watchdog: this.#watchdog(),
       tell: (event) => this.#callbacks.tell(event),
-      scripts: localScripts(() => this.#policy.scripts, clock, log),
+      scripts: localScripts(
+        () => this.#policy.scripts,
+        clock,
+        log,
+        () => this.#policy.server.timeouts,
+      ),
       say,
       measures: this.#measures,
       // The loop does not wait for a data disk that hangs.
