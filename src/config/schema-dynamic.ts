@@ -87,7 +87,7 @@ export const dynamicSchema = z.looseObject(
     primary_race_backoff: unsupported('the race is not delayed'),
     slots: slotMap().optional().meta({
       description:
-        'Physical slots that every member which may lead keeps, on replicas at the position of the leader’s. A name without a value is a physical slot. One that is taken out of here is left as it is. Logical slots are not supported yet (warning).',
+        'Physical slots that every member which may lead keeps, on replicas at the position of the leader’s. A name without a value is a physical slot. A slot that is removed from here is dropped on every member once it is inactive. Logical slots are not supported yet (warning).',
     }),
     permanent_slots: slotMap()
       .optional()
