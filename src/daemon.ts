@@ -139,14 +139,16 @@ export class Daemon {
       ),
       say,
       measures: this.#measures,
-      // The loop does not wait for a data disk that hangs.
-      onSeen: () => {
-        const { postgres, cluster } = this.#runtime.status.snapshot();
-        this.#postgres.archive.hear(cluster?.members ?? []);
-        const saving = this.#policy.saveCache(postgres?.incarnation);
-        return within(clock, CACHE_MS, 'the copy of /config', saving).catch(() => undefined);
-      },
+      onSeen: () => this.#onSeen(),
     });
+  }
+
+  #onSeen(): Promise<void> {
+    const { postgres, cluster } = this.#runtime.status.snapshot();
+    this.#postgres.archive.hear(cluster?.members ?? []);
+    const saving = this.#policy.saveCache(postgres?.incarnation);
+    // The loop does not wait for a data disk that hangs.
+    return within(this.#clock, CACHE_MS, 'the copy of /config', saving).catch(() => undefined);
   }
 
   #guard(): GuardKeeper {
