@@ -97,6 +97,7 @@ async function startNew(
     as: 'primary',
     upstream: null,
     timeoutMs: ctlTimeout(parts.options),
+    whileAdvancing: true,
     progress,
     signal,
   });
