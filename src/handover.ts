@@ -7,7 +7,7 @@ import { type Clock, TimeoutError, within } from './clock.ts';
 import { formatLsn } from './core/lsn.ts';
 import type { Upstream, WalPoint } from './core/model.ts';
 import { slotName } from './core/names.ts';
-import { KEY_RELEASED } from './core/promoting.ts';
+import { BEFORE_STOP, KEY_RELEASED } from './core/promoting.ts';
 import type { LeaseKeeper } from './lease.ts';
 import type { Postgres, Progress } from './postgres/postgres.ts';
 import { NotBegun, PostgresError } from './postgres/postgres.ts';
@@ -72,7 +72,7 @@ export interface HandoverOptions {
 export async function handOver(options: HandoverOptions, progress: Progress): Promise<string> {
   const asking = new AbortController();
   try {
-    progress('checkpoint while serving');
+    progress(BEFORE_STOP);
     await prepare(options, asking.signal);
     return await stopAndRelease(options, progress, () => asking.abort());
   } finally {

@@ -23,7 +23,7 @@ import { decision, type Rule, runningJob, type Situation, situation } from './ru
 import { due } from './schedule.ts';
 import { SILENT_LOOK_MS } from './silence.ts';
 import { promisedSlots } from './slots.ts';
-import { synchronizing } from './synchronous.ts';
+import { synchronizing, whileServing } from './synchronous.ts';
 import { unfit, withoutDisk } from './unfit.ts';
 
 /** A rule of this situation only while the given condition holds. */
@@ -56,7 +56,8 @@ export function decide(seen: Observation): Decision {
   const view = situation(seen, seen.cluster.value);
   for (const rule of rules) {
     const decided = rule.when(view);
-    if (decided !== null) return inTime(withAbandonedSenders(decided, view), view);
+    if (decided !== null)
+      return inTime(withAbandonedSenders(whileServing(decided, view), view), view);
   }
   return decision(seen, 'none', 'no rule applies to this situation; nothing is changed', [], 1000);
 }

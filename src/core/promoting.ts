@@ -53,7 +53,7 @@ export function mayTakeWrites({ postgres, job, seenSince, promotionAsked }: Serv
 
 /** The phase of a job until it tells of another: of a promotion, up to the end of `pre_promote`. */
 export const FIRST_PHASE = 'beginning';
-/** The phase of a restart up to the end of `before_stop`. */
+/** The phase of a restart or a switchover up to the end of `before_stop`. */
 export const BEFORE_STOP = 'checkpoint while serving';
 /** The last phase of a switchover. */
 export const KEY_RELEASED = 'leader key released; waiting for PostgreSQL to exit';

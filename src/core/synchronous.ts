@@ -6,6 +6,7 @@
  * A standby that is gone or stalled is replaced at once when another streams. The set is emptied
  * only when nobody is left who may come back soon, and in strict mode never.
  */
+
 import type { SyncContent } from './cluster.ts';
 import { doorWhy, opening } from './door.ts';
 import { keyless } from './former-members.ts';
@@ -36,7 +37,8 @@ import type {
   WalSenderFacts,
 } from './model.ts';
 import { applicationName, nameKey, slotName, syncNameProblem } from './names.ts';
-import { decision, type Rule, runsAsPrimary, type Situation } from './rules.ts';
+import { BEFORE_STOP } from './promoting.ts';
+import { decision, type Rule, runningJob, runsAsPrimary, type Situation } from './rules.ts';
 import { commitsComeFirst, isStalled, lookedAt } from './streaming.ts';
 import { confirmedLsn } from './unconfirmed.ts';
 import { upkeep } from './upkeep.ts';
@@ -56,6 +58,20 @@ export const synchronizing: readonly Rule[] = [
   { id: 'sync.names', when: leads((s) => decided(s, 'setSynchronousNames')) },
   { id: 'lead.door', when: leads(behindDoor) },
 ];
+
+/** A checkpoint that ends sooner is not worth changing the failover candidates for, ms. */
+const LONG_CHECKPOINT_MS = 2000;
+
+/** The checkpoint before a planned stop may take minutes: commits must not wait that long for a dead standby. */
+export function whileServing(waiting: Decision, s: Situation): Decision {
+  const job = runningJob(s.seen);
+  if (job?.phase !== BEFORE_STOP || waiting.steps.length > 0) return waiting;
+  for (const rule of s.seen.now - job.startedAt < LONG_CHECKPOINT_MS ? [] : synchronizing) {
+    const change = rule.when(s);
+    if (change !== null) return change;
+  }
+  return { ...waiting, wakeInMs: Math.min(waiting.wakeInMs, watchMs(s)) };
+}
 
 function leads(rule: (s: Situation, sql: SqlFacts) => Decision | null): Rule['when'] {
   return (s) =>
