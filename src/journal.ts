@@ -4,7 +4,7 @@
  * directory: pg_rewind deletes what only the target has.
  */
 import { randomUUID } from 'node:crypto';
-import { appendFile, rename, stat } from 'node:fs/promises';
+import { appendFile, readFile, rename, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { z } from 'zod';
@@ -17,7 +17,7 @@ import { KeptSlots } from './kept-slots.ts';
 import { KeptSync } from './kept-sync.ts';
 import type { NodeJournal } from './node-journal.ts';
 import { makePrivateFolder } from './postgres/disk.ts';
-import { bootId } from './postgres/proc.ts';
+import { BOOT_ID_FILE, bootId } from './postgres/proc.ts';
 import { RECORD_ROOM, RecordFile } from './record-file.ts';
 
 const NODE_FILE = 'node.record';
@@ -119,7 +119,7 @@ export class Journal implements NodeJournal {
   async load(): Promise<NodeRecord> {
     const path = join(this.#directory, NODE_FILE);
     // Without a boot id, every start of the daemon counts as a reboot.
-    this.#boot = bootId() ?? randomUUID();
+    this.#boot = await readFile(BOOT_ID_FILE, 'utf8').catch(() => randomUUID());
     await Promise.all([this.sync.load(), this.etcd.load(), this.slots.load()]);
     try {
       const text = await this.#record.read();

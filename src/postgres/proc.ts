@@ -87,10 +87,12 @@ export function isAlive(identity: ProcessIdentity): boolean {
   }
 }
 
+export const BOOT_ID_FILE = '/proc/sys/kernel/random/boot_id';
+
 /** Differs after each boot; null: unknown. Pids and start times repeat, so a stored identity needs it too. */
 export function bootId(): string | null {
   try {
-    return readFileSync('/proc/sys/kernel/random/boot_id', 'utf8');
+    return readFileSync(BOOT_ID_FILE, 'utf8');
   } catch {
     return null;
   }
