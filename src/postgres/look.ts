@@ -257,7 +257,9 @@ export class Looker {
         facts: unknown(messageOf(error)),
         silent: null,
       };
-      if (!isSilence(error)) return answer;
+      if (sqlState(error) !== null) return answer;
+      // The daemon's own trouble, with TLS for example, says nothing about a server that commits.
+      if (!isSilence(error)) return this.#recentlyActive() ? { ...answer, slow: true } : answer;
       const slow = (await knocked) !== 'silent' && this.#showsLife(error);
       return slow ? { ...answer, slow } : { ...answer, silent: 'it answers nothing' };
     }
@@ -265,14 +267,19 @@ export class Looker {
 
   /** Whether a server that has not answered in time is only slow (rule S11). */
   #showsLife(error: unknown): boolean {
-    const { clock, session, postmaster } = this.#parts;
+    const { clock, postmaster } = this.#parts;
     const running = postmaster.current();
     if (!(error instanceof TimeoutError) || running === null || isFrozen(running)) return false;
+    if (this.#recentlyActive()) return true;
     const now = clock.now();
-    const heardAt = Math.max(session.lateAnswerAt, this.#walWrites.lastSeenAt());
-    if (now - heardAt < SIGN_OF_LIFE_MS) return true;
     const { diskPendingSince = now } = this.#pending();
     return error instanceof LoginPending && now - diskPendingSince < DISK_SUSPECT_MS;
+  }
+
+  #recentlyActive(): boolean {
+    const { clock, session } = this.#parts;
+    const activeAt = Math.max(session.lateAnswerAt, this.#walWrites.lastSeenAt());
+    return clock.now() - activeAt < SIGN_OF_LIFE_MS;
   }
 
   /** Not more often than it may change anything: a connection costs the server a process. */

@@ -11,7 +11,7 @@ import { PostgresError, type Progress, StillStarting } from './postgres.ts';
 import type { Exit, Started } from './postmaster.ts';
 import { isAlive } from './proc.ts';
 import { untilSaysReady } from './says-ready.ts';
-import { sqlState } from './session.ts';
+import { type LoginWait, sqlState } from './session.ts';
 
 /** From try to try, ms: first and last. */
 const FIRST_TRY_MS = 10;
@@ -68,6 +68,17 @@ function watchRecovery(
   };
 }
 
+/**
+ * As {@link untilSaysReady}. A slow login that began earlier will only be told "starting up": waiting
+ * for that would double the delay, and could cost the most advanced standby the leader race.
+ */
+async function readyForLogin(parts: Parts, ms: number, signal: AbortSignal): Promise<boolean> {
+  const { loggingIn } = parts.session;
+  const ready = await untilSaysReady(parts, ms, signal);
+  if (ready && loggingIn) parts.session.restartLogin();
+  return ready;
+}
+
 /** @throws PostgresError it is not ready in time, or waits for an archive that hangs */
 export async function untilReady(
   parts: Parts,
@@ -86,6 +97,7 @@ export async function untilReady(
   request.signal.addEventListener('abort', cancel, { once: true });
   let pause = FIRST_TRY_MS;
   let last = '';
+  let wait: LoginWait = { signal: cut.signal, patienceMs: LAST_TRY_MS };
   let saysReady = false;
   let shut = request.door === true;
   let turnedAway = false;
@@ -101,7 +113,7 @@ export async function untilReady(
     for (;;) {
       const triedAt = clock.now();
       const answer = await Promise.race([
-        session.connect({ signal: cut.signal }).then(() => 'ready' as const, refused),
+        session.connect(wait).then(() => 'ready' as const, refused),
         exited,
       ]);
       if (exit !== null || !isAlive(started.identity)) {
@@ -126,7 +138,10 @@ export async function untilReady(
       if (saysReady) {
         await clock.wait(Math.min(pause, left), cut.signal);
         pause = Math.min(LAST_TRY_MS, pause * 1.5);
-      } else saysReady = await untilSaysReady(parts, Math.min(LAST_TRY_MS, left), cut.signal);
+      } else if (await readyForLogin(parts, Math.min(LAST_TRY_MS, left), cut.signal)) {
+        saysReady = true;
+        wait = { signal: cut.signal };
+      }
     }
   } finally {
     request.signal.removeEventListener('abort', cancel);

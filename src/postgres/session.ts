@@ -298,6 +298,7 @@ export class Session {
   #lateAnswerAt = Number.NEGATIVE_INFINITY;
   #login: Login | null = null;
   #dial: Dial | null = null;
+  #redial = false;
   #lastLoginMs = 0;
   /** Why the last login failed; null: it did not. */
   #failure: unknown = null;
@@ -371,6 +372,12 @@ export class Session {
     return this.#lateAnswerAt;
   }
 
+  /** Begins the login in progress again. Its callers keep waiting. */
+  restartLogin(): void {
+    this.#redial = this.#dial !== null;
+    this.#dial?.abandon();
+  }
+
   /** Ends the connection; the next question opens a new one. */
   reset(): void {
     for (const client of [this.#client, this.#overdue]) if (client !== null) this.#forget(client);
@@ -396,11 +403,12 @@ export class Session {
     const since = clock.now();
     const ended = new AbortController();
     const client = this.#open().catch((error: unknown) => {
-      if (this.#closed || otherwise?.(error) !== true) throw error;
+      if (this.#closed || !(this.#redial || otherwise?.(error))) throw error;
       return this.#open();
     });
     const end = (failure: unknown): void => {
       this.#login = null;
+      this.#redial = false;
       this.#failure = failure;
       this.#lastLoginMs = clock.now() - since;
       ended.abort('ended');

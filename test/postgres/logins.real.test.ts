@@ -4,7 +4,7 @@ import type { Client } from 'pg';
 import { afterAll, afterEach, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { binDir } from '../../scripts/lab/binaries.ts';
 import type { PostgresFacts } from '../../src/core/model.ts';
-import { clock, Lab, type Node, primary, settings, standby, until } from './lab.ts';
+import { clock, Lab, type Node, never, primary, settings, standby, until } from './lab.ts';
 
 const lab = new Lab();
 let a: Node;
@@ -78,6 +78,16 @@ test('a server whose logins exceed stall_timeout is alive while it commits', asy
     await admin.query('INSERT INTO t VALUES (1)');
     return silent === undefined && !sql.known;
   });
+});
+
+test('a committing server is up even if the daemon cannot negotiate TLS with it', async () => {
+  const superuser = { ...a.options.superuser, sslmode: 'require' } as const;
+  const node = lab.agent({ ...a.options, superuser }, a.port, []);
+  const all = await observeUntil(node, async ({ ready }) => {
+    await admin.query('INSERT INTO t VALUES (1)');
+    return ready === 'accepting';
+  });
+  expect(all.at(-1)?.sql).toEqual({ known: false, why: expect.stringMatching(/SSL|TLS/) });
 });
 
 test('a session survives a late answer, and needs no new login', async () => {
@@ -167,4 +177,13 @@ test('the WAL comparison waits for a slow login instead of being skipped', async
     return facts !== null;
   };
   await until('an answer', answered, 25_000, 250);
+});
+
+test('a start does not wait out a slow login that began during recovery', async () => {
+  await b.postgres.stop('fast', { becomeStandby: true, timeoutMs: 20_000 });
+  const recoveryConf = { restore_command: 'sleep 0.2; false' };
+  await b.postgres.configure(settings({ parameters: { pre_auth_delay: '5' }, recoveryConf }));
+  const phases: string[] = [];
+  await b.postgres.start('standby', a.upstream, 60_000, (phase) => phases.push(phase), never);
+  expect(phases.join()).not.toMatch(/the database system is/);
 });
