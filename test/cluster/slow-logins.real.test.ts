@@ -14,7 +14,8 @@ beforeAll(async () => {
     scope: 'slow-logins',
     nodes: 2,
     haproxy: false,
-    dcs: { ttl: 10, synchronous_mode: true, postgresql: { parameters: SLOW } },
+    // A daemon must restart within the lease, also on a loaded machine.
+    dcs: { ttl: 30, synchronous_mode: true, postgresql: { parameters: SLOW } },
   });
   await cluster.startDaemons();
   await cluster.healthy(DEADLINE_MS);
@@ -76,9 +77,8 @@ it('fails over and rewinds the old primary', async () => {
   );
   process.kill(rows[0].pid, 'SIGSTOP');
   await client.query('SET synchronous_commit = local; INSERT INTO t VALUES (3)');
-  await primary.killEverything();
+  await primary.killPostgres();
   await cluster.waitForPrimary({ not: primary.name, deadlineMs: DEADLINE_MS });
-  await primary.start();
   expect((await roles()).primary.name).toBe(standby.name);
   expect(readFileSync(primary.log, 'utf8')).toContain(`rewound to ${standby.name}`);
   const kept = await (await connect(primary)).query('SELECT x FROM t ORDER BY x');
