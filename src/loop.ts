@@ -4,6 +4,7 @@
  */
 import { type Act, StepRefused } from './act.ts';
 import type { Clock } from './clock.ts';
+import { perhapsPrimary } from './core/belonging.ts';
 import { decide } from './core/decide.ts';
 import { wonByTenure } from './core/leading.ts';
 import { levelOf } from './core/log-level.ts';
@@ -277,15 +278,16 @@ export class Loop {
    * Until its end nobody else leads, and the primary may take the key over; once, or one that is still renewed keeps
    * it alive. A lease that another daemon of this name has won gives nothing (field D3).
    */
-  async #inherit({ cluster, postgres: { sql } }: Seen): Promise<void> {
+  async #inherit({ cluster, postgres }: Seen): Promise<void> {
     const { sources, lease, name, settings } = this.#options;
     const leader = cluster.known ? cluster.value.leader : null;
     const leaseId = leader?.name === name ? leader.leaseId : null;
     if (leaseId === null || leaseId === this.#inherited || !cluster.known) return;
     const { formerLeaseIds, rebooted } = this.#memory;
     if (wonByTenure(cluster.value) && (!formerLeaseIds.includes(leaseId) || rebooted)) return;
-    if (lease.facts().holdsLeaderKey || settings().paused || !sql.known || sql.value.inRecovery)
-      return;
+    // The first login may take longer than the time that an adopted primary is given.
+    const serves = postgres.ready === 'accepting' && perhapsPrimary(postgres);
+    if (lease.facts().holdsLeaderKey || settings().paused || !serves) return;
     const askedAt = sources.clock.now();
     const life = await sources.store.leaseRemaining(leaseId).catch(() => null);
     if (life === null) return;

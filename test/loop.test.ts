@@ -232,6 +232,12 @@ describe('a running primary whose key is on a lease of somebody before', () => {
     expect(done).toEqual([]);
   });
 
+  it('has that time while the first login is still in progress', async () => {
+    const postgres = given.running(given.primarySql(), { sql: given.unknown('login') });
+    const { allowed } = await play({ ...found(), postgres }, { leaseMs: 25_000 });
+    expect(allowed).toEqual([24_000 - 50]);
+  });
+
   it('gets none from its own lease, in pause, or as a standby', async () => {
     const postgres = given.running(given.standbySql('n3'));
     for (const seen of [
