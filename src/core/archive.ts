@@ -10,7 +10,7 @@ export interface ArchiveReport {
   readonly systemIdentifier: string;
   /** Sorted and merged. An empty range says that nothing of its timeline is archived yet. */
   readonly archived: readonly WalRange[];
-  /** Every skipped timeline number below this one has a history file in the archive. */
+  /** Every timeline number below this one, skipped or not, has a history file in the archive. */
   readonly contiguousBelow: number;
   /** The last timeline on which this member was primary; 0: none. */
   readonly primaryOn: number;

@@ -197,7 +197,7 @@ export async function removeHistories(
   return removed;
 }
 
-function isStub(text: string): boolean {
+export function isStub(text: string): boolean {
   const last = text.trimEnd().split('\n').at(-1) ?? '';
   return last.endsWith(STUB_REASON);
 }

@@ -1,5 +1,5 @@
 /** After role changes, an earlier base backup and the archive still give the leader's rows (rule S12). */
-import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeEach, expect, it } from 'vitest';
 import {
@@ -197,6 +197,49 @@ it('a switchover does not wait for a backlog, and leaves no gap', async () => {
   await untilNothingIsKeptAside(cluster.nodes);
   expect(await restoredRows(next)).toBe(42);
   expect(logOf(old) + logOf(next)).not.toContain('cannot archive');
+});
+
+it('discarded commits stay out of a restore while the new primary is idle', async () => {
+  const { cluster, old, next } = await start();
+  await old.query('INSERT INTO t DEFAULT VALUES');
+  await replicated(next, 1);
+  await stopSending(old);
+  const [diverged = ''] = await fill(old, 2);
+  await old.killEverything();
+  await cluster.waitForPrimary({ not: old.name });
+  await old.start();
+  await archived([diverged, `00000002${diverged.slice(8)}`]);
+  expect(await archive.restore('TABLE t')).toEqual([{ n: 1 }]);
+});
+
+it('an upgraded daemon archives the histories and the backlog that the first release left', async () => {
+  const { cluster, old, next } = await start();
+  await switchOver(old, next);
+  await cluster.healthy();
+  const [segment = ''] = await fill(next, 1);
+  await archived([segment]);
+  await switchOver(next, old);
+  await cluster.healthy();
+  await old.rest('/config', { method: 'PATCH', body: { pause: true } });
+  for (const node of cluster.nodes) {
+    await until('the pause', async () => (await node.rest('/patroni')).text.includes('"pause"'));
+    await node.stop();
+    rmSync(`${node.dataDir}.tenure/archive`, { recursive: true });
+  }
+  await run([
+    'etcdctl',
+    `--endpoints=${cluster.etcd.hosts}`,
+    'del',
+    '--prefix',
+    '/service/demo/members',
+  ]);
+  const missing = ['00000002.history', segment];
+  for (const name of missing) rmSync(join(archive.folder, name));
+  const mark = join(next.dataDir, 'pg_wal', 'archive_status', segment);
+  renameSync(`${mark}.done`, `${mark}.ready`);
+  await cluster.startDaemons();
+  await archived(missing);
+  expect(await restoredRows(old)).toBe(2);
 });
 
 it('the archiver gets past a segment that was archived just before a crash', async () => {

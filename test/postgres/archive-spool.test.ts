@@ -89,6 +89,24 @@ it('without room and without an archive, refuses and leaves the files as they ar
   expect(await marked(wal, 'ready')).toEqual(NAMES);
 });
 
+it('without room before a rewind, leaves pg_wal whole and accepts what the archive has', async () => {
+  const { wal, archive, spool, state } = scene('test ! -f ../archive/%f && cp %p ../archive/%f');
+  spool.room = async () => 0;
+  writeFileSync(join(archive, name(1)), segment(1));
+  await setAside(state, NAMES, { movableBefore: 3.5 * SIZE, moveLast: true });
+  expect(readdirSync(archive)).toEqual(NAMES);
+  expect(readdirSync(wal)).toEqual([...NAMES, 'archive_status']);
+});
+
+it('does not take the empty file that a full archive leaves for a history', async () => {
+  const { archive, spool, sender } = scene('cp %p ../archive/%f');
+  writeFileSync(join(archive, '00000002.history'), '');
+  await spool.create();
+  await spool.write('00000002.history', '1 0/1');
+  await sender.round();
+  expect(readFileSync(join(archive, '00000002.history'), 'utf8')).toBe('1 0/1');
+});
+
 it('saves a segment that a checkpoint removes meanwhile, and never a recycled one', async () => {
   const { wal, spool, state } = scene('false');
   writeFileSync(join(wal, name(3)), segment(9));
@@ -124,6 +142,7 @@ it.each([
   ['mkdir -p ../a && [ ! -e "../a/%f.gz" ] && gzip < %p > ../a/%f.gz', '../a/X.gz'],
   ['cp %p /a/%f', '/a/X'],
   ['cp %p /stage/%f && upload /stage/%f', null],
+  ['test ! -f /a/%f && cp %p /a/%f && upload /a/%f', null],
   ['ssh host test ! -f /a/%f && scp %p host:/a/%f', null],
 ])('finds the archived file of %s', (command, path) => {
   expect(localTarget(command, 'X')).toBe(path);

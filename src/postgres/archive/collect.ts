@@ -1,12 +1,18 @@
 /** Finds the files that PostgreSQL would never archive, and sets them aside in the spool (rule S12). */
 import { join } from 'node:path';
 import type { WalRange } from '../../core/archive.ts';
+import { formatLsn } from '../../core/lsn.ts';
 import { messageOf, readIfThere } from '../disk.ts';
 import { historyName, missingHistory, readHistory } from '../history.ts';
 import type { Parts } from '../parts.ts';
 import { NotBegun } from '../postgres.ts';
 import { wakeArchiver } from './archiver.ts';
-import { archiveSettings, compareWithArchive, runArchiveCommand } from './commands.ts';
+import {
+  type ArchiveSettings,
+  archiveSettings,
+  compareWithArchive,
+  runArchiveCommand,
+} from './commands.ts';
 import type { ArchiveKnowledge } from './knowledge.ts';
 import { Spool, withOpenFiles } from './spool.ts';
 import {
@@ -33,6 +39,8 @@ export interface ArchiveState {
 export interface SetAsideOptions {
   /** Recovery does not need the segments before this LSN, so they may be moved where copies do not fit. */
   readonly movableBefore?: number;
+  /** pg_rewind may need older segments than recovery does, so moving is the last resort. */
+  readonly moveLast?: boolean;
   /** Called when a checkpoint can no longer take the files away. */
   readonly onOpen?: (() => void) | undefined;
   readonly progress?: ((phase: string) => void) | undefined;
@@ -44,10 +52,11 @@ export interface SetAsideOptions {
  * @throws NotBegun a file could be neither saved nor archived; it keeps its mark
  */
 export async function setAside(
-  { parts, spool, segmentSize, knowledge }: ArchiveState,
+  state: ArchiveState,
   names: readonly string[],
-  { movableBefore = 0, onOpen, progress, signal }: SetAsideOptions = {},
+  { movableBefore = 0, moveLast = false, onOpen, progress, signal }: SetAsideOptions = {},
 ): Promise<void> {
+  const { parts, spool, segmentSize } = state;
   const { wal } = parts.places;
   if (names.length === 0) return;
   await withOpenFiles(wal, names, async (paths) => {
@@ -56,36 +65,69 @@ export async function setAside(
       () => spool.room(segmentSize),
       () => 0,
     );
-    const tight = room < paths.size;
-    const save = async (name: string, path: string): Promise<void> => {
-      const movable = tight && isSegment(name) && rangeOf(name, segmentSize)[2] <= movableBefore;
-      if (
-        movable &&
-        (await spool.move(join(wal, name), name).then(
-          () => true,
-          () => false,
-        ))
-      )
-        return;
+    const copy: Way = async (name, path) => {
       if (room-- <= 0) throw new Error('not enough free space');
       await spool.copy(path, name);
     };
+    const move: Way = async (name) => {
+      if (!isSegment(name) || rangeOf(name, segmentSize)[2] > movableBefore)
+        throw new Error('recovery needs it in pg_wal');
+      await spool.move(join(wal, name), name);
+    };
+    const archive = archivingAtOnce(state);
+    const tight = moveLast ? [archive, move, copy] : [move, copy, archive];
+    const ways = room < paths.size ? tight : [copy, archive];
+    let problem: string | null = null;
     for (const [name, path] of paths) {
       if (signal?.aborted) throw new NotBegun('saving unarchived WAL was cancelled');
       progress?.(`saving unarchived WAL: ${name}`);
-      await save(name, path).catch(async (cause: unknown) => {
-        await runArchiveCommand(parts, await archiveSettings(parts), join(wal, name)).catch(
-          (error: unknown) => {
-            throw new NotBegun(
-              `${name} can be neither saved in ${spool.folder} (${messageOf(cause)}) nor archived (${messageOf(error)}); repair archiving, free space, or give this WAL up by deleting pg_wal/archive_status/*.ready`,
-            );
-          },
-        );
-        if (isSegment(name)) knowledge.learn({ archived: [rangeOf(name, segmentSize)] });
-      });
-      await changeMark(wal, name, 'ready', 'done');
+      const causes = await tryInTurn(ways, name, path);
+      if (causes === null) await changeMark(wal, name, 'ready', 'done');
+      else problem ??= `${name} can be neither saved in ${spool.folder} nor archived (${causes})`;
     }
+    if (problem !== null)
+      throw new NotBegun(
+        `${problem}; repair archiving, free space, or give this WAL up by deleting pg_wal/archive_status/*.ready`,
+      );
   });
+}
+
+type Way = (name: string, path: string) => Promise<void>;
+
+/** Returns why each of them failed; null: one succeeded. */
+async function tryInTurn(ways: readonly Way[], name: string, path: string): Promise<string | null> {
+  const causes: string[] = [];
+  for (const way of ways) {
+    try {
+      await way(name, path);
+      return null;
+    } catch (error) {
+      causes.push(messageOf(error));
+    }
+  }
+  return causes.join('; ');
+}
+
+/** Archives from pg_wal. After one failure the command is not run again: each attempt may take minutes. */
+function archivingAtOnce({ parts, spool, knowledge, segmentSize }: ArchiveState): Way {
+  let settings: ArchiveSettings | undefined;
+  let failure: unknown;
+  return async (name) => {
+    const archived = isSegment(name) ? [rangeOf(name, segmentSize)] : [];
+    if (archived.some((range) => knowledge.isArchived(range))) return;
+    if (failure !== undefined) throw failure;
+    const path = join(parts.places.wal, name);
+    settings ??= await archiveSettings(parts);
+    try {
+      await runArchiveCommand(parts, settings, path);
+    } catch (error) {
+      if ((await compareWithArchive(parts, settings, path, spool.path('compared'))) !== 'same') {
+        failure = error;
+        throw error;
+      }
+    }
+    knowledge.learn({ archived });
+  };
 }
 
 /** Saves the unarchived segments of a WAL directory whose pg_control is damaged or gone. */
@@ -132,9 +174,8 @@ export async function collectAncestors(
   if (!server.primary) return;
   for (let number = server.timeline - 1; number >= 2; number--) {
     const name = historyName(number);
-    const needed = ends.has(number)
-      ? isMissing([number, 0, 1])
-      : number >= knowledge.report.contiguousBelow && !knowledge.isArchived([number, 0, 1]);
+    const needed =
+      number >= knowledge.report.contiguousBelow && !knowledge.isArchived([number, 0, 1]);
     if (!needed || skip.has(name)) continue;
     inherited.add(name);
     await spool.create();
@@ -143,6 +184,27 @@ export async function collectAncestors(
       (await readIfThere(join(wal, name))) ?? missingHistory(entries, number),
     );
   }
+}
+
+/**
+ * Until the first segment of a timeline is archived, recovery reads that segment of the parent instead. If the
+ * former primary completed and archived it, a restore would replay the commits that the failover discarded.
+ */
+export async function supersedeDivergedWal(
+  { parts, knowledge, segmentSize }: ArchiveState,
+  timeline: number,
+  timeoutMs: number,
+): Promise<void> {
+  const { entries } = await readHistory(parts.places.wal, timeline);
+  const switchLsn = entries.at(-1)?.switchLsn ?? 0;
+  const from = switchLsn - (switchLsn % segmentSize);
+  const has = (number: number): boolean => knowledge.isArchived([number, from, from + segmentSize]);
+  if (has(timeline) || !entries.some((entry) => has(entry.timeline))) return;
+  const end = formatLsn(from + segmentSize);
+  await parts.session.query(
+    `SELECT pg_switch_wal() WHERE pg_current_wal_lsn() < '${end}'`,
+    timeoutMs,
+  );
 }
 
 /**
@@ -163,7 +225,8 @@ export async function unblockArchiver(
     // A restore_command may read another repository than the one that fails, so it proves nothing here.
     const local = { ...settings, restoreCommand: '' };
     if (
-      (await compareWithArchive(parts, local, join(wal, refused), spool.path('unused'))) !== 'same'
+      (await compareWithArchive(parts, local, join(wal, refused), spool.path('compared'))) !==
+      'same'
     )
       return;
     parts.log('info', `${refused} is already in the archive; marking it as archived`);

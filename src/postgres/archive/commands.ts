@@ -1,7 +1,7 @@
 /** Runs the operator's `archive_command` and `restore_command` the way PostgreSQL runs them. */
 import { createHash } from 'node:crypto';
 import { createReadStream } from 'node:fs';
-import { mkdir, open, realpath, rm } from 'node:fs/promises';
+import { mkdir, open, realpath, rm, stat } from 'node:fs/promises';
 import { basename, dirname, join, relative, resolve } from 'node:path';
 import { PassThrough } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
@@ -58,7 +58,7 @@ export async function runArchiveCommand(
 }
 
 /** What the archive holds under a file's name. `unknown` includes a file that was not found. */
-export type InArchive = 'same' | 'different' | 'unknown';
+export type InArchive = 'same' | 'different' | 'empty' | 'unknown';
 
 /**
  * Many commands fail for a name that the archive already has, and that looks like any other failure.
@@ -71,8 +71,10 @@ export async function compareWithArchive(
   scratch: string,
 ): Promise<InArchive> {
   const name = basename(path);
-  const compare = async (copy: string): Promise<InArchive> =>
-    (await digestOf(copy)) === (await digestOf(path)) ? 'same' : 'different';
+  const compare = async (copy: string): Promise<InArchive> => {
+    if ((await stat(copy)).size === 0) return 'empty';
+    return (await digestOf(copy)) === (await digestOf(path)) ? 'same' : 'different';
+  };
   try {
     const target = localTarget(command, name);
     if (target !== null) return await compare(resolve(parts.places.dataDir, target));
@@ -91,7 +93,14 @@ export async function compareWithArchive(
 export function localTarget(command: string, name: string): string | null {
   const tested = /(?:^|&&|;)\s*(?:test|\[) +! +-[ef] +(["']?)([\w./-]*%f(?:\.gz)?)\1(?: +\])? *&&/;
   const copied = /^cp +"?%p"? +(["']?)([\w./-]*%f)\1$/;
-  return (tested.exec(command) ?? copied.exec(command))?.[2]?.replace('%f', name) ?? null;
+  const target = (tested.exec(command) ?? copied.exec(command))?.[2];
+  if (target === undefined) return null;
+  // The file says nothing about a later step, such as an upload.
+  const last = command.split(/&&|;/).at(-1) ?? '';
+  const isLast =
+    /^\s*(?:cp|mv|gzip|cat|rsync|sync) /.test(last) &&
+    last.replace(/["']/g, '').endsWith(` ${target}`);
+  return isLast ? target.replace('%f', name) : null;
 }
 
 async function digestOf(path: string): Promise<string> {

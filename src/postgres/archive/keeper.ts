@@ -11,12 +11,14 @@ import { messageOf } from '../disk.ts';
 import { readHistory } from '../history.ts';
 import { ctlTimeout, type Parts, readControl } from '../parts.ts';
 import { isAlive, type ProcessIdentity } from '../proc.ts';
+import { isNewCopy } from '../walend.ts';
 import {
   type ArchiveState,
   collectAncestors,
   type SetAsideOptions,
   saveOrphanedWal,
   setAside,
+  supersedeDivergedWal,
   unblockArchiver,
 } from './collect.ts';
 import { archiveSettings } from './commands.ts';
@@ -56,6 +58,8 @@ export class ArchiveKeeper {
   #progress = { mark: '', at: 0 };
   #pending: readonly string[] = [];
   #unsaved = 0;
+  /** Start time of the last standby that was checked for a backlog. */
+  #checkedStandby: number | null = null;
   #archiverFailures = '';
   #loggedAt = Number.NEGATIVE_INFINITY;
   #polling = false;
@@ -96,8 +100,7 @@ export class ArchiveKeeper {
    * @throws NotBegun some of it would be lost
    */
   async saveBacklog(options: SetAsideOptions): Promise<void> {
-    if ((await marked(this.#parts.places.wal, 'ready')).length === 0) return;
-    await this.#inTurn(() => this.#saveBacklog(['off'], options));
+    await this.#inTurn(() => this.#saveBacklog(['off'], { ...options, moveLast: true }));
   }
 
   /** A standby deletes unarchived WAL at its restartpoints. Commits may be waiting for it, so the copying goes on beside it. */
@@ -196,8 +199,14 @@ export class ArchiveKeeper {
     const { knowledge, spool } = state;
     const { timeline } = server;
     if (!server.primary) {
-      if (this.#unsaved > 0) await this.#saveBacklog(['off', 'always'], {});
-      if (this.#othersStalled(2 * STEP_IN_MS)) await this.#collect(state, server);
+      // An earlier daemon may have started this standby, and left its backlog.
+      const { startTicks } = server.postmaster;
+      if (this.#unsaved > 0 || this.#checkedStandby !== startTicks)
+        await this.#saveBacklog(['off', 'always'], {});
+      this.#checkedStandby = startTicks;
+      const parent = this.#earlierRanges().at(-1)?.[0] ?? 0;
+      if (!this.#writerRuns(parent) || this.#othersStalled(STEP_IN_MS))
+        await this.#collect(state, server);
       return;
     }
     this.#unsaved = 0;
@@ -205,6 +214,7 @@ export class ArchiveKeeper {
     await this.#learnOwnRange(state);
     await this.#collect(state, server);
     if (!(await spool.names()).some(isHistory)) knowledge.learn({ contiguousBelow: timeline });
+    await supersedeDivergedWal(state, timeline, QUERY_MS).catch(() => undefined);
     const ready = await marked(this.#parts.places.wal, 'ready');
     if (ready.length === 0) return;
     const [last] = await this.#parts.session
@@ -224,7 +234,8 @@ export class ArchiveKeeper {
     const { clock, postmaster } = this.#parts;
     const replaced = this.#reports.some(({ primaryOn }) => primaryOn > knowledge.report.primaryOn);
     const idle = this.#stoppedSince !== null && clock.now() - this.#stoppedSince >= STEP_IN_MS;
-    if (replaced && idle && postmaster.current() === null) await this.#saveBacklog(['off'], {});
+    if (replaced && idle && postmaster.current() === null)
+      await this.#saveBacklog(['off'], { moveLast: true });
   }
 
   async #collect(
@@ -249,7 +260,9 @@ export class ArchiveKeeper {
     const control = await this.#control().catch(() => null);
     if (control === null) return await saveOrphanedWal(this.#parts, places.wal);
     const state = await this.#open(control);
-    if (wasPrimaryOn(control, state.knowledge.report.primaryOn)) await this.#learnOwnRange(state);
+    this.#mergeReports();
+    if (wasPrimaryOn(control, state.knowledge.report.primaryOn) && !(await isNewCopy(places)))
+      await this.#learnOwnRange(state);
     if (ready.length === 0 || unless.includes((await archiveSettings(this.#parts)).mode)) return;
     try {
       await setAside(state, ready, { ...options, movableBefore: control.redoLsn });
@@ -303,8 +316,13 @@ export class ArchiveKeeper {
       const newest = knowledge.report.archived.at(-1)?.[0] ?? 0;
       if (timeline < newest && !knowledge.isArchived([newest, 0, 1])) return false;
     }
-    const writerRuns = this.#reports.some(({ primaryOn }) => primaryOn === timeline);
-    return !inherited.has(name) || !writerRuns || this.#othersStalled(STEP_IN_MS);
+    if (!inherited.has(name)) return true;
+    if (this.#running()?.primary !== true) return this.#othersStalled(2 * STEP_IN_MS);
+    return !this.#writerRuns(timeline) || this.#othersStalled(STEP_IN_MS);
+  }
+
+  #writerRuns(timeline: number): boolean {
+    return this.#reports.some(({ primaryOn }) => primaryOn === timeline);
   }
 
   async #archiveMode({ postmaster: { startTicks } }: Server): Promise<string> {

@@ -1,6 +1,7 @@
 /** Archives the files of the spool, one at a time. A file that fails never holds up the others. */
-import { rm, writeFile } from 'node:fs/promises';
+import { readFile, rm, writeFile } from 'node:fs/promises';
 import { exists, messageOf } from '../disk.ts';
+import { isStub } from '../history.ts';
 import { archiveThroughServer } from './archiver.ts';
 import type { ArchiveState } from './collect.ts';
 import {
@@ -9,7 +10,7 @@ import {
   compareWithArchive,
   runArchiveCommand,
 } from './commands.ts';
-import { isHistory, isSegment, markPath, rangeOf, timelineOf } from './wal-files.ts';
+import { isHistory, isSegment, marked, markPath, rangeOf, timelineOf } from './wal-files.ts';
 
 const RETRY_MS = { first: 1000, last: 10_000 };
 const REPEAT_ERROR_MS = 60_000;
@@ -109,19 +110,35 @@ export class SpoolSender {
       compareWithArchive(parts, settings, path, spool.path('fetched'));
     try {
       // A member that was promoted and lost may have archived the real history of a skipped number.
-      if (!isHistory(name) || (await compare()) === 'unknown') await this.#archive(settings, name);
+      const present = isHistory(name) && ['same', 'different'].includes(await compare());
+      if (!present) await this.#archive(settings, name);
     } catch (error) {
       if (!(await exists(path)) || this.#isReported(settings, name)) return;
       const found = await compare();
-      if (found === 'unknown') throw error;
+      if (found === 'unknown' && !(await this.#isOldHistory(name))) throw error;
       // Of other files any version will do: recovery reads neither partial segments nor abandoned histories.
-      if (found === 'different' && isSegment(name))
+      if (found === 'empty' || (found === 'different' && isSegment(name)))
         throw new Error(
           'the archive has other contents under this name; compare both files and delete the wrong one',
         );
     }
     if (isSegment(name) || (isHistory(name) && knowledge.tracks(range[0])))
       knowledge.learn({ archived: [range] });
+  }
+
+  /** The history of a promotion under Patroni or an older Tenure is nearly always archived, and may be refused for that. */
+  async #isOldHistory(name: string): Promise<boolean> {
+    const { parts, spool, knowledge, inherited } = this.#state;
+    if (!isHistory(name) || !inherited.has(name) || knowledge.tracks(timelineOf(name)))
+      return false;
+    if (isStub(await readFile(spool.path(name), 'utf8'))) return false;
+    // A backlog means that the archive may be down.
+    if ((await marked(parts.places.wal, 'ready')).length > 0) return false;
+    parts.log(
+      'warn',
+      `archive_command refused ${name} of an earlier promotion; check that the archive has it`,
+    );
+    return true;
   }
 
   /** With archive_mode = always each member may have an archive of its own. */
