@@ -95,7 +95,7 @@ function readPath(path: string): readonly Text[] {
     const files = readdirSync(path)
       .filter((name) => /\.ya?ml$/.test(name))
       .map((name) => join(path, name))
-      .filter((file) => statSync(file, { throwIfNoEntry: false })?.isFile());
+      .filter((file) => statSync(file).isFile());
     if (files.length === 0) throw new ConfigError(path, ['no *.yml file in this folder']);
     let bytes = 0;
     return files.sort().map((file) => {

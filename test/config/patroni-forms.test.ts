@@ -1,5 +1,5 @@
 /** Files that Patroni's daemon runs with are read as it reads them, or get a warning that names the difference. */
-import { mkdirSync, writeFileSync } from 'node:fs';
+import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { loadClient } from '../../src/config/client.ts';
@@ -128,6 +128,12 @@ describe('layers', () => {
     expect(loadConfig(path, {}).config.tags).toEqual({});
     expect(printConfig(path, {})).not.toContain('nofailover');
     expect(load('tags: {a: 1}', 'tags:').warnings.join()).toContain('tags has no value');
+  });
+
+  it('a dangling symlink in a folder is reported', () => {
+    const path = files();
+    symlinkSync(join(path, 'gone'), join(path, 'tags.yml'));
+    expect(() => loadConfig(path, {})).toThrow(/cannot be read.*tags\.yml/);
   });
 
   it('only files count in a folder', () => {
