@@ -1,5 +1,5 @@
 /** What an operator asked of this node itself: restart, reinitialize (contract 3.6, 5.19; rules S7, S9). */
-import type { RequestAnswer, RestartFilter, RestartRequest } from './asked.ts';
+import type { ReinitializeRequest, RequestAnswer, RestartFilter, RestartRequest } from './asked.ts';
 import { AS_STANDBY, followsStranger, isOurs } from './belonging.ts';
 import { followUpstream } from './cascading.ts';
 import { doorFor } from './door.ts';
@@ -16,6 +16,7 @@ import {
   upstreamOf,
 } from './rules.ts';
 import { due } from './schedule.ts';
+import { LOGIN_PENDING } from './server.ts';
 import { isNamed, withdraw } from './withdrawing.ts';
 
 const SOON_MS = 200;
@@ -200,12 +201,25 @@ function reinitialize(s: Situation): Decision | null {
       SOON_MS,
     );
   }
+  if (!seen.upstream.known && seen.upstream.why.endsWith(LOGIN_PENDING)) {
+    const why = `logging in to ${otherLeader.name} before reinitializing`;
+    return decision(seen, 'request.reinitialize', why, [], SOON_MS);
+  }
+  return beginReinitialize(s, request, otherLeader);
+}
+
+function beginReinitialize(
+  s: Situation,
+  request: ReinitializeRequest,
+  otherLeader: NonNullable<Situation['otherLeader']>,
+): Decision | null {
+  const { seen } = s;
   const from = request.fromLeader ? upstreamOf(otherLeader) : cloneSource(s, otherLeader);
   const problem =
     from === null ? `${otherLeader.name} has no address that can be used` : sourceProblem(s);
   // There is a leader: Patroni, which does not ask it first, has no words for this.
   if (from === null || problem !== null)
-    return refuse(`${problem}, can not reinitialize`, problem ?? '');
+    return answer(s, 'request.reinitialize', `${problem}, can not reinitialize`, problem ?? '');
   const leaving = withdraw(s, 'request.reinitialize', 'reinitializing');
   if (leaving !== null) return leaving;
   // Not out of an archive that may be what is wrong (contract 5.19), or too old (see cloneSource).

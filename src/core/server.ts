@@ -196,3 +196,6 @@ export interface Successor {
   /** Latest checkpoint of the data here, bytes: with another one they have been in use since. */
   readonly checkpointLsn: number;
 }
+
+/** Ends the reason why a server's facts are unknown while the daemon is still logging in to it. */
+export const LOGIN_PENDING = 'login still in progress';

@@ -6,6 +6,7 @@ import { isIP, Socket } from 'node:net';
 import { Client, type ClientConfig } from 'pg';
 import { type Clock, TimeoutError, within } from '../clock.ts';
 import type { PostgresFacts } from '../core/model.ts';
+import { LOGIN_PENDING } from '../core/server.ts';
 import { CancelledError } from '../progress.ts';
 import { connectionProblem, type TlsNames, tlsProblem } from '../tls.ts';
 import { connectedWithoutTls } from './ask-for-tls.ts';
@@ -246,7 +247,7 @@ export async function ask(
 /** The caller stopped waiting for a login, which continues and will serve a later call. */
 export class LoginPending extends TimeoutError {
   constructor() {
-    super('login still in progress');
+    super(LOGIN_PENDING);
   }
 }
 
