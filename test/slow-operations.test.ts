@@ -96,19 +96,19 @@ it('a shutdown that advances does not use up primary_start_timeout', () => {
   expect(remember(before, { ...seen, job, ended: null }).primaryDownSince).toBe(job.heardAt);
 });
 
-it('pre_promote outlasts stall_timeout only while it is active', async () => {
-  const outcome = (prePromote: string): Promise<string> =>
+it('a script may run for script_timeout, whether it is active or not', async () => {
+  const warnings: string[] = [];
+  const scripts = (command: string, scriptMs: number) =>
     localScripts(
-      () => ({ prePromote, beforeStop: null }),
+      () => ({ prePromote: command, beforeStop: command }),
       new RealClock(),
-      () => undefined,
-      () => ({ stallMs: 1500 }),
-    )
-      .prePromote()
-      .then(() => 'allowed', String);
-  const active = "sh -c 'for i in $(seq 30); do echo $i; sleep 0.1; done'";
-  expect(await Promise.all([active, 'sleep 10'].map(outcome))).toEqual([
-    'allowed',
-    expect.stringContaining('was idle'),
-  ]);
+      (level, text) => level === 'warn' && warnings.push(text),
+      () => ({ stallMs: 1000, scriptMs }),
+    );
+  const retrying = scripts("sh -c 'for i in $(seq 50); do echo $i; sleep 0.1; done'", 500);
+  const ended = /did not end in 500 ms.*tenure.script_timeout/s;
+  await expect(retrying.prePromote()).rejects.toThrow(ended);
+  await retrying.beforeStop();
+  expect(warnings).toEqual([expect.stringMatching(ended)]);
+  await scripts('sleep 2', 20_000).prePromote();
 }, 30_000);

@@ -26,11 +26,11 @@ const callbacksSchema = z
 export const scripts = {
   pre_promote: optionalText('a command line').meta({
     description:
-      'Program that is run before a promotion, without a shell: anything but exit code 0, or no activity for tenure.stall_timeout, and this member gives the leader key back and does not race for ttl (with a ttl below 8 s up to 3 s longer).',
+      'Program that is run before a promotion, without a shell: anything but exit code 0 within tenure.script_timeout, and this member gives the leader key back and does not race for ttl (with a ttl below 8 s up to 3 s longer).',
   }),
   before_stop: optionalText('a command line').meta({
     description:
-      'Program that is run before a fast stop, without a shell. It is ended after tenure.stall_timeout without activity, or at tenure.stop_timeout; the stop follows whatever it says.',
+      'Program that is run before a fast stop, without a shell. It is ended after tenure.script_timeout; the stop follows whatever it says.',
   }),
   callbacks: callbacksSchema.optional(),
 };

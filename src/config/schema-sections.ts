@@ -160,11 +160,14 @@ export const tenureSchema = z
       }),
       stall_timeout: duration(1).optional().meta({
         description:
-          'Long work (checkpoint, shutdown, promotion, scripts, archiving, pg_rewind, pg_basebackup) is given up after this time without progress, seconds. Default: 60.',
+          'Long work (checkpoint, shutdown, promotion, archiving, pg_rewind, pg_basebackup) is given up after this time without progress, seconds. Default: 60.',
       }),
       stop_timeout: duration(1).optional().meta({
         description:
-          'Limit for a fast shutdown even while it makes progress, seconds; an immediate shutdown follows. The CHECKPOINT and before_stop that precede it each have the same limit. Default: none.',
+          'Limit for a fast shutdown even while it makes progress, seconds; an immediate shutdown follows. The CHECKPOINT that precedes it has the same limit. Default: none.',
+      }),
+      script_timeout: duration(1).optional().meta({
+        description: 'Limit for each run of pre_promote and before_stop, seconds. Default: 60.',
       }),
       rewind_timeout: duration(1).optional().meta({
         description: 'Limit for pg_rewind even while it makes progress, seconds. Default: none.',

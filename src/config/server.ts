@@ -33,6 +33,7 @@ export function serverSettings(
     timeouts: {
       stallMs: config.tenure.stall_timeout,
       stopMs: config.tenure.stop_timeout,
+      scriptMs: config.tenure.script_timeout,
       rewindMs: config.tenure.rewind_timeout,
       cloneMs: config.tenure.clone_timeout,
     },

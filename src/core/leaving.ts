@@ -71,7 +71,7 @@ function finishJob(seen: Observation): Decision | null {
   const needed =
     (restart && job.detail === 'as primary') ||
     (seen.settings.paused && (restart || job.kind === 'start'));
-  // pre_promote may run for as long as it is active.
+  // tenure.script_timeout may allow pre_promote much longer.
   const inScript = job.kind === 'promote' && job.phase === FIRST_PHASE;
   const overdue = inScript && seen.now - job.startedAt >= PROMOTION_MS;
   const cancel = overdue || (CANCELLABLE.includes(job.kind) && !needed);

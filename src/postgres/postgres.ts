@@ -31,6 +31,7 @@ export interface ServerSettings {
 export interface Timeouts {
   readonly stallMs?: number | undefined;
   readonly stopMs?: number | undefined;
+  readonly scriptMs?: number | undefined;
   readonly rewindMs?: number | undefined;
   readonly cloneMs?: number | undefined;
 }
@@ -91,6 +92,13 @@ export interface StopPreparation {
   readonly catchUpMs?: number;
   /** The archiver finishes its current file now, and starts no other. */
   readonly stopArchiver?: boolean;
+}
+
+export interface ArchiverFacts {
+  /** It uses an archive_library, which the daemon cannot run. */
+  readonly library: boolean;
+  /** Files that wait for it. */
+  readonly backlog: number;
 }
 
 export interface BootstrapOutcome {
@@ -191,6 +199,9 @@ export interface Postgres {
 
   /** Before a fast stop, while serving: disconnects stalled WAL readers. Never rejects. Absent: nothing to do. */
   prepareStop?(how: StopPreparation): Promise<void>;
+
+  /** Of the running server; null: unknown. Never rejects. */
+  archiver?(): Promise<ArchiverFacts | null>;
 
   /** CHECKPOINT while serving. @throws PostgresError it failed, or made no progress for `stallMs` */
   checkpoint(stallMs: number): Promise<void>;

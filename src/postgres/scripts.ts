@@ -3,11 +3,13 @@
  * the configuration; no shell reads them, and nothing else is put among them.
  */
 import type { Clock } from '../clock.ts';
-import { DEFAULT_STALL_MS } from '../progress.ts';
 import type { Log } from './options.ts';
 import { PostgresError, type Timeouts } from './postgres.ts';
-import { failureOf, lastLines, type RunRequest, type RunResult, run } from './run.ts';
+import { failureOf, type RunResult, run } from './run.ts';
 import { shellWords } from './tooloptions.ts';
+
+/** Default of `tenure.script_timeout`. */
+const DEFAULT_SCRIPT_MS = 60_000;
 
 /** Command lines; null: nothing is to be asked. */
 export interface ScriptCommands {
@@ -33,7 +35,7 @@ export const noScripts: Scripts = {
 };
 
 /**
- * A script runs for as long as it or its children are active (rule S11).
+ * A script has a total time limit, because one that retries for ever looks like one that makes progress.
  * @param commands as they are configured now, like `timeouts`
  */
 export function localScripts(
@@ -45,38 +47,33 @@ export function localScripts(
   const of = async (
     what: string,
     command: string | null,
-    bound: Pick<RunRequest, 'timeoutMs' | 'signal'>,
+    signal?: AbortSignal,
   ): Promise<string | null> => {
     if (command === null) return null;
     const [file, ...args] = wordsOf(what, command);
     if (file === undefined) return null;
     log('info', `running ${what}`);
-    const stallMs = timeouts()?.stallMs ?? DEFAULT_STALL_MS;
+    const timeoutMs = timeouts()?.scriptMs ?? DEFAULT_SCRIPT_MS;
     const result = await run({
       file,
       args,
       clock,
-      stallMs,
-      ...bound,
+      timeoutMs,
+      ...(signal && { signal }),
       locale: 'inherited',
       own: true,
     });
     if (succeeded(result)) return null;
-    if (result.stalledMs === undefined) return `${what}: ${failureOf(result, bound.timeoutMs)}`;
-    return `${what} was idle and did not end in ${stallMs} ms; let it print something, or raise tenure.stall_timeout (${result.what}${lastLines(result.stderr)})`;
+    const remedy = result.timedOut ? '; see tenure.script_timeout' : '';
+    return `${what}: ${failureOf(result, timeoutMs)}${remedy}`;
   };
   return {
     prePromote: async (signal) => {
-      const failure = await of(
-        'pre_promote',
-        commands().prePromote,
-        signal ? { signal } : {},
-      ).catch(String);
+      const failure = await of('pre_promote', commands().prePromote, signal).catch(String);
       if (failure !== null) throw new PromotionRefused(failure);
     },
     beforeStop: async () => {
-      const bound = { timeoutMs: timeouts()?.stopMs };
-      const failure = await of('before_stop', commands().beforeStop, bound).catch(String);
+      const failure = await of('before_stop', commands().beforeStop).catch(String);
       if (failure !== null) log('warn', `${failure}; stopping all the same`);
     },
   };
