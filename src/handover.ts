@@ -53,6 +53,10 @@ export interface HandoverOptions {
   readonly stopLimitMs?: number | undefined;
   /** PostgreSQL is shut down and the leader key is released. */
   readonly onReleased?: () => void;
+  /** Asked after the checkpoint. False: the archiver only finishes its current file, before the stop. */
+  readonly keepsArchiver?: () => Promise<boolean>;
+  /** Why the operator no longer wants the switchover; null: it goes on. */
+  readonly whyCancelled?: () => string | null;
   /** Whether clients wait for this node to run again, so many ms after the release. Then the archiver is not awaited. */
   readonly isNeeded?: (afterMs: number) => boolean;
   /** The operator's script, while PostgreSQL still serves. Never rejects. */
@@ -73,28 +77,40 @@ export async function handOver(options: HandoverOptions, progress: Progress): Pr
   const asking = new AbortController();
   try {
     progress(BEFORE_STOP);
-    await prepare(options, asking.signal);
-    return await stopAndRelease(options, progress, () => asking.abort());
+    const { stopArchiver } = await prepare(options, asking.signal);
+    return await stopAndRelease(options, stopArchiver, progress, () => asking.abort());
   } finally {
     asking.abort();
   }
 }
 
 /** Everything that can be done while clients are served. @throws NotBegun */
-async function prepare(options: HandoverOptions, asking: AbortSignal): Promise<void> {
+async function prepare(
+  options: HandoverOptions,
+  asking: AbortSignal,
+): Promise<{ readonly stopArchiver: boolean }> {
   const { postgres, canWait, stallMs = DEFAULT_STALL_MS } = options;
   const candidates = options.candidates.map(({ name }) => name);
   // The operator's script may hold clients up, so it comes after what may be refused.
   if (!canWait) await options.beforeStop();
   await Promise.all([connect(options, asking), checkpoint(options)]);
-  await postgres.prepareStop?.({ candidates, catchUpMs: canWait ? stallMs : 0 });
-  if (!canWait) return;
-  await mustFollow(options);
-  await options.beforeStop();
+  refuseIfCancelled(options);
+  const stopArchiver = (await options.keepsArchiver?.()) === false;
+  await postgres.prepareStop?.({ candidates, catchUpMs: canWait ? stallMs : 0, stopArchiver });
+  if (canWait) await mustFollow(options);
+  refuseIfCancelled(options);
+  if (canWait) await options.beforeStop();
+  return { stopArchiver };
+}
+
+function refuseIfCancelled({ whyCancelled }: HandoverOptions): void {
+  const why = whyCancelled?.();
+  if (why) throw new NotBegun(`cancelled because ${why}; nothing was stopped`);
 }
 
 async function stopAndRelease(
   options: HandoverOptions,
+  archiverStopped: boolean,
   report: Progress,
   onSettled: () => void,
 ): Promise<string> {
@@ -122,7 +138,8 @@ async function stopAndRelease(
     limitMs: options.stopLimitMs,
     onProgress: progress,
     awaitArchiver: () =>
-      releasedAt === null ? !settled : !options.isNeeded?.(clock.now() - releasedAt),
+      !archiverStopped &&
+      (releasedAt === null ? !settled : !options.isNeeded?.(clock.now() - releasedAt)),
     // A candidate's walsender is what delivers the end: it is left alone until that is settled.
     // Where the end is not known nobody waits for it.
     holdSenders: () => released !== null && !settled,

@@ -137,7 +137,11 @@ export class Journal implements NodeJournal {
   }
 
   /** On disk before a promotion is begun (rules S1, S6). @throws when it cannot be written */
-  async promoting(timeline: number, postmaster?: NodeRecord['promotionAsked']): Promise<void> {
+  async promoting(
+    timeline: number,
+    postmaster?: NodeRecord['promotionAsked'],
+    limitMs?: number,
+  ): Promise<void> {
     await this.#change((node) => {
       const { promotedHere, promotionAsked: before } = node;
       const promotionAsked =
@@ -147,7 +151,7 @@ export class Journal implements NodeJournal {
       const kept = [...others, timeline].slice(-PROMOTIONS_KEPT);
       const { [timeline]: _former, ...promotedAs } = node.promotedAs ?? {};
       return this.#named({ ...node, promotedHere: kept, promotedAs, promotionAsked });
-    });
+    }, limitMs);
   }
 
   /** With the name of today for promotions that have none yet. */
@@ -242,9 +246,14 @@ export class Journal implements NodeJournal {
    * One that is late goes on, before all that follow it.
    * @throws TimeoutError
    */
-  #change(change: (node: NodeRecord) => NodeRecord): Promise<void> {
+  #change(change: (node: NodeRecord) => NodeRecord, limitMs: number = WRITE_MS): Promise<void> {
     const written = this.#changes.make(change);
-    return within(this.#clock, WRITE_MS, join(this.#directory, NODE_FILE), written);
+    return within(
+      this.#clock,
+      Math.max(WRITE_MS, limitMs),
+      join(this.#directory, NODE_FILE),
+      written,
+    );
   }
 
   async #save(node: NodeRecord): Promise<void> {

@@ -49,9 +49,14 @@ export interface NodeJournal {
   readonly boot: string;
   /**
    * On disk before a promotion is begun; `postmaster` is whom it is asked of, absent: as before.
+   * @param limitMs for a job, which can wait longer for the disk than the HA loop
    * @throws when it cannot be written
    */
-  promoting(timeline: number, postmaster?: Memory['promotionAsked']): Promise<void>;
+  promoting(
+    timeline: number,
+    postmaster?: Memory['promotionAsked'],
+    limitMs?: number,
+  ): Promise<void>;
   /** The promotion to `timeline` was not asked for after all: it cannot come, nor has it used the number up. */
   notAsked(timeline: number): Promise<void>;
   /** The promotion that `postmaster` was asked for has come about: nothing of it is pending any more. */

@@ -312,6 +312,7 @@ export class Runtime {
       policy,
       log: say,
       lastView: () => this.status.snapshot().cluster,
+      isPaused: () => policy.settings.paused,
       timeouts: () => policy.server.timeouts,
       onReleased: () => this.#fence.disarm(),
       onWritable: (timeline) => {

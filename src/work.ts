@@ -4,7 +4,9 @@
  */
 import type { Clock } from './clock.ts';
 import { successors } from './core/heirs.ts';
+import { PROMOTION_TRIES } from './core/leading.ts';
 import type { ClusterView, Job, Memory, Observation, Upstream } from './core/model.ts';
+import { commitsNeed, writesNeed } from './core/needed.ts';
 import { BEFORE_STOP, mayStillPromote } from './core/promoting.ts';
 import { requestedFailover } from './core/requested.ts';
 import { STILL_STARTING } from './core/requesting.ts';
@@ -45,6 +47,8 @@ export interface WorkOptions {
   readonly name: string;
   /** As the loop, which goes on during a job, has last read it; null: not yet. */
   readonly lastView: () => ClusterView | null;
+  /** As the loop has last read it. */
+  readonly isPaused?: () => boolean;
   /** A promoted server takes writes; the job is not over yet. */
   readonly onWritable?: (timeline: number) => void;
   /** PostgreSQL is shut down and the leader key released; its postmaster may still be archiving. */
@@ -63,7 +67,7 @@ export class StepRefused extends Error {
 const IMMEDIATE_TIMEOUT_MS = 15_000;
 /** For a starting standby that replays nothing, ms: it may be waiting for its primary. */
 const STANDBY_START_MS = 3_600_000;
-/** Without a new leader this long after a switchover, the former primary may have to lead again, ms. */
+/** After the leader key is released, for the election and for archiving the last segment, ms. */
 const ELECTION_MS = 5000;
 /** How long a candidate that lacks the shutdown checkpoint may receive nothing, ms. */
 const HANDOVER_PATIENCE_MS = 10_000;
@@ -164,16 +168,24 @@ export class Work {
   }
 
   #beginStop({ mode, why, becomeStandby }: JobOf<'stop'>, seen: Observation): void {
-    const { jobs, postgres, scripts, lease } = this.#options;
+    const { jobs, postgres, scripts, lastView } = this.#options;
+    const awaitArchiver = (): boolean => {
+      const cluster = seen.stopping ? lastView() : null;
+      return cluster !== null && !writesNeed(seen, cluster);
+    };
     jobs.begin('stop', `${mode}${why === undefined ? '' : `, ${why}`}`, async (progress) => {
       const fast = mode === 'fast';
-      if (fast && mayWait(seen)) await scripts.beforeStop();
+      if (fast && mayWait(seen)) {
+        // Without etcd the lease is running out, and the shutdown needs the time.
+        if (seen.cluster.known && !awaitArchiver())
+          await postgres.prepareStop?.({ stopArchiver: true });
+        await scripts.beforeStop();
+      }
       await postgres.stop(mode, {
         becomeStandby,
         ...(fast ? this.#fastStopLimits(seen) : { timeoutMs: IMMEDIATE_TIMEOUT_MS }),
         onProgress: () => progress('stopping'),
-        // In every other case clients may be waiting for this node, or for its key.
-        awaitArchiver: () => seen.stopping && !lease.facts().holdsLeaderKey,
+        awaitArchiver,
       });
       return 'PostgreSQL is stopped';
     });
@@ -197,18 +209,20 @@ export class Work {
   #beginPromotion(claim: number, seen: Observation): void {
     const { jobs, postgres, journal, fence, scripts } = this.#options;
     this.#mustHoldLease(seen.settings.ttlMs);
+    // An fsync shows no progress. On a hung disk all tries fail in about stall_timeout, and the key is released.
+    const recordMs = this.#stallMs / PROMOTION_TRIES;
     let asked = mayStillPromote(seen);
     const promoted = async (progress: Progress, signal: AbortSignal): Promise<number> => {
       await scripts.prePromote(signal);
       progress('promoting');
       // On disk before PostgreSQL is told to, but not before it is prepared: both take their time.
-      const record = journal.promoting(claim, postmasterOf(seen));
+      const record = journal.promoting(claim, postmasterOf(seen), recordMs);
       const recorded = Promise.all([record, fence.readyToLead()]);
       recorded.catch(() => undefined);
       const permission = async (server: ProcessId): Promise<void> => {
         await recorded;
         // Restarted by somebody while the script ran, it is another server that is asked (rule S1).
-        await journal.promoting(claim, server);
+        await journal.promoting(claim, server, recordMs);
         this.#mustHoldLease(seen.settings.ttlMs);
         asked = true;
       };
@@ -225,7 +239,7 @@ export class Work {
           'warning',
           `promoted to timeline ${timeline}, although ${claim} was reserved`,
         );
-        await journal.promoting(timeline);
+        await journal.promoting(timeline, null, recordMs);
       }
       return `promoted to timeline ${timeline}`;
     });
@@ -268,7 +282,9 @@ export class Work {
           stopTimeoutMs: timeoutMs,
           stopLimitMs: limitMs,
           onReleased: () => this.#options.onReleased?.(),
-          isNeeded: (afterMs) => job.thenStandby && isNeeded(seen, lastView() ?? cluster, afterMs),
+          keepsArchiver: () => this.#keepsArchiver(job, seen),
+          isNeeded: (afterMs) => afterMs >= ELECTION_MS && writesNeed(seen, lastView() ?? cluster),
+          whyCancelled: () => this.#whyCancelled(job, seen),
           beforeStop: () => scripts.beforeStop(),
           systemIdentifier: seen.postgres.sql.known ? seen.postgres.sql.value.systemIdentifier : '',
           kept: { slots: publishedSlots(seen), retainSlots: retainedSlots(seen) },
@@ -279,6 +295,30 @@ export class Work {
     };
     const detail = `to ${job.candidates.join(', ') || 'nobody'}`;
     jobs.begin('handover', detail, work, job.request ?? undefined);
+  }
+
+  /** The postmaster archives its backlog only where the daemon cannot, and writes do not wait for it. */
+  async #keepsArchiver(job: JobOf<'handover'>, seen: Observation): Promise<boolean> {
+    const { postgres, lastView, log } = this.#options;
+    const archiver = await postgres.archiver?.();
+    if (!archiver) return true;
+    if (job.thenStandby && !archiver.library) return false;
+    const needed = job.candidates.length === 0 || commitsNeed(seen, lastView() ?? clusterOf(seen));
+    // An archiver that keeps up gets the segment that the shutdown completes.
+    if (!needed || archiver.backlog <= 1) return true;
+    log(
+      'warning',
+      `stopping PostgreSQL with ${archiver.backlog} WAL files not archived, because writes depend on this member; archiving resumes when it runs again`,
+    );
+    return false;
+  }
+
+  #whyCancelled({ request }: JobOf<'handover'>, seen: Observation): string | null {
+    const { lastView, isPaused } = this.#options;
+    if (request === null) return null;
+    if (!seen.settings.paused && isPaused?.()) return 'the cluster was paused';
+    const { failover } = lastView() ?? clusterOf(seen);
+    return failover?.modRevision === request ? null : 'the failover key was removed or replaced';
   }
 
   async #latecomers(seen: Observation): Promise<readonly Upstream[]> {
@@ -383,16 +423,6 @@ export class Work {
       throw error;
     }
   }
-}
-
-/** Whether writes may depend on the former primary: as the next leader, or as a synchronous standby. */
-function isNeeded(
-  { name, settings }: Observation,
-  { leader }: ClusterView,
-  afterMs: number,
-): boolean {
-  if (settings.synchronousMode !== 'off') return true;
-  return afterMs >= ELECTION_MS && (leader === null || leader.name === name);
 }
 
 /** A primary without the key has no time for anybody's script (S1). */

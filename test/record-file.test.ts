@@ -194,6 +194,14 @@ describe('the journal', () => {
     expect(await journal().load()).toMatchObject({ promotedHere: [], promotionAsked: null });
   });
 
+  it('waits longer for a slow disk when the caller can', async () => {
+    const clock = new ManualClock();
+    const slow = journal(clock).promoting(2, null, 20_000);
+    clock.advance(19_000);
+    await slow;
+    expect(await journal().load()).toMatchObject({ promotedHere: [2] });
+  });
+
   it('does not start without a record that it only cannot read', async () => {
     mkdirSync(path, { recursive: true });
     await expect(journal().load()).rejects.toThrow('EISDIR');

@@ -25,6 +25,8 @@ interface Scene {
   /** How the promotion fails after PostgreSQL was told to. */
   readonly promotes?: Error;
   readonly longCheckpoint?: boolean;
+  /** How long the disk takes for the record of a promotion. */
+  readonly recordMs?: number;
   /** The postmaster that is there when it is told to; default: the one that was seen. */
   readonly server?: NonNullable<Memory['promotionAsked']>;
 }
@@ -46,6 +48,7 @@ async function done(
     starts,
     server = SEEN,
     longCheckpoint = false,
+    recordMs = 0,
   }: Scene = {},
 ): Promise<{
   /** Whom the record on disk names when PostgreSQL is told to promote. */
@@ -128,7 +131,12 @@ async function done(
       beforeStop: note('before_stop', undefined),
     },
     journal: {
-      promoting: async (_timeline: number, postmaster: Memory['promotionAsked']) => {
+      promoting: async (
+        _timeline: number,
+        postmaster: Memory['promotionAsked'],
+        limitMs = 5000,
+      ) => {
+        if (recordMs > limitMs) throw new TimeoutError('no answer');
         record = postmaster;
       },
       notAsked: note('not asked', undefined),
@@ -344,4 +352,12 @@ test('the restart of a stopped standby begins without a checkpoint and before_st
 test('the timeout of a request to restart is the time that PostgreSQL has to start', async () => {
   const job = { kind: 'restart', as: 'standby', upstream: null, request: 1 } as const;
   expect((await done({ ...job, timeoutMs: 7000 }, allow)).startMs).toBe(7000);
+});
+
+it.each([
+  [15_000, 'promote'],
+  [60_000, 'not asked'],
+])('a promotion whose record takes %i ms ends with "%s"', async (recordMs, last) => {
+  const { calls } = await done({ kind: 'promote', claim: 2 }, allow, { recordMs });
+  expect(calls.at(-1)).toBe(last);
 });

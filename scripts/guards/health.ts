@@ -80,7 +80,7 @@ export const healthGuards: readonly Guard[] = [
     test: 'test/work.test.ts',
     name: 'that somebody has started while pre_promote ran',
     file: 'src/work.ts',
-    guard: '        await journal.promoting(claim, server);\n',
+    guard: '        await journal.promoting(claim, server, recordMs);\n',
     without: '        void server;\n',
   },
   {

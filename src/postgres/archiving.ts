@@ -8,9 +8,19 @@ import { outputOf } from './activity.ts';
 import { marked } from './archive/wal-files.ts';
 import { Children } from './children.ts';
 import { type Parts, timeoutsOf } from './parts.ts';
+import type { ArchiverFacts } from './postgres.ts';
 
 /** Between two listings of archive_status, and for one of them, ms. */
 const LOOK_MS = 500;
+const QUERY_MS = 2000;
+const ARCHIVER = `SELECT current_setting('archive_library', true) AS library, count(*)::text AS backlog
+  FROM pg_ls_dir('pg_wal/archive_status') AS name WHERE name LIKE '%.ready'`;
+
+/** Null: the server did not answer. */
+export async function archiverFacts({ session }: Parts): Promise<ArchiverFacts | null> {
+  const [row] = await session.query(ARCHIVER, QUERY_MS).catch(() => []);
+  return row ? { library: Boolean(row.library), backlog: Number(row.backlog) } : null;
+}
 
 export class Archiving {
   readonly #parts: Parts;

@@ -3,6 +3,7 @@ import { within } from '../clock.ts';
 import type { PostgresFacts, Upstream, UpstreamFacts } from '../core/model.ts';
 import { saveOrphanedWal } from './archive/collect.ts';
 import { ArchiveKeeper } from './archive/keeper.ts';
+import { archiverFacts } from './archiving.ts';
 import { configuredWalDir } from './basebackup.ts';
 import { bootstrapServer, isAnother } from './bootstrap.ts';
 import { checkpointServer } from './checkpoint.ts';
@@ -21,6 +22,7 @@ import { Looker } from './look.ts';
 import { Markers, type WorkMarker } from './markers.ts';
 import { type LocalPostgresOptions, parseListen, placesOf } from './options.ts';
 import { databaseOf, type Parts, timeoutsOf, wrongVersion } from './parts.ts';
+import type { ArchiverFacts } from './postgres.ts';
 import {
   type Asking,
   type BootstrapOutcome,
@@ -205,6 +207,10 @@ export class LocalPostgres implements Postgres {
 
   async prepareStop(how: StopPreparation): Promise<void> {
     await prepareStop(this.#parts, how);
+  }
+
+  async archiver(): Promise<ArchiverFacts | null> {
+    return await archiverFacts(this.#parts);
   }
 
   async checkpoint(stallMs: number): Promise<void> {

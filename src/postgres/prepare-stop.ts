@@ -1,7 +1,7 @@
 /** Settles what would delay a fast shutdown, while clients are still served (rule F4). */
 import { nameKey } from '../core/names.ts';
-import { ProgressWatch } from '../progress.ts';
-import { cpuSteps, outputOf } from './activity.ts';
+import { type ProgressMark, ProgressWatch } from '../progress.ts';
+import { cpuSteps, diskWaitOf, outputOf } from './activity.ts';
 import { Children } from './children.ts';
 import { messageOf } from './disk.ts';
 import { waitUntilGone } from './ending.ts';
@@ -15,7 +15,7 @@ const PHYSICAL_STALL_MS = 2000;
 /** The same for a logical one, whose slot does not move to the next primary, ms. */
 const LOGICAL_STALL_MS = 5000;
 /** For a running archive_command that writes nothing, ms. */
-const COMMAND_STALL_MS = 10_000;
+export const COMMAND_STALL_MS = 10_000;
 const POLL_MS = 50;
 const QUERY_MS = 500;
 /** A walsender may block in sending its error message; a second SIGTERM ends it, ms. */
@@ -75,6 +75,14 @@ export function stopArchiver(children: Children | null): void {
   for (const archiver of children?.ofKind('archiver') ?? []) signalProcess(archiver, 'SIGTERM');
 }
 
+/** Null: no archive_command is running, or it has written nothing yet. */
+export function archiveCommandProgress(children: Children | null): ProgressMark {
+  const command = children?.below(children.ofKind('archiver')) ?? [];
+  const written = outputOf(command);
+  const diskWait = command.map(({ pid }) => diskWaitOf(pid)).join('');
+  return written === 0 && diskWait === '' ? null : `${written} ${diskWait}`;
+}
+
 async function finishArchiveCommand(parts: Parts): Promise<void> {
   const { clock, postmaster } = parts;
   const watch = new ProgressWatch(clock, { stallMs: COMMAND_STALL_MS });
@@ -83,7 +91,7 @@ async function finishArchiveCommand(parts: Parts): Promise<void> {
     stopArchiver(children);
     const command = children?.below(children.ofKind('archiver')) ?? [];
     if (command.length === 0) return;
-    watch.note(outputOf(command));
+    watch.note(archiveCommandProgress(children));
     await waitUntilGone(clock, command, 10 * POLL_MS);
   }
 }

@@ -42,6 +42,11 @@ export class ShutdownWatch {
       this.#request.onProgress?.();
   }
 
+  /** How long a step that shows no progress may take from now, ms. */
+  get patienceMs(): number {
+    return Math.min(this.#request.timeoutMs, this.deadline - this.#clock.now());
+  }
+
   /** The shutdown is in a step that has a limit of its own. */
   excuse(): void {
     this.#watch.note(this.#clock.now());

@@ -10,7 +10,7 @@ import { shutdownCheckpointEnd } from './walmath.ts';
 
 /** For one look at pg_control, ms. */
 const GLANCE_MS = 500;
-/** For all that it says, ms. */
+/** The least time for reading all of it, ms. */
 const CONTROL_MS = 2000;
 
 /** By data directory. One at a time: on a disk that hangs each holds a thread for ever. */
@@ -36,21 +36,28 @@ export async function saysStandby(parts: Parts): Promise<boolean> {
   return glance !== null && standsBy({ standbySignal, control: { known: true, value: glance } });
 }
 
-export type Tell = (glance: ControlGlance) => Promise<void>;
+/** Returns whether the shutdown LSN could be read. */
+export type Tell = (glance: ControlGlance, timeoutMs: number) => Promise<boolean>;
 
 /** Tells where the shutdown checkpoint ends: once, when a glance has seen that there is one. Never rejects. */
 export function teller(parts: Parts, onShutDown: (end: WalPoint) => void): Tell {
-  return async (glance) => {
+  return async (glance, timeoutMs) => {
     try {
-      const control = await readControl(parts, parts.places.dataDir, CONTROL_MS);
+      const control = await readControl(
+        parts,
+        parts.places.dataDir,
+        Math.max(CONTROL_MS, timeoutMs),
+      );
       if (control.state !== glance.state)
         throw new PostgresError(
           `pg_control says "${control.state}" where a first look said "${glance.state}"`,
         );
       const lsn = shutdownCheckpointEnd(control.checkpointLsn, control.walSegmentSize);
       onShutDown({ timeline: control.timeline, lsn });
+      return true;
     } catch (error) {
       parts.log('warn', `the end of the shutdown checkpoint is not known: ${messageOf(error)}`);
+      return false;
     }
   };
 }

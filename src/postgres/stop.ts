@@ -13,7 +13,7 @@ import { writeStandbySignal } from './files.ts';
 import { removeStubs } from './history.ts';
 import type { Parts } from './parts.ts';
 import { NotBegun, type Postgres, PostgresError } from './postgres.ts';
-import { stopArchiver } from './prepare-stop.ts';
+import { archiveCommandProgress, COMMAND_STALL_MS, stopArchiver } from './prepare-stop.ts';
 import { isAlive, type ProcessEntry, type ProcessIdentity, signalProcess } from './proc.ts';
 import { lookAtControl, type Tell, teller } from './shutdown.ts';
 import { ShutdownWatch } from './shutdown-watch.ts';
@@ -202,31 +202,30 @@ async function watchEnd(
     watch.note(glance, children);
     stuck.end(glance, children);
   };
+  let told = false;
+  const look = async (): Promise<void> => {
+    glance = await lookAtControl(parts);
+    if (glance?.state !== 'shut down') return;
+    told = (await tell?.(glance, watch.patienceMs)) ?? true;
+    watch.excuse();
+  };
   while (isAlive(postmaster)) {
     if (!isShutDown(glance)) {
-      glance = await lookAtControl(parts);
-      if (glance?.state === 'shut down') {
-        await tell?.(glance);
-        holdUp.watchArchive();
-      }
+      await look();
+      holdUp.watchArchive(glance, told);
     }
     if (isShutDown(glance) && (await holdUp.end())) watch.excuse();
     else if (clock.now() >= measureAt) measure();
     watch.check();
     await clock.wait(LOOK_MS);
   }
-  if (!isShutDown(glance)) await tellLate(parts, tell);
+  // The postmaster may have exited between two looks, or pg_control could not be read.
+  if (!told) await look();
   await holdUp.archiving?.sayWhatIsLeft();
 }
 
 function isShutDown(glance: ControlGlance | null): boolean {
   return glance?.state === 'shut down' || glance?.state === 'shut down in recovery';
-}
-
-/** The last look may have come after the end. */
-async function tellLate(parts: Parts, tell: Tell | null): Promise<void> {
-  const glance = await lookAtControl(parts);
-  if (glance?.state === 'shut down') await tell?.(glance);
 }
 
 /**
@@ -242,9 +241,12 @@ class HoldUp {
   readonly #postmaster: ProcessIdentity;
   readonly #request: StopRequest;
   readonly #deadline: number;
+  readonly #command: ProgressWatch;
+  #measureAt = Number.NEGATIVE_INFINITY;
   #archiverStoppedAt: number | null = null;
   #releasedAt: number | null = null;
   #told: readonly ProcessEntry[] | null = null;
+  #writes = false;
   #quit = false;
   #over = false;
 
@@ -253,18 +255,25 @@ class HoldUp {
     this.#postmaster = postmaster;
     this.#request = request;
     this.#deadline = deadline;
+    this.#command = new ProgressWatch(parts.clock, { stallMs: COMMAND_STALL_MS });
   }
 
   /** The postmaster would wait for the whole backlog, also when clients wait for this stop. */
   reviewArchiver(): void {
     const { awaitArchiver, becomeStandby } = this.#request;
-    if (this.#archiverStoppedAt !== null || (awaitArchiver?.() ?? becomeStandby)) return;
+    if (!(awaitArchiver?.() ?? becomeStandby)) this.#stopArchiver();
+  }
+
+  #stopArchiver(): void {
+    if (this.#archiverStoppedAt !== null) return;
     this.#archiverStoppedAt = this.#parts.clock.now();
     stopArchiver(Children.of(this.#parts, this.#postmaster));
   }
 
-  /** Called when a primary has written its shutdown checkpoint. */
-  watchArchive(): void {
+  /** @param told the caller has the shutdown LSN; without it the leader key stays held, and clients wait */
+  watchArchive(glance: ControlGlance | null, told: boolean): void {
+    if (glance?.state !== 'shut down') return;
+    if (!told) this.#stopArchiver();
     if (this.#archiverStoppedAt === null)
       this.archiving = new Archiving(this.#parts, this.#deadline - LAST_MS);
   }
@@ -284,8 +293,21 @@ class HoldUp {
     if (now < Math.max(quitAt, this.#archiverStoppedAt ?? quitAt) + POSTMASTER_GRACE_MS)
       return true;
     if (this.#archiverStoppedAt === null && (await this.archiving?.goesOn())) return true;
+    if (this.#commandAdvances(now)) return true;
     await this.#quitPostmaster();
     return false;
+  }
+
+  /** SIGQUIT would leave half a file in the archive. */
+  #commandAdvances(now: number): boolean {
+    if (now >= this.#deadline - LAST_MS) return false;
+    if (now >= this.#measureAt) {
+      this.#measureAt = now + MEASURE_MS;
+      const mark = archiveCommandProgress(Children.of(this.#parts, this.#postmaster));
+      this.#writes ||= mark !== null;
+      this.#command.note(mark);
+    }
+    return this.#writes && this.#command.expired() === null;
   }
 
   #terminateSenders(): void {

@@ -189,13 +189,12 @@ it(
 );
 
 it(
-  'the archiver of a former primary outlasts the lease that was released',
+  'at the exit of the daemon the archiver outlasts the lease that was released',
   async () => {
     writeFileSync(slowArchive, '');
     const segments = await fillSegments(TTL_S + 6);
-    const { pid } = primary.postmaster() ?? {};
-    expect((await switchover()).text).toBe(switched());
-    await waitFor('the postmaster to exit', DEADLINE_MS, () => primary.postmaster()?.pid !== pid);
+    await primary.stop(DEADLINE_MS);
+    onTestFinished(async () => void (await primary.start()), TEST_MS);
     expect(segments.filter((name) => !existsSync(join(archive, name)))).toEqual([]);
     expect(logged()).not.toContain('could not be renewed in time');
   },
@@ -214,6 +213,22 @@ it(
     expect(logged()).not.toContain('SIGQUIT');
     rmSync(slowArchive);
     await waitFor('the backlog in the archive', DEADLINE_MS, () => missing() === 0);
+  },
+  TEST_MS,
+);
+
+it(
+  'a former primary replicates before its backlog is archived',
+  async () => {
+    writeFileSync(slowArchive, '');
+    const segments = await fillSegments(60);
+    const complete = (): boolean => segments.every((name) => existsSync(join(archive, name)));
+    expect((await switchover()).text).toBe(switched());
+    await cluster.healthy(DEADLINE_MS);
+    expect(complete()).toBe(false);
+    expect(logged()).not.toContain('SIGQUIT');
+    rmSync(slowArchive);
+    await waitFor('the backlog in the archive', DEADLINE_MS, complete);
   },
   TEST_MS,
 );

@@ -25,6 +25,15 @@ vi.mock('../../src/postgres/files.ts', () => ({
   writeStandbySignal: async () => await disk.write(),
 }));
 
+const pgControl = vi.hoisted(() => ({ read: async (): Promise<void> => undefined }));
+vi.mock('../../src/postgres/controlbytes.ts', async (original) => ({
+  ...(await original<object>()),
+  readControlBytes: async () => {
+    await pgControl.read();
+    return { state: 'shut down', timeline: 1, checkpointLsn: 0x2000028, walSegmentSize: 2 ** 24 };
+  },
+}));
+
 const SPEED = 10;
 const real = new RealClock();
 const clock: Clock = {
@@ -74,6 +83,7 @@ interface Server {
   readonly senders?: readonly ProcessIdentity[];
   /** What pg_stat_replication says. */
   readonly rows?: readonly { readonly pid: string; readonly name: string }[];
+  readonly processes?: readonly (ProcessIdentity & { readonly parent: number })[];
   readonly killed: string[];
   readonly orphans?: readonly ProcessIdentity[];
 }
@@ -86,11 +96,12 @@ function alive(identity: ProcessIdentity): () => Promise<PostmasterProcess> {
 async function stop(server: Server, request: Partial<StopRequest>): Promise<void> {
   const parts = {
     clock,
-    places: { dataDir },
+    places: { dataDir, wal: join(dataDir, 'pg_wal') },
+    configuration: { settings: {} },
     postmaster: { look: server.look, current: () => null },
     instance: {
       learnDirectory: () => undefined,
-      processes: () => [],
+      processes: () => (server.processes ?? []).filter(isAlive),
       orphans: () => (server.orphans ?? []).filter(isAlive),
       walSenders: () => server.senders ?? [],
       kill: () => server.killed.push('all'),
@@ -151,11 +162,10 @@ test('before the shutdown checkpoint walsenders have seconds, those of heirs a f
   const late = expect(stopping).rejects.toThrow('did not stop');
   await clock.wait(4000);
   expect([heir, other].map(isAlive)).toEqual([true, true]);
-  await clock.wait(3000);
-  expect([heir, other].map(isAlive)).toEqual([true, false]);
-  await clock.wait(5000);
-  expect([postmaster, heir].map(isAlive)).toEqual([true, false]);
+  while (isAlive(other)) await clock.wait(100);
+  expect(isAlive(heir)).toBe(true);
   await late;
+  expect([postmaster, heir].map(isAlive)).toEqual([true, false]);
 });
 
 test('held walsenders do not keep the time-out from coming', async () => {
@@ -261,4 +271,42 @@ test.each<[string, PostmasterProcess, number[]]>([
   const postmaster = { look: async () => found };
   await leaveNoStubs({ clock, places, postmaster, log: () => undefined } as unknown as Parts);
   expect(await localTimelines(places.wal)).toEqual(left);
+});
+
+test('an archive_command that writes may finish its file', async () => {
+  shutDown();
+  const postmaster = await stubborn('INT');
+  const script = "trap '' TERM; exec -a 'postgres: archiver' cat";
+  const [archiver, command] = [
+    spawn('bash', ['-c', script]),
+    spawn('cat', { stdio: ['pipe', 'ignore', 'ignore'] }),
+  ];
+  children.push(archiver, command);
+  const [archiverPid, commandPid] = [archiver.pid as number, command.pid as number];
+  while (readProcess(archiverPid)?.command !== 'cat') await real.wait(1);
+  const processes = [
+    { ...(identify(archiverPid) as ProcessIdentity), parent: postmaster.pid },
+    { ...(identify(commandPid) as ProcessIdentity), parent: archiverPid },
+  ];
+  const feed = () => new Promise((resolve) => command.stdin.write(Buffer.alloc(2 ** 20), resolve));
+  await feed();
+  const stopping = stop({ look: alive(postmaster), processes, killed: [] }, {});
+  for (let second = 0; second < 15; second += 1) await Promise.all([feed(), clock.wait(1000)]);
+  expect(isAlive(postmaster)).toBe(true);
+  await stopping;
+}, 30_000);
+
+test.each([
+  ['is slow', () => clock.wait(4000)],
+  ['fails once', readOnly],
+])('the shutdown LSN is reported when reading pg_control %s', async (_what, first) => {
+  shutDown();
+  pgControl.read = vi
+    .fn(async (): Promise<void> => undefined)
+    .mockImplementationOnce(async () => void (await first()));
+  const postmaster = await stubborn('INT');
+  const whileAlive: boolean[] = [];
+  const onShutDown = () => whileAlive.push(isAlive(postmaster));
+  await stop({ look: alive(postmaster), killed: [] }, { onShutDown });
+  expect(whileAlive).toEqual([first !== readOnly]);
 });
