@@ -57,7 +57,7 @@ export class Daemon {
   readonly #journal: Journal;
   readonly #callbacks: Callbacks;
   readonly #runtime: Runtime;
-  readonly #measures = new Measures(toolCounts);
+  readonly #measures: Measures = new Measures(toolCounts, () => this.#postgres.archive.backlog());
   readonly #clock: Clock = new RealClock((ms) => this.#measures.lateness.observe(ms));
   readonly #heard = new HeardAddresses(this.#clock);
   readonly #credentials: Credentials;

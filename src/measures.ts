@@ -63,12 +63,20 @@ export interface ChildProcesses {
   readonly started: number;
 }
 
+/** Numbers of WAL files. */
+export interface ArchiveBacklog {
+  readonly pending: number;
+  readonly failed: number;
+}
+
 const each = <K extends string, T>(keys: readonly K[], make: () => T): Record<K, T> =>
   Object.fromEntries(keys.map((key) => [key, make()])) as Record<K, T>;
 
 export class Measures {
   /** Tools and scripts; the server and the guard are none of them. */
   readonly children: () => ChildProcesses;
+  /** Null: not known. */
+  readonly archive: () => ArchiveBacklog | null;
   readonly ticks = new Histogram();
   readonly decisions = new Histogram();
   /** Renewals of a leader that were proven, from sending to proof. */
@@ -83,7 +91,11 @@ export class Measures {
   readonly jobs = new Map<string, { ok: number; failed: number }>();
   #freeSince: number | null = null;
 
-  constructor(children: () => ChildProcesses = () => ({ running: 0, started: 0 })) {
+  constructor(
+    children: () => ChildProcesses = () => ({ running: 0, started: 0 }),
+    archive: () => ArchiveBacklog | null = () => ({ pending: 0, failed: 0 }),
+  ) {
+    this.archive = archive;
     this.children = children;
   }
 

@@ -50,7 +50,7 @@ export class Publisher {
     const { store, lease, status, name, clock } = this.#options;
     const { leaseId } = lease.facts();
     if (leaseId === null) return;
-    const archive = status.postgres?.archive?.report;
+    const archive = status.postgres?.archive;
     const record = { ...status.record(checkpointDone(status)), ...(archive && { archive }) };
     const written = this.#written;
     const due = written === null || clock.now() - written.at >= loopWaitMs * 0.9;

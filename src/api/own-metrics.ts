@@ -100,14 +100,14 @@ export const OWN_METRICS: readonly Metric<Snapshot>[] = [
   {
     name: 'tenure_archive_pending_files',
     type: 'gauge',
-    help: 'WAL files that the daemon keeps aside until it has archived them.',
-    samples: ({ postgres }) => number(postgres && (postgres.archive?.pending ?? 0)),
+    help: 'WAL files that the daemon keeps aside until it has archived them, or that wait behind a failing archiver.',
+    samples: ({ measures }) => number(measures.archive()?.pending ?? null),
   },
   {
     name: 'tenure_archive_failed_files',
     type: 'gauge',
-    help: 'WAL files kept aside whose last archive attempt failed: the archive may have a gap.',
-    samples: ({ postgres }) => number(postgres && (postgres.archive?.failed ?? 0)),
+    help: 'Pending WAL files that could not be archived: the archive may have a gap.',
+    samples: ({ measures }) => number(measures.archive()?.failed ?? null),
   },
   {
     name: 'tenure_etcd_requests_total',

@@ -16,14 +16,6 @@ export interface ArchiveReport {
   readonly primaryOn: number;
 }
 
-export interface ArchiveFacts {
-  readonly report: ArchiveReport;
-  /** Files that the daemon keeps aside until it has archived them. */
-  readonly pending: number;
-  /** Files that the daemon has tried to archive, without success so far. */
-  readonly failed: number;
-}
-
 /** Keeps the member key small. The oldest timelines are dropped first. */
 const MOST_RANGES = 32;
 

@@ -1,5 +1,5 @@
 /** What can be seen of a PostgreSQL server, the local one or the leader's. Terms and units: model.ts. */
-import type { ArchiveFacts } from './archive.ts';
+import type { ArchiveReport } from './archive.ts';
 import type { HistoryEntry } from './history.ts';
 import type { Known } from './known.ts';
 
@@ -163,7 +163,7 @@ export interface PostgresFacts {
   /** End of the local WAL, looked for only while PostgreSQL is stopped. */
   readonly walEnd: Known<WalPoint>;
   /** Absent: archiving is off and no file is kept aside. */
-  readonly archive?: ArchiveFacts;
+  readonly archive?: ArchiveReport;
 }
 
 export interface WalPoint {

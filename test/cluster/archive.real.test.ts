@@ -242,14 +242,20 @@ it('an upgraded daemon archives the histories and the backlog that the first rel
   expect(await restoredRows(old)).toBe(2);
 });
 
-it('the archiver gets past a segment that was archived just before a crash', async () => {
+it('a failing archiver is reported, and gets past a segment that was archived just before a crash', async () => {
   const { old } = await start();
   await flushArchiver(old);
   writeFileSync(broken, '');
   const [first = '', second = ''] = await fill(old, 2);
+  await until('two failed files', async () => (await filesKeptAside(old, 'failed')) === 2);
+  await until('the error', () =>
+    logOf(old).includes(`ERROR: PostgreSQL's archiver fails on ${first}`),
+  );
   writeFileSync(join(archive.folder, first), readFileSync(join(old.dataDir, 'pg_wal', first)));
   rmSync(broken);
+  await old.query('SELECT pg_reload_conf()');
   await archived([second]);
+  await untilNothingIsKeptAside([old]);
   expect(await restoredRows(old)).toBe(3);
 });
 

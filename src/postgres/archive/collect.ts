@@ -210,15 +210,16 @@ export async function supersedeDivergedWal(
 /**
  * The archiver never gets past a file that the archive refuses. That happens to a file that was archived just
  * before a crash, and to a file of an earlier timeline that another member has archived under the same name.
+ * Returns whether the archiver can go on.
  */
 export async function unblockArchiver(
   state: ArchiveState,
   refused: string,
   timeline: number,
-): Promise<void> {
+): Promise<boolean> {
   const { parts, spool } = state;
   const { wal } = parts.places;
-  if ((await spool.names()).includes(refused)) return;
+  if ((await spool.names()).includes(refused)) return false;
   if (timelineOf(refused) < timeline) await setAside(state, [refused]);
   else {
     const settings = await archiveSettings(parts);
@@ -228,9 +229,10 @@ export async function unblockArchiver(
       (await compareWithArchive(parts, local, join(wal, refused), spool.path('compared'))) !==
       'same'
     )
-      return;
+      return false;
     parts.log('info', `${refused} is already in the archive; marking it as archived`);
   }
   await changeMark(wal, refused, 'ready', 'done');
   wakeArchiver(parts);
+  return true;
 }

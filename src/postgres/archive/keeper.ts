@@ -4,8 +4,9 @@
  */
 import { join } from 'node:path';
 import { within } from '../../clock.ts';
-import type { ArchiveFacts, ArchiveReport } from '../../core/archive.ts';
+import type { ArchiveReport } from '../../core/archive.ts';
 import type { Member, PostgresFacts } from '../../core/model.ts';
+import type { ArchiveBacklog } from '../../measures.ts';
 import { type ControlData, recoveryTimeline } from '../controlfile.ts';
 import { messageOf } from '../disk.ts';
 import { readHistory } from '../history.ts';
@@ -37,6 +38,9 @@ const STEP_IN_MS = 15_000;
 const CLOSE_MS = 3000;
 const REPEAT_ERROR_MS = 60_000;
 
+const LAST_FAILURE =
+  'SELECT last_failed_wal AS name, last_failed_time::text AS at FROM pg_stat_get_archiver()';
+
 interface Server {
   readonly postmaster: ProcessIdentity;
   readonly timeline: number;
@@ -57,6 +61,7 @@ export class ArchiveKeeper {
   /** When the other members last reported progress on an earlier timeline. */
   #progress = { mark: '', at: 0 };
   #pending: readonly string[] = [];
+  /** Files in pg_wal that the archiver fails on, or that could not be set aside. */
   #unsaved = 0;
   /** Start time of the last standby that was checked for a backlog. */
   #checkedStandby: number | null = null;
@@ -78,20 +83,22 @@ export class ArchiveKeeper {
     this.#mergeReports();
   }
 
-  /** Answers from memory. Null: there is nothing to show. */
-  observe({ control, sql, postmaster }: PostgresFacts, busy: boolean): ArchiveFacts | null {
+  /** Returns the report to publish, from memory. Null: archiving is off. */
+  observe({ control, sql, postmaster }: PostgresFacts, busy: boolean): ArchiveReport | null {
     if (control.known && !busy) this.#systemIdentifier = control.value.systemIdentifier;
     if (postmaster.kind === 'alive' && sql.known && sql.value.timeline !== null)
       this.#server = { postmaster, timeline: sql.value.timeline, primary: !sql.value.inRecovery };
     this.#stoppedSince =
       postmaster.kind === 'none' && !busy ? (this.#stoppedSince ?? this.#parts.clock.now()) : null;
     this.#poll().catch((error: unknown) => this.#logError(error));
-    const state = this.#state;
-    if (state === null || !this.#isActive()) return null;
+    return this.#isActive() ? (this.#state?.knowledge.report ?? null) : null;
+  }
+
+  backlog(): ArchiveBacklog | null {
+    if (this.#state === null) return null;
     return {
-      report: state.knowledge.report,
       pending: this.#pending.length + this.#unsaved,
-      failed: state.sender.failures.size + this.#unsaved,
+      failed: this.#state.sender.failures.size + this.#unsaved,
     };
   }
 
@@ -209,24 +216,33 @@ export class ArchiveKeeper {
         await this.#collect(state, server);
       return;
     }
-    this.#unsaved = 0;
     knowledge.report = { ...knowledge.report, primaryOn: timeline };
     await this.#learnOwnRange(state);
     await this.#collect(state, server);
     if (!(await spool.names()).some(isHistory)) knowledge.learn({ contiguousBelow: timeline });
     await supersedeDivergedWal(state, timeline, QUERY_MS).catch(() => undefined);
-    const ready = await marked(this.#parts.places.wal, 'ready');
-    if (ready.length === 0) return;
-    const [last] = await this.#parts.session
-      .query(
-        'SELECT last_failed_wal AS name, last_failed_time::text AS at FROM pg_stat_get_archiver()',
-        QUERY_MS,
-      )
-      .catch(() => []);
-    if (!last?.name || !last.at || last.at === this.#archiverFailures || !ready.includes(last.name))
+    await this.#checkArchiver(state, timeline);
+  }
+
+  async #checkArchiver(state: State, timeline: number): Promise<void> {
+    const { places, session } = this.#parts;
+    const ready = await marked(places.wal, 'ready');
+    const rows =
+      ready.length === 0 ? [] : await session.query(LAST_FAILURE, QUERY_MS).catch(() => null);
+    if (rows === null) return;
+    const { name, at } = rows[0] ?? {};
+    if (!name || !at || !ready.includes(name)) {
+      this.#unsaved = 0;
       return;
-    this.#archiverFailures = last.at;
-    await unblockArchiver(state, last.name, timeline);
+    }
+    const isNew = at !== this.#archiverFailures;
+    this.#archiverFailures = at;
+    if (isNew && (await unblockArchiver(state, name, timeline))) return;
+    this.#unsaved = ready.length;
+    this.#logError(
+      `${ready.length} files wait in pg_wal; see PostgreSQL's log for the cause`,
+      `PostgreSQL's archiver fails on ${name}`,
+    );
   }
 
   /** A former primary that cannot rejoin still has its WAL archived. */
@@ -375,11 +391,11 @@ export class ArchiveKeeper {
     await this.#parts.clock.wait(OPEN_MS, opened.signal);
   }
 
-  #logError(error: unknown): void {
+  #logError(error: unknown, what = 'cannot keep the WAL archive complete'): void {
     const { clock, log } = this.#parts;
     if (!this.#isActive() || clock.now() - this.#loggedAt < REPEAT_ERROR_MS) return;
     this.#loggedAt = clock.now();
-    log('error', `cannot keep the WAL archive complete: ${messageOf(error)}`);
+    log('error', `${what}: ${messageOf(error)}`);
   }
 }
 
