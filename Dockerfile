@@ -34,7 +34,7 @@ CMD ["-f", "/etc/haproxy/haproxy.cfg"]
 FROM ${NODE} AS build
 WORKDIR /build
 COPY package.json package-lock.json .npmrc ./
-# What scripts/setup.sh would do: the image's own Node takes the place of the package's.
+# What scripts/env/setup.sh would do: the image's own Node takes the place of the package's.
 RUN npm ci --ignore-scripts --loglevel=error \
  && ln -s /usr/local/bin/node node_modules/.bin/node \
  && cksum < package-lock.json > node_modules/.tenure-setup
@@ -42,7 +42,7 @@ COPY config.example.yaml ./
 COPY scripts scripts
 COPY bin bin
 COPY src src
-RUN sh scripts/build.sh
+RUN sh scripts/build/build.sh
 
 FROM ${DEBIAN} AS tenure
 # Numbers that stay the same in every build: a volume belongs to them.

@@ -1,10 +1,10 @@
 import { tmpdir, userInfo } from 'node:os';
 import { join } from 'node:path';
 import { defineConfig } from 'vitest/config';
-import { LongestFirst } from './test/order.ts';
-import { OutsideErrors } from './test/outside.ts';
+import { LongestFirst } from './test/support/order.ts';
+import { OutsideErrors } from './test/support/outside-errors.ts';
 
-/** scripts/test.sh names a file here when it wants the results as JSON too. */
+/** scripts/env/test.sh names a file here when it wants the results as JSON too. */
 const report = process.env.TENURE_TEST_REPORT;
 
 export default defineConfig({
@@ -47,11 +47,11 @@ export default defineConfig({
       {
         extends: true,
         test: {
-          // Real PostgreSQL, etcd and HAProxy: needs an unprivileged user (scripts/unprivileged.sh).
+          // Real PostgreSQL, etcd and HAProxy: needs an unprivileged user (scripts/env/unprivileged.sh).
           name: 'integration',
           include: ['test/**/*.real.test.ts'],
-          globalSetup: ['test/lab/cache.ts'],
-          setupFiles: ['test/lab/story.ts'],
+          globalSetup: ['test/support/initdb-cache.ts'],
+          setupFiles: ['test/support/failure-logs.ts'],
           // Mostly they wait for PostgreSQL and for leases to end. The schedules have two of these.
           maxWorkers: 5,
           // A test is several waits, each with a deadline of its own that says what was missing.
@@ -60,7 +60,7 @@ export default defineConfig({
           sequence: { groupOrder: 1 },
         },
       },
-      // Docker and images made for it: only where scripts/containers.sh asks for it.
+      // Docker and images made for it: only where scripts/env/containers.sh asks for it.
       ...(process.env.TENURE_IMAGE
         ? [
             {

@@ -31,7 +31,7 @@ const pathOf = ({ name }) => name.slice(name.lastIndexOf('/test/') + 1);
 const hasFailed = ({ status }) => status === 'failed';
 const failedFiles = (report) => (report?.testResults ?? []).filter(hasFailed);
 
-/** Vitest fails because of them, whatever becomes of the tests (test/outside.ts). */
+/** Vitest fails because of them, whatever becomes of the tests (test/support/outside-errors.ts). */
 const errorsOutside = (name) => (read(`${name}.errors`) ?? '').split('\n').filter(Boolean);
 
 /** Real servers on a busy machine; everything else gives the same result each time. */

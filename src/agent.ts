@@ -1,6 +1,9 @@
 /** The daemon's entry point: `tenure CONFIG.yml`. Arguments, signals, exit codes; no more. */
-import './interpreted-schemas.ts';
+import './base/interpreted-schemas.ts';
 import { parseArgs } from 'node:util';
+import { hideMemory } from './base/core-dumps.ts';
+import { createLogger, type LogOptions, logOptions, type RootLogger } from './base/log/log.ts';
+import { TENURE_VERSION } from './base/version.ts';
 import {
   type Config,
   ConfigError,
@@ -10,16 +13,13 @@ import {
   loadConfig,
   secretsOf,
 } from './config/index.ts';
-import { Daemon } from './daemon.ts';
-import { hideMemory } from './dumps.ts';
-import { takeLauncherVariables } from './launcher.ts';
-import { createLogger, type LogOptions, logOptions, type RootLogger } from './log.ts';
+import { Daemon } from './daemon/daemon.ts';
+import { takeLauncherVariables } from './daemon/launcher.ts';
+import { Reloads } from './daemon/reloads.ts';
+import { SystemdNotifier } from './daemon/systemd.ts';
+import { validate, writeConfigOf, writeSample } from './doctor/config-commands.ts';
+import type { Say } from './ha/runtime.ts';
 import { PostgresError } from './postgres/postgres.ts';
-import { Reloads } from './reloads.ts';
-import type { Say } from './runtime.ts';
-import { SystemdNotifier } from './systemd.ts';
-import { validate, writeConfigOf, writeSample } from './tasks.ts';
-import { TENURE_VERSION } from './version.ts';
 
 const USAGE = `usage: tenure CONFIG.yml                               serve
        tenure --validate-config [-p] [-i] CONFIG.yml   say what is wrong; -p: show what applies,

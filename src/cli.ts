@@ -6,7 +6,7 @@ import { existsSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { CommanderError } from 'commander';
-import { RealClock } from './clock.ts';
+import { RealClock } from './base/clock.ts';
 import { type Globals, run, type Wiring } from './ctl/program.ts';
 import { HttpMemberApi } from './ctl/rest.ts';
 import { CtlError, type Session } from './ctl/session.ts';
@@ -28,7 +28,7 @@ const wiring: Wiring = {
   open,
   editTools: async () => {
     const [{ parseYaml }, { dynamicFaults, dynamicWarnings }, { plainly }] = await Promise.all([
-      import('./config/yaml.ts'),
+      import('./config/input/yaml.ts'),
       import('./config/check.ts'),
       import('./config/plain.ts'),
     ]);
@@ -38,7 +38,7 @@ const wiring: Wiring = {
       parse: parseYaml,
       warnings: async (before, after) => {
         const { parametersOf } = await import('./config/unusable-parameters.ts');
-        const { rejectedParameters } = await import('./parameter-check.ts');
+        const { rejectedParameters } = await import('./doctor/parameter-check.ts');
         const rejected = await rejectedParameters(parametersOf(after, before), localPostgresql);
         return [...dynamicWarnings(before, after), ...rejected];
       },
@@ -54,7 +54,7 @@ async function open(globals: Globals, clusters: readonly string[]): Promise<read
   const [{ loadClient }, { ClusterStore }, { EtcdKeyValueStore }] = await Promise.all([
     import('./config/client.ts'),
     import('./store/cluster.ts'),
-    import('./store/etcd.ts'),
+    import('./store/etcd/etcd.ts'),
   ]);
   const { dcsUrl: storeUrl = env.DCS_URL || undefined, insecure = false } = globals;
   const path = configFile(globals.configFile);

@@ -2,8 +2,8 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import type pg from 'pg';
-import { type Node, waitFor } from '../lab/index.ts';
-import { run } from '../lab/run.ts';
+import { type Node, waitFor } from '../../test/support/lab/index.ts';
+import { run } from '../../test/support/lab/run.ts';
 import { type Measurement, type Story, wallAt } from './measurement.ts';
 import { DEADLINE_MS } from './stage.ts';
 

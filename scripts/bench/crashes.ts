@@ -1,5 +1,5 @@
 /** Faults that nobody announces: a killed postmaster, a killed node, and the node's return. */
-import { type Cluster, type Node, pause, waitFor } from '../lab/index.ts';
+import { type Cluster, type Node, pause, waitFor } from '../../test/support/lab/index.ts';
 import { playFault } from './fault.ts';
 import { leaseEnd } from './lease-end.ts';
 import { type Measurement, type Outcome, type Story, wallAt } from './measurement.ts';

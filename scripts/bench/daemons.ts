@@ -1,7 +1,7 @@
 /** The daemons under test, given by command. */
 import { isAbsolute, join } from 'node:path';
-import { CHECKOUT } from '../lab/index.ts';
-import { run } from '../lab/run.ts';
+import { CHECKOUT } from '../../test/support/lab/index.ts';
+import { run } from '../../test/support/lab/run.ts';
 
 /** As in `bootstrap.dcs`, seconds. */
 export interface Timing {

@@ -5,7 +5,7 @@
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { type Cluster, type Node, SteadyWriter, waitFor } from '../lab/index.ts';
+import { type Cluster, type Node, SteadyWriter, waitFor } from '../../test/support/lab/index.ts';
 import { type Sample, type Story, wallAt } from './measurement.ts';
 import type { RowId } from './rows.ts';
 import { DEADLINE_MS, type Stage } from './stage.ts';

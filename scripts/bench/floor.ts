@@ -2,7 +2,7 @@
  * What PostgreSQL alone takes on this machine at this moment: no daemon can be faster, and the same
  * machine may be half as fast an hour later.
  */
-import { connect, Lab, PostgresServer, pause, processesIn } from '../lab/index.ts';
+import { connect, Lab, PostgresServer, pause, processesIn } from '../../test/support/lab/index.ts';
 import { type Summary, summary } from './statistics.ts';
 
 /** Seconds. */

@@ -1,5 +1,5 @@
 /** A cluster that nobody asks for anything: no clients, no health checks. */
-import { pause } from '../lab/index.ts';
+import { pause } from '../../test/support/lab/index.ts';
 import { growth, requestsReceived } from './etcd-metrics.ts';
 import type { Measurement, Outcome } from './measurement.ts';
 import { ChildCounter, memory, usage } from './proc.ts';

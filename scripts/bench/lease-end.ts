@@ -1,5 +1,5 @@
 /** When a lease ends, by etcd's own account: last renewal + ttl. */
-import { pause } from '../lab/index.ts';
+import { pause } from '../../test/support/lab/index.ts';
 
 const ASK_EVERY_MS = 5;
 const ANSWER_MS = 2000;

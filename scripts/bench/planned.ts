@@ -1,7 +1,7 @@
 /** Planned hand-overs: switchover over REST, idle and under load, and SIGTERM of the leader's daemon. */
 import { join } from 'node:path';
-import { ACCOUNTS, binDir, type Node, waitFor } from '../lab/index.ts';
-import { run } from '../lab/run.ts';
+import { ACCOUNTS, binDir, type Node, waitFor } from '../../test/support/lab/index.ts';
+import { run } from '../../test/support/lab/run.ts';
 import { type Fault, playFault } from './fault.ts';
 import type { Measurement } from './measurement.ts';
 import { DEADLINE_MS, type Stage } from './stage.ts';

@@ -2,8 +2,8 @@
  * A crash with much WAL to replay, in synchronous mode: what started again in place would be away for as
  * long as that takes, and a standby holds everything.
  */
-import { type Node, waitFor } from '../lab/index.ts';
-import { run } from '../lab/run.ts';
+import { type Node, waitFor } from '../../test/support/lab/index.ts';
+import { run } from '../../test/support/lab/run.ts';
 import { playFault } from './fault.ts';
 import type { Measurement } from './measurement.ts';
 import { DEADLINE_MS, type Stage } from './stage.ts';

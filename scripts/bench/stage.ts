@@ -1,5 +1,5 @@
 /** A cluster of one of the daemons under test, in a lab of its own. */
-import { Cluster, Lab, type Node, waitFor } from '../lab/index.ts';
+import { Cluster, Lab, type Node, waitFor } from '../../test/support/lab/index.ts';
 import type { DaemonUnderTest, Timing } from './daemons.ts';
 
 /** What Patroni and this project have without any settings; the lowest differ by daemon. */

@@ -1,5 +1,5 @@
 /** The generator of HTTP requests, `wrk`: one request under way on each connection. */
-import { run } from '../lab/run.ts';
+import { run } from '../../test/support/lab/run.ts';
 
 export interface WrkOptions {
   readonly url: string;

@@ -1,9 +1,9 @@
 /** A small disk for a node's data directory, and filling it. */
 import { closeSync, openSync, rmSync, statfsSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
-import type { Lab } from '../lab/index.ts';
-import { killAllIn } from '../lab/processes.ts';
-import { run } from '../lab/run.ts';
+import type { Lab } from '../../test/support/lab/index.ts';
+import { killAllIn } from '../../test/support/lab/processes.ts';
+import { run } from '../../test/support/lab/run.ts';
 
 /** Two copies of the data directory and its WAL, with room to spare. */
 const SIZE = '640m';

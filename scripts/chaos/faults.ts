@@ -9,7 +9,7 @@ import {
   type ProcessId,
   processesIn,
   signalProcess,
-} from '../lab/index.ts';
+} from '../../test/support/lab/index.ts';
 import { empty, fill } from './disk.ts';
 import type { Cuttable } from './links.ts';
 import type { Network } from './network.ts';

@@ -1,7 +1,7 @@
 /** Who holds the leader key, as etcd tells it: a watch on each member, as any of them may be away. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { z } from 'zod';
-import type { Etcd } from '../lab/index.ts';
+import type { Etcd } from '../../test/support/lab/index.ts';
 import type { Holding } from './history.ts';
 
 const RESTART_MS = 200;

@@ -9,7 +9,7 @@ import {
   type Server,
   type Socket,
 } from 'node:net';
-import type { Lab } from '../lab/index.ts';
+import type { Lab } from '../../test/support/lab/index.ts';
 
 /** What a fault does to links; all others of {@link Network} need a kernel's help. */
 export interface Cuttable {

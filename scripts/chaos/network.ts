@@ -2,8 +2,8 @@
  * A network namespace for each member, joined by a bridge in a namespace of the script's own: nothing
  * in it has a way out of it. Made with what scripts/chaos/enter.sh has allowed; gone with the script.
  */
-import type { Place } from '../lab/index.ts';
-import { run } from '../lab/run.ts';
+import type { Place } from '../../test/support/lab/index.ts';
+import { run } from '../../test/support/lab/run.ts';
 
 const BRIDGE = 'chaos';
 const SUBNET = '10.77.0';

@@ -1,6 +1,10 @@
 /** The last check of a run: the first base backup and the archive give the leader's rows (rule S12). */
 import { isDeepStrictEqual } from 'node:util';
-import { flushArchiver, untilNothingIsKeptAside, type WalArchive } from '../lab/archive.ts';
+import {
+  flushArchiver,
+  untilNothingIsKeptAside,
+  type WalArchive,
+} from '../../test/support/lab/archive.ts';
 import type { Scene } from './scene.ts';
 import { TABLE } from './writer.ts';
 

@@ -1,8 +1,8 @@
 /** One fault, from its beginning until the cluster is whole again, and what the checker found. */
 
 import { cpus, loadavg } from 'node:os';
-import { type Node, pause, waitFor } from '../lab/index.ts';
-import { longestGap } from '../lab/writer.ts';
+import { type Node, pause, waitFor } from '../../test/support/lab/index.ts';
+import { longestGap } from '../../test/support/lab/writer.ts';
 import { inflict } from './faults.ts';
 import type { History } from './history.ts';
 import type { Entry } from './ledger.ts';

@@ -1,7 +1,14 @@
 /** A cluster under chaos: its members, the network and disks between them, its writers and what they told. */
 import { join } from 'node:path';
-import type { WalArchive } from '../lab/archive.ts';
-import { Cluster, type Lab, merge, type Node, type Place, waitFor } from '../lab/index.ts';
+import type { WalArchive } from '../../test/support/lab/archive.ts';
+import {
+  Cluster,
+  type Lab,
+  merge,
+  type Node,
+  type Place,
+  waitFor,
+} from '../../test/support/lab/index.ts';
 import { mountSmall } from './disk.ts';
 import type { Acknowledgement, History, Thaw } from './history.ts';
 import { LeaderKey } from './leader-key.ts';

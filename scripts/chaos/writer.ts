@@ -4,7 +4,7 @@
  * finds a second primary.
  */
 import type pg from 'pg';
-import { connect, pause } from '../lab/index.ts';
+import { connect, pause } from '../../test/support/lab/index.ts';
 import type { Acknowledgement } from './history.ts';
 
 const CONNECT_MS = 500;

@@ -1,5 +1,5 @@
 /** Starts a daemon again some time after it ended, as an init system would. */
-import type { Cluster, Node } from '../lab/index.ts';
+import type { Cluster, Node } from '../../test/support/lab/index.ts';
 
 /** Milliseconds: long enough that a lease of 5 s runs out first and the failover is seen. */
 export const RESTART_AFTER_MS = 15_000;

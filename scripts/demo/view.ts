@@ -1,7 +1,7 @@
 /** What the demo shows: the cluster as its daemons, its etcd and its processes tell it. */
 import { z } from 'zod';
-import type { Cluster, ClusterMember, Node, SteadyWriter } from '../lab/index.ts';
-import { table } from '../table.ts';
+import type { Cluster, ClusterMember, Node, SteadyWriter } from '../../test/support/lab/index.ts';
+import { table } from '../lib/table.ts';
 
 export interface Lease {
   readonly holder: string;

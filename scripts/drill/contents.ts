@@ -1,6 +1,11 @@
 /** What the nodes hold: right after a fault, and in the end. */
 import type pg from 'pg';
-import { type Cluster, type Node, type SteadyWriter, waitFor } from '../lab/index.ts';
+import {
+  type Cluster,
+  type Node,
+  type SteadyWriter,
+  waitFor,
+} from '../../test/support/lab/index.ts';
 
 /** A connection to a standby, opened before the fault so that asking costs no time after it. */
 export interface Witness {

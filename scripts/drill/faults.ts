@@ -1,5 +1,5 @@
 /** The faults of the drill: what is done to the primary, and how its node comes back. */
-import type { Node } from '../lab/index.ts';
+import type { Node } from '../../test/support/lab/index.ts';
 
 export interface Fault {
   readonly title: string;

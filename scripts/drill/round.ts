@@ -1,5 +1,11 @@
 /** One round of the drill: a steady writer, one fault, and what came of it. */
-import { type Cluster, isAlive, type Node, SteadyWriter, waitFor } from '../lab/index.ts';
+import {
+  type Cluster,
+  isAlive,
+  type Node,
+  SteadyWriter,
+  waitFor,
+} from '../../test/support/lab/index.ts';
 import { equalContents, type Received, receivedBy, type Witness, witnesses } from './contents.ts';
 import type { Fault } from './faults.ts';
 import { type Counts, judge } from './judge.ts';

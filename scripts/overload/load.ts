@@ -1,7 +1,13 @@
 /** pgbench on the primary, and busy processes. */
 import { join } from 'node:path';
-import { ACCOUNTS, binDir, type Lab, type LabProcess, type Node } from '../lab/index.ts';
-import { run } from '../lab/run.ts';
+import {
+  ACCOUNTS,
+  binDir,
+  type Lab,
+  type LabProcess,
+  type Node,
+} from '../../test/support/lab/index.ts';
+import { run } from '../../test/support/lab/run.ts';
 
 const SCALE = 5;
 const CLIENTS = 8;

@@ -3,9 +3,9 @@ import { readFileSync } from 'node:fs';
 import { type Profiler, Session } from 'node:inspector/promises';
 import { relative } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
+import { ROOT } from '../../test/mutants/simulator/variant.ts';
 import type { Batch } from '../../test/sim/batch.ts';
-import { ROOT } from '../../test/sim/broken/variant.ts';
-import { table } from '../table.ts';
+import { table } from '../lib/table.ts';
 
 const CORE = pathToFileURL(`${ROOT}/src/core/`).href;
 

@@ -3,8 +3,8 @@
 import { accessSync, constants, readFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { parseArgs } from 'node:util';
-import { catalogue } from '../../test/sim/broken/catalogue.ts';
-import type { Variant } from '../../test/sim/broken/variant.ts';
+import { catalogue } from '../../test/mutants/simulator/catalogue.ts';
+import type { Variant } from '../../test/mutants/simulator/variant.ts';
 import { FAULT_KINDS, type FaultKind } from '../../test/sim/fault-kinds.ts';
 import type { Modes, Schedule } from '../../test/sim/schedule.ts';
 import { SETUPS } from '../../test/sim/watchdog-setups.ts';

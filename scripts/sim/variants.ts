@@ -1,15 +1,15 @@
 /** Every broken variant in a process of its own: is it caught within its number of schedules? */
 import { join } from 'node:path';
 import { execa } from 'execa';
-import { catalogue } from '../../test/sim/broken/catalogue.ts';
-import { ROOT } from '../../test/sim/broken/variant.ts';
+import { catalogue } from '../../test/mutants/simulator/catalogue.ts';
+import { ROOT } from '../../test/mutants/simulator/variant.ts';
 
 export async function everyVariant(seed: string): Promise<number> {
   let missed = 0;
   for (const { name, within, what } of catalogue) {
     const { stdout, stderr, exitCode } = await execa(
       process.execPath,
-      [join(ROOT, 'scripts', 'sim.ts'), '--variant', name, '--seed', seed],
+      [join(ROOT, 'scripts/sim/main.ts'), '--variant', name, '--seed', seed],
       { reject: false },
     );
     if (exitCode !== 0) missed += 1;

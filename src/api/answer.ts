@@ -1,5 +1,5 @@
 /** What an endpoint says before HTTP: the seam between the pure views and the server. */
-import type { Snapshot } from '../status.ts';
+import type { Snapshot } from '../status/status.ts';
 
 export interface Answer {
   readonly status: number;

@@ -4,9 +4,9 @@
  * Unlike Patroni, which reads the store for each `/cluster`, the answer is as old as the last tick
  * (rule F6), and it is still given when the store cannot be reached.
  */
-import type { HistoryEntry } from '../core/history.ts';
+import type { HistoryEntry } from '../core/model/history.ts';
+import { clusterBody } from '../protocol/cluster-body.ts';
 import type { View } from './answer.ts';
-import { clusterBody } from './cluster-body.ts';
 import { problem } from './errors.ts';
 
 export const clusterAnswer: View = (snapshot) => {

@@ -2,7 +2,7 @@
  * Everything the REST API can refuse, in one table. Bodies say what a caller may know and never
  * carry the message of an inner error.
  */
-import { TOO_DEEP } from '../core/input-limits.ts';
+import { TOO_DEEP } from '../core/model/input-limits.ts';
 import type { Answer } from './answer.ts';
 
 const PROBLEMS = {

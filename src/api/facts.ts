@@ -2,8 +2,8 @@
  * The few questions that every view asks of a snapshot. Pure; nothing is cached, so that a
  * deadline that has just passed or a demotion that has just begun counts in the next answer (D7).
  */
-import type { ClusterView, MemberState, SqlFacts } from '../core/model.ts';
-import type { Snapshot } from '../status.ts';
+import type { ClusterView, MemberState, SqlFacts } from '../core/model/model.ts';
+import type { Snapshot } from '../status/status.ts';
 
 /** Whoever takes a free key has done so by then; after that nobody may, and nothing is to be expected, ms. */
 const VACANT_MS = 5000;

@@ -6,9 +6,9 @@
  * and after the demotion began (D7). This version leads no standby cluster, so the standby leader's
  * check never passes.
  */
-import { textOf } from '../core/text.ts';
-import type { Snapshot } from '../status.ts';
-import { syncRole } from './cluster-body.ts';
+import { textOf } from '../core/model/text.ts';
+import { syncRole } from '../protocol/cluster-body.ts';
+import type { Snapshot } from '../status/status.ts';
 import {
   cachedView,
   holdsLeadership,

@@ -1,6 +1,6 @@
 /** The `lag` parameter of health checks and what it is compared with (C-3.2). */
-import type { SqlFacts } from '../core/model.ts';
-import type { Snapshot } from '../status.ts';
+import type { SqlFacts } from '../core/model/model.ts';
+import type { Snapshot } from '../status/status.ts';
 
 const BYTES_PER_UNIT: Readonly<Record<string, number>> = {
   B: 1,

@@ -1,14 +1,14 @@
 /** What requests that change something need of the agent. The composition root gives it to the API. */
-import type { Clock } from '../clock.ts';
+import type { Clock } from '../base/clock.ts';
 import type {
   ClusterView,
   LocalRequest,
   PeerFacts,
   RequestAnswer,
   ScheduledRestart,
-} from '../core/model.ts';
-import type { Settings } from '../core/settings.ts';
-import type { Snapshot } from '../status.ts';
+} from '../core/model/model.ts';
+import type { Settings } from '../core/model/settings.ts';
+import type { Snapshot } from '../status/status.ts';
 import type { Store } from '../store/store.ts';
 
 type Without<T> = T extends unknown ? Omit<T, 'id'> : never;

@@ -3,12 +3,12 @@
  * our own object `tenure`. Pure.
  */
 
-import type { JobState, MemberState, SqlFacts } from '../core/model.ts';
-import { pendingReasons, scheduledFields } from '../core/published.ts';
-import { seenOf } from '../core/vouching.ts';
-import type { Snapshot } from '../status.ts';
-import { PATRONI_PROTOCOL_VERSION, TENURE_VERSION } from '../version.ts';
-import { syncRole } from './cluster-body.ts';
+import { PATRONI_PROTOCOL_VERSION, TENURE_VERSION } from '../base/version.ts';
+import type { JobState, MemberState, SqlFacts } from '../core/model/model.ts';
+import { pendingReasons, scheduledFields } from '../core/model/published.ts';
+import { seenOf } from '../core/sync/eligibility.ts';
+import { syncRole } from '../protocol/cluster-body.ts';
+import type { Snapshot } from '../status/status.ts';
 import { cachedView } from './facts.ts';
 
 type Fields = Readonly<Record<string, unknown>>;

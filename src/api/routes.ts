@@ -9,7 +9,7 @@ import type { View } from './answer.ts';
 import { clusterAnswer, configAnswer, failsafeAnswer, historyAnswer } from './cluster.ts';
 import { problem } from './errors.ts';
 import { check, liveness, readiness } from './health.ts';
-import { metricsAnswer } from './metrics.ts';
+import { metricsAnswer } from './metrics/metrics.ts';
 import { patroniBody } from './patroni.ts';
 
 export const ENDPOINTS: Readonly<Record<string, View>> = {

@@ -1,18 +1,18 @@
 /** What may not be written into `/config`: checked where it is asked for, so that it can be said (C-6.3). */
 
 import * as z from 'zod';
-import { MAX_BYTES, TOO_LARGE } from '../core/input-limits.ts';
-import { textOf } from '../core/text.ts';
+import { MAX_BYTES, TOO_LARGE } from '../core/model/input-limits.ts';
+import { textOf } from '../core/model/text.ts';
 import { readDynamic } from './dynamic.ts';
 import { describeFound, mayHoldSecret, pathText } from './errors.ts';
+import { withoutBlankEntries } from './input/tolerance.ts';
 import { isTree, type Tree, withoutNulls } from './merge.ts';
 import { plainly } from './plain.ts';
-import { dynamicPostgresqlSchema, dynamicSchema } from './schema-dynamic.ts';
+import { dynamicPostgresqlSchema, dynamicSchema } from './schema/dynamic.ts';
+import { parseDuration } from './schema/values.ts';
 import { permanentSlots } from './slots.ts';
 import { effectiveTiming, OUR_FLOORS, PATRONI_FLOORS, wantedTiming } from './timing.ts';
-import { withoutBlankEntries } from './tolerance.ts';
 import { parametersOf, parameterWarnings } from './unusable-parameters.ts';
-import { parseDuration } from './values.ts';
 
 const TIMES = [
   ['ttl', 'ttlMs'],

@@ -4,18 +4,18 @@
  */
 
 import * as z from 'zod';
-import { textOf } from '../core/text.ts';
-import { addressText, parseAddress } from './address.ts';
+import { textOf } from '../core/model/text.ts';
 import { ConfigError, describeFound } from './errors.ts';
-import type { Environment } from './file-variables.ts';
+import type { Environment } from './input/file-variables.ts';
+import { readSource, type Source } from './input/read.ts';
+import { parseTolerantly } from './input/tolerance.ts';
 import { isTree, type Tree } from './merge.ts';
 import { peerCredentials } from './parts.ts';
-import { readSource, type Source } from './read.ts';
 import { storeFaults } from './rules.ts';
-import { ctlSchema, etcd3Schema, restapiSchema } from './schema-network.ts';
+import { addressText, parseAddress } from './schema/address.ts';
+import { ctlSchema, etcd3Schema, restapiSchema } from './schema/network.ts';
+import { text } from './schema/values.ts';
 import { readClientTls } from './tls.ts';
-import { parseTolerantly } from './tolerance.ts';
-import { text } from './values.ts';
 
 export interface ClientOptions {
   /** A file or a folder of files; undefined: the environment alone. */

@@ -1,7 +1,8 @@
 /** What the other parts are given once the file and the variables have been checked. */
-import type { Address } from './address.ts';
+
 import type { Tree } from './merge.ts';
-import type { LocalConfig } from './schema.ts';
+import type { Address } from './schema/address.ts';
+import type { LocalConfig } from './schema/schema.ts';
 
 /** The checked configuration. Keys are those of the file; durations are ms, sizes bytes, folders absolute. */
 export interface Config extends LocalConfig {

@@ -2,11 +2,11 @@
 
 import * as z from 'zod';
 import { describeFound, isSecretPath } from './errors.ts';
-import { renamedPostgresql } from './former-names.ts';
-import { inspect, jsonSchema } from './inspect.ts';
+import { renamedPostgresql } from './input/former-names.ts';
+import { withoutBlankEntries } from './input/tolerance.ts';
 import { isTree, type Tree, withoutNulls } from './merge.ts';
-import { dynamicPostgresqlSchema, dynamicSchema, LOCAL_ONLY_POSTGRESQL } from './schema-dynamic.ts';
-import { withoutBlankEntries } from './tolerance.ts';
+import { dynamicPostgresqlSchema, dynamicSchema, LOCAL_ONLY_POSTGRESQL } from './schema/dynamic.ts';
+import { inspect, jsonSchema } from './schema/inspect.ts';
 
 type Values<T extends z.ZodObject> = Partial<z.output<T>>;
 

@@ -2,10 +2,10 @@
  * What applies now: built-in defaults, under the dynamic configuration, under the local file, with
  * the exceptions of C-6.1: times and switches of the cluster come from `/config` alone.
  */
-import { asksForStandbyCluster, type Settings, synchronousModeOf } from '../core/settings.ts';
-import type { CallbackCommands } from '../postgres/callbacks.ts';
+import { asksForStandbyCluster, type Settings, synchronousModeOf } from '../core/model/settings.ts';
+import type { CallbackCommands } from '../postgres/exec/callbacks.ts';
+import type { ScriptCommands } from '../postgres/exec/scripts.ts';
 import type { ServerSettings } from '../postgres/postgres.ts';
-import type { ScriptCommands } from '../postgres/scripts.ts';
 import type { Config } from './config.ts';
 import { type Dynamic, readDynamic } from './dynamic.ts';
 import { isTree, type Tree } from './merge.ts';

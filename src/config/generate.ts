@@ -2,10 +2,10 @@
 import { readFileSync } from 'node:fs';
 import { hostname, networkInterfaces } from 'node:os';
 import { stringify } from 'yaml';
-import { ownFile } from '../own-files.ts';
-import { isControlled } from '../postgres/commandline.ts';
-import type { Inventory } from '../postgres/inventory.ts';
-import { REWIND_FUNCTIONS } from '../postgres/roles.ts';
+import { ownFile } from '../base/assets.ts';
+import { isControlled } from '../postgres/conf/commandline.ts';
+import type { Inventory } from '../postgres/probe/inventory.ts';
+import { REWIND_FUNCTIONS } from '../postgres/sql/roles.ts';
 
 const EXAMPLE = 'config.example.yaml';
 

@@ -10,11 +10,11 @@ import { mkdir, rename, writeFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import type { Config } from './config.ts';
 import { ConfigError, valueAt } from './errors.ts';
-import type { Environment } from './file-variables.ts';
-import { readHead } from './limited-file.ts';
+import type { Environment } from './input/file-variables.ts';
+import { readHead } from './input/limited-file.ts';
+import { readSource } from './input/read.ts';
 import { type Loaded, loadTree } from './load.ts';
 import { isTree, overlay, type Tree } from './merge.ts';
-import { readSource } from './read.ts';
 
 const FILE = 'last-good.json';
 

@@ -2,19 +2,19 @@
 
 import { homedir } from 'node:os';
 import { isAbsolute, join, relative, resolve } from 'node:path';
-import { INITDB_OWN } from '../postgres/tooloptions.ts';
-import { type Address, isWildcard, type ListenAddress } from './address.ts';
+import { INITDB_OWN } from '../postgres/exec/tool-options.ts';
 import type { Config } from './config.ts';
 import { ConfigError, faultLine } from './errors.ts';
-import type { Environment } from './file-variables.ts';
-import { inspect, jsonSchema, type SchemaNode } from './inspect.ts';
+import type { Environment } from './input/file-variables.ts';
+import { readSource, type Source } from './input/read.ts';
+import { parseTolerantly } from './input/tolerance.ts';
 import { isTree, type Tree } from './merge.ts';
 import { methodSections } from './methods.ts';
 import { allowedOptions } from './options.ts';
-import { readSource, type Source } from './read.ts';
 import { refusals, remarks } from './rules.ts';
-import { type LocalConfig, localSchema } from './schema.ts';
-import { parseTolerantly } from './tolerance.ts';
+import { type Address, isWildcard, type ListenAddress } from './schema/address.ts';
+import { inspect, jsonSchema, type SchemaNode } from './schema/inspect.ts';
+import { type LocalConfig, localSchema } from './schema/schema.ts';
 
 export interface Loaded {
   readonly config: Config;

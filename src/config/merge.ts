@@ -1,5 +1,5 @@
 /** Maps laid over each other. */
-import { SLOT_KEYS } from '../core/slot-keys.ts';
+import { SLOT_KEYS } from '../core/slots/slot-keys.ts';
 
 export type Tree = Readonly<Record<string, unknown>>;
 

@@ -1,7 +1,7 @@
 /** Programs of the operator that make a cluster or a replica (C-6.7): a name, and a section of that name. */
 import type { OwnMethod } from '../postgres/options.ts';
 import { isTree, type Tree } from './merge.ts';
-import { parseBoolean } from './values.ts';
+import { parseBoolean } from './schema/values.ts';
 
 /** Words of a section that are said to the daemon; everything else is handed to the program. */
 const OWN_WORDS = new Set([

@@ -1,6 +1,6 @@
 /** Options for PostgreSQL's tools, as far as the daemon leaves them to the user (C-6.7). */
-import { isReserved } from '../postgres/tooloptions.ts';
-import type { ToolOption } from './values.ts';
+import { isReserved } from '../postgres/exec/tool-options.ts';
+import type { ToolOption } from './schema/values.ts';
 
 /** Those that may stay; each of the others gives a warning. */
 export function allowedOptions(

@@ -3,8 +3,8 @@
  * on every member: it comes from the dynamic configuration alone (C-6.4). Whether a value is fit is
  * decided where it is used, beside the command line.
  */
-import { isControlled } from '../postgres/commandline.ts';
-import { isRecoverySetting } from '../postgres/conftext.ts';
+import { isControlled } from '../postgres/conf/commandline.ts';
+import { isRecoverySetting } from '../postgres/conf/conftext.ts';
 
 type Parameters = Readonly<Record<string, string>>;
 

@@ -1,13 +1,14 @@
 /** The configuration cut for each part of the daemon, in the part's own words. */
-import type { WatchdogPolicy } from '../core/watchdog.ts';
+
+import type { TlsNames } from '../base/net/tls.ts';
+import { PATRONI_PROTOCOL_VERSION } from '../base/version.ts';
+import type { WatchdogPolicy } from '../core/model/watchdog.ts';
 import type { BootstrapMethod } from '../postgres/options.ts';
-import type { TlsNames } from '../tls.ts';
-import { PATRONI_PROTOCOL_VERSION } from '../version.ts';
-import { type Address, addressText, type ListenAddress, parseAddress } from './address.ts';
 import type { Config } from './config.ts';
 import { isTree, type Tree } from './merge.ts';
 import { methodOf } from './methods.ts';
-import { parseBoolean, settingText, toolOptionList } from './values.ts';
+import { type Address, addressText, type ListenAddress, parseAddress } from './schema/address.ts';
+import { parseBoolean, settingText, toolOptionList } from './schema/values.ts';
 
 /** What a client of etcd has to be told. */
 export interface StoreOptions {

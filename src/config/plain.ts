@@ -3,7 +3,7 @@
  * out all of `/config`, `postgresql.parameters` included (seen with 3.0.2; for the three times later ones too).
  */
 import type { Tree } from './merge.ts';
-import { parseBoolean, parseBytes, parseDuration } from './values.ts';
+import { parseBoolean, parseBytes, parseDuration } from './schema/values.ts';
 
 function seconds(value: string): number | undefined {
   const parsed = parseDuration(value);

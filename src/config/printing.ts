@@ -1,15 +1,15 @@
 /** What applies of the configuration, and where each value comes from (C-6.9): YAML with comments. */
-import { Redactor } from '../log/redact.ts';
-import { addressText } from './address.ts';
+import { Redactor } from '../base/log/redact.ts';
 import { initialDynamicConfiguration } from './effective.ts';
 import { isSecretPath, mayHoldSecret, valueAt } from './errors.ts';
-import type { Environment } from './file-variables.ts';
-import { jsonSchema, type SchemaNode } from './inspect.ts';
+import type { Environment } from './input/file-variables.ts';
+import { readSource } from './input/read.ts';
 import { loadConfig } from './load.ts';
 import { isTree, overlay, type Tree } from './merge.ts';
 import { secretsOf } from './parts.ts';
-import { readSource } from './read.ts';
-import { localSchema } from './schema.ts';
+import { addressText } from './schema/address.ts';
+import { jsonSchema, type SchemaNode } from './schema/inspect.ts';
+import { localSchema } from './schema/schema.ts';
 
 const HIDDEN = '***';
 

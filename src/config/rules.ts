@@ -1,12 +1,12 @@
 /** What depends on a value or on several keys, and so cannot stand in the schema. */
 
-import { syncNameProblem } from '../core/names.ts';
-import { textOf } from '../core/text.ts';
+import { syncNameProblem } from '../core/model/names.ts';
+import { textOf } from '../core/model/text.ts';
 import type { Config } from './config.ts';
 import { faultLine, valueAt } from './errors.ts';
-import { isOff } from './inspect.ts';
 import type { Tree } from './merge.ts';
 import { methodFaults, methodSections } from './methods.ts';
+import { isOff } from './schema/inspect.ts';
 import { tagConflicts } from './tags.ts';
 
 /** What is left empty, as templates leave it, is not set: the schema reads it in the same way. */

@@ -1,9 +1,9 @@
 /** Permanent slots and slots to be left alone, as `/config` has them (contract 5.16, 6.3). */
 
 import * as z from 'zod';
-import type { SlotMatcher } from '../core/settings.ts';
-import { SLOT_KEYS } from '../core/slot-keys.ts';
-import { textOf } from '../core/text.ts';
+import type { SlotMatcher } from '../core/model/settings.ts';
+import { textOf } from '../core/model/text.ts';
+import { SLOT_KEYS } from '../core/slots/slot-keys.ts';
 import { isTree, type Tree } from './merge.ts';
 
 const NAME = /^[a-z0-9_]{1,63}$/;

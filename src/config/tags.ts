@@ -1,8 +1,8 @@
 /** Tags of this member: what they mean and what is published (C-5.12). */
 
-import type { Tags } from '../core/settings.ts';
-import { parseTags } from '../core/tags.ts';
-import type { LocalConfig } from './schema.ts';
+import type { Tags } from '../core/model/settings.ts';
+import { parseTags } from '../core/model/tags.ts';
+import type { LocalConfig } from './schema/schema.ts';
 
 type LocalTags = LocalConfig['tags'];
 

@@ -6,8 +6,8 @@ import {
   readAuthority,
   readOwnCertificate,
   validity,
-} from '../certificates.ts';
-import { type TlsNames, tlsName } from '../tls.ts';
+} from '../base/net/certificates.ts';
+import { type TlsNames, tlsName } from '../base/net/tls.ts';
 import type { Config } from './config.ts';
 import { ConfigError } from './errors.ts';
 import { type StoreOptions, storeAddress } from './parts.ts';

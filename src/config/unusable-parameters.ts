@@ -1,9 +1,9 @@
 /** PostgreSQL parameters that are known to be unusable without asking PostgreSQL. */
-import { controlledProblem } from '../postgres/commandline.ts';
-import { isSettingName } from '../postgres/conftext.ts';
+import { controlledProblem } from '../postgres/conf/commandline.ts';
+import { isSettingName } from '../postgres/conf/conftext.ts';
 import { describeFound, valueAt } from './errors.ts';
 import { isTree, type Tree } from './merge.ts';
-import { settingText } from './values.ts';
+import { settingText } from './schema/values.ts';
 
 /** The keys of a `postgresql` section that hold parameters. */
 const SECTIONS = ['parameters', 'parameters_primary', 'parameters_replica', 'recovery_conf'];

@@ -4,27 +4,28 @@
  *
  * Read it as a table of contents: what applies first, wins.
  */
-import { withAbandonedSenders } from './abandoned-senders.ts';
-import { busy } from './busy.ts';
-import { campaigning } from './campaigning.ts';
-import { crashing, leavesAfterCrashes } from './crashes.ts';
-import { opening } from './door.ts';
-import { following } from './following.ts';
-import { handing } from './handing.ts';
-import { foreignDirectory, joining, unreadableDirectory } from './joining.ts';
-import { leading } from './leading.ts';
-import { leaveBlind, leaving } from './leaving.ts';
-import type { Decision, Observation } from './model.ts';
-import { paused } from './paused.ts';
-import { promoting } from './promoting.ts';
-import { raising } from './raising.ts';
-import { requesting } from './requesting.ts';
-import { decision, type Rule, runningJob, type Situation, situation } from './rules.ts';
-import { due } from './schedule.ts';
-import { SILENT_LOOK_MS } from './silence.ts';
-import { promisedSlots } from './slots.ts';
-import { synchronizing, whileServing } from './synchronous.ts';
-import { unfit, withoutDisk } from './unfit.ts';
+
+import { campaigning } from './election/race.ts';
+import { crashing, leavesAfterCrashes } from './leader/crashes.ts';
+import { leading } from './leader/leading.ts';
+import { promoting } from './leader/pending-promotion.ts';
+import { withAbandonedSenders } from './leader/stale-walsenders.ts';
+import { unfit, withoutDisk } from './leader/unhealthy.ts';
+import { SILENT_LOOK_MS } from './memory/unresponsive.ts';
+import type { Decision, Observation } from './model/model.ts';
+import { due } from './model/schedule.ts';
+import { paused } from './operations/paused.ts';
+import { raising } from './operations/restart-order.ts';
+import { requesting } from './operations/restart-reinit.ts';
+import { busy } from './operations/running-job.ts';
+import { leaveBlind, leaving } from './operations/shutdown.ts';
+import { handing } from './operations/switchover.ts';
+import { foreignDirectory, joining, unreadableDirectory } from './replica/bootstrap.ts';
+import { following } from './replica/following.ts';
+import { decision, type Rule, runningJob, type Situation, situation } from './situation.ts';
+import { promisedSlots } from './slots/slots.ts';
+import { opening } from './sync/client-gate.ts';
+import { synchronizing, whileServing } from './sync/synchronous.ts';
 
 /** A rule of this situation only while the given condition holds. */
 function only(condition: (s: Situation) => boolean, rules: readonly Rule[]): readonly Rule[] {

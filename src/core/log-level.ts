@@ -1,5 +1,5 @@
 /** The level at which a decision is logged. Planned work on a healthy cluster stays at INFO. */
-import type { Decision, Step } from './model.ts';
+import type { Decision, Step } from './model/model.ts';
 
 export type LogLevel = NonNullable<Decision['level']>;
 

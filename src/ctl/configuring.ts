@@ -1,10 +1,10 @@
 /** `show-config` and `edit-config` (C-7): the dynamic configuration, replaced only as it was seen. */
 
 import { createReadStream } from 'node:fs';
-import { isMap, merge } from '../api/merge.ts';
-import { isTooDeep, MAX_DEPTH, TOO_DEEP } from '../core/input-limits.ts';
-import type { ClusterView } from '../core/model.ts';
-import { SLOT_KEYS } from '../core/slot-keys.ts';
+import { isTooDeep, MAX_DEPTH, TOO_DEEP } from '../core/model/input-limits.ts';
+import type { ClusterView } from '../core/model/model.ts';
+import { SLOT_KEYS } from '../core/slots/slot-keys.ts';
+import { isMap, merge } from '../protocol/merge-patch.ts';
 import { difference } from './difference.ts';
 import { yamlText } from './formats.ts';
 import { CtlError, type Done, type Session } from './session.ts';

@@ -1,8 +1,9 @@
 /** The members as `list` and `topology` show them (C-7.1). */
-import { type ClusterBody, clusterBody, type MemberBody } from '../api/cluster-body.ts';
-import { isPaused } from '../core/cluster.ts';
-import type { ClusterView } from '../core/model.ts';
-import { asksForStandbyCluster, synchronousModeOf } from '../core/settings.ts';
+
+import { isPaused } from '../core/model/cluster.ts';
+import type { ClusterView } from '../core/model/model.ts';
+import { asksForStandbyCluster, synchronousModeOf } from '../core/model/settings.ts';
+import { type ClusterBody, clusterBody, type MemberBody } from '../protocol/cluster-body.ts';
 import { type Format, printRows, yamlText } from './formats.ts';
 import type { Session, Terminal } from './session.ts';
 import type { Column } from './table.ts';

@@ -1,6 +1,6 @@
 /** What is asked of single members: restart, reload, reinit, flush (C-7). */
-import { isPaused } from '../core/cluster.ts';
-import type { ClusterView, Member } from '../core/model.ts';
+import { isPaused } from '../core/model/cluster.ts';
+import type { ClusterView, Member } from '../core/model/model.ts';
 import { confirmAction, leaderFirst, type Role, select } from './selecting.ts';
 import { type Answer, CtlError, type Done, type Session } from './session.ts';
 import { ANSWER_MS, type State, stateOf } from './state.ts';

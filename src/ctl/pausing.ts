@@ -1,6 +1,6 @@
 /** `pause` and `resume` (C-7), over REST, so that the daemon's own checks apply. */
-import { isPaused } from '../core/cluster.ts';
-import type { ClusterView } from '../core/model.ts';
+import { isPaused } from '../core/model/cluster.ts';
+import type { ClusterView } from '../core/model/model.ts';
 import { leaderFirst } from './selecting.ts';
 import { CtlError, type Done, type Session } from './session.ts';
 

@@ -1,9 +1,8 @@
 /** Commands, arguments and options of `tenurectl`, as patronictl has them (C-7). */
 import { Command, InvalidArgumentError, Option } from 'commander';
-import { TENURE_VERSION } from '../version.ts';
+import { TENURE_VERSION } from '../base/version.ts';
 import { type EditTools, editConfig, showConfig } from './configuring.ts';
 import { FORMATS, type Format } from './formats.ts';
-import { type HandoverOptions, handOver } from './handover.ts';
 import {
   flush,
   type MemberOptions,
@@ -17,6 +16,7 @@ import { setPause } from './pausing.ts';
 import { remove } from './removing.ts';
 import { ROLES, type Role } from './selecting.ts';
 import { CtlError, type Done, type Session, type Terminal } from './session.ts';
+import { type HandoverOptions, handOver } from './switchover.ts';
 import { dsn, history, type ListOptions, list, version, why } from './viewing.ts';
 
 /** Options of every command. */

@@ -1,5 +1,5 @@
 /** The members' REST API, with the user, password and certificates of the configuration (C-3.6). */
-import { bodyOf, type Credentials, exchange, type PeerTls } from '../exchange.ts';
+import { bodyOf, type Credentials, exchange, type PeerTls } from '../base/net/http.ts';
 import type { Answer, MemberApi } from './session.ts';
 
 export interface Access {

@@ -1,5 +1,5 @@
 /** Which members a command is about: by name, by role, and after a question (C-7). */
-import type { ClusterView, Member } from '../core/model.ts';
+import type { ClusterView, Member } from '../core/model/model.ts';
 import { printMembers } from './members.ts';
 import { CtlError, type Session } from './session.ts';
 

@@ -1,6 +1,6 @@
 /** What a command is given to work with. Only src/cli.ts knows what is behind it. */
-import type { Clock } from '../clock.ts';
-import type { Member } from '../core/model.ts';
+import type { Clock } from '../base/clock.ts';
+import type { Member } from '../core/model/model.ts';
 import type { ClusterStore } from '../store/cluster.ts';
 
 export interface Session {

@@ -1,5 +1,5 @@
 /** What a member says of itself. */
-import type { Member } from '../core/model.ts';
+import type { Member } from '../core/model/model.ts';
 import type { Session } from './session.ts';
 
 /** For an answer that a member has at hand, ms. */

@@ -2,7 +2,7 @@
 
 import { createInterface, type Interface } from 'node:readline';
 import type { Readable, Writable } from 'node:stream';
-import { MAX_BYTES, TOO_LARGE } from '../core/input-limits.ts';
+import { MAX_BYTES, TOO_LARGE } from '../core/model/input-limits.ts';
 import { CtlError, type Terminal } from './session.ts';
 
 const YES = ['y', 'yes'];

@@ -1,5 +1,5 @@
 /** When something is to happen, as people write it. */
-import { parseInstant } from '../core/schedule.ts';
+import { parseInstant } from '../core/model/schedule.ts';
 import { CtlError } from './session.ts';
 
 const MINUTE_MS = 60_000;

@@ -1,7 +1,8 @@
 /** Commands that change nothing: list, topology, history, dsn, version, why. */
-import type { ClusterView, Member } from '../core/model.ts';
-import { upstreamOf } from '../core/rules.ts';
-import { TENURE_VERSION } from '../version.ts';
+
+import { TENURE_VERSION } from '../base/version.ts';
+import type { ClusterView, Member } from '../core/model/model.ts';
+import { upstreamOf } from '../core/situation.ts';
 import { type Format, printRows } from './formats.ts';
 import { type ListFormat, printMembers } from './members.ts';
 import { membersOf, type Role } from './selecting.ts';

@@ -1,6 +1,7 @@
 /** Waiting for a restart or switchover, which answers only when it is over (rule S11). */
-import type { Member } from '../core/model.ts';
-import { whileProgressing } from '../progress.ts';
+
+import { whileProgressing } from '../base/progress.ts';
+import type { Member } from '../core/model/model.ts';
 import type { Answer, Session } from './session.ts';
 import { ANSWER_MS } from './state.ts';
 

@@ -4,9 +4,9 @@
  * A hardware watchdog, where there is one, resets the machine when neither does; an outage of the
  * store alone must not come to that, so PostgreSQL is stopped before it.
  */
-import type { GuardFacts, LeaseFacts, WatchdogFacts } from '../core/model.ts';
-import { fenceStages } from '../core/timing.ts';
-import { stopBefore } from '../core/watchdog.ts';
+import type { GuardFacts, LeaseFacts, WatchdogFacts } from '../core/model/model.ts';
+import { fenceStages } from '../core/model/timing.ts';
+import { stopBefore } from '../core/model/watchdog.ts';
 import type { Guard } from './guard.ts';
 import { SelfFence, type FenceOptions as SelfFenceOptions } from './self-fence.ts';
 import { noWatchdog, type Watchdog } from './watchdog.ts';

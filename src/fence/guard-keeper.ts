@@ -4,12 +4,12 @@
  */
 import { rm, stat } from 'node:fs/promises';
 import { uptime } from 'node:os';
-import { type Clock, within } from '../clock.ts';
-import type { GuardFacts } from '../core/model.ts';
-import { fenceStages } from '../core/timing.ts';
-import { makePrivateFolder, messageOf } from '../postgres/disk.ts';
-import { waitUntilGone } from '../postgres/ending.ts';
-import { isAlive, type ProcessIdentity, readProcess, signalProcess } from '../postgres/proc.ts';
+import { type Clock, within } from '../base/clock.ts';
+import { makePrivateFolder, messageOf } from '../base/files.ts';
+import { isAlive, type ProcessIdentity, readProcess, signalProcess } from '../base/proc.ts';
+import type { GuardFacts } from '../core/model/model.ts';
+import { fenceStages } from '../core/model/timing.ts';
+import { waitUntilGone } from '../postgres/process/wait-for-exit.ts';
 import { type Guard, GuardError } from './guard.ts';
 import { type Answer, GuardLink, type GuardState } from './guard-link.ts';
 import { findGuards, lockFile, startGuard, type Ward } from './guard-start.ts';

@@ -4,8 +4,8 @@
  * here is synchronous and never waits.
  */
 import { closeSync, constants, openSync, readSync, writeSync } from 'node:fs';
-import type { GuardFacts } from '../core/model.ts';
-import { isAlive, type ProcessIdentity } from '../postgres/proc.ts';
+import { isAlive, type ProcessIdentity } from '../base/proc.ts';
+import type { GuardFacts } from '../core/model/model.ts';
 import { GuardError } from './guard.ts';
 
 export type GuardState = Extract<GuardFacts['state'], 'disarmed' | 'armed' | 'fired'>;

@@ -2,8 +2,8 @@
 import { readlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { execa } from 'execa';
-import { type Clock, within } from '../clock.ts';
-import { ownFile } from '../own-files.ts';
+import { ownFile } from '../base/assets.ts';
+import { type Clock, within } from '../base/clock.ts';
 import {
   allProcesses,
   directoryKey,
@@ -11,7 +11,7 @@ import {
   type ProcessIdentity,
   processArguments,
   workingDirectory,
-} from '../postgres/proc.ts';
+} from '../base/proc.ts';
 import { GuardError } from './guard.ts';
 
 const PROGRAM = 'tenure-guard';

@@ -3,7 +3,7 @@
  * cannot, because it is dead, stopped or stuck (rule S1). Owned by the fence; the simulator may give
  * its own side.
  */
-import type { GuardFacts } from '../core/model.ts';
+import type { GuardFacts } from '../core/model/model.ts';
 
 export interface Guard {
   /**

@@ -5,8 +5,8 @@
  * SIGQUIT at 250 ms, SIGSTOP and SIGKILL to every process at 100 ms. It asks nobody and waits for
  * nothing; being armed again with a later deadline is the only thing that calls it off.
  */
-import type { Clock } from '../clock.ts';
-import { fenceStages, gracefulStopMs } from '../core/timing.ts';
+import type { Clock } from '../base/clock.ts';
+import { fenceStages, gracefulStopMs } from '../core/model/timing.ts';
 import type { Postgres } from '../postgres/postgres.ts';
 
 export interface FenceOptions {

@@ -11,10 +11,10 @@ import {
   statSync,
   writeSync,
 } from 'node:fs';
-import type { Clock } from '../clock.ts';
-import { ownFile } from '../own-files.ts';
-import { messageOf } from '../postgres/disk.ts';
-import { failureOf, run } from '../postgres/run.ts';
+import { ownFile } from '../base/assets.ts';
+import type { Clock } from '../base/clock.ts';
+import { messageOf } from '../base/files.ts';
+import { failureOf, run } from '../postgres/exec/run.ts';
 import { TimeoutRefused, WatchdogError } from './watchdog.ts';
 
 export interface WatchdogDevice {

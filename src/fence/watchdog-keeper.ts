@@ -2,16 +2,16 @@
  * Keeps the hardware watchdog: active while this node leads, kept alive by proven renewals and by
  * nothing else, turned off on proof that nothing is left to reset the machine for (contract 5.18).
  */
-import type { Clock } from '../clock.ts';
-import type { WatchdogFacts } from '../core/model.ts';
+import type { Clock } from '../base/clock.ts';
+import { messageOf } from '../base/files.ts';
+import type { WatchdogFacts } from '../core/model/model.ts';
 import {
   keepsTooLong,
   secondsBefore,
   type WatchdogPolicy,
   watchdogSeconds,
   watchdogUnfit,
-} from '../core/watchdog.ts';
-import { messageOf } from '../postgres/disk.ts';
+} from '../core/model/watchdog.ts';
 import { TimeoutRefused, type Watchdog, WatchdogError } from './watchdog.ts';
 import type { WatchdogDevice, WatchdogDriver } from './watchdog-device.ts';
 
@@ -266,7 +266,7 @@ export class WatchdogKeeper implements Watchdog {
     try {
       await device.retime(seconds);
       if (this.#device !== device) return;
-      // Linux takes a new timeout for a keep-alive (scripts/watchdog-kernel.sh); not one that the driver refuses.
+      // Linux takes a new timeout for a keep-alive (scripts/env/watchdog-kernel.sh); not one that the driver refuses.
       if (device.timeoutMs !== formerMs) this.#resetAt = askedAt + device.timeoutMs;
       this.#accept(device, seconds);
     } catch (error) {

@@ -2,7 +2,7 @@
  * The seam to the hardware watchdog: a device that resets the machine when it hears nothing for its
  * timeout, whatever has become of the daemon, the guard and the kernel's scheduler (contract 5.18).
  */
-import type { WatchdogFacts } from '../core/model.ts';
+import type { WatchdogFacts } from '../core/model/model.ts';
 
 export interface Watchdog {
   /** When it resets the machine unless it hears of another proof, monotonic ms; null: it does not. */

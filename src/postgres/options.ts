@@ -3,7 +3,7 @@
  * What may change while the agent runs is in ServerSettings.
  */
 import { basename, dirname, join, resolve } from 'node:path';
-import type { Clock } from '../clock.ts';
+import type { Clock } from '../base/clock.ts';
 
 /** A database user, with the libpq words of contract 6.2 for how it connects. */
 export interface Credentials {

@@ -1,17 +1,8 @@
 /** What the operations on the local server share. Made once, by LocalPostgres. */
-import { type Clock, TimeoutError, within } from '../clock.ts';
-import { DEFAULT_STALL_MS } from '../progress.ts';
-import type { Configuration } from './configuration.ts';
-import { dataVersion } from './connect.ts';
-import { readControlBytes } from './controlbytes.ts';
-import { type ControlData, parseControlData } from './controlfile.ts';
-import type { Instance } from './instance.ts';
-import type { Markers } from './markers.ts';
-import type { Listen, LocalPostgresOptions, Log, Places } from './options.ts';
-import { PostgresError, type Timeouts } from './postgres.ts';
-import type { Postmaster } from './postmaster.ts';
-import { run, runOrThrow } from './run.ts';
-import type { Session } from './session.ts';
+import { type Clock, TimeoutError, within } from '../base/clock.ts';
+import { DEFAULT_STALL_MS } from '../base/progress.ts';
+import type { Configuration } from './conf/configuration.ts';
+import { run, runOrThrow } from './exec/run.ts';
 import {
   OLDEST_VERSION,
   parseVersion,
@@ -19,8 +10,17 @@ import {
   type ToolName,
   type Tools,
   tooOld,
-} from './tools.ts';
-import type { Upstreams } from './upstreams.ts';
+} from './exec/tools.ts';
+import type { Listen, LocalPostgresOptions, Log, Places } from './options.ts';
+import { PostgresError, type Timeouts } from './postgres.ts';
+import type { Instance } from './process/instance.ts';
+import type { Postmaster } from './process/postmaster.ts';
+import type { Markers } from './provision/markers.ts';
+import { dataVersion } from './sql/connect.ts';
+import type { Session } from './sql/session.ts';
+import type { Upstreams } from './sql/upstream-pool.ts';
+import { readControlBytes } from './wal/controlbytes.ts';
+import { type ControlData, parseControlData } from './wal/controlfile.ts';
 
 export interface Parts {
   readonly options: LocalPostgresOptions;

@@ -2,7 +2,7 @@
  * The seam to the local PostgreSQL: facts out, work in. Owned by the loop; the simulator implements
  * the same interface. Nothing here decides anything about the cluster.
  */
-import type { PostgresFacts, Upstream, UpstreamFacts, WalPoint } from '../core/model.ts';
+import type { PostgresFacts, Upstream, UpstreamFacts, WalPoint } from '../core/model/model.ts';
 import type { OwnMethod, ToolOptions } from './options.ts';
 
 /** Effective configuration of the server (dynamic over local, as contract 6.1 has it). */

@@ -2,9 +2,9 @@
  * What every operation on the cluster's keys goes through: its time budget, and the memory of how
  * far the store had got (rule S3).
  */
-import type { Clock } from '../clock.ts';
-import { FORGET_AFTER_MS } from './histories.ts';
-import type { Keys } from './keys.ts';
+import type { Clock } from '../base/clock.ts';
+import { sameKeys } from './codec/decode-cache.ts';
+import type { Keys } from './codec/keys.ts';
 import {
   type CallOptions,
   type Compare,
@@ -15,7 +15,7 @@ import {
   StoreRefused,
   StoreUnavailable,
 } from './keyvalue.ts';
-import { sameKeys } from './unchanged.ts';
+import { FORGET_AFTER_MS } from './reset/histories.ts';
 
 /** Only a store that serves the past on purpose needs more. */
 const MOST_READS = 5;

@@ -1,6 +1,6 @@
 /** {@link Store} over a {@link KeyValueStore}: named operations, each with its guard (rule S2). */
-import type { Clock } from '../clock.ts';
-import type { HistoryEntry } from '../core/history.ts';
+import type { Clock } from '../base/clock.ts';
+import type { HistoryEntry } from '../core/model/history.ts';
 import type {
   ClusterView,
   Handover,
@@ -8,22 +8,24 @@ import type {
   SyncWrite,
   TimelineClaims,
   Unconfirmed,
-} from '../core/model.ts';
+} from '../core/model/model.ts';
+import * as winning from './acquire-leader.ts';
 import { Calls } from './calls.ts';
-import { encodeHistory, encodeStatus, NO_FAILOVER, type StatusContent } from './codecs.ts';
-import { FormerClaims, recordClaims } from './former-claims.ts';
-import { HeardElection } from './heard.ts';
+import { encodeHistory, encodeStatus, NO_FAILOVER, type StatusContent } from './codec/codecs.ts';
+import { compactJson } from './codec/json.ts';
+import { keysOf, memberKey } from './codec/keys.ts';
+import { encodeMember, type PublishedMember } from './codec/members.ts';
+import { encodeHandover, encodeUnconfirmed } from './codec/tenure-keys.ts';
+import { decodeView, KnownBefore } from './codec/view.ts';
 import { Hints } from './hints.ts';
-import { compactJson } from './json.ts';
-import { keysOf, memberKey } from './keys.ts';
 import type { KeyValueStore } from './keyvalue.ts';
+import { guard, refresh, renew } from './lease-renewal.ts';
 import { grantLease, leaseRemaining } from './leases.ts';
-import { encodeMember, type PublishedMember } from './members.ts';
 import * as operators from './operators.ts';
-import { encodeHandover, encodeUnconfirmed } from './ours.ts';
-import { guard, refresh, renew } from './renewal.ts';
-import { dropLeaderKey, FormerSync, type KeptSync } from './restored.ts';
-import { settled } from './settled.ts';
+import { settled } from './repeatable-txn.ts';
+import { FormerClaims, recordClaims } from './reset/former-reservations.ts';
+import { HeardElection } from './reset/last-election.ts';
+import { dropLeaderKey, FormerSync, type KeptSync } from './reset/restored.ts';
 import type {
   CampaignResult,
   Leadership,
@@ -33,9 +35,7 @@ import type {
   Store,
 } from './store.ts';
 import { writeSync } from './sync.ts';
-import { decodeView, KnownBefore } from './view.ts';
-import * as winning from './winning.ts';
-import { Written, writeOnce } from './written.ts';
+import { Written, writeOnce } from './write-cache.ts';
 
 export interface ClusterStoreOptions {
   /** Contract 2.1; default in Patroni: `service`. */

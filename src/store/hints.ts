@@ -2,7 +2,7 @@
  * Which changes are worth another look (rule F1). Positions change all the time and are read at the
  * loop's own pace; our own writes are no news.
  */
-import { type Keys, memberName } from './keys.ts';
+import { type Keys, memberName } from './codec/keys.ts';
 import type { Change } from './keyvalue.ts';
 
 const POSITIONS = /"(?:xlog_location|replay_lsn|receive_lsn)":\s*\d+,?\s*/g;

@@ -2,7 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import type { Calls } from './calls.ts';
 import { StoreUnavailable } from './keyvalue.ts';
-import { sameTerm } from './renewal.ts';
+import { sameTerm } from './lease-renewal.ts';
 import type { LeaseLife } from './store.ts';
 
 const MOST_GRANTS = 5;

@@ -1,10 +1,11 @@
 /** What operators write, on any member: requests to hand over, and the dynamic configuration (contract 2.3). */
-import type { FailoverRequest } from '../core/model.ts';
-import { isOver } from '../core/requested.ts';
+
+import { isOver } from '../core/election/requested-candidate.ts';
+import type { FailoverRequest } from '../core/model/model.ts';
 import type { Budget, Calls } from './calls.ts';
-import { decodeFailover, encodeFailover, NO_FAILOVER } from './codecs.ts';
-import { compactJson } from './json.ts';
-import { settled } from './settled.ts';
+import { decodeFailover, encodeFailover, NO_FAILOVER } from './codec/codecs.ts';
+import { compactJson } from './codec/json.ts';
+import { settled } from './repeatable-txn.ts';
 
 /** etcd takes 128 operations in one transaction. */
 const KEYS_AT_ONCE = 100;

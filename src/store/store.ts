@@ -3,7 +3,7 @@
  * loop and the lease keeper.
  */
 
-import type { HistoryEntry } from '../core/history.ts';
+import type { HistoryEntry } from '../core/model/history.ts';
 import type {
   ClusterView,
   Handover,
@@ -11,13 +11,13 @@ import type {
   SyncWrite,
   TimelineClaims,
   Unconfirmed,
-} from '../core/model.ts';
-import type { StatusContent } from './codecs.ts';
-import type { PublishedMember } from './members.ts';
+} from '../core/model/model.ts';
+import type { StatusContent } from './codec/codecs.ts';
+import type { PublishedMember } from './codec/members.ts';
 import type { NewFailover } from './operators.ts';
 
-export type { StatusContent } from './codecs.ts';
-export type { PublishedMember } from './members.ts';
+export type { StatusContent } from './codec/codecs.ts';
+export type { PublishedMember } from './codec/members.ts';
 export type { NewFailover } from './operators.ts';
 
 /** What a leader shows with every write (rule S2): its lease and the mod_revision of its key. */

@@ -1,9 +1,9 @@
 /** The leader's writes of `/sync` (contract 2.3, 5.15; rules S2, S5). */
-import type { SyncContent } from '../core/model.ts';
+import type { SyncContent } from '../core/model/model.ts';
 import type { Budget, Calls } from './calls.ts';
-import { encodeSync } from './codecs.ts';
-import { guard } from './renewal.ts';
-import { settled } from './settled.ts';
+import { encodeSync } from './codec/codecs.ts';
+import { guard } from './lease-renewal.ts';
+import { settled } from './repeatable-txn.ts';
 import type { Leadership } from './store.ts';
 
 /**

@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import type { Answer } from '../../src/api/answer.ts';
 import { ENDPOINTS } from '../../src/api/routes.ts';
-import type { Snapshot } from '../../src/status.ts';
-import { TENURE_VERSION } from '../../src/version.ts';
+import { TENURE_VERSION } from '../../src/base/version.ts';
+import type { Snapshot } from '../../src/status/status.ts';
 import { fixture } from './fixtures.ts';
 import {
   member,

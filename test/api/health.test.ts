@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { check, liveness, readiness } from '../../src/api/health.ts';
 import { parseBytes } from '../../src/api/lag.ts';
-import type { Snapshot } from '../../src/status.ts';
+import type { Snapshot } from '../../src/status/status.ts';
 import { checks } from './fixtures.ts';
 import {
   NOW,

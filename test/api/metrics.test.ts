@@ -1,11 +1,11 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { metricsText, PATRONI_METRICS } from '../../src/api/metrics.ts';
-import { metricsMarkdown } from '../../src/api/metrics-documentation.ts';
-import { OWN_METRICS } from '../../src/api/own-metrics.ts';
-import { RealClock } from '../../src/clock.ts';
-import { Measures } from '../../src/measures.ts';
+import { metricsMarkdown } from '../../src/api/metrics/documentation.ts';
+import { metricsText, PATRONI_METRICS } from '../../src/api/metrics/metrics.ts';
+import { OWN_METRICS } from '../../src/api/metrics/tenure-metrics.ts';
+import { RealClock } from '../../src/base/clock.ts';
+import { Measures } from '../../src/base/measures.ts';
 import { fixture } from './fixtures.ts';
 import { serve } from './serving.ts';
 import {
@@ -198,7 +198,7 @@ describe('what is exposed', () => {
       ]);
   });
 
-  test('is what docs/metrics.md says (node scripts/generate-docs.ts writes it)', () => {
+  test('is what docs/metrics.md says (node scripts/build/generate-docs.ts writes it)', () => {
     const path = join(import.meta.dirname, '../../docs/metrics.md');
     expect(readFileSync(path, 'utf8')).toBe(metricsMarkdown());
   });

@@ -1,13 +1,13 @@
 /** An operator's side for tests: a store that holds one view, peers that answer, requests that are noted. */
 import { expect } from 'vitest';
+import { type ApiOptions, startApi } from '../../src/api/http/server.ts';
 import type { Operator } from '../../src/api/operator.ts';
-import { type ApiOptions, startApi } from '../../src/api/server.ts';
-import { RealClock } from '../../src/clock.ts';
+import { RealClock } from '../../src/base/clock.ts';
 import { plainly } from '../../src/config/index.ts';
-import type { ClusterView, PeerFacts, RequestAnswer } from '../../src/core/model.ts';
-import { synchronousModeOf } from '../../src/core/settings.ts';
-import { Requests } from '../../src/requests.ts';
-import type { Snapshot } from '../../src/status.ts';
+import type { ClusterView, PeerFacts, RequestAnswer } from '../../src/core/model/model.ts';
+import { synchronousModeOf } from '../../src/core/model/settings.ts';
+import { Requests } from '../../src/ha/requests.ts';
+import type { Snapshot } from '../../src/status/status.ts';
 import type { NewFailover } from '../../src/store/store.ts';
 import * as given from '../core/observations.ts';
 import { opened } from './serving.ts';

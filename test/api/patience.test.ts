@@ -1,7 +1,7 @@
 /** How long a caller waits for what its node does first (rule S5). */
 import { expect, test } from 'vitest';
 import type { Operator } from '../../src/api/operator.ts';
-import { reinitialize } from '../../src/api/restarting.ts';
+import { reinitialize } from '../../src/api/write/restart.ts';
 import { settings } from './snapshots.ts';
 
 test('a reinitialization waits until the leader has had its time to name another synchronous standby', async () => {

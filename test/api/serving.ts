@@ -1,8 +1,8 @@
 /** A listening API for tests, and bytes to send it. Closed after each test. */
 import { connect } from 'node:net';
 import { afterEach } from 'vitest';
-import { type ApiServer, startApi } from '../../src/api/server.ts';
-import type { Snapshot } from '../../src/status.ts';
+import { type ApiServer, startApi } from '../../src/api/http/server.ts';
+import type { Snapshot } from '../../src/status/status.ts';
 
 export const opened: { close(): unknown }[] = [];
 afterEach(async () => {

@@ -1,4 +1,7 @@
 /** Snapshots of the cluster behind `fixtures/`: n1 leads, n2 and n3 stream, n3 is synchronous. */
+
+import { Measures } from '../../src/base/measures.ts';
+import { FIRST_STORE } from '../../src/core/dcs-reset/detection.ts';
 import type {
   ClusterView,
   ControlFile,
@@ -6,11 +9,9 @@ import type {
   PostgresFacts,
   SqlFacts,
   WalSenderFacts,
-} from '../../src/core/model.ts';
-import type { Settings, Tags } from '../../src/core/settings.ts';
-import { FIRST_STORE } from '../../src/core/store-memory.ts';
-import { Measures } from '../../src/measures.ts';
-import type { Snapshot } from '../../src/status.ts';
+} from '../../src/core/model/model.ts';
+import type { Settings, Tags } from '../../src/core/model/settings.ts';
+import type { Snapshot } from '../../src/status/status.ts';
 
 export const NOW = 1_000_000;
 export const SYSTEM_IDENTIFIER = '7710215941031662088';

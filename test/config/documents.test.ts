@@ -1,17 +1,20 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { configurationJsonSchema, configurationMarkdown } from '../../src/config/documentation.ts';
 import { effectiveSettings, loadConfig } from '../../src/config/index.ts';
-import { inspect, jsonSchema } from '../../src/config/inspect.ts';
-import { localSchema } from '../../src/config/schema.ts';
+import {
+  configurationJsonSchema,
+  configurationMarkdown,
+} from '../../src/config/schema/documentation.ts';
+import { inspect, jsonSchema } from '../../src/config/schema/inspect.ts';
+import { localSchema } from '../../src/config/schema/schema.ts';
 import { localAddress } from '../../src/postgres/options.ts';
 
 const root = join(import.meta.dirname, '../..');
 const read = (name: string): string => readFileSync(join(root, name), 'utf8');
 
 describe('docs/configuration.md', () => {
-  it('is what the schema says (node scripts/generate-docs.ts writes it)', () => {
+  it('is what the schema says (node scripts/build/generate-docs.ts writes it)', () => {
     expect(read('docs/configuration.md')).toBe(configurationMarkdown());
   });
 

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { effectiveSettings, loadConfig } from '../../src/config/index.ts';
-import { fc } from '../fuzz/draws.ts';
-import { anyJson } from '../fuzz/inputs.ts';
+import { fc } from '../e2e/fuzz/draws.ts';
+import { anyJson } from '../e2e/fuzz/inputs.ts';
 import { file, MINIMAL } from './files.ts';
 
 const configOf = (more = '') =>

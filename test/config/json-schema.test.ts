@@ -3,8 +3,8 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Ajv2020 } from 'ajv/dist/2020.js';
 import { describe, expect, it } from 'vitest';
-import { configurationSchemaText } from '../../src/config/documentation.ts';
-import { parseYaml } from '../../src/config/yaml.ts';
+import { parseYaml } from '../../src/config/input/yaml.ts';
+import { configurationSchemaText } from '../../src/config/schema/documentation.ts';
 import { MINIMAL } from './files.ts';
 import { badValues, goodValue, isActedOn, keysOf, treeOf } from './samples.ts';
 
@@ -23,7 +23,7 @@ function withoutRequired(node: object): object {
 }
 
 describe('docs/configuration.schema.json', () => {
-  it('is what the schema says (node scripts/generate-docs.ts writes it)', () => {
+  it('is what the schema says (node scripts/build/generate-docs.ts writes it)', () => {
     expect(text).toBe(configurationSchemaText());
   });
 

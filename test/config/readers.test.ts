@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
 import { parse, stringify } from 'yaml';
-import { Authority } from '../../scripts/lab/certificates.ts';
+import { logOptions } from '../../src/base/log/log.ts';
 import {
   type Config,
   effectiveSettings,
@@ -18,11 +18,11 @@ import {
   restOptions,
   secretsOf,
 } from '../../src/config/index.ts';
-import { jsonSchema } from '../../src/config/inspect.ts';
 import { remarks } from '../../src/config/rules.ts';
-import { dynamicSchema } from '../../src/config/schema-dynamic.ts';
-import { Daemon } from '../../src/daemon.ts';
-import { logOptions } from '../../src/log.ts';
+import { dynamicSchema } from '../../src/config/schema/dynamic.ts';
+import { jsonSchema } from '../../src/config/schema/inspect.ts';
+import { Daemon } from '../../src/daemon/daemon.ts';
+import { Authority } from '../support/lab/certificates.ts';
 import { MINIMAL } from './files.ts';
 import { goodValue, isActedOn, keysOf, treeOf } from './samples.ts';
 
@@ -183,18 +183,18 @@ describe('what the parts are told', () => {
   }
 
   it.each([
-    ['core/settings.ts', 'Settings'],
-    ['core/settings.ts', 'Tags'],
-    ['core/settings.ts', 'SlotMatcher'],
+    ['core/model/settings.ts', 'Settings'],
+    ['core/model/settings.ts', 'Tags'],
+    ['core/model/settings.ts', 'SlotMatcher'],
     ['postgres/postgres.ts', 'ServerSettings'],
     ['postgres/postgres.ts', 'RoleSettings'],
     ['postgres/postgres.ts', 'MakingSettings'],
     ['postgres/options.ts', 'LocalPostgresOptions'],
     ['postgres/options.ts', 'OwnMethod'],
     ['postgres/options.ts', 'BootstrapMethod'],
-    ['postgres/scripts.ts', 'ScriptCommands'],
+    ['postgres/exec/scripts.ts', 'ScriptCommands'],
     ['log.ts', 'LogOptions'],
-    ['log/rotating.ts', 'LogFile'],
+    ['base/log/rotating.ts', 'LogFile'],
   ])('%s %s is used by somebody, every field of it', (path, name) => {
     const wanted = fields(path, name);
     expect(wanted.length).toBeGreaterThan(1);

@@ -1,6 +1,6 @@
 /** Every key of the schema with a value that is allowed and values that are not, by what the key says of itself. */
-import { jsonSchema, type SchemaNode } from '../../src/config/inspect.ts';
-import { localSchema } from '../../src/config/schema.ts';
+import { jsonSchema, type SchemaNode } from '../../src/config/schema/inspect.ts';
+import { localSchema } from '../../src/config/schema/schema.ts';
 
 export interface Key {
   readonly path: string;

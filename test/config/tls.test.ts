@@ -4,7 +4,6 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { parseDocument } from 'yaml';
-import { Authority, type Certificate } from '../../scripts/lab/certificates.ts';
 import {
   ConfigError,
   type Loaded,
@@ -13,6 +12,7 @@ import {
   restHeaders,
   secretsOf,
 } from '../../src/config/index.ts';
+import { Authority, type Certificate } from '../support/lab/certificates.ts';
 import { file, MINIMAL } from './files.ts';
 
 let base: string;

@@ -1,10 +1,10 @@
 /** Every variable of Patroni's (appendix F), in both spellings, and where it goes. */
 import { describe, expect, it } from 'vitest';
-import { configurationMarkdown } from '../../src/config/documentation.ts';
-import { readEnvironment } from '../../src/config/environment.ts';
 import { valueAt } from '../../src/config/errors.ts';
-import { jsonSchema, type SchemaNode } from '../../src/config/inspect.ts';
-import { localSchema } from '../../src/config/schema.ts';
+import { readEnvironment } from '../../src/config/input/environment.ts';
+import { configurationMarkdown } from '../../src/config/schema/documentation.ts';
+import { jsonSchema, type SchemaNode } from '../../src/config/schema/inspect.ts';
+import { localSchema } from '../../src/config/schema/schema.ts';
 
 const PLACES: Readonly<Record<string, string>> = {
   '': 'NAME NAMESPACE SCOPE THREAD_POOL_SIZE THREAD_STACK_SIZE',

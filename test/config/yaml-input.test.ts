@@ -1,6 +1,6 @@
 /** YAML as people type it: PyYAML's forms, passwords without quotes, and the limits. */
 import { expect, it } from 'vitest';
-import { parseYaml } from '../../src/config/yaml.ts';
+import { parseYaml } from '../../src/config/input/yaml.ts';
 
 const parse = (text: string, warnings: string[] = []) => parseYaml(text, 'test.yml', warnings);
 const nested = (levels: number, inner = '1'): string =>

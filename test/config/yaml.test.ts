@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { ConfigError } from '../../src/config/errors.ts';
-import { parseYaml } from '../../src/config/yaml.ts';
+import { parseYaml } from '../../src/config/input/yaml.ts';
 
 const parse = (text: string): Record<string, unknown> => parseYaml(text, 'test.yml');
 

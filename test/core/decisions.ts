@@ -1,7 +1,7 @@
 /** Tables of "given, decides, because": each row is one situation and what is done in it. */
 import { expect, it } from 'vitest';
 import { decide } from '../../src/core/decide.ts';
-import type { Observation } from '../../src/core/model.ts';
+import type { Observation } from '../../src/core/model/model.ts';
 
 export interface Case {
   readonly given: string;

@@ -1,8 +1,8 @@
 /** Field D66: no situation without a rule, no rule that never applies, no decision that cannot be carried out. */
 import { describe, expect, it } from 'vitest';
 import { decide, rules } from '../../src/core/decide.ts';
-import type { Decision, Observation } from '../../src/core/model.ts';
-import { promotionPending } from '../../src/core/promoting.ts';
+import { promotionPending } from '../../src/core/leader/pending-promotion.ts';
+import type { Decision, Observation } from '../../src/core/model/model.ts';
 import * as given from './observations.ts';
 import { servers } from './servers.ts';
 import { all } from './situations.ts';

@@ -1,9 +1,9 @@
 /** Bugs that other failover managers had, and that nothing else here is named after. */
 import { describe, expect, it } from 'vitest';
 import { decide } from '../../src/core/decide.ts';
-import { failoverPossible } from '../../src/core/heirs.ts';
+import { failoverPossible } from '../../src/core/election/successors.ts';
 import * as given from './observations.ts';
-import { done, leading, members, named, quorum, sender } from './synchronous-scenes.ts';
+import { done, leading, members, named, quorum, sender } from './sync/synchronous-scenes.ts';
 
 describe('standbys', () => {
   it.each([

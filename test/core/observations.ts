@@ -1,5 +1,8 @@
 /** Observations for tests of the core: a healthy cluster of three, to be bent in one place at a time. */
-import { NO_MEMBERS } from '../../src/core/former-members.ts';
+
+import { FIRST_STORE } from '../../src/core/dcs-reset/detection.ts';
+import { NO_MEMBERS } from '../../src/core/memory/former-members.ts';
+import { DISK_HEARD, HEARD } from '../../src/core/memory/unresponsive.ts';
 import type {
   ClusterView,
   ControlFile,
@@ -12,11 +15,9 @@ import type {
   PostgresFacts,
   SqlFacts,
   UpstreamFacts,
-} from '../../src/core/model.ts';
-import type { Settings, Tags } from '../../src/core/settings.ts';
-import { DISK_HEARD, HEARD } from '../../src/core/silence.ts';
-import { FIRST_STORE } from '../../src/core/store-memory.ts';
-import { NO_STREAMING } from '../../src/core/streaming.ts';
+} from '../../src/core/model/model.ts';
+import type { Settings, Tags } from '../../src/core/model/settings.ts';
+import { NO_STREAMING } from '../../src/core/sync/streaming.ts';
 
 export const SYSTEM = '7710215941031662088';
 export const NOW = 1_000_000;

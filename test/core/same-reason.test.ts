@@ -1,6 +1,6 @@
 /** Which changes of a decision's reason are logged. */
 import { expect, it } from 'vitest';
-import { decision, sameReason } from '../../src/core/rules.ts';
+import { decision, sameReason } from '../../src/core/situation.ts';
 import * as given from './observations.ts';
 
 const same = (one: string, other: string): boolean =>

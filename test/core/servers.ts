@@ -1,5 +1,5 @@
 /** Every state of a local PostgreSQL that some rule is about. */
-import type { PostgresFacts } from '../../src/core/model.ts';
+import type { PostgresFacts } from '../../src/core/model/model.ts';
 import * as given from './observations.ts';
 
 export const servers: readonly PostgresFacts[] = [

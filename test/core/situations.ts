@@ -1,9 +1,16 @@
 /** What an agent may find itself in, made of every cluster, server, lease and memory that rules look at. */
-import type { ClusterView, Known, LeaseFacts, Memory, Observation } from '../../src/core/model.ts';
-import { FIRST_STORE } from '../../src/core/store-memory.ts';
+
+import { FIRST_STORE } from '../../src/core/dcs-reset/detection.ts';
+import type {
+  ClusterView,
+  Known,
+  LeaseFacts,
+  Memory,
+  Observation,
+} from '../../src/core/model/model.ts';
 import * as given from './observations.ts';
 import { servers } from './servers.ts';
-import { sender as walSender } from './synchronous-scenes.ts';
+import { sender as walSender } from './sync/synchronous-scenes.ts';
 
 const claims = (timelines: ClusterView['timelines']): Partial<ClusterView> => ({ timelines });
 const clusters: readonly Known<ClusterView>[] = [

@@ -5,8 +5,8 @@
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { CHECKOUT, Cluster, Lab, type Node, TENURE, waitFor } from '../../scripts/lab/index.ts';
-import { PATRONI, patronictl, patroniIsInstalled } from '../cluster/patroni.ts';
+import { PATRONI, patronictl, patroniIsInstalled } from '../e2e/cluster/patroni.ts';
+import { CHECKOUT, Cluster, Lab, type Node, TENURE, waitFor } from '../support/lab/index.ts';
 
 const DEADLINE_MS = 45_000;
 const CTL = join(CHECKOUT, 'bin', 'tenurectl');

@@ -2,8 +2,8 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { dynamicFaults } from '../../src/config/check.ts';
+import { parseYaml } from '../../src/config/input/yaml.ts';
 import { plainly } from '../../src/config/plain.ts';
-import { parseYaml } from '../../src/config/yaml.ts';
 import { run } from '../../src/ctl/program.ts';
 import { type Answer, CtlError, type Session, type Terminal } from '../../src/ctl/session.ts';
 import { ClusterStore } from '../../src/store/cluster.ts';

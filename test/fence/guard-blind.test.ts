@@ -1,9 +1,9 @@
 /** A machine without free descriptors or memory for a moment: nobody can be looked at in /proc. */
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
-import { waitFor } from '../../scripts/lab/wait.ts';
+import { identify, isAlive, signalProcess } from '../../src/base/proc.ts';
 import { GuardKeeper } from '../../src/fence/guard-keeper.ts';
 import { findGuards } from '../../src/fence/guard-start.ts';
-import { identify, isAlive, signalProcess } from '../../src/postgres/proc.ts';
+import { waitFor } from '../support/lab/wait.ts';
 import { GuardScene } from './guard-scene.ts';
 
 const machine = vi.hoisted(() => ({ short: false }));

@@ -1,11 +1,11 @@
 /** Whoever keeps the guard: it confirms, it is replaced when it is good for nothing, it is found again. */
 import { mkdirSync, renameSync } from 'node:fs';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { waitFor } from '../../scripts/lab/wait.ts';
+import { isAlive, type ProcessIdentity, signalProcess } from '../../src/base/proc.ts';
 import { GuardError } from '../../src/fence/guard.ts';
 import { GuardKeeper } from '../../src/fence/guard-keeper.ts';
 import { findGuards } from '../../src/fence/guard-start.ts';
-import { isAlive, type ProcessIdentity, signalProcess } from '../../src/postgres/proc.ts';
+import { waitFor } from '../support/lab/wait.ts';
 import { DEADLINE_MS, GuardScene } from './guard-scene.ts';
 
 const LATER_MS = 600_000;

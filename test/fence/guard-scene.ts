@@ -3,10 +3,7 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { chmodSync, copyFileSync, mkdirSync, mkdtempSync, realpathSync, rmSync } from 'node:fs';
 import { tmpdir, uptime } from 'node:os';
 import { join } from 'node:path';
-import { waitFor } from '../../scripts/lab/wait.ts';
-import { RealClock } from '../../src/clock.ts';
-import { GuardLink } from '../../src/fence/guard-link.ts';
-import { findGuards, startGuard, type Ward } from '../../src/fence/guard-start.ts';
+import { RealClock } from '../../src/base/clock.ts';
 import {
   allProcesses,
   directoryKey,
@@ -15,7 +12,10 @@ import {
   type ProcessIdentity,
   readProcess,
   signalProcess,
-} from '../../src/postgres/proc.ts';
+} from '../../src/base/proc.ts';
+import { GuardLink } from '../../src/fence/guard-link.ts';
+import { findGuards, startGuard, type Ward } from '../../src/fence/guard-start.ts';
+import { waitFor } from '../support/lab/wait.ts';
 
 export const DEADLINE_MS = 10_000;
 

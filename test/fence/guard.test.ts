@@ -2,11 +2,11 @@
 import { mkdirSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { waitFor } from '../../scripts/lab/wait.ts';
+import { isAlive, readProcess, signalProcess } from '../../src/base/proc.ts';
 import { GuardError } from '../../src/fence/guard.ts';
 import { GuardLink } from '../../src/fence/guard-link.ts';
 import { findGuards, startGuard } from '../../src/fence/guard-start.ts';
-import { isAlive, readProcess, signalProcess } from '../../src/postgres/proc.ts';
+import { waitFor } from '../support/lab/wait.ts';
 import { DEADLINE_MS, GuardScene } from './guard-scene.ts';
 
 const LATER_MS = 600_000;

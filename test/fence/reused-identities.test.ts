@@ -14,15 +14,6 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it, onTestFinished, vi } from 'vitest';
-import { waitFor } from '../../scripts/lab/wait.ts';
-import { endEarlier } from '../../src/earlier.ts';
-import { GuardKeeper } from '../../src/fence/guard-keeper.ts';
-import { GuardLink } from '../../src/fence/guard-link.ts';
-import { findGuards } from '../../src/fence/guard-start.ts';
-import { Journal } from '../../src/journal.ts';
-import { endStrayTools } from '../../src/postgres/ending.ts';
-import { Instance } from '../../src/postgres/instance.ts';
-import type { Parts } from '../../src/postgres/parts.ts';
 import {
   directoryKey,
   identify,
@@ -30,8 +21,17 @@ import {
   type ProcessIdentity,
   readProcess,
   signalProcess,
-} from '../../src/postgres/proc.ts';
-import { RecordFile } from '../../src/record-file.ts';
+} from '../../src/base/proc.ts';
+import { RecordFile } from '../../src/base/record-file.ts';
+import { endEarlier } from '../../src/daemon/previous-daemon.ts';
+import { GuardKeeper } from '../../src/fence/guard-keeper.ts';
+import { GuardLink } from '../../src/fence/guard-link.ts';
+import { findGuards } from '../../src/fence/guard-start.ts';
+import type { Parts } from '../../src/postgres/parts.ts';
+import { Instance } from '../../src/postgres/process/instance.ts';
+import { endStrayTools } from '../../src/postgres/process/wait-for-exit.ts';
+import { Journal } from '../../src/state/node-state.ts';
+import { waitFor } from '../support/lab/wait.ts';
 import { DEADLINE_MS, GuardScene } from './guard-scene.ts';
 
 vi.setConfig({ testTimeout: 60_000 });

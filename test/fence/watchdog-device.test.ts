@@ -12,7 +12,7 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { RealClock } from '../../src/clock.ts';
+import { RealClock } from '../../src/base/clock.ts';
 import { linuxWatchdog, testingWatchdog } from '../../src/fence/watchdog-device.ts';
 
 let folder: string;

@@ -1,6 +1,6 @@
 /** The hardware watchdog over a device of the test's own (contract 5.18; field D4, D5). */
 import { beforeEach, describe, expect, it } from 'vitest';
-import type { WatchdogPolicy } from '../../src/core/watchdog.ts';
+import type { WatchdogPolicy } from '../../src/core/model/watchdog.ts';
 import { TimeoutRefused, WatchdogError } from '../../src/fence/watchdog.ts';
 import type { WatchdogDevice, WatchdogDriver } from '../../src/fence/watchdog-device.ts';
 import { WatchdogKeeper } from '../../src/fence/watchdog-keeper.ts';

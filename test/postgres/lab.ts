@@ -3,12 +3,12 @@ import { mkdtempSync, readdirSync, readlinkSync, realpathSync, rmSync } from 'no
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Client } from 'pg';
-import { reservePort } from '../../scripts/lab/ports.ts';
-import { RealClock } from '../../src/clock.ts';
-import type { Upstream } from '../../src/core/model.ts';
+import { RealClock } from '../../src/base/clock.ts';
+import type { Upstream } from '../../src/core/model/model.ts';
 import { LocalPostgres } from '../../src/postgres/local.ts';
 import type { LocalPostgresOptions } from '../../src/postgres/options.ts';
 import type { ServerSettings } from '../../src/postgres/postgres.ts';
+import { reservePort } from '../support/lab/ports.ts';
 
 export const clock = new RealClock();
 export const noProgress = (): void => undefined;

@@ -2,9 +2,9 @@
  * The guard of one node (bin/tenure-guard): a process beside the daemon, which outlives it and goes
  * with its machine. It looks at the time every 20 ms of run time; that is one event here, not many.
  */
-import { type Clock, within } from '../../src/clock.ts';
-import type { GuardFacts } from '../../src/core/model.ts';
-import { fenceStages } from '../../src/core/timing.ts';
+import { type Clock, within } from '../../src/base/clock.ts';
+import type { GuardFacts } from '../../src/core/model/model.ts';
+import { fenceStages } from '../../src/core/model/timing.ts';
 import { type Guard, GuardError } from '../../src/fence/guard.ts';
 import type { DaemonProcess } from './process.ts';
 import type { Random } from './random.ts';

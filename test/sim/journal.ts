@@ -3,12 +3,12 @@
  * is not in the record. A daemon that is killed meanwhile leaves what was there before.
  */
 import { isDeepStrictEqual } from 'node:util';
-import type { Clock } from '../../src/clock.ts';
-import { CombinedChanges } from '../../src/combined-changes.ts';
-import type { Decision, Observation } from '../../src/core/model.ts';
-import type { NodeJournal } from '../../src/node-journal.ts';
-import type { KeptSync } from '../../src/store/restored.ts';
-import type { Disk } from './disk.ts';
+import type { Clock } from '../../src/base/clock.ts';
+import { CombinedChanges } from '../../src/base/combined-changes.ts';
+import type { Decision, Observation } from '../../src/core/model/model.ts';
+import type { NodeJournal } from '../../src/state/state.ts';
+import type { KeptSync } from '../../src/store/reset/restored.ts';
+import type { Disk } from './postgres/disk.ts';
 import type { Random } from './random.ts';
 
 /** For a record to be on the disk, ms. */

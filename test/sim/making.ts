@@ -1,5 +1,5 @@
 /** A world with nothing in it yet. */
-import { KnownBefore } from '../../src/store/view.ts';
+import { KnownBefore } from '../../src/store/codec/view.ts';
 import { MemoryStore } from '../store/memory.ts';
 import { Network } from './network.ts';
 import { Random } from './random.ts';

@@ -1,23 +1,23 @@
 /** One node of the cluster: its machine, its PostgreSQL, and one daemon after the other. */
 
-import type { Clock } from '../../src/clock.ts';
+import type { Clock } from '../../src/base/clock.ts';
 import type { Config } from '../../src/config/index.ts';
+import type { Policy } from '../../src/daemon/policy.ts';
 import { noGuard } from '../../src/fence/guard.ts';
 import { noWatchdog } from '../../src/fence/watchdog.ts';
-import type { Exit } from '../../src/loop.ts';
-import type { Policy } from '../../src/policy.ts';
-import { Runtime } from '../../src/runtime.ts';
-import { Disk, keptSync } from './disk.ts';
-import { PORT } from './facts.ts';
+import type { Exit } from '../../src/ha/loop.ts';
+import { Runtime } from '../../src/ha/runtime.ts';
 import { type GuardProcess, SimGuard } from './guard.ts';
-import { SimPostgres } from './hands.ts';
 import { SimJournal } from './journal.ts';
 import { Patroni } from './patroni/patroni.ts';
 import { type Answering, type Api, SimPeers } from './peers.ts';
 import { SimPolicy } from './policy.ts';
-import { PrePromote } from './pre-promote.ts';
+import { Disk, keptSync } from './postgres/disk.ts';
+import { PORT } from './postgres/facts.ts';
+import { SimPostgres } from './postgres/local.ts';
+import { PrePromote } from './postgres/pre-promote.ts';
+import { Server } from './postgres/server.ts';
 import { DaemonProcess, SimClock } from './process.ts';
-import { Server } from './server.ts';
 import { StoreClient } from './store-client.ts';
 import type { MemberTags } from './tags.ts';
 import { SimWatchdog } from './watchdog.ts';

@@ -1,13 +1,18 @@
 /** Asking the other agents over the simulated network, through the real body and the real parser. */
 import { lookTime, withoutAnswers } from '../../src/api/facts.ts';
-import { agree } from '../../src/api/failsafe.ts';
 import type { Reply } from '../../src/api/operator.ts';
 import { patroniBody } from '../../src/api/patroni.ts';
-import { type Clock, within } from '../../src/clock.ts';
-import type { PeerFacts } from '../../src/core/model.ts';
-import { type FailsafeAnswer, type PeerAddress, type Peers, peerFacts } from '../../src/peers.ts';
-import type { Runtime } from '../../src/runtime.ts';
-import type { StatusSource } from '../../src/status.ts';
+import { agree } from '../../src/api/write/failsafe.ts';
+import { type Clock, within } from '../../src/base/clock.ts';
+import type { PeerFacts } from '../../src/core/model/model.ts';
+import type { Runtime } from '../../src/ha/runtime.ts';
+import {
+  type FailsafeAnswer,
+  type PeerAddress,
+  type Peers,
+  peerFacts,
+} from '../../src/peers/peers.ts';
+import type { StatusSource } from '../../src/status/status.ts';
 import type { DaemonProcess } from './process.ts';
 import type { World } from './world.ts';
 

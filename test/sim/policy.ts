@@ -1,8 +1,8 @@
 /** The settings of a simulated daemon, with the copy of `/config` on its disk that the next life begins with. */
 import type { Config } from '../../src/config/index.ts';
-import type { ClusterView } from '../../src/core/model.ts';
-import { Policy } from '../../src/policy.ts';
-import type { Disk } from './disk.ts';
+import type { ClusterView } from '../../src/core/model/model.ts';
+import { Policy } from '../../src/daemon/policy.ts';
+import type { Disk } from './postgres/disk.ts';
 
 export class SimPolicy extends Policy {
   readonly #disk: Disk;

@@ -2,7 +2,7 @@
  * One life of a daemon as the operating system sees it: it can be stopped (SIGSTOP, or with its
  * whole machine), go on, and end at any await. Everything that reaches agent code comes in here.
  */
-import type { Clock } from '../../src/clock.ts';
+import type { Clock } from '../../src/base/clock.ts';
 import type { Scheduler } from './scheduler.ts';
 
 export class DaemonProcess {

@@ -1,21 +1,22 @@
 /** One run of one schedule: builds the world, lets time pass, and says what came of it. */
-import { STRANDED_MS } from '../../src/core/comparing.ts';
-import type { Decision } from '../../src/core/model.ts';
-import { Checks, type Line, type Violation } from './checks.ts';
+
+import type { Decision } from '../../src/core/model/model.ts';
+import { STRANDED_MS } from '../../src/core/replica/compare-wal.ts';
+import { Checks, type Line, type Violation } from './checks/checks.ts';
+import { Outages } from './checks/outages.ts';
+import { Wellness } from './checks/recovery.ts';
+import { watchResets } from './checks/resets.ts';
 import { Clients } from './clients.ts';
 import { configOf } from './config.ts';
 import type { FaultKind } from './fault-kinds.ts';
-import { ask, type FaultTarget } from './fault-target.ts';
-import { inflict } from './faults.ts';
-import { Hangs } from './hangs.ts';
+import { inflict } from './faults/faults.ts';
+import { Hangs } from './faults/hangs.ts';
+import { Backups } from './faults/restores.ts';
+import { ask, type FaultTarget } from './faults/target.ts';
 import { EmptyWorld } from './making.ts';
 import { Node } from './node.ts';
-import { Outages } from './outages.ts';
-import { watchResets } from './resets.ts';
-import { Backups } from './restores.ts';
 import { type Fault, nodeNames, type Schedule } from './schedule.ts';
 import { StoreTruth } from './store-truth.ts';
-import { Wellness } from './wellness.ts';
 import type { Machine, TrapEvent, World } from './world.ts';
 
 export interface Outcome {
@@ -46,7 +47,7 @@ const OPERATOR_TRIES_MS = 500;
 const LEAST_MS = 120_000;
 /** More than any run needs: an agent that spins without time passing. */
 const MOST_EVENTS = 600_000;
-/** Longest pause between two tries of an agent whose work failed (core/timing.ts), ms. */
+/** Longest pause between two tries of an agent whose work failed (core/model/timing.ts), ms. */
 const LONGEST_BACKOFF_MS = 60_000;
 
 const HANGS: ReadonlySet<string> = new Set<FaultKind>(['server hangs', 'disk hangs']);

@@ -2,9 +2,9 @@
  * One daemon's way to the store: the network in between, and the ways in which the real one fails.
  * What a request does happens when it arrives, whether or not anybody is left to hear the answer.
  */
-import type { Clock } from '../../src/clock.ts';
-import { Histories } from '../../src/store/histories.ts';
+import type { Clock } from '../../src/base/clock.ts';
 import { type Change, type Header, StoreUnavailable } from '../../src/store/keyvalue.ts';
+import { Histories } from '../../src/store/reset/histories.ts';
 import { type Call, MemoryCalls } from '../store/memory-calls.ts';
 import type { DaemonProcess } from './process.ts';
 import type { Random } from './random.ts';
@@ -41,7 +41,7 @@ interface Written {
 /** Before a read that got no answer is sent to another endpoint, ms. */
 const ATTEMPT_MS = 700;
 
-/** Before one is sent again whose answer was from the past, as in `store/endpoints.ts`, ms. */
+/** Before one is sent again whose answer was from the past, as in `store/etcd/endpoints.ts`, ms. */
 const PAUSE_MS = { first: 50, last: 400 };
 
 type Answer<T> = { readonly value: T } | { readonly error: unknown };

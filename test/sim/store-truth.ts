@@ -1,12 +1,12 @@
 /** What really stands in the store, and what stood there: who led, under which leases, how it ended. */
-import type { Unconfirmed } from '../../src/core/model.ts';
-import { keysOf } from '../../src/store/keys.ts';
+import type { Unconfirmed } from '../../src/core/model/model.ts';
+import { keysOf } from '../../src/store/codec/keys.ts';
 import type { MemoryStore } from '../store/memory.ts';
+import { Tenures } from './checks/lease-deadlines.ts';
 import { NAMESPACE, SCOPE } from './node.ts';
+import type { WalRecord } from './postgres/wal.ts';
 import { Requests } from './requests.ts';
 import type { Scheduler } from './scheduler.ts';
-import { Tenures } from './tenures.ts';
-import type { WalRecord } from './wal.ts';
 import type { World } from './world.ts';
 
 /** The leader key became free. */

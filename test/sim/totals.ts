@@ -1,5 +1,5 @@
 /** The sum of many runs. */
-import type { Violation } from './checks.ts';
+import type { Violation } from './checks/checks.ts';
 import type { Schedule } from './schedule.ts';
 import type { Outcome } from './simulation.ts';
 

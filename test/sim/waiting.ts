@@ -1,5 +1,5 @@
 /** A wait for a condition that gives no event, as the real hands have them. */
-import type { Clock } from '../../src/clock.ts';
+import type { Clock } from '../../src/base/clock.ts';
 
 /** What has taken long is noticed a little later: by this share of it, and no more than so many ms. */
 const [LATER, MOST_MS] = [1 / 8, 250];

@@ -1,6 +1,6 @@
 /** A hardware watchdog below the real `WatchdogKeeper`: it outlives daemon and guard, and stands still with its machine. */
-import type { Clock } from '../../src/clock.ts';
-import type { WatchdogPolicy } from '../../src/core/watchdog.ts';
+import type { Clock } from '../../src/base/clock.ts';
+import type { WatchdogPolicy } from '../../src/core/model/watchdog.ts';
 import { TimeoutRefused, type Watchdog, WatchdogError } from '../../src/fence/watchdog.ts';
 import type { WatchdogDevice } from '../../src/fence/watchdog-device.ts';
 import { WatchdogKeeper, type WatchdogKeeperOptions } from '../../src/fence/watchdog-keeper.ts';
@@ -23,7 +23,7 @@ const POLICIES: Readonly<Record<Setup, WatchdogPolicy>> = {
 /** Of a device that takes no other timeout, ms. */
 const FIXED_MS = 8000;
 
-/** As scripts/watchdog-kernel.sh finds Linux to be. */
+/** As scripts/env/watchdog-kernel.sh finds Linux to be. */
 export class SimWatchdog {
   /** It cannot be opened, and hears no keep-alives; it goes on counting. */
   fails = false;

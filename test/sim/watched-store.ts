@@ -1,5 +1,5 @@
 /** The real store, with a witness to each view that it gives. */
-import type { ClusterView } from '../../src/core/model.ts';
+import type { ClusterView } from '../../src/core/model/model.ts';
 import { ClusterStore } from '../../src/store/cluster.ts';
 
 export class WatchedStore extends ClusterStore {

@@ -1,15 +1,15 @@
 /** What every part of the simulated world shares. */
-import type { Decision, Observation } from '../../src/core/model.ts';
-import type { KnownBefore } from '../../src/store/view.ts';
+import type { Decision, Observation } from '../../src/core/model/model.ts';
+import type { KnownBefore } from '../../src/store/codec/view.ts';
 import type { MemoryStore } from '../store/memory.ts';
-import type { Disk } from './disk.ts';
 import type { GuardProcess } from './guard.ts';
 import type { Network } from './network.ts';
+import type { Disk } from './postgres/disk.ts';
+import type { Server } from './postgres/server.ts';
+import type { Wal, WalRecord } from './postgres/wal.ts';
 import type { Random } from './random.ts';
 import type { Scheduler } from './scheduler.ts';
-import type { Server } from './server.ts';
 import type { StoreWeather } from './store-client.ts';
-import type { Wal, WalRecord } from './wal.ts';
 
 /** One machine: what a daemon and a PostgreSQL run on. */
 export interface Machine {

@@ -1,6 +1,6 @@
 /** What {@link ClusterStore} promises, over any key-value store. */
 import { beforeEach, describe, expect, test } from 'vitest';
-import type { Clock } from '../../src/clock.ts';
+import type { Clock } from '../../src/base/clock.ts';
 import type { ClusterStore } from '../../src/store/cluster.ts';
 import { LeaseGone } from '../../src/store/keyvalue.ts';
 import type { Subject } from './contract.ts';

@@ -1,7 +1,7 @@
 /** A cluster store over memory, with everything that a test of faults takes hold of. */
 import { ClusterStore } from '../../src/store/cluster.ts';
 import type { KeyValueStore } from '../../src/store/keyvalue.ts';
-import type { KeptSync } from '../../src/store/restored.ts';
+import type { KeptSync } from '../../src/store/reset/restored.ts';
 import type { Leadership } from '../../src/store/store.ts';
 import { ManualClock } from './manual-clock.ts';
 import { MemoryStore } from './memory.ts';

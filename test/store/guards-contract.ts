@@ -1,6 +1,6 @@
 /** Rule S2, over any key-value store: who is not the leader any more changes nothing. */
 import { beforeEach, describe, expect, test } from 'vitest';
-import type { Clock } from '../../src/clock.ts';
+import type { Clock } from '../../src/base/clock.ts';
 import type { ClusterStore } from '../../src/store/cluster.ts';
 import type { Leadership } from '../../src/store/store.ts';
 import { CALL, type Subject } from './contract.ts';

@@ -1,6 +1,7 @@
 /** One agent's way to a {@link MemoryStore}, with the faults that lie on it. */
-import { Histories } from '../../src/store/histories.ts';
+
 import { type Header, StoreUnavailable } from '../../src/store/keyvalue.ts';
+import { Histories } from '../../src/store/reset/histories.ts';
 import type { MemoryStore } from './memory.ts';
 import { type Call, type CallName, MemoryCalls } from './memory-calls.ts';
 

@@ -3,7 +3,7 @@
  * which a real one fails. One {@link MemoryStore} is the whole etcd; each agent has a client of its
  * own, whose faults are its own too.
  */
-import type { Clock } from '../../src/clock.ts';
+import type { Clock } from '../../src/base/clock.ts';
 import {
   type Change,
   type Compare,

@@ -1,10 +1,10 @@
 /** Two agents of one cluster, and a third way in for what others do to the keys. */
 import { afterEach, beforeEach } from 'vitest';
-import type { Clock } from '../../src/clock.ts';
-import type { MemberRecord } from '../../src/core/model.ts';
+import type { Clock } from '../../src/base/clock.ts';
+import type { MemberRecord } from '../../src/core/model/model.ts';
 import { ClusterStore } from '../../src/store/cluster.ts';
+import { decodeMember } from '../../src/store/codec/members.ts';
 import type { KeyValue, KeyValueStore } from '../../src/store/keyvalue.ts';
-import { decodeMember } from '../../src/store/members.ts';
 import type { CampaignResult, Leadership } from '../../src/store/store.ts';
 import { CALL, type Subject } from './contract.ts';
 

@@ -1,12 +1,12 @@
 /** PostgreSQL's own archiver process. */
 import { copyFile, rename, rm } from 'node:fs/promises';
 import { basename, join } from 'node:path';
-import { type ProgressMark, ProgressWatch } from '../../progress.ts';
-import { Children } from '../children.ts';
-import { createEmpty, exists, fileMode, syncFile } from '../disk.ts';
+import { createEmpty, exists, fileMode, syncFile } from '../../base/files.ts';
+import { signalProcess } from '../../base/proc.ts';
+import { type ProgressMark, ProgressWatch } from '../../base/progress.ts';
 import { type Parts, timeoutsOf } from '../parts.ts';
 import { PostgresError } from '../postgres.ts';
-import { signalProcess } from '../proc.ts';
+import { Children } from '../process/children.ts';
 import { changeMark, marked, markPath } from './wal-files.ts';
 
 const POLL_MS = 100;

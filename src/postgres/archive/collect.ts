@@ -1,11 +1,11 @@
 /** Finds the files that PostgreSQL would never archive, and sets them aside in the spool (rule S12). */
 import { join } from 'node:path';
-import type { WalRange } from '../../core/archive.ts';
-import { formatLsn } from '../../core/lsn.ts';
-import { messageOf, readIfThere } from '../disk.ts';
-import { historyName, missingHistory, readHistory } from '../history.ts';
+import { messageOf, readIfThere } from '../../base/files.ts';
+import type { WalRange } from '../../core/model/archive.ts';
+import { formatLsn } from '../../core/model/lsn.ts';
 import type { Parts } from '../parts.ts';
 import { NotBegun } from '../postgres.ts';
+import { historyName, missingHistory, readHistory } from '../wal/history.ts';
 import { wakeArchiver } from './archiver.ts';
 import {
   type ArchiveSettings,

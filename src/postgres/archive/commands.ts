@@ -6,10 +6,10 @@ import { basename, dirname, join, relative, resolve } from 'node:path';
 import { PassThrough } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { createGunzip } from 'node:zlib';
-import { exists } from '../disk.ts';
+import { exists } from '../../base/files.ts';
+import { failureOf, run } from '../exec/run.ts';
 import { type Parts, timeoutsOf, toolFor } from '../parts.ts';
 import { PostgresError } from '../postgres.ts';
-import { failureOf, run } from '../run.ts';
 
 export interface ArchiveSettings {
   readonly mode: string;

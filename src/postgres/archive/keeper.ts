@@ -3,16 +3,16 @@
  * running primary; the keeper archives the rest in the background, so that no backlog lengthens an outage.
  */
 import { join } from 'node:path';
-import { within } from '../../clock.ts';
-import type { ArchiveReport } from '../../core/archive.ts';
-import type { Member, PostgresFacts } from '../../core/model.ts';
-import type { ArchiveBacklog } from '../../measures.ts';
-import { type ControlData, recoveryTimeline } from '../controlfile.ts';
-import { messageOf } from '../disk.ts';
-import { readHistory } from '../history.ts';
+import { within } from '../../base/clock.ts';
+import { messageOf } from '../../base/files.ts';
+import type { ArchiveBacklog } from '../../base/measures.ts';
+import { isAlive, type ProcessIdentity } from '../../base/proc.ts';
+import type { ArchiveReport } from '../../core/model/archive.ts';
+import type { Member, PostgresFacts } from '../../core/model/model.ts';
 import { ctlTimeout, type Parts, readControl } from '../parts.ts';
-import { isAlive, type ProcessIdentity } from '../proc.ts';
-import { isNewCopy } from '../walend.ts';
+import { type ControlData, recoveryTimeline } from '../wal/controlfile.ts';
+import { readHistory } from '../wal/history.ts';
+import { isNewCopy } from '../wal/wal-end.ts';
 import {
   type ArchiveState,
   collectAncestors,

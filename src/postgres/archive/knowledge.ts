@@ -1,13 +1,13 @@
 /** What this member knows about the archive: its own findings merged with the other members' reports. */
 import { dirname } from 'node:path';
+import { makePrivateFolder, readIfThere, writeAtomically } from '../../base/files.ts';
 import {
   type ArchiveReport,
   archiveReportOf,
   covers,
   mergeRanges,
   type WalRange,
-} from '../../core/archive.ts';
-import { makePrivateFolder, readIfThere, writeAtomically } from '../disk.ts';
+} from '../../core/model/archive.ts';
 
 export class ArchiveKnowledge {
   report: ArchiveReport;

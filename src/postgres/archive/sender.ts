@@ -1,7 +1,7 @@
 /** Archives the files of the spool, one at a time. A file that fails never holds up the others. */
 import { readFile, rm, writeFile } from 'node:fs/promises';
-import { exists, messageOf } from '../disk.ts';
-import { isStub } from '../history.ts';
+import { exists, messageOf } from '../../base/files.ts';
+import { isStub } from '../wal/history.ts';
 import { archiveThroughServer } from './archiver.ts';
 import type { ArchiveState } from './collect.ts';
 import {

@@ -5,7 +5,7 @@
 import { constants, readFileSync } from 'node:fs';
 import { copyFile, type FileHandle, open, rename, rm, stat, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
-import { makePrivateFolder, syncFile, syncFolder, writeAtomically } from '../disk.ts';
+import { makePrivateFolder, syncFile, syncFolder, writeAtomically } from '../../base/files.ts';
 import { filesIn, ignoreMissing, isArchivable, markPath, matchesName } from './wal-files.ts';
 
 export class Spool {

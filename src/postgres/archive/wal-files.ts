@@ -2,10 +2,10 @@
 import { open, readdir, rename } from 'node:fs/promises';
 import { endianness } from 'node:os';
 import { join } from 'node:path';
-import type { WalRange } from '../../core/archive.ts';
-import { isMissing } from '../disk.ts';
-import { historyName } from '../history.ts';
-import { isPageAt, PAGE_HEADER } from '../walmath.ts';
+import { isMissing } from '../../base/files.ts';
+import type { WalRange } from '../../core/model/archive.ts';
+import { historyName } from '../wal/history.ts';
+import { isPageAt, PAGE_HEADER } from '../wal/wal-math.ts';
 
 const ARCHIVABLE = /^(?:[0-9A-F]{8}\.history|[0-9A-F]{24}(?:\.partial|\.[0-9A-F]{8}\.backup)?)$/;
 

@@ -1,6 +1,6 @@
 /** What every {@link Clock} promises the agent; run against the real one and the simulator's. */
 import { expect, test } from 'vitest';
-import type { Clock } from '../../../src/clock.ts';
+import type { Clock } from '../../../src/base/clock.ts';
 
 /** Not reached by any test, ms. */
 const NEVER_MS = 600_000;

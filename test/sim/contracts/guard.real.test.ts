@@ -1,10 +1,10 @@
 /** What the agent relies on, of the guard process. */
 import { describe } from 'vitest';
-import { waitFor } from '../../../scripts/lab/wait.ts';
+import { readProcess, signalProcess } from '../../../src/base/proc.ts';
 import { GuardKeeper } from '../../../src/fence/guard-keeper.ts';
 import { findGuards } from '../../../src/fence/guard-start.ts';
-import { readProcess, signalProcess } from '../../../src/postgres/proc.ts';
 import { DEADLINE_MS, GuardScene } from '../../fence/guard-scene.ts';
+import { waitFor } from '../../support/lab/wait.ts';
 import { describeGuard, type GuardSubject } from './guard.ts';
 
 function realGuard(): GuardSubject {

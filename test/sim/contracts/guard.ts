@@ -1,7 +1,7 @@
 /** What every {@link Guard} promises the agent (rule S1); run against the guard process and the simulator's. */
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import type { Clock } from '../../../src/clock.ts';
-import { fenceStages } from '../../../src/core/timing.ts';
+import type { Clock } from '../../../src/base/clock.ts';
+import { fenceStages } from '../../../src/core/model/timing.ts';
 import { type Guard, GuardError } from '../../../src/fence/guard.ts';
 
 export interface GuardSubject {

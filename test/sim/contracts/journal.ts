@@ -1,6 +1,6 @@
 /** What every {@link NodeJournal} promises the agent; run against the one on disk and the simulator's. */
 import { expect, test } from 'vitest';
-import type { NodeJournal } from '../../../src/node-journal.ts';
+import type { NodeJournal } from '../../../src/state/state.ts';
 
 export interface JournalSubject {
   /** The next life of the daemon on the same machine. */

@@ -1,8 +1,8 @@
 /** What {@link Peers} promise the agent; run against real APIs and against the simulator's. */
 import { expect, test } from 'vitest';
-import type { FailsafeRequest } from '../../../src/failsafe/promises.ts';
-import type { PeerAddress, Peers } from '../../../src/peers.ts';
-import type { Snapshot } from '../../../src/status.ts';
+import type { FailsafeRequest } from '../../../src/ha/failsafe/promises.ts';
+import type { PeerAddress, Peers } from '../../../src/peers/peers.ts';
+import type { Snapshot } from '../../../src/status/status.ts';
 import { primary, replica } from '../../api/snapshots.ts';
 
 /** What stands behind a member's API, whoever serves it. */

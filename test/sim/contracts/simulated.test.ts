@@ -1,12 +1,12 @@
 /** What the agent relies on, of the implementations that the simulator uses. */
 import { afterEach, beforeEach, describe } from 'vitest';
-import type { NodeJournal } from '../../../src/node-journal.ts';
+import type { NodeJournal } from '../../../src/state/state.ts';
 import { replica } from '../../api/snapshots.ts';
-import { Disk, keptSync } from '../disk.ts';
 import { SimGuard } from '../guard.ts';
 import { SimJournal } from '../journal.ts';
 import { type Api, SimPeers } from '../peers.ts';
 import { Playground } from '../playground.ts';
+import { Disk, keptSync } from '../postgres/disk.ts';
 import { describeClock } from './clock.ts';
 import { describeGuard, type GuardSubject } from './guard.ts';
 import { describeJournal, type JournalSubject } from './journal.ts';

@@ -3,7 +3,7 @@
  * the same interface, with the same observable end. Run by simulated.test.ts and real.real.test.ts.
  */
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import type { SlotFacts, Upstream } from '../../../src/core/model.ts';
+import type { SlotFacts, Upstream } from '../../../src/core/model/model.ts';
 import type { Postgres } from '../../../src/postgres/postgres.ts';
 
 /** One server and the agent's hands on it. */

@@ -1,7 +1,8 @@
 /** The stories of scenarios.ts with the simulated PostgreSQL. */
-import { PORT } from '../facts.ts';
-import { SimPostgres } from '../hands.ts';
+
 import { Playground } from '../playground.ts';
+import { PORT } from '../postgres/facts.ts';
+import { SimPostgres } from '../postgres/local.ts';
 import { describeFidelity, type Rig, type Subject } from './scenarios.ts';
 
 const SETTINGS = {

@@ -2,16 +2,16 @@
  * What Patroni does to its PostgreSQL (contract 5.8, 5.13, 5.14, 6.8). Unlike Tenure it has no mark of unfinished work,
  * makes no slot of its own on the leader, and leaves histories in pg_wal as they are.
  */
-import type { Clock } from '../../../src/clock.ts';
-import type { Upstream, UpstreamFacts } from '../../../src/core/model.ts';
-import { slotName } from '../../../src/core/names.ts';
-import { askServer } from '../asking.ts';
-import { PORT } from '../facts.ts';
+import type { Clock } from '../../../src/base/clock.ts';
+import type { Upstream, UpstreamFacts } from '../../../src/core/model/model.ts';
+import { slotName } from '../../../src/core/model/names.ts';
+import { PORT } from '../postgres/facts.ts';
+import { changeSlots } from '../postgres/recycling.ts';
+import { askServer } from '../postgres/remote-queries.ts';
+import { cloneDirectory, rewindDirectory, type Tools } from '../postgres/tools.ts';
+import { SHUTDOWN_RECORD } from '../postgres/wal.ts';
 import type { DaemonProcess } from '../process.ts';
 import type { Random } from '../random.ts';
-import { changeSlots } from '../recycling.ts';
-import { cloneDirectory, rewindDirectory, type Tools } from '../tools.ts';
-import { SHUTDOWN_RECORD } from '../wal.ts';
 import type { Machine, World } from '../world.ts';
 import type { View } from './view.ts';
 

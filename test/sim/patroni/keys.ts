@@ -1,6 +1,6 @@
 /** Patroni's lease and what it writes (contract 2.2, 2.4). */
 
-import { type Keys, memberKey } from '../../../src/store/keys.ts';
+import { type Keys, memberKey } from '../../../src/store/codec/keys.ts';
 import type { CallOptions, KeyValueStore } from '../../../src/store/keyvalue.ts';
 import { LeaseGone, StoreRefused, StoreUnavailable } from '../../../src/store/keyvalue.ts';
 import type { Random } from '../random.ts';

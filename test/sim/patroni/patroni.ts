@@ -2,10 +2,10 @@
  * A member that runs Patroni 4 instead of Tenure: one HA cycle after the other, as the contract describes them
  * (sections 2, 3 and 5), without watchdog, callbacks, bootstrap, synchronous and failsafe mode.
  */
-import type { Clock } from '../../../src/clock.ts';
-import { slotName } from '../../../src/core/names.ts';
-import type { PeerAddress, Peers } from '../../../src/peers.ts';
-import { keysOf } from '../../../src/store/keys.ts';
+import type { Clock } from '../../../src/base/clock.ts';
+import { slotName } from '../../../src/core/model/names.ts';
+import type { PeerAddress, Peers } from '../../../src/peers/peers.ts';
+import { keysOf } from '../../../src/store/codec/keys.ts';
 import { StoreUnavailable } from '../../../src/store/keyvalue.ts';
 import type { DaemonProcess } from '../process.ts';
 import type { StoreClient } from '../store-client.ts';

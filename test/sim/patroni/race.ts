@@ -1,5 +1,5 @@
 /** Whether this member of Patroni may take the free leader key (contract 5.9a to 5.9c). */
-import type { PeerFacts } from '../../../src/core/model.ts';
+import type { PeerFacts } from '../../../src/core/model/model.ts';
 import type { Machine } from '../world.ts';
 import type { MemberRecord, View } from './view.ts';
 

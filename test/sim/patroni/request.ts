@@ -1,6 +1,6 @@
 /** What a leading Patroni makes of the failover key (contract 5.11). */
-import type { Clock } from '../../../src/clock.ts';
-import type { PeerFacts } from '../../../src/core/model.ts';
+import type { Clock } from '../../../src/base/clock.ts';
+import type { PeerFacts } from '../../../src/core/model/model.ts';
 import type { Machine } from '../world.ts';
 import type { FailoverRequest, MemberRecord, View } from './view.ts';
 

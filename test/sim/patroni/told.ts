@@ -1,5 +1,5 @@
 /** What Patroni says of its member: in its key, and to whoever asks (contract 2.5, 3.3). */
-import { slotName } from '../../../src/core/names.ts';
+import { slotName } from '../../../src/core/model/names.ts';
 import type { Machine } from '../world.ts';
 import type { View } from './view.ts';
 

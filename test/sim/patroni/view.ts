@@ -1,6 +1,6 @@
 /** The cluster's keys as Patroni reads them (contract 2.3, 2.8). */
 
-import { type Keys, memberName } from '../../../src/store/keys.ts';
+import { type Keys, memberName } from '../../../src/store/codec/keys.ts';
 import type { KeyValue } from '../../../src/store/keyvalue.ts';
 
 export interface MemberRecord {

@@ -1,0 +1,30 @@
+#!/bin/sh
+# npm run build: dist/, which is src/ and its libraries in one script for each program. bin/tenure takes it as long as
+# no source is newer. Each build has a folder of its own there. dist/agent.js and dist/cli.js, which name it, come last
+# and in one piece: a daemon always finds a whole build, and two builds at once do not disturb each other.
+set -eu
+cd "$(dirname "$0")/../.."
+sh scripts/env/setup.sh
+mkdir -p dist
+folder=$(mktemp -d dist/build-XXXXXX)
+trap 'rm -rf "$folder"' EXIT
+chmod 755 "$folder"
+mkdir "$folder/ready"
+# First, so that a source which changes from now on is newer.
+for program in agent cli; do
+  sed "s/'FOLDER'/'.'/" scripts/build/build.entry.mjs > "$folder/$program.js"
+  sed "s/'FOLDER'/'${folder#dist/}'/" scripts/build/build.entry.mjs > "$folder/ready/$program.js"
+done
+BUILD_FOLDER=$folder node_modules/.bin/node node_modules/rolldown/bin/cli.mjs -c scripts/build/build.config.mjs --logLevel warn
+# etcd3 looks for it beside the folder of its sources, which is lib now.
+mkdir "$folder/proto"
+cp node_modules/etcd3/proto/*.proto "$folder/proto/"
+BUILDING_TENURE=$folder bin/tenure --validate-config config.example.yaml > /dev/null
+# It gets as far as having everything loaded that talks to etcd.
+BUILDING_TENURE=$folder bin/tenurectl -d 127.0.0.1 dsn any --role any --member any 2> /dev/null || true
+# Builds of long ago, but for those that programs start from until the next line. Others may remove the same.
+for old in dist/build-*; do
+  grep -qsF "'${old#dist/}'" dist/agent.js dist/cli.js || find "$old" -prune -mmin +60 -exec rm -rf {} + 2> /dev/null || true
+done
+mv -f "$folder/ready/agent.js" "$folder/ready/cli.js" dist/
+trap - EXIT

@@ -1,0 +1,7 @@
+#!/bin/sh
+# npm run chaos: see scripts/chaos/main.ts.
+set -eu
+cd "$(dirname "$0")/../.."
+sh scripts/build/build.sh
+sh scripts/env/system-packages.sh
+exec sh scripts/env/unprivileged.sh sh scripts/chaos/enter.sh node scripts/chaos/main.ts "$@"

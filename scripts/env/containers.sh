@@ -1,0 +1,202 @@
+#!/bin/sh
+# containers.sh TASK... [ARGS]: builds the images and tests them, in a Docker engine of its own (as root, or by
+# sudo without a password) or in the one that answers. ARGS go to vitest in the last task.
+#   tests        test/e2e/containers: the images, docker-compose.yml, the systemd unit
+#   postgres N   test/**/*.real.test.ts with PostgreSQL N, of the first Debian that has it (also: postgresN);
+#                ARGS: which files
+#   --buildkit   images made by BuildKit, and compose 2, both with Debian 13's programs; otherwise the legacy
+#                builder, and what compose there is
+# Where no engine can run at all it says so and succeeds; with TENURE_TEST_REPORT=FOLDER/NAME the reason is in
+# FOLDER/NAME.unavailable and results are in FOLDER/NAME.TASK. Installs what is missing from Debian
+# (docker.io, debootstrap, docker-compose) and removes everything else that it made; with
+# TENURE_CONTAINERS_CACHE=FOLDER its own engine's images stay there, and a second run starts from them.
+set -eu
+cd "$(dirname "$0")/../.."
+. scripts/env/engine.sh
+. scripts/env/stand-ins.sh
+tasks=
+buildkit=
+postgres=
+while [ $# -gt 0 ]; do
+  case $1 in
+    --buildkit) buildkit=--buildkit; shift; continue ;;
+    tests) tasks="$tasks $1"; shift; continue ;;
+    postgres) shift; postgres=postgres${1:-} ;;
+    postgres[0-9]*) postgres=$1 ;;
+    *) break ;;
+  esac
+  suite=$(debian_with "${postgres#postgres}") || exit 2
+  tasks="$tasks $postgres"
+  shift
+done
+case $tasks in
+  '' | *postgres*postgres*) echo "usage: containers.sh [--buildkit] [tests] [postgres N] [ARGS FOR VITEST]" >&2; exit 2 ;;
+esac
+last=${tasks##* }
+report=${TENURE_TEST_REPORT:-}
+unset TENURE_TEST_REPORT
+began=$(date +%s)
+say() { echo "containers: $* ($(($(date +%s) - began)) s)" >&2; }
+
+sh scripts/env/setup.sh
+engine_keeper=
+fetched=
+cache=${TENURE_CONTAINERS_CACHE:-}
+engine_work=${cache:-$(mktemp -d "${TMPDIR:-/tmp}/tenure-containers.XXXXXX")}
+mkdir -p "$engine_work"
+images=tenure-test-$$
+[ -z "$cache" ] || images=tenure-test
+cleanup() {
+  trap '' INT TERM HUP
+  [ -z "${machine:-}" ] || docker rm -f "$machine" > /dev/null 2>&1 || true
+  if [ -n "${own:-}" ]; then
+    engine_stop
+  else
+    for one in tenure etcd haproxy lab "$postgres" next; do docker rmi -f "$images/$one" > /dev/null 2>&1 || true; done
+    for one in $fetched; do docker rmi "$one" > /dev/null 2>&1 || true; done
+  fi
+  [ -n "$cache" ] || rm -rf "$engine_work"
+}
+trap cleanup EXIT
+trap 'exit 130' INT TERM HUP
+
+own=
+if ! docker info > /dev/null 2>&1; then
+  if [ "$(id -u)" != 0 ] && sudo -n true 2> /dev/null; then
+    say "starting again as root, for an engine of its own"
+    [ -n "$cache" ] || rm -rf "$engine_work"
+    exec sudo -n env PATH="$PATH" TENURE_TEST_REPORT="$report" TENURE_CONTAINERS_CACHE="$cache" \
+      NODE_EXTRA_CA_CERTS="${NODE_EXTRA_CA_CERTS:-}" sh "$PWD/scripts/env/containers.sh" $buildkit $tasks "$@"
+  fi
+  why=$(engine_obstacle)
+  if [ -n "$why" ]; then
+    say "NOT RUN: Docker cannot run here: $why"
+    [ -z "$report" ] || echo "$why" > "$report.unavailable"
+    exit 0
+  fi
+  own=yes
+fi
+
+missing=
+if [ -n "$own" ]; then
+  command -v dockerd > /dev/null || missing="$missing docker.io"
+  command -v debootstrap > /dev/null || missing="$missing debootstrap"
+fi
+docker compose version > /dev/null 2>&1 || command -v docker-compose > /dev/null || missing="$missing docker-compose"
+if [ -n "$missing" ]; then
+  say "installing from this machine's Debian repositories (they stay installed):$missing"
+  sh scripts/env/system-packages.sh --install $missing
+  command -v docker > /dev/null || sh scripts/env/system-packages.sh --install docker-cli # of its own from Debian 13 on
+fi
+compose=docker-compose
+docker compose version > /dev/null 2>&1 && compose="docker compose"
+
+# The legacy builder, which is the one that Debian 12 has: what it builds, BuildKit does too.
+export DOCKER_BUILDKIT=0 COMPOSE_DOCKER_CLI_BUILD=0 DOCKER_CLI_HINTS=false
+build() {
+  target=$1
+  shift
+  docker build ${own:+--network=host} "$@" -t "$images/$target" . > "$engine_work/build-$target.log" 2>&1 || {
+    tail -n 60 "$engine_work/build-$target.log" >&2
+    say "building $target FAILED"
+    return 1
+  }
+  say "built $target"
+}
+# debian_image SUITE: sets $debian to the public image, or to what stands in for it.
+debian_image() {
+  if [ -n "$own" ]; then
+    debian=$images/$1
+    docker image inspect "$debian" > /dev/null 2>&1 && return
+    stand_in_debian "$debian" "$1"
+    say "made a stand-in for the public image of Debian's $1"
+  else
+    debian=debian:$1-slim
+    docker image inspect "$debian" > /dev/null 2>&1 || fetched="$fetched $debian"
+  fi
+}
+image() { build "$1" --build-arg DEBIAN="$debian" --build-arg NODE="$node" --target "$1"; }
+our_images() {
+  debian_image trixie
+  if [ -n "$own" ]; then
+    node=$images/node
+    docker image inspect "$node" > /dev/null 2>&1 || stand_in_node "$node" "$debian"
+  else
+    node=node:24-trixie-slim
+    docker image inspect "$node" > /dev/null 2>&1 || fetched="$fetched $node"
+  fi
+  if [ -n "$buildkit" ]; then
+    . scripts/env/newer-docker.sh
+    newer_docker "$debian"
+    compose="docker compose"
+    say "building with $(docker buildx version), $(docker compose version)"
+    builds=
+    for one in etcd haproxy tenure; do
+      image "$one" &
+      builds="$builds $!"
+    done
+    for one in $builds; do wait "$one"; done
+  else
+    # This builder makes every stage before its target, and what another build has not ended is not in its cache.
+    for one in etcd haproxy tenure; do image "$one"; done
+  fi
+  build lab --build-arg BASE="$images/tenure" -f test/e2e/containers/lab.Dockerfile
+}
+
+[ -z "$own" ] || engine_start shared
+# Another PostgreSQL than the image's needs nothing of ours but the checkout.
+lab=lab
+if [ -n "$postgres" ] && [ "$suite" != trixie ]; then
+  lab=$postgres
+  debian_image "$suite"
+  # Patroni too: its clusters change over with that PostgreSQL.
+  build "$lab" --build-arg BASE="$debian" --build-arg ALSO="postgresql-${postgres#postgres} patroni python3-etcd" \
+    -f test/e2e/containers/lab.Dockerfile
+fi
+[ "$tasks" = " $postgres" ] && [ "$lab" != lab ] || our_images
+if [ -n "$own" ]; then
+  # From here on, nothing that runs in a container reaches anything outside of this machine.
+  engine_stop
+  engine_start apart
+  # What a run that was killed has left in the cache.
+  left=$(docker ps -aq)
+  [ -z "$left" ] || docker rm -fv $left > /dev/null
+fi
+
+run_tests() {
+  set -- vitest run --configLoader native --project containers "$@"
+  [ -z "$own" ] || set -- nsenter --net="/proc/$engine_pid/ns/net" "$@"
+  env TENURE_IMAGE="$images/tenure" ETCD_IMAGE="$images/etcd" HAPROXY_IMAGE="$images/haproxy" \
+    TENURE_TEST_NEXT="$images/next" TENURE_TEST_LAB="$images/lab" TENURE_TEST_BASE="$debian" TENURE_TEST_COMPOSE="$compose" \
+    TESTCONTAINERS_RYUK_DISABLED=true TENURE_TEST_REPORT="${report:+$report.tests$try}" \
+    PATH="$PWD/node_modules/.bin:$PATH" "$@"
+}
+# As root, so that unprivileged.sh can copy a checkout that others may not read.
+machine=tenure-$postgres-$$
+run_postgres() {
+  docker run --rm --name "$machine" --init --network none --user root --shm-size 256m --entrypoint sh \
+    -v "$PWD:/checkout:ro" ${report:+-v "$(dirname "$report"):/report"} \
+    ${report:+-e TENURE_TEST_REPORT="/report/$(basename "$report").$postgres$try"} -e CI=1 "$images/$lab" \
+    /checkout/scripts/env/unprivileged.sh vitest run --configLoader native --project integration "$@"
+}
+# Real servers on a busy machine: with a report, a few files that fail are played once more, and named there.
+run() {
+  task=$1
+  try=
+  shift
+  "run_${task%%[0-9]*}" "$@" && return 0
+  [ -n "$report" ] || return 1
+  again=$(node .ci/results.mjs again "$report.$task")
+  [ -n "$again" ] || return 1
+  say "$task, once more:" $again
+  try=.again
+  "run_${task%%[0-9]*}" $again
+}
+status=0
+# One after the other: side by side, on two processors, servers took more than a minute to start.
+for task in $tasks; do
+  say "$task"
+  if [ "$task" = "$last" ]; then run "$task" "$@"; else run "$task"; fi || status=1
+done
+say "done"
+exit "$status"

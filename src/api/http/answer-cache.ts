@@ -1,0 +1,41 @@
+/** Answers to the same question within one millisecond are looked up and written out once (rule F6). */
+import type { Snapshot } from '../../status/status.ts';
+
+/** Whoever asks for more is answered without. */
+const MOST_KEPT = 64;
+
+/** Values by key, as long as nothing but the time has changed, and that by less than a millisecond. */
+export class Remembered<T> {
+  readonly #kept = new Map<string, T>();
+  #of: Snapshot | null = null;
+
+  /** The value for `key` of this snapshot; `make` is called when there is none. */
+  get(snapshot: Snapshot, key: string, make: () => T): T {
+    if (this.#of === null || !isSame(this.#of, snapshot)) {
+      this.#kept.clear();
+      this.#of = snapshot;
+    }
+    const kept = this.#kept.get(key);
+    if (kept !== undefined) return kept;
+    const made = make();
+    if (this.#kept.size < MOST_KEPT) this.#kept.set(key, made);
+    return made;
+  }
+}
+
+function isSame(before: Snapshot, after: Snapshot): boolean {
+  if (Math.floor(before.now) !== Math.floor(after.now)) return false;
+  for (const name in after) {
+    const key = name as keyof Snapshot;
+    if (after[key] === before[key] || key === 'now') continue;
+    if (key !== 'guard' && key !== 'watchdog') return false;
+    if (!isEqual(before[key], after[key])) return false;
+  }
+  return true;
+}
+
+/** Facts that are made anew at each look. */
+function isEqual<F extends object>(one: F, other: F): boolean {
+  for (const name in other) if (other[name] !== one[name as keyof F]) return false;
+  return true;
+}

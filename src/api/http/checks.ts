@@ -1,0 +1,151 @@
+/**
+ * Health checks, which balancers ask for without end, past the framework (rule F6); and held while
+ * this node may take writes at any moment, so that a balancer need not come again to hear that it does.
+ */
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { Socket } from 'node:net';
+import type { Clock } from '../../base/clock.ts';
+import type { StatusSource } from '../../status/status.ts';
+import { comesBack, maySoonLead } from '../facts.ts';
+import { asksForPrimary } from '../health.ts';
+import { ENDPOINTS, healthCheck } from '../routes.ts';
+import { Answers, type Written } from './serialize.ts';
+
+/**
+ * Longest time that an answer is held, ms: less than the second that many a check waits for, ours in
+ * `deploy/haproxy` too. A balancer that waits for less gives up and comes again; it has this node for down by then,
+ * and nothing is lost.
+ */
+const HOLD_MS = 900;
+/** Others are answered at once. */
+const MOST_HELD = 100;
+/** Balancers that are remembered. */
+const MOST_BALANCERS = 1000;
+
+/** What needs nobody to decode it, nor a bound on its length. */
+const PLAIN = /^\/([a-z_-]{0,40})(?:\?[\w=&.-]{0,80})?$/;
+
+export interface ChecksOptions {
+  readonly status: StatusSource;
+  readonly clock: Clock;
+  /** Calls back when the answer may be another one; the returned function ends that. Absent: nothing is held. */
+  readonly onChange: ((listener: () => void) => () => void) | undefined;
+  /** Added to every answer. */
+  readonly headers: () => Readonly<Record<string, string>>;
+}
+
+export class HealthChecks {
+  readonly #options: ChecksOptions;
+  readonly #answers: Answers;
+  /** Each ends the wait of one. */
+  readonly #held = new Set<() => void>();
+  /** Addresses that have this node for no primary. */
+  readonly #refused = new Set<string>();
+
+  constructor(options: ChecksOptions) {
+    this.#options = options;
+    this.#answers = new Answers(options.status, healthCheck);
+  }
+
+  /** The answer that can be sent at once. Null: it is no plain check, or one to be held. */
+  now(method: string, url: string, socket: Socket): Written | null {
+    const path = pathOf(method, url);
+    if (path === null) return null;
+    try {
+      return this.#unlessHeld(method, url, path, socket);
+    } catch {
+      // What it is, the framework finds out as well, and tells.
+      return null;
+    }
+  }
+
+  /** False: it is none, or none for here. @throws what the view throws, with nothing sent */
+  answer(request: IncomingMessage, response: ServerResponse): boolean {
+    const { method = '', url = '', socket } = request;
+    const path = pathOf(method, url);
+    if (path === null) return false;
+    const answer = this.#unlessHeld(method, url, path, socket);
+    if (answer === null && !isRoutedTo(request)) this.#hold(request, response, path);
+    else this.#send(response, answer ?? this.#answers.to(method, url));
+    return true;
+  }
+
+  #unlessHeld(method: string, url: string, path: string, socket: Socket): Written | null {
+    const answer = this.#answers.to(method, url);
+    const mayWait = answer.status !== 200 && this.#held.size < MOST_HELD;
+    const held = mayWait && this.#isForLater(path, socket);
+    const news = answer.status !== 200 || this.#refused.size > 0;
+    if (news && asksForPrimary(path)) this.#remember(socket, answer.status);
+    return held ? null : answer;
+  }
+
+  /** All are answered as things stand; nothing is held any more. */
+  close(): void {
+    for (const end of [...this.#held]) end();
+  }
+
+  /**
+   * Whoever still sends clients to a leader that has crashed is told at once: each that tries would cost it a process
+   * while it recovers. When it is back is what the next check waits for.
+   */
+  #isForLater(path: string, socket: Socket): boolean {
+    const { status, onChange } = this.#options;
+    if (onChange === undefined || !asksForPrimary(path)) return false;
+    const snapshot = status.snapshot();
+    return maySoonLead(snapshot) || (comesBack(snapshot) && this.#refused.has(addressOf(socket)));
+  }
+
+  #remember(socket: Socket, status: number): void {
+    if (this.#refused.size > MOST_BALANCERS) this.#refused.clear();
+    if (status === 200) this.#refused.delete(addressOf(socket));
+    else this.#refused.add(addressOf(socket));
+  }
+
+  #hold(request: IncomingMessage, response: ServerResponse, path: string): void {
+    const { clock, onChange } = this.#options;
+    const { method, url = '', socket } = request;
+    const end = (): void => {
+      if (!this.#held.delete(end)) return;
+      forget?.();
+      cancel();
+      if (response.destroyed) return;
+      try {
+        const answer = this.#answers.to(method, url);
+        this.#remember(socket, answer.status);
+        this.#send(response, answer);
+      } catch {
+        response.destroy();
+      }
+    };
+    this.#held.add(end);
+    const forget = onChange?.(() => {
+      if (!this.#isForLater(path, socket)) end();
+    });
+    const cancel = clock.after(HOLD_MS, end);
+    response.once('close', end);
+  }
+
+  #send(response: ServerResponse, { status, type, text }: Written): void {
+    const own = this.#options.headers();
+    for (const name in own) response.setHeader(name, own[name] as string);
+    response.statusCode = status;
+    if (type !== null) response.setHeader('content-type', type);
+    response.end(text);
+  }
+}
+
+/** Null: it is no plain health check. */
+function pathOf(method: string, url: string): string | null {
+  if (method !== 'GET' && method !== 'OPTIONS' && method !== 'HEAD') return null;
+  const segment = PLAIN.exec(url)?.[1];
+  return segment === undefined || Object.hasOwn(ENDPOINTS, segment) ? null : `/${segment}`;
+}
+
+/** HAProxy (`http-check send-state`) still sends clients here, and needs `fall` prompt refusals to stop. */
+function isRoutedTo({ headers }: IncomingMessage): boolean {
+  return String(headers['x-haproxy-server-state']).startsWith('UP');
+}
+
+function addressOf(socket: Socket): string {
+  return socket.remoteAddress ?? '';
+}

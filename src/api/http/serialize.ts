@@ -1,0 +1,48 @@
+/** What is sent for a question: a view of the latest snapshot, written out once as long as nothing changes. */
+import type { Snapshot, StatusSource } from '../../status/status.ts';
+import type { View } from '../answer.ts';
+import { jsonText } from '../json.ts';
+import { Remembered } from './answer-cache.ts';
+
+const JSON_TEXT = 'application/json; charset=utf-8';
+/** With the version of Prometheus's text format, which `/metrics` has (C-3.1, C-4). */
+const PLAIN_TEXT = 'text/plain; version=0.0.4; charset=utf-8';
+
+export interface Written {
+  readonly status: number;
+  /** Null where there is none. */
+  readonly type: string | null;
+  readonly text: string | undefined;
+}
+
+export class Answers {
+  readonly #source: StatusSource;
+  readonly #view: View;
+  readonly #kept = new Remembered<Written>();
+
+  constructor(source: StatusSource, view: View) {
+    this.#source = source;
+    this.#view = view;
+  }
+
+  /** @param url path and query as they came */
+  to(method: string | undefined, url: string): Written {
+    const wordless = method === 'HEAD' || method === 'OPTIONS';
+    const snapshot = this.#source.snapshot();
+    return this.#kept.get(snapshot, wordless ? `- ${url}` : url, () =>
+      written(this.#view, snapshot, url, wordless),
+    );
+  }
+}
+
+function written(view: View, snapshot: Snapshot, url: string, wordless: boolean): Written {
+  const mark = url.indexOf('?');
+  const { status, body } = view(snapshot, {
+    path: mark < 0 ? url : url.slice(0, mark),
+    query: new URLSearchParams(mark < 0 ? '' : url.slice(mark + 1)),
+  });
+  if (body === null || wordless) return { status, type: null, text: undefined };
+  const content = body();
+  if (typeof content === 'string') return { status, type: PLAIN_TEXT, text: content };
+  return { status, type: JSON_TEXT, text: jsonText(content) };
+}

@@ -1,0 +1,186 @@
+/**
+ * Waits until somebody else leads (C-3.7, step 9): woken by the watch and by this node's own
+ * changes, not by a timer. Beside Patroni's words it says how long nobody took writes.
+ */
+
+import { unfinished } from '../../core/model/member-state.ts';
+import type { ClusterView } from '../../core/model/model.ts';
+import { takesWrites } from '../../core/operations/switchover-result.ts';
+import type { Snapshot } from '../../status/status.ts';
+import { type Operator, type Reply, reply, withReason } from '../operator.ts';
+
+export type Action = 'switchover' | 'failover';
+
+export interface Awaited {
+  readonly action: Action;
+  readonly candidate: string | null;
+  /** Who led when it was asked for; null: nobody. */
+  readonly from: string | null;
+}
+
+/** Patroni asks 2 * max(10, loop_wait) times, a second apart. */
+const LEAST_ROUNDS = 10;
+
+/** Success means that the new leader takes writes: one that only has the key may never be promoted. */
+export async function awaitLeader(operator: Operator, awaited: Awaited): Promise<Reply> {
+  const { clock, store } = operator;
+  const patienceMs = 2 * Math.max(LEAST_ROUNDS * 1000, operator.snapshot().settings.loopWaitMs);
+  let deadline = clock.now() + patienceMs;
+  const outage = new Outage(awaited.from, clock.now());
+  const advance = new Advance(awaited.from);
+  const changes = new Changes(operator);
+  try {
+    let last: ClusterView | null = null;
+    for (;;) {
+      changes.reset();
+      const view = await store.read().catch(() => null);
+      if (view !== null) {
+        last = view;
+        const snapshot = operator.snapshot();
+        outage.see(view, snapshot, clock.now());
+        if (advance.see(view, snapshot)) deadline = clock.now() + patienceMs;
+        const { leader, failover } = view;
+        if (leader !== null && outage.over) return success(awaited, leader.name, outage);
+        if (leader?.name === awaited.from && failover === null)
+          return withReason(503, `${verb(awaited)} failed`, changes.refusal);
+      }
+      if (clock.now() >= deadline) break;
+      await changes.wait(deadline - clock.now());
+    }
+    const why = changes.refusal ?? (last && whyUnknown(operator, awaited, last));
+    return withReason(503, `${verb(awaited)} status unknown`, why);
+  } finally {
+    changes.end();
+  }
+}
+
+/** Whether the change of leader is still making progress (rule S11). */
+class Advance {
+  readonly #from: string | null;
+  /** How far each member that has held the key since has replayed, bytes. */
+  readonly #replayed = new Map<string, number>();
+  /** The first promotion of this node: one that is tried again and again is no progress. */
+  #promotionAt: number | null = null;
+
+  constructor(from: string | null) {
+    this.#from = from;
+  }
+
+  /** A job ends by itself when it stalls. */
+  see({ leader, members }: ClusterView, own: Snapshot): boolean {
+    if (leader === null) return false;
+    const job = own.name === leader.name ? unfinished(own.job) : null;
+    const member = members.find(({ name }) => name === leader.name);
+    if (leader.name === this.#from) return job?.kind === 'handover' || member?.state === 'stopping';
+    if (job?.kind === 'promote') this.#promotionAt ??= job.startedAt;
+    const replayed = member?.replayLsn ?? 0;
+    const advanced = replayed > (this.#replayed.get(leader.name) ?? -1);
+    if (advanced) this.#replayed.set(leader.name, replayed);
+    return advanced || job?.startedAt === this.#promotionAt;
+  }
+}
+
+function whyUnknown(operator: Operator, awaited: Awaited, { leader }: ClusterView): string | null {
+  if (leader === null) return reasonOf(operator, awaited);
+  if (leader.name === awaited.from) return null;
+  return `${leader.name} has the leader key, but is not promoted and takes no writes yet; see tenurectl why`;
+}
+
+/** Why nobody leads yet, or who can say it; and that the request is still there, whoever may have forgotten it by then. */
+function reasonOf({ snapshot }: Operator, { candidate }: Awaited): string {
+  const { name, decision } = snapshot();
+  const own = candidate === name ? decision?.why : undefined;
+  const why = own ?? `GET /patroni of ${candidate ?? 'each member'} says why`;
+  return `nobody leads yet (${why}); the request stands until somebody does, or DELETE /switchover`;
+}
+
+function verb({ action }: Awaited): string {
+  return action === 'failover' ? 'Failover' : 'Switchover';
+}
+
+function success({ action, candidate }: Awaited, leader: string, outage: Outage): Reply {
+  const did = action === 'failover' ? 'failed over' : 'switched over';
+  const text =
+    candidate === null || candidate === leader
+      ? `Successfully ${did} to "${leader}"`
+      : `${did[0]?.toUpperCase()}${did.slice(1)} to "${leader}" instead of "${candidate}"`;
+  const { ms } = outage;
+  if (ms === null) return reply(200, text);
+  return { status: 200, body: text, headers: { 'tenure-outage-ms': String(ms) } };
+}
+
+/** From the moment the old primary refuses writes until the new one is seen to take them. */
+class Outage {
+  readonly #from: string | null;
+  readonly #askedAt: number;
+  #began: number | null = null;
+  /** Who led fell without a word: that is known since its lease ended, and was so before. */
+  #isUnseen = false;
+  #ended: number | null = null;
+
+  constructor(from: string | null, askedAt: number) {
+    this.#from = from;
+    this.#askedAt = askedAt;
+  }
+
+  get over(): boolean {
+    return this.#ended !== null;
+  }
+
+  /** Null when its beginning was not seen: before the request, after a crash, or there was no primary at all. */
+  get ms(): number | null {
+    if (this.#isUnseen || this.#began === null || this.#ended === null) return null;
+    return Math.max(0, Math.round(this.#ended - this.#began));
+  }
+
+  see(view: ClusterView, snapshot: Snapshot, now: number): void {
+    if (this.#from !== null) this.#began ??= this.#stopSeen(view, snapshot, now);
+    const leader = view.leader?.name ?? null;
+    if (leader === null || leader === this.#from || this.#ended !== null) return;
+    const own = snapshot.name === leader ? snapshot : null;
+    if (takesWrites(own ?? view.members.find(({ name }) => name === leader))) this.#ended = now;
+  }
+
+  #stopSeen(view: ClusterView, snapshot: Snapshot, now: number): number | null {
+    if (snapshot.name === this.#from) {
+      // The last job is shown until the next one begins: it may have been a restart of an hour ago.
+      const since = snapshot.job?.stoppingSince ?? null;
+      return since !== null && since >= this.#askedAt ? since : null;
+    }
+    const member = view.members.find(({ name }) => name === this.#from);
+    const runs = member?.state === 'running';
+    if (runs && view.leader?.name === this.#from) return null;
+    this.#isUnseen = runs && view.handover?.leader !== this.#from;
+    return now;
+  }
+}
+
+/** Something may have changed since this was last reset. */
+class Changes {
+  readonly #operator: Operator;
+  readonly #end: () => void;
+  #wake = new AbortController();
+  /** Why the leader refused, where it was asked itself: its next decision is about something else. */
+  refusal: string | null = null;
+
+  constructor(operator: Operator) {
+    this.#operator = operator;
+    this.#end = operator.onChange(() => {
+      const { decision } = operator.snapshot();
+      if (decision?.rule === 'hand-over.refused') this.refusal = decision.why;
+      this.#wake.abort();
+    });
+  }
+
+  reset(): void {
+    this.#wake = new AbortController();
+  }
+
+  async wait(ms: number): Promise<void> {
+    await this.#operator.clock.wait(ms, this.#wake.signal);
+  }
+
+  end(): void {
+    this.#end();
+  }
+}

@@ -1,0 +1,68 @@
+/** `PATCH /config`, `PUT /config` (C-3.6, 6.3): checked, and by compare-and-set only. */
+import type { ClusterView } from '../../core/model/model.ts';
+import { isMap, merge } from '../../protocol/merge-patch.ts';
+import { problem } from '../errors.ts';
+import { type Operator, type Reply, reply } from '../operator.ts';
+
+type Fields = Readonly<Record<string, unknown>>;
+
+export async function patchConfig(operator: Operator, patch: Fields): Promise<Reply> {
+  const cluster = await operator.store.read();
+  const { config } = cluster;
+  // All members go by it still: a pause ends in no other way where etcd came back empty and nobody leads.
+  const last = config.kind === 'absent' ? operator.lastConfig() : null;
+  if (last !== null) return write(operator, cluster, last, merge(last, patch), 0);
+  if (config.kind !== 'valid') return failed('no_config_to_patch');
+  const merged = merge(config.values, patch);
+  return write(operator, cluster, config.values, merged, config.modRevision);
+}
+
+/** Replaces all of it. */
+export async function putConfig(operator: Operator, values: Fields): Promise<Reply> {
+  const cluster = await operator.store.read();
+  const { config } = cluster;
+  const before = config.kind === 'valid' ? config.values : {};
+  const modRevision = config.kind === 'absent' ? 0 : config.modRevision;
+  return write(operator, cluster, before, values, modRevision);
+}
+
+async function write(
+  operator: Operator,
+  cluster: ClusterView,
+  before: Fields,
+  wanted: Fields,
+  modRevision: number,
+): Promise<Reply> {
+  const after = operator.plainConfig(wanted);
+  if (cluster.config.kind === 'valid' && equal(before, after)) return reply(200, after);
+  const faults = operator.checkConfig(before, after, cluster);
+  if (faults.length > 0)
+    return reply(400, { error: 'invalid_config', message: faults.join('\n'), faults });
+  let written: boolean;
+  try {
+    written = await operator.store.replaceConfig(after, modRevision);
+  } catch (error) {
+    return failed('config_not_written', (error as Error).message);
+  }
+  if (!written) return failed('config_changed');
+  operator.hint('/config was changed');
+  return reply(200, after, operator.configWarnings?.(before, after).join('; '));
+}
+
+/** The order of keys says nothing. */
+function equal(one: unknown, other: unknown): boolean {
+  if (isMap(one) && isMap(other)) {
+    const keys = Object.keys(one);
+    return (
+      keys.length === Object.keys(other).length &&
+      keys.every((key) => Object.hasOwn(other, key) && equal(one[key], other[key]))
+    );
+  }
+  return JSON.stringify(one) === JSON.stringify(other);
+}
+
+/** @param why where the words of the contract have no room for the cause: a full store, say */
+function failed(name: Parameters<typeof problem>[0], why: string | null = null): Reply {
+  const { status, body } = problem(name);
+  return reply(status, (body?.() ?? {}) as Fields, why);
+}

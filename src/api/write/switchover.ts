@@ -1,0 +1,203 @@
+/**
+ * `POST /switchover`, `POST /failover`, `DELETE /switchover` (C-3.7): validation in Patroni's order
+ * and words, then the failover key. The leader does the work; any node may be asked.
+ */
+
+import { whyLeftOut } from '../../core/election/failsafe-exclusion.ts';
+import { primaryWithoutDaemon } from '../../core/election/live-primary.ts';
+import { isOver } from '../../core/election/requested-candidate.ts';
+import type { ClusterView, FailoverRequest, Member, PeerFacts } from '../../core/model/model.ts';
+import type { Settings } from '../../core/model/settings.ts';
+import { candidateProblem } from '../../core/operations/switchover.ts';
+import { isSynchronous } from '../../core/sync/eligibility.ts';
+import { type Operator, type Reply, reply, settingsNow, withReason } from '../operator.ts';
+import { type Action, awaitLeader } from './await-leader.ts';
+import { parseSchedule } from './schedule.ts';
+
+type Fields = Readonly<Record<string, unknown>>;
+
+interface Wish {
+  readonly action: Action;
+  readonly leader: string | null;
+  readonly candidate: string | null;
+  readonly scheduledAt: string | null;
+}
+
+/** Patroni gives a peer this long, ms (C-3.8). */
+const PEER_MS = 2000;
+
+export async function handOver(
+  operator: Operator,
+  requested: Action,
+  fields: Fields,
+): Promise<Reply> {
+  const cluster = await operator.store.read();
+  const settings = settingsNow(operator, cluster);
+  const wish = validated(operator, settings, requested, fields);
+  if ('status' in wish) return wish;
+  if (wish.scheduledAt === null) {
+    const refusal = await refusedNow(operator, cluster, settings, wish);
+    if (refusal !== null) return refusal;
+  }
+  const title = titled(wish.action);
+  const pending = cluster.failover;
+  if (pending !== null && isInProgress(pending, cluster)) return inProgress(title);
+  const { action: _action, ...request } = wish;
+  let written: boolean;
+  try {
+    written = await operator.store.writeFailover(request);
+  } catch (error) {
+    return withReason(503, 'failed to write failover key into DCS', messageOf(error));
+  }
+  if (!written) return inProgress(title);
+  const { action, candidate, scheduledAt } = wish;
+  operator.hint(`${action} was asked for`);
+  if (scheduledAt !== null) return reply(202, `${title} scheduled`);
+  return awaitLeader(operator, { action, candidate, from: cluster.leader?.name ?? null });
+}
+
+/** While nobody leads nothing comes of it by itself: the operator may want another member, or none. */
+function isInProgress(pending: FailoverRequest, { leader }: ClusterView): boolean {
+  return leader !== null && pending.scheduledAt === null && !isOver(pending, leader);
+}
+
+/** One hand-over at a time: a second request must not take the first one's place (field D71). */
+function inProgress(title: string): Reply {
+  return reply(409, `${title} is not possible: another one is already in progress`);
+}
+
+export function titled(action: Action): string {
+  return action === 'failover' ? 'Failover' : 'Switchover';
+}
+
+/** Steps 1 to 6 of C-3.7. */
+function validated(
+  operator: Operator,
+  { paused }: Settings,
+  requested: Action,
+  fields: Fields,
+): Wish | Reply {
+  const leader = textOf(fields.leader);
+  const candidate = textOf(fields.candidate) ?? textOf(fields.member);
+  const at = fields.scheduled_at;
+  if (requested === 'failover' && candidate === null)
+    return reply(400, 'Failover could be performed only to a specific candidate');
+  if (requested === 'switchover' && leader === null)
+    return reply(400, 'Switchover could be performed only from a specific leader');
+  let scheduledAt: string | null = null;
+  if (at !== undefined && at !== null && at !== '') {
+    if (requested === 'failover') return reply(400, "Failover can't be scheduled");
+    if (paused) return reply(400, "Can't schedule switchover in the paused state");
+    const parsed = parseSchedule(at, requested, operator.clock.wall().getTime());
+    if (typeof parsed !== 'string') return parsed;
+    scheduledAt = parsed;
+  }
+  if (paused && candidate === null)
+    return reply(400, 'Switchover is possible only to a specific candidate in a paused state');
+  const action = leader === null ? requested : 'switchover';
+  if (leader === candidate) return reply(400, 'Switchover target and source are the same');
+  return { action, leader, candidate, scheduledAt };
+}
+
+/** Whoever says a list or a number means somebody: taken for nobody it would let any member lead. */
+function textOf(value: unknown): string | null {
+  if (value === undefined || value === null || value === '') return null;
+  return typeof value === 'string' ? value : JSON.stringify(value);
+}
+
+/** Step 7: what can be said at once, then what the members themselves say. */
+async function refusedNow(
+  operator: Operator,
+  cluster: ClusterView,
+  settings: Settings,
+  wish: Wish,
+): Promise<Reply | null> {
+  const { action, leader, candidate } = wish;
+  if (leader !== null && cluster.leader?.name !== leader)
+    return reply(412, 'leader name does not match');
+  const { synchronousMode } = settings;
+  const synchronous = synchronousMode !== 'off';
+  if (candidate !== null) {
+    const must = action === 'switchover' && synchronousMode === 'on';
+    if (must && !isSynchronous(candidate, cluster))
+      return reply(412, 'candidate name does not match with sync_standby');
+    if (!cluster.members.some(({ name }) => name === candidate))
+      return reply(412, 'candidate does not exists');
+    const vacant = cluster.leader === null && cluster.handover === null;
+    const leftOut = vacant ? whyLeftOut(candidate, settings, cluster) : null;
+    const alive = vacant && settings.paused ? livingPrimary(operator, cluster, candidate) : null;
+    const why = leftOut ?? alive;
+    if (why !== null) return reply(412, `${action} is not possible: ${why}`);
+  }
+  const members = cluster.members.filter(({ name }) =>
+    candidate !== null
+      ? name === candidate
+      : name !== cluster.leader?.name && (!synchronous || isSynchronous(name, cluster)),
+  );
+  if (members.length === 0) {
+    const why = synchronous
+      ? 'can not find sync_standby'
+      : 'cluster does not have members except leader';
+    return reply(412, `${action} is not possible: ${why}`);
+  }
+  const problems = await problemsOf(operator, cluster, settings, members, wish);
+  if (problems.length < members.length) return null;
+  return withReason(
+    412,
+    `${action} is not possible: no good candidates have been found`,
+    problems.join('; '),
+  );
+}
+
+/** Only the candidate itself knows; tenurectl and the documentation ask it. */
+function livingPrimary(operator: Operator, cluster: ClusterView, candidate: string): string | null {
+  const { name, postgres } = operator.snapshot();
+  if (name !== candidate || !postgres?.sql.known) return null;
+  return primaryWithoutDaemon(postgres.sql.value, cluster);
+}
+
+/** The leader is asked as well: what it stands at now is what a candidate is held against (F3). */
+async function problemsOf(
+  operator: Operator,
+  cluster: ClusterView,
+  settings: Settings,
+  members: readonly Member[],
+  { leader }: Wish,
+): Promise<readonly string[]> {
+  const current = cluster.members.filter(({ name }) => name === cluster.leader?.name);
+  const answers = await operator.peers.ask([...members, ...current], PEER_MS);
+  const from = positionOf(cluster, answers);
+  return members.flatMap((member) => {
+    const manual = leader === null;
+    const problem = candidateProblem(member, answers, from, cluster, settings, manual);
+    return problem === null ? [] : [`${member.name} ${problem}`];
+  });
+}
+
+/** Without a leader nobody can be behind it: that is what a manual failover is for (C-3.7). */
+function positionOf(
+  cluster: ClusterView,
+  answers: readonly PeerFacts[],
+): { readonly position: number | null; readonly timeline: number | null } {
+  const { leader } = cluster;
+  if (leader === null) return { position: null, timeline: null };
+  const answer = answers.find(({ name }) => name === leader.name)?.answer;
+  if (answer?.known !== true) return { position: cluster.status.optime, timeline: null };
+  return { position: answer.value.position, timeline: answer.value.timeline };
+}
+
+/** `DELETE /switchover`: what is scheduled can be withdrawn, and while nobody leads whatever was asked for. */
+export async function deleteSwitchover(operator: Operator): Promise<Reply> {
+  const cluster = await operator.store.read();
+  const { failover, leader } = cluster;
+  if (failover === null || (leader !== null && failover.scheduledAt === null))
+    return reply(404, 'no switchover is scheduled');
+  const withdrawn = await operator.store.deleteFailover(failover.modRevision);
+  if (!withdrawn) return reply(409, 'the failover key has changed meanwhile');
+  operator.hint('the request to hand over was withdrawn');
+  return reply(200, 'scheduled switchover deleted');
+}
+
+function messageOf(error: unknown): string {
+  return error instanceof Error ? error.message : String(error);
+}

@@ -1,0 +1,74 @@
+/** Keys under the names that they once had, and words beside the usual ones, as files have them: read as those of today. */
+import { textOf } from '../../core/model/text.ts';
+import { isTree, type Tree } from '../merge.ts';
+
+type Layer = readonly [name: string, tree: Tree];
+
+/** `create_replica_method` is what Debian's package and images of operators write. Today's name wins. */
+export function renamedPostgresql(section: Tree): Tree {
+  const { create_replica_method: former, ...others } = section;
+  return former === undefined ? section : { create_replica_methods: former, ...others };
+}
+
+/** Before `authentication` existed, the users stood in `postgresql` itself, and `pg_rewind` named a superuser. */
+function renamedUsers(section: Tree): Tree {
+  const { replication, pg_rewind: rewind, superuser = rewind, ...others } = section;
+  if (section.authentication !== undefined || !isTree(replication)) return section;
+  return {
+    ...(rewind !== undefined && { use_pg_rewind: true }),
+    ...others,
+    authentication: { replication, ...(superuser !== undefined && { superuser }) },
+  };
+}
+
+/** `etcd3.url` may hold the login, which Patroni does not percent-decode, and a path, which it ignores. */
+export function withUrlLogin(tree: Tree): Tree {
+  const { etcd3 } = tree;
+  if (!isTree(etcd3) || typeof etcd3.url !== 'string') return tree;
+  const [, scheme, username, password, host] =
+    /^(https?:\/\/)(?:([^:/]+):([^/]*)@)?([^/@\s]+)(?:\/[^@]*)?$/.exec(etcd3.url) ?? [];
+  if (host === undefined) return tree;
+  const login = username === undefined ? {} : { username, password };
+  return { ...tree, etcd3: { ...etcd3, ...login, url: `${scheme}${host}` } };
+}
+
+/** `auth: user:password` is what Patroni's REST API itself goes by. Left empty it is not set. */
+function renamedAuth(section: Tree, today: boolean): Tree {
+  const { auth, ...others } = section;
+  if (auth === undefined) return section;
+  if (today || auth === '') return others;
+  // Without a colon there is no password, and the schema refuses it: the API must not be open then.
+  const [, username, password] = /^([^:]*)(?::(.*))?$/s.exec(textOf(auth)) ?? [];
+  return { ...others, authentication: { username, ...(password !== undefined && { password }) } };
+}
+
+/** Other words that Patroni takes for `watchdog.mode`. */
+const WATCHDOG_MODES: Readonly<Record<string, string>> = {
+  auto: 'automatic',
+  require: 'required',
+  disable: 'off',
+  disabled: 'off',
+};
+
+function renamedMode(section: Tree): Tree {
+  const mode = WATCHDOG_MODES[textOf(section.mode).toLowerCase()];
+  return mode === undefined ? section : { ...section, mode };
+}
+
+/** Files of one configuration. `postgresql.name` names the member when no file has `name`. */
+export function renamed(files: readonly Layer[]): readonly Layer[] {
+  const named = files.some(([, tree]) => tree.name !== undefined);
+  const authenticated = (key: string): boolean =>
+    files.some(([, { [key]: section }]) => isTree(section) && section.authentication !== undefined);
+  return files.map(([file, tree]): Layer => {
+    const read: Record<string, unknown> = { ...tree };
+    for (const key of ['restapi', 'ctl']) {
+      const section = tree[key];
+      if (isTree(section)) read[key] = renamedAuth(section, authenticated(key));
+    }
+    if (isTree(tree.watchdog)) read.watchdog = renamedMode(tree.watchdog);
+    if (!isTree(tree.postgresql)) return [file, read];
+    const { name, ...postgresql } = renamedUsers(renamedPostgresql(tree.postgresql));
+    return [file, { ...(named || name === undefined ? {} : { name }), ...read, postgresql }];
+  });
+}

@@ -1,0 +1,154 @@
+/**
+ * etcd was restored from a backup, or replaced, while this daemon ran. The leader key and its lease are from the past
+ * then: whom it names may have been replaced since, and who led last may write until its lease would have ended, though
+ * this store knows nothing of that (rules S1, S7).
+ */
+
+import { livePrimary } from '../election/live-primary.ts';
+import { primaryWithoutLease } from '../leader/foreign-lease.ts';
+import type { Decision, Memory, Observation } from '../model/model.ts';
+import { AS_STANDBY } from '../replica/identity.ts';
+import { decision, runsAsPrimary, runsAsStandby, type Situation } from '../situation.ts';
+import { newestSync } from '../sync/eligibility.ts';
+import { recordedTimeline } from '../timeline/reservations.ts';
+import { isAmong } from './detection.ts';
+import { formerStore } from './peer-reports.ts';
+
+const SOON_MS = 200;
+
+/** Its time was over before it could renew; also since the last look, as the daemon may stand still anywhere. */
+export function hasLapsed({ memory, lease }: Pick<Observation, 'memory' | 'lease'>): boolean {
+  return memory.lapsed || lease.revivals > memory.revivals;
+}
+
+/**
+ * The key of a backup carries our name. A primary that is within its time goes on; who is none has lost that key
+ * before, or may have: it gives it back, and takes part in the race.
+ */
+export function returnBackupKey(s: Situation): Decision | null {
+  const { seen, cluster, ours } = s;
+  const { leader } = cluster;
+  const { since, leaderKey } = seen.memory.store;
+  if (leader === null || leader.name !== seen.name || (ours && !hasLapsed(seen))) return null;
+  const restored = since !== null && leader.modRevision === leaderKey && !ours;
+  const ahead = aheadOf(s);
+  if (!restored && ahead === null) return null;
+  const { deadline } = seen.lease;
+  const proven = deadline !== null && seen.now < deadline;
+  const { leaseId, modRevision } = leader;
+  if (runsAsPrimary(s) && proven && ahead === null)
+    return decision(
+      seen,
+      'lead.backup-key',
+      'the leader key is from a backup of the store, and this primary still leads; moving it to its lease',
+      [{ do: 'takeOver', leaseId, modRevision }],
+      0,
+    );
+  const { postmaster, orphans } = seen.postgres;
+  const down = postmaster.kind === 'none';
+  const first = down && orphans > 0 ? [{ do: 'killOrphans' } as const] : [];
+  return decision(
+    seen,
+    'lead.backup-key',
+    `the leader key carries our name, but ${ahead ?? 'it is from a backup of the store'}; giving it back`,
+    down || runsAsStandby(s)
+      ? [...first, { do: 'dropLeaderKey', leaseId: leaseId ?? '0', modRevision }]
+      : primaryWithoutLease(seen),
+    SOON_MS,
+  );
+}
+
+/**
+ * A backup has brought a leader key back whose holder others took the place of: this daemon has seen that, or its
+ * primary was elected since. That one goes on for as long as it may, and takes the free key.
+ */
+export function dropBackupKey(s: Situation): Decision | null {
+  const { seen, cluster, otherLeader } = s;
+  const { leader } = cluster;
+  if (leader === null || otherLeader === null) return null;
+  if (!isAmong(seen.memory.store.past, leader) && !electedSince(s)) return null;
+  const { deadline } = seen.lease;
+  if (runsAsPrimary(s) && !(deadline !== null && seen.now < deadline)) return null;
+  const { leaseId, modRevision } = leader;
+  return decision(
+    seen,
+    'follow.backup-key',
+    `the leader key of ${leader.name} is from a backup of the store, and others have led since; deleting it`,
+    [{ do: 'dropLeaderKey', leaseId: leaseId ?? '0', modRevision }],
+    SOON_MS,
+  );
+}
+
+/**
+ * The store began with that key, and the newest claim of all is what this primary runs on. A Patroni claims nothing:
+ * it may have been elected in the new store.
+ */
+function electedSince(s: Situation): boolean {
+  const { seen, cluster, sql, otherLeader } = s;
+  const { since, leaderKey } = seen.memory.store;
+  if (since === null || cluster.leader?.modRevision !== leaderKey || !otherLeader?.tenure)
+    return false;
+  const [timeline, winner] = cluster.timelines?.claims.at(-1) ?? [0, ''];
+  return runsAsPrimary(s) && winner === seen.name && timeline === sql?.timeline;
+}
+
+const NOTHING = { timeline: 0, minRecoveryEndTimeline: 0, state: 'unrecognized' } as const;
+
+/** Somebody has been elected since this node led: nothing but a backup brings its key back. */
+function aheadOf({ seen, cluster, sql }: Situation): string | null {
+  const { control } = seen.postgres;
+  const { timeline, minRecoveryEndTimeline, state } = control.known ? control.value : NOTHING;
+  const present = sql?.timeline ?? Math.max(timeline, minRecoveryEndTimeline);
+  if (present === 0) return null;
+  const recorded = recordedTimeline(cluster) ?? present;
+  if (AS_STANDBY.includes(state) && present > recorded)
+    return `this member has followed another one to timeline ${present}, and the store knows of ${recorded} at most`;
+  // Whose claim is the newest may only not have been promoted yet: who was elected before it has lost to it.
+  const [newest, winner] = cluster.timelines?.claims.at(-1) ?? [0, ''];
+  const own = winner === seen.name ? Math.max(present, newest) : present;
+  const claim = cluster.timelines?.claims.findLast(
+    ([timeline, member]) => timeline > own && member !== seen.name,
+  );
+  if (claim !== undefined) return `${claim[1]} was elected for timeline ${claim[0]}`;
+  // Also of one whose PostgreSQL is stopped (simulator, r5-244).
+  const known = Math.max(own, cluster.timelines?.claims.at(-1)?.[0] ?? 0);
+  const forgotten = seen.peers.find(({ told }) => (told?.claimed ?? 0) > known);
+  if (forgotten !== undefined)
+    return `${forgotten.name} has seen timeline ${forgotten.told?.claimed} reserved, which this store does not know`;
+  // A standby was led there, though its daemon may have begun later, and know of no election (simulator, fc2-1436).
+  const led = seen.peers.find(
+    ({ answer }) => answer.known && answer.value.inRecovery && (answer.value.timeline ?? 0) > known,
+  );
+  if (led !== undefined)
+    return `${led.name} has followed another leader to a timeline that this store does not know`;
+  // By that one a member may be told to lead which lacks what was acknowledged since (simulator, n6-0-3518).
+  const { sync } = cluster;
+  return seen.settings.synchronousMode !== 'off' &&
+    newestSync(seen.name, { leader: null, sync, timelines: cluster.timelines }, seen.peers) !== sync
+    ? 'others have seen a later /sync than this store has'
+    : null;
+}
+
+/** Nobody is elected before whoever led in the store before has surely ended, or says that it has. */
+export function awaitFormerLeader({ seen }: Situation): Decision | null {
+  const former = formerStore(seen);
+  if (former === null) return null;
+  const { until, leader } = former;
+  const { peers, name, now } = seen;
+  const quiet =
+    peers.length > 0 && peers.every(({ answer }) => answer.known) && livePrimary(peers) === null;
+  if (quiet && (leader === null || leader === name || peers.some((peer) => peer.name === leader)))
+    return null;
+  return decision(
+    seen,
+    'campaign.new-store',
+    `the store was restored or replaced, and ${leader ?? 'somebody'} may have led until then; waiting for ${Math.round(until - now)} ms more, or until all members say that they are standbys`,
+    [],
+    SOON_MS,
+  );
+}
+
+/** Whether the answers of all members matter before anybody is elected. */
+export function isNewStore({ store }: Pick<Memory, 'store'>, now: number, ttlMs: number): boolean {
+  return store.since !== null && now < store.since + ttlMs;
+}

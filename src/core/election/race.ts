@@ -1,0 +1,345 @@
+/** Nobody holds the leader key (contract 5.9; rules S1, S6, F3, F4; field D13, D20, D26). */
+
+import { awaitMembers, awaitUnheard, restoreInitialize, wipedStore } from '../dcs-reset/emptied.ts';
+import { awaitFormerLeader } from '../dcs-reset/restored.ts';
+import { wasBlind } from '../memory/former-members.ts';
+import { validHandover } from '../memory/last-leader.ts';
+import { clusterTimeline } from '../model/history.ts';
+import type { Decision, Observation } from '../model/model.ts';
+import {
+  decision,
+  leaderlessMs,
+  type Rule,
+  refusalMs,
+  runsAsPrimary,
+  runsAsStandby,
+  type Situation,
+} from '../situation.ts';
+import { firstSlots } from '../slots/slots.ts';
+import { beforePromotion } from '../sync/after-promotion.ts';
+import { activeSync } from '../sync/eligibility.ts';
+import { nextTimeline } from '../timeline/reservations.ts';
+import { mayHaveTakenNext } from '../timeline/unrecorded.ts';
+import type { Candidacy } from './candidacy.ts';
+import { candidacy } from './candidates.ts';
+import { primaryWithoutDaemon } from './live-primary.ts';
+import { requestedFailover, requestedInPause } from './requested-candidate.ts';
+import { endOrphans, startStandby } from './start-as-standby.ts';
+
+/** After so many failures in a row others are given the chance, for as long as they are remembered. */
+const PROMOTION_TRIES = 3;
+const SOON_MS = 250;
+/** Until the walreceiver has ended, ms. */
+const PROMISE_MS = 20;
+
+export const campaigning: readonly Rule[] = [
+  { id: 'campaign.no-lease', when: (s) => orStart(s, noLease(s)) },
+  { id: 'campaign.stale-primary', when: stalePrimary },
+  { id: 'campaign.wait-for-members', when: awaitMembers },
+  { id: 'campaign.keep', when: keep },
+  { id: 'campaign.failsafe', when: (s) => orStart(s, failsafe(s)) },
+  { id: 'campaign.new-store', when: (s) => orStart(s, awaitFormerLeader(s)) },
+  { id: 'campaign.vanished-lease', when: (s) => orStart(s, vanishedLease(s)) },
+  { id: 'campaign.still-paused', when: (s) => orStart(s, stillPaused(s)) },
+  { id: 'campaign.wiped-store', when: wipedStore },
+  { id: 'campaign.restore-initialize', when: restoreInitialize },
+  { id: 'campaign.unheard', when: awaitUnheard },
+  { id: 'campaign.promise', when: promise },
+  { id: 'campaign.pre-promote', when: keptBack },
+  { id: 'campaign.stand-still', when: standStill },
+  { id: 'campaign.race', when: race },
+  { id: 'campaign.end-orphans', when: endOrphans },
+  { id: 'campaign.start-standby', when: startStandby },
+  { id: 'campaign.wait-for-server', when: waitForServer },
+];
+
+function noLease({ seen }: Situation): Decision | null {
+  return seen.lease.leaseId === null
+    ? decision(seen, 'campaign.no-lease', 'waiting for a lease from the store', [], SOON_MS)
+    : null;
+}
+
+/**
+ * Whose PostgreSQL is stopped starts it meanwhile: it may be the one that has everything, and has to say so. In a store
+ * that knows nothing of the cluster a standby waits for its primary, and should be none of its own doing.
+ */
+function orStart(s: Situation, waits: Decision | null): Decision | null {
+  if (waits === null || s.cluster.initialize.kind !== 'initialized') return waits;
+  return endOrphans(s) ?? startStandby(s) ?? waits;
+}
+
+/** A primary that others have left behind must not come back as one (field D13). */
+function stalePrimary(s: Situation): Decision | null {
+  const { seen, sql } = s;
+  if (!runsAsPrimary(s) || sql === null || sql.timeline === null) return null;
+  const alive = seen.peers.find((peer) => peer.answer.known && !peer.answer.value.inRecovery);
+  const why = leftBehind(s) ?? (alive && `${alive.name} runs as a primary too`);
+  if (why === undefined) return null;
+  return decision(
+    seen,
+    'campaign.stale-primary',
+    `this primary is on timeline ${sql.timeline}, but ${why}; stopping it`,
+    [{ do: 'startJob', job: { kind: 'stop', mode: 'immediate', becomeStandby: true } }],
+    SOON_MS,
+  );
+}
+
+/** Why this primary is not the cluster's newest; null when nobody is known to have gone on without it. */
+export function leftBehind({ seen, cluster, sql }: Situation): string | null {
+  const own = sql?.timeline ?? null;
+  if (own === null) return null;
+  const recorded = clusterTimeline(cluster.history) ?? 0;
+  if (own < recorded) return `the cluster is on timeline ${recorded}`;
+  const ahead = cluster.members.find(
+    (member) => member.name !== seen.name && (member.timeline ?? 0) > own,
+  );
+  if (ahead !== undefined) return `${ahead.name} is on timeline ${ahead.timeline}`;
+  // Given back where PostgreSQL was not told to take it: so there may be writes on it (simulator, c1f-80).
+  const claim = cluster.timelines?.claims.findLast(
+    ([timeline, member]) => timeline > own && member !== seen.name,
+  );
+  return claim === undefined ? null : `${claim[1]} was elected for timeline ${claim[0]}`;
+}
+
+/** A primary whose key is gone though its lease lives, or whose agent was away, takes it back. */
+function keep(s: Situation): Decision | null {
+  const { seen } = s;
+  if (!runsAsPrimary(s)) return null;
+  const blocked = barredPrimary(s);
+  if (blocked !== null) {
+    return decision(
+      seen,
+      'campaign.keep',
+      `not taking the lease: ${blocked}`,
+      [{ do: 'startJob', job: { kind: 'stop', mode: 'fast', becomeStandby: true } }],
+      SOON_MS,
+    );
+  }
+  return decision(
+    seen,
+    'campaign.keep',
+    'running as primary with the leader key free; taking it',
+    [{ do: 'campaign', claim: null }],
+    SOON_MS,
+  );
+}
+
+/** The nofailover tag is about becoming primary: whoever runs as one keeps its place (contract 5.9a.4). */
+function barredPrimary({ seen }: Situation): string | null {
+  const { deadline } = seen.lease;
+  if (seen.watchdogFailure !== null)
+    return `watchdog.mode is required, and ${seen.watchdogFailure}`;
+  if (deadline !== null && seen.now >= deadline) return 'the time to prove leadership is over';
+  return null;
+}
+
+/** A leader that cannot reach the store relies on it that nobody takes its place (contract 5.3, 5.4). */
+function failsafe(s: Situation): Decision | null {
+  const { promise, now, name } = s.seen;
+  if (promise === null || promise.leader === name) return null;
+  // It has released the lease itself: it does not rely on anybody any more.
+  if (validHandover(s)?.leader === promise.leader) return null;
+  const left = promise.until - now;
+  if (left <= 0) return null;
+  return decision(
+    s.seen,
+    'campaign.failsafe',
+    `${promise.leader} goes on without the store, and this member has agreed to it for ${Math.round(left)} ms more`,
+    [],
+    Math.min(SOON_MS * 4, left),
+  );
+}
+
+/** A key deleted by hand leaves its lease alive, and its holder writing until the deadline (S1). */
+function vanishedLease(s: Situation): Decision | null {
+  const { seen } = s;
+  const last = seen.memory.lastLeader;
+  if (last === null || last.name === seen.name || !last.tenure || last.leaseId === null)
+    return null;
+  if (validHandover(s) !== null) return null;
+  // Without the key nothing is proven any more: after one ttl no deadline is left, though the lease
+  // may go on behind the member key for as long as its agent lives.
+  // That is the ttl of the lease: a lower one may have come into force since (simulator, test-4996, s4-0-9943).
+  const { ttlMs } = seen.settings;
+  if (leaderlessMs(s) > Math.max(ttlMs, seen.vanishedTtlMs, last.ttlMs ?? 0)) return null;
+  const why = whyVanished(seen, last.name);
+  if (why === null) return null;
+  const said =
+    s.cluster.handover?.leader === last.name
+      ? `the hand-over by ${last.name} may be outdated, as a later timeline is known; waiting for as long as a lease lasts`
+      : `the leader key is gone without a hand-over, but ${why}`;
+  return decision(seen, 'campaign.vanished-lease', said, [], SOON_MS);
+}
+
+function whyVanished({ vanishedLeaseMs: left, peers }: Observation, last: string): string | null {
+  if (!left.known) return `the lease of ${last} cannot be read: ${left.why}`;
+  if (left.value > 0) return `the lease of ${last} lives for ${Math.round(left.value)} ms more`;
+  // Revoked by mistake it says nothing of what its holder does: until its server has stopped, its word has to do
+  // (simulator, s2-0-284).
+  const writes = peers.some(({ name, told }) => name === last && told?.mayWrite === true);
+  return writes ? `${last} may take writes until its server has stopped` : null;
+}
+
+/**
+ * After a pause: the last leader may not have heard of its end, and in pause nothing stops its writes
+ * (protocol, "Pause"). Nobody takes its place before its record shows that it has heard, or a ttl has
+ * passed since its key went; whoever stays cut off for longer has to be stopped by hand.
+ */
+function stillPaused(s: Situation): Decision | null {
+  const { seen, cluster } = s;
+  const last = seen.memory.lastLeader;
+  if (last === null || last.name === seen.name || last.paused !== true) return null;
+  if (validHandover(s) !== null || leaderlessMs(s) > seen.settings.ttlMs) return null;
+  const record = cluster.members.find(({ name }) => name === last.name);
+  if (record !== undefined && !record.pause) return null;
+  return decision(
+    seen,
+    'campaign.still-paused',
+    `${last.name} may not know yet that the pause is over, and would write on; waiting for its word or one ttl`,
+    [],
+    SOON_MS,
+  );
+}
+
+/** What this node's chances are, for the race and for whoever asks why. */
+export function ownCandidacy(s: Situation): Candidacy | null {
+  const { seen, cluster, sql } = s;
+  if (!runsAsStandby(s) || sql === null) return null;
+  return candidacy({
+    name: seen.name,
+    position: {
+      timeline: sql.timeline ?? 0,
+      lsn: Math.max(sql.receiveLsn ?? 0, sql.replayLsn ?? 0),
+    },
+    peers: seen.peers,
+    cluster,
+    settings: seen.settings,
+    handover: validHandover(s),
+    requested: seen.settings.paused ? requestedInPause(cluster) : requestedFailover(cluster),
+    leaderlessMs: leaderlessMs(s),
+    unmetFloorMs: seen.now - (seen.memory.unmetFloor?.since ?? seen.now),
+    memberMs: seen.memory.memberSince === null ? 0 : seen.now - seen.memory.memberSince,
+    wasBlind: wasBlind(seen.memory.members, seen.now, seen.settings.ttlMs),
+    promotedHere: seen.memory.promotedHere,
+    lastLeader: seen.memory.lastLeader,
+    watchdogFailure: seen.watchdogFailure,
+  });
+}
+
+/** In pause nobody leads but the member that an operator named (contract 5.9, step 2). */
+export function racePaused(s: Situation): Decision | null {
+  const named = requestedInPause(s.cluster) ?? validHandover(s)?.candidate ?? null;
+  if (named !== s.seen.name || s.cluster.leader !== null || !runsAsStandby(s)) return null;
+  // Who has handed over has stopped; after a failover nobody has asked the last leader.
+  const unasked = requestedFailover(s.cluster) !== null && validHandover(s) === null;
+  const primary = unasked ? primaryWithoutDaemon(s.sql, s.cluster) : null;
+  if (primary !== null)
+    return decision(s.seen, 'paused.candidate', `not taking the lease: ${primary}`, [], 1000);
+  const decided = noLease(s) ?? awaitFormerLeader(s) ?? vanishedLease(s) ?? race(s);
+  return decided === null ? null : { ...decided, rule: 'paused.candidate' };
+}
+
+function race(s: Situation): Decision | null {
+  const { seen, cluster, sql } = s;
+  const chances = ownCandidacy(s);
+  if (chances === null || sql === null) return null;
+  const failed = seen.memory.failures.filter((failure) => failure.kind === 'promote');
+  if (failed.length >= PROMOTION_TRIES) {
+    const why = `not taking the lease: promotion failed ${failed.length} times, last: ${failed.at(-1)?.why ?? ''}`;
+    return decision(seen, 'campaign.race', why, [], 1000);
+  }
+  if (!chances.eligible) {
+    return decision(
+      seen,
+      'campaign.race',
+      `not taking the lease: ${chances.why}`,
+      [],
+      chances.waiting ? SOON_MS : 1000,
+    );
+  }
+  const skipped = mayHaveTakenNext(seen.memory.lastLeader) ? 1 : 0;
+  const claim = nextTimeline(cluster, sql.timeline ?? 0, seen.peers) + skipped;
+  const { sync, names } = beforePromotion(s);
+  return decision(
+    seen,
+    'campaign.race',
+    `taking the lease with timeline ${claim}: ${chances.why}`,
+    [
+      { do: 'campaign', claim, ...(sync === null ? {} : { sync }) },
+      ...firstSlots(s),
+      ...names,
+      { do: 'startJob', job: { kind: 'promote', claim } },
+    ],
+    SOON_MS,
+  );
+}
+
+/** A vote counts only of a member that can acknowledge nothing more to the former leader (protocol 0.3). */
+function promise(s: Situation): Decision | null {
+  const { seen, cluster, sql } = s;
+  const sync = activeSync({ settings: seen.settings, cluster });
+  if (sync === null || sync.quorum === 0 || sql === null || !runsAsStandby(s)) return null;
+  if (!sql.follows && sql.walReceiver === null) return null;
+  return decision(
+    seen,
+    'campaign.promise',
+    'nobody leads, and /sync counts votes: receiving nothing more from the former leader',
+    [{ do: 'follow', upstream: null }],
+    PROMISE_MS,
+  );
+}
+
+/**
+ * A former primary whose agent cannot stop it goes on sending: then each standby finds the other one
+ * ahead at every look, for as long as it writes. Nobody promises anything to it any more, so whoever
+ * is behind stops receiving, and the positions that are compared stand still (rule F4). So does who has
+ * no receiver yet: a former primary that was suspended sends again as soon as it goes on.
+ */
+function standStill(s: Situation): Decision | null {
+  const { seen, cluster, sql } = s;
+  const handover = validHandover(s);
+  // Without the end of a clean shutdown, who is ahead may need this vote (simulator, p38quorum-207).
+  const votes =
+    handover?.floorLsn === null && activeSync({ settings: seen.settings, cluster }) !== null;
+  if (sql === null || (handover !== null && !votes)) return null;
+  if (!sql.follows && sql.walReceiver === null) return null;
+  const { behind } = ownCandidacy(s) ?? {};
+  if (behind === undefined) return null;
+  return decision(
+    seen,
+    'campaign.stand-still',
+    `nobody leads, and ${behind} is ahead: receiving nothing more from the former leader, so that positions stand still`,
+    [{ do: 'follow', upstream: null }],
+    PROMISE_MS,
+  );
+}
+
+/** Others have ttl or more to take the key in place of this node, whose script said no (contract 5.9). */
+function keptBack(s: Situation): Decision | null {
+  const left = refusalMs(s.seen);
+  if (left === null || !runsAsStandby(s)) return null;
+  return decision(
+    s.seen,
+    'campaign.pre-promote',
+    `pre_promote did not allow the last promotion; not racing for ${Math.round(left)} ms more`,
+    [],
+    Math.min(1000, left),
+  );
+}
+
+function waitForServer({ seen }: Situation): Decision {
+  const { ready, sql, standbySignal, postmaster } = seen.postgres;
+  const why = `nobody leads, and PostgreSQL ${ready === 'rejecting' ? 'is still starting up' : `cannot be asked: ${sql.known ? 'in transition' : sql.why}`}`;
+  const perhapsPrimary = postmaster.kind !== 'none' && !sql.known && !standbySignal;
+  const overdue =
+    perhapsPrimary && (seen.lease.deadline === null || seen.now >= seen.lease.deadline);
+  return decision(
+    seen,
+    'campaign.wait-for-server',
+    overdue ? `${why}; it may be a primary without a lease, stopping it` : why,
+    overdue
+      ? [{ do: 'startJob', job: { kind: 'stop', mode: 'immediate', becomeStandby: true } }]
+      : [],
+    SOON_MS,
+  );
+}

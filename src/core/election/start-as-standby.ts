@@ -1,0 +1,74 @@
+/** Nobody leads, and PostgreSQL is down here: it is started as a standby, to take part in the race (contract 5.9; field D13). */
+import { pauseAfterEarlyEnds } from '../memory/crash-loop.ts';
+import type { Decision } from '../model/model.ts';
+import { awaitsHeir, pauseAfterFailure } from '../replica/bootstrap.ts';
+import { decision, type Situation } from '../situation.ts';
+import { isStrayNeeded } from '../timeline/manual-promotion.ts';
+import { requestedFailover } from './requested-candidate.ts';
+
+const SOON_MS = 250;
+/** The longest pause before a standby that ends right after each start is started again: it may be the one to lead, ms. */
+const LEADERLESS_PAUSE_MS = 5000;
+
+export function endOrphans({ seen }: Situation): Decision | null {
+  if (seen.postgres.postmaster.kind !== 'none' || seen.postgres.orphans === 0) return null;
+  return decision(
+    seen,
+    'campaign.end-orphans',
+    `${seen.postgres.orphans} processes outlived their postmaster and may still acknowledge; ending them`,
+    [{ do: 'killOrphans' }],
+    0,
+  );
+}
+
+/** Whatever it was before: without the lease it is started as a standby, and only as that (field D13). */
+export function startStandby(s: Situation): Decision | null {
+  const { seen } = s;
+  const { postmaster, interrupted, dataDirectory } = seen.postgres;
+  if (postmaster.kind !== 'none' || dataDirectory.kind !== 'cluster') return null;
+  if (interrupted !== null) {
+    return decision(
+      seen,
+      'campaign.start-standby',
+      `the data directory is not whole (${interrupted} unfinished); waiting for a leader to clone from`,
+      [],
+      1000,
+    );
+  }
+  const { parted } = seen.memory;
+  if (parted !== null && requestedFailover(s.cluster) !== seen.name && !isStrayNeeded(s))
+    return decision(
+      seen,
+      'campaign.start-standby',
+      `not starting PostgreSQL while nobody leads: ${parted.why}; if these data are to lead, start it by hand`,
+      [],
+      1000,
+    );
+  const pause = pauseAfterFailure(seen);
+  if (pause > 0)
+    return decision(
+      seen,
+      'campaign.start-standby',
+      `start failed: ${seen.memory.failures.at(-1)?.why ?? ''}; pausing`,
+      [],
+      Math.min(pause, 1000),
+    );
+  const early = pauseAfterEarlyEnds(seen, LEADERLESS_PAUSE_MS);
+  if (early !== null)
+    return decision(seen, 'campaign.start-standby', early.why, [], Math.min(early.ms, 1000));
+  if (awaitsHeir(s))
+    return decision(
+      seen,
+      'campaign.start-standby',
+      'PostgreSQL crashed, and the lease was given away; waiting for who takes it, to compare with',
+      [],
+      SOON_MS,
+    );
+  return decision(
+    seen,
+    'campaign.start-standby',
+    'nobody leads; starting as a standby to take part in the race',
+    [{ do: 'startJob', job: { kind: 'start', as: 'standby', upstream: null } }],
+    SOON_MS,
+  );
+}

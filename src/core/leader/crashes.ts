@@ -1,0 +1,77 @@
+/** Crashes of a primary, of its postmaster or of a child: when another member should take over. */
+import { failoverPossible, handoverCandidates } from '../election/successors.ts';
+import type { Decision, Memory, Observation, PostgresFacts } from '../model/model.ts';
+import { nameKey } from '../model/names.ts';
+import { decision, type Rule, runsAsPrimary, type Situation } from '../situation.ts';
+
+/** So many crashes within the window are a crash loop. */
+const CRASHES = 3;
+export const CRASH_WINDOW_MS = 300_000;
+/** Long enough for a successor to complete a crash loop of its own. */
+const PUBLISHED_MS = 2 * CRASH_WINDOW_MS;
+const SOON_MS = 200;
+
+export const crashing: readonly Rule[] = [{ id: 'lead.crash-loop-switchover', when: switchOver }];
+
+/**
+ * With restart_after_crash the postmaster survives the crash of a child and replaces all its
+ * children. pg_control shows that during the recovery of a primary, and a new checkpointer after any.
+ * @param checkpointer as last seen under this same postmaster
+ */
+export function childCrashed(checkpointer: number, { sql, control }: PostgresFacts): boolean {
+  if (sql.known) return (sql.value.checkpointerPid ?? checkpointer) !== checkpointer;
+  return control.known && control.value.state === 'in crash recovery';
+}
+
+export function recentCrashes({ crashes }: Pick<Memory, 'crashes'>, now: number): number {
+  return crashes.filter((at) => now - at < CRASH_WINDOW_MS).length;
+}
+
+/** Whether the member key should tell the next leader about a crash loop here. */
+export function hadCrashLoop(memory: Pick<Memory, 'crashes'>, now: number): boolean {
+  const last = memory.crashes.at(-1);
+  return last !== undefined && now - last < PUBLISHED_MS && recentCrashes(memory, last) >= CRASHES;
+}
+
+/** Another member that was in a crash loop as the primary just before; null: none. */
+export function alsoCrashed({ cluster, name }: Observation): string | null {
+  const members = cluster.known ? cluster.value.members : [];
+  return members.find((one) => one.name !== name && one.tenure?.crashLoop)?.name ?? null;
+}
+
+/**
+ * Each crash allows one attempt, so that a failed switchover ends in a restart in place. A cause that
+ * followed the leadership here would follow it to the next member too (rule S11).
+ */
+export function leavesAfterCrashes({ seen, ours, cluster }: Situation): boolean {
+  const { memory, now, job, name, settings } = seen;
+  if (!ours || settings.paused || recentCrashes(memory, now) < CRASHES) return false;
+  if (job !== null && memory.crashes.every((at) => at <= job.startedAt)) return false;
+  return alsoCrashed(seen) === null && failoverPossible(cluster, name, settings);
+}
+
+/** The primary has recovered, so it serves until a standby can take over without losing a commit. */
+function switchOver(s: Situation): Decision | null {
+  const { seen, cluster, sql } = s;
+  if (sql === null || !s.mayWrite || !runsAsPrimary(s) || !leavesAfterCrashes(s)) return null;
+  const leastLsn = (sql.currentLsn ?? 0) - seen.settings.maximumLagOnFailover;
+  const caughtUp = sql.walSenders
+    .filter(({ state, flushLsn }) => state === 'streaming' && (flushLsn ?? 0) >= leastLsn)
+    .map(({ applicationName }) => nameKey(applicationName));
+  const candidates = handoverCandidates(cluster, seen.name, seen.settings).filter((name) =>
+    caughtUp.includes(nameKey(name)),
+  );
+  if (candidates.length === 0) return null;
+  return decision(
+    seen,
+    'lead.crash-loop-switchover',
+    `switching over to ${candidates.join(' or ')}: PostgreSQL crashed ${recentCrashes(seen.memory, seen.now)} times in ${CRASH_WINDOW_MS / 60_000} minutes`,
+    [
+      {
+        do: 'startJob',
+        job: { kind: 'handover', candidates, named: null, thenStandby: true, request: null },
+      },
+    ],
+    SOON_MS,
+  );
+}

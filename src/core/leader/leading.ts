@@ -1,0 +1,382 @@
+/** This node holds the leader key (contract 5.8, 5.10; rules S1, S2, F4; field D6, D69). */
+
+import { returnBackupKey } from '../dcs-reset/restored.ts';
+import { failoverPossible, handoverCandidates } from '../election/successors.ts';
+import { formatLsn } from '../model/lsn.ts';
+import type { ClusterView, Decision, Memory, Observation, Step } from '../model/model.ts';
+import { rejoinBackoffMs } from '../model/timing.ts';
+import {
+  afterFailedPlan,
+  decision,
+  type Rule,
+  refusalMs,
+  runsAsPrimary,
+  runsAsStandby,
+  type Situation,
+  stopHangs,
+} from '../situation.ts';
+import { firstSlots } from '../slots/slots.ts';
+import { beforePromotion } from '../sync/after-promotion.ts';
+import { doorFor } from '../sync/client-gate.ts';
+import { activeSync, isOwn } from '../sync/eligibility.ts';
+import { waitsFor, watchMs } from '../sync/synchronous.ts';
+import { fateOf } from '../sync/unconfirmed-commits.ts';
+import { nextTimeline } from '../timeline/reservations.ts';
+import { CRASH_WINDOW_MS, leavesAfterCrashes, recentCrashes } from './crashes.ts';
+import { primaryWithoutLease } from './foreign-lease.ts';
+import { olderData } from './older-data.ts';
+import { endAndResign, resignAsStandby, resignation } from './pending-promotion.ts';
+import { historyIsBehind, upkeep } from './upkeep.ts';
+
+const SOON_MS = 200;
+export const PROMOTION_TRIES = 3;
+
+export const leading: readonly Rule[] = [
+  { id: 'lead.backup-key', when: returnBackupKey },
+  { id: 'lead.take-over', when: takeOver },
+  { id: 'lead.foreign-lease', when: foreignLease },
+  { id: 'lead.unproven', when: unproven },
+  { id: 'lead.unconfirmed', when: unconfirmed },
+  { id: 'lead.steady', when: steady },
+  { id: 'lead.pre-promote', when: promotionRefused },
+  { id: 'lead.promote-failed', when: promoteFailed },
+  { id: 'lead.promote', when: promote },
+  { id: 'lead.older-data', when: olderData },
+  { id: 'lead.give-up', when: giveUp },
+  { id: 'lead.crash-loop', when: crashLoop },
+  { id: 'lead.sync-hand-over', when: handOverInstead },
+  { id: 'lead.pause', when: pauseBetweenStarts },
+  { id: 'lead.restart-in-place', when: restartInPlace },
+  { id: 'lead.start-then-promote', when: startThenPromote },
+  { id: 'lead.wait-for-server', when: ({ seen, ours }) => (ours ? waitForServer(seen) : null) },
+];
+
+/**
+ * The key carries our name under the lease of this node's earlier life: it is ours to move (S8). So is that of
+ * a Patroni that looked after this primary before, once nobody renews it any more.
+ */
+export function takeOver(s: Situation): Decision | null {
+  const { seen, cluster, ours } = s;
+  const leader = cluster.leader;
+  if (leader === null || leader.name !== seen.name || ours || seen.lease.leaseId === null)
+    return null;
+  const former =
+    (leader.leaseId !== null &&
+      seen.memory.formerLeaseIds.includes(leader.leaseId) &&
+      !copied(seen)) ||
+    (runsAsPrimary(s) && !wonByTenure(cluster) && abandoned(seen));
+  if (!former && leader.leaseId !== seen.lease.leaseId) return null;
+  return decision(
+    seen,
+    'lead.take-over',
+    "the leader key is from this node's earlier life; moving it to the new lease",
+    [{ do: 'takeOver', leaseId: leader.leaseId, modRevision: leader.modRevision }],
+    0,
+  );
+}
+
+/** A leader that is well never lets half of its lease pass: then this node is the copy of a machine that goes on. */
+function copied({ memory, settings, vanishedLeaseMs: left }: Observation): boolean {
+  return memory.rebooted && !(left.known && left.value <= settings.ttlMs / 2);
+}
+
+/**
+ * Patroni leaves no word of its election. A daemon like this one does, and may write until the very end of its
+ * lease, cut off from the store (field D3).
+ */
+export function wonByTenure({ leader, elected }: ClusterView): boolean {
+  return leader !== null && elected?.leaseId === leader.leaseId;
+}
+
+/** Patroni renews its lease every loop_wait, or retry_timeout later. */
+function abandoned({ vanishedLeaseMs: left, settings }: Observation): boolean {
+  const { ttlMs, loopWaitMs, retryTimeoutMs } = settings;
+  return left.known && left.value <= ttlMs - loopWaitMs - retryTimeoutMs;
+}
+
+/** Our name, but a lease we know nothing of: perhaps a second daemon of this name (field D3). */
+function foreignLease({ seen, cluster, ours }: Situation): Decision | null {
+  if (cluster.leader === null || cluster.leader.name !== seen.name || ours) return null;
+  return decision(
+    seen,
+    'lead.foreign-lease',
+    'the leader key carries our name under a lease that is not ours; waiting for it to run out',
+    primaryWithoutLease(seen),
+    SOON_MS,
+  );
+}
+
+/** Holding the key is not enough: everything below needs a renewal that was proven (S1, field D6). */
+function unproven({ seen, ours, mayWrite }: Situation): Decision | null {
+  if (!ours || mayWrite) return null;
+  return decision(
+    seen,
+    'lead.unproven',
+    'the lease is not proven for long enough to begin anything',
+    [],
+    SOON_MS,
+  );
+}
+
+/** Part of the story of the failover: what its clients had been warned of (field D38, promise P2). */
+function unconfirmed(s: Situation): Decision | null {
+  const { seen, ours, cluster, sql } = s;
+  const found = cluster.unconfirmed;
+  if (found === null || !ours || !runsAsPrimary(s) || sql === null || seen.settings.paused)
+    return null;
+  const { timeline } = sql;
+  if (timeline === null || found.timeline === timeline || historyIsBehind(s, timeline)) return null;
+  const left = cluster.history?.find(({ timeline }) => timeline === found.timeline);
+  const fate = fateOf(found, left?.switchLsn ?? null, formatLsn(found.lsn));
+  return decision(seen, 'lead.unconfirmed', fate, [{ do: 'tellUnconfirmed', fate }], SOON_MS);
+}
+
+function steady(s: Situation): Decision | null {
+  const { seen, ours, sql } = s;
+  if (!ours || !runsAsPrimary(s) || sql === null) return null;
+  const waiting = waitsFor(s);
+  return decision(
+    seen,
+    'lead.steady',
+    `no action. I am (${seen.name}), the leader with the lock${waiting === null ? '' : `; ${waiting}`}`,
+    upkeep(s),
+    watchMs(s, waiting),
+  );
+}
+
+/** The operator's script said no: somebody else is to lead (contract 5.10). */
+function promotionRefused(s: Situation): Decision | null {
+  const { seen, ours } = s;
+  if (!ours || !runsAsStandby(s) || refusalMs(seen) === null) return null;
+  return decision(
+    seen,
+    'lead.pre-promote',
+    `pre_promote did not allow the promotion (${seen.job?.outcome?.why ?? ''}); releasing the lease`,
+    resignAsStandby(seen),
+    1000,
+  );
+}
+
+/** Where nobody could take its place the server is left to it: ended, it would begin its replay anew. */
+function promoteFailed(s: Situation): Decision | null {
+  const { seen, ours, cluster } = s;
+  const failed = seen.memory.failures.filter((failure) => failure.kind === 'promote');
+  if (!ours || !runsAsStandby(s) || failed.length < PROMOTION_TRIES) return null;
+  const others = failoverPossible(cluster, seen.name, seen.settings);
+  return decision(
+    seen,
+    'lead.promote-failed',
+    `promotion failed ${failed.length} times, last: ${failed.at(-1)?.why ?? ''}; ${
+      others ? 'releasing the lease' : 'no other member can lead, so it is tried again soon'
+    }`,
+    others ? resignAsStandby(seen) : [],
+    1000,
+  );
+}
+
+export function promote(s: Situation): Decision | null {
+  const { seen, ours, cluster, sql } = s;
+  if (!ours || !runsAsStandby(s) || sql === null) return null;
+  const own = sql.timeline ?? 0;
+  const { sync, names } = beforePromotion(s);
+  const written = sync === null ? [] : [{ do: 'writeSync', ...sync } as const];
+  const prepared = [...written, ...firstSlots(s), ...names];
+  const claim = cluster.timelines?.claims.findLast(([, member]) => member === seen.name)?.[0] ?? 0;
+  const newest = cluster.timelines?.claims.at(-1)?.[0] ?? 0;
+  if (claim <= own || claim !== newest || seen.memory.promotedHere.includes(claim)) {
+    const next = nextTimeline(cluster, own);
+    return decision(
+      seen,
+      'lead.promote',
+      `reserving timeline ${next}`,
+      [
+        { do: 'claim', claim: next },
+        ...prepared,
+        { do: 'startJob', job: { kind: 'promote', claim: next } },
+      ],
+      SOON_MS,
+    );
+  }
+  return decision(
+    seen,
+    'lead.promote',
+    `promoting: holding the lease and reserved timeline ${claim}`,
+    [...prepared, { do: 'startJob', job: { kind: 'promote', claim } }],
+    SOON_MS,
+  );
+}
+
+/** The server cannot be brought back in the time operators allow: let another lead (contract 5.8). */
+function giveUp(s: Situation): Decision | null {
+  const { seen, ours, cluster } = s;
+  if (
+    !ours ||
+    runsAsPrimary(s) ||
+    runsAsStandby(s) ||
+    !failoverPossible(cluster, seen.name, seen.settings)
+  )
+    return null;
+  const since = seen.memory.primaryDownSince;
+  const down = since === null ? 0 : seen.now - since;
+  // One that found a server which an operator was starting has not failed: that one has its time.
+  const found = seen.postgres.postmaster.kind !== 'none';
+  const failed = failedStarts(seen).filter(({ notBegun }) => !(notBegun && found)).length;
+  if (perhapsServes(seen, failed > 0)) return null;
+  if (failed === 0 && down <= seen.settings.primaryStartTimeoutMs) return null;
+  const hasTime = seen.settings.primaryStartTimeoutMs > 0;
+  if (failed === 0 && hasTime && (since === null || isShutDown(seen))) return null;
+  // A planned stop that ended in nothing: starting again comes first, it loses nothing (F4).
+  if (failed === 0 && afterFailedPlan(seen)) return null;
+  const why =
+    failed > 0
+      ? `starting PostgreSQL failed: ${seen.memory.failures.at(-1)?.why ?? ''}`
+      : `PostgreSQL has been down for ${Math.round(down)} ms, primary_start_timeout is ${seen.settings.primaryStartTimeoutMs} ms`;
+  return decision(
+    seen,
+    'lead.give-up',
+    `${why}; releasing the lease`,
+    seen.postgres.postmaster.kind === 'none'
+      ? endAndResign(resignation(seen))
+      : [{ do: 'startJob', job: { kind: 'stop', mode: 'immediate', becomeStandby: true } }],
+    SOON_MS,
+  );
+}
+
+/**
+ * Its time went by with the shutdown, or without a proven lease. A start needs no recovery, and a standby that was away
+ * lacks the end (simulator, wb-64175).
+ */
+function isShutDown({ postgres: { postmaster, control } }: Observation): boolean {
+  return postmaster.kind === 'none' && control.known && control.value.state === 'shut down';
+}
+
+/**
+ * A refusal ("password authentication failed", "too many clients") comes from a server that serves others,
+ * and the next leader may say the same. One that says nothing is judged by `lead.hung` and `lead.stuck`.
+ */
+function perhapsServes({ postgres }: Observation, startFailed: boolean): boolean {
+  if (postgres.ready === 'accepting') return true;
+  return postgres.ready === 'no answer' && postgres.postmaster.kind !== 'none' && !startFailed;
+}
+
+/** A primary that ends again and again right after it was restarted serves nobody (field D69). */
+function crashLoop(s: Situation): Decision | null {
+  const { seen } = s;
+  if (seen.postgres.postmaster.kind !== 'none' || !leavesAfterCrashes(s)) return null;
+  const recent = recentCrashes(seen.memory, seen.now);
+  return decision(
+    seen,
+    'lead.crash-loop',
+    `PostgreSQL has ended ${recent} times in ${CRASH_WINDOW_MS / 60_000} minutes; releasing the lease instead of restarting it in place`,
+    endAndResign(resignation(seen)),
+    SOON_MS,
+  );
+}
+
+/**
+ * Started again in place, it would show commits that no standby has confirmed (field D39), and take
+ * longer: a standby that holds everything takes over instead.
+ */
+function handOverInstead(s: Situation): Decision | null {
+  const { seen, ours, cluster } = s;
+  const sync = activeSync({ settings: seen.settings, cluster });
+  if (!ours || sync === null || seen.postgres.postmaster.kind !== 'none') return null;
+  // Nor by a daemon that has not seen it run: /sync may come from a backup then, and who is named there lack what this
+  // node has (simulator, n6-0-3518).
+  if (seen.memory.lastRole !== 'primary' || afterFailedPlan(seen)) return null;
+  // Who is named would go by the one that stands there, and that is from before (simulator, mc1-497).
+  if (!isOwn(sync, seen.name)) return null;
+  if (!failoverPossible(cluster, seen.name, seen.settings)) return null;
+  const [best = null] = handoverCandidates(cluster, seen.name, seen.settings);
+  const candidate = sync.quorum === 0 ? best : null;
+  return decision(
+    seen,
+    'lead.sync-hand-over',
+    `PostgreSQL is down; ${candidate ?? 'the standbys of /sync together'} held everything: releasing the lease`,
+    endAndResign({ ...resignation(seen), candidate }),
+    SOON_MS,
+  );
+}
+
+function failedStarts({ memory }: Observation): Memory['failures'] {
+  return memory.failures.filter(({ kind }) => kind === 'start' || kind === 'restart');
+}
+
+/** Nobody else can lead here: what was in the way of a start may be gone at any moment, and clients wait for that, ms. */
+const LONGEST_PAUSE_MS = 5000;
+
+/**
+ * A server that ends at each start, as with a mistake in postgresql.auto.conf, would be started several times a second for
+ * ever, and its log would bury the reason. The first failure is followed by a start at once.
+ */
+function pauseBetweenStarts({ seen, ours }: Situation): Decision | null {
+  const failed = failedStarts(seen);
+  const last = failed.at(-1);
+  if (!ours || last === undefined || seen.postgres.postmaster.kind !== 'none') return null;
+  const pause = last.at + Math.min(LONGEST_PAUSE_MS, rejoinBackoffMs(failed.length - 1)) - seen.now;
+  if (pause <= 0) return null;
+  return decision(
+    seen,
+    'lead.pause',
+    `starting PostgreSQL failed (${last.why}), and no other member can lead; trying again in ${Math.ceil(pause / 1000)} s`,
+    [],
+    Math.min(pause, 1000),
+  );
+}
+
+const PRIMARY_STATES = [
+  'in production',
+  'shutting down',
+  'shut down',
+  'in crash recovery',
+  'starting up',
+];
+
+/** The data directory was last a primary's, the key never left us: nobody else can have written. */
+export function restartInPlace({ seen, ours, cluster }: Situation): Decision | null {
+  const { postmaster, control, interrupted, standbySignal } = seen.postgres;
+  if (!ours || postmaster.kind !== 'none' || interrupted !== null || !control.known) return null;
+  if (!PRIMARY_STATES.includes(control.value.state) || seen.memory.lastRole === 'replica')
+    return null;
+  // A fresh clone says "in production" too; only a stop of our own puts the signal beside that.
+  if (standbySignal && seen.memory.lastRole !== 'primary') return null;
+  const door = doorFor(cluster);
+  return decision(
+    seen,
+    'lead.restart-in-place',
+    `PostgreSQL is down (pg_control: ${control.value.state}); starting it again in place${door.door ? ', with the door shut to clients' : ''}`,
+    [{ do: 'startJob', job: { kind: 'start', as: 'primary', ...door } }],
+    SOON_MS,
+  );
+}
+
+/** A standby's directory: it has to be promoted properly, on a timeline of its own. */
+function startThenPromote({ seen, ours }: Situation): Decision | null {
+  const { postmaster, control, interrupted } = seen.postgres;
+  if (!ours || postmaster.kind !== 'none' || interrupted !== null || !control.known) return null;
+  return decision(
+    seen,
+    'lead.start-then-promote',
+    `PostgreSQL is down and was a standby (pg_control: ${control.value.state}); starting it to promote it`,
+    [{ do: 'startJob', job: { kind: 'start', as: 'standby', upstream: null } }],
+    SOON_MS,
+  );
+}
+
+function waitForServer(seen: Observation): Decision {
+  const { ready, interrupted, sql } = seen.postgres;
+  const decided = (why: string, steps: readonly Step[] = []): Decision =>
+    decision(seen, 'lead.wait-for-server', why, steps, SOON_MS);
+  if (interrupted !== null)
+    return decided(
+      `the data directory is not whole (${interrupted} unfinished); releasing the lease`,
+      [{ do: 'killEverything' }, { do: 'resign', floorLsn: null, timeline: null, candidate: null }],
+    );
+  if (stopHangs(seen))
+    return decided(
+      `stopping PostgreSQL in immediate mode, which empties unlogged tables: ${seen.job?.outcome?.why ?? ''}`,
+      [{ do: 'startJob', job: { kind: 'stop', mode: 'immediate', becomeStandby: true } }],
+    );
+  if (ready === 'rejecting') return decided('PostgreSQL is still starting up');
+  return decided(`PostgreSQL's state is unknown: ${sql.known ? 'in transition' : sql.why}`);
+}

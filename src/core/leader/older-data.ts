@@ -1,0 +1,33 @@
+/** A leader whose data are older than what others have from it: a copy or a snapshot was put in their place. */
+import { failoverPossible, handoverCandidates } from '../election/successors.ts';
+import { formatLsn, isLess } from '../model/lsn.ts';
+import type { Decision } from '../model/model.ts';
+import { decision, type Situation } from '../situation.ts';
+import { endAndResign } from './pending-promotion.ts';
+
+const SOON_MS = 200;
+
+/**
+ * Started in place, it would write over what was acknowledged since, and its standbys would be rewound to it. Looked for
+ * by a daemon that has just begun: whoever replaces data stops it first, and after any other crash clients wait. A
+ * member on an older timeline may have more that nobody follows any more.
+ */
+export function olderData({ seen, ours, cluster }: Situation): Decision | null {
+  const { postmaster, walEnd } = seen.postgres;
+  if (!ours || postmaster.kind !== 'none' || seen.memory.lastRole !== null || !walEnd.known)
+    return null;
+  const { timeline, lsn } = walEnd.value;
+  const heirs = handoverCandidates(cluster, seen.name, seen.settings);
+  const ahead = cluster.members.filter(
+    (member) => isLess(lsn, member.position ?? 0) && (member.timeline ?? 0) >= timeline,
+  );
+  const candidate = heirs.find((name) => ahead.some((member) => member.name === name));
+  if (candidate === undefined || !failoverPossible(cluster, seen.name, seen.settings)) return null;
+  return decision(
+    seen,
+    'lead.older-data',
+    `the local WAL ends at ${formatLsn(lsn)} on timeline ${timeline}, and ${candidate} has more from this leader: its data are from before; releasing the lease`,
+    endAndResign({ do: 'resign', floorLsn: null, timeline: null, candidate }),
+    SOON_MS,
+  );
+}

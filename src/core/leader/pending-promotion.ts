@@ -1,0 +1,151 @@
+/**
+ * A promotion that PostgreSQL was told to carry out and has not: frozen, or busy with replay, it may do
+ * so at any later time, beside the next leader. In recovery or not, such a server is harmless only when
+ * it is gone (rule S1): who frees the key, or has lost it, ends it first.
+ */
+import type {
+  Decision,
+  JobState,
+  Memory,
+  Observation,
+  PostgresFacts,
+  Step,
+} from '../model/model.ts';
+import { decision, type Rule, runningJob, type Situation } from '../situation.ts';
+
+type Resign = Extract<Step, { do: 'resign' }>;
+
+const SOON_MS = 200;
+
+export const promoting: readonly Rule[] = [{ id: 'promotion.over', when: promotionOver }];
+
+/** The very server that was told to promote may be there, and is not known to have done it. */
+export function promotionPending(
+  { postmaster, sql }: Pick<PostgresFacts, 'postmaster' | 'sql'>,
+  asked: Memory['promotionAsked'],
+): boolean {
+  if (asked === null || postmaster.kind === 'none' || (sql.known && !sql.value.inRecovery))
+    return false;
+  if (postmaster.kind === 'unknown') return true;
+  return postmaster.pid === asked.pid && postmaster.startTicks === asked.startTicks;
+}
+
+/** What is known of the local server, and of the work on it. */
+export interface ServerKnown {
+  readonly postgres: PostgresFacts | null;
+  readonly job: JobState | null;
+  /** When the look behind `postgres` began, monotonic ms. */
+  readonly seenSince: number;
+  readonly promotionAsked: Memory['promotionAsked'];
+}
+
+/** False only on proof: stopped, or in recovery with nothing under way that would change it (rule S1). */
+export function mayTakeWrites({ postgres, job, seenSince, promotionAsked }: ServerKnown): boolean {
+  const running = job !== null && job.outcome === null;
+  const stopped = postgres?.postmaster.kind === 'none' && postgres.orphans === 0;
+  // An operator's script may outlast the watchdog; after it the fence is asked again (simulator, w38s-633).
+  if (running && stopped && seenSince > job.startedAt && awaitsScript(job)) return false;
+  // A postmaster that has written its shutdown checkpoint never serves again, however long it archives.
+  if (running && job.phase === KEY_RELEASED) return false;
+  if (running && job.kind === 'promote') return true;
+  const starts = job?.kind === 'start' || job?.kind === 'restart';
+  if (running && starts && job.detail === 'as primary') return true;
+  if (postgres === null) return true;
+  // What was seen before the last work ended says nothing of what it left running.
+  if (job !== null && job.outcome !== null && seenSince <= job.outcome.endedAt) return true;
+  if (stopped) return false;
+  if (promotionPending(postgres, promotionAsked)) return true;
+  return !(postgres.sql.known && postgres.sql.value.inRecovery);
+}
+
+/** The phase of a job until it tells of another: of a promotion, up to the end of `pre_promote`. */
+export const FIRST_PHASE = 'beginning';
+/** The phase of a restart or a switchover up to the end of `before_stop`. */
+export const BEFORE_STOP = 'checkpoint while serving';
+/** The last phase of a switchover. */
+export const KEY_RELEASED = 'leader key released; waiting for PostgreSQL to exit';
+
+/** The phases in which `pre_promote` and `before_stop` run. */
+function awaitsScript({ kind, phase }: JobState): boolean {
+  return kind === 'promote' ? phase === FIRST_PHASE : kind === 'restart' && phase === BEFORE_STOP;
+}
+
+/** The same of a server that is known to be a standby: one that says nothing may have done it long ago. */
+export function mayStillPromote({ postgres, memory }: Observation): boolean {
+  return postgres.sql.known && promotionPending(postgres, memory.promotionAsked);
+}
+
+/** Whoever has the beginning of a clean shutdown's checkpoint has every row before it. */
+export function resignation({ postgres }: Observation): Resign {
+  const { control } = postgres;
+  const clean = control.known && control.value.state === 'shut down' ? control.value : null;
+  return {
+    do: 'resign',
+    floorLsn: clean?.checkpointLsn ?? null,
+    timeline: clean?.timeline ?? null,
+    candidate: null,
+  };
+}
+
+/**
+ * Gives the key back: first everything of PostgreSQL has SIGKILL pending, backends that outlived their
+ * postmaster included (protocol 0.5), and whoever starts the directory gets a standby (S8).
+ */
+export function endAndResign(
+  resign: Resign = { do: 'resign', floorLsn: null, timeline: null, candidate: null },
+): readonly Step[] {
+  return [{ do: 'killEverything' }, { do: 'markStandby' }, resign];
+}
+
+/** Gives back the key of a standby, which goes on as one unless it may still become a primary. */
+export function resignAsStandby(seen: Observation, resign?: Resign): readonly Step[] {
+  const steps = endAndResign(resign);
+  return mayStillPromote(seen) ? steps : [...unclaim(seen), ...steps.slice(-1)];
+}
+
+/** This node holds the key as it was won, and has never told PostgreSQL to take the timeline that came with it. */
+export function wonUnasked(seen: Observation): boolean {
+  return unclaim(seen).length > 0;
+}
+
+/**
+ * The timeline that was reserved with the key, if PostgreSQL was never told to take it: a night of
+ * promotions that pre_promote refuses would use up more numbers than a promotion can skip (S6).
+ */
+function unclaim({ name, cluster, postgres, memory }: Observation): readonly Step[] {
+  const { leader, timelines } = cluster.known ? cluster.value : { leader: null, timelines: null };
+  const [claim, member] = timelines?.claims.at(-1) ?? [0, ''];
+  // One transaction wrote both: this claim is not an earlier one's, nor was it given back before.
+  if (timelines === null || leader?.modRevision !== timelines.modRevision) return [];
+  const timeline = postgres.sql.known ? postgres.sql.value.timeline : null;
+  const unused = timeline !== null && claim > timeline && !memory.promotedHere.includes(claim);
+  if (member !== name || !unused) return [];
+  return [{ do: 'unclaim', modRevision: timelines.modRevision }];
+}
+
+/**
+ * The authority for it has gone. One that says nothing is left to the deadline while nobody else leads,
+ * as a former primary may be. In pause nothing is stopped but beside another leader.
+ */
+function promotionOver({ seen, cluster, ours, otherLeader }: Situation): Decision | null {
+  if (ours || !promotionPending(seen.postgres, seen.memory.promotionAsked)) return null;
+  const { paused } = seen.settings;
+  const { known } = seen.postgres.sql;
+  if (runningJob(seen) !== null || (otherLeader === null ? paused || !known : paused && !known))
+    return null;
+  // A key of this node's earlier life is taken over, and the promotion with it.
+  const { leader } = cluster;
+  const former = leader?.leaseId ?? null;
+  const own = leader?.name === seen.name && former !== null;
+  if (own && [...seen.memory.formerLeaseIds, seen.lease.leaseId].includes(former)) return null;
+  return decision(
+    seen,
+    'promotion.over',
+    'PostgreSQL was told to promote and has not, and the leader key is not ours any more: ending it',
+    [
+      { do: 'killEverything' },
+      { do: 'startJob', job: { kind: 'stop', mode: 'immediate', becomeStandby: true } },
+    ],
+    SOON_MS,
+  );
+}

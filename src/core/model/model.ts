@@ -1,0 +1,406 @@
+/**
+ * The vocabulary of the decision core.
+ *
+ * Terminology
+ * - leader: the member named by the leader key in the store. There is at most one.
+ * - primary: a PostgreSQL that is not in recovery. Only the leader's PostgreSQL may be one.
+ * - lease: the store's promise, for a time, that keys bound to it stay. One lease per agent backs
+ *   its member key and, while it leads, the leader key.
+ * - deadline: the monotonic instant before which this agent's PostgreSQL may take writes (rule S1).
+ * - proven: a renewal that a later linearizable read confirmed (rule S1).
+ * - claim: the timeline number reserved in the transaction that takes the leader key (rule S6).
+ * - floor: the end of the shutdown checkpoint of a planned hand-over; nobody below it may lead
+ *   while a living member has it (rule F4).
+ * - job: the one piece of long work in progress on the local PostgreSQL (rule S9).
+ *
+ * Units: every time is monotonic milliseconds and ends in `Ms` or is called `now`, `…At` or
+ * `deadline`; every WAL position (`…Lsn`, `position`) is a number of bytes; names of keys and of
+ * PostgreSQL settings keep their own spelling.
+ */
+
+import type { StoreMemory } from '../dcs-reset/detection.ts';
+import type { LeaderAnswers } from '../memory/leader-answers.ts';
+import type { Replay } from '../memory/replay.ts';
+import type { DiskSilence, Silence } from '../memory/unresponsive.ts';
+import type { StreamingMemory } from '../sync/streaming.ts';
+import type { ClusterView, SyncWrite } from './cluster.ts';
+import type {
+  FormerMembers,
+  HealthMemory,
+  LastLeader,
+  Parted,
+  PeerWord,
+  TimelineOwner,
+  Told,
+} from './dcs-records.ts';
+import type { HistoryEntry } from './history.ts';
+import type { Known } from './known.ts';
+import type { LocalRequest, RequestAnswer, ScheduledRestart } from './requests.ts';
+import type { PostgresFacts, Successor, UpstreamFacts } from './server.ts';
+import type { Settings, Tags } from './settings.ts';
+
+export type * from './cluster.ts';
+export type * from './known.ts';
+export type * from './requests.ts';
+export type * from './server.ts';
+
+/** A peer's own answer on `GET /patroni` (contract 3.3). */
+export interface PeerFacts {
+  readonly name: string;
+  readonly answer: Known<{
+    readonly inRecovery: boolean;
+    /** Primary: location. Standby: max(received, replayed). */
+    readonly position: number;
+    readonly timeline: number | null;
+    readonly tags: Tags;
+    readonly watchdogFailed: boolean;
+    /** It has, or may get back, a walreceiver: it could still acknowledge to a former leader. */
+    readonly receiving: boolean;
+  }>;
+  /** What it has seen in the store, whatever its PostgreSQL says; not there: no answer, or a Patroni's. */
+  readonly told?: PeerWord;
+  /** It gives no such answer now: this is its word of then, monotonic ms. */
+  readonly toldAt?: number;
+}
+
+/** Where to follow, clone or rewind from. */
+export interface Upstream {
+  readonly name: string;
+  readonly host: string;
+  readonly port: number;
+}
+
+export type JobKind =
+  | 'bootstrap'
+  | 'clone'
+  | 'rewind'
+  | 'start'
+  | 'stop'
+  | 'promote'
+  | 'handover'
+  | 'restart'
+  | 'reinitialize';
+
+export interface JobState {
+  readonly kind: JobKind;
+  readonly startedAt: number;
+  /** Null while it runs. */
+  readonly outcome: {
+    readonly ok: boolean;
+    readonly why: string;
+    readonly endedAt: number;
+    /** A promotion that pre_promote did not allow; nothing was done to PostgreSQL. */
+    readonly refused?: true;
+    /** It ended before anything was done to PostgreSQL: there was no guard to rely on, or nobody to rewind to. */
+    readonly notBegun?: true;
+    /** The fence or the guard ended PostgreSQL meanwhile: that it failed says nothing of the server. */
+    readonly fenced?: true;
+  } | null;
+  /** For the log and for people: where it stands. */
+  readonly phase: string;
+  /** When it last said how far it is: a copy does so as long as data comes. */
+  readonly heardAt?: number;
+  /** For start, restart: as what; for clone, rewind, reinitialize: from whom. */
+  readonly detail: string;
+  /** For handover: mod_revision of the request in the failover key that asked for it. */
+  readonly request?: number;
+  /** Since when PostgreSQL is being stopped by it, and refuses clients. */
+  readonly stoppingSince?: number;
+}
+
+/** No race before `until`: a leader may go on for so long without the store (contract 5.4). */
+export interface FailsafePromise {
+  readonly leader: string;
+  readonly until: number;
+  /** Positions of the leader's slots when it asked. */
+  readonly slots: Readonly<Record<string, number>>;
+}
+
+/** The lease as its keeper sees it. */
+export interface LeaseFacts {
+  /** Null until a lease is granted. Decimal. */
+  readonly leaseId: string | null;
+  /** True while this agent believes that the leader key is its own. */
+  readonly holdsLeaderKey: boolean;
+  /** mod_revision of the leader key as last proven; null when not held. */
+  readonly leaderModRevision: number | null;
+  /** Rule S1: writes only before this; null when leadership was never proven. */
+  readonly deadline: number | null;
+  /** How often a key was proven again after its deadline had passed, which no look need have seen. */
+  readonly revivals: number;
+}
+
+/** The process that kills PostgreSQL when this agent cannot, as it last said itself. */
+export interface GuardFacts {
+  /** `missing`: it is being replaced; `fired`: it kills what appears until it is told otherwise. */
+  readonly state: 'off' | 'missing' | 'disarmed' | 'armed' | 'fired';
+  readonly pid: number | null;
+}
+
+/** The hardware watchdog. */
+export interface WatchdogFacts {
+  /** `idle`: this node does not need it now; `failed`: it is needed and cannot be used. */
+  readonly state: 'off' | 'idle' | 'active' | 'failed';
+  /** It is required and cannot be used, and why: this member must not lead. Null: nothing is known against it. */
+  readonly failure: string | null;
+}
+
+export interface Observation {
+  readonly now: number;
+  /** Epoch ms by the machine's clock: only what people scheduled is held against it (schedule.ts). */
+  readonly wallNow: number;
+  readonly name: string;
+  readonly settings: Settings;
+  readonly cluster: Known<ClusterView>;
+  readonly postgres: PostgresFacts;
+  readonly lease: LeaseFacts;
+  /** Asked only when the leader key is free or a hand-over is pending; else []. */
+  readonly peers: readonly PeerFacts[];
+  /** The leader's server, asked only when this node has to decide how to rejoin. */
+  readonly upstream: Known<UpstreamFacts>;
+  /** Where the timeline of this node's own data comes from, by its own history file; asked with `upstream`. Absent: not known. */
+  readonly ownHistory?: readonly HistoryEntry[];
+  /** Remaining life of the lease of the leader that vanished without a hand-over, or of one that is not ours
+   * while the leader key carries our name; ms, 0 = gone. */
+  readonly vanishedLeaseMs: Known<number>;
+  /** What that lease was granted, ms: `ttl` may have been another one; 0: not known. */
+  readonly vanishedTtlMs: number;
+  /** The job in progress, or the last one that ended. */
+  readonly job: JobState | null;
+  /** What an operator asks of this node, and nothing has been done about yet. */
+  readonly request: LocalRequest | null;
+  readonly scheduledRestart: ScheduledRestart | null;
+  /** What this node has promised to a leader that cannot reach the store; null: nothing that stands. */
+  readonly promise: FailsafePromise | null;
+  /** The agent has been told to stop. */
+  readonly stopping: boolean;
+  /** `watchdog.mode` is required and the watchdog cannot be used, and why; null: nothing bars this member. */
+  readonly watchdogFailure: string | null;
+  readonly memory: Memory;
+}
+
+/** What has to be remembered from one tick to the next. Written only by the agent. */
+export interface Memory extends HealthMemory {
+  /** When the agent started. */
+  readonly startedAt: number;
+  /** Last seen holder of the leader key, with the lease that backed it. */
+  readonly lastLeader: LastLeader | null;
+  /** When the key was first seen free again, with nobody promoted, after the hand-over that wrote this `tenure/floor`. */
+  readonly unmetFloor: { readonly modRevision: number; readonly since: number } | null;
+  readonly store: StoreMemory;
+  /** It held the leader key, and its time was over before it could renew: others may have led since. */
+  readonly lapsed: boolean;
+  /** {@link LeaseFacts.revivals} at the last look. */
+  readonly revivals: number;
+  /** Since when the leader key has been free, and anybody could take it: not before a pause was over; null while it is held. */
+  readonly leaderlessSince: number | null;
+  /** At the last look members let a free leader key be: the cluster was paused, or the store did not know it. */
+  readonly held?: boolean;
+  /** Since when this node has seen its own member key at every look, and on the same lease; null while it does not. */
+  readonly memberSince: number | null;
+  readonly memberLeaseId: string | null;
+  /** Since when this node, as leader, has had no running primary. */
+  readonly primaryDownSince: number | null;
+  /** PostgreSQL was last known to run as. */
+  readonly lastRole: 'primary' | 'replica' | null;
+  /** Rewinds, clones and starts that failed since the last success, newest last. */
+  readonly failures: readonly {
+    readonly kind: JobKind;
+    readonly at: number;
+    readonly why: string;
+    readonly notBegun?: true;
+  }[];
+  /** When pre_promote last refused a promotion of this node; null: it has not since one succeeded. */
+  readonly promotionRefused: number | null;
+  /** Timelines that this node promoted itself to, by its own record on disk (rule S6). */
+  readonly promotedHere: readonly number[];
+  /** The name that this member had then, by timeline; not there: the one that it has. */
+  readonly promotedAs: Readonly<Record<string, string>>;
+  /** The postmaster that was last told to promote, by its own record on disk: at the latest by then, and possibly
+   * not yet told: what was never asked for is taken back. */
+  readonly promotionAsked: { readonly pid: number; readonly startTicks: number } | null;
+  /** Who was elected for the timeline that this standby is on; null: not known, or it is none. */
+  readonly owner: TimelineOwner | null;
+  /** The newest claim of a timeline that the store had when it could last be read. */
+  readonly claim: TimelineOwner | null;
+  /** Known since these data were last compared with a leader's; null: they part from nobody's under one number. */
+  readonly parted: Parted | null;
+  /** Who took the place of the primary whose data these are; null: nobody, or it has been started since. */
+  readonly succeeded: Successor | null;
+  /** Leases that the leader key may have been on when this node's earlier life ended, by its own record on disk. */
+  readonly formerLeaseIds: readonly string[];
+  /** The machine was started since then; or this is a copy of it, and that life goes on elsewhere. */
+  readonly rebooted: boolean;
+  /** Timeline for which this leader has brought `/history` up to date. */
+  readonly historyWrittenFor: number | null;
+  /** Since when a running standby that should stream has not been streaming; null while it does. */
+  readonly notStreamingSince: number | null;
+  /** The leader, as a primary, has answered at every look of a standby that does not stream: who, and for how long. */
+  readonly leaderAnswers: LeaderAnswers | null;
+  /** Whom this standby last received WAL from, as host and port, and since when; null: from nobody so far. */
+  readonly receiving: { readonly from: string; readonly since: number } | null;
+  /** The last look saw it stream: one look may fall into a connection that its primary ends at once. */
+  readonly streamed: boolean;
+  /** How far this standby has replayed, and when that last moved; null: it is none. */
+  readonly replay: Replay | null;
+  /** A standby that is behind its leader and gets nothing: where it stands, and since when. */
+  readonly stranded: { readonly lsn: number; readonly since: number } | null;
+  /** The postmaster as it was last seen alive; null once its end has been seen. */
+  readonly postmaster: { readonly pid: number; readonly startTicks: number } | null;
+  /** When a primary of this node ended although nobody had asked it to, newest last (field D69). */
+  readonly crashes: readonly number[];
+  /**
+   * How often in a row a standby of this node ended by itself right after its start, and when it last did, monotonic ms;
+   * null: it has not since it last ran for long.
+   */
+  readonly earlyEnds: { readonly count: number; readonly at: number } | null;
+  /** Since when no stop of PostgreSQL, nor a hand-over, could even begin, one after the other; null: the last one did. */
+  readonly stopRefusedSince: number | null;
+  /** The last requested hand-over that did not come about: mod_revision of the request, and why. */
+  readonly failedHandover: { readonly request: number; readonly why: string } | null;
+  /** Of this node as a primary: what its standbys have done lately. */
+  readonly streaming: StreamingMemory;
+  /** Since when PostgreSQL, which runs, gives no sign of life. */
+  readonly silence: Silence;
+  /** The same of the disk below a running primary. */
+  readonly diskSilence: DiskSilence;
+  /** PostgreSQL has answered since the last job ended: what it is like now is no longer that job's doing. */
+  readonly answeredSince: boolean;
+  /** Since when this member has been asking to leave `/sync`; null while it is not. */
+  readonly withdrawingSince: number | null;
+  /** Whom to ask, also where the store was emptied and they have no key yet. */
+  readonly members: FormerMembers;
+  /** What members have told of a store that this one has forgotten. */
+  readonly told: readonly Told[];
+  /** Slots that are or were a member's: when it was last in the store. */
+  readonly memberSlots: Readonly<Record<string, number>>;
+  /** Slots of this server that are, or were, permanent slots of the configuration. */
+  readonly configuredSlots?: readonly string[];
+}
+
+/** One concrete thing to do. Nothing is left to choose when acting. */
+export type Step =
+  | { readonly do: 'raceInitialize' }
+  /** `leaving`: the system identifier that takes its place. */
+  | { readonly do: 'releaseInitialize'; readonly modRevision: number; readonly leaving?: string }
+  | { readonly do: 'writeInitialize'; readonly systemIdentifier: string }
+  /** The same without a leader: only where there is none. */
+  | { readonly do: 'restoreInitialize'; readonly systemIdentifier: string }
+  | { readonly do: 'finishBootstrap'; readonly systemIdentifier: string }
+  | { readonly do: 'writeConfig' }
+  /** Null claim: a primary that takes its key back and promotes nothing. `sync` is written with the key. */
+  | { readonly do: 'campaign'; readonly claim: number | null; readonly sync?: SyncWrite }
+  /** Reserves a timeline while the leader key is already ours. */
+  | { readonly do: 'claim'; readonly claim: number }
+  /** Gives the newest claim back; `modRevision` is that of the claims as they were seen. */
+  | { readonly do: 'unclaim'; readonly modRevision: number }
+  /** One that a backup of the store has brought back. */
+  | { readonly do: 'dropLeaderKey'; readonly leaseId: string; readonly modRevision: number }
+  | { readonly do: 'takeOver'; readonly leaseId: string | null; readonly modRevision: number }
+  | {
+      readonly do: 'resign';
+      readonly floorLsn: number | null;
+      readonly timeline: number | null;
+      readonly candidate: string | null;
+      /** Only while nobody else may lead: this node may hold more. */
+      readonly ifAlone?: true;
+    }
+  | { readonly do: 'startJob'; readonly job: Job }
+  | { readonly do: 'cancelJob' }
+  | { readonly do: 'follow'; readonly upstream: Upstream | null }
+  | { readonly do: 'clearFailover'; readonly modRevision: number }
+  | { readonly do: 'writeHistory'; readonly timeline: number }
+  /** Says what became of a former primary's unconfirmed commits, and clears their key. */
+  | { readonly do: 'tellUnconfirmed'; readonly fate: string }
+  | {
+      readonly do: 'slots';
+      readonly create: readonly string[];
+      readonly drop: readonly string[];
+      /** Made anew, under the same name. Absent: none. */
+      readonly renew?: readonly string[];
+      readonly advance: Readonly<Record<string, number>>;
+    }
+  | ({ readonly do: 'writeSync' } & SyncWrite)
+  /** synchronous_standby_names, until it is in force for every process; null: the user's own value. */
+  | { readonly do: 'setSynchronousNames'; readonly names: string | null }
+  /** Lets clients in again who were kept out at a start behind the door. */
+  | { readonly do: 'openDoor' }
+  /** Ends a connection of a standby that stands in the way. */
+  | { readonly do: 'endSender'; readonly pid: number; readonly startedAt: string }
+  /** Publishes that this member is not to be a synchronous standby. */
+  | { readonly do: 'withdraw' }
+  | { readonly do: 'killOrphans' }
+  /** SIGKILL to every process of the instance, without waiting. */
+  | { readonly do: 'killEverything' }
+  /** What was killed is started as a standby by whoever starts it; as far as the disk allows (S8). */
+  | { readonly do: 'markStandby' }
+  /** Tells the operator what became of a request. */
+  | ({ readonly do: 'answer'; readonly request: number } & RequestAnswer)
+  | { readonly do: 'dropSchedule'; readonly why: string }
+  | { readonly do: 'exit'; readonly code: number; readonly message: string };
+
+export type Job =
+  | { readonly kind: 'bootstrap' }
+  /** `basebackup`: by pg_basebackup alone, whatever create_replica_methods says. */
+  | {
+      readonly kind: 'clone';
+      readonly from: Upstream;
+      readonly why: string;
+      readonly basebackup?: true;
+      /** The operator has not allowed the removal of the present data directory. */
+      readonly oldData?: 'keep';
+    }
+  | { readonly kind: 'rewind'; readonly from: Upstream; readonly why: string }
+  /** `door`: nobody but the daemon's own accounts and standbys gets in until `openDoor` (field D39). */
+  | { readonly kind: 'start'; readonly as: 'primary'; readonly door?: true }
+  | { readonly kind: 'start'; readonly as: 'standby'; readonly upstream: Upstream | null }
+  /** `becomeStandby`: write standby.signal before the stop (rule S8). */
+  | {
+      readonly kind: 'stop';
+      readonly mode: 'fast' | 'immediate';
+      readonly becomeStandby: boolean;
+      readonly why?: 'diverged' | 'lost its way';
+    }
+  | { readonly kind: 'promote'; readonly claim: number }
+  /** Checkpoint, fast stop, wait for a candidate to hold the end of it, release (rule F4). */
+  | {
+      readonly kind: 'handover';
+      /** Whoever of these holds the end first will do. */
+      readonly candidates: readonly string[];
+      /** The one that was asked for; nobody else may win while it lives. */
+      readonly named: string | null;
+      /** False when the agent is stopping: the lease is released even if nobody caught up in time. */
+      readonly thenStandby: boolean;
+      /** mod_revision of the request in the failover key; null when nobody asked. */
+      readonly request: number | null;
+    }
+  /** Checkpoint while serving, fast stop, start as what it was (contract 5.19). */
+  | {
+      readonly kind: 'restart';
+      readonly as: 'primary' | 'standby';
+      readonly upstream: Upstream | null;
+      /** As for `start`. */
+      readonly door?: true;
+      readonly timeoutMs: number | null;
+      /** Whom to answer; null for a scheduled one. */
+      readonly request: number | null;
+    }
+  /** `basebackup`: as for `clone`. */
+  | {
+      readonly kind: 'reinitialize';
+      readonly from: Upstream;
+      readonly request: number;
+      readonly basebackup?: true;
+    };
+
+export interface Decision {
+  /** Stable id of the rule, such as `lead.restart-in-place`. */
+  readonly rule: string;
+  /** One sentence for people: the same everywhere it is shown. */
+  readonly why: string;
+  readonly steps: readonly Step[];
+  /** Longest wait until the next look, ms. */
+  readonly wakeInMs: number;
+  /** Log level, for a rule whose outcomes differ in severity; absent: see log-level.ts. */
+  readonly level?: 'info' | 'warning' | 'error';
+}

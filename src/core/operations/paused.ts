@@ -1,0 +1,177 @@
+/** Maintenance mode: the daemon watches and keeps the lease, and changes nothing (contract 5.3, 5.9a, 5.10). */
+
+import { awaitMembers } from '../dcs-reset/emptied.ts';
+import { returnBackupKey } from '../dcs-reset/restored.ts';
+import { leftBehind, racePaused } from '../election/race.ts';
+import { PROMOTION_TRIES, promote, restartInPlace, takeOver } from '../leader/leading.ts';
+import {
+  mayStillPromote,
+  resignAsStandby,
+  resignation,
+  wonUnasked,
+} from '../leader/pending-promotion.ts';
+import { upkeep } from '../leader/upkeep.ts';
+import type { Decision, Observation, Step } from '../model/model.ts';
+import { followTarget, followUpstream } from '../replica/cascading.ts';
+import { whyNotStreaming } from '../replica/standby-state.ts';
+import {
+  afterFailedPlan,
+  decision,
+  type Rule,
+  refusalMs,
+  runsAsPrimary,
+  runsAsStandby,
+  type Situation,
+  upstreamOf,
+} from '../situation.ts';
+import { wantedSlots } from '../slots/slots.ts';
+import { watchMs } from '../sync/synchronous.ts';
+
+export const paused: readonly Rule[] = [
+  { id: 'paused.finish', when: (s) => (s.seen.settings.paused ? finish(s) : null) },
+  { id: 'paused.release', when: (s) => (s.seen.settings.paused ? release(s) : null) },
+  { id: 'paused.keep', when: (s) => (s.seen.settings.paused ? keep(s) : null) },
+  { id: 'paused.candidate', when: (s) => (s.seen.settings.paused ? racePaused(s) : null) },
+  { id: 'paused.rejoin', when: (s) => (s.seen.settings.paused ? rejoin(s) : null) },
+  { id: 'paused.follow', when: (s) => (s.seen.settings.paused ? follow(s) : null) },
+  {
+    id: 'paused.wait',
+    when: (s) => (s.seen.settings.paused ? leave(s) : null),
+  },
+];
+
+/** A machine that was started again in pause comes up without its server: nobody should wait for that. */
+function leave({ seen, cluster }: Situation): Decision {
+  const stopped = seen.postgres.postmaster.kind === 'none';
+  const why = stopped
+    ? 'paused: PostgreSQL does not run, and nothing starts it before the pause ends'
+    : 'paused: PostgreSQL is left as it is';
+  return decision(seen, 'paused.wait', cluster.leader === null ? `${why}; ${vacant(seen)}` : why);
+}
+
+/** What helps, and what has to be known before: the last leader may be a primary that only lacks its daemon. */
+function vacant({ memory, name }: Observation): string {
+  const last = memory.lastLeader?.name ?? name;
+  const look = last === name ? '' : ` (make sure first that PostgreSQL of ${last} is stopped)`;
+  return `nobody leads, and nobody takes over before the pause ends or a manual failover names a member${look}`;
+}
+
+/**
+ * What was begun for an operator is not left half-way, as nobody else would serve in pause: a primary that was
+ * stopped for a hand-over that came to nothing runs again, and who has won the key for one is promoted.
+ */
+function finish(s: Situation): Decision | null {
+  const { seen, ours, mayWrite } = s;
+  if (!ours) return null;
+  const decided = afterFailedPlan(seen) ? restartInPlace(s) : promoteElected(s);
+  if (decided === null) return null;
+  if (mayWrite) return { ...decided, rule: 'paused.finish' };
+  const why = 'paused: the lease is not proven for long enough to make a primary';
+  return decision(seen, 'paused.finish', why, [], 1000);
+}
+
+/** PostgreSQL was never told to: the tick that took the key did not come to it. */
+function promoteElected(s: Situation): Decision | null {
+  const { seen } = s;
+  const failed = seen.memory.failures.filter(({ kind }) => kind === 'promote').length;
+  if (!runsAsStandby(s) || !wonUnasked(seen) || mayStillPromote(seen)) return null;
+  return failed >= PROMOTION_TRIES || refusalMs(seen) !== null ? null : promote(s);
+}
+
+/**
+ * A leader without a running primary would hold the key for nothing. Where that was shut down in order it may have what nobody
+ * else has, and names itself: it is up again soon after the pause (simulator, z8-0-4415).
+ */
+function release(s: Situation): Decision | null {
+  const { seen, ours } = s;
+  if (!ours) return null;
+  const running =
+    seen.postgres.postmaster.kind !== 'none' &&
+    !(seen.postgres.sql.known && seen.postgres.sql.value.inRecovery);
+  if (running) return null;
+  // Others have led since: named, it would take the key after the pause without asking them (simulator, test-318669).
+  const returned = returnBackupKey(s);
+  if (returned !== null) return { ...returned, rule: 'paused.release' };
+  const ended = resignation(seen);
+  const { floorLsn } = ended;
+  return decision(
+    seen,
+    'paused.release',
+    'paused, and PostgreSQL does not run as a primary: releasing the lease',
+    [
+      ...(seen.postgres.orphans > 0 ? [{ do: 'killOrphans' } as const] : []),
+      ...resignAsStandby(seen, floorLsn === null ? ended : { ...ended, candidate: seen.name }),
+    ],
+  );
+}
+
+function keep(s: Situation): Decision | null {
+  const { seen, cluster, ours } = s;
+  if (!runsAsPrimary(s)) return null;
+  if (ours)
+    return decision(
+      seen,
+      'paused.keep',
+      `paused. I am (${seen.name}), the leader with the lock`,
+      upkeep(s),
+      watchMs(s),
+    );
+  if (cluster.leader !== null)
+    return (
+      takeOver(s) ??
+      warning(decision(seen, 'paused.keep', 'paused: continue to run as primary without the lease'))
+    );
+  const behind = leftBehind(s);
+  if (behind !== null)
+    return warning(decision(seen, 'paused.keep', `paused: not taking the leader key: ${behind}`));
+  const waits = awaitMembers(s);
+  if (waits !== null) return { ...waits, rule: 'paused.keep' };
+  return decision(
+    seen,
+    'paused.keep',
+    'paused: running as primary with the leader key free; taking it',
+    [{ do: 'campaign', claim: null }],
+  );
+}
+
+/** What an operator asked for is carried through to the end: a standby that streams (contract 5.13). */
+function rejoin(s: Situation): Decision | null {
+  const { seen, otherLeader } = s;
+  const { postmaster, interrupted, orphans } = seen.postgres;
+  const asked = seen.job?.kind === 'handover' || seen.job?.kind === 'reinitialize';
+  if (!asked || seen.job?.outcome?.ok !== true || otherLeader === null) return null;
+  if (postmaster.kind !== 'none' || orphans > 0 || interrupted !== null) return null;
+  const target = followUpstream(s, otherLeader);
+  if (!target.known) return null;
+  const upstream = target.value;
+  return decision(
+    seen,
+    'paused.rejoin',
+    `paused: starting as a standby of ${upstream?.name ?? 'nobody'} after the ${seen.job?.kind}`,
+    [{ do: 'startJob', job: { kind: 'start', as: 'standby', upstream } }],
+    250,
+  );
+}
+
+function follow(s: Situation): Decision | null {
+  const { seen, otherLeader, sql } = s;
+  if (otherLeader === null || !runsAsStandby(s)) return null;
+  const target = followTarget(s, otherLeader);
+  const upstream = target === null ? null : upstreamOf(target);
+  const receiver = sql?.walReceiver ?? null;
+  const connected =
+    receiver !== null && receiver.host === upstream?.host && receiver.port === upstream?.port;
+  const steps: Step[] = [];
+  // Without its slots moving along a standby would keep WAL for as long as the pause lasts.
+  const slots = wantedSlots(s);
+  if (slots !== null) steps.push(slots);
+  if (!connected && upstream !== null) steps.push({ do: 'follow', upstream });
+  const why = `paused: following ${target?.name ?? 'nobody'}`;
+  const problem = whyNotStreaming(seen);
+  if (problem === null) return decision(seen, 'paused.follow', why, steps);
+  return warning(decision(seen, 'paused.follow', `${why}, but not streaming: ${problem}`, steps));
+}
+
+function warning(decided: Decision): Decision {
+  return { ...decided, level: 'warning' };
+}

@@ -1,0 +1,113 @@
+/** A job is in progress on the local PostgreSQL (rule S9). */
+
+import { promotionPending } from '../leader/pending-promotion.ts';
+import type { Decision, JobKind } from '../model/model.ts';
+import { slotName } from '../model/names.ts';
+import {
+  decision,
+  jobName,
+  memberNamed,
+  type Rule,
+  runningJob,
+  type Situation,
+} from '../situation.ts';
+
+export const busy: readonly Rule[] = [
+  { id: 'busy.lost-leadership', when: lostLeadership },
+  { id: 'busy.source-gone', when: sourceGone },
+  { id: 'busy.upstream-gone', when: upstreamGone },
+  {
+    id: 'busy.wait',
+    when: ({ seen }) => {
+      const job = runningJob(seen);
+      return job === null
+        ? null
+        : decision(seen, 'busy.wait', `${jobName(job)} in progress: ${job.phase}`);
+    },
+  },
+];
+
+/** A start as primary, or a promotion, must not outlive the authority for it. The fence covers the rest. */
+function lostLeadership({ seen, otherLeader }: Situation): Decision | null {
+  const job = runningJob(seen);
+  const pending = promotionPending(seen.postgres, seen.memory.promotionAsked);
+  if (job?.kind === 'promote' && otherLeader !== null && pending)
+    return decision(
+      seen,
+      'busy.lost-leadership',
+      `${otherLeader.name} took the lease while PostgreSQL was promoted; ending it`,
+      [{ do: 'killEverything' }, { do: 'markStandby' }],
+      100,
+    );
+  const asPrimary =
+    (job?.kind === 'start' || job?.kind === 'restart') && job.detail === 'as primary';
+  if (!asPrimary || otherLeader === null) return null;
+  return decision(
+    seen,
+    'busy.lost-leadership',
+    `${otherLeader.name} took the lease while PostgreSQL was starting`,
+    [{ do: 'cancelJob' }],
+    100,
+  );
+}
+
+/** Of a start, before the name of whom it is to follow. */
+export const STANDBY_OF = 'as standby of ';
+/** A start that is nearly there is not cut for a new leader, ms. */
+const STARTING_MS = 10_000;
+
+/** A standby that is not consistent yet waits for WAL that only its upstream could send. */
+function upstreamGone(s: Situation): Decision | null {
+  const { seen, otherLeader } = s;
+  const job = runningJob(seen);
+  if (job?.kind !== 'start' || !job.detail.startsWith(STANDBY_OF) || otherLeader === null)
+    return null;
+  const upstream = job.detail.slice(STANDBY_OF.length);
+  if (upstream === otherLeader.name) return null;
+  if (upstream === seen.settings.tags.replicatefrom && !isGone(s, upstream, job.startedAt))
+    return null;
+  if (seen.now - job.startedAt < STARTING_MS) return null;
+  return decision(
+    seen,
+    'busy.upstream-gone',
+    `starting as a standby of ${upstream}, but ${otherLeader.name} leads; beginning anew`,
+    [{ do: 'cancelJob' }],
+    100,
+  );
+}
+
+/** Phases in which a job depends on its source (postgres/provision/basebackup.ts, postgres/rewind/pg-rewind.ts). */
+const NEEDS_SOURCE: Partial<Record<JobKind, string>> = {
+  clone: 'copying',
+  reinitialize: 'copying',
+  rewind: 'pg_rewind',
+};
+
+/**
+ * A clone or rewind from a member that is gone cannot finish. After an outage of
+ * the store members' keys are gone for a moment, and hours of copying are not thrown away for that: a source
+ * that goes on sending is there. One whose machine has lost its power would never end the connection. A copy that
+ * is only written to the disk needs nobody any more, nor may a program of the operator, which restores a backup.
+ */
+function sourceGone(s: Situation): Decision | null {
+  const { seen } = s;
+  const job = runningJob(seen);
+  if (job === null) return null;
+  const phase = NEEDS_SOURCE[job.kind];
+  if (phase === undefined || !job.phase.startsWith(phase)) return null;
+  if (!isGone(s, job.detail, Math.max(job.startedAt, job.heardAt ?? 0))) return null;
+  return decision(
+    seen,
+    'busy.source-gone',
+    `${job.detail} is gone and sends nothing, cancelling the ${job.kind === 'rewind' ? 'rewind' : 'clone'} from it`,
+    [{ do: 'cancelJob' }],
+    100,
+  );
+}
+
+/** No member of this name for a ttl, in which nothing else was heard of it either. */
+function isGone({ seen, cluster }: Situation, name: string, heardAt: number): boolean {
+  if (memberNamed(cluster, name) !== null) return false;
+  const lastSeen = seen.memory.memberSlots[slotName(name)] ?? 0;
+  return seen.now - Math.max(lastSeen, heardAt) > seen.settings.ttlMs;
+}

@@ -1,0 +1,227 @@
+/** The agent was told to stop: hand the lease over, stop PostgreSQL, go (contract 5.13; F4, S8). */
+
+import {
+  failoverPossible,
+  handoverCandidates,
+  othersMayLead,
+  successors,
+} from '../election/successors.ts';
+import { endAndResign, FIRST_PHASE, mayStillPromote } from '../leader/pending-promotion.ts';
+import { hungAfterMs } from '../memory/unresponsive.ts';
+import type { Decision, Observation, Step } from '../model/model.ts';
+import { AS_STANDBY } from '../replica/identity.ts';
+import {
+  decision,
+  type Rule,
+  runningJob,
+  runsAsPrimary,
+  runsAsStandby,
+  type Situation,
+} from '../situation.ts';
+import { withdraw } from '../sync/leave-sync.ts';
+
+const SOON_MS = 200;
+/** For a promotion to come to its end when the agent is told to stop, ms: there may be hours of WAL to replay. */
+const PROMOTION_MS = 60_000;
+const CANCELLABLE: readonly string[] = ['clone', 'bootstrap', 'start', 'restart', 'reinitialize'];
+
+export const leaving: readonly Rule[] = [
+  {
+    id: 'leave.finish-job',
+    when: (s) => (s.seen.stopping ? (endPromotion(s) ?? finishJob(s.seen)) : null),
+  },
+  { id: 'leave.paused', when: ({ seen }) => (seen.stopping ? leavePaused(seen) : null) },
+  { id: 'leave.stopped', when: stopped },
+  { id: 'leave.hand-over', when: handOver },
+  {
+    id: 'leave.sync',
+    when: (s) =>
+      s.seen.stopping && runsAsStandby(s)
+        ? withdraw(s, 'leave.sync', 'stopping PostgreSQL', 'stops')
+        : null,
+  },
+  { id: 'leave.replaced', when: replaced },
+  { id: 'leave.stop', when: ({ seen }) => (seen.stopping ? stopServer(seen) : null) },
+];
+
+/**
+ * The same without a view of the store: PostgreSQL is stopped, the lease runs out by itself. Not in pause:
+ * the store is away for maintenance then as likely as not (contract 5.13).
+ */
+export function leaveBlind(seen: Observation): Decision {
+  return (
+    finishJob(seen) ??
+    leavePaused(seen) ??
+    (seen.postgres.postmaster.kind === 'none' && seen.postgres.orphans === 0
+      ? decision(seen, 'leave.stopped-blind', 'PostgreSQL is stopped; the store cannot be told', [
+          ...markOnce(seen),
+          { do: 'exit', code: 0, message: 'stopped; the lease runs out by itself' },
+        ])
+      : stopServer(seen))
+  );
+}
+
+function leavePaused(seen: Observation): Decision | null {
+  if (!seen.settings.paused || mayStillPromote(seen)) return null;
+  return decision(seen, 'leave.paused', 'paused: PostgreSQL and the leader key stay as they are', [
+    { do: 'exit', code: 0, message: 'stopped while paused' },
+  ]);
+}
+
+function finishJob(seen: Observation): Decision | null {
+  const job = runningJob(seen);
+  if (job === null) return null;
+  // A primary that was being restarted has to run again before it can hand over without loss. In pause PostgreSQL is
+  // left as it is, and nothing would start it before the end of that.
+  const restart = job.kind === 'restart';
+  const needed =
+    (restart && job.detail === 'as primary') ||
+    (seen.settings.paused && (restart || job.kind === 'start'));
+  // tenure.script_timeout may allow pre_promote much longer.
+  const inScript = job.kind === 'promote' && job.phase === FIRST_PHASE;
+  const overdue = inScript && seen.now - job.startedAt >= PROMOTION_MS;
+  const cancel = overdue || (CANCELLABLE.includes(job.kind) && !needed);
+  return decision(
+    seen,
+    'leave.finish-job',
+    cancel ? `cancelling ${job.kind} before stopping` : `stopping after ${job.kind} has ended`,
+    cancel ? [{ do: 'cancelJob' }] : [],
+    SOON_MS,
+  );
+}
+
+/** Whoever has all that was received here may lead at once; else this node is given the time to come back first (F4). */
+function endPromotion({ seen, cluster, ours, sql }: Situation): Decision | null {
+  const job = runningJob(seen);
+  if (job?.kind !== 'promote' || !mayStillPromote(seen) || sql === null) return null;
+  if (seen.now - job.startedAt < PROMOTION_MS) return null;
+  const end = Math.max(sql.receiveLsn ?? 0, sql.replayLsn ?? 0);
+  const candidates = handoverCandidates(cluster, seen.name, seen.settings);
+  const heir = cluster.members.some(
+    ({ name, position }) => candidates.includes(name) && (position ?? 0) >= end,
+  );
+  const released = ours && heir && failoverPossible(cluster, seen.name, seen.settings);
+  return decision(
+    seen,
+    'leave.finish-job',
+    `the promotion has not come to its end: ending it before stopping${released ? ', and releasing the lease' : ''}`,
+    released ? endAndResign() : [{ do: 'killEverything' }, { do: 'markStandby' }],
+    SOON_MS,
+  );
+}
+
+function stopped(s: Situation): Decision | null {
+  const { seen, ours } = s;
+  if (!seen.stopping || seen.postgres.postmaster.kind !== 'none') return null;
+  if (seen.postgres.orphans > 0) {
+    return decision(
+      seen,
+      'leave.stopped',
+      'ending processes that outlived their postmaster',
+      [{ do: 'killOrphans' }],
+      SOON_MS,
+    );
+  }
+  // A primary that was shut down cleanly, or a member that was elected and not promoted, may hold rows that nobody
+  // else has: its lease is left to run out, so that this node can come back first (F4).
+  const { control } = seen.postgres;
+  // By its data alone: this daemon may have only just begun, or have stood still since the promotion (simulator, b4-3-159
+  // and test-751988). A standby says "shut down in recovery".
+  const clean = control.known && control.value.state === 'shut down';
+  const elected = seen.job?.kind === 'promote' && seen.job.outcome?.ok === false;
+  // Also a primary's data that were being started as a standby, to be promoted: pg_control has forgotten their shutdown.
+  const unpromoted =
+    control.known && AS_STANDBY.includes(control.value.state) && !seen.settings.standbyCluster;
+  const mayHoldMore = clean || elected || unpromoted;
+  const others = othersMayLead(s.cluster, seen.name, seen.settings);
+  // With a standby_cluster configured nobody may take a free key, this node in its next life included.
+  if (ours && mayHoldMore && (others || seen.settings.standbyCluster)) {
+    return decision(
+      seen,
+      'leave.stopped',
+      'PostgreSQL is stopped, and no other member holds everything; the lease is left to run out',
+      [
+        ...markOnce(seen),
+        { do: 'exit', code: 0, message: 'stopped; the lease runs out by itself' },
+      ],
+    );
+  }
+  const resign = { do: 'resign', floorLsn: null, timeline: null, candidate: null } as const;
+  return decision(seen, 'leave.stopped', 'PostgreSQL is stopped', [
+    ...markOnce(seen),
+    ...(ours ? [mayHoldMore ? ({ ...resign, ifAlone: true } as const) : resign] : []),
+    { do: 'exit', code: 0, message: 'stopped' },
+  ]);
+}
+
+/**
+ * Whoever starts the directory next gets a standby (S8), also where the server ended by itself, or while it was started as
+ * a primary (simulator, c6-1-823).
+ */
+function markOnce({ postgres: { dataDirectory, standbySignal } }: Observation): readonly Step[] {
+  return dataDirectory.kind === 'cluster' && !standbySignal ? [{ do: 'markStandby' }] : [];
+}
+
+/**
+ * Where standby.signal can never be written, as on a read-only file system, hand-over and stop fail by turns. A disk that
+ * is only busy takes it in the end: to stop at once may lose what no standby has.
+ */
+function cannotStop({ memory, settings, job, now }: Observation): boolean {
+  const patienceMs = hungAfterMs(settings.ttlMs);
+  const since = memory.stopRefusedSince ?? now;
+  // One from long ago says nothing about now.
+  const last = job?.outcome?.notBegun ? job.outcome.endedAt : -Infinity;
+  return now - last < patienceMs && now - since >= patienceMs;
+}
+
+function handOver(s: Situation): Decision | null {
+  const { seen, ours, cluster } = s;
+  if (!seen.stopping || !ours || !runsAsPrimary(s) || seen.settings.standbyCluster) return null;
+  // This very one has failed. One that an operator asked for, perhaps long ago, says nothing about it.
+  const { job } = seen;
+  const failed = job?.outcome?.ok === false;
+  if (failed && job.kind === 'handover' && job.request === undefined) return null;
+  if (failed && job.kind === 'stop' && cannotStop(seen)) return null;
+  const candidates = successors(cluster, seen.name, seen.settings);
+  return decision(
+    seen,
+    'leave.hand-over',
+    candidates.length > 0
+      ? `handing the lease over to one of ${candidates.join(', ')}`
+      : 'no other member can take over; stopping and releasing the lease',
+    [
+      {
+        do: 'startJob',
+        job: { kind: 'handover', candidates, named: null, thenStandby: false, request: null },
+      },
+    ],
+    SOON_MS,
+  );
+}
+
+/** A primary that others have replaced takes no more writes, not even for the time of a fast stop (S1). */
+function replaced(s: Situation): Decision | null {
+  const { seen, otherLeader } = s;
+  if (!seen.stopping || otherLeader === null || !runsAsPrimary(s)) return null;
+  return decision(
+    seen,
+    'leave.replaced',
+    `stopping PostgreSQL at once: ${otherLeader.name} leads`,
+    [{ do: 'startJob', job: { kind: 'stop', mode: 'immediate', becomeStandby: true } }],
+    SOON_MS,
+  );
+}
+
+function stopServer(seen: Observation): Decision {
+  const failed = seen.job?.kind === 'stop' && seen.job.outcome?.ok === false;
+  const mode = failed || mayStillPromote(seen) ? 'immediate' : 'fast';
+  return decision(
+    seen,
+    'leave.stop',
+    failed
+      ? `fast stop failed: ${seen.job?.outcome?.why ?? ''}; stopping at once`
+      : 'stopping PostgreSQL',
+    [{ do: 'startJob', job: { kind: 'stop', mode, becomeStandby: true } }],
+    SOON_MS,
+  );
+}

@@ -1,0 +1,383 @@
+/**
+ * The data directory: is it ours, is it there, where does it come from (contract 5.3.10–11, 5.7;
+ * rules S4, S7; field D20).
+ */
+
+import { returnBackupKey } from '../dcs-reset/restored.ts';
+import { takeOver } from '../leader/leading.ts';
+import type { Decision, Job, Member, Observation, Step, Upstream } from '../model/model.ts';
+import { rejoinBackoffMs } from '../model/timing.ts';
+import {
+  decision,
+  memberNamed,
+  type Rule,
+  runsAsPrimary,
+  type Situation,
+  upstreamOf,
+} from '../situation.ts';
+import { isNamed, withdraw } from '../sync/leave-sync.ts';
+
+const SOON_MS = 250;
+
+export const joining: readonly Rule[] = [
+  { id: 'join.unheard-key', when: unheardKey },
+  { id: 'join.unreadable', when: ({ seen }) => unreadableDirectory(seen) },
+  { id: 'join.foreign-directory', when: ({ seen }) => foreignDirectory(seen) },
+  { id: 'join.other-cluster', when: otherCluster },
+  { id: 'join.finish-bootstrap', when: finishBootstrap },
+  { id: 'join.bootstrap-failed', when: bootstrapFailed },
+  { id: 'join.lost-directory', when: lostDirectory },
+  { id: 'join.lost-server', when: lostServer },
+  { id: 'join.bootstrap', when: bootstrap },
+  { id: 'join.clone', when: clone },
+  { id: 'join.wait-for-leader', when: waitForLeader },
+];
+
+/**
+ * Won without an answer, the key lives for as long as the member key does, and the rules below would never let it come
+ * to those of a leader. Only who holds it can release it (simulator, test-9593).
+ */
+function unheardKey(s: Situation): Decision | null {
+  const { seen, cluster, ours } = s;
+  if (ours || cluster.leader?.leaseId !== seen.lease.leaseId) return null;
+  const settle = (known: Situation, ...first: Step[]): Decision | null => {
+    const decided = returnBackupKey(known) ?? takeOver(known);
+    return decided && { ...decided, rule: 'join.unheard-key', steps: [...first, ...decided.steps] };
+  };
+  const unusable = unreadableDirectory(seen) ?? foreignDirectory(seen) ?? otherCluster(s);
+  // A primary has its deadline, or is left alone in pause; the lease of a daemon that ends runs out.
+  if (unusable === null ? !empty(seen) : runsAsPrimary(s) || unusable.steps.length > 0) return null;
+  // The key of a backup waits for word that no primary runs, and a disk that hangs gives none.
+  const waits = returnBackupKey(s)?.steps.length === 0;
+  const mayWrite = seen.settings.paused || seen.now < (seen.lease.deadline ?? 0);
+  if (unusable !== null && (mayWrite || !waits)) return settle(s);
+  // With SIGKILL pending it is as good as gone, and on a lost volume it may never be more than that (rule S1).
+  const postgres = { ...seen.postgres, postmaster: { kind: 'none' }, orphans: 0 } as const;
+  return settle({ ...s, sql: null, seen: { ...seen, postgres } }, { do: 'killEverything' });
+}
+
+/**
+ * Whatever is in it: never touched, never guessed at (S4, S7). Below a server that runs it is the disk that
+ * hangs or fails; how long a leader may go on like that is for unfit.ts to say.
+ */
+export function unreadableDirectory(seen: Observation): Decision | null {
+  const { dataDirectory, diskPendingSince: since } = seen.postgres;
+  if (dataDirectory.kind !== 'unreadable') return null;
+  const { why, late } = dataDirectory;
+  if (since === undefined && late !== true)
+    return keptOut(seen, 'join.unreadable', `data directory: ${why}`);
+  // It may only be slow, as after a crash of the whole machine: that ends no daemon, not even at its start. And it
+  // may have answered since the look gave it up.
+  const said =
+    since === undefined
+      ? `data directory: ${why}`
+      : `the data disk has not answered for ${Math.round((seen.now - since) / 1000)} s; nothing is begun on it`;
+  return decision(seen, 'join.unreadable', said, [], 1000);
+}
+
+/** Not a PostgreSQL cluster: never touched either. */
+export function foreignDirectory(seen: Observation): Decision | null {
+  const { dataDirectory, interrupted } = seen.postgres;
+  if (dataDirectory.kind !== 'foreign' || interrupted !== null) return null;
+  return keptOut(seen, 'join.foreign-directory', `data directory: ${dataDirectory.why}`);
+}
+
+/** At its start the daemon says so and ends; later there may be a server to look after. */
+function keptOut(seen: Observation, rule: string, why: string): Decision {
+  const neverRan = seen.memory.lastRole === null && seen.postgres.postmaster.kind !== 'alive';
+  return decision(seen, rule, why, neverRan ? [{ do: 'exit', code: 1, message: why }] : [], 1000);
+}
+
+function otherCluster({ seen, cluster, ours }: Situation): Decision | null {
+  if (cluster.initialize.kind !== 'initialized') return null;
+  if (seen.postgres.interrupted !== null || !seen.postgres.control.known) return null;
+  const own = seen.postgres.control.value.systemIdentifier;
+  const expected = cluster.initialize.systemIdentifier;
+  if (own === expected) return null;
+  const why = `the data directory has system identifier ${own}, but the cluster's is ${expected}: it belongs to another cluster. Where that is meant, as after pg_upgrade: docs/operations.md, "Other data for the same cluster"`;
+  if (seen.settings.paused) {
+    // Whoever is the cluster's own may have it (contract 5.3.11).
+    const resign = { do: 'resign', floorLsn: null, timeline: null, candidate: null } as const;
+    return decision(seen, 'join.other-cluster', why, ours ? [resign] : []);
+  }
+  return decision(seen, 'join.other-cluster', why, [{ do: 'exit', code: 1, message: why }]);
+}
+
+function finishBootstrap(s: Situation): Decision | null {
+  const { seen, cluster } = s;
+  if (cluster.leader !== null || !bootstrapIsOurs(s) || seen.postgres.interrupted !== null)
+    return null;
+  if (!runsAsPrimary(s) || s.sql === null) return null;
+  return decision(
+    seen,
+    'join.finish-bootstrap',
+    'initialized a new cluster',
+    [{ do: 'finishBootstrap', systemIdentifier: s.sql.systemIdentifier }],
+    0,
+  );
+}
+
+function bootstrapIsOurs({ seen, cluster }: Situation): boolean {
+  return cluster.initialize.kind === 'bootstrapping' && cluster.initialize.owner === seen.name;
+}
+
+/** Our own bootstrap failed, now or in an earlier life: give the key back, then pause, then try again. */
+function bootstrapFailed(s: Situation): Decision | null {
+  const { seen, cluster } = s;
+  if (!bootstrapIsOurs(s) || cluster.initialize.kind !== 'bootstrapping' || runsAsPrimary(s))
+    return null;
+  if (seen.postgres.postmaster.kind !== 'none') {
+    return decision(
+      seen,
+      'join.bootstrap-failed',
+      'the bootstrap did not finish; stopping what it left running',
+      [{ do: 'startJob', job: { kind: 'stop', mode: 'immediate', becomeStandby: false } }],
+      SOON_MS,
+    );
+  }
+  const { modRevision } = cluster.initialize;
+  const kept = keepBootstrapped(s, modRevision);
+  if (kept !== null) return kept;
+  const why =
+    seen.job?.kind === 'bootstrap'
+      ? (seen.job.outcome?.why ?? '')
+      : 'interrupted in an earlier life';
+  return decision(
+    seen,
+    'join.bootstrap-failed',
+    `the bootstrap did not finish (${why}); releasing /initialize`,
+    [{ do: 'releaseInitialize', modRevision }],
+    SOON_MS,
+  );
+}
+
+/**
+ * PostgreSQL has ended between its bootstrap and the word of that in the store. No clone replaces whole data: beside a
+ * cluster that another member made now, this one would stay out (S7, S8; simulator, bootstrapbreaks-232).
+ */
+function keepBootstrapped(s: Situation, modRevision: number): Decision | null {
+  const { seen, cluster } = s;
+  const { dataDirectory, interrupted, control, standbySignal } = seen.postgres;
+  if (dataDirectory.kind !== 'cluster' || interrupted !== null || !control.known) return null;
+  const keep = (how: string, ...steps: Step[]): Decision =>
+    decision(
+      seen,
+      'join.bootstrap-failed',
+      `PostgreSQL has ended after the bootstrap; ${how}`,
+      steps,
+      1000,
+    );
+  if (!standbySignal && cluster.leader === null && forgotten(s) === null) {
+    const leaving = control.value.systemIdentifier;
+    return keep('writing its system identifier to /initialize', {
+      do: 'releaseInitialize',
+      modRevision,
+      leaving,
+    });
+  }
+  // Somebody else may lead, or have led: that is for the rules of an emptied store, which go by member keys.
+  const shown = cluster.members.some((member) => member.name === seen.name && showsData(member));
+  return shown ? null : keep('keeping /initialize until the member key shows its data');
+}
+
+function showsData({ leaseId, role, timeline }: Member): boolean {
+  return leaseId !== null && (timeline !== null || !['', 'uninitialized'].includes(role));
+}
+
+function empty(seen: Observation): boolean {
+  const { dataDirectory, interrupted } = seen.postgres;
+  return (
+    dataDirectory.kind === 'absent' || dataDirectory.kind === 'empty' || interrupted === 'bootstrap'
+  );
+}
+
+/**
+ * The leader's data directory is gone: nobody can be served by this key. A server that was started
+ * there before (something was mounted over it, it was moved) goes on taking writes, so it is ended
+ * first (contract 5.3.10).
+ */
+function lostDirectory({ seen, ours }: Situation): Decision | null {
+  if (!ours || !empty(seen)) return null;
+  const resign = { do: 'resign', floorLsn: null, timeline: null, candidate: null } as const;
+  return decision(
+    seen,
+    'join.lost-directory',
+    'the data directory is empty, so PostgreSQL is ended and the lease is released',
+    [{ do: 'killEverything' }, resign],
+    SOON_MS,
+  );
+}
+
+/** Whatever still runs there belongs to a data directory that is no more. */
+function lostServer({ seen }: Situation): Decision | null {
+  const { postmaster, orphans } = seen.postgres;
+  if (!empty(seen) || (postmaster.kind !== 'alive' && orphans === 0)) return null;
+  return decision(
+    seen,
+    'join.lost-server',
+    'PostgreSQL runs, and its data directory is empty; ending it',
+    [{ do: 'killEverything' }],
+    SOON_MS,
+  );
+}
+
+/**
+ * Why there is a cluster already, though the store does not know it any more: it was wiped. A new one
+ * beside it would be empty, and shut out all that have the data. Null: nobody knows of any.
+ */
+function forgotten({ seen, cluster }: Situation): string | null {
+  const holder = cluster.members.find((member) => member.name !== seen.name && showsData(member));
+  if (holder !== undefined) return `${holder.name} has a data directory`;
+  const last = seen.memory.lastLeader;
+  // One that is only presumed may have failed to make the cluster.
+  if (last === null || last.modRevision === 0) return null;
+  return `${last.name} has led it; if a new one is wanted, restart this daemon`;
+}
+
+function bootstrap(s: Situation): Decision | null {
+  const { seen, cluster } = s;
+  if (!empty(seen) || cluster.leader !== null || cluster.initialize.kind !== 'absent') return null;
+  const pause = pauseAfterFailure(seen);
+  if (
+    forgotten(s) !== null ||
+    !seen.settings.mayBootstrap ||
+    seen.settings.tags.nofailover ||
+    seen.settings.paused ||
+    seen.watchdogFailure !== null ||
+    pause > 0
+  )
+    return null;
+  return decision(
+    seen,
+    'join.bootstrap',
+    'trying to bootstrap a new cluster',
+    [{ do: 'raceInitialize' }, { do: 'startJob', job: { kind: 'bootstrap' } }],
+    SOON_MS,
+  );
+}
+
+function clone(s: Situation): Decision | null {
+  const { seen, otherLeader } = s;
+  if (!empty(seen) || otherLeader === null || seen.settings.paused) return null;
+  const pause = pauseAfterFailure(seen);
+  const from = cloneSource(s, otherLeader);
+  if (from === null || pause > 0) {
+    const why =
+      from === null
+        ? `${otherLeader.name} has not published how to reach it`
+        : 'pausing after a failed clone';
+    return decision(
+      seen,
+      'join.clone',
+      `waiting to clone: ${why}`,
+      [],
+      Math.max(SOON_MS, Math.min(pause, 1000)),
+    );
+  }
+  const leaving = withdraw(s, 'join.clone', 'cloning');
+  if (leaving !== null) return leaving;
+  return decision(
+    seen,
+    'join.clone',
+    `the data directory is empty; cloning from ${from.name}`,
+    [{ do: 'startJob', job: cloneJob(s, from, 'the data directory is empty') }],
+    SOON_MS,
+  );
+}
+
+/**
+ * A running member with the clonefrom tag, else the leader; the leader after a failure (contract 2.8). No slot keeps
+ * the WAL after a copy of a member that does not stream, and after that of our own data it is gone: another such copy
+ * would get nothing either (simulator, x-727).
+ */
+export function cloneSource(s: Situation, leader: Member): Upstream | null {
+  const { seen, cluster } = s;
+  // Whom /sync names may lead as soon as it is consistent: only the leader's copy has everything (S5).
+  if (isNamed(s) || seen.memory.stranded !== null) return upstreamOf(leader);
+  const tagged = cluster.members.filter(
+    (member) =>
+      member.tags.clonefrom &&
+      !member.tags.nostream &&
+      !staysBehind(member, s) &&
+      member.state === 'running' &&
+      member.name !== seen.name &&
+      member.name !== leader.name,
+  );
+  const source = seen.memory.failures.length > 0 ? undefined : tagged[0];
+  const member = source ?? memberNamed(cluster, leader.name);
+  return member === null ? null : upstreamOf(member);
+}
+
+/**
+ * No slot goes back: that of this node may be further on than a copy of such a member, at this leader or at the next
+ * (simulator, test-193283, cf-1682).
+ */
+function staysBehind(member: Member, { cluster }: Situation): boolean {
+  // A copy of a standby is sure to reach only what that one has replayed.
+  const copied = member.replayLsn ?? member.position ?? 0;
+  return member.replicationState !== 'streaming' && copied < (cluster.status.optime ?? 0);
+}
+
+/** What an archive has may be of yesterday, and is consistent all the same: see {@link cloneSource}. */
+export function cloneJob(s: Situation, from: Upstream, why: string): Job {
+  return {
+    kind: 'clone',
+    from,
+    why,
+    ...(isNamed(s) && { basebackup: true }),
+    ...(mustKeepData(s.seen) && { oldData: 'keep' }),
+  };
+}
+
+/** An unfinished rewind calls for a clone, but gives no permission to delete what it left (rule S7). */
+function mustKeepData(seen: Observation): boolean {
+  const { postgres, settings } = seen;
+  const mayRemove =
+    settings.removeDataDirectoryOnRewindFailure || settings.removeDataDirectoryOnDivergedTimelines;
+  return postgres.interrupted === 'rewind' && !empty(seen) && !mayRemove;
+}
+
+/** Remaining pause after failed work, ms; 0 when the next try is due. */
+export function pauseAfterFailure(seen: Observation): number {
+  const { failures } = seen.memory;
+  const last = failures.at(-1);
+  // The first failure is repeated at once: two clones on a fresh primary can step on each other.
+  if (last === undefined || failures.length < 2) return 0;
+  return Math.max(0, last.at + rejoinBackoffMs(failures.length - 1) - seen.now);
+}
+
+function waitForLeader(s: Situation): Decision | null {
+  const { seen, cluster } = s;
+  if (!empty(seen)) return null;
+  const wiped = cluster.initialize.kind === 'absent' ? forgotten(s) : null;
+  const why =
+    cluster.initialize.kind === 'bootstrapping'
+      ? `${cluster.initialize.owner ?? 'another member'} is bootstrapping`
+      : seen.settings.paused
+        ? 'paused with an empty data directory'
+        : wiped !== null
+          ? `the store does not know this cluster, but ${wiped}; waiting for its leader`
+          : `waiting for leader to bootstrap${ownerless(cluster)}`;
+  return decision(seen, 'join.wait-for-leader', why, [], 1000);
+}
+
+/** All nodes were emptied to begin anew, say, and the store still has the keys of before. */
+function ownerless({ initialize, leader, members }: Situation['cluster']): string {
+  const holders = members.some(({ role }) => !['', 'uninitialized'].includes(role));
+  if (initialize.kind !== 'initialized' || leader !== null || holders) return '';
+  return `: the store knows a cluster with system identifier ${initialize.systemIdentifier}, and no member that is here has its data: start one that does. Only for a new, empty cluster remove its keys (tenurectl remove)`;
+}
+
+/** For another member to take a key that was given away, before its last holder races for it again, ms. */
+const HEIR_MS = 3000;
+
+/**
+ * A primary that crashed may have a record that nobody else has. Started now it would recover that, and then
+ * stand beside the new leader's history; compared first, it is rewound.
+ */
+export function awaitsHeir({ seen, cluster }: Situation): boolean {
+  const { control } = seen.postgres;
+  const crashed = control.known && control.value.state === 'in production';
+  const since = seen.memory.leaderlessSince ?? seen.now;
+  return crashed && cluster.handover?.leader === seen.name && seen.now - since < HEIR_MS;
+}

@@ -1,0 +1,393 @@
+/** Another member leads: come to follow it, and stay (contract 5.10.3, 5.14; rules S6–S8). */
+
+import { dropBackupKey } from '../dcs-reset/restored.ts';
+import { pauseAfterEarlyEnds } from '../memory/crash-loop.ts';
+import { answeredFor } from '../memory/leader-answers.ts';
+import { hasMoreToReplay } from '../memory/replay.ts';
+import type { Position } from '../model/history.ts';
+import { formatLsn } from '../model/lsn.ts';
+import type { Decision, Known, Member, Observation, Step, Upstream } from '../model/model.ts';
+import { STANDBY_OF } from '../operations/running-job.ts';
+import {
+  decision,
+  type Rule,
+  runsAsPrimary,
+  runsAsStandby,
+  type Situation,
+  stopHangs,
+  upstreamOf,
+} from '../situation.ts';
+import { wantedSlots } from '../slots/slots.ts';
+import { withdraw } from '../sync/leave-sync.ts';
+import { cloneJob, cloneSource, pauseAfterFailure } from './bootstrap.ts';
+import { followTarget, followUpstream, LOST_ITS_WAY } from './cascading.ts';
+import { compare, isStranded, lacksWal } from './compare-wal.ts';
+import { idleRewind } from './idle-rewind.ts';
+import { standing, whyNotStreaming } from './standby-state.ts';
+
+const SOON_MS = 250;
+/** A standby between two leaders is not streaming for a moment; longer than this is worth a question. */
+const NOT_STREAMING_MS = 1000;
+
+export const following: readonly Rule[] = [
+  { id: 'follow.backup-key', when: dropBackupKey },
+  { id: 'follow.demote', when: demote },
+  { id: 'follow.end-orphans', when: endOrphans },
+  { id: 'follow.ends-early', when: endsEarly },
+  { id: 'follow.restart-standby', when: restartStandby },
+  { id: 'follow.pause', when: pauseBetweenTries },
+  { id: 'follow.rejoin', when: rejoinStopped },
+  { id: 'follow.parted', when: partedWhileRunning },
+  { id: 'follow.diverged', when: divergedWhileRunning },
+  { id: 'follow.lost-way', when: lostWay },
+  { id: 'follow.wal-gone', when: walGone },
+  { id: 'follow.not-streaming', when: cannotStream },
+  { id: 'follow.steady', when: steady },
+  { id: 'follow.wait-for-server', when: waitForServer },
+];
+
+/** No lease, no writes. There is no time for a fast stop: the new leader is writing already (S1). */
+function demote(s: Situation): Decision | null {
+  const { seen, otherLeader } = s;
+  if (otherLeader === null || seen.postgres.postmaster.kind === 'none') return null;
+  const primary = runsAsPrimary(s);
+  // Without the signal file a server that does not answer is, or is about to be, a primary (S4).
+  const perhaps = s.sql === null && !seen.postgres.standbySignal;
+  if (!primary && !perhaps) return null;
+  return decision(
+    seen,
+    'follow.demote',
+    `${otherLeader.name} holds the lease; stopping our ${primary ? 'primary' : 'server, which may be a primary'}`,
+    [{ do: 'startJob', job: { kind: 'stop', mode: 'immediate', becomeStandby: true } }],
+    SOON_MS,
+  );
+}
+
+function endOrphans({ seen, otherLeader }: Situation): Decision | null {
+  if (
+    otherLeader === null ||
+    seen.postgres.postmaster.kind !== 'none' ||
+    seen.postgres.orphans === 0
+  )
+    return null;
+  return decision(
+    seen,
+    'follow.end-orphans',
+    `${seen.postgres.orphans} processes outlived their postmaster and may still acknowledge; ending them`,
+    [{ do: 'killOrphans' }],
+    0,
+  );
+}
+
+function endsEarly({ seen, otherLeader }: Situation): Decision | null {
+  if (otherLeader === null || seen.postgres.postmaster.kind !== 'none') return null;
+  const pause = pauseAfterEarlyEnds(seen);
+  if (pause === null) return null;
+  return decision(seen, 'follow.ends-early', pause.why, [], Math.min(pause.ms, 1000));
+}
+
+/** A directory that was a standby's when it stopped can be started at once; it is compared later. */
+function restartStandby(s: Situation): Decision | null {
+  const { seen, otherLeader } = s;
+  const { control, interrupted, standbySignal, postmaster } = seen.postgres;
+  const idle = otherLeader && idleRewind(seen, otherLeader);
+  if (idle !== null)
+    return refusal(seen, 'follow.restart-standby', `not starting PostgreSQL: ${idle}`);
+  if (otherLeader === null || postmaster.kind !== 'none' || interrupted !== null) return null;
+  if (!control.known || !standbySignal || seen.memory.failures.length > 0) return null;
+  // Stopped on purpose to be rewound, cloned or compared (simulator, u-1-622): starting it again would go in circles.
+  const stopped = seen.job?.kind === 'stop' ? seen.job.detail : '';
+  if (['diverged', LOST_ITS_WAY].some((why) => stopped.includes(why))) return null;
+  const made =
+    ['clone', 'reinitialize', 'rewind'].includes(seen.job?.kind ?? '') &&
+    seen.job?.outcome?.ok === true;
+  if (
+    !made &&
+    control.value.state !== 'shut down in recovery' &&
+    control.value.state !== 'in archive recovery'
+  )
+    return null;
+  const target = followUpstream(s, otherLeader);
+  if (!target.known) return null;
+  return startStandby(
+    s,
+    target.value,
+    made ? `after the ${seen.job?.kind}` : 'it was a standby when it stopped',
+  );
+}
+
+function startStandby({ seen }: Situation, target: Upstream | null, why: string): Decision {
+  return decision(
+    seen,
+    'follow.restart-standby',
+    `starting as a standby of ${nameOf(target)}: ${why}`,
+    [startUnder(target)],
+    SOON_MS,
+  );
+}
+
+function startUnder(upstream: Upstream | null): Step {
+  return { do: 'startJob', job: { kind: 'start', as: 'standby', upstream } };
+}
+
+function nameOf(target: Pick<Member, 'name'> | null): string {
+  return target === null ? 'nobody' : target.name;
+}
+
+function pauseBetweenTries({ seen, otherLeader }: Situation): Decision | null {
+  const pause = pauseAfterFailure(seen);
+  if (otherLeader === null || seen.postgres.postmaster.kind !== 'none' || pause === 0) return null;
+  const last = seen.memory.failures.at(-1);
+  const stuck = last?.kind === 'rewind' && !seen.settings.removeDataDirectoryOnRewindFailure;
+  const help = '; if it never can, allow remove_data_directory_on_rewind_failure or reinitialize';
+  return decision(
+    seen,
+    'follow.pause',
+    `${last?.kind ?? 'work'} failed (${last?.why ?? ''}); trying again in ${Math.round(pause / 1000)} s${stuck ? help : ''}`,
+    [],
+    Math.min(pause, 1000),
+  );
+}
+
+function rejoinStopped(s: Situation): Decision | null {
+  const { seen, otherLeader } = s;
+  if (otherLeader === null || seen.postgres.postmaster.kind !== 'none') return null;
+  const verdict = compare(s, otherLeader, seen.postgres.walEnd);
+  const target = followUpstream(s, otherLeader);
+  const from = upstreamOf(otherLeader);
+  const say = (why: string, steps: readonly Step[]): Decision =>
+    decision(seen, 'follow.rejoin', why, steps, SOON_MS);
+  const discard = (why: string, steps: readonly Step[]): Decision => ({
+    ...say(`${why}; any writes that only this member holds are discarded`, steps),
+    level: 'warning',
+  });
+  switch (verdict.how) {
+    case 'follow':
+      if (!target.known) return say(target.why, []);
+      return say(`following ${nameOf(target.value)}: ${verdict.why}`, [startUnder(target.value)]);
+    case 'rewind':
+      if (from === null) return say(`${otherLeader.name} has not published how to reach it`, []);
+      return (
+        withdraw(s, 'follow.rejoin', 'rewinding') ??
+        discard(`rewinding to ${from.name}: ${verdict.why}`, [
+          { do: 'startJob', job: { kind: 'rewind', from, why: verdict.why } },
+        ])
+      );
+    case 'clone': {
+      const source = cloneSource(s, otherLeader);
+      if (source === null) return say(`${otherLeader.name} has not published how to reach it`, []);
+      return (
+        withdraw(s, 'follow.rejoin', 'cloning') ??
+        discard(`cloning from ${source.name}: ${verdict.why}`, [
+          { do: 'startJob', job: cloneJob(s, source, verdict.why) },
+        ])
+      );
+    }
+    case 'wait':
+      return say(verdict.why, []);
+    case 'refuse':
+      return refusal(seen, 'follow.rejoin', `not starting PostgreSQL: ${verdict.why}`);
+  }
+}
+
+/** Started by hand or for a race, it would get WAL of the leader that does not fit its data (see `rememberParted`). */
+function partedWhileRunning(s: Situation): Decision | null {
+  const { seen, otherLeader, sql } = s;
+  const { parted } = seen.memory;
+  if (otherLeader === null || !runsAsStandby(s)) return null;
+  const known = [null, parted?.timeline].includes(sql?.timeline ?? null) ? parted : null;
+  const why = known?.why ?? mayPart(s, otherLeader);
+  if (why === null) return null;
+  const stop = decision(
+    seen,
+    'follow.parted',
+    `stopping the standby: ${why}`,
+    [{ do: 'startJob', job: { kind: 'stop', mode: 'fast', becomeStandby: true, why: 'diverged' } }],
+    SOON_MS,
+  );
+  // A mere comparison is part of every switchover to Patroni.
+  return known === null ? { ...stop, level: 'info' } : stop;
+}
+
+/**
+ * A Patroni knows of no claims. One that has seen nothing of the promotion here takes the same number, and only a
+ * comparison of both, with this server stopped, tells (simulator, p7-183). Null: it has been made, or need not be.
+ */
+function mayPart({ seen, sql }: Situation, leader: Member): string | null {
+  const timeline = sql?.timeline ?? null;
+  if (leader.tenure !== null || timeline === null) return null;
+  if (!seen.memory.promotedHere.includes(timeline) || (leader.timeline ?? 0) > timeline)
+    return null;
+  const { kind, detail } = seen.job ?? {};
+  if (kind === 'start' && detail === `${STANDBY_OF}${leader.name}`) return null;
+  return `this node promoted itself to timeline ${timeline}, and ${leader.name}, which runs Patroni, may have taken that number too`;
+}
+
+/** A running standby that does not stream may have gone another way than the leader (S6, field D44). */
+function divergedWhileRunning(s: Situation): Decision | null {
+  const { seen, otherLeader, sql } = s;
+  if (
+    otherLeader === null ||
+    sql === null ||
+    !runsAsStandby(s) ||
+    !notStreaming(seen) ||
+    !seen.upstream.known
+  )
+    return null;
+  const lsn = Math.max(sql.receiveLsn ?? 0, sql.replayLsn ?? 0);
+  const position: Known<Position> =
+    sql.timeline === null
+      ? { known: false, why: 'no timeline yet' }
+      : { known: true, value: { timeline: sql.timeline, lsn } };
+  const verdict = compare(s, otherLeader, position);
+  if (verdict.how === 'follow' || verdict.how === 'wait') return null;
+  if (verdict.how === 'refuse') {
+    return refusal(
+      seen,
+      'follow.diverged',
+      `standby at ${formatLsn(lsn)} cannot follow ${otherLeader.name}: ${verdict.why}`,
+    );
+  }
+  return decision(
+    seen,
+    'follow.diverged',
+    `stopping the standby to ${verdict.how} it: ${verdict.why}`,
+    [{ do: 'startJob', job: { kind: 'stop', mode: 'fast', becomeStandby: true, why: 'diverged' } }],
+    SOON_MS,
+  );
+}
+
+/** So long a standby may look for the timeline of a leader that answers by itself, ms. */
+export const LOST_WAY_MS = 20_000;
+
+/**
+ * Its WAL is the leader's, but its recovery heads for a timeline that the leader never took: it has
+ * the history of a promotion that nobody continued. A start from the leader's history ends that
+ * (field D51). Where both are on one timeline only a promotion of this node's own, ended by a crash
+ * before its first record, is reason enough: there are others why a standby does not stream. One that replays, or is
+ * to stream from nobody, has lost nothing: started again it would begin its replay anew, each time. Nor does a start
+ * help where the WAL on that way is gone: it would be followed by the next, for ever (simulator, wal1-1081).
+ */
+function lostWay(s: Situation): Decision | null {
+  const { seen, otherLeader, sql } = s;
+  if (otherLeader === null || sql === null || sql.timeline === null || !runsAsStandby(s))
+    return null;
+  const { replay, leaderAnswers: answers, notStreamingSince } = seen.memory;
+  if (notStreamingSince === null || !seen.upstream.known) return null;
+  // After a long vacancy it has not even tried yet, and a restart would end its clients for nothing.
+  if (answeredFor(answers, otherLeader.name, seen.now) < LOST_WAY_MS) return null;
+  const moves = replay !== null && seen.now - replay.movedAt < LOST_WAY_MS;
+  if (!sql.follows || moves || hasMoreToReplay(replay, seen.now, sql)) return null;
+  if (lacksWal(seen.upstream.value)) return null;
+  const { timeline, inRecovery, lsn: end } = seen.upstream.value;
+  const torn = Math.max(0, ...seen.memory.promotedHere);
+  const lsn = Math.max(sql.receiveLsn ?? 0, sql.replayLsn ?? 0);
+  // It wants the rest of a record that a crash broke off, where the leader has not even come to.
+  const beyond = timeline === sql.timeline && lsn > end;
+  if (inRecovery || (timeline === sql.timeline && torn <= timeline && !beyond)) return null;
+  const position: Known<Position> = { known: true, value: { timeline: sql.timeline, lsn } };
+  if (compare(s, otherLeader, position).how !== 'follow') return null;
+  const lost = beyond
+    ? `it asks for WAL from ${formatLsn(lsn)} on, and ${otherLeader.name} is at ${formatLsn(end)}`
+    : timeline === sql.timeline
+      ? `it heads for timeline ${torn}, which it was never promoted to, and ${otherLeader.name} is on ${timeline}`
+      : `it does not find its way from timeline ${sql.timeline} to timeline ${timeline} of ${otherLeader.name}`;
+  return decision(
+    seen,
+    'follow.lost-way',
+    `restarting the standby: ${lost}`,
+    [
+      {
+        do: 'startJob',
+        job: { kind: 'stop', mode: 'fast', becomeStandby: true, why: LOST_ITS_WAY },
+      },
+    ],
+    SOON_MS,
+  );
+}
+
+/** It was away for longer than its slot: it serves what it has, and is no redundancy any more. */
+function walGone(s: Situation): Decision | null {
+  const { seen, otherLeader } = s;
+  const { stranded } = seen.memory;
+  if (
+    stranded === null ||
+    !isStranded(seen) ||
+    !seen.upstream.known ||
+    !lacksWal(seen.upstream.value)
+  )
+    return null;
+  const calm = steady(s);
+  if (calm === null) return null;
+  return {
+    ...calm,
+    rule: 'follow.wal-gone',
+    why: `this standby is stuck at ${formatLsn(stranded.lsn)}: the WAL after it is gone at ${otherLeader?.name}; reinitialize it, or allow remove_data_directory_on_diverged_timelines`,
+  };
+}
+
+function cannotStream(s: Situation): Decision | null {
+  const decided = whyNotStreaming(s.seen) === null ? null : steady(s);
+  return decided && { ...decided, rule: 'follow.not-streaming' };
+}
+
+/** This member stays out of the cluster until an operator acts. */
+function refusal(seen: Observation, rule: string, why: string): Decision {
+  return { ...decision(seen, rule, why, [], 1000), level: 'error' };
+}
+
+function notStreaming(seen: Observation): boolean {
+  const since = seen.memory.notStreamingSince;
+  return since !== null && seen.now - since >= NOT_STREAMING_MS;
+}
+
+function steady(s: Situation): Decision | null {
+  const { seen, otherLeader, sql } = s;
+  if (otherLeader === null || sql === null || !runsAsStandby(s)) return null;
+  const target = followTarget(s, otherLeader);
+  const upstream = target === null ? null : upstreamOf(target);
+  // Taken away by hand: at its next start, by whomever, it would take writes beside the leader (S8).
+  const steps: Step[] = seen.postgres.standbySignal ? [] : [{ do: 'markStandby' }];
+  const slots = wantedSlots(s);
+  if (slots !== null) steps.push(slots);
+  if (target !== null && upstream === null) {
+    return decision(
+      seen,
+      'follow.steady',
+      `${target.name} has not published how to reach it`,
+      steps,
+      SOON_MS,
+    );
+  }
+  const receiver = sql.walReceiver;
+  const connected =
+    receiver !== null &&
+    upstream !== null &&
+    receiver.host === upstream.host &&
+    receiver.port === upstream.port;
+  if (!connected) steps.push({ do: 'follow', upstream });
+  // Only what it watches counts as time without a stream; and with two to choose from the other one's turn comes soon.
+  const settled = connected && !notStreaming(seen);
+  return decision(
+    seen,
+    'follow.steady',
+    standing(
+      seen,
+      target?.name === otherLeader.name ? `a leader (${target.name})` : nameOf(target),
+    ),
+    steps,
+    settled ? seen.settings.loopWaitMs : 1000,
+  );
+}
+
+function waitForServer({ seen, otherLeader }: Situation): Decision | null {
+  if (otherLeader === null) return null;
+  const why =
+    seen.postgres.ready === 'rejecting'
+      ? 'still starting up as a standby'
+      : `PostgreSQL's state is unknown: ${seen.postgres.sql.known ? 'in transition' : seen.postgres.sql.why}`;
+  const steps: readonly Step[] = stopHangs(seen)
+    ? [{ do: 'startJob', job: { kind: 'stop', mode: 'immediate', becomeStandby: true } }]
+    : [];
+  return decision(seen, 'follow.wait-for-server', why, steps, SOON_MS);
+}

@@ -1,0 +1,47 @@
+/** What a running standby says of itself. */
+
+import { hasMoreToReplay } from '../memory/replay.ts';
+import type { StreamAttempts } from '../model/dcs-records.ts';
+import type { Observation } from '../model/model.ts';
+
+/** After that people are told, ms: a leader that has just been elected needs a moment. */
+const TELL_MS = 10_000;
+/** The daemon did not hear the leader out, which says nothing about the connection. */
+const NO_ATTEMPT = /^not (?:asked|waited for)|login still in progress$/;
+
+export function rememberStreamAttempts(seen: Observation): StreamAttempts | null {
+  const { memory, cluster, upstream, now } = seen;
+  if (memory.notStreamingSince === null) return null;
+  if (!cluster.known) return memory.streamAttempts ?? null;
+  const leader = cluster.value.leader?.name;
+  if (leader === undefined) return null;
+  const before = memory.streamAttempts?.leader === leader ? memory.streamAttempts : null;
+  const attempts = before ?? { leader, since: now, error: null };
+  if (upstream.known) return { ...attempts, error: null };
+  return NO_ATTEMPT.test(upstream.why) ? attempts : { ...attempts, error: upstream.why };
+}
+
+/** Why a standby that should stream does not; null: it does, or has had no need or no time to. */
+export function whyNotStreaming(seen: Observation): string | null {
+  const { memory, now, upstream, postgres, settings } = seen;
+  const attempts = rememberStreamAttempts(seen);
+  if (attempts === null || settings.tags.nostream || !postgres.sql.known) return null;
+  if (now - (memory.notStreamingSince ?? now) < TELL_MS) return null;
+  if (attempts.error !== null) return attempts.error;
+  const { replay } = memory;
+  // PostgreSQL connects only after it has replayed what is in pg_wal and in the archive.
+  const idleMs = now - Math.max(attempts.since, replay?.movedAt ?? 0);
+  if (idleMs < TELL_MS || hasMoreToReplay(replay, now, postgres.sql.value)) return null;
+  return upstream.known && upstream.value.hasWal === false
+    ? `${attempts.leader} has removed the WAL that this standby needs next`
+    : `${attempts.leader} accepts replication connections; see the walreceiver's error in the PostgreSQL log`;
+}
+
+/** "No action" would be believed by whoever looks for the reason of a lag. */
+export function standing(seen: Observation, source: string): string {
+  const { name, memory, now } = seen;
+  if (now - (memory.notStreamingSince ?? now) < TELL_MS)
+    return `no action. I am (${name}), a secondary, and following ${source}`;
+  const why = whyNotStreaming(seen) ?? "PostgreSQL's log has the reason";
+  return `I am (${name}), a secondary, following ${source}, and nothing streams from there: ${why}`;
+}

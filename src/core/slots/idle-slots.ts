@@ -1,0 +1,30 @@
+/**
+ * Slots that keep WAL for nobody: a subscriber that has gone, and after each switchover whatever clients had on the
+ * former leader, as they go on at the next one. Users' slots are never dropped, and PostgreSQL says nothing of them
+ * until the disk is full.
+ */
+import type { ClusterView } from '../model/cluster.ts';
+import { formatLsn } from '../model/lsn.ts';
+import type { SqlFacts } from '../model/model.ts';
+import { slotName } from '../model/names.ts';
+
+/** Less does no harm, and whoever reads from it may be about to come back, bytes. */
+const MUCH = 1024 ** 3;
+
+/** One line each, the same as long as nobody uses it. Those of members are looked after. */
+export function idleSlots(
+  { slots, currentLsn, replayLsn }: SqlFacts,
+  { members, status }: Pick<ClusterView, 'members' | 'status'>,
+): readonly string[] {
+  const end = currentLsn ?? replayLsn ?? 0;
+  const keeping = slots.filter(({ restartLsn }) => end - (restartLsn ?? end) >= MUCH);
+  if (keeping.length === 0) return [];
+  const ours = new Set([...members.map(({ name }) => slotName(name)), ...status.retainSlots]);
+  return keeping.flatMap(({ name, active, restartLsn, lost }) => {
+    const idle = !active && restartLsn !== null && lost !== true && !ours.has(name);
+    if (!idle) return [];
+    return [
+      `nobody uses the replication slot ${name} of this server, and it keeps all WAL from ${formatLsn(restartLsn)} on, more than 1 GB, until the disk is full: if nobody comes back for it here, drop it (SELECT pg_drop_replication_slot('${name}'))`,
+    ];
+  });
+}

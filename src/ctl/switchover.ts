@@ -1,0 +1,227 @@
+/** `switchover` and `failover` (C-7): the same questions, then the leader's REST API, else the store. */
+import { isPaused } from '../core/model/cluster.ts';
+import type { ClusterView, Member } from '../core/model/model.ts';
+import { takesWrites } from '../core/operations/switchover-result.ts';
+import { printMembers } from './members.ts';
+import { type Answer, CtlError, type Done, type Session } from './session.ts';
+import { ANSWER_MS } from './state.ts';
+import { nextHour, parseWhen } from './times.ts';
+import { timestamp } from './viewing.ts';
+import { postAndWait } from './waiting.ts';
+
+export interface HandoverOptions {
+  readonly action: 'switchover' | 'failover';
+  readonly leader?: string;
+  readonly candidate?: string;
+  readonly scheduled?: string;
+  readonly force: boolean;
+}
+
+interface Wish {
+  readonly action: HandoverOptions['action'];
+  readonly leader: string | null;
+  readonly candidate: string | null;
+  readonly scheduledAt: string | null;
+}
+
+/** `otherwise`: another member leads than was asked for, or nobody can tell yet. */
+type Outcome = 'done' | 'otherwise' | 'refused';
+
+/** For a daemon that has stopped answering, ms. */
+const LEAST_PATIENCE_MS = 60_000;
+
+export async function handOver(session: Session, options: HandoverOptions): Promise<Done> {
+  const { store, terminal } = session;
+  const view = await store.read();
+  terminal.say('Current cluster topology');
+  printMembers(session, view);
+  const wish = await wishOf(session, view, options);
+  if (!options.force) await confirm(session, view, wish);
+  const outcome = await carryOut(session, view, wish);
+  if (outcome !== 'refused') await showAgain(session);
+  return outcome === 'done';
+}
+
+/** What was asked for has happened: a store that is away now must not make a script ask for it again. */
+async function showAgain(session: Session): Promise<void> {
+  try {
+    printMembers(session, await session.store.read());
+  } catch (error) {
+    session.terminal.warn(`The cluster cannot be shown: ${(error as Error).message}`);
+  }
+}
+
+async function wishOf(
+  session: Session,
+  view: ClusterView,
+  { action, force, ...given }: HandoverOptions,
+): Promise<Wish> {
+  const { clock, terminal } = session;
+  const switching = action === 'switchover';
+  const leader = switching ? await leaderOf(session, view, force, given.leader) : null;
+  const candidate = await candidateOf(session, view, { action, force, ...given });
+  if (!switching) {
+    // Silence would be a failover at once, in the middle of the day.
+    if (parseWhen(given.scheduled ?? 'now') !== null)
+      throw new CtlError(
+        "Failover can't be scheduled; with --leader it is a switchover, which can",
+      );
+    return { action, leader, candidate, scheduledAt: null };
+  }
+  const question = `When should the switchover take place (e.g. ${nextHour(clock.wall())} ) `;
+  const when = given.scheduled ?? (force ? 'now' : await terminal.ask(question, 'now'));
+  const scheduledAt = parseWhen(when);
+  if (scheduledAt !== null && isPaused(view))
+    throw new CtlError("Can't schedule switchover in the paused state");
+  return { action, leader, candidate, scheduledAt };
+}
+
+async function leaderOf(
+  { scope, terminal }: Session,
+  view: ClusterView,
+  force: boolean,
+  leader: string | undefined,
+): Promise<string> {
+  const current = view.leader?.name;
+  if (!current) throw new CtlError('This cluster has no leader');
+  const said = leader ?? (force ? current : await terminal.ask('Primary', current));
+  if (said !== current)
+    throw new CtlError(`Member ${said} is not the leader of cluster ${scope}, ${current} is`);
+  return said;
+}
+
+/** Null: whoever is best. */
+async function candidateOf(
+  { scope, terminal }: Session,
+  view: ClusterView,
+  { action, candidate, force }: HandoverOptions,
+): Promise<string | null> {
+  const current = view.leader?.name;
+  const names = view.members
+    .filter(({ name, tags }) => name !== current && !tags.nofailover)
+    .map(({ name }) => name);
+  if (names.length === 0) throw new CtlError(`No candidates found to ${action} to`);
+  const list = `[${names.map((name) => `'${name}'`).join(', ')}]`;
+  const said = candidate ?? (force ? '' : await terminal.ask(`Candidate ${list}`, ''));
+  if (said === '' && action === 'failover')
+    throw new CtlError('Failover could be performed only to a specific candidate');
+  if (said !== '' && said === current)
+    throw new CtlError(`Member ${said} is already the leader of cluster ${scope}`);
+  if (said !== '' && !names.includes(said)) {
+    const why = 'does not exist in cluster';
+    throw new CtlError(`Member ${said} ${why} ${scope} or is tagged as nofailover: ${list}`);
+  }
+  return said === '' ? null : said;
+}
+
+async function confirm({ scope, terminal }: Session, view: ClusterView, wish: Wish): Promise<void> {
+  const { action, candidate, scheduledAt } = wish;
+  const loses = view.leader?.name ? `, demoting current leader ${view.leader.name}` : '';
+  const question =
+    scheduledAt === null
+      ? `Are you sure you want to ${action} cluster ${scope}${loses}?`
+      : `Are you sure you want to schedule ${action} of cluster ${scope} at ${scheduledAt}${loses}?`;
+  if (action === 'failover' && isAsynchronous(view, candidate)) {
+    const warning = `Are you sure you want to failover to the asynchronous node ${candidate}?`;
+    if (!(await terminal.confirm(warning))) throw new CtlError(`Aborting ${action}`);
+  }
+  if (await terminal.confirm(question)) return;
+  throw new CtlError(`Aborting ${scheduledAt === null ? '' : 'scheduled '}${action}`);
+}
+
+/** It may not have every commit that was acknowledged. */
+function isAsynchronous({ sync }: ClusterView, candidate: string | null): boolean {
+  if (sync === null || sync.leader === null || candidate === null) return false;
+  return ![sync.leader, ...sync.standbys].some(
+    (name) => name.toLowerCase() === candidate.toLowerCase(),
+  );
+}
+
+async function carryOut(session: Session, view: ClusterView, wish: Wish): Promise<Outcome> {
+  const { clock, members, terminal } = session;
+  const { action, leader, candidate, scheduledAt } = wish;
+  // The key of a leader may be there with an empty name.
+  const asked = view.leader?.name || candidate;
+  const member = view.members.find(({ name }) => name === asked);
+  const body = { leader, candidate, scheduled_at: scheduledAt };
+  const whom = member ?? nobody(asked);
+  let answer: Answer;
+  try {
+    // A daemon that stands still takes a request and never answers: a minute would go by in silence.
+    await members.send(whom, 'GET', 'patroni', ANSWER_MS);
+    answer = await postAndWait(session, whom, action, patienceMs(view), body);
+  } catch (error) {
+    return await throughStore(session, view, wish, (error as Error).message);
+  }
+  const { status, text, why } = answer;
+  const reason = why === '' ? '' : `: ${why}`;
+  // Older daemons answer 200 for a candidate that only has the leader key.
+  if (status === 200 && why.includes('takes no writes yet')) {
+    terminal.say(`${titled(action)} status unknown${reason}`);
+    return 'otherwise';
+  }
+  if (status === 200 || status === 202) {
+    terminal.say(`${timestamp(clock.wall())} ${text}${reason}`);
+    return text.includes(' instead of ') ? 'otherwise' : 'done';
+  }
+  terminal.say(`${titled(action)} failed, details: ${status}, ${text}${reason}`);
+  return 'refused';
+}
+
+function nobody(name: string | null): Pick<Member, 'name' | 'apiUrl'> {
+  return { name: name ?? 'nobody', apiUrl: null };
+}
+
+function patienceMs({ config }: ClusterView): number {
+  const loopWait = config.kind === 'valid' ? Number(config.values.loop_wait) : 0;
+  return Math.max(LEAST_PATIENCE_MS, 3000 * (loopWait || 0));
+}
+
+function titled(action: string): string {
+  return action === 'failover' ? 'Failover' : 'Switchover';
+}
+
+/**
+ * The request as a key, which the leader finds at its next look. Not where another one leads by now, nor where
+ * that key is there: the answer may have been lost on its way, and a second hand-over would follow the first.
+ */
+async function throughStore(
+  { clock, store, terminal }: Session,
+  before: ClusterView,
+  wish: Wish,
+  why: string,
+): Promise<Outcome> {
+  const { action, leader, candidate, scheduledAt } = wish;
+  const now = await store.read();
+  const leads = now.leader?.name;
+  if (leads && leads !== before.leader?.name) {
+    const promoted = takesWrites(now.members.find(({ name }) => name === leads));
+    terminal.say(`${timestamp(clock.wall())} ${leads} leads now, though no answer came: ${why}`);
+    if (!promoted) terminal.say(`${leads} is not promoted yet; check with tenurectl list`);
+    if (scheduledAt === null)
+      return promoted && [null, leads].includes(candidate) ? 'done' : 'otherwise';
+    terminal.say(`${titled(action)} failed, details: nothing is scheduled`);
+    return 'refused';
+  }
+  if (hasArrived(wish, before, now)) {
+    const state = scheduledAt === null ? 'in progress' : 'scheduled';
+    terminal.say(
+      `${timestamp(clock.wall())} ${titled(action)} is ${state}, though no answer came: ${why}`,
+    );
+    return scheduledAt === null ? 'otherwise' : 'done';
+  }
+  terminal.warn(`No answer from the REST API: ${why}`);
+  const text = `Could not ${action} using Patroni api, falling back to DCS`;
+  terminal.say(`${timestamp(clock.wall())} ${text}`);
+  if (await store.writeFailover({ leader, candidate, scheduledAt }))
+    return scheduledAt === null ? 'otherwise' : 'done';
+  terminal.say(`${titled(action)} failed, details: another one is already in progress`);
+  return 'refused';
+}
+
+/** Whether this very request is in the store since it was sent. */
+function hasArrived(wish: Wish, before: ClusterView, { failover }: ClusterView): boolean {
+  if (failover === null || failover.modRevision === before.failover?.modRevision) return false;
+  const { leader, candidate, scheduledAt } = failover;
+  return leader === wish.leader && candidate === wish.candidate && scheduledAt === wish.scheduledAt;
+}

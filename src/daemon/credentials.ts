@@ -1,0 +1,169 @@
+/** The certificates and passwords in force, and how others take their place: by a reload, or renewed on disk. */
+import { isDeepStrictEqual } from 'node:util';
+import type { Clock } from '../base/clock.ts';
+import {
+  type Config,
+  expiring,
+  type postgresOptions,
+  readTls,
+  type TlsInForce,
+} from '../config/index.ts';
+import type { Say } from '../ha/runtime.ts';
+import type { Peers } from '../peers/peers.ts';
+import { warnDaily } from './cert-expiry.ts';
+import { type Access, accessOf, memberFiles } from './member-access.ts';
+import { RenewedFiles } from './renewed-files.ts';
+
+/** For an answer of our own, ms. */
+const OURSELVES_MS = 2000;
+
+type Users = ReturnType<typeof postgresOptions>;
+
+export interface CredentialsOptions {
+  readonly clock: Clock;
+  readonly say: Say;
+  readonly peers: Peers;
+  /** Where other members ask this one. */
+  readonly apiUrl: string;
+  /** The local file in force. */
+  readonly local: () => Config;
+  readonly renewRest: (rest: NonNullable<TlsInForce['rest']>) => void;
+  /** Rejects, and keeps the former ones, where etcd does not take them. */
+  readonly renewStore: (store: TlsInForce['store']) => Promise<void>;
+  /** The same for PostgreSQL. */
+  readonly renewUsers: (users: Users) => Promise<void>;
+}
+
+export class Credentials {
+  readonly #options: CredentialsOptions;
+  readonly #storeFiles: RenewedFiles;
+  readonly #memberFiles: RenewedFiles;
+  #tls: TlsInForce;
+  #access: Access;
+
+  /** @throws ConfigError a certificate or key cannot be used */
+  constructor(options: CredentialsOptions) {
+    const { clock, local } = options;
+    this.#options = options;
+    this.#tls = readTls(local());
+    this.#access = accessOf(local(), this.#tls);
+    this.#storeFiles = new RenewedFiles({
+      clock,
+      files: () => {
+        const { cacert, cert, key } = local().etcd3;
+        return [cacert, cert, key].filter((file) => file !== undefined);
+      },
+      renew: async () => this.#renewStore(readTls(local())),
+    });
+    this.#memberFiles = new RenewedFiles({
+      clock,
+      files: () => memberFiles(local()),
+      renew: async () => this.#renewMembers(readTls(local())),
+    });
+  }
+
+  get tls(): TlsInForce {
+    return this.#tls;
+  }
+
+  get access(): Access {
+    return this.#access;
+  }
+
+  /** etcd has not answered: perhaps there are newer files. Returns at once. */
+  suspectStore(): void {
+    this.#storeFiles.suspect();
+  }
+
+  /**
+   * Warns of certificates that end soon, and looks for renewed ones.
+   * @returns what ends that
+   */
+  watch(): () => void {
+    const { clock, local, say } = this.#options;
+    return warnDaily(
+      clock,
+      () => expiring(local(), this.#tls),
+      say,
+      () => {
+        this.#memberFiles.suspect();
+        this.#storeFiles.suspect();
+      },
+    );
+  }
+
+  /** What a local file that has been read again names. Waits for etcd and PostgreSQL to take or refuse it. */
+  async reload(tls: TlsInForce, users: Users): Promise<void> {
+    this.#renewRest(tls);
+    await this.#renewStore(tls);
+    await this.#options
+      .renewUsers(users)
+      .catch((error: unknown) => this.#kept('postgresql.authentication.superuser', error));
+  }
+
+  /**
+   * As another member with the same configuration would: Patroni's members do not verify each other, so
+   * certificates may have been wrong for years. Never rejects.
+   */
+  async askOurselves(): Promise<void> {
+    if (this.#tls.rest === null) return;
+    const { local, apiUrl, peers } = this.#options;
+    const own = { name: local().name, apiUrl };
+    const [facts] = await peers.ask([own], OURSELVES_MS);
+    if (facts === undefined || facts.answer.known) return;
+    const { why } = facts.answer;
+    if (/certificate|TLS/.test(why))
+      this.#options.say(
+        'warning',
+        `members that are configured like this one cannot ask it over REST: ${why}`,
+      );
+  }
+
+  /** The certificates of the REST API and what other members are shown, from the next connection on. */
+  #renewRest({ rest, peers }: TlsInForce): void {
+    const before = this.#tls.rest;
+    const changes = (before === null) !== (rest === null);
+    if (changes) {
+      const now = before === null ? 'http' : 'https';
+      const text = `restapi.certfile: the REST API goes on with ${now} until the daemon is started again`;
+      this.#options.say('warning', text);
+    } else if (rest !== null && !isDeepStrictEqual(before, rest)) {
+      this.#options.renewRest(rest);
+      this.#options.say('info', 'the REST API uses the new certificates from now on');
+    }
+    this.#tls = { ...this.#tls, peers, rest: changes ? before : rest };
+    this.#access = accessOf(this.#options.local(), this.#tls);
+    void this.askOurselves();
+  }
+
+  /** A file that says otherwise whether there is TLS at all waits for the next start. */
+  #renewMembers(tls: TlsInForce): void {
+    const { rest, peers } = this.#tls;
+    const same = isDeepStrictEqual([rest, peers], [tls.rest, tls.peers]);
+    if (!same && (rest === null) === (tls.rest === null)) this.#renewRest(tls);
+  }
+
+  /** Certificates and password towards etcd. Never rejects. */
+  async #renewStore({ store }: TlsInForce): Promise<void> {
+    const identity = ({ tls, username, password }: TlsInForce['store']) => [
+      tls,
+      username,
+      password,
+    ];
+    if (isDeepStrictEqual(identity(store), identity(this.#tls.store))) return;
+    try {
+      await this.#options.renewStore(store);
+      this.#tls = { ...this.#tls, store };
+      this.#options.say('info', 'etcd is asked with the new certificates and password from now on');
+    } catch (error) {
+      this.#kept('etcd3', error);
+    }
+  }
+
+  /** Says that what worked goes on, because what is new does not. */
+  #kept(section: string, error: unknown): void {
+    const why = error instanceof Error ? error.message : String(error);
+    const text = `${section}: the former certificates and password stay in use: ${why}`;
+    this.#options.say('error', text);
+  }
+}

@@ -1,0 +1,327 @@
+/** The composition root: the configuration, and from it the real store, server and REST around the agent. */
+
+import { ApiListenError } from '../api/errors.ts';
+import { allowedNetworks } from '../api/http/access.ts';
+import { type ApiServer, startApi } from '../api/http/server.ts';
+import type { Operator } from '../api/operator.ts';
+import { type Clock, RealClock, within } from '../base/clock.ts';
+import { Measures } from '../base/measures.ts';
+import { HeardAddresses } from '../base/net/dns.ts';
+import {
+  apiUrl,
+  type Config,
+  dynamicFaults,
+  dynamicWarnings,
+  notInForce,
+  plainly,
+  postgresOptions,
+  readTls,
+  refuseAnotherNode,
+  refuseNewFaults,
+  restOptions,
+  watchdogOptions,
+} from '../config/index.ts';
+import { addressText } from '../config/schema/address.ts';
+import type { Settings } from '../core/model/settings.ts';
+import { GuardError, noGuard } from '../fence/guard.ts';
+import { GuardKeeper } from '../fence/guard-keeper.ts';
+import { noWatchdog, type Watchdog } from '../fence/watchdog.ts';
+import { linuxWatchdog, testingWatchdog } from '../fence/watchdog-device.ts';
+import { WatchdogKeeper } from '../fence/watchdog-keeper.ts';
+import type { Exit } from '../ha/loop.ts';
+import { Runtime, type Say } from '../ha/runtime.ts';
+import { HttpPeers } from '../peers/peers.ts';
+import { Callbacks } from '../postgres/exec/callbacks.ts';
+import { toolCounts } from '../postgres/exec/run.ts';
+import { localScripts } from '../postgres/exec/scripts.ts';
+import type { ToolName } from '../postgres/exec/tools.ts';
+import { LocalPostgres } from '../postgres/local.ts';
+import type { Log } from '../postgres/options.ts';
+import { readUsers } from '../postgres/sql/encryption.ts';
+import { Journal } from '../state/node-state.ts';
+import { ClusterStore } from '../store/cluster.ts';
+import { EtcdKeyValueStore, type EtcdOptions } from '../store/etcd/etcd.ts';
+import { Credentials } from './credentials.ts';
+import { Policy } from './policy.ts';
+import { endEarlier, recordDaemon } from './previous-daemon.ts';
+
+/** For the copy of `/config` to be written, ms. */
+const CACHE_MS = 1000;
+
+export class Daemon {
+  readonly #config: Config;
+  readonly #say: Say;
+  readonly #policy: Policy;
+  readonly #postgres: LocalPostgres;
+  readonly #etcd: EtcdKeyValueStore;
+  readonly #store: ClusterStore;
+  readonly #journal: Journal;
+  readonly #callbacks: Callbacks;
+  readonly #runtime: Runtime;
+  readonly #measures: Measures = new Measures(toolCounts, () => this.#postgres.archive.backlog());
+  readonly #clock: Clock = new RealClock((ms) => this.#measures.lateness.observe(ms));
+  readonly #heard = new HeardAddresses(this.#clock);
+  readonly #credentials: Credentials;
+  readonly #peers = new HttpPeers(() => this.#credentials.access.peers);
+  /** The local file in force; {@link #config} is that of the start. */
+  #local: Config;
+  #api: ApiServer | null = null;
+
+  /** @throws ConfigError, PostgresError a certificate or key cannot be used */
+  constructor(config: Config, say: Say) {
+    const clock = this.#clock;
+    this.#config = config;
+    this.#local = config;
+    this.#credentials = new Credentials({
+      clock,
+      say,
+      peers: this.#peers,
+      apiUrl: apiUrl(config),
+      local: () => this.#local,
+      renewRest: (rest) => this.#api?.renew(rest),
+      renewStore: (store) => this.#etcd.renew(store),
+      renewUsers: (users) => this.#postgres.changeUsers(users),
+    });
+    this.#say = say;
+    for (const warning of this.#credentials.tls.warnings) say('warning', warning);
+    this.#policy = new Policy(config, say);
+    const log: Log = (level, text) => say(level === 'warn' ? 'warning' : level, text);
+    this.#postgres = new LocalPostgres({ ...postgresOptions(config), clock, log });
+    const onCall: EtcdOptions['onCall'] = (kind, outcome, ms) => {
+      this.#measures.request(kind, outcome, ms);
+      if (outcome !== 'answered') this.#credentials.suspectStore();
+    };
+    const { state_dir: state } = config.tenure;
+    this.#journal = new Journal(state, (text) => say('warning', text), clock, config.name);
+    const members = this.#journal.etcd;
+    this.#etcd = new EtcdKeyValueStore({ ...this.#credentials.tls.store, onCall, members }, clock);
+    this.#store = new ClusterStore(this.#etcd, {
+      namespace: config.namespace,
+      scope: config.scope,
+      clock,
+      retryTimeoutMs: this.#policy.settings.retryTimeoutMs,
+      written: this.#journal.sync,
+      apiUrl: apiUrl(config),
+    });
+    if (config.tenure.guard === 'off')
+      say(
+        'warning',
+        'tenure.guard is off: nothing stops PostgreSQL while the daemon is dead or stopped',
+      );
+    const { connect_address: server, proxy_address: proxy, database } = config.postgresql;
+    this.#callbacks = new Callbacks({
+      commands: () => this.#policy.scripts.callbacks,
+      scope: config.scope,
+      clock,
+      log,
+    });
+    this.#runtime = new Runtime({
+      identity: {
+        scope: config.scope,
+        name: config.name,
+        connUrl: `postgres://${addressText(server)}/${database}`,
+        ...(proxy && { proxyUrl: `postgres://${addressText(proxy)}/${database}` }),
+        apiUrl: apiUrl(config),
+      },
+      clock,
+      store: this.#store,
+      postgres: this.#postgres,
+      peers: this.#peers,
+      journal: this.#journal,
+      policy: this.#policy,
+      guard: config.tenure.guard === 'off' ? noGuard : this.#guard(),
+      watchdog: this.#watchdog(),
+      tell: (event) => this.#callbacks.tell(event),
+      scripts: localScripts(
+        () => this.#policy.scripts,
+        clock,
+        log,
+        () => this.#policy.server.timeouts,
+      ),
+      say,
+      measures: this.#measures,
+      onSeen: () => this.#onSeen(),
+    });
+  }
+
+  #onSeen(): Promise<void> {
+    const { postgres, cluster } = this.#runtime.status.snapshot();
+    this.#postgres.archive.hear(cluster?.members ?? []);
+    const saving = this.#policy.saveCache(postgres?.incarnation);
+    // The loop does not wait for a data disk that hangs.
+    return within(this.#clock, CACHE_MS, 'the copy of /config', saving).catch(() => undefined);
+  }
+
+  #guard(): GuardKeeper {
+    const { postgresql, tenure } = this.#config;
+    return new GuardKeeper({
+      clock: this.#clock,
+      ward: {
+        dataDir: postgresql.data_dir,
+        stateDir: tenure.state_dir,
+        commands: this.#postgres.commands,
+      },
+      log: this.#say,
+      onShot: (why) => this.#runtime.guardShot(why),
+    });
+  }
+
+  #watchdog(): Watchdog {
+    const { policy, device, testing } = watchdogOptions(this.#config);
+    if (policy.mode === 'off') return noWatchdog;
+    return new WatchdogKeeper({
+      clock: this.#clock,
+      policy,
+      device,
+      driver: testing ? testingWatchdog(device) : linuxWatchdog(device, this.#clock),
+      ttlMs: () => this.#policy.settings.ttlMs,
+      log: this.#say,
+      onChange: (why) => this.#runtime.hint(why),
+    });
+  }
+
+  /**
+   * Runs until told to stop or until going on would be wrong. Never rejects for a known cause.
+   * @param onStarted called once nothing of the configuration keeps it from running
+   */
+  async run(onStarted: () => void = () => undefined): Promise<Exit> {
+    // At the same time: clients may be waiting for this node.
+    const [earlier, missing, unreadable] = await Promise.all([
+      endEarlier(this.#config.tenure.state_dir, this.#clock, this.#peers),
+      this.#policy
+        .loadCache()
+        .then(() => this.#postgres.missingTools(neededTools(this.#policy.settings))),
+      this.#journal.load().then(
+        () => null,
+        (error: unknown) => `${this.#config.tenure.state_dir} cannot be read: ${String(error)}`,
+      ),
+    ]);
+    if (unreadable !== null) return { code: 1, message: unreadable };
+    if (earlier.kind === 'healthy') return { code: 1, message: earlier.why };
+    if (earlier.kind === 'ended') this.#say('warning', earlier.why);
+    if (missing.length > 0) return { code: 1, message: missing.join('; ') };
+    // The first release kept no list of slots; the cached /config names those that it created.
+    if (this.#policy.seenConfig !== null)
+      this.#journal.slots.add(this.#policy.settings.permanentSlots);
+    // A second daemon on this address must find that out before it touches anything.
+    const { host, port } = restOptions(this.#config).listen;
+    let api: ApiServer;
+    try {
+      api = await startApi({
+        status: this.#runtime.status,
+        host,
+        port,
+        freshen: () => this.#runtime.freshen(),
+        operator: this.#operator(),
+        onError: (error) => this.#say('error', `REST: ${String(error)}`),
+        onRefusal: (text) => this.#say('warning', text),
+        tls: this.#credentials.tls.rest,
+        headers: () => this.#credentials.access.headers,
+      });
+      this.#api = api;
+      this.#hearOfMembers();
+      void this.#credentials.askOurselves();
+    } catch (error) {
+      if (!(error instanceof ApiListenError)) throw error;
+      return { code: 1, message: error.message };
+    }
+    const unwatch = this.#credentials.watch();
+    try {
+      await this.#runtime.lookFirst();
+      onStarted();
+      const [exit] = await Promise.all([
+        this.#runtime.run(),
+        recordDaemon(this.#config.tenure.state_dir, this.#runtime.status.apiUrl),
+      ]);
+      return exit;
+    } catch (error) {
+      if (error instanceof GuardError) return { code: 1, message: error.message };
+      // Without a loop this process would stay, and look alive to whoever is to start it again.
+      return { code: 1, message: `unexpected error, please report it as a bug: ${String(error)}` };
+    } finally {
+      unwatch();
+      await api.close();
+      await this.#postgres.close();
+      this.#store.close();
+      await this.#callbacks.stopped();
+    }
+  }
+
+  /** What requests over REST may do. */
+  #operator(): Operator {
+    return {
+      clock: this.#clock,
+      store: this.#store,
+      peers: this.#peers,
+      requests: this.#runtime.requests,
+      snapshot: () => this.#runtime.status.snapshot(),
+      onChange: (listener) => this.#runtime.status.onChange(listener),
+      hint: (why) => this.#runtime.hint(why),
+      checkConfig: (before, after, { members }) => {
+        const patroni = members.filter((member) => member.tenure === null && member.leaseId);
+        const names = patroni.map(({ name }) => name).filter((name) => name !== this.#config.name);
+        return dynamicFaults(before, after, names);
+      },
+      configWarnings: dynamicWarnings,
+      settingsBy: (config) => this.#policy.by(config).settings,
+      plainConfig: plainly,
+      lastConfig: () => this.#policy.seenConfig,
+      agree: (request) => this.#runtime.failsafe.agree(request),
+      reload: () => process.kill(process.pid, 'SIGHUP'),
+      access: () => ({
+        ...this.#credentials.access.rest,
+        addressesOf: (host) => this.#heard.of(host),
+      }),
+    };
+  }
+
+  /** Allowed host names are resolved before the first request from them, which would be refused. */
+  #hearOfMembers(): void {
+    const { status } = this.#runtime;
+    const { access } = this.#operator();
+    allowedNetworks(access(), null);
+    status.onChange(() => allowedNetworks(access(), status.snapshot().cluster));
+  }
+
+  /** SIGTERM, SIGINT. */
+  stop(): void {
+    this.#runtime.stop();
+  }
+
+  /**
+   * A local file that has been read again (SIGHUP): everything that it names is looked at before any
+   * of it is applied.
+   * @returns what applies it
+   * @throws ConfigError, PostgresError it is for another node, or a certificate or key cannot be used: all stays as it was
+   */
+  prepare(config: Config): () => Promise<void> {
+    refuseAnotherNode(this.#config, config);
+    refuseNewFaults(this.#local, config);
+    const tls = readTls(config);
+    const users = postgresOptions(config);
+    readUsers(users);
+    return async () => {
+      for (const warning of tls.warnings) this.#say('warning', warning);
+      for (const line of notInForce(this.#config, this.#local, config)) this.#say('warning', line);
+      this.#local = config;
+      await this.#credentials.reload(tls, users);
+      allowedNetworks(this.#operator().access(), null);
+      this.#postgres.askAgain();
+      this.#policy.reload(config);
+      await this.#runtime.applyPolicy();
+      this.#runtime.hint('reload');
+    };
+  }
+}
+
+/** Everything that may have to be run later. A failover is no time to find out that it is not there. */
+function neededTools(settings: Settings): readonly ToolName[] {
+  return [
+    'postgres',
+    'pg_controldata',
+    'pg_waldump',
+    'pg_basebackup',
+    ...(settings.mayBootstrap ? (['initdb'] as const) : []),
+    ...(settings.usePgRewind ? (['pg_rewind'] as const) : []),
+  ];
+}

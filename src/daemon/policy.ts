@@ -1,0 +1,166 @@
+/**
+ * The configuration in force: the local file, `/config`, and what follows from who is in the
+ * cluster. Applied to the parts that depend on it whenever one of them changes.
+ */
+
+import { readFile, rename, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import {
+  type Config,
+  type Effective,
+  effectiveSettings,
+  initialDynamicConfiguration,
+  keepUsable,
+} from '../config/index.ts';
+import type { ClusterView } from '../core/model/model.ts';
+import type { Settings } from '../core/model/settings.ts';
+import type { PolicySource } from '../ha/policy-source.ts';
+import type { ServerSettings } from '../postgres/postgres.ts';
+import { parseJson } from '../store/codec/json.ts';
+
+/** Patroni's name for its copy of `/config` in the data directory (contract 6.1): both read it. */
+export const CACHE_FILE = 'patroni.dynamic.json';
+
+type Tree = Readonly<Record<string, unknown>>;
+
+export class Policy implements PolicySource {
+  readonly #log: (level: 'info' | 'warning', text: string) => void;
+  #config: Config;
+  #dynamic: Tree | null = null;
+  /** `/config` with earlier values in place of unusable parameters. It is what the cache file keeps over a restart. */
+  #usable: Tree | null = null;
+  #allMembersRunTenure = true;
+  #saved = '';
+  #saving: Promise<void> | null = null;
+  readonly #warned = new Set<string>();
+  #settings: Settings;
+  #server: ServerSettings;
+  #scripts: Effective['scripts'];
+
+  constructor(config: Config, log: (level: 'info' | 'warning', text: string) => void) {
+    this.#config = config;
+    this.#log = log;
+    const effective = effectiveSettings(config, null, { allMembersRunTenure: true });
+    this.#settings = effective.settings;
+    this.#server = effective.server;
+    this.#scripts = effective.scripts;
+  }
+
+  get settings(): Settings {
+    return this.#settings;
+  }
+
+  get server(): ServerSettings {
+    return this.#server;
+  }
+
+  /** The operator's own programs. */
+  get scripts(): Effective['scripts'] {
+    return this.#scripts;
+  }
+
+  /** For a new cluster: the bootstrap section. */
+  get initialConfig(): Tree {
+    return initialDynamicConfiguration(this.#config);
+  }
+
+  /** What `/config` said when it was last seen; null: it never was. */
+  get seenConfig(): Tree | null {
+    return this.#dynamic;
+  }
+
+  /**
+   * For a store that has lost `/config`: what it said last, as in Patroni. The bootstrap section may be years
+   * old, and would end a pause or synchronous mode.
+   */
+  get lastConfig(): Tree {
+    return this.#dynamic ?? this.initialConfig;
+  }
+
+  /** The copy of `/config` that an earlier life left: better than the bootstrap section until etcd answers. */
+  async loadCache(): Promise<void> {
+    try {
+      const cached: unknown = parseJson(
+        await readFile(join(this.#config.postgresql.data_dir, CACHE_FILE), 'utf8'),
+      );
+      if (typeof cached === 'object' && cached !== null && !Array.isArray(cached)) {
+        this.#dynamic = cached as Tree;
+        this.#apply();
+      } else throw new TypeError('it holds no JSON object');
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code === 'ENOENT') return;
+      const why = error instanceof Error ? error.message : String(error);
+      this.#log('warning', `${CACHE_FILE} cannot be used until etcd answers: ${why}`);
+    }
+  }
+
+  /** What would be in force with this `/config`; changes nothing. */
+  by(dynamic: Tree | null): Effective {
+    return effectiveSettings(this.#config, dynamic, {
+      allMembersRunTenure: this.#allMembersRunTenure,
+    });
+  }
+
+  /** A new local file (SIGHUP). */
+  reload(config: Config): void {
+    this.#config = config;
+    this.#apply();
+  }
+
+  /** True when something in force has changed. */
+  see(cluster: ClusterView): boolean {
+    // A member key without a lease was put by hand: no daemon stands behind it, Patroni's included.
+    const tenure = cluster.members.every(
+      (member) =>
+        member.tenure !== null || member.leaseId === null || member.name === this.#config.name,
+    );
+    const dynamic = cluster.config.kind === 'valid' ? cluster.config.values : this.#dynamic;
+    const same =
+      dynamic === this.#dynamic || JSON.stringify(dynamic) === JSON.stringify(this.#dynamic);
+    if (tenure === this.#allMembersRunTenure && same) return false;
+    this.#allMembersRunTenure = tenure;
+    this.#dynamic = dynamic;
+    return this.#apply();
+  }
+
+  /**
+   * Keeps the copy in the data directory up to date; a failure is not worth a line at every tick. One write
+   * at a time: on a disk that hangs each may hold a thread for ever.
+   * @param incarnation of the data directory: one that was restored from a backup has the copy of that day
+   */
+  saveCache(incarnation: string | null = null): Promise<void> {
+    this.#saving ??= this.#save(incarnation).finally(() => {
+      this.#saving = null;
+    });
+    return this.#saving;
+  }
+
+  async #save(incarnation: string | null): Promise<void> {
+    const text = this.#usable === null ? '' : JSON.stringify(this.#usable);
+    const state = `${incarnation} ${text}`;
+    if (text === '' || state === this.#saved) return;
+    const path = join(this.#config.postgresql.data_dir, CACHE_FILE);
+    try {
+      await writeFile(`${path}.tenure`, text, { mode: 0o600 });
+      await rename(`${path}.tenure`, path);
+      this.#saved = state;
+    } catch {
+      // No data directory yet, or a full disk: the store has the original.
+    }
+  }
+
+  #apply(): boolean {
+    const before = JSON.stringify([this.#settings, this.#server]);
+    const kept: string[] = [];
+    this.#usable = this.#dynamic && keepUsable(this.#usable, this.#dynamic, kept);
+    const effective = this.by(this.#usable);
+    for (const warning of [...kept, ...effective.warnings]) {
+      if (!this.#warned.has(warning)) this.#log('warning', warning);
+      this.#warned.add(warning);
+    }
+    this.#settings = effective.settings;
+    this.#server = effective.server;
+    this.#scripts = effective.scripts;
+    return JSON.stringify([this.#settings, this.#server]) !== before;
+  }
+}

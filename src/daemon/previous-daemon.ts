@@ -1,0 +1,99 @@
+/**
+ * The daemon that was started before this one on the same node. One that is healthy keeps its place;
+ * one that is stopped or silent is ended, or it would go on one day beside us where it was stopped
+ * (protocol: two daemons of one name end in one).
+ */
+import { stat } from 'node:fs/promises';
+import { uptime } from 'node:os';
+import { join } from 'node:path';
+import { z } from 'zod';
+import type { Clock } from '../base/clock.ts';
+import { makePrivateFolder, readIfThere, writeAtomically } from '../base/files.ts';
+import { bootId, identify, readProcess, signalProcess } from '../base/proc.ts';
+import type { Peers } from '../peers/peers.ts';
+import { waitUntilGone } from '../postgres/process/wait-for-exit.ts';
+
+const FILE = 'daemon.json';
+/** The boot in which {@link FILE} was written. */
+const BOOT_FILE = 'daemon.boot';
+/** For it to answer, ms. */
+const ANSWER_MS = 3000;
+/** For it to be gone after SIGKILL, ms. */
+const END_MS = 5000;
+
+const recordSchema = z.object({
+  pid: z.number().int().positive(),
+  startTicks: z.number().int().nonnegative(),
+  apiUrl: z.string(),
+});
+
+export type Earlier =
+  | { readonly kind: 'none' }
+  | { readonly kind: 'ended'; readonly why: string }
+  /** This daemon must not go on. */
+  | { readonly kind: 'healthy'; readonly why: string };
+
+/** Looks for it, and ends it when it is good for nothing. Never rejects. */
+export async function endEarlier(
+  stateDir: string,
+  clock: Clock,
+  peers: Pick<Peers, 'liveness'>,
+): Promise<Earlier> {
+  const record = await recorded(join(stateDir, FILE));
+  const found = record === null ? null : readProcess(record.pid);
+  if (record === null || found === null || found.pid === process.pid) return { kind: 'none' };
+  // The pid may have gone to another process, and in another container it names another.
+  if (found.startTicks !== record.startTicks) return { kind: 'none' };
+  if (!(await isOfThisBoot(stateDir, clock))) return { kind: 'none' };
+  const ending = found.state === 'Z';
+  const stopped = found.state === 'T' || found.state === 't';
+  if (!stopped && !ending && (await peers.liveness(record.apiUrl, ANSWER_MS)))
+    return {
+      kind: 'healthy',
+      why: `Can't start; process ${found.pid} already looks after this node`,
+    };
+  signalProcess(found, 'SIGKILL');
+  const state = ending ? 'was ending' : stopped ? 'was stopped' : 'gave no answer';
+  if (await waitUntilGone(clock, [found], END_MS))
+    return {
+      kind: 'ended',
+      why: `ended process ${found.pid}, the daemon before this one: it ${state}`,
+    };
+  return { kind: 'healthy', why: `Can't start; process ${found.pid} ${state} and does not end` };
+}
+
+/** For the next one. Best effort: without it a stopped daemon keeps its port. */
+export async function recordDaemon(stateDir: string, apiUrl: string): Promise<void> {
+  const own = identify(process.pid);
+  if (own === null) return;
+  try {
+    await makePrivateFolder(stateDir);
+    await writeAtomically(join(stateDir, FILE), `${JSON.stringify({ ...own, apiUrl })}\n`, 0o600);
+    // Second, so that a crash in between never dates an old record to this boot.
+    await writeAtomically(join(stateDir, BOOT_FILE), bootId() ?? '', 0o600);
+  } catch {
+    // Whatever else needs the folder will say so.
+  }
+}
+
+/** After a reboot another service can have the same pid and start time. False when it cannot be told. */
+async function isOfThisBoot(stateDir: string, clock: Clock): Promise<boolean> {
+  try {
+    const boot = await readIfThere(join(stateDir, BOOT_FILE));
+    if (boot) return boot === bootId();
+    // The first release recorded no boot.
+    const { mtimeMs } = await stat(join(stateDir, FILE));
+    return clock.wall().getTime() - mtimeMs < uptime() * 1000;
+  } catch {
+    return false;
+  }
+}
+
+async function recorded(path: string): Promise<z.infer<typeof recordSchema> | null> {
+  try {
+    const text = await readIfThere(path);
+    return text === null ? null : recordSchema.parse(JSON.parse(text));
+  } catch {
+    return null;
+  }
+}

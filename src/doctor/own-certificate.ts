@@ -1,0 +1,46 @@
+/**
+ * Whether members could ask each other over https, before one of them runs: Patroni's do not look at the address in a
+ * certificate, so that the files may have been wrong for years. Nothing is sent anywhere: both sides are here.
+ */
+import { duplexPair } from 'node:stream';
+import { connect, TLSSocket } from 'node:tls';
+import { RealClock, within } from '../base/clock.ts';
+import { connectionProblem } from '../base/net/tls.ts';
+import type { Config, TlsInForce } from '../config/index.ts';
+
+/** For a handshake without a network, ms. */
+const HANDSHAKE_MS = 5_000;
+
+/** One line when a member with the same configuration could not ask this one. Never rejects. */
+export async function ownCertificateWarnings(
+  { restapi }: Pick<Config, 'restapi'>,
+  { rest, peers }: Pick<TlsInForce, 'rest' | 'peers'>,
+): Promise<readonly string[]> {
+  if (rest === null || peers.insecure) return [];
+  const { verifyClient, ...shown } = rest;
+  const { names, insecure: _insecure, ...material } = peers;
+  const [ours, theirs] = duplexPair();
+  const server = new TLSSocket(ours, {
+    ...shown,
+    isServer: true,
+    requestCert: verifyClient !== 'none',
+  });
+  // What is wrong is heard on the other side.
+  server.on('error', () => undefined);
+  const client = connect({ ...material, socket: theirs, host: restapi.connect_address.host });
+  try {
+    const secured = new Promise<void>((resolve, reject) => {
+      client.once('secureConnect', resolve);
+      client.once('error', reject);
+    });
+    await within(new RealClock(), HANDSHAKE_MS, 'a TLS handshake', secured);
+    return [];
+  } catch (error) {
+    return [
+      `restapi.certfile: members that are configured like this one cannot ask it over REST, as for a switchover: ${connectionProblem(error, names)} (another certificate, ctl.cacert or, for the time being, ctl.insecure: true)`,
+    ];
+  } finally {
+    client.destroy();
+    server.destroy();
+  }
+}

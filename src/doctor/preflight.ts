@@ -1,0 +1,131 @@
+/**
+ * What `--validate-config` finds beyond the file itself: in the settings that all members share, and in the
+ * operator's own programs. A failover is no time to find out.
+ */
+
+import { constants, type Stats } from 'node:fs';
+import { access, readFile, stat } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import {
+  type Config,
+  type Effective,
+  effectiveSettings,
+  initialDynamicConfiguration,
+  parametersOf,
+  parameterWarnings,
+} from '../config/index.ts';
+import { CACHE_FILE } from '../daemon/policy.ts';
+import { shellWords } from '../postgres/exec/tool-options.ts';
+import { parseJson } from '../store/codec/json.ts';
+import { rejectedParameters } from './parameter-check.ts';
+
+/** Larger files are programs of a machine, not of a person, bytes. */
+const SCRIPT_BYTES = 256 * 1024;
+
+export async function sharedWarnings(config: Config): Promise<readonly string[]> {
+  const { dynamic, name, problem } = await sharedSettings(config);
+  const { warnings, scripts } = effectiveSettings(config, dynamic, { allMembersRunTenure: true });
+  const parameters = [
+    ...parametersOf(dynamic).map((one) => ({ ...one, section: `${name}${one.section}` })),
+    ...parametersOf({ postgresql: config.postgresql }),
+  ];
+  return [
+    ...problem,
+    ...warnings.map((warning) => warning.replace(/^\/config /, name)),
+    ...parameterWarnings(parameters),
+    ...(await rejectedParameters(parameters, config.postgresql)),
+    ...(await scriptWarnings(scripts)),
+  ];
+}
+
+/**
+ * A node of a cluster that runs has a copy of `/config` beside its data, Patroni's too. A new cluster begins with
+ * bootstrap.dcs.
+ */
+async function sharedSettings(config: Config): Promise<{
+  readonly dynamic: Readonly<Record<string, unknown>>;
+  /** How its keys begin. */
+  readonly name: string;
+  readonly problem: readonly string[];
+}> {
+  const path = join(config.postgresql.data_dir, CACHE_FILE);
+  try {
+    const dynamic: unknown = parseJson(await readFile(path, 'utf8'));
+    if (typeof dynamic !== 'object' || dynamic === null)
+      throw new TypeError('it holds no JSON object');
+    return { dynamic: dynamic as Record<string, unknown>, name: '/config ', problem: [] };
+  } catch (error) {
+    const { code, message } = error as NodeJS.ErrnoException;
+    const problem =
+      code === 'ENOENT' ? [] : [`what all members share was not looked at: ${path}: ${message}`];
+    return { dynamic: initialDynamicConfiguration(config), name: 'bootstrap.dcs.', problem };
+  }
+}
+
+/** Where the daemon's own folder cannot be made, it does not start: often the data lie below a folder of root's. */
+export async function folderWarnings({ postgresql, tenure }: Config): Promise<readonly string[]> {
+  const { state_dir: folder } = tenure;
+  let place = folder;
+  while (place !== dirname(place) && (await stat(place).catch(() => null)) === null)
+    place = dirname(place);
+  // Root may write everywhere; the daemon runs as the owner of the data.
+  const asRoot = process.geteuid?.() === 0;
+  const owner = asRoot ? await stat(postgresql.data_dir).catch(() => null) : null;
+  const allowed =
+    owner === null
+      ? await access(place, constants.W_OK | constants.X_OK).then(
+          () => true,
+          () => false,
+        )
+      : mayWrite(await stat(place), owner);
+  if (allowed) return [];
+  return [
+    `tenure.state_dir: ${folder} cannot be written: ${place} is another user's, and the daemon will not start (as root: install -d -m 700 -o postgres ${folder}; or set another one)`,
+  ];
+}
+
+function mayWrite(place: Stats, { uid, gid }: Stats): boolean {
+  const bit = place.uid === uid ? 0o200 : place.gid === gid ? 0o020 : 0o002;
+  return (place.mode & bit) !== 0;
+}
+
+async function scriptWarnings(scripts: Effective['scripts']): Promise<readonly string[]> {
+  const callbacks = Object.entries(scripts.callbacks).map(
+    ([action, command]) => [`postgresql.callbacks.${action}`, command] as const,
+  );
+  const others = [
+    ['postgresql.pre_promote', scripts.prePromote],
+    ['postgresql.before_stop', scripts.beforeStop],
+  ] as const;
+  const warnings: string[] = [];
+  for (const [key, command] of [...callbacks, ...others]) {
+    let paths: readonly string[] = [];
+    try {
+      const words = shellWords(command ?? '');
+      paths = words.filter((word) => word.startsWith('/'));
+      // Another one is looked for in PATH, which may be another for the daemon.
+      if (words[0]?.startsWith('/')) await access(words[0], constants.X_OK);
+    } catch (error) {
+      warnings.push(`${key} cannot be run: ${error instanceof Error ? error.message : ''}`);
+    }
+    if (!key.startsWith('postgresql.callbacks.')) continue;
+    for (const path of paths) {
+      const text = await scriptText(path);
+      if (/\bmaster\b/.test(text) && !/\bprimary\b/.test(text))
+        warnings.push(
+          `${key}: ${path} knows the role master, and is told primary, as by Patroni from 4.0 on`,
+        );
+    }
+  }
+  return warnings;
+}
+
+/** '' where there is none that a person has written. */
+async function scriptText(path: string): Promise<string> {
+  try {
+    const { size } = await stat(path);
+    return size > SCRIPT_BYTES ? '' : await readFile(path, 'latin1');
+  } catch {
+    return '';
+  }
+}

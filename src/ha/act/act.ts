@@ -1,0 +1,322 @@
+/**
+ * Carries out the steps of a decision, in order. Nothing is chosen here: a step says all there is
+ * to do, and the first that fails ends the tick. Each write re-proves its premise (rule S2).
+ */
+
+import type { Measures } from '../../base/measures.ts';
+import { othersMayLead } from '../../core/election/successors.ts';
+import { validHandover } from '../../core/memory/last-leader.ts';
+import { recordedHistory } from '../../core/model/history.ts';
+import type { ClusterView, Observation, Step } from '../../core/model/model.ts';
+import type { NamesInForce } from '../../core/sync/streaming.ts';
+import { StoreRefused } from '../../store/keyvalue.ts';
+import type { Leadership, Store } from '../../store/store.ts';
+import type { Failsafe } from '../failsafe/failsafe.ts';
+import { freshView } from '../observe/fresh-view.ts';
+import {
+  clusterOf,
+  postmasterOf,
+  refuseUnless,
+  StepRefused,
+  Work,
+  type WorkOptions,
+} from './start-job.ts';
+
+export { StepRefused } from './start-job.ts';
+
+export interface ActOptions extends WorkOptions {
+  readonly store: Store;
+  readonly failsafe: Pick<Failsafe, 'standing'>;
+  readonly measures: Pick<Measures, 'elected'>;
+  /** What becomes `/config` of a new cluster, and what is written where a cluster's is gone. */
+  readonly policy: Readonly<
+    Record<'initialConfig' | 'lastConfig', Readonly<Record<string, unknown>>>
+  >;
+  /** `/history` is up to date for this timeline. */
+  readonly onHistoryWritten: (timeline: number) => void;
+  /** Between the two, what becomes of a write of `/sync` is not known. */
+  readonly onSyncWrite: (state: 'sent' | 'settled') => void;
+  /** synchronous_standby_names came into force; null: from now on it is not known which are. */
+  readonly onNamesInForce: (names: NamesInForce | null) => void;
+}
+
+const ORPHANS_TIMEOUT_MS = 5_000;
+const NAMES_TIMEOUT_MS = 2_000;
+
+export class Act {
+  readonly #options: ActOptions;
+  readonly #work: Work;
+  /** Why clients could not be let in, as it was logged. */
+  #shut = '';
+
+  constructor(options: ActOptions) {
+    this.#options = options;
+    this.#work = new Work(options);
+  }
+
+  /** @throws StepRefused, store and PostgreSQL errors: the rest of the steps is not carried out */
+  async carryOut(step: Step, seen: Observation): Promise<void> {
+    const { store, postgres, jobs, name } = this.#options;
+    switch (step.do) {
+      case 'raceInitialize':
+        return refuseUnless(await store.raceInitialize(name), 'failed to acquire initialize lock');
+      case 'releaseInitialize':
+        return refuseUnless(
+          await store.releaseInitialize(name, step.modRevision, step.leaving),
+          '/initialize is not ours to release',
+        );
+      case 'restoreInitialize':
+        return store.restoreInitialize(step.systemIdentifier);
+      case 'finishBootstrap':
+        return this.#finishBootstrap(step.systemIdentifier, seen.settings.ttlMs);
+      case 'campaign':
+      case 'claim':
+      case 'takeOver':
+        return this.#takeKey(step, clusterOf(seen), seen);
+      case 'dropLeaderKey':
+        return refuseUnless(await store.dropLeaderKey(step), 'the leader key has changed');
+      case 'unclaim':
+      case 'resign':
+        return this.#resign(step, seen);
+      case 'startJob':
+        return this.#work.begin(step.job, seen);
+      case 'cancelJob':
+        return jobs.cancel();
+      case 'follow':
+        if (await postgres.follow(step.upstream))
+          this.#options.log('info', `following ${step.upstream?.name ?? 'nobody'}`);
+        return;
+      case 'slots':
+        return this.#changeSlots(step);
+      case 'writeSync':
+      case 'setSynchronousNames':
+      case 'endSender':
+        return this.#synchronize(step);
+      case 'openDoor':
+        return this.#openDoor();
+      case 'killEverything':
+        return this.#killEverything();
+      case 'markStandby':
+        return postgres.markStandby();
+      case 'killOrphans':
+        await postgres.killOrphans(ORPHANS_TIMEOUT_MS);
+        return;
+      case 'writeHistory':
+        return this.#writeHistory(
+          step.timeline,
+          clusterOf(seen),
+          seen.settings.maximumTimelinesHistory,
+        );
+      case 'tellUnconfirmed':
+      case 'writeInitialize':
+      case 'writeConfig':
+        return refuseUnless(await this.#writeAsLeader(step), 'no longer the leader');
+      case 'clearFailover':
+        return refuseUnless(
+          await store.clearFailover(this.#leadership(), step.modRevision),
+          'the failover key has changed',
+        );
+      case 'answer':
+        return this.#options.requests.settle(step.request, step);
+      case 'dropSchedule':
+        this.#options.log('info', `the scheduled restart is gone: ${step.why}`);
+        this.#options.requests.unschedule();
+        return;
+      case 'withdraw':
+      case 'exit':
+        return; // The loop's to carry out: the member key says the one, the process ends with the other.
+    }
+  }
+
+  async #changeSlots(step: Extract<Step, { do: 'slots' }>): Promise<void> {
+    const { postgres, journal, log } = this.#options;
+    await postgres.slots(step);
+    journal.slots?.forget(step.drop);
+    for (const name of step.drop)
+      log('info', `dropped replication slot ${name}: no member and no entry of slots needs it`);
+  }
+
+  /** Also what is about to start it: held up by a disk that hangs, it would come after the lease was given away (S1). */
+  #killEverything(): void {
+    this.#options.jobs.cancel();
+    this.#options.postgres.killEverything();
+  }
+
+  #leadership(): Leadership {
+    const { leadership } = this.#options.lease;
+    if (leadership === null) throw new StepRefused('no longer the leader');
+    return leadership;
+  }
+
+  async #writeAsLeader(
+    step: Extract<Step, { do: 'tellUnconfirmed' | 'writeInitialize' | 'writeConfig' }>,
+  ): Promise<boolean> {
+    const { store, policy, log } = this.#options;
+    const leadership = this.#leadership();
+    if (step.do === 'writeConfig') return store.writeConfig(leadership, policy.lastConfig);
+    if (step.do === 'writeInitialize')
+      return store.writeInitialize(leadership, step.systemIdentifier);
+    log('warning', step.fate);
+    return store.writeUnconfirmed(leadership, null);
+  }
+
+  async #synchronize(
+    step: Extract<Step, { do: 'writeSync' | 'setSynchronousNames' | 'endSender' }>,
+  ): Promise<void> {
+    const { store, postgres } = this.#options;
+    switch (step.do) {
+      case 'writeSync': {
+        const leadership = this.#leadership();
+        this.#options.onSyncWrite('sent');
+        const written = await store.writeSync(leadership, step.content, step.modRevision);
+        this.#options.onSyncWrite('settled');
+        return refuseUnless(written, 'no longer the leader, or /sync has changed');
+      }
+      case 'setSynchronousNames':
+        return this.#setSynchronousNames(step.names);
+      case 'endSender':
+        return postgres.endSender(step.pid, step.startedAt);
+    }
+  }
+
+  /** What fails is tried again at the next look, and keeps nothing else from being done. */
+  async #openDoor(): Promise<void> {
+    const { postgres, log } = this.#options;
+    try {
+      await postgres.openDoor();
+      this.#shut = '';
+      log('info', 'clients are let in again');
+    } catch (error) {
+      const why = String(error);
+      if (why !== this.#shut) log('error', `clients are not let in: ${why}`);
+      this.#shut = why;
+    }
+  }
+
+  /** The store was told before, as leader; that must still be so when commits stop waiting (S2). */
+  async #setSynchronousNames(names: string | null): Promise<void> {
+    const { postgres, lease, clock } = this.#options;
+    this.#leadership();
+    const { deadline } = lease.facts();
+    refuseUnless(deadline !== null && clock.now() < deadline, 'the lease is not proven');
+    // Late, they may come into force behind our back: then nothing may rely on the former ones.
+    this.#options.onNamesInForce(null);
+    const inForce = await postgres.setSynchronousNames(names, NAMES_TIMEOUT_MS);
+    this.#options.onNamesInForce({
+      names: inForce.names,
+      lsn: inForce.flushedLsn,
+      ofUser: names === null,
+    });
+  }
+
+  async #finishBootstrap(systemIdentifier: string, ttlMs: number): Promise<void> {
+    const { lease, journal, fence, clock } = this.#options;
+    // The member's lease was renewed ttl / 3 ago at the latest, so this comes before its end.
+    const result = await fence.during(clock.now() + ttlMs / 2, () =>
+      lease.finishBootstrap(systemIdentifier, this.#options.policy.initialConfig),
+    );
+    if (!result.won)
+      throw new StepRefused(`could not finish the bootstrap in the store: ${result.why}`);
+    await journal.leading(lease.facts().leaseId);
+  }
+
+  async #takeKey(
+    step: Extract<Step, { do: 'campaign' | 'claim' | 'takeOver' }>,
+    cluster: ClusterView,
+    seen: Observation,
+  ): Promise<void> {
+    const { lease, store, name, journal, failsafe, measures, clock } = this.#options;
+    const seenTimelines = cluster.timelines?.modRevision ?? 0;
+    if (step.do === 'claim') {
+      const claimed = await store.claimTimeline(
+        name,
+        this.#leadership(),
+        step.claim,
+        seenTimelines,
+      );
+      return refuseUnless(claimed, `timeline ${step.claim} could not be reserved`);
+    }
+    // Given since the look: whoever relies on it must not find a second primary (contract 5.4). Who has handed over does not.
+    const promise = failsafe.standing;
+    const freed = validHandover({ seen, cluster })?.leader;
+    if (step.do === 'campaign' && promise !== null && ![name, freed].includes(promise.leader))
+      throw new StepRefused(`${promise.leader} goes on without the store`);
+    const result =
+      step.do === 'campaign'
+        ? await lease.campaign(
+            step.claim,
+            seenTimelines,
+            () => this.#recordWin(step.claim, seen),
+            step.sync,
+          )
+        : await lease.takeOver(step);
+    if (!result.won) throw new StepRefused(`Could not take out TTL lock: ${result.why}`);
+    if (step.do === 'campaign') measures.elected(seen.memory.leaderlessSince, clock.now());
+    // A promotion waits for its record just before it is asked for; what is prepared until then need not.
+    if (step.do === 'campaign' && step.claim !== null) return;
+    await journal.leading(lease.facts().leaseId);
+  }
+
+  /** Clients wait: the disk has both, in one write, by the time that the promotion asks for them (F4). */
+  #recordWin(claim: number | null, seen: Observation): void {
+    const { journal, lease, log } = this.#options;
+    const written = [journal.leading(lease.facts().leaseId)];
+    if (claim !== null) written.push(journal.promoting(claim, postmasterOf(seen)));
+    Promise.all(written).catch((error: unknown) =>
+      log('warning', `recording the promotion: ${String(error)}`),
+    );
+  }
+
+  async #resign(
+    step: Extract<Step, { do: 'unclaim' | 'resign' }>,
+    { stopping, settings }: Observation,
+  ): Promise<void> {
+    const { lease, name, store, log } = this.#options;
+    if (step.do === 'unclaim') {
+      // Where the claims have changed, one number more is skipped.
+      await store.unclaimTimeline(this.#leadership(), step.modRevision);
+      return;
+    }
+    const doubt = step.ifAlone ? await this.#whyNotAlone(settings) : null;
+    if (doubt !== null) return log('warning', `the leader key is left to run out: ${doubt}`);
+    const marker = {
+      leader: name,
+      floorLsn: step.floorLsn,
+      timeline: step.timeline,
+      candidate: step.candidate,
+    };
+    try {
+      refuseUnless(await lease.resign(marker, null), 'the leader key was not ours any more');
+    } catch (error) {
+      // A full store stays full, and a daemon that has been told to stop has nothing else to wait for.
+      if (!stopping || !(error instanceof StoreRefused)) throw error;
+      log('warning', `the leader key is left to run out: ${error.message}`);
+    }
+  }
+
+  /** Null: nobody else may lead, as of now. Never rejects. */
+  #whyNotAlone(settings: Observation['settings']): Promise<string | null> {
+    const { clock, store, name } = this.#options;
+    return freshView(clock, store).then(
+      (view) => (othersMayLead(view, name, settings) ? 'another member has come' : null),
+      (error: unknown) => `other members cannot be looked for (${String(error)})`,
+    );
+  }
+
+  async #writeHistory(timeline: number, cluster: ClusterView, maximum: number): Promise<void> {
+    const { postgres, store, name } = this.#options;
+    const { entries, writtenAt } = await postgres.history(timeline);
+    // Whoever reserved this timeline led it; only its own leader knows that it was this node.
+    const leader =
+      cluster.timelines?.claims.findLast(([claimed]) => claimed === timeline)?.[1] ?? name;
+    const newest = { at: isoWithZone(writtenAt), leader };
+    const rows = recordedHistory(cluster.history ?? [], entries, newest, maximum);
+    refuseUnless(await store.writeHistory(this.#leadership(), rows), 'no longer the leader');
+    this.#options.onHistoryWritten(timeline);
+  }
+}
+
+/** ISO 8601 with an explicit zone, as `/history` has it (contract 2.3). */
+function isoWithZone(at: Date | null): string | null {
+  return at === null ? null : at.toISOString().replace(/Z$/, '000+00:00');
+}

@@ -1,0 +1,119 @@
+/** The one piece of long work on the local PostgreSQL (rule S9). */
+import type { Clock } from '../../base/clock.ts';
+import { FIRST_PHASE } from '../../core/leader/pending-promotion.ts';
+import type { JobKind, JobState } from '../../core/model/model.ts';
+import { GuardError } from '../../fence/guard.ts';
+import { PromotionRefused } from '../../postgres/exec/scripts.ts';
+import { NotBegun, type Progress } from '../../postgres/postgres.ts';
+
+/** A promotion that takes longer has much to replay, or a script of the operator's to wait for, ms. */
+const USUAL_PROMOTION_MS = 2000;
+
+/**
+ * From the stop of a primary to the release of the lease, and while a standby is promoted, every ms
+ * counts, and there is nothing to decide: what happens to the server meanwhile is the job's to see, and
+ * its end is a hint (F4).
+ */
+export function isHurried(job: JobState | null, now: number): boolean {
+  if (job === null || job.outcome !== null) return false;
+  if (job.kind === 'promote') return now - job.startedAt < USUAL_PROMOTION_MS;
+  return job.kind === 'handover' && job.stoppingSince !== undefined;
+}
+
+export type Work = (progress: Progress, signal: AbortSignal) => Promise<string>;
+
+export class Jobs {
+  readonly #clock: Clock;
+  readonly #onEnd: (job: JobState) => void;
+  readonly #onStopping: () => void;
+  #state: JobState | null = null;
+  #abort: AbortController | null = null;
+  #ended: JobState | null = null;
+  #fencedAt = Number.NEGATIVE_INFINITY;
+  #current: Promise<void> = Promise.resolve();
+
+  constructor(
+    clock: Clock,
+    onEnd: (job: JobState) => void,
+    onStopping: () => void = () => undefined,
+  ) {
+    this.#clock = clock;
+    this.#onEnd = onEnd;
+    this.#onStopping = onStopping;
+  }
+
+  /** The job in progress, or the last one that ended. */
+  get state(): JobState | null {
+    return this.#state;
+  }
+
+  get running(): boolean {
+    return this.#state !== null && this.#state.outcome === null;
+  }
+
+  /** The job that has ended since this was last asked. */
+  takeEnded(): JobState | null {
+    const ended = this.#ended;
+    this.#ended = null;
+    const outcome = ended?.outcome ?? null;
+    if (ended === null || outcome === null || ended.startedAt > this.#fencedAt) return ended;
+    return { ...ended, outcome: { ...outcome, fenced: true } };
+  }
+
+  /**
+   * Begins `work`; does not wait for it. What it returns or throws becomes the outcome.
+   * @throws Error when another job is in progress
+   */
+  begin(kind: JobKind, detail: string, work: Work, request?: number): void {
+    if (this.running)
+      throw new Error(`${this.#state?.kind ?? 'a job'} is in progress, ${kind} cannot begin`);
+    const abort = new AbortController();
+    this.#abort = abort;
+    const startedAt = this.#clock.now();
+    const asked = request === undefined ? {} : { request };
+    this.#state = { kind, detail, startedAt, outcome: null, phase: FIRST_PHASE, ...asked };
+    const progress: Progress = (phase) => this.#progress(phase);
+    this.#current = work(progress, abort.signal).then(
+      (why) => this.#end(true, why),
+      (error: unknown) =>
+        this.#end(false, error instanceof Error ? error.message : String(error), {
+          ...(error instanceof PromotionRefused ? { refused: true as const } : {}),
+          ...(error instanceof GuardError || error instanceof NotBegun
+            ? { notBegun: true as const }
+            : {}),
+        }),
+    );
+  }
+
+  cancel(): void {
+    this.#abort?.abort();
+  }
+
+  /** PostgreSQL was ended because the lease was not proven in time: work that fails by that has not failed (simulator, fin-784). */
+  fenced(): void {
+    this.#fencedAt = this.#clock.now();
+  }
+
+  /** Resolves when the present job has ended. */
+  idle(): Promise<void> {
+    return this.#current;
+  }
+
+  #progress(phase: string): void {
+    if (this.#state === null || this.#state.outcome !== null) return;
+    const heardAt = this.#clock.now();
+    const stops = phase === 'stopping' && this.#state.stoppingSince === undefined;
+    const stopping = stops ? { stoppingSince: heardAt } : {};
+    this.#state = { ...this.#state, phase, heardAt, ...stopping };
+    // Whoever is shown this node's state learns at once that it refuses clients now (D7).
+    if (stops) this.#onStopping();
+  }
+
+  #end(ok: boolean, why: string, how: { refused?: true; notBegun?: true } = {}): void {
+    if (this.#state === null) return;
+    const outcome = { ok, why, endedAt: this.#clock.now(), ...how };
+    this.#state = { ...this.#state, outcome };
+    this.#ended = this.#state;
+    this.#onEnd(this.#state);
+  }
+}

@@ -1,0 +1,454 @@
+/**
+ * Begins the jobs of a decision: the long work on the local PostgreSQL, one piece at a time (rule
+ * S9). Nothing is chosen here; what makes a primary re-proves the lease at the moment of acting.
+ */
+import type { Clock } from '../../base/clock.ts';
+import { DEFAULT_STALL_MS } from '../../base/progress.ts';
+import { requestedFailover } from '../../core/election/requested-candidate.ts';
+import { successors } from '../../core/election/successors.ts';
+import { PROMOTION_TRIES } from '../../core/leader/leading.ts';
+import { BEFORE_STOP, mayStillPromote } from '../../core/leader/pending-promotion.ts';
+import type { ClusterView, Job, Memory, Observation, Upstream } from '../../core/model/model.ts';
+import { promotionMarginMs } from '../../core/model/timing.ts';
+import { STILL_STARTING } from '../../core/operations/restart-reinit.ts';
+import { commitsNeed, writesNeed } from '../../core/operations/stop-blocks-writes.ts';
+import { afterFailedPlan, memberNamed, upstreamOf } from '../../core/situation.ts';
+import { publishedSlots, retainedSlots } from '../../core/slots/slots.ts';
+import type { Fence } from '../../fence/fence.ts';
+import type { Scripts } from '../../postgres/exec/scripts.ts';
+import {
+  NotBegun,
+  type Postgres,
+  PostgresError,
+  type ProcessId,
+  type Progress,
+  StillStarting,
+  type Timeouts,
+} from '../../postgres/postgres.ts';
+import type { NodeJournal } from '../../state/state.ts';
+import type { Store } from '../../store/store.ts';
+import type { LeaseKeeper } from '../lease/renewal.ts';
+import { freshView } from '../observe/fresh-view.ts';
+import type { Requests } from '../requests.ts';
+import type { Jobs } from './jobs.ts';
+import { checkpoint, type HandoverOptions, handOver } from './switchover.ts';
+
+export interface WorkOptions {
+  readonly clock: Clock;
+  readonly postgres: Postgres;
+  readonly lease: LeaseKeeper;
+  readonly store: Pick<Store, 'read'>;
+  readonly jobs: Jobs;
+  readonly journal: NodeJournal;
+  readonly requests: Requests;
+  readonly fence: Pick<Fence, 'ready' | 'readyToLead' | 'during' | 'limit'>;
+  /** The operator's own programs. */
+  readonly scripts: Scripts;
+  readonly name: string;
+  /** As the loop, which goes on during a job, has last read it; null: not yet. */
+  readonly lastView: () => ClusterView | null;
+  /** As the loop has last read it. */
+  readonly isPaused?: () => boolean;
+  /** A promoted server takes writes; the job is not over yet. */
+  readonly onWritable?: (timeline: number) => void;
+  /** PostgreSQL is shut down and the leader key released; its postmaster may still be archiving. */
+  readonly onReleased?: () => void;
+  /** As configured now; absent: the defaults. */
+  readonly timeouts?: () => Timeouts | undefined;
+  readonly log: (level: 'info' | 'warning' | 'error', text: string) => void;
+}
+
+/** A premise of a step did not hold when it was to be carried out. Ends the tick; the next one looks again. */
+export class StepRefused extends Error {
+  override readonly name = 'StepRefused';
+}
+
+/** From SIGQUIT to SIGKILL, ms. An immediate stop saves nothing, so there is no progress to wait for. */
+const IMMEDIATE_TIMEOUT_MS = 15_000;
+/** For a starting standby that replays nothing, ms: it may be waiting for its primary. */
+const STANDBY_START_MS = 3_600_000;
+/** After the leader key is released, for the election and for archiving the last segment, ms. */
+const ELECTION_MS = 5000;
+/** How long a candidate that lacks the shutdown checkpoint may receive nothing, ms. */
+const HANDOVER_PATIENCE_MS = 10_000;
+
+interface StartLimit {
+  readonly timeoutMs: number;
+  /** `timeoutMs` counts from the last progress of recovery. */
+  readonly whileAdvancing: boolean;
+}
+
+type JobOf<K extends Job['kind']> = Extract<Job, { kind: K }>;
+
+export class Work {
+  readonly #options: WorkOptions;
+
+  constructor(options: WorkOptions) {
+    this.#options = options;
+  }
+
+  /** @throws StepRefused; Error when another job is in progress */
+  begin(job: Job, seen: Observation): void {
+    const { jobs, postgres, journal, fence } = this.#options;
+    switch (job.kind) {
+      case 'bootstrap':
+        jobs.begin('bootstrap', '', async (progress, signal) => {
+          await fence.ready();
+          const { systemIdentifier } = await postgres.bootstrap(progress, signal);
+          await journal.forgetPromotions();
+          return `initialized with system identifier ${systemIdentifier}`;
+        });
+        break;
+      case 'clone':
+        jobs.begin('clone', job.from.name, async (progress, signal) => {
+          await fence.ready();
+          await postgres.clone(job.from, progress, signal, job.basebackup, job.oldData);
+          await journal.forgetPromotions();
+          return `replica has been created from ${job.from.name}`;
+        });
+        break;
+      case 'rewind':
+        jobs.begin('rewind', job.from.name, async (progress, signal) => {
+          await fence.ready();
+          await postgres.rewind(job.from, progress, signal);
+          return `rewound to ${job.from.name}: ${job.why}`;
+        });
+        break;
+      case 'start':
+        this.#beginStart(job, seen);
+        break;
+      case 'stop':
+        this.#beginStop(job, seen);
+        break;
+      case 'promote':
+        this.#beginPromotion(job.claim, seen);
+        break;
+      case 'handover':
+        this.#beginHandover(job, seen);
+        break;
+      case 'restart':
+        this.#beginRestart(job, seen);
+        break;
+      case 'reinitialize':
+        this.#beginReinitialize(job, seen);
+        break;
+    }
+  }
+
+  get #stallMs(): number {
+    return this.#options.timeouts?.()?.stallMs ?? DEFAULT_STALL_MS;
+  }
+
+  #checkpointLimits(): Pick<HandoverOptions, 'stallMs' | 'checkpointLimitMs'> {
+    return { stallMs: this.#stallMs, checkpointLimitMs: this.#options.timeouts?.()?.stopMs };
+  }
+
+  /** primary_stop_timeout applies only where a standby holds everything (contract 5.13). */
+  #fastStopLimits({ settings, postgres }: Observation): {
+    readonly timeoutMs: number;
+    readonly limitMs: number | undefined;
+  } {
+    const limitMs = this.#options.timeouts?.()?.stopMs;
+    const primary = postgres.sql.known && !postgres.sql.value.inRecovery;
+    const bounded = settings.synchronousMode !== 'off' && settings.primaryStopTimeoutMs > 0;
+    if (!primary || !bounded) return { timeoutMs: this.#stallMs, limitMs };
+    const timeoutMs = Math.min(settings.primaryStopTimeoutMs, limitMs ?? Number.POSITIVE_INFINITY);
+    return { timeoutMs, limitMs: timeoutMs };
+  }
+
+  /**
+   * A primary has primary_start_timeout (contract 5.6). A value of 0 is meant for crashes: after a
+   * `planned` stop the start is awaited while it advances, like that of a standby.
+   */
+  #startLimit(as: 'primary' | 'standby', { settings }: Observation, planned: boolean): StartLimit {
+    if (as === 'standby') return { timeoutMs: STANDBY_START_MS, whileAdvancing: true };
+    if (planned && settings.primaryStartTimeoutMs === 0)
+      return { timeoutMs: this.#stallMs, whileAdvancing: true };
+    return { timeoutMs: Math.max(1000, settings.primaryStartTimeoutMs), whileAdvancing: false };
+  }
+
+  #beginStop({ mode, why, becomeStandby }: JobOf<'stop'>, seen: Observation): void {
+    const { jobs, postgres, scripts, lastView } = this.#options;
+    const awaitArchiver = (): boolean => {
+      const cluster = seen.stopping ? lastView() : null;
+      return cluster !== null && !writesNeed(seen, cluster);
+    };
+    jobs.begin('stop', `${mode}${why === undefined ? '' : `, ${why}`}`, async (progress) => {
+      const fast = mode === 'fast';
+      if (fast && mayWait(seen)) {
+        // Without etcd the lease is running out, and the shutdown needs the time.
+        if (seen.cluster.known && !awaitArchiver())
+          await postgres.prepareStop?.({ stopArchiver: true });
+        await scripts.beforeStop();
+      }
+      await postgres.stop(mode, {
+        becomeStandby,
+        ...(fast ? this.#fastStopLimits(seen) : { timeoutMs: IMMEDIATE_TIMEOUT_MS }),
+        onProgress: () => progress('stopping'),
+        awaitArchiver,
+      });
+      return 'PostgreSQL is stopped';
+    });
+  }
+
+  #beginStart(job: JobOf<'start'>, seen: Observation): void {
+    const { jobs, postgres, fence } = this.#options;
+    if (job.as === 'primary') this.#mustHoldLease(seen.settings.ttlMs);
+    const { timeoutMs, whileAdvancing } = this.#startLimit(job.as, seen, afterFailedPlan(seen));
+    const of = job.as === 'standby' && job.upstream !== null ? ` of ${job.upstream.name}` : '';
+    jobs.begin('start', `as ${job.as}${of}`, async (progress, signal) => {
+      await (job.as === 'primary' ? fence.readyToLead() : fence.ready());
+      if (job.as === 'primary') this.#mustHoldLease(seen.settings.ttlMs);
+      const upstream = job.as === 'standby' ? job.upstream : null;
+      const door = job.as === 'primary' && job.door === true;
+      await postgres.start(job.as, upstream, timeoutMs, progress, signal, door, whileAdvancing);
+      return `PostgreSQL is up as ${job.as}`;
+    });
+  }
+
+  #beginPromotion(claim: number, seen: Observation): void {
+    const { jobs, postgres, journal, fence, scripts } = this.#options;
+    this.#mustHoldLease(seen.settings.ttlMs);
+    // An fsync shows no progress. On a hung disk all tries fail in about stall_timeout, and the key is released.
+    const recordMs = this.#stallMs / PROMOTION_TRIES;
+    let asked = mayStillPromote(seen);
+    const promoted = async (progress: Progress, signal: AbortSignal): Promise<number> => {
+      await scripts.prePromote(signal);
+      progress('promoting');
+      // On disk before PostgreSQL is told to, but not before it is prepared: both take their time.
+      const record = journal.promoting(claim, postmasterOf(seen), recordMs);
+      const recorded = Promise.all([record, fence.readyToLead()]);
+      recorded.catch(() => undefined);
+      const permission = async (server: ProcessId): Promise<void> => {
+        await recorded;
+        // Restarted by somebody while the script ran, it is another server that is asked (rule S1).
+        await journal.promoting(claim, server, recordMs);
+        this.#mustHoldLease(seen.settings.ttlMs);
+        asked = true;
+      };
+      return postgres.promote(claim, this.#stallMs, permission, this.#options.onWritable);
+    };
+    jobs.begin('promote', `to timeline ${claim}`, async (progress, signal) => {
+      const timeline = await promoted(progress, signal).catch(async (error: unknown) => {
+        // What was never asked for cannot come later: the standby is left as it is.
+        if (!asked) await journal.notAsked(claim).catch(() => undefined);
+        throw error;
+      });
+      if (timeline !== claim) {
+        this.#options.log(
+          'warning',
+          `promoted to timeline ${timeline}, although ${claim} was reserved`,
+        );
+        await journal.promoting(timeline, null, recordMs);
+      }
+      return `promoted to timeline ${timeline}`;
+    });
+  }
+
+  /** Proven, and for long enough: re-proved at the moment of acting (S1, field D6). */
+  #mustHoldLease(ttlMs: number): void {
+    const { holdsLeaderKey, deadline } = this.#options.fence.limit(this.#options.lease.facts());
+    const left = deadline === null ? 0 : deadline - this.#options.clock.now();
+    if (!holdsLeaderKey || left < promotionMarginMs(ttlMs)) {
+      throw new StepRefused(
+        `the lease is not proven for long enough (${Math.round(left)} ms left)`,
+      );
+    }
+  }
+
+  #beginHandover(job: JobOf<'handover'>, seen: Observation): void {
+    const { jobs, postgres, lease, clock, name, log, scripts, lastView } = this.#options;
+    const cluster = clusterOf(seen);
+    const candidates = upstreamsOf(cluster, job.candidates);
+    const { timeoutMs, limitMs } = this.#fastStopLimits(seen);
+    const work = async (progress: Progress): Promise<string> => {
+      // Not the same as nobody to hand over to: then the key is released without asking anybody (F4).
+      if (candidates.length === 0 && job.candidates.length > 0)
+        throw new NotBegun(`no address of ${job.candidates.join(', ')} can be used`);
+      return handOver(
+        {
+          clock,
+          postgres,
+          lease,
+          name,
+          candidates,
+          latecomers: () => this.#latecomers(seen),
+          priorityOf: (candidate) =>
+            memberNamed(lastView() ?? cluster, candidate)?.tags.failoverPriority ?? 0,
+          named: job.named,
+          canWait: job.request !== null && requestedFailover(cluster) === null,
+          patienceMs: HANDOVER_PATIENCE_MS,
+          ...this.#checkpointLimits(),
+          stopTimeoutMs: timeoutMs,
+          stopLimitMs: limitMs,
+          onReleased: () => this.#options.onReleased?.(),
+          keepsArchiver: () => this.#keepsArchiver(job, seen),
+          isNeeded: (afterMs) => afterMs >= ELECTION_MS && writesNeed(seen, lastView() ?? cluster),
+          whyCancelled: () => this.#whyCancelled(job, seen),
+          beforeStop: () => scripts.beforeStop(),
+          systemIdentifier: seen.postgres.sql.known ? seen.postgres.sql.value.systemIdentifier : '',
+          kept: { slots: publishedSlots(seen), retainSlots: retainedSlots(seen) },
+          log,
+        },
+        progress,
+      );
+    };
+    const detail = `to ${job.candidates.join(', ') || 'nobody'}`;
+    jobs.begin('handover', detail, work, job.request ?? undefined);
+  }
+
+  /** The postmaster archives its backlog only where the daemon cannot, and writes do not wait for it. */
+  async #keepsArchiver(job: JobOf<'handover'>, seen: Observation): Promise<boolean> {
+    const { postgres, lastView, log } = this.#options;
+    const archiver = await postgres.archiver?.();
+    if (!archiver) return true;
+    if (job.thenStandby && !archiver.library) return false;
+    const needed = job.candidates.length === 0 || commitsNeed(seen, lastView() ?? clusterOf(seen));
+    // An archiver that keeps up gets the segment that the shutdown completes.
+    if (!needed || archiver.backlog <= 1) return true;
+    log(
+      'warning',
+      `stopping PostgreSQL with ${archiver.backlog} WAL files not archived, because writes depend on this member; archiving resumes when it runs again`,
+    );
+    return false;
+  }
+
+  #whyCancelled({ request }: JobOf<'handover'>, seen: Observation): string | null {
+    const { lastView, isPaused } = this.#options;
+    if (request === null) return null;
+    if (!seen.settings.paused && isPaused?.()) return 'the cluster was paused';
+    const { failover } = lastView() ?? clusterOf(seen);
+    return failover?.modRevision === request ? null : 'the failover key was removed or replaced';
+  }
+
+  async #latecomers(seen: Observation): Promise<readonly Upstream[]> {
+    const { clock, store } = this.#options;
+    const cluster = await freshView(clock, store).catch((cause: unknown) => {
+      const text = `other members cannot be looked for (${String(cause)}); keeping the lease`;
+      throw new PostgresError(text, { cause });
+    });
+    const names = successors(cluster, seen.name, seen.settings);
+    const upstreams = upstreamsOf(cluster, names);
+    if (upstreams.length === 0 && names.length > 0)
+      throw new PostgresError(`no address of ${names.join(', ')} can be used; keeping the lease`);
+    return upstreams;
+  }
+
+  /** The lease is renewed meanwhile, and proven again before a primary comes back (S1). */
+  #beginRestart(job: JobOf<'restart'>, seen: Observation): void {
+    const { clock, jobs, postgres, log, fence, scripts, lease } = this.#options;
+    const primary = job.as === 'primary';
+    if (primary) this.#mustHoldLease(seen.settings.ttlMs);
+    const { timeoutMs, whileAdvancing } =
+      job.timeoutMs === null
+        ? this.#startLimit(job.as, seen, true)
+        : { timeoutMs: job.timeoutMs, whileAdvancing: false };
+    const before = { clock, postgres, log, canWait: primary, ...this.#checkpointLimits() };
+    jobs.begin('restart', `as ${job.as}`, (progress, signal) =>
+      this.#answering(job.request, 'restart', 'restarted successfully', async () => {
+        if (seen.postgres.postmaster.kind !== 'none') {
+          progress(BEFORE_STOP);
+          // A replica's is a restartpoint, which spares it replay as well.
+          await checkpoint(before).catch((error: unknown) => {
+            throw new StepRefused(error instanceof Error ? error.message : String(error));
+          });
+          await postgres.prepareStop?.({ stopArchiver: true });
+          await scripts.beforeStop();
+        }
+        if (signal.aborted) throw new PostgresError('the restart was cancelled');
+        progress('stopping');
+        // Should this agent die now, whatever starts the directory gets a standby (S8).
+        await postgres.stop('fast', {
+          becomeStandby: true,
+          ...this.#fastStopLimits(seen),
+          onProgress: () => progress('stopping'),
+          awaitArchiver: () => false,
+        });
+        if (signal.aborted) throw new PostgresError('the restart was cancelled');
+        await (primary ? fence.readyToLead() : fence.ready());
+        // In pause no deadline is in force, nobody takes its place, and nothing would start it later.
+        const { paused, ttlMs } = seen.settings;
+        if (primary && !(paused && lease.leadership !== null)) this.#mustHoldLease(ttlMs);
+        progress('starting');
+        await postgres.start(
+          job.as,
+          job.upstream,
+          timeoutMs,
+          progress,
+          signal,
+          job.door,
+          whileAdvancing,
+        );
+        return `PostgreSQL is up again as ${job.as}`;
+      }),
+    );
+    if (job.request !== null) this.#options.requests.begun(job.request);
+  }
+
+  #beginReinitialize(job: JobOf<'reinitialize'>, { postgres: before }: Observation): void {
+    const { jobs, postgres, journal, requests } = this.#options;
+    // A signal file alone in a folder would make it one that no copy may replace.
+    const becomeStandby = !['absent', 'empty'].includes(before.dataDirectory.kind);
+    jobs.begin('reinitialize', job.from.name, async (progress, signal) => {
+      progress('stopping');
+      const timeoutMs = IMMEDIATE_TIMEOUT_MS;
+      await postgres.stop('immediate', { becomeStandby, timeoutMs });
+      await this.#options.fence.ready();
+      await postgres.clone(job.from, progress, signal, job.basebackup, 'discard');
+      await journal.forgetPromotions();
+      return `reinitialized from ${job.from.name}`;
+    });
+    requests.settle(job.request, { status: 200, text: 'reinitialize started', why: null });
+  }
+
+  /** Tells whoever asked what became of it. */
+  async #answering(
+    request: number | null,
+    what: string,
+    success: string,
+    work: () => Promise<string>,
+  ): Promise<string> {
+    const settle = (status: number, text: string, why: string): void => {
+      if (request !== null) this.#options.requests.settle(request, { status, text, why });
+    };
+    try {
+      const why = await work();
+      settle(200, success, why);
+      return why;
+    } catch (error) {
+      const why = error instanceof Error ? error.message : String(error);
+      settle(503, error instanceof StillStarting ? STILL_STARTING : `${what} failed`, why);
+      // PostgreSQL has not failed to start, so nobody is to give it up for that.
+      if (error instanceof StepRefused) return `not started again yet: ${why}`;
+      throw error;
+    }
+  }
+}
+
+/** A primary without the key has no time for anybody's script (S1). */
+function mayWait({ postgres, lease }: Observation): boolean {
+  return lease.holdsLeaderKey || (postgres.sql.known && postgres.sql.value.inRecovery);
+}
+
+/** Whom a promotion is asked of; null: it is not there. */
+export function postmasterOf({ postgres }: Observation): Memory['promotionAsked'] {
+  const { postmaster } = postgres;
+  if (postmaster.kind !== 'alive') return null;
+  return { pid: postmaster.pid, startTicks: postmaster.startTicks };
+}
+
+export function clusterOf(seen: Observation): ClusterView {
+  if (!seen.cluster.known) throw new StepRefused('the store cannot be read');
+  return seen.cluster.value;
+}
+
+export function refuseUnless(done: boolean, why: string): void {
+  if (!done) throw new StepRefused(why);
+}
+
+function upstreamsOf(cluster: ClusterView, names: readonly string[]): readonly Upstream[] {
+  return names.flatMap((name) => {
+    const member = memberNamed(cluster, name);
+    return (member && upstreamOf(member)) ?? [];
+  });
+}

@@ -1,0 +1,44 @@
+/** A new primary makes its first checkpoint at once: rejoining members wait for it (field D47). */
+import type { Memory } from '../core/model/model.ts';
+import type { Settings } from '../core/model/settings.ts';
+import { commitsComeFirst } from '../core/sync/streaming.ts';
+import type { Status } from '../status/status.ts';
+import type { Sources } from './observe/observe.ts';
+import { checkpointDone } from './publish.ts';
+
+/** Longer than any, ms: whoever gives up and asks again waits for the next one as well. */
+const TIMEOUT_MS = 24 * 3_600_000;
+
+interface Options {
+  readonly status: Status;
+  readonly sources: Pick<Sources, 'clock' | 'postgres'>;
+  readonly settings: () => Pick<Settings, 'synchronousMode'>;
+  readonly log: (level: 'warning', text: string) => void;
+}
+
+export class FirstCheckpoint {
+  readonly #options: Options;
+  readonly #onDone: () => void;
+  #running = false;
+
+  constructor(options: Options, onDone: () => void) {
+    this.#options = options;
+    this.#onDone = onDone;
+  }
+
+  /** Begins one where it is due, and returns at once. */
+  look({ streaming }: Memory): void {
+    const { status, sources, settings, log } = this.#options;
+    if (this.#running || checkpointDone(status)) return;
+    if (commitsComeFirst(streaming, settings().synchronousMode, sources.clock.now())) return;
+    this.#running = true;
+    void sources.postgres
+      .checkpoint(TIMEOUT_MS)
+      .then(this.#onDone, (error: unknown) =>
+        log('warning', `checkpoint after the promotion: ${String(error)}`),
+      )
+      .finally(() => {
+        this.#running = false;
+      });
+  }
+}

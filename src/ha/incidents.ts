@@ -1,0 +1,195 @@
+/** Logs what an operator must see and no single decision says: crashes, failovers and outages. */
+import { Complaints } from '../base/warn-once.ts';
+import { type LeaderLoss, leaderLoss, whyNoPrimary } from '../core/election/outage.ts';
+import { requestedFailover } from '../core/election/requested-candidate.ts';
+import { alsoCrashed, hadCrashLoop } from '../core/leader/crashes.ts';
+import { isWait, type LogLevel } from '../core/log-level.ts';
+import type { UnplannedStop } from '../core/model/dcs-records.ts';
+import type { Decision, Observation, Step } from '../core/model/model.ts';
+import { promotionMarginMs } from '../core/model/timing.ts';
+import { syncNameWarnings } from '../core/sync/synchronous.ts';
+
+/** An ordinary election is over sooner, and so is an ordinary restart or switchover. */
+const LEADERLESS_MS = 5000;
+const LEADER_DOWN_MS = 10_000;
+const OUTAGE_REPEAT_MS = 10_000;
+const WAIT_MS = 15_000;
+const WAIT_REPEAT_MS = 60_000;
+
+type Log = (level: LogLevel, text: string) => void;
+
+/** A condition that is reported once it has lasted, and again at intervals. */
+class Lasting {
+  readonly #since: number;
+  #reportedAt: number | null = null;
+
+  constructor(since: number) {
+    this.#since = since;
+  }
+
+  get reported(): boolean {
+    return this.#reportedAt !== null;
+  }
+
+  /** True counts as a report. */
+  takeDue(now: number, firstMs: number, repeatMs: number): boolean {
+    const dueAt = this.#reportedAt === null ? this.#since + firstMs : this.#reportedAt + repeatMs;
+    if (now < dueAt) return false;
+    this.#reportedAt = now;
+    return true;
+  }
+
+  duration(now: number): string {
+    return `${Math.round((now - this.#since) / 1000)} s`;
+  }
+}
+
+export class Incidents {
+  readonly #log: Log;
+  readonly #names: Complaints;
+  #firstCycle = true;
+  #lastStop: UnplannedStop | null = null;
+  /** How the postmaster exited; known only of one that this daemon started. */
+  #exit: string | null = null;
+  /** The daemon itself is taking the present server down, outside of any job. */
+  #killed = false;
+  #deadline: number | null = null;
+  #loss: LeaderLoss | null = null;
+  #outage: Lasting | null = null;
+  #wait: Lasting | null = null;
+
+  constructor(log: Log) {
+    this.#log = log;
+    this.#names = new Complaints((text) => log('warning', text));
+  }
+
+  /** The postmaster's exit status and the fence's stops reach the loop only as hints. */
+  hinted(why: string): void {
+    if (/^postmaster \d+ ended/.test(why)) this.#exit = why;
+    if (why.startsWith('the fence acted')) this.#killed = true;
+  }
+
+  /** Once per HA cycle, before the decision is logged and carried out. */
+  observed(seen: Observation, decision: Decision): void {
+    if (this.#firstCycle) this.#reportEarlierCrash(seen);
+    this.#firstCycle = false;
+    this.#reportStop(seen);
+    this.#reportLeaderLoss(seen);
+    this.#reportOutage(seen, decision);
+    this.#reportWait(seen, decision);
+    if (seen.cluster.known) this.#names.see(...syncNameWarnings(seen, seen.cluster.value));
+  }
+
+  /** After each step that succeeded: of the members that race, only the winner reports a failover. */
+  carriedOut(step: Step, seen: Observation): void {
+    if (step.do === 'killEverything') this.#killed = true;
+    if (step.do !== 'startJob') return;
+    const { job } = step;
+    if (job.kind === 'start') this.#killed = false;
+    if (job.kind === 'promote') this.#reportFailover(seen, job.claim);
+    // A standby that streams holds nothing of its own.
+    if (job.kind === 'reinitialize' && !seen.memory.streamed)
+      this.#log(
+        'warning',
+        `reinitializing from ${job.from.name} on request: any writes that only this member holds are discarded`,
+      );
+  }
+
+  #reportEarlierCrash({ postgres }: Observation): void {
+    const { postmaster, control, dataDirectory, interrupted } = postgres;
+    if (postmaster.kind !== 'none' || !control.known || interrupted !== null) return;
+    const { state } = control.value;
+    if (dataDirectory.kind !== 'cluster' || dataDirectory.unused || state.startsWith('shut down'))
+      return;
+    this.#log(
+      'warning',
+      `PostgreSQL was not shut down cleanly (pg_control: ${state}): it crashed or was killed before this daemon started`,
+    );
+  }
+
+  #reportStop(seen: Observation): void {
+    const { memory, lease, settings, now, postgres } = seen;
+    const stop = memory.unplannedStop ?? null;
+    // Fencing logs its own stops. The deadline is cleared in the cycle that finds the server down.
+    const deadline = settings.paused ? null : (lease.deadline ?? this.#deadline);
+    const fenced = deadline !== null && now >= deadline - promotionMarginMs(settings.ttlMs);
+    if (stop !== null && stop !== this.#lastStop && !fenced && !this.#killed) {
+      const maintenance = stop.kind === 'shutdown' && settings.paused;
+      this.#log(maintenance ? 'info' : 'warning', describeStop(stop, seen, this.#exit));
+      this.#reportSharedCause(seen);
+    }
+    this.#lastStop = stop;
+    this.#deadline = lease.deadline;
+    if (!postgres.sql.known) return;
+    this.#killed = false;
+    this.#exit = null;
+  }
+
+  #reportSharedCause(seen: Observation): void {
+    const other = alsoCrashed(seen);
+    if (other === null || !seen.lease.holdsLeaderKey || !hadCrashLoop(seen.memory, seen.now))
+      return;
+    this.#log(
+      'error',
+      `not switching over although PostgreSQL keeps crashing: ${other} kept crashing too as the primary; look for a common cause, such as a query or an extension`,
+    );
+  }
+
+  #reportLeaderLoss(seen: Observation): void {
+    if (!seen.cluster.known) return;
+    const { leader } = seen.cluster.value;
+    // The winner may start its promotion in a later cycle.
+    if (leader?.name === seen.name) return;
+    const found = leaderLoss(seen, seen.cluster.value);
+    const loss = found?.leader === seen.name ? null : found;
+    if (loss?.leader === this.#loss?.leader) return;
+    this.#loss = loss;
+    if (loss === null) return;
+    const next = seen.settings.paused ? 'no automatic failover in pause' : 'a failover is needed';
+    this.#log('warning', `the cluster has no leader: ${loss.cause}; ${next}`);
+  }
+
+  #reportFailover({ name, cluster }: Observation, timeline: number): void {
+    if (this.#loss === null) return;
+    const { leader, cause } = this.#loss;
+    this.#loss = null;
+    const manual = cluster.known && requestedFailover(cluster.value) === name;
+    this.#log(
+      'warning',
+      `${manual ? 'manual failover' : 'failover'} from ${leader} to ${name}, promoting to timeline ${timeline}: ${cause}`,
+    );
+  }
+
+  #reportOutage(seen: Observation, { why, rule }: Decision): void {
+    const { now, cluster } = seen;
+    const cause = whyNoPrimary(seen);
+    if (cause === null) {
+      if (this.#outage?.reported)
+        this.#log('warning', `the cluster has a primary again after ${this.#outage.duration(now)}`);
+      this.#outage = null;
+      return;
+    }
+    this.#outage ??= new Lasting(now);
+    const firstMs = cluster.known && cluster.value.leader !== null ? LEADER_DOWN_MS : LEADERLESS_MS;
+    if (!this.#outage.takeDue(now, firstMs, OUTAGE_REPEAT_MS)) return;
+    const state = rule === 'follow.steady' ? '' : `; ${why} [${rule}]`;
+    this.#log('error', `no primary for ${this.#outage.duration(now)}: ${cause}${state}`);
+  }
+
+  #reportWait({ now }: Observation, decision: Decision): void {
+    this.#wait = isWait(decision) ? (this.#wait ?? new Lasting(now)) : null;
+    if (!this.#wait?.takeDue(now, WAIT_MS, WAIT_REPEAT_MS)) return;
+    const { why, rule } = decision;
+    this.#log('warning', `still waiting after ${this.#wait.duration(now)}: ${why} [${rule}]`);
+  }
+}
+
+function describeStop({ kind }: UnplannedStop, seen: Observation, exit: string | null): string {
+  const role = seen.postgres.standbySignal ? 'a standby' : 'the primary';
+  if (kind === 'shutdown') return `PostgreSQL was shut down as ${role}, and not by Tenure`;
+  const cause =
+    kind === 'child'
+      ? 'a server process died, so the postmaster terminated all sessions to run crash recovery'
+      : (exit ?? 'the postmaster exited without a clean shutdown');
+  return `PostgreSQL crashed as ${role}: ${cause}; see the PostgreSQL log and the kernel log`;
+}

@@ -1,0 +1,407 @@
+/**
+ * The tick: look, decide, act, publish; then wait for a hint or for the time that the decision
+ * named. One tick at a time; everything from outside is only a hint to look again.
+ */
+
+import type { Clock } from '../base/clock.ts';
+import type { Measures } from '../base/measures.ts';
+import { decide } from '../core/decide.ts';
+import { wonByTenure } from '../core/leader/leading.ts';
+import { mayStillPromote, promotionPending } from '../core/leader/pending-promotion.ts';
+import { levelOf } from '../core/log-level.ts';
+import { remember, rememberAnswer } from '../core/memory/memory.ts';
+import type { Decision, JobKind, Memory, Observation, Step } from '../core/model/model.ts';
+import type { Settings } from '../core/model/settings.ts';
+import { leaseDeadline } from '../core/model/timing.ts';
+import { perhapsPrimary } from '../core/replica/identity.ts';
+import { sameReason } from '../core/situation.ts';
+import type { NamesInForce } from '../core/sync/streaming.ts';
+import type { Fence } from '../fence/fence.ts';
+import { formerLeases, type NodeJournal } from '../state/state.ts';
+import type { Status } from '../status/status.ts';
+import { StoreRefused } from '../store/keyvalue.ts';
+import { type Act, StepRefused } from './act/act.ts';
+import { isHurried, type Jobs } from './act/jobs.ts';
+import type { Failsafe } from './failsafe/failsafe.ts';
+import { FirstCheckpoint } from './first-checkpoint.ts';
+import { Incidents } from './incidents.ts';
+import type { LeaseKeeper } from './lease/renewal.ts';
+import { complete, look, type Sources } from './observe/observe.ts';
+import type { Seen } from './observe/partial-observation.ts';
+import { recordElected, recordPromotion, recordSuccessor } from './promotion-record.ts';
+import type { Publisher } from './publish.ts';
+import type { Requests } from './requests.ts';
+
+/** The rule of a tick that came to no decision. */
+const FAILED = 'loop.error';
+/** After a step that failed, look again this soon, ms. */
+const AFTER_FAILURE_MS = 250;
+/** Nothing builds on these: one that fails keeps neither commits from their standbys nor a standby from its leader. */
+const UPKEEP: readonly Step['do'][] = ['writeInitialize', 'writeConfig', 'writeHistory', 'slots'];
+/** Between two looks while clients wait for a job, ms. */
+const HURRIED_MS = 250;
+
+export interface LoopOptions {
+  readonly sources: Sources;
+  readonly clock: Clock;
+  readonly name: string;
+  readonly lease: LeaseKeeper;
+  readonly fence: Fence;
+  readonly jobs: Jobs;
+  readonly requests: Requests;
+  readonly failsafe: Pick<Failsafe, 'standing'>;
+  readonly act: Act;
+  readonly status: Status;
+  readonly publisher: Publisher;
+  readonly journal: NodeJournal;
+  readonly memory: Memory;
+  readonly measures: Measures;
+  readonly settings: () => Settings;
+  /** Effective policy may have changed with what was read. A text: the daemon must not go on. */
+  readonly onSeen: (seen: Seen) => Promise<string | null>;
+  readonly log: (level: 'debug' | 'info' | 'warning' | 'error', text: string) => void;
+}
+
+export interface Exit {
+  readonly code: number;
+  readonly message: string;
+}
+
+export class Loop {
+  readonly #options: LoopOptions;
+  #memory: Memory;
+  #wake = new AbortController();
+  #stopping = false;
+  #told: Decision | null = null;
+  /** Of the last decision's steps: each is told once. */
+  #failures: readonly string[] = [];
+  #refused = '';
+  readonly #checkpoint: FirstCheckpoint;
+  readonly #incidents: Incidents;
+  #lastTick: number;
+  /** The foreign lease that a primary was given time by. */
+  #inherited: string | null = null;
+
+  constructor(options: LoopOptions) {
+    this.#options = options;
+    this.#memory = options.memory;
+    this.#incidents = new Incidents(options.log);
+    this.#lastTick = options.clock.now();
+    this.#checkpoint = new FirstCheckpoint(options, () =>
+      this.hint('the checkpoint after the promotion is done'),
+    );
+  }
+
+  /** Cuts the wait in progress short, or skips the next one. */
+  hint(why: string): void {
+    this.#options.log('debug', `looking again: ${why}`);
+    this.#incidents.hinted(why);
+    // Without a reason an error is made for it, with its stack, at every hint.
+    if (!this.#hurried()) this.#wake.abort(why);
+  }
+
+  /** There is nothing to decide, and clients wait; without the key there is much to decide about a promotion. */
+  #hurried(): boolean {
+    const { jobs, lease, clock } = this.#options;
+    if (!isHurried(jobs.state, clock.now())) return false;
+    return jobs.state?.kind !== 'promote' || lease.leadership !== null;
+  }
+
+  /** The agent has been told to stop. */
+  stop(): void {
+    this.#stopping = true;
+    this.hint('told to stop');
+  }
+
+  /** When the last tick came to its end, monotonic ms. One that failed counts only while a primary serves. */
+  get lastTick(): number {
+    return this.#lastTick;
+  }
+
+  /** What fails here may fail everywhere: that is no reason to stop the one server that works. */
+  #serves(): boolean {
+    try {
+      const sql = this.#options.status.snapshot().postgres?.sql;
+      return sql?.known === true && !sql.value.inRecovery;
+    } catch {
+      return false;
+    }
+  }
+
+  historyWritten(timeline: number): void {
+    this.#memory = { ...this.#memory, historyWrittenFor: timeline };
+  }
+
+  syncWrite(state: 'sent' | 'settled'): void {
+    const streaming = { ...this.#memory.streaming, syncUnsettled: state === 'sent' };
+    this.#memory = { ...this.#memory, streaming };
+  }
+
+  namesInForce(inForce: NamesInForce | null): void {
+    const { streaming } = this.#memory;
+    this.#memory = { ...this.#memory, streaming: { ...streaming, inForce } };
+  }
+
+  /** Ticks until a decision says to exit. Never rejects. */
+  async run(): Promise<Exit> {
+    const { clock, status, measures } = this.#options;
+    for (;;) {
+      // Hints that come while the tick runs are about things it may have missed.
+      if (this.#wake.signal.aborted) this.#wake = new AbortController();
+      const begun = clock.now();
+      const { exit, waitMs, decision } = await this.#guardedTick();
+      if (exit !== null) return exit;
+      if (decision.rule !== FAILED || this.#serves()) this.#lastTick = clock.now();
+      measures.ticks.observe(clock.now() - begun);
+      status.decided(decision, clock.now() + waitMs);
+      const hurried = this.#hurried();
+      // What came while the tick began the job is the news of the key that it took.
+      if (hurried) this.#wake = new AbortController();
+      await clock.wait(hurried ? Math.min(waitMs, HURRIED_MS) : waitMs, this.#wake.signal);
+    }
+  }
+
+  async #guardedTick(): Promise<{
+    exit: Exit | null;
+    waitMs: number;
+    decision: Pick<Decision, 'rule' | 'why'>;
+  }> {
+    try {
+      return await this.#tick();
+    } catch (error) {
+      const text = error instanceof Error ? (error.stack ?? error.message) : String(error);
+      this.#options.log(
+        'error',
+        `unexpected error in the loop, please report it as a bug: ${text}`,
+      );
+      return { exit: null, waitMs: 1000, decision: { rule: FAILED, why: String(error) } };
+    }
+  }
+
+  async #tick(): Promise<{
+    exit: Exit | null;
+    waitMs: number;
+    decision: Pick<Decision, 'rule' | 'why'>;
+  }> {
+    const { sources, lease, jobs, status, name } = this.#options;
+    const leadership = lease.leadership;
+    // As it was before the look: what a job does while the look goes on may not be in it.
+    const job = jobs.state;
+    const ended = jobs.takeEnded();
+    let seen = await look(sources, this.#options.settings());
+    const obstacle = await this.#options.onSeen(seen);
+    if (obstacle !== null) {
+      const decision = { rule: 'start.refused', why: obstacle };
+      return { exit: { code: 1, message: obstacle }, waitMs: 0, decision };
+    }
+    // The leader key was moved meanwhile: the view is older than this node's own write (S3).
+    if (lease.leadership !== leadership) seen = await look(sources, this.#options.settings());
+    const settings = this.#options.settings();
+    const memory = remember(this.#memory, {
+      ...seen,
+      name,
+      ttlMs: settings.ttlMs,
+      paused: settings.paused,
+      lease: lease.facts(),
+      job,
+      ended,
+    });
+    // A promotion that failed has used its number up all the same (S6).
+    const { promotedHere, promotedAs = {}, promotionAsked } = this.#options.journal.node;
+    this.#memory = { ...memory, promotedHere, promotedAs, promotionAsked };
+    const configuredSlots = this.#options.journal.slots?.track(seen, settings.permanentSlots);
+    this.#memory = { ...this.#memory, ...(configuredSlots && { configuredSlots }) };
+    status.sawPostgres(seen.postgres, seen.since);
+    status.looked(seen.cluster, this.#memory);
+    this.#standDown(seen);
+    recordPromotion(this.#options, seen.postgres);
+    recordElected(this.#options, this.#memory);
+    const recorded = recordSuccessor(this.#options, this.#memory);
+    if (this.#stopping) await recorded;
+    await this.#recordLease(seen);
+    await this.#inherit(seen);
+    const frame = {
+      name,
+      settings,
+      lease: this.#options.fence.limit(lease.facts()),
+      job,
+      request: this.#options.requests.waiting,
+      scheduledRestart: this.#options.requests.scheduled,
+      promise: this.#options.failsafe.standing,
+      stopping: this.#stopping,
+      watchdogFailure: this.#options.fence.watchdog.failure,
+      memory: this.#memory,
+    };
+    const announced = this.#options.publisher.announce(seen, frame.lease.leaseId);
+    const observation = await complete(sources, seen, frame, this.#wake.signal);
+    this.#memory = rememberAnswer(this.#memory, observation);
+    const decision = this.#decide(observation);
+    this.#withdraw(decision);
+    this.#incidents.observed(observation, decision);
+    this.#tell(decision, observation);
+    status.decided(decision, sources.clock.now() + decision.wakeInMs);
+    const done = await this.#act(decision, observation);
+    const exit = done ? exitOf(decision) : null;
+    await announced;
+    // What a promotion changes is published when it is over; until then it would only use the disk.
+    if (!begins(decision, 'promote')) await this.#publish(observation, exit);
+    this.#checkpoint.look(this.#memory);
+    return {
+      exit,
+      waitMs: done ? decision.wakeInMs : AFTER_FAILURE_MS,
+      decision,
+    };
+  }
+
+  #decide(observation: Observation): Decision {
+    const { clock, measures } = this.#options;
+    const begun = clock.now();
+    const decision = decide(observation);
+    measures.decisions.observe(clock.now() - begun);
+    return decision;
+  }
+
+  /** Long before a leader key is bound to it: after a campaign clients would wait for the disk (F3). */
+  async #recordLease({ cluster }: Seen): Promise<void> {
+    const { lease, journal, log } = this.#options;
+    const { leaseId } = lease.facts();
+    if (leaseId === null || leaseId === journal.node.leaseId || !cluster.known) return;
+    // Until the key is moved from an earlier life's lease, the next life has to know that one.
+    // Also under a former name of this member: else its own key looks like another primary's.
+    if (formerLeases(journal.node).includes(cluster.value.leader?.leaseId ?? '')) return;
+    await journal
+      .leading(leaseId)
+      .catch((error: unknown) => log('warning', `recording the lease: ${String(error)}`));
+  }
+
+  /**
+   * Whoever looked after a running primary before, Patroni or an earlier life, has left the key on a lease of its own.
+   * Until its end nobody else leads, and the primary may take the key over; once, or one that is still renewed keeps
+   * it alive. A lease that another daemon of this name has won gives nothing (field D3).
+   */
+  async #inherit({ cluster, postgres }: Seen): Promise<void> {
+    const { sources, lease, name, settings } = this.#options;
+    const leader = cluster.known ? cluster.value.leader : null;
+    const leaseId = leader?.name === name ? leader.leaseId : null;
+    if (leaseId === null || leaseId === this.#inherited || !cluster.known) return;
+    const { formerLeaseIds, rebooted } = this.#memory;
+    if (wonByTenure(cluster.value) && (!formerLeaseIds.includes(leaseId) || rebooted)) return;
+    // The first login may take longer than the time that an adopted primary is given.
+    const serves = postgres.ready === 'accepting' && perhapsPrimary(postgres);
+    if (lease.facts().holdsLeaderKey || settings().paused || !serves) return;
+    const askedAt = sources.clock.now();
+    const life = await sources.store.leaseRemaining(leaseId).catch(() => null);
+    if (life === null) return;
+    this.#inherited = leaseId;
+    // What is left is rounded up to seconds.
+    lease.allow(leaseDeadline(askedAt, life.leftMs - 1000));
+  }
+
+  /** The fence stands down only on proof that there is nothing to stop (rule S1). */
+  #standDown({ postgres, since }: Seen): void {
+    const { lease, fence, jobs } = this.#options;
+    const quiet =
+      (postgres.postmaster.kind === 'none' && postgres.orphans === 0) ||
+      (postgres.sql.known &&
+        postgres.sql.value.inRecovery &&
+        !promotionPending(postgres, this.#memory.promotionAsked));
+    if (this.#options.settings().paused) fence.disarm();
+    if (!quiet || jobs.running || lease.facts().holdsLeaderKey) return;
+    // Work that ended during the look may have started what the look did not see.
+    const ended = jobs.state?.outcome?.endedAt ?? Number.NEGATIVE_INFINITY;
+    if (ended >= since) return;
+    fence.disarm();
+    lease.clearDeadline();
+  }
+
+  /** Asked as long as decisions say so; published before anything else is done. */
+  #withdraw(decision: Decision): void {
+    // What it was asked for goes on: a copy that is being made confirms nothing.
+    const begins = decision.steps.some((step) => step.do === 'startJob');
+    const works = this.#memory.withdrawingSince !== null && (begins || this.#options.jobs.running);
+    const asked = works || decision.steps.some((step) => step.do === 'withdraw');
+    const since = asked ? (this.#memory.withdrawingSince ?? this.#options.clock.now()) : null;
+    if (since !== this.#memory.withdrawingSince)
+      this.#memory = { ...this.#memory, withdrawingSince: since };
+    this.#options.status.withdrawing = asked;
+  }
+
+  #tell(decision: Decision, observation: Observation): void {
+    const last = this.#told;
+    this.#told = decision;
+    const level = levelOf(decision);
+    if (last !== null && sameReason(last, decision) && levelOf(last) === level) return;
+    this.#options.log(level, `${decision.why} [${decision.rule}]`);
+    this.#options.journal.tell({
+      at: this.#options.clock.wall().toISOString(),
+      decision,
+      observation,
+    });
+  }
+
+  /** False when a step failed; but for upkeep the rest was not carried out then. */
+  async #act(decision: Decision, observation: Observation): Promise<boolean> {
+    const failures: string[] = [];
+    for (const step of decision.steps) {
+      try {
+        await this.#options.act.carryOut(step, observation);
+        this.#incidents.carriedOut(step, observation);
+      } catch (error) {
+        const text = `${step.do}: ${error instanceof Error ? error.message : String(error)}`;
+        if (!this.#failures.includes(text))
+          this.#options.log(error instanceof StepRefused ? 'info' : 'warning', text);
+        failures.push(text);
+        if (UPKEEP.includes(step.do)) continue;
+        await this.#forgetUnasked(decision, observation);
+        break;
+      }
+    }
+    this.#failures = failures;
+    return failures.length === 0;
+  }
+
+  /**
+   * The key was won, and with it the promotion recorded, but the tick did not come to it: a server that was
+   * never told is not one that may still be promoted.
+   */
+  async #forgetUnasked({ steps }: Decision, observation: Observation): Promise<void> {
+    if (this.#options.jobs.running || mayStillPromote(observation)) return;
+    for (const step of steps) {
+      if (step.do !== 'startJob' || step.job.kind !== 'promote') continue;
+      await this.#options.journal
+        .notAsked(step.job.claim)
+        .catch((error: unknown) => this.#options.log('warning', String(error)));
+    }
+  }
+
+  async #publish(observation: Observation, exit: Exit | null): Promise<void> {
+    if ((exit !== null && exit.code !== 0) || !observation.cluster.known) return;
+    try {
+      await this.#options.publisher.publish(observation);
+      // There may have been nothing to write, or no lease to write it with.
+      if (observation.cluster.value.full) return;
+      if (this.#refused !== '') this.#options.log('info', 'the store takes writes again');
+      this.#refused = '';
+    } catch (error) {
+      this.#complain(error);
+    }
+  }
+
+  /** A store that is away is told of elsewhere; one that says no to every write looks healthy otherwise. */
+  #complain(error: unknown): void {
+    const text = error instanceof Error ? error.message : String(error);
+    this.#options.log('debug', `publishing: ${text}`);
+    if (!(error instanceof StoreRefused) || text === this.#refused) return;
+    this.#refused = text;
+    this.#options.log('error', `the store takes no writes, and a failover needs them: ${text}`);
+  }
+}
+
+function begins({ steps }: Decision, kind: JobKind): boolean {
+  return steps.some((step) => step.do === 'startJob' && step.job.kind === kind);
+}
+
+function exitOf(decision: Decision): Exit | null {
+  const step = decision.steps.find((candidate) => candidate.do === 'exit');
+  return step?.do === 'exit' ? { code: step.code, message: step.message } : null;
+}

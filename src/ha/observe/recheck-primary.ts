@@ -1,0 +1,40 @@
+/**
+ * A leader's server is ended for its silence, or that of its disk. Where the store has answered late, what was found of
+ * them is of the past; and a stall of storage that both share ends for both at once (simulator, test-568284). So it is
+ * asked once more, right before that verdict and at no other look: looks that took longer would be no one silence.
+ */
+
+import { hungMs, SILENT_LOOK_MS } from '../../core/memory/unresponsive.ts';
+import type { Observation, PostgresFacts } from '../../core/model/model.ts';
+import type { Postgres } from '../../postgres/postgres.ts';
+import type { Seen } from './partial-observation.ts';
+
+/** Neither the server nor its disk owes an answer. */
+export function isHeard({ silent, diskPendingSince }: PostgresFacts): boolean {
+  return silent === undefined && diskPendingSince === undefined;
+}
+
+/** This node leads, its server or disk counts as hung, and that was found a while ago. */
+export function deservesLastWord(
+  { now, cluster, silentAt }: Seen,
+  { name, memory, settings }: Pick<Observation, 'name' | 'memory' | 'settings'>,
+): boolean {
+  if (silentAt === undefined || now - silentAt < SILENT_LOOK_MS) return false;
+  if (!cluster.known || cluster.value.leader?.name !== name) return false;
+  return [memory.silence, memory.diskSilence].some(
+    (silence) => hungMs(silence, now, settings.ttlMs) !== null,
+  );
+}
+
+/**
+ * The facts of the look, without a silence that has ended. Nothing else is taken from the later ones: neither memory nor
+ * the view of the store knows of them. Waits as long as a look at a silent server takes.
+ */
+export async function lastWord(
+  { postgres }: { readonly postgres: Postgres },
+  seen: Seen,
+): Promise<PostgresFacts> {
+  if (!isHeard(await postgres.observe({ searchWalEnd: false }))) return seen.postgres;
+  const { silent: _, diskPendingSince: __, ...facts } = seen.postgres;
+  return facts;
+}

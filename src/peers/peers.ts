@@ -1,0 +1,287 @@
+/**
+ * Asks the other agents for their state over REST: in parallel, bounded in time and size, never
+ * twice. What cannot be understood is an unknown fact, never a position of zero (rule S4).
+ */
+import type { IncomingMessage } from 'node:http';
+import { z } from 'zod';
+import { bodyOf, type Credentials, exchange, type PeerTls, type Sent } from '../base/net/http.ts';
+import { tlsName } from '../base/net/tls.ts';
+import { cutToDepth } from '../core/model/input-limits.ts';
+import type { PeerFacts } from '../core/model/model.ts';
+import { parseTags } from '../core/model/tags.ts';
+
+export type { PeerTls } from '../base/net/http.ts';
+
+export interface PeerAddress {
+  readonly name: string;
+  /** `http(s)://host:port/patroni` as the member published it; null when it published none. */
+  readonly apiUrl: string | null;
+}
+
+export interface Peers {
+  /**
+   * One answer for each member, in the same order. Takes at most `timeoutMs` in all; never rejects.
+   */
+  ask(members: readonly PeerAddress[], timeoutMs: number): Promise<PeerFacts[]>;
+  /**
+   * Asks each of them to let this node go on without the store (contract 5.4): one answer for each, in
+   * the same order. Takes at most `timeoutMs` in all; never rejects.
+   */
+  failsafe(
+    members: readonly PeerAddress[],
+    body: Readonly<Record<string, unknown>>,
+    timeoutMs: number,
+  ): Promise<FailsafeAnswer[]>;
+  /** True when anything at that address answers in HTTP, whatever it says, in `timeoutMs`. */
+  liveness(apiUrl: string, timeoutMs: number): Promise<boolean>;
+}
+
+export interface FailsafeAnswer {
+  readonly name: string;
+  readonly accepted: boolean;
+  /** Why not; '' when it was accepted. */
+  readonly why: string;
+  /** Where the member's WAL ends, bytes; null when it did not say. */
+  readonly position: number | null;
+}
+
+type Answer = PeerFacts['answer'];
+
+export interface PeerAccess {
+  readonly credentials: Credentials;
+  readonly tls: PeerTls;
+}
+
+const NOTHING_SET: PeerAccess = {
+  credentials: null,
+  tls: {
+    insecure: false,
+    names: {
+      authority: tlsName('ctl.cacert', undefined),
+      own: tlsName('ctl.certfile', undefined),
+    },
+  },
+};
+
+export class HttpPeers implements Peers {
+  readonly #access: () => PeerAccess;
+
+  /** @param access asked for each request */
+  constructor(access: () => PeerAccess = () => NOTHING_SET) {
+    this.#access = access;
+  }
+
+  ask(members: readonly PeerAddress[], timeoutMs: number): Promise<PeerFacts[]> {
+    const { tls } = this.#access();
+    return Promise.all(
+      members.map(async ({ name, apiUrl }) => await askOne(name, apiUrl, timeoutMs, tls)),
+    );
+  }
+
+  failsafe(
+    members: readonly PeerAddress[],
+    body: Readonly<Record<string, unknown>>,
+    timeoutMs: number,
+  ): Promise<FailsafeAnswer[]> {
+    const { tls, credentials } = this.#access();
+    const post = { method: 'POST', body: JSON.stringify(body), credentials };
+    return Promise.all(members.map((member) => askToGoOn(member, post, timeoutMs, tls)));
+  }
+
+  async liveness(apiUrl: string, timeoutMs: number): Promise<boolean> {
+    // Whoever it is and whomever it lets in: that somebody is there is all that is asked.
+    const tls = { ...this.#access().tls, insecure: true };
+    let secured = false;
+    const onSecured = (): void => {
+      secured = true;
+    };
+    try {
+      const url = new URL('/liveness', apiUrl);
+      await exchange({ url, tls, onSecured }, timeoutMs, async () => undefined);
+      return true;
+    } catch {
+      return secured;
+    }
+  }
+}
+
+async function askOne(
+  name: string,
+  apiUrl: string | null,
+  timeoutMs: number,
+  tls: PeerTls,
+): Promise<PeerFacts> {
+  if (apiUrl === null) return { name, answer: unknown('it publishes no api_url') };
+  try {
+    const question = { url: new URL(apiUrl), tls, patienceMs: timeoutMs };
+    return peerFacts(name, await exchange(question, timeoutMs, readBody));
+  } catch (error) {
+    return { name, answer: unknown(error instanceof Error ? error.message : String(error)) };
+  }
+}
+
+/** One try and, where there was no answer at all, a second one in the time that is left (C-3.8). */
+async function askToGoOn(
+  { name, apiUrl }: PeerAddress,
+  sent: Sent,
+  timeoutMs: number,
+  tls: PeerTls,
+): Promise<FailsafeAnswer> {
+  const refused = (why: string): FailsafeAnswer => ({ name, accepted: false, why, position: null });
+  if (apiUrl === null || !URL.canParse(apiUrl)) return refused('its api_url cannot be used');
+  const until = performance.now() + timeoutMs;
+  const attempt = (): Promise<FailsafeAnswer> =>
+    exchange(
+      { url: new URL('/failsafe', apiUrl), tls, sent },
+      Math.max(1, until - performance.now()),
+      (response) => readAcceptance(name, response),
+    );
+  const reason = (error: unknown): string =>
+    error instanceof Error ? error.message : String(error);
+  return attempt().catch((first: unknown) =>
+    performance.now() < until
+      ? attempt().catch(() => refused(reason(first)))
+      : refused(reason(first)),
+  );
+}
+
+async function readAcceptance(name: string, response: IncomingMessage): Promise<FailsafeAnswer> {
+  const text = await bodyOf(response);
+  const lsn = response.headers.lsn;
+  const position = typeof lsn === 'string' && /^\d{1,16}$/.test(lsn) ? Number(lsn) : null;
+  const accepted = response.statusCode === 200 && text === 'Accepted';
+  const said = text.replace(/\s+/g, ' ').slice(0, 200);
+  return { name, accepted, why: accepted ? '' : `${response.statusCode} ${said}`, position };
+}
+
+async function readBody(response: IncomingMessage): Promise<string> {
+  if (response.statusCode !== 200) throw new Error(`HTTP status ${response.statusCode}`);
+  return await bodyOf(response);
+}
+
+const Position = z.number().int().nonnegative();
+
+const Xlog = z.object({
+  location: Position.nullish(),
+  received_location: Position.nullish(),
+  replayed_location: Position.nullish(),
+});
+
+/** What is used of `GET /patroni` (C-3.3); everything else is left alone. */
+const Body = z.object({
+  role: z.string().optional(),
+  xlog: Xlog.nullish(),
+  /** The name of `xlog` in some versions. */
+  wal: Xlog.nullish(),
+  timeline: z.number().int().nullish(),
+  tags: z.record(z.string(), z.unknown()).nullish(),
+  watchdog_failed: z.boolean().optional(),
+  patroni: z.object({ name: z.string().optional() }).optional(),
+  replication_state: z.string().nullish(),
+  tenure: z
+    .object({
+      receiving: z.boolean().optional(),
+    })
+    .optional(),
+});
+
+const Told = z.object({
+  patroni: z.object({ name: z.string() }),
+  tenure: z.object({
+    lease: z
+      .object({ holder: z.string().nullish(), time_left_ms: z.number().nullish() })
+      .optional(),
+    claimed: z.number().int().nonnegative().optional(),
+    may_write: z.boolean().optional(),
+    promised_to: z.string().optional(),
+    store_read_ms: z.number().nonnegative().optional(),
+    new_store: z.object({ ms: z.number().nonnegative(), leader: z.string().nullable() }).optional(),
+    sync: z
+      .object({
+        revision: z.number().int().positive(),
+        timeline: z.number().int().nonnegative().optional(),
+        leader: z.string(),
+        standbys: z.array(z.string()),
+        quorum: z.number().int().nonnegative(),
+      })
+      .optional(),
+  }),
+});
+
+/** All that an answer to `GET /patroni` says. Never throws. */
+export function peerFacts(name: string, text: string): PeerFacts {
+  let json: unknown;
+  try {
+    json = cutToDepth(JSON.parse(text));
+  } catch {
+    return { name, answer: unknown('the answer is not JSON') };
+  }
+  const answer = answerOf(name, json);
+  try {
+    const { patroni, tenure } = Told.parse(json);
+    const {
+      lease,
+      new_store: newStore,
+      may_write: mayWrite,
+      promised_to: promisedTo,
+      store_read_ms: readMs,
+      ...rest
+    } = tenure;
+    const leadsMs = lease?.time_left_ms ?? 0;
+    const told = {
+      ...rest,
+      ...(leadsMs > 0 && { leadsMs }),
+      ...(mayWrite && { mayWrite }),
+      ...(promisedTo && { promisedTo }),
+      ...(readMs && { readMs }),
+      ...(lease?.holder && { holder: lease.holder }),
+      ...(newStore && { newStore }),
+    };
+    if (patroni.name === name) return { name, answer, told };
+  } catch {
+    // Patroni says nothing of this.
+  }
+  return { name, answer };
+}
+
+/** Reads an answer of a Tenure or Patroni agent that was asked as `name`. Never throws. */
+function answerOf(name: string, json: unknown): Answer {
+  const parsed = Body.safeParse(json);
+  if (!parsed.success) {
+    const issue = parsed.error.issues[0];
+    return unknown(`the answer has a bad ${issue?.path.join('.') || 'shape'}: ${issue?.message}`);
+  }
+  const { role, timeline, tags, watchdog_failed, replication_state, patroni, tenure } = parsed.data;
+  // A reused address must not lend one member's position to another.
+  if (patroni?.name !== undefined && patroni.name !== name) {
+    return unknown(`the answer is from ${patroni.name}`);
+  }
+  const xlog = parsed.data.xlog ?? parsed.data.wal;
+  if (!xlog) return unknown('its PostgreSQL gives no answer: no xlog');
+  const inRecovery = !(xlog.location || role === 'master' || role === 'primary');
+  const position = inRecovery
+    ? furthest(xlog.received_location, xlog.replayed_location)
+    : (xlog.location ?? 0); // That it is a primary matters more than where it stands (C-3.3).
+  if (position === null) return unknown('the answer has no position');
+  return {
+    known: true,
+    value: {
+      inRecovery,
+      position,
+      // 0 is how some versions say that they do not know it.
+      timeline: timeline || null,
+      tags: parseTags(tags ?? {}),
+      watchdogFailed: watchdog_failed === true,
+      receiving: tenure?.receiving ?? replication_state === 'streaming',
+    },
+  };
+}
+
+function furthest(...positions: readonly (number | null | undefined)[]): number | null {
+  const known = positions.filter((position) => typeof position === 'number');
+  return known.length === 0 ? null : Math.max(...known);
+}
+
+function unknown(why: string): Answer {
+  return { known: false, why };
+}

@@ -1,0 +1,71 @@
+/**
+ * Waits for the archiver of a primary that is shut down, while it makes progress. What it leaves is
+ * archived by the daemon (archive/keeper.ts).
+ */
+import { within } from '../../base/clock.ts';
+import { ProgressWatch } from '../../base/progress.ts';
+import { type Parts, timeoutsOf } from '../parts.ts';
+import type { ArchiverFacts } from '../postgres.ts';
+import { outputOf } from '../process/activity.ts';
+import { Children } from '../process/children.ts';
+import { marked } from './wal-files.ts';
+
+/** Between two listings of archive_status, and for one of them, ms. */
+const LOOK_MS = 500;
+const QUERY_MS = 2000;
+const ARCHIVER = `SELECT current_setting('archive_library', true) AS library, count(*)::text AS backlog
+  FROM pg_ls_dir('pg_wal/archive_status') AS name WHERE name LIKE '%.ready'`;
+
+/** Null: the server did not answer. */
+export async function archiverFacts({ session }: Parts): Promise<ArchiverFacts | null> {
+  const [row] = await session.query(ARCHIVER, QUERY_MS).catch(() => []);
+  return row ? { library: Boolean(row.library), backlog: Number(row.backlog) } : null;
+}
+
+export class Archiving {
+  readonly #parts: Parts;
+  readonly #deadline: number;
+  readonly #watch: ProgressWatch;
+  #left: number | null = null;
+  #lookedAt = Number.NEGATIVE_INFINITY;
+
+  /** @param deadline the operator's limit for the shutdown */
+  constructor(parts: Parts, deadline: number) {
+    this.#parts = parts;
+    this.#deadline = deadline;
+    this.#watch = new ProgressWatch(parts.clock, timeoutsOf(parts));
+  }
+
+  /** Whether it is worth waiting for. Never rejects. */
+  async goesOn(): Promise<boolean> {
+    const now = this.#parts.clock.now();
+    if (now - this.#lookedAt >= LOOK_MS) {
+      this.#lookedAt = now;
+      this.#left = (await this.#waiting()) ?? this.#left;
+      const children = Children.of(this.#parts, this.#parts.postmaster.current());
+      this.#watch.note(
+        `${this.#left} ${outputOf(children?.below(children.ofKind('archiver')) ?? [])}`,
+      );
+    }
+    return this.#left !== 0 && this.#watch.expired() === null && now < this.#deadline;
+  }
+
+  /** When the server is gone. Never rejects. */
+  async sayWhatIsLeft(): Promise<void> {
+    const left = await this.#waiting();
+    if (!left) return;
+    this.#parts.log(
+      'warn',
+      `PostgreSQL stopped with ${left} WAL files not in the archive; the daemon archives them when this member rejoins`,
+    );
+  }
+
+  /** Null: not known. */
+  async #waiting(): Promise<number | null> {
+    const { clock, places } = this.#parts;
+    const names = await within(clock, LOOK_MS, 'archive_status', marked(places.wal, 'ready')).catch(
+      () => null,
+    );
+    return names?.length ?? null;
+  }
+}

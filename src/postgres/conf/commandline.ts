@@ -1,0 +1,210 @@
+/**
+ * The settings that must be alike on all members: they stand on the postmaster's command line, so
+ * that neither ALTER SYSTEM nor a local file can change them (C-6.4).
+ */
+import type { RequiredSettings } from '../wal/controlfile.ts';
+
+type Rule =
+  | {
+      readonly name: string;
+      readonly kind: 'integer';
+      readonly fallback: string;
+      readonly minimum: number;
+    }
+  | {
+      readonly name: string;
+      readonly kind: 'boolean';
+      readonly fallback: string;
+      readonly onlyOn: boolean;
+    }
+  | {
+      readonly name: string;
+      readonly kind: 'word';
+      readonly fallback: string;
+      readonly words: readonly string[];
+    };
+
+/** In the order of the command line. */
+const RULES: readonly Rule[] = [
+  {
+    name: 'wal_level',
+    kind: 'word',
+    fallback: 'replica',
+    words: ['hot_standby', 'replica', 'logical'],
+  },
+  { name: 'hot_standby', kind: 'boolean', fallback: 'on', onlyOn: true },
+  { name: 'max_connections', kind: 'integer', fallback: '100', minimum: 25 },
+  { name: 'max_wal_senders', kind: 'integer', fallback: '10', minimum: 3 },
+  { name: 'max_prepared_transactions', kind: 'integer', fallback: '0', minimum: 0 },
+  { name: 'max_locks_per_transaction', kind: 'integer', fallback: '64', minimum: 32 },
+  { name: 'track_commit_timestamp', kind: 'boolean', fallback: 'off', onlyOn: false },
+  { name: 'max_replication_slots', kind: 'integer', fallback: '10', minimum: 4 },
+  { name: 'max_worker_processes', kind: 'integer', fallback: '8', minimum: 2 },
+  { name: 'wal_log_hints', kind: 'boolean', fallback: 'on', onlyOn: false },
+];
+
+/** PostgreSQL counts no more processes than this, and does not start when it is told to. */
+const MOST = 262_143;
+
+/** `wal_keep_size`: in the file only. The most is what PostgreSQL can count. */
+const KEEP_SIZE = {
+  name: 'wal_keep_size',
+  fallback: '128MB',
+  minimumMb: 16,
+  maximumMb: 2 ** 31 - 1,
+} as const;
+const NO_KEEP_SIZE = `is not a size from ${KEEP_SIZE.minimumMb}MB to ${KEEP_SIZE.maximumMb}MB`;
+
+export interface Identity {
+  readonly listenAddresses: string;
+  readonly port: number;
+  readonly scope: string;
+}
+
+export interface Controlled {
+  /** Name and value in the order of the command line. */
+  readonly commandLine: readonly (readonly [string, string])[];
+  /** All of the above and wal_keep_size: what the file has to say too (recipe A). */
+  readonly file: Readonly<Record<string, string>>;
+  /** One sentence for each value that was not taken. */
+  readonly warnings: readonly string[];
+}
+
+/**
+ * Values that are fit for the command line. One that is not is replaced by its default, with a
+ * warning: bad input must not keep a database from starting.
+ * @param required of a standby: pg_control's values, below which it would refuse to start
+ * @param closed nobody is to be let in before its recovery is over. Only for those who read meanwhile PostgreSQL
+ * insists on as many connections as its WAL was written with, and otherwise pauses for ever (from 14 on)
+ */
+export function controlledSettings(
+  parameters: Readonly<Record<string, string>>,
+  identity: Identity,
+  required: RequiredSettings | null,
+  closed = false,
+): Controlled {
+  const warnings: string[] = [];
+  const commandLine: (readonly [string, string])[] = [
+    ['listen_addresses', identity.listenAddresses],
+    ['port', String(identity.port)],
+    // Whatever was configured, as Patroni has it: it would want a restart of who runs under another name.
+    ['cluster_name', identity.scope],
+  ];
+  for (const rule of RULES) {
+    const asked = parameters[rule.name];
+    const fit = asked === undefined ? rule.fallback : fitting(rule, asked);
+    if (fit === null) {
+      warnings.push(
+        `${rule.name} = ${JSON.stringify(asked)} ${expectation(rule)}; using ${rule.fallback}`,
+      );
+    }
+    const least = required?.[rule.name];
+    const value = closed && rule.name === 'hot_standby' ? 'off' : (fit ?? rule.fallback);
+    commandLine.push([
+      rule.name,
+      least !== undefined && Number(value) < least ? String(least) : value,
+    ]);
+  }
+  const keep = keepSize(parameters, warnings);
+  return {
+    commandLine,
+    file: { ...Object.fromEntries(commandLine), [KEEP_SIZE.name]: keep },
+    warnings,
+  };
+}
+
+/** Is the name one that only {@link controlledSettings} may decide on? */
+export function isControlled(name: string): boolean {
+  return (
+    name === 'listen_addresses' ||
+    name === 'port' ||
+    name === 'cluster_name' ||
+    name === 'wal_keep_segments' ||
+    name === KEEP_SIZE.name ||
+    RULES.some((rule) => rule.name === name)
+  );
+}
+
+/** Why {@link controlledSettings} would not take this value; null: it would, or it does not decide on that name. */
+export function controlledProblem(name: string, value: string): string | null {
+  const found = JSON.stringify(value);
+  const rule = RULES.find((one) => one.name === name);
+  if (rule !== undefined)
+    return fitting(rule, value) === null ? `${found} ${expectation(rule)}` : null;
+  if (name === 'wal_keep_segments' && !/^\d+$/.test(value)) return `${found} is not an integer`;
+  const rejected: string[] = [];
+  keepSize({ [name]: value }, rejected);
+  return rejected.length > 0 ? `${found} ${NO_KEEP_SIZE}` : null;
+}
+
+function fitting(rule: Rule, asked: string): string | null {
+  const text = asked.trim();
+  switch (rule.kind) {
+    case 'integer':
+      return /^\d{1,9}$/.test(text) && Number(text) >= rule.minimum && Number(text) <= MOST
+        ? String(Number(text))
+        : null;
+    case 'boolean': {
+      const value = /^(?:on|true|yes|1)$/i.test(text)
+        ? 'on'
+        : /^(?:off|false|no|0)$/i.test(text)
+          ? 'off'
+          : null;
+      return rule.onlyOn && value === 'off' ? null : value;
+    }
+    case 'word':
+      return rule.words.includes(text.toLowerCase()) ? text.toLowerCase() : null;
+  }
+}
+
+function expectation(rule: Rule): string {
+  switch (rule.kind) {
+    case 'integer':
+      return `is not an integer from ${rule.minimum} to ${MOST}`;
+    case 'boolean':
+      return rule.onlyOn ? 'is not on' : 'is neither on nor off';
+    case 'word':
+      return `is none of ${rule.words.join(', ')}`;
+  }
+}
+
+/** As PostgreSQL wants them written: with `gb` it does not start. */
+const UNIT_MB: Readonly<Record<string, number>> = {
+  kB: 1 / 1024,
+  MB: 1,
+  GB: 1024,
+  TB: 1024 * 1024,
+};
+
+/** PostgreSQL 13 replaced wal_keep_segments, which old dynamic configurations still have. */
+function keepSize(parameters: Readonly<Record<string, string>>, warnings: string[]): string {
+  const segments = parameters.wal_keep_segments;
+  const asked =
+    parameters.wal_keep_size ??
+    (segments !== undefined && /^\d+$/.test(segments) ? `${Number(segments) * 16}MB` : undefined);
+  if (asked === undefined) return KEEP_SIZE.fallback;
+  const [, size = '0', given = 'MB'] =
+    /^(\d+(?:\.\d+)?)\s*(kB|MB|GB|TB)?$/i.exec(asked.trim()) ?? [];
+  const unit =
+    Object.keys(UNIT_MB).find((one) => one.toLowerCase() === given.toLowerCase()) ?? 'MB';
+  const mb = Number(size) * (UNIT_MB[unit] ?? 1);
+  if (mb >= KEEP_SIZE.minimumMb && mb <= KEEP_SIZE.maximumMb) return `${size}${unit}`;
+  warnings.push(
+    `wal_keep_size = ${JSON.stringify(asked)} ${NO_KEEP_SIZE}; using ${KEEP_SIZE.fallback}`,
+  );
+  return KEEP_SIZE.fallback;
+}
+
+/** Arguments of the postmaster, without the program (C-6.4, order of the fixture). */
+export function postmasterArguments(
+  dataDir: string,
+  configFile: string,
+  controlled: Controlled,
+): string[] {
+  return [
+    '-D',
+    dataDir,
+    `--config-file=${configFile}`,
+    ...controlled.commandLine.map(([name, value]) => `--${name}=${value}`),
+  ];
+}

@@ -1,0 +1,403 @@
+/** The effective settings, and the files and command line that come from them. */
+import { readdir } from 'node:fs/promises';
+import { release } from 'node:os';
+import { basename, join, resolve } from 'node:path';
+import { isDeepStrictEqual } from 'node:util';
+import { exists, isMissing, readIfThere, syncFile } from '../../base/files.ts';
+import type { Upstream } from '../../core/model/model.ts';
+import type { Tools } from '../exec/tools.ts';
+import type { Listen, LocalPostgresOptions, Places } from '../options.ts';
+import type { ServerSettings } from '../postgres.ts';
+import { slotName } from '../replication/slots.ts';
+import { type FirstNames, SynchronousNames } from '../replication/standby-names.ts';
+import { dataVersion } from '../sql/connect.ts';
+import { primaryConninfo, writePgpass } from '../sql/conninfo.ts';
+import { glanceAtControl, type RequiredSettings } from '../wal/controlfile.ts';
+import {
+  type Controlled,
+  controlledSettings,
+  isControlled,
+  postmasterArguments,
+} from './commandline.ts';
+import {
+  doorIn,
+  followedBy,
+  hasRecovery,
+  keptAfterPromotion,
+  ownDefaults,
+  type RecoverySection,
+} from './conffile.ts';
+import { isSettingName, readSetting } from './conftext.ts';
+import {
+  directorySetting,
+  type FilesToWrite,
+  fileText,
+  keepOriginal,
+  restoreCopies,
+  withFilePlaces,
+  writeFiles,
+} from './files.ts';
+import { CHANGE_MS, Row } from './queue.ts';
+import { Judgement } from './validate.ts';
+
+const DEFAULTS: ServerSettings = {
+  parameters: {},
+  pgHba: null,
+  pgIdent: null,
+  recoveryConf: {},
+  useSlots: true,
+  synchronous: false,
+};
+
+type Values = ServerSettings['parameters'];
+
+/** What recovery runs, and waits for. */
+const RECOVERY_COMMANDS = ['restore_command', 'recovery_end_command'];
+/** For an archive that hangs to be asked again, ms. */
+const WITHOUT_ARCHIVE_MS = 10 * 60_000;
+
+/** What the server runs, or is to run, as. */
+export type RunsAs =
+  /** `door`: the rules that it reads instead of the user's (door.ts); null: none, absent: as it is. */
+  | { readonly role: 'primary'; readonly door?: string | null }
+  | {
+      readonly role: 'standby';
+      readonly upstream: Upstream | null;
+      /** It still takes writes as the primary that it was: the stop for which it was marked has not come about. */
+      readonly takesWrites?: boolean;
+    }
+  /** A restored backup on its way to a primary, with recovery settings of the operator alone. */
+  | { readonly role: 'recovering'; readonly settings: Readonly<Record<string, string>> };
+
+/** Where clients wait for what is written. */
+export interface Haste {
+  /**
+   * Looks through settings that were not seen before, for those that PostgreSQL would not start with; default true.
+   * Without it they are left as they are in the file, until `lookThrough` and another write.
+   */
+  readonly look?: boolean;
+  /** Waits for the disk; default true. Without it the main file may be empty after a power cut, until `settle`. */
+  readonly durable?: boolean;
+}
+
+export class Configuration {
+  readonly #options: LocalPostgresOptions;
+  readonly #places: Places;
+  readonly #listen: Listen;
+  readonly #warned = new Set<string>();
+  /** Everything that writes the files takes its turn in it. */
+  readonly row: Row;
+  /** The password file may be on another disk: if that one hangs, a primary's files are written all the same. */
+  readonly #passwords: Row;
+  readonly #judgement: Judgement;
+  #settings = DEFAULTS;
+  #required: RequiredSettings | null = null;
+  /** See {@link controlledSettings}. */
+  #closed = false;
+  /** See {@link doubt}. */
+  #doubted = false;
+  /** The main file may be lost in a power cut. */
+  #unsettled = false;
+  /** See {@link giveArchiveUp}. */
+  #archiveAt = Number.NEGATIVE_INFINITY;
+  readonly #names = new SynchronousNames();
+
+  constructor(options: LocalPostgresOptions, places: Places, listen: Listen, tools: Tools) {
+    this.#options = options;
+    this.#places = places;
+    this.#listen = listen;
+    this.row = new Row(options.clock);
+    this.#passwords = new Row(options.clock);
+    this.#judgement = new Judgement({
+      clock: options.clock,
+      places,
+      tools,
+      text: (conf) => fileText(places, conf, options.customConf ?? null),
+      warn: (text) => this.#warn(text),
+    });
+  }
+
+  get settings(): ServerSettings {
+    return this.#settings;
+  }
+
+  set settings(settings: ServerSettings) {
+    const placed = changedValues(settings, (values) =>
+      withFilePlaces(this.#withoutWrongNames(values), this.#places),
+    );
+    if (!isDeepStrictEqual(placed, this.#settings)) this.#judgement.forget();
+    this.#settings = placed;
+  }
+
+  /** PostgreSQL, which is asked about all others, would not say which one it is. */
+  #withoutWrongNames(values: Values): Values {
+    const wrong = Object.keys(values).filter((name) => !isSettingName(name));
+    for (const name of wrong)
+      this.#warn(`${JSON.stringify(name)} is left out: it cannot be set in postgresql.conf`);
+    return Object.fromEntries(Object.entries(values).filter(([name]) => !wrong.includes(name)));
+  }
+
+  /** Settings were not looked through, and it is time to do so: by `lookThrough` and a write. */
+  get unjudged(): boolean {
+    return this.#judgement.due;
+  }
+
+  /** Not in the row: it takes a program for each wrong one, and names that commits wait for may be next in it. */
+  async lookThrough(ms: number): Promise<void> {
+    await this.#judgement.settle(ms);
+  }
+
+  /** synchronous_standby_names as the leader set it; null: the user's own again. */
+  set synchronousNames(names: string | null) {
+    this.#names.set(names);
+  }
+
+  /** See {@link SynchronousNames.first}. */
+  get firstNames(): FirstNames | null {
+    return this.#names.first;
+  }
+
+  set firstNames(first: FirstNames | null) {
+    this.#names.first = first;
+  }
+
+  /** What was set for it as a primary is over: it confirms nothing any more. */
+  startsAsStandby(): void {
+    this.#names.startsAsStandby();
+  }
+
+  /** Own slot on an upstream; null when slots are not used. */
+  get ownSlot(): string | null {
+    return this.#settings.useSlots ? slotName(this.#options.name) : null;
+  }
+
+  /** pg_control's values, which a standby's may not be below; null for a primary. */
+  set required(required: RequiredSettings | null) {
+    this.#required = required;
+  }
+
+  /** Settings for the command line; says once what it did not take. */
+  controlled(): Controlled {
+    const { addresses, port } = this.#listen;
+    const identity = { listenAddresses: addresses.join(','), port, scope: this.#options.scope };
+    const controlled = controlledSettings(
+      this.#settings.parameters,
+      identity,
+      this.#required,
+      this.#closed,
+    );
+    for (const warning of controlled.warnings) this.#warn(warning);
+    return controlled;
+  }
+
+  postmasterArguments(): string[] {
+    return postmasterArguments(this.#places.dataDir, this.#places.conf, this.controlled());
+  }
+
+  /**
+   * Writes the files, and the password file of a standby, when it is its turn. Returns whether any file is
+   * another than before.
+   */
+  async write(as: RunsAs, haste: Haste = {}): Promise<boolean> {
+    return await this.row.next(async () => await this.writeNow(as, haste));
+  }
+
+  /** The same for work that has its turn in the row. */
+  async writeNow(as: RunsAs, { look = true, durable = true }: Haste = {}): Promise<boolean> {
+    const recovery = await this.#section(as);
+    const found = await readIfThere(this.#places.conf);
+    const before = found ?? '';
+    const role = as.role === 'standby' ? 'standby' : 'primary';
+    // Where it is to pause at its target somebody wants to look at it, and closed it would end there.
+    this.#closed = as.role === 'recovering' && as.settings.recovery_target_action === 'promote';
+    const settings = settingsOf(this.#settings, role);
+    await keepOriginal(this.#places);
+    const defaults = await this.#defaults(as, before);
+    const directory = await directorySetting(this.#places, this.#options.customConf ?? null);
+    await this.#sayOverridden(settings.parameters);
+    const confirms = as.role === 'standby' && as.takesWrites !== true ? 'standby' : 'primary';
+    const wanted = { ...this.#names.parameters(settings, confirms, found), ...directory };
+    const kept = as.role === 'primary' && as.door === undefined ? doorIn(before) : null;
+    const door = as.role === 'primary' ? (as.door ?? kept) : null;
+    const conf = { defaults, parameters: wanted, controlled: this.controlled(), recovery, door };
+    if (as.role === 'standby') await this.#lookAhead(conf, settings.parameters, look);
+    const tried = look && this.#doubted ? '' : before;
+    const changed = await writeFiles(this.#places, {
+      conf: await this.#judgement.fit(conf, settings.parameters, tried, look),
+      customConf: this.#options.customConf ?? null,
+      pgHba: settings.pgHba,
+      pgIdent: settings.pgIdent,
+      durable,
+    });
+    if (look) this.#doubted = false;
+    if (!durable) this.#unsettled ||= changed;
+    else await this.settle();
+    return changed;
+  }
+
+  /** @param before the text of the file that is being replaced */
+  async #defaults({ role }: RunsAs, before: string): Promise<Values> {
+    const version = await dataVersion(this.#places);
+    if (role !== 'primary') return ownDefaults(version, release(), 'standby');
+    const running = await exists(this.#places.postmasterPid);
+    return {
+      ...ownDefaults(version, release(), 'primary'),
+      ...(running && keptAfterPromotion(before, version)),
+    };
+  }
+
+  /** The file with a primary's rules of who may connect. */
+  get hba(): string {
+    const { hba_file: own } = settingsOf(this.#settings, 'primary').parameters;
+    return resolve(this.#places.dataDir, own ?? this.#places.hba);
+  }
+
+  /** Makes what was not written durably durable; nothing to do when there is none. */
+  async settle(): Promise<void> {
+    if (!this.#unsettled) return;
+    await syncFile(this.#places.conf);
+    this.#unsettled = false;
+  }
+
+  /** What it would have as a primary only: a promotion has no time to ask. */
+  async #lookAhead(conf: FilesToWrite['conf'], now: Values, look: boolean): Promise<void> {
+    const { parameters } = settingsOf(this.#settings, 'primary');
+    if (JSON.stringify(parameters) === JSON.stringify(now)) return;
+    const directory = await directorySetting(this.#places, this.#options.customConf ?? null);
+    const asPrimary = { ...conf, parameters: { ...parameters, ...directory }, recovery: null };
+    await this.#judgement.fit(asPrimary, parameters, '', look);
+  }
+
+  /** What the files that are there say: a former agent's, when this one has just begun. */
+  async current(): Promise<RunsAs> {
+    const text = (await readIfThere(this.#places.conf)) ?? '';
+    const standby = hasRecovery(text) || (await exists(this.#places.standbySignal));
+    if (!standby) return { role: 'primary' };
+    const control = await glanceAtControl(this.#places.dataDir).catch(() => null);
+    const takesWrites = control === null || control.state === 'in production';
+    return { role: 'standby', upstream: followedBy(text), takesWrites };
+  }
+
+  /** Forgets what PostgreSQL has said of settings: those that the file has stay in it, others are asked about. */
+  askAgain(): void {
+    this.#judgement.forgetAnswers();
+  }
+
+  /**
+   * PostgreSQL may not start with what is in the file, nor with what it took before: its programs are others since,
+   * or the file came with a copy from a machine that knows more. The next write that may ask does so.
+   */
+  doubt(): void {
+    this.#doubted = true;
+    this.askAgain();
+  }
+
+  /**
+   * A command that asks the archive does not come back, and recovery waits for it whatever it is told: the archive may
+   * have gone with the former leader. For a while standbys are started without it, or no member could ever lead.
+   */
+  giveArchiveUp(): void {
+    this.#archiveAt = this.#options.clock.now() + WITHOUT_ARCHIVE_MS;
+  }
+
+  /** The user's settings for recovery that are in force now. */
+  get recoveryConf(): Values {
+    const { recoveryConf } = this.#settings;
+    if (this.#options.clock.now() >= this.#archiveAt) return recoveryConf;
+    const kept = Object.entries(recoveryConf).filter(
+      ([name]) => !RECOVERY_COMMANDS.includes(name.toLowerCase()),
+    );
+    return Object.fromEntries(kept);
+  }
+
+  /** After a clone, a rewind or initdb: the files are where the source has them, or copies of them are there. */
+  async restoreCopies(): Promise<void> {
+    this.doubt();
+    await restoreCopies(this.#places);
+  }
+
+  /** Is there a data directory whose files can be written? */
+  async writable(): Promise<boolean> {
+    try {
+      return (await readdir(this.#places.dataDir)).includes('PG_VERSION');
+    } catch (error) {
+      if (isMissing(error)) return false;
+      throw error;
+    }
+  }
+
+  /** ALTER SYSTEM stands above every file of ours; what is on the command line stands above it. */
+  async #sayOverridden(parameters: Values): Promise<void> {
+    const text = (await readIfThere(join(this.#places.dataDir, 'postgresql.auto.conf'))) ?? '';
+    for (const [name, value] of Object.entries(parameters)) {
+      const other = isControlled(name) ? null : readSetting(text, name);
+      if (other === null || other === value) continue;
+      // A command may have the key of an archive in it.
+      const [there, here] = /command/.test(name)
+        ? ['the value', 'that of the configuration']
+        : [`'${other}'`, `'${value}'`];
+      this.#warn(
+        `${name}: ${there} of postgresql.auto.conf stands above ${here} (ALTER SYSTEM RESET ${name} takes it back)`,
+      );
+    }
+  }
+
+  #warn(text: string): void {
+    if (this.#warned.has(text)) return;
+    this.#warned.add(text);
+    this.#options.log('warn', `postgresql.parameters: ${text}`);
+  }
+
+  get confName(): string {
+    return basename(this.#places.conf);
+  }
+
+  async #section(as: RunsAs): Promise<RecoverySection | null> {
+    if (as.role === 'primary') return null;
+    if (as.role === 'standby') return await this.#recovery(as.upstream);
+    return { primaryConninfo: null, slotName: null, more: as.settings, asGiven: true };
+  }
+
+  async #recovery(upstream: Upstream | null): Promise<RecoverySection> {
+    const { name, replication, pgpassPath } = this.#options;
+    const more = this.recoveryConf;
+    if (upstream === null) return { primaryConninfo: null, slotName: null, more };
+    await this.#passwords.take(`writing ${pgpassPath}`, CHANGE_MS, async () => {
+      await writePgpass(pgpassPath, upstream.host, upstream.port, replication);
+    });
+    const version = await dataVersion(this.#places);
+    return {
+      primaryConninfo: primaryConninfo(name, upstream, replication, pgpassPath, version),
+      slotName: this.ownSlot,
+      more,
+    };
+  }
+}
+
+function changedValues(settings: ServerSettings, change: (values: Values) => Values) {
+  const { byRole, parameters, recoveryConf } = settings;
+  const changed = <T extends Pick<ServerSettings, 'parameters'>>(some: T): T => ({
+    ...some,
+    parameters: change(some.parameters),
+  });
+  return {
+    ...settings,
+    parameters: change(parameters),
+    recoveryConf: change(recoveryConf),
+    ...(byRole && {
+      byRole: { primary: changed(byRole.primary), replica: changed(byRole.replica) },
+    }),
+  };
+}
+
+/** What is set for one role alone lies over what is set for both. */
+function settingsOf(settings: ServerSettings, role: 'primary' | 'standby'): ServerSettings {
+  const own = settings.byRole?.[role === 'primary' ? 'primary' : 'replica'];
+  if (own === undefined) return settings;
+  return {
+    ...settings,
+    parameters: { ...settings.parameters, ...own.parameters },
+    pgHba: own.pgHba ?? settings.pgHba,
+    pgIdent: own.pgIdent ?? settings.pgIdent,
+  };
+}

@@ -1,0 +1,303 @@
+/**
+ * The one place that runs PostgreSQL's tools. Each gets a process group of its own, so that a
+ * signal to the agent's terminal does not reach it (field D62) and so that nothing of it is left
+ * behind when it is given up. Its time limits and cancellation hold whatever the tool or its children do.
+ */
+import { execa } from 'execa';
+import { type Clock, TimeoutError } from '../../base/clock.ts';
+import { Redactor, secretsAmong } from '../../base/log/redact.ts';
+import { allProcesses, identify, type ProcessEntry } from '../../base/proc.ts';
+import { type ProgressMark, whileProgressing } from '../../base/progress.ts';
+import { PostgresError } from '../postgres.ts';
+import { activityOf } from '../process/activity.ts';
+
+/** Kept of each output stream, bytes: the end of it. */
+const KEPT_BYTES = 256 * 1024;
+/** From SIGTERM to SIGKILL, ms. */
+const TERM_GRACE_MS = 1000;
+/** For the last output after the exit, ms: a grandchild may hold the pipe open for ever. */
+const PIPE_GRACE_MS = 200;
+
+export interface RunRequest {
+  readonly file: string;
+  readonly args: readonly string[];
+  readonly clock: Clock;
+  /** Limit for the whole run, ms; absent: none. */
+  readonly timeoutMs?: number | undefined;
+  /** Longest time without progress, ms; absent: progress is not watched. */
+  readonly stallMs?: number | undefined;
+  /** Measures progress, given the tool and its children. Default: any I/O or CPU use of theirs. */
+  readonly measure?: (processes: readonly ProcessEntry[]) => ProgressMark | Promise<ProgressMark>;
+  readonly onProgress?: (() => void) | undefined;
+  readonly signal?: AbortSignal;
+  readonly env?: Readonly<Record<string, string>>;
+  readonly cwd?: string;
+  /** Default C, so that messages can be read; initdb needs the user's own. */
+  readonly locale?: 'C' | 'inherited';
+  /** An open file that it gets as its standard input; else it gets none. */
+  readonly stdin?: number;
+  /** Each line of stderr as it comes. */
+  readonly onLine?: (line: string) => void;
+  /**
+   * A program of the operator's, whose words may be secrets: `what` has only the names of its options,
+   * and what it says comes without the values of those that are named like one.
+   */
+  readonly own?: boolean;
+}
+
+export interface RunResult {
+  /** The command as a person would type it, arguments included unless it is the operator's own. */
+  readonly what: string;
+  /** Null: did not start, or was ended by a signal. */
+  readonly exitCode: number | null;
+  readonly signal: NodeJS.Signals | null;
+  /** It reached `timeoutMs` or `stallMs`. */
+  readonly timedOut: boolean;
+  /** Set when it was ended for lack of progress: the request's `stallMs`. */
+  readonly stalledMs?: number | undefined;
+  readonly cancelled: boolean;
+  readonly durationMs: number;
+  readonly stdout: string;
+  readonly stderr: string;
+  /** Why it could not be started, else null. */
+  readonly notStarted: string | null;
+}
+
+const running = new Set<number>();
+let started = 0;
+
+/** How many tools run now, and how many were started since this process began. */
+export function toolCounts(): { readonly running: number; readonly started: number } {
+  return { running: running.size, started };
+}
+
+/** Sessions of the tools that run now. */
+export function toolSessions(): ReadonlySet<number> {
+  return running;
+}
+
+/** The agent's own secrets and its supervisor's socket are nobody else's business (C-6.8). */
+const OURS = /^(?:PATRONI_|TENURE_|NOTIFY_SOCKET$)/;
+
+function environmentWithout(...left: readonly RegExp[]): Record<string, string> {
+  const kept: Record<string, string> = {};
+  for (const [name, value] of Object.entries(process.env)) {
+    if (value !== undefined && !left.some((names) => names.test(name))) kept[name] = value;
+  }
+  return kept;
+}
+
+export function serverEnvironment(): Record<string, string> {
+  return environmentWithout(OURS, /^KUBERNETES_/);
+}
+
+/** libpq's variables, as opposed to those of other programs, such as PGBACKREST_STANZA. */
+const LIBPQ =
+  /^PG(?:HOST|HOSTADDR|PORT|DATABASE|USER|PASSWORD|PASSFILE|SERVICE|SERVICEFILE|OPTIONS|APPNAME|CHANNELBINDING|CONNECT_TIMEOUT|CLIENTENCODING|TARGETSESSIONATTRS|LOADBALANCEHOSTS|KRBSRVNAME|DATESTYLE|TZ|GEQO|SYSCONFDIR|LOCALEDIR|(?:MIN|MAX)PROTOCOLVERSION|(?:SSL|GSS|REQUIRE|OAUTH)[A-Z]+)$/;
+
+/** The `env` of a tool that runs the operator's commands, as pg_rewind runs restore_command. */
+export function commandEnvironment(): Record<string, string> {
+  return environmentWithout(OURS, /^KUBERNETES_/, /^LC_ALL$/, LIBPQ);
+}
+
+/**
+ * PostgreSQL's own tools go without libpq's variables: where they connect to is said on their command line. The
+ * operator's programs are told things by variables (PGDATA, PGBACKREST_STANZA, KUBERNETES_SERVICE_HOST).
+ */
+function toolEnvironment(request: RunRequest): Record<string, string> {
+  const kept = request.own
+    ? environmentWithout(OURS)
+    : environmentWithout(OURS, /^KUBERNETES_/, /^PG[A-Z]/);
+  return { ...kept, ...(request.locale === 'inherited' ? {} : { LC_ALL: 'C' }), ...request.env };
+}
+
+/** Never rejects; a tool that could not be started is a result too. */
+export async function run(request: RunRequest): Promise<RunResult> {
+  const { clock, signal } = request;
+  const startedAt = clock.now();
+  const child = execa(request.file, [...request.args], {
+    detached: true,
+    cleanup: false,
+    // Any descriptor will do; the library's type has only the first ones.
+    stdin: (request.stdin ?? 'ignore') as 'ignore' | 3,
+    stdout: 'pipe',
+    stderr: 'pipe',
+    buffer: false,
+    reject: false,
+    extendEnv: false,
+    env: toolEnvironment(request),
+    ...(request.cwd === undefined ? {} : { cwd: request.cwd }),
+  });
+  const { pid } = child;
+  const killGroup = groupKiller(pid);
+  const events = child.nodeChildProcess;
+  if (pid !== undefined) running.add(pid);
+  started += 1;
+  const { onLine } = request;
+  const redactor = new Redactor();
+  if (request.own) redactor.add(secretsAmong(request.args));
+  const stdout = new Tail();
+  const stderr = new Tail(onLine && ((line) => onLine(redactor.text(line))));
+  child.stdout.on('data', (chunk: Buffer) => stdout.push(chunk));
+  child.stderr.on('data', (chunk: Buffer) => stderr.push(chunk));
+  let notStarted: string | null = null;
+  let ended: { code: number | null; signal: NodeJS.Signals | null } | null = null;
+  const exit = new Promise<void>((resolve) => {
+    events.once('exit', (code, by) => {
+      ended = { code, signal: by };
+      resolve();
+    });
+    events.once('error', (error) => {
+      notStarted ??= error.message;
+      if (pid === undefined) resolve();
+    });
+  });
+  const closed = new Promise<void>((resolve) => events.once('close', () => resolve()));
+  const ending = await boundedEnd(request, exit, pid, killGroup);
+  if (notStarted === null) await Promise.race([closed, clock.wait(PIPE_GRACE_MS)]);
+  // Whatever it has started and left behind, when it did not end by itself.
+  if (ending !== 'ended') killGroup('SIGKILL');
+  if (pid !== undefined) running.delete(pid);
+  const end = ended as { code: number | null; signal: NodeJS.Signals | null } | null;
+  return {
+    what: [request.file, ...request.args.map(request.own ? withoutValue : String)].join(' '),
+    exitCode: end?.code ?? null,
+    signal: end?.signal ?? null,
+    timedOut: ending === 'timeout' || ending === 'stalled',
+    stalledMs: ending === 'stalled' ? request.stallMs : undefined,
+    cancelled: ending === 'cancelled' || (signal?.aborted ?? false),
+    durationMs: clock.now() - startedAt,
+    stdout: redactor.text(stdout.text()),
+    stderr: redactor.text(stderr.text()),
+    notStarted,
+  };
+}
+
+type Ending = 'ended' | 'timeout' | 'stalled' | 'cancelled';
+
+async function boundedEnd(
+  request: RunRequest,
+  exit: Promise<void>,
+  pid: number | undefined,
+  killGroup: (signal: NodeJS.Signals) => void,
+): Promise<Ending> {
+  const { clock, timeoutMs, stallMs, signal, onProgress, measure = activityOf } = request;
+  const stopWaiting = new AbortController();
+  const cancelled = new Promise<'cancelled'>((resolve) => {
+    if (signal?.aborted) return resolve('cancelled');
+    const listen = (): void => resolve('cancelled');
+    signal?.addEventListener('abort', listen, { once: true });
+    stopWaiting.signal.addEventListener('abort', () =>
+      signal?.removeEventListener('abort', listen),
+    );
+  });
+  const ended = exit.then(() => 'ended' as const);
+  const endings: Promise<Ending>[] = [ended, cancelled];
+  if (timeoutMs !== undefined)
+    endings.push(clock.wait(timeoutMs, stopWaiting.signal).then(() => 'timeout'));
+  if (stallMs !== undefined) {
+    const wait = {
+      what: request.file,
+      stallMs,
+      measure: () => measure(allProcesses().filter(({ session }) => session === pid)),
+      onProgress,
+      signal: stopWaiting.signal,
+    };
+    endings.push(
+      whileProgressing(clock, wait, ended).catch((error: unknown) =>
+        error instanceof TimeoutError ? 'stalled' : 'cancelled',
+      ),
+    );
+  }
+  const ending = await Promise.race(endings);
+  stopWaiting.abort();
+  if (ending === 'ended') return ending;
+  killGroup('SIGTERM');
+  await Promise.race([exit, clock.wait(TERM_GRACE_MS)]);
+  killGroup('SIGKILL');
+  await Promise.race([exit, clock.wait(TERM_GRACE_MS)]);
+  return ending;
+}
+
+/** Once the group is empty its number can be reused: another process under that pid is not signalled. */
+function groupKiller(pid: number | undefined): (signal: NodeJS.Signals) => void {
+  if (pid === undefined) return () => undefined;
+  const leader = identify(pid);
+  return (signal) => {
+    const holder = identify(pid);
+    if (holder !== null && holder.startTicks !== leader?.startTicks) return;
+    try {
+      process.kill(-pid, signal);
+    } catch {
+      // The group is empty: what was asked for.
+    }
+  };
+}
+
+/** The end of a stream of bytes. */
+class Tail {
+  #chunks: Buffer[] = [];
+  #size = 0;
+  #line = '';
+  readonly #onLine: ((line: string) => void) | undefined;
+
+  constructor(onLine?: (line: string) => void) {
+    this.#onLine = onLine;
+  }
+
+  push(chunk: Buffer): void {
+    this.#chunks.push(chunk);
+    this.#size += chunk.length;
+    while (
+      this.#chunks.length > 1 &&
+      this.#size - (this.#chunks[0] as Buffer).length >= KEPT_BYTES
+    ) {
+      this.#size -= (this.#chunks.shift() as Buffer).length;
+    }
+    if (this.#onLine === undefined) return;
+    const lines = (this.#line + chunk.toString('utf8')).split(/\r\n|\r|\n/);
+    this.#line = (lines.pop() ?? '').slice(-KEPT_BYTES);
+    for (const line of lines) this.#onLine(line);
+  }
+
+  text(): string {
+    return Buffer.concat(this.#chunks).toString('utf8').slice(-KEPT_BYTES);
+  }
+}
+
+/** The name of a long option stays; what it is set to, and every other word, may be a secret. */
+function withoutValue(word: string): string {
+  return /^--[A-Za-z][\w-]*(?==|$)/.exec(word)?.[0] ?? '…';
+}
+
+/** One line: what was run, how it ended, what it said last. */
+export function failureOf(result: RunResult, timeoutMs: number = result.durationMs): string {
+  const tool = result.what.split(' ')[0]?.split('/').pop() ?? result.what;
+  if (result.notStarted !== null) return `${tool} could not be started: ${result.notStarted}`;
+  const said = lastLines(result.stderr || result.stdout);
+  return `${tool} ${howItEnded(result, timeoutMs)}${said} (${result.what})`;
+}
+
+function howItEnded(result: RunResult, timeoutMs: number): string {
+  if (result.cancelled) return 'was cancelled';
+  if (result.stalledMs !== undefined) return `made no progress for ${result.stalledMs / 1000} s`;
+  if (result.timedOut) return `did not end in ${Math.round(timeoutMs)} ms`;
+  if (result.signal !== null) return `was ended by ${result.signal}`;
+  return `failed with exit code ${result.exitCode}`;
+}
+
+/** `: ` and the last lines that say something, or ''. */
+export function lastLines(text: string, count = 4): string {
+  const lines = text
+    .split(/[\r\n]+/)
+    .map((line) => line.trim())
+    .filter((line) => line !== '' && !/^\d+\/\d+ kB \(\d+%\)/.test(line));
+  return lines.length === 0 ? '' : `: ${lines.slice(-count).join(' | ')}`;
+}
+
+/** As {@link run}. @throws PostgresError it did not end with exit code 0 */
+export async function runOrThrow(request: RunRequest): Promise<RunResult> {
+  const result = await run(request);
+  if (result.exitCode === 0 && !result.cancelled && !result.timedOut) return result;
+  throw new PostgresError(failureOf(result, request.timeoutMs));
+}

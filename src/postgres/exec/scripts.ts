@@ -1,0 +1,93 @@
+/**
+ * The operator's own programs around a promotion and a stop (C-5.10, C-5.13). Their words come from
+ * the configuration; no shell reads them, and nothing else is put among them.
+ */
+import type { Clock } from '../../base/clock.ts';
+import type { Log } from '../options.ts';
+import { PostgresError, type Timeouts } from '../postgres.ts';
+import { failureOf, type RunResult, run } from './run.ts';
+import { shellWords } from './tool-options.ts';
+
+/** Default of `tenure.script_timeout`. */
+const DEFAULT_SCRIPT_MS = 60_000;
+
+/** Command lines; null: nothing is to be asked. */
+export interface ScriptCommands {
+  readonly prePromote: string | null;
+  readonly beforeStop: string | null;
+}
+
+/** The script before a promotion has said no, or did not say yes in time. */
+export class PromotionRefused extends Error {
+  override readonly name = 'PromotionRefused';
+}
+
+export interface Scripts {
+  /** @throws PromotionRefused */
+  prePromote(signal?: AbortSignal): Promise<void>;
+  /** Whatever becomes of it, the stop goes on. Never rejects. */
+  beforeStop(): Promise<void>;
+}
+
+export const noScripts: Scripts = {
+  prePromote: async () => undefined,
+  beforeStop: async () => undefined,
+};
+
+/**
+ * A script has a total time limit, because one that retries for ever looks like one that makes progress.
+ * @param commands as they are configured now, like `timeouts`
+ */
+export function localScripts(
+  commands: () => ScriptCommands,
+  clock: Clock,
+  log: Log,
+  timeouts: () => Timeouts | undefined = () => undefined,
+): Scripts {
+  const of = async (
+    what: string,
+    command: string | null,
+    signal?: AbortSignal,
+  ): Promise<string | null> => {
+    if (command === null) return null;
+    const [file, ...args] = wordsOf(what, command);
+    if (file === undefined) return null;
+    log('info', `running ${what}`);
+    const timeoutMs = timeouts()?.scriptMs ?? DEFAULT_SCRIPT_MS;
+    const result = await run({
+      file,
+      args,
+      clock,
+      timeoutMs,
+      ...(signal && { signal }),
+      locale: 'inherited',
+      own: true,
+    });
+    if (succeeded(result)) return null;
+    const remedy = result.timedOut ? '; see tenure.script_timeout' : '';
+    return `${what}: ${failureOf(result, timeoutMs)}${remedy}`;
+  };
+  return {
+    prePromote: async (signal) => {
+      const failure = await of('pre_promote', commands().prePromote, signal).catch(String);
+      if (failure !== null) throw new PromotionRefused(failure);
+    },
+    beforeStop: async () => {
+      const failure = await of('before_stop', commands().beforeStop).catch(String);
+      if (failure !== null) log('warn', `${failure}; stopping all the same`);
+    },
+  };
+}
+
+function succeeded({ exitCode, timedOut, cancelled }: RunResult): boolean {
+  return exitCode === 0 && !timedOut && !cancelled;
+}
+
+/** @throws PostgresError quotes that do not match */
+function wordsOf(what: string, command: string): readonly string[] {
+  try {
+    return shellWords(command);
+  } catch (error) {
+    throw new PostgresError(`${what} cannot be read: ${String(error)}`, { cause: error });
+  }
+}

@@ -1,0 +1,469 @@
+/** Everything that can be seen of the local server, in one bounded round (S4). */
+import { readdir, readFile, stat } from 'node:fs/promises';
+import { TimeoutError, within } from '../../base/clock.ts';
+import { exists, isMissing, messageOf } from '../../base/files.ts';
+import type { ProcessIdentity } from '../../base/proc.ts';
+import type {
+  ControlFile,
+  DataDirectory,
+  Known,
+  PostgresFacts,
+  PostmasterProcess,
+  SqlFacts,
+  WalPoint,
+} from '../../core/model/model.ts';
+import { behindDoor } from '../conf/client-gate.ts';
+import { type Parts, readControl, timeoutsOf } from '../parts.ts';
+import { isAside } from '../provision/swap.ts';
+import { localReplicationSession, presentTarget } from '../sql/local-session.ts';
+import { isSilence, LoginPending, readiness, type Session, sqlState } from '../sql/session.ts';
+import { SessionPool } from '../sql/session-pool.ts';
+import { parseIdentity } from '../sql/upstream.ts';
+import type { ControlData } from '../wal/controlfile.ts';
+import { localTimelines } from '../wal/history.ts';
+import { findWalEnd } from '../wal/wal-end.ts';
+import { DiskProbe, touchDisk } from './disk-probe.ts';
+import { FACTS_SQL, parseFacts, type ServerFacts } from './facts.ts';
+import { isFrozen, WalWrites, watchForks } from './liveness.ts';
+import { type Knock, knock } from './ping.ts';
+import { HeldWal } from './received-wal.ts';
+import { replayNeeds } from './required-settings.ts';
+
+/** For the disk, the server, and pg_controldata, ms. Disk and server are asked at the same time. */
+const DISK_MS = 1500;
+const SQL_MS = 2300;
+const CONTROL_MS = 1000;
+/** For pg_control after a slow read of it, ms. */
+const SLOW_CONTROL_MS = 5000;
+/** How long one look waits for the search for the end of the WAL, ms; the search goes on. */
+const WAL_END_MS = 10_000;
+/** For how long a late answer or a WAL write counts as a sign of life, ms: longer than a look takes. */
+const SIGN_OF_LIFE_MS = 4000;
+/** A disk request that is pending for this long may be what holds up a login, ms. */
+const DISK_SUSPECT_MS = 5000;
+const IDENTIFY_MS = 500;
+/** For a server to take a connection, ms; and how often it is tried while it does, ms. */
+const KNOCK_MS = 2000;
+const KNOCK_EVERY_MS = 4000;
+/** From one look through all processes of the machine to the next while the postmaster lives: ms, and times what it took. */
+const LIST_EVERY = { ms: 1000, times: 50 };
+
+/** Why {@link PostmasterProcess} is unknown although the server answers. */
+const UNSEEN =
+  'a server answers for this data directory, but none of the processes here is its postmaster';
+
+export function unknown<T>(why: string): Known<T> {
+  return { known: false, why };
+}
+
+interface DiskFacts {
+  readonly dataDirectory: DataDirectory;
+  readonly standbySignal: boolean;
+  readonly postmaster: PostmasterProcess;
+  readonly marker: PostgresFacts['interrupted'];
+  readonly incarnation: string | null;
+}
+
+interface Answer {
+  readonly ready: PostgresFacts['ready'];
+  readonly facts: Known<ServerFacts>;
+  /** How it was silent; null: a sign of life, or none can be expected. */
+  readonly silent: string | null;
+  /** No answer yet, but the server shows signs of life. */
+  readonly slow?: true;
+}
+
+/** Looks at one server; remembers what saves the next look some work. */
+export class Looker {
+  readonly #parts: Parts;
+  #disk: Promise<DiskFacts> | null = null;
+  #diskSince: number | null = null;
+  readonly #probe: DiskProbe;
+  readonly #held: HeldWal;
+  readonly #walWrites: WalWrites;
+  readonly #sessions: SessionPool;
+  #controlMs = CONTROL_MS;
+  /** A search whose result no look has used yet, and the pg_control that it began with. */
+  #walSearch: { readonly control: string; readonly end: Promise<Known<WalPoint>> } | null = null;
+  #knocking: Promise<Knock> | null = null;
+  #knockedAt = Number.NEGATIVE_INFINITY;
+  /** Start of the postmaster whose door was last seen open: a door is never shut on a running server. */
+  #open: string | null = null;
+  #replay: { readonly at: string; readonly timeline: number } | null = null;
+  /** What a walreceiver of this very server last received. */
+  #received: { readonly by: string; readonly timeline: number } | null = null;
+  #listed = { until: 0, pid: 0 };
+  /** A standby, as it was last seen; null: it was not one. */
+  #standing: Pick<SqlFacts, 'replayLsn' | 'timeline'> | null = null;
+
+  constructor(parts: Parts) {
+    this.#parts = parts;
+    this.#held = new HeldWal(parts);
+    this.#probe = new DiskProbe(parts.clock, (advanced) => touchDisk(parts.places, advanced));
+    this.#walWrites = new WalWrites(parts.clock, parts.places.wal);
+    this.#sessions = new SessionPool(parts.clock);
+  }
+
+  close(): void {
+    this.#sessions.close();
+  }
+
+  async look(searchWalEnd: boolean): Promise<PostgresFacts> {
+    const [disk, first] = await Promise.all([this.#lookAtDisk(), this.#askServer()]);
+    const { instance } = this.#parts;
+    const alive = this.#parts.postmaster.current();
+    const orphans = disk.postmaster.kind === 'none' ? instance.orphans(alive) : [];
+    if (alive !== null) this.#list(alive);
+    const { postmaster, answer } = await this.#confirm(disk.postmaster, first);
+    const control = await this.#control(disk, answer);
+    const stopped = postmaster.kind === 'none' && orphans.length === 0;
+    const silent = postmaster.kind === 'alive' ? answer.silent : null;
+    const primary = answer.facts.known && !answer.facts.value.sql.inRecovery;
+    const pending = this.#pending();
+    const needs = answer.facts.known ? await replayNeeds(this.#parts, answer.facts.value) : null;
+    const shut = primary && (await this.#behindDoor(answer.facts.value.sql));
+    const inProduction = control.known && control.value.state === 'in production';
+    const slowPrimary = answer.slow === true && postmaster.kind === 'alive' && inProduction;
+    if (postmaster.kind === 'alive' && (primary || slowPrimary)) this.#probe.look();
+    if (!stopped || disk.marker !== null) this.#walSearch = null;
+    return {
+      dataDirectory: disk.dataDirectory,
+      control,
+      standbySignal: disk.standbySignal,
+      postmaster,
+      orphans: orphans.length,
+      ready: slowPrimary ? 'accepting' : answer.ready,
+      ...(silent === null ? {} : { silent }),
+      ...pending,
+      sql: answer.facts.known ? { known: true, value: answer.facts.value.sql } : answer.facts,
+      ...(shut && { doorShut: true }),
+      ...(needs && { replayNeeds: needs }),
+      interrupted: disk.marker,
+      incarnation: disk.incarnation,
+      walEnd:
+        searchWalEnd && stopped
+          ? await this.#walEnd(disk)
+          : unknown(stopped ? 'not looked for' : 'PostgreSQL is not stopped'),
+    };
+  }
+
+  /** Whose children they are is lost with the postmaster. Among thousands it takes long, and all else waits. */
+  #list(postmaster: ProcessIdentity): void {
+    const { pid } = postmaster;
+    const { clock, instance } = this.#parts;
+    const at = clock.now();
+    if (pid === this.#listed.pid && at < this.#listed.until) return;
+    instance.processes(postmaster);
+    const pause = Math.max(LIST_EVERY.ms, LIST_EVERY.times * (clock.now() - at));
+    this.#listed = { until: at + pause, pid };
+  }
+
+  /**
+   * Answers although no postmaster is to be seen. The kept session may be with a backend that
+   * outlived its postmaster (protocol 0.5), which says nothing of a server that others can reach: a
+   * new connection tells. If that gets answers too, the server is where we cannot see processes.
+   */
+  async #confirm(
+    postmaster: PostmasterProcess,
+    answer: Answer,
+  ): Promise<{ readonly postmaster: PostmasterProcess; readonly answer: Answer }> {
+    if (postmaster.kind !== 'none' || !answer.facts.known) return { postmaster, answer };
+    this.#parts.session.reset();
+    const again = await this.#askServer();
+    const found = await this.#parts.postmaster.look();
+    if (found.kind !== 'none' || !again.facts.known) return { postmaster: found, answer: again };
+    return { postmaster: { kind: 'unknown', why: UNSEEN }, answer: again };
+  }
+
+  /** Timeline of a running standby that has replayed up to `replayLsn`, for reserving the next one. */
+  async timeline(replayLsn: number | null): Promise<number | null> {
+    // Where it was at the last look it is on the same timeline as then.
+    if (replayLsn !== null && replayLsn === this.#standing?.replayLsn)
+      return this.#standing.timeline;
+    const { facts } = await this.#askServer();
+    return facts.known ? facts.value.sql.timeline : null;
+  }
+
+  /** Not known to be open is shut: it is opened again then. */
+  async #behindDoor({ postmasterStartTime }: SqlFacts): Promise<boolean> {
+    if (this.#open === postmasterStartTime) return false;
+    const { clock, places } = this.#parts;
+    const shut = await within(clock, DISK_MS, 'the door', behindDoor(places.conf)).catch(
+      () => true,
+    );
+    if (!shut) this.#open = postmasterStartTime;
+    return shut;
+  }
+
+  /** Whichever has waited for longer. */
+  #pending(): Pick<PostgresFacts, 'diskPendingSince'> {
+    const began = [this.#diskSince, this.#probe.pendingSince].filter((at) => at !== null);
+    return began.length === 0 ? {} : { diskPendingSince: Math.min(...began) };
+  }
+
+  /**
+   * A hung disk keeps one reading waiting, not one more each tick. A marker found by one that was under way is looked for
+   * again: its work may have ended since, and would pass for broken off.
+   */
+  async #readDisk(): Promise<DiskFacts> {
+    if (this.#disk !== null) {
+      const earlier = await this.#disk;
+      if (earlier.marker === null) return earlier;
+    }
+    this.#diskSince ??= this.#parts.clock.now();
+    this.#disk ??= diskFacts(this.#parts).finally(() => {
+      this.#disk = null;
+      this.#diskSince = null;
+    });
+    return await this.#disk;
+  }
+
+  async #lookAtDisk(): Promise<DiskFacts> {
+    try {
+      return await within(this.#parts.clock, DISK_MS, 'data directory', this.#readDisk());
+    } catch (error) {
+      const why = messageOf(error);
+      const alive = this.#parts.postmaster.current();
+      return {
+        dataDirectory: {
+          kind: 'unreadable',
+          why,
+          ...(error instanceof TimeoutError && { late: true }),
+        },
+        standbySignal: false,
+        postmaster:
+          alive === null ? { kind: 'unknown', why } : { kind: 'alive', adopted: false, ...alive },
+        marker: null,
+        incarnation: null,
+      };
+    }
+  }
+
+  async #askServer(): Promise<Answer> {
+    const { clock } = this.#parts;
+    const deadline = clock.now() + SQL_MS;
+    this.#knocking ??= this.#knock().finally(() => {
+      this.#knocking = null;
+    });
+    const knocked = this.#knocking;
+    try {
+      const facts = await within(clock, SQL_MS, 'PostgreSQL', this.#question(deadline));
+      this.#walWrites.reset();
+      const silent = (await knocked) === 'silent' ? 'it takes no connections' : null;
+      return { ready: 'accepting', facts: { known: true, value: facts }, silent };
+    } catch (error) {
+      const answer: Answer = {
+        ready: readiness(error),
+        facts: unknown(messageOf(error)),
+        silent: null,
+      };
+      if (sqlState(error) !== null) return answer;
+      // The daemon's own trouble, with TLS for example, says nothing about a server that commits.
+      if (!isSilence(error)) return this.#recentlyActive() ? { ...answer, slow: true } : answer;
+      const slow = (await knocked) !== 'silent' && this.#showsLife(error);
+      return slow ? { ...answer, slow } : { ...answer, silent: 'it answers nothing' };
+    }
+  }
+
+  /** Whether a server that has not answered in time is only slow (rule S11). */
+  #showsLife(error: unknown): boolean {
+    const { clock, postmaster } = this.#parts;
+    const running = postmaster.current();
+    if (!(error instanceof TimeoutError) || running === null || isFrozen(running)) return false;
+    if (this.#recentlyActive()) return true;
+    const now = clock.now();
+    const { diskPendingSince = now } = this.#pending();
+    return error instanceof LoginPending && now - diskPendingSince < DISK_SUSPECT_MS;
+  }
+
+  #recentlyActive(): boolean {
+    const { clock, session } = this.#parts;
+    const activeAt = Math.max(session.lateAnswerAt, this.#walWrites.lastSeenAt());
+    return clock.now() - activeAt < SIGN_OF_LIFE_MS;
+  }
+
+  /** Not more often than it may change anything: a connection costs the server a process. */
+  async #knock(): Promise<Knock> {
+    const { clock, session, postmaster } = this.#parts;
+    // Otherwise this look begins a login, which tests the same.
+    const needed = session.connected || session.loggingIn;
+    if (!needed || clock.now() - this.#knockedAt < KNOCK_EVERY_MS) return 'unknown';
+    this.#knockedAt = clock.now();
+    // The server's socket is named by a file, and a disk that hangs says nothing about the server.
+    const target = await within(
+      clock,
+      KNOCK_MS,
+      'postmaster.pid',
+      presentTarget(this.#parts),
+    ).catch(() => null);
+    const running = postmaster.current();
+    const accepted = running === null ? undefined : watchForks(running);
+    const heard = target === null ? 'unknown' : await knock(target, clock, KNOCK_MS, accepted);
+    if (heard === 'silent') this.#knockedAt = Number.NEGATIVE_INFINITY;
+    return heard;
+  }
+
+  async #question(deadline: number): Promise<ServerFacts> {
+    this.#standing = null;
+    const facts = await this.#factsAndTimeline(deadline);
+    if (facts.sql.inRecovery) this.#standing = facts.sql;
+    return facts;
+  }
+
+  async #factsAndTimeline(deadline: number): Promise<ServerFacts> {
+    const { session, clock } = this.#parts;
+    let rows: readonly { readonly facts?: string | null }[];
+    try {
+      rows = await session.query(FACTS_SQL, deadline - clock.now());
+    } catch (error) {
+      // A promotion in the middle of the query: the second time is after it.
+      if (sqlState(error) !== '55000') throw error;
+      rows = await session.query(FACTS_SQL, Math.max(1, deadline - clock.now()));
+    }
+    const facts = parseFacts(rows[0]?.facts);
+    const { sql } = facts;
+    const received = sql.walReceiver?.timeline;
+    if (received) this.#received = { by: sql.postmasterStartTime, timeline: received };
+    if (!sql.inRecovery || received) return facts;
+    const timeline = await this.#replayTimeline(sql);
+    const known = timeline === null ? sql : { ...sql, timeline };
+    return { ...facts, sql: await this.#held.added(known) };
+  }
+
+  /**
+   * Without a walreceiver only the replication protocol knows the timeline that is replayed;
+   * pg_control may be one behind. Asked again only when replay has moved.
+   */
+  async #replayTimeline(sql: SqlFacts): Promise<number | null> {
+    const at = `${sql.postmasterStartTime} ${sql.replayLsn}`;
+    if (this.#replay?.at === at) return this.#replay.timeline;
+    const still = await this.#stillReceived(sql);
+    if (still !== null) return still;
+    try {
+      const create = (): Session => localReplicationSession(this.#parts);
+      const [row] = await this.#sessions.use(
+        sql.postmasterStartTime,
+        create,
+        IDENTIFY_MS,
+        {},
+        (query) => query('IDENTIFY_SYSTEM'),
+      );
+      const { timeline } = parseIdentity(row);
+      this.#replay = { at, timeline };
+      return timeline;
+    } catch {
+      // All walsenders in use, say: then pg_control's has to do.
+      return null;
+    }
+  }
+
+  /**
+   * The timeline of the last walreceiver or of pg_control, as long as it must be the one that is replayed: PostgreSQL
+   * moves to another only with its history file in pg_wal. Saves a connection when clients wait (F4).
+   */
+  async #stillReceived({ postmasterStartTime, timeline }: SqlFacts): Promise<number | null> {
+    const known = this.#received?.by === postmasterStartTime ? this.#received.timeline : timeline;
+    if (known === null) return null;
+    const { clock, places } = this.#parts;
+    const newest = await within(clock, IDENTIFY_MS, 'pg_wal', localTimelines(places.wal)).then(
+      (timelines) => timelines.at(-1) ?? 0,
+      () => Number.POSITIVE_INFINITY,
+    );
+    return newest <= known ? known : null;
+  }
+
+  async #control(disk: DiskFacts, answer: Answer): Promise<PostgresFacts['control']> {
+    if (answer.facts.known) return { known: true, value: answer.facts.value.control };
+    if (disk.dataDirectory.kind !== 'cluster') return unknown('there is no data directory');
+    try {
+      return { known: true, value: withoutRequired(await this.#readControl()) };
+    } catch (error) {
+      return unknown(messageOf(error));
+    }
+  }
+
+  async #readControl(): Promise<ControlData> {
+    const { clock, places } = this.#parts;
+    const since = clock.now();
+    try {
+      return await readControl(this.#parts, places.dataDir, this.#controlMs);
+    } finally {
+      this.#controlMs = clock.now() - since < CONTROL_MS / 2 ? CONTROL_MS : SLOW_CONTROL_MS;
+    }
+  }
+
+  async #walEnd(disk: DiskFacts): Promise<Known<WalPoint>> {
+    if (disk.dataDirectory.kind !== 'cluster') return unknown('there is no data directory');
+    const { places, clock, tools } = this.#parts;
+    try {
+      const control = await this.#readControl();
+      const waldump = tools.find('pg_waldump', disk.dataDirectory.majorVersion);
+      const key = JSON.stringify(control);
+      if (this.#walSearch?.control !== key) {
+        const timeoutMs = timeoutsOf(this.#parts).stallMs;
+        const end = findWalEnd({ places, control, waldump, clock, timeoutMs }).then(
+          (value): Known<WalPoint> => ({ known: true, value }),
+          (error: unknown) => unknown<WalPoint>(messageOf(error)),
+        );
+        this.#walSearch = { control: key, end };
+      }
+      const found = await within(clock, WAL_END_MS, 'pg_waldump', this.#walSearch.end);
+      this.#walSearch = null;
+      return found;
+    } catch (error) {
+      return unknown(messageOf(error));
+    }
+  }
+}
+
+function withoutRequired(control: ControlData): ControlFile {
+  const { required: _required, walSegmentSize: _size, backupStartLsn: _start, ...plain } = control;
+  return plain;
+}
+
+async function diskFacts(parts: Parts): Promise<DiskFacts> {
+  const { places, postmaster, markers } = parts;
+  const [directory, standby, recovery, process, marker, incarnation] = await Promise.all([
+    lookAtDirectory(places.dataDir),
+    exists(places.standbySignal).catch(() => false),
+    exists(places.recoverySignal).catch(() => false),
+    postmaster.look(),
+    markers.read(),
+    markers.incarnation(),
+  ]);
+  parts.instance.learnDirectory(places.dataDir);
+  return {
+    dataDirectory: directory,
+    standbySignal: standby || recovery,
+    postmaster: process,
+    // A clone beside the data directory has not touched it: it is what it was before.
+    marker: marker?.folder === null ? marker.kind : (marker?.replaces ?? null),
+    incarnation,
+  };
+}
+
+export async function lookAtDirectory(path: string): Promise<DataDirectory> {
+  try {
+    const names = await readdir(path);
+    const owner = (await stat(path)).uid;
+    const own = process.geteuid?.() ?? owner;
+    // PostgreSQL would refuse it as well, but only after a clone was made for it.
+    if (owner !== own) {
+      return { kind: 'unreadable', why: `${path} belongs to user ${owner}, this is user ${own}` };
+    }
+    if (names.includes('PG_VERSION') && names.includes('global')) {
+      const text = await readFile(`${path}/PG_VERSION`, 'utf8');
+      const majorVersion = Number.parseInt(text, 10);
+      const unused = names.includes('backup_label') && { unused: true as const };
+      if (Number.isInteger(majorVersion)) return { kind: 'cluster', majorVersion, ...unused };
+      return { kind: 'foreign', why: `${path}/PG_VERSION holds ${JSON.stringify(text.trim())}` };
+    }
+    // A fresh file system has `lost+found`, and nothing else.
+    if (names.every(isAside)) return { kind: 'empty' };
+    return { kind: 'foreign', why: `${path} is not empty and has no PG_VERSION` };
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return { kind: 'absent' };
+    if (isMissing(error)) return { kind: 'foreign', why: `${path} is not a folder` };
+    return { kind: 'unreadable', why: messageOf(error) };
+  }
+}

@@ -1,0 +1,34 @@
+/** CHECKPOINT on the running server, awaited for as long as the checkpointer works (rule S11). */
+
+import { messageOf } from '../../base/files.ts';
+import { type ProgressMark, whileProgressing } from '../../base/progress.ts';
+import type { Parts } from '../parts.ts';
+import { PostgresError } from '../postgres.ts';
+import { withOwnSession } from '../sql/local-session.ts';
+import { activityOf } from './activity.ts';
+import { Children } from './children.ts';
+import { lookAtControl } from './shutdown.ts';
+
+/** The previous checkpoint, one that was running, and ours. Later ones mean that our backend hangs. */
+const MOST_CHECKPOINTS = 3;
+
+/** @throws PostgresError it failed, or made no progress for `stallMs` (the cause is a TimeoutError) */
+export async function checkpointServer(parts: Parts, stallMs: number): Promise<void> {
+  const checkpoints = new Set<number>();
+  const measure = async (): Promise<ProgressMark> => {
+    const control = await lookAtControl(parts);
+    if (control !== null) checkpoints.add(control.checkpointLsn);
+    if (checkpoints.size > MOST_CHECKPOINTS) return null;
+    return activityOf(Children.of(parts, parts.postmaster.current())?.ofKind('checkpointer') ?? []);
+  };
+  try {
+    // Not on the kept session: it would be blocked for as long, and has a statement_timeout.
+    await withOwnSession(parts, '-c statement_timeout=0', async (session) => {
+      await session.connect();
+      const done = session.query('CHECKPOINT', Number.POSITIVE_INFINITY);
+      await whileProgressing(parts.clock, { what: 'the checkpointer', stallMs, measure }, done);
+    });
+  } catch (error) {
+    throw new PostgresError(`checkpoint: ${messageOf(error)}`, { cause: error });
+  }
+}

@@ -1,0 +1,149 @@
+/** Waiting until a server that was just started accepts connections. */
+
+import { messageOf } from '../../base/files.ts';
+import { isAlive } from '../../base/proc.ts';
+import { ProgressWatch } from '../../base/progress.ts';
+import type { Upstream } from '../../core/model/model.ts';
+import { archiveWatch, leaveArchive } from '../archive/hung-restore.ts';
+import { giveDoorUp } from '../conf/client-gate.ts';
+import type { Parts } from '../parts.ts';
+import { PostgresError, type Progress, StillStarting } from '../postgres.ts';
+import { type LoginWait, sqlState } from '../sql/session.ts';
+import { recoveryProgress } from './children.ts';
+import type { Exit, Started } from './postmaster.ts';
+import { untilSaysReady } from './says-ready.ts';
+
+/** From try to try, ms: first and last. */
+const FIRST_TRY_MS = 10;
+const LAST_TRY_MS = 100;
+/** Between two measurements of recovery, which scan /proc, ms. */
+const MEASURE_MS = 1000;
+
+export interface ReadyRequest {
+  readonly as: 'primary' | 'standby';
+  /** Nobody but the daemon's own accounts and standbys is let in (door.ts); default false. */
+  readonly door?: boolean;
+  readonly upstream: Upstream | null;
+  readonly timeoutMs: number;
+  /** `timeoutMs` counts from the last progress of recovery. */
+  readonly whileAdvancing?: boolean | undefined;
+  /** `tenure.stall_timeout`, for a restore_command that hangs, ms. */
+  readonly stallMs?: number;
+  readonly progress: Progress;
+  readonly signal: AbortSignal;
+}
+
+function late({ timeoutMs }: ReadyRequest, turnedAway: boolean, answer: string): PostgresError {
+  const after = `after ${Math.round(timeoutMs)} ms`;
+  return turnedAway
+    ? new PostgresError(`PostgreSQL still turns the daemon away ${after}: ${answer}`)
+    : new StillStarting(
+        `PostgreSQL does not accept connections ${after}; it goes on starting: ${answer}`,
+      );
+}
+
+/** Returns a function that reports the progress of recovery to the job, and tells the deadline now in force. */
+function watchRecovery(
+  parts: Parts,
+  { identity }: Started,
+  first: number,
+  request: ReadyRequest,
+): () => number {
+  const { clock } = parts;
+  const watch = new ProgressWatch(clock, { stallMs: request.timeoutMs });
+  let deadline = first;
+  let measuredAt = clock.now();
+  return () => {
+    if (clock.now() - measuredAt < MEASURE_MS) return deadline;
+    measuredAt = clock.now();
+    try {
+      if (!watch.note(recoveryProgress(parts, identity))) return deadline;
+    } catch {
+      // /proc cannot be read: unknown progress, but no reason to fail the start.
+      return deadline;
+    }
+    request.progress('waiting: recovery is advancing');
+    if (request.whileAdvancing) deadline = measuredAt + request.timeoutMs;
+    return deadline;
+  };
+}
+
+/**
+ * As {@link untilSaysReady}. A slow login that began earlier will only be told "starting up": waiting
+ * for that would double the delay, and could cost the most advanced standby the leader race.
+ */
+async function readyForLogin(parts: Parts, ms: number, signal: AbortSignal): Promise<boolean> {
+  const { loggingIn } = parts.session;
+  const ready = await untilSaysReady(parts, ms, signal);
+  if (ready && loggingIn) parts.session.restartLogin();
+  return ready;
+}
+
+/** @throws PostgresError it is not ready in time, or waits for an archive that hangs */
+export async function untilReady(
+  parts: Parts,
+  started: Started,
+  firstDeadline: number,
+  request: ReadyRequest,
+): Promise<'ready' | 'cancelled' | Exit> {
+  const { clock, session } = parts;
+  const cut = new AbortController();
+  let exit: Exit | null = null;
+  const exited = started.exited.then((how) => {
+    exit = how;
+    cut.abort();
+  });
+  const cancel = (): void => cut.abort();
+  request.signal.addEventListener('abort', cancel, { once: true });
+  let pause = FIRST_TRY_MS;
+  let last = '';
+  let wait: LoginWait = { signal: cut.signal, patienceMs: LAST_TRY_MS };
+  let saysReady = false;
+  let shut = request.door === true;
+  let turnedAway = false;
+  const archiveHangs = archiveWatch(parts, started.identity, request.upstream, request.stallMs);
+  const currentDeadline = watchRecovery(parts, started, firstDeadline, request);
+  let starting = false;
+  const refused = (error: unknown): string => {
+    starting = sqlState(error) === '57P03';
+    turnedAway = sqlState(error)?.startsWith('28') === true;
+    return messageOf(error);
+  };
+  try {
+    for (;;) {
+      const triedAt = clock.now();
+      const answer = await Promise.race([
+        session.connect(wait).then(() => 'ready' as const, refused),
+        exited,
+      ]);
+      if (exit !== null || !isAlive(started.identity)) {
+        await Promise.race([exited, clock.wait(LAST_TRY_MS)]);
+        return exit ?? { code: null, signal: null };
+      }
+      if (answer === 'ready') return 'ready';
+      if (request.signal.aborted) return 'cancelled';
+      if (request.as === 'standby' && archiveHangs())
+        throw new PostgresError(`PostgreSQL is not ready${await leaveArchive(parts)}`);
+      const deadline = currentDeadline();
+      // "Starting up" describes the moment of connecting, however much later a slow login says so.
+      if ((starting ? triedAt : clock.now()) >= deadline)
+        throw late(request, turnedAway, answer ?? last);
+      if (turnedAway && shut) {
+        shut = false;
+        parts.log('error', await giveDoorUp(parts, answer ?? ''));
+      }
+      if (answer !== undefined && answer !== last) request.progress(`waiting: ${answer}`);
+      last = answer ?? last;
+      const left = deadline - clock.now();
+      if (saysReady) {
+        await clock.wait(Math.min(pause, left), cut.signal);
+        pause = Math.min(LAST_TRY_MS, pause * 1.5);
+      } else if (await readyForLogin(parts, Math.min(LAST_TRY_MS, left), cut.signal)) {
+        saysReady = true;
+        wait = { signal: cut.signal };
+      }
+    }
+  } finally {
+    request.signal.removeEventListener('abort', cancel);
+  }
+}

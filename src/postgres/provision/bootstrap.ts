@@ -1,0 +1,265 @@
+/** Making a new cluster: initdb, configuration, start, users, the user's own command (C-5.7). */
+import { appendFile, mkdir, readdir, rename, rm, rmdir, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { within } from '../../base/clock.ts';
+import { exists, isMissing, makePrivateFolder, messageOf, readIfThere } from '../../base/files.ts';
+import { runOrThrow } from '../exec/run.ts';
+import { INITDB_OWN, shellWords, toolArguments } from '../exec/tool-options.ts';
+import { localToolLimits } from '../exec/tool-progress.ts';
+import { parseVersion, refuseOld } from '../exec/tools.ts';
+import { ctlTimeout, databaseOf, type Parts, readControl } from '../parts.ts';
+import { type BootstrapOutcome, PostgresError, type Progress } from '../postgres.ts';
+import { startServer } from '../process/start.ts';
+import { endOrphans, waitUntilGone } from '../process/wait-for-exit.ts';
+import { dataVersion, localTarget } from '../sql/connect.ts';
+import { toolLogin } from '../sql/conninfo.ts';
+import { withOwnSession } from '../sql/local-session.ts';
+import { createRoles, setSuperuser } from '../sql/roles.ts';
+import { glanceAtControl } from '../wal/controlfile.ts';
+import { rememberDoor, runBootstrapMethod, startRestored } from './custom-bootstrap.ts';
+import { newIncarnation, type WorkMarker } from './markers.ts';
+import { realDataDir } from './swap.ts';
+import { maySyncWhole, syncWhole } from './syncfs.ts';
+import { emptyParts, linkedParts } from './tablespaces.ts';
+
+/** For one look at pg_control, ms. */
+const GLANCE_MS = 2000;
+
+/**
+ * @throws PostgresError it failed; nothing runs then, and what it made is kept as `<dataDir>.failed`
+ */
+export async function bootstrapServer(
+  parts: Parts,
+  progress: Progress,
+  signal: AbortSignal,
+): Promise<BootstrapOutcome> {
+  const { options, places, markers, clock } = parts;
+  const method = options.bootstrapMethod;
+  const initdb = initdbArguments(parts);
+  await clearUnfinished(parts);
+  const incarnation = newIncarnation();
+  const marker: WorkMarker = {
+    kind: 'bootstrap',
+    startedAt: clock.wall().toISOString(),
+    from: null,
+    folder: null,
+    swapping: false,
+    incarnation,
+    replaces: null,
+    ...(method !== undefined && { program: true }),
+  };
+  await markers.begin(marker);
+  const closed = await rememberDoor(parts);
+  try {
+    if (method !== undefined) await runBootstrapMethod(parts, method, progress, signal);
+    else {
+      progress('initdb');
+      await runInitdb(parts, initdb, signal);
+    }
+    const { systemIdentifier } = await readControl(parts, places.dataDir, ctlTimeout(options));
+    await markers.begin({ ...marker, made: systemIdentifier });
+    await parts.configuration.restoreCopies();
+    await appendHba(parts);
+    const openDoor = await startNew(parts, progress, signal);
+    const asSuperuser = async (work: typeof createRoles): Promise<void> =>
+      await withOwnSession(parts, '-c synchronous_commit=local', async (session) => {
+        await work(session, options);
+      });
+    if (method !== undefined) await asSuperuser(setSuperuser);
+    // It may make the other users itself. Until they have their passwords the door stays shut (C-5.7.5).
+    if (options.postBootstrap) {
+      progress('running post_bootstrap');
+      await runPostBootstrap(parts, options.postBootstrap, signal);
+    }
+    progress('creating users');
+    await asSuperuser(createRoles);
+    await openDoor();
+    if (signal.aborted) throw new PostgresError('the bootstrap was cancelled');
+    await markers.setIncarnation(incarnation);
+    await markers.end();
+    return { systemIdentifier };
+  } catch (error) {
+    await giveUp(parts);
+    await closed();
+    throw new PostgresError(messageOf(error), { cause: error });
+  }
+}
+
+/** As a primary. Returns what is to be done when the roles are there. */
+async function startNew(
+  parts: Parts,
+  progress: Progress,
+  signal: AbortSignal,
+): Promise<() => Promise<void>> {
+  const { bootstrapMethod: method } = parts.options;
+  if (method !== undefined) return await startRestored(parts, method, progress, signal);
+  await startServer(parts, {
+    as: 'primary',
+    upstream: null,
+    timeoutMs: ctlTimeout(parts.options),
+    whileAdvancing: true,
+    progress,
+    signal,
+  });
+  return async () => undefined;
+}
+
+function initdbArguments({ options }: Parts): string[] {
+  return toolArguments('bootstrap.initdb', options.initdb, INITDB_OWN);
+}
+
+/**
+ * Somebody has put another cluster, such as a restored backup, in the place of what a bootstrap had made (S7).
+ * @throws Error it cannot be read now
+ */
+export async function isAnother(
+  { places, clock }: Parts,
+  { kind, made }: WorkMarker,
+): Promise<boolean> {
+  if (kind !== 'bootstrap' || made === undefined) return false;
+  try {
+    const glance = glanceAtControl(places.dataDir);
+    return (await within(clock, GLANCE_MS, 'pg_control', glance)).systemIdentifier !== made;
+  } catch (error) {
+    if (isMissing(error)) return false;
+    throw error;
+  }
+}
+
+/** The data directory must be empty, or the remains of a bootstrap of our own (S7). */
+async function clearUnfinished(parts: Parts): Promise<void> {
+  const { places, markers } = parts;
+  const entries = await readdir(places.dataDir).catch((error: unknown) => {
+    if (isMissing(error)) return [];
+    throw error;
+  });
+  if (entries.every((name) => name === 'lost+found')) {
+    // A fresh file system has it, and initdb wants a folder with nothing in it. One that holds anything stays.
+    for (const name of entries) await rmdir(join(places.dataDir, name));
+    return;
+  }
+  if ((await markers.read())?.kind !== 'bootstrap') {
+    throw new PostgresError(`${places.dataDir} is not empty`);
+  }
+  await endOrphans(parts, ctlTimeout(parts.options));
+  await setAside(parts);
+}
+
+async function runInitdb(
+  parts: Parts,
+  initdb: readonly string[],
+  signal: AbortSignal,
+): Promise<void> {
+  const { options, places, clock, tools } = parts;
+  const file = tools.find('initdb', null);
+  const { stdout } = await runOrThrow({
+    file,
+    args: ['--version'],
+    clock,
+    timeoutMs: ctlTimeout(options),
+  });
+  const version = parseVersion(stdout);
+  if (version !== null) refuseOld(version);
+  await mkdir(places.configDir, { recursive: true, mode: 0o700 });
+  const { username, password } = options.superuser;
+  const whole = await maySyncWhole(parts, places.dataDir, initdb);
+  const passwordFile = join(places.stateDir, `initdb.${process.pid}`);
+  try {
+    if (password !== undefined) await writeFile(passwordFile, `${password}\n`, { mode: 0o600 });
+    const result = await runOrThrow({
+      file,
+      args: [
+        `--pgdata=${places.dataDir}`,
+        ...initdb,
+        ...(whole ? ['--no-sync'] : []),
+        `--username=${username}`,
+        ...(password === undefined ? [] : [`--pwfile=${passwordFile}`]),
+      ],
+      clock,
+      ...localToolLimits(parts),
+      signal,
+      locale: 'inherited',
+    });
+    parts.log('debug', result.stdout.trim());
+  } finally {
+    await rm(passwordFile, { force: true });
+  }
+  if (whole) await syncWhole(parts, places.dataDir, signal, localToolLimits(parts));
+  refuseOld(await dataVersion(places));
+}
+
+/** `bootstrap.pg_hba` adds to initdb's lines, unless a `postgresql.pg_hba` replaces them anyway. */
+async function appendHba({ options, places, configuration }: Parts): Promise<void> {
+  const lines = options.bootstrapPgHba ?? [];
+  const { pgHba, parameters } = configuration.settings;
+  if (lines.length === 0 || pgHba !== null || parameters.hba_file !== undefined) return;
+  const added = `\n${lines.join('\n')}\n`;
+  // Outside of the data directory, a bootstrap that failed has left them.
+  if ((await readIfThere(places.hba))?.endsWith(added)) return;
+  await appendFile(places.hba, added);
+}
+
+async function runPostBootstrap(parts: Parts, command: string, signal: AbortSignal): Promise<void> {
+  const { options, places, listen, configuration } = parts;
+  const { superuser } = options;
+  const [file, ...words] = shellWords(command);
+  if (file === undefined) return;
+  const configured = configuration.settings.parameters.unix_socket_directories;
+  const target = await localTarget(places, listen, options.useUnixSocket ?? false, configured);
+  const login = await toolLogin(options.pgpassPath, databaseOf(options), superuser, target);
+  const result = await runOrThrow({
+    file,
+    args: [...words, login.dsn],
+    clock: parts.clock,
+    // No limit: the script is idle while the server runs its statements.
+    signal,
+    locale: 'inherited',
+    own: true,
+    env: {
+      ...login.env,
+      PGOPTIONS: '-c synchronous_commit=local -c statement_timeout=0',
+    },
+  });
+  parts.log('info', `post_bootstrap: ${(result.stdout || result.stderr).trim() || 'done'}`);
+}
+
+/** Stops what was started and sets it aside: the next try begins with nothing. */
+async function giveUp(parts: Parts): Promise<void> {
+  try {
+    const running = parts.postmaster.current();
+    parts.instance.kill(running);
+    if (running !== null) await waitUntilGone(parts.clock, [running], ctlTimeout(parts.options));
+    parts.session.reset();
+    await endOrphans(parts, ctlTimeout(parts.options));
+    await setAside(parts);
+    await parts.markers.end();
+  } catch (error) {
+    // The marker stays, and with it the knowledge that this directory is nothing.
+    parts.log('error', `cannot set the failed bootstrap aside: ${messageOf(error)}`);
+  }
+}
+
+/**
+ * `<dataDir>.failed` (C-5.7.5); where that cannot be, as with a mount point, the directory is emptied. A link that leads
+ * to it stays: the next one would be on another disk than the operator has chosen.
+ */
+async function setAside({ places, log, options }: Parts): Promise<void> {
+  if (!(await exists(places.dataDir))) return;
+  const dataDir = await realDataDir(places);
+  const aside = `${dataDir}.failed`;
+  // initdb refuses a WAL folder that is not empty, and this one has a life of its own. What a program of the
+  // operator has linked may be the server's that it copied.
+  if (options.bootstrapMethod === undefined) await emptyParts(await linkedParts(places.dataDir));
+  try {
+    await rm(aside, { recursive: true, force: true });
+    await rename(dataDir, aside);
+    if (dataDir !== places.dataDir) await mkdir(dataDir, { mode: 0o700 });
+    log('warn', `the failed bootstrap is kept in ${aside}`);
+  } catch (error) {
+    log('warn', `deleting the failed bootstrap: cannot move it to ${aside}: ${messageOf(error)}`);
+    for (const name of await readdir(places.dataDir)) {
+      await rm(join(places.dataDir, name), { recursive: true, force: true });
+    }
+  }
+  await makePrivateFolder(places.stateDir);
+}

@@ -1,0 +1,95 @@
+/** WAL and tablespace directories that outlived their data directory, and that pg_basebackup refuses to fill. */
+import { randomUUID } from 'node:crypto';
+import { open, readdir, rm, writeFile } from 'node:fs/promises';
+import { endianness } from 'node:os';
+import { join } from 'node:path';
+import { messageOf } from '../../base/files.ts';
+import type { Source } from '../exec/tool-progress.ts';
+import type { Parts } from '../parts.ts';
+import { PostgresError } from '../postgres.ts';
+import { basebackupVersion } from './basebackup.ts';
+import { configuredTargets, isPostgresFile, refuseInUse, unusedBy } from './tablespaces.ts';
+
+/** Of xlp_sysid in the first page header of a WAL segment. */
+const SYSTEM_IDENTIFIER_OFFSET = 24;
+
+interface Request {
+  readonly parts: Parts;
+  readonly source: Source;
+  readonly facts: { readonly systemIdentifier: string };
+}
+
+/**
+ * The directories that a reinitialize may clear. Nothing proves that they are this member's, and the data directory
+ * may merely be unmounted, so an automatic clone never clears them.
+ * @param options of pg_basebackup
+ * @param tablespaces locations on the source
+ * @throws PostgresError one belongs to another server
+ */
+export async function leftoverTargets(
+  request: Request,
+  options: readonly string[],
+  tablespaces: readonly string[],
+): Promise<readonly string[]> {
+  const { named, mapped } = configuredTargets(options);
+  const inherited = tablespaces.filter((path) => !mapped.includes(path));
+  const found: string[] = [];
+  for (const path of await unusedBy([...named, ...inherited], request.parts.places.dataDir)) {
+    const names = (await readdir(path).catch(() => [])).filter(isPostgresFile);
+    if (names.length === 0) continue;
+    await refuseInUse([path]);
+    const reason =
+      (await foreignContents(request, path, names)) ??
+      (inherited.includes(path) ? await sharedWithSource(request.source, path) : null);
+    if (reason !== null)
+      throw new PostgresError(
+        `not clearing ${path}: ${reason}; empty it yourself, or choose another directory with waldir or tablespace-mapping in postgresql.basebackup`,
+      );
+    found.push(path);
+  }
+  return found;
+}
+
+async function foreignContents(
+  { parts, facts }: Request,
+  path: string,
+  names: readonly string[],
+): Promise<string | null> {
+  for (const name of names) {
+    const version = /^PG_(\d+)_/.exec(name)?.[1];
+    if (version !== undefined && Number(version) !== (await basebackupVersion(parts)))
+      return `it holds a tablespace of PostgreSQL ${version}`;
+    if (!/^[0-9A-F]{24}$/.test(name)) continue;
+    const identifier = await systemIdentifierOf(join(path, name));
+    if (identifier !== '0' && identifier !== facts.systemIdentifier)
+      return `it holds WAL of another cluster (system identifier ${identifier})`;
+  }
+  return null;
+}
+
+/** '0' for a segment that was never written. */
+async function systemIdentifierOf(segment: string): Promise<string> {
+  const file = await open(segment);
+  try {
+    const { buffer } = await file.read(Buffer.alloc(8), 0, 8, SYSTEM_IDENTIFIER_OFFSET);
+    return String(endianness() === 'LE' ? buffer.readBigUInt64LE() : buffer.readBigUInt64BE());
+  } finally {
+    await file.close();
+  }
+}
+
+/** On a shared volume the same path is the source's live tablespace: the source then sees a file created here. */
+async function sharedWithSource(source: Source, path: string): Promise<string | null> {
+  const probe = `.tenure-probe.${randomUUID()}`;
+  await writeFile(join(path, probe), '');
+  try {
+    const seen = await source.query(
+      `SELECT count((pg_stat_file('pg_tblspc/' || oid || '/${probe}', true)).size) AS answer FROM pg_tablespace`,
+    );
+    return seen === '0' ? null : `${source.upstream.name} uses the same directory`;
+  } catch (error) {
+    return `cannot check whether ${source.upstream.name} uses it (${messageOf(error)})`;
+  } finally {
+    await rm(join(path, probe), { force: true });
+  }
+}

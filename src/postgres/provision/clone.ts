@@ -1,0 +1,350 @@
+/** Making this node a copy of another: pg_basebackup (C-6.7, rules S7, S8). */
+import { rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { fileMode, messageOf, readIfThere, syncFolder, writeAtomically } from '../../base/files.ts';
+import { sharedUntil } from '../../core/model/history.ts';
+import { formatLsn } from '../../core/model/lsn.ts';
+import type { Upstream, UpstreamFacts } from '../../core/model/model.ts';
+import { withoutRecoverySettings } from '../conf/conftext.ts';
+import { localToolLimits, methodLimits, Source } from '../exec/tool-progress.ts';
+import { refuseOld } from '../exec/tools.ts';
+import type { OwnMethod, Places } from '../options.ts';
+import { ctlTimeout, type Parts, readControl, timeoutsOf } from '../parts.ts';
+import { PostgresError, type Progress } from '../postgres.ts';
+import { refuseUnseen } from '../process/start.ts';
+import { endOrphans } from '../process/wait-for-exit.ts';
+import { moveAside } from '../rewind/move-aside.ts';
+import { dataVersion } from '../sql/connect.ts';
+import { toolLogin } from '../sql/conninfo.ts';
+import { type BasebackupRequest, backupOptions, copyFiles } from './basebackup.ts';
+import { leftoverTargets } from './clone-leftovers.ts';
+import { newIncarnation, type WorkMarker } from './markers.ts';
+import { runMethod } from './methods.ts';
+import {
+  emptyInPlace,
+  emptyWithoutLinks,
+  folderForCopy,
+  refuseMounts,
+  removeLeftovers,
+  swapIn,
+} from './swap.ts';
+import { maySyncWhole, syncWhole } from './syncfs.ts';
+import {
+  emptyParts,
+  emptyTargets,
+  emptyUnused,
+  linkedParts,
+  othersData,
+  othersInWal,
+  refuseInUse,
+} from './tablespaces.ts';
+
+/**
+ * The server must be stopped. The methods of `postgresql.create_replica_methods` are tried in turn, unless it is to be
+ * by pg_basebackup.
+ * pg_basebackup copies beside the old data directory where that is possible: then a failure or a
+ * cancel leaves the old one as it was. A program of the operator may know no other place than the
+ * data directory itself, so it works there, marked.
+ * @throws PostgresError the last method failed too
+ */
+export async function cloneServer(
+  parts: Parts,
+  from: Upstream,
+  progress: Progress,
+  signal: AbortSignal,
+  basebackup = false,
+  oldData?: 'keep' | 'discard',
+): Promise<void> {
+  const { places, options, configuration } = parts;
+  const configured = configuration.settings.making?.replicaMethods;
+  const methods = (basebackup ? null : configured) ?? ['basebackup'];
+  // Options that cannot be used are found before anything is touched.
+  const chosen = methods.includes('basebackup') ? await backupOptions(parts) : [];
+  await refuseRunning(parts);
+  await endOrphans(parts, ctlTimeout(options));
+  await refuseUnseen(parts);
+  const source = new Source(parts, from, signal);
+  const facts = await source.identify();
+  if (oldData === 'keep') await moveAside(parts);
+  const request = { parts, from, source, facts, progress, signal, discard: oldData === 'discard' };
+  let failure = new PostgresError('create_replica_methods names no method');
+  let made = false;
+  for (const method of methods) {
+    try {
+      if (method === 'basebackup') await withBasebackup(request, chosen);
+      else await withOwnMethod(request, method);
+      made = true;
+      break;
+    } catch (error) {
+      failure = error instanceof PostgresError ? error : new PostgresError(messageOf(error));
+      if (signal.aborted) break;
+      if (method !== methods.at(-1))
+        parts.log('warn', `trying the next method: ${failure.message}`);
+    }
+  }
+  if (!made) throw failure;
+  await parts.configuration.restoreCopies();
+  parts.instance.learnDirectory(places.dataDir);
+  progress('removing what was replaced');
+  await removeLeftovers(places, null, parts.log);
+}
+
+/** What every method is told. */
+interface CopyRequest {
+  readonly parts: Parts;
+  readonly from: Upstream;
+  readonly source: Source;
+  readonly facts: UpstreamFacts;
+  /** Left-over WAL and tablespace directories are cleared too. */
+  readonly discard: boolean;
+  readonly progress: Progress;
+  readonly signal: AbortSignal;
+}
+
+async function markerFor(
+  request: CopyRequest,
+  folderFor: (incarnation: string) => Promise<string | null>,
+  chosen: readonly string[] = [],
+): Promise<WorkMarker> {
+  const { parts, from, source, facts, signal, discard } = request;
+  const former = await unfinishedIn(parts);
+  const unfinished = former?.kind ?? null;
+  // What an own bootstrap left is nobody's data, nor is what a clone in place was already filling.
+  if (unfinished !== 'bootstrap' && unfinished !== 'clone') await refuseOtherCluster(parts, facts);
+  // A program's links may lead to another server's folders.
+  const linked = former?.program === true ? [] : await linkedParts(parts.places.dataDir);
+  const incarnation = newIncarnation();
+  const tablespaces = await source
+    .wait((ms) => parts.upstreams.tablespaces(from, ms))
+    .catch((error: unknown) => {
+      parts.log('info', `the tablespaces of ${from.name} are not known: ${messageOf(error)}`);
+      return [];
+    });
+  if (signal.aborted) throw new PostgresError('the clone was cancelled');
+  const targets = await emptyTargets(chosen, tablespaces);
+  // Only pg_basebackup has options here: where a custom method puts tablespaces is not known.
+  const leftovers =
+    discard && chosen.length > 0 ? await leftoverTargets(request, chosen, tablespaces) : [];
+  const elsewhere = [
+    ...new Set([...(former?.elsewhere ?? []), ...linked, ...targets, ...leftovers]),
+  ];
+  await refuseInUse(elsewhere);
+  for (const path of leftovers)
+    parts.log('warn', `reinitialize: removing left-over PostgreSQL files from ${path}`);
+  return {
+    kind: 'clone',
+    startedAt: parts.clock.wall().toISOString(),
+    from: `${from.host}:${from.port}`,
+    folder: await folderFor(incarnation),
+    swapping: false,
+    incarnation,
+    replaces: unfinished,
+    ...(former?.made !== undefined && { made: former.made }),
+    elsewhere,
+  };
+}
+
+async function withBasebackup(request: CopyRequest, chosen: readonly string[]): Promise<void> {
+  const { parts } = request;
+  await refuseIrreplaceable(parts);
+  const other = await othersInWal(chosen);
+  if (other !== null)
+    throw new PostgresError(
+      `clone: ${other} is no WAL, and a copy needs that folder for itself (postgresql.basebackup: waldir): name another folder, or move it away`,
+    );
+  const copy = { ...request, file: parts.tools.find('pg_basebackup', null), chosen };
+  const marker = await markerFor(
+    request,
+    (incarnation) => folderForCopy(parts.places, incarnation),
+    chosen,
+  );
+  const { folder } = marker;
+  if (folder === null || (await beside(copy, marker, folder)) === 'no space') {
+    await inPlace(copy, { ...marker, folder: null });
+  }
+}
+
+/**
+ * Before the data directory is emptied, and while its marker still names a program. What one has left unfinished may
+ * link to another server's folders: links are removed, not followed.
+ */
+async function clearAfterProgram(parts: Parts): Promise<void> {
+  if ((await unfinishedIn(parts))?.program === true) await emptyWithoutLinks(parts.places);
+}
+
+/** C-6.7; the directory is what the program leaves, if that is a copy of the leader's cluster. */
+async function withOwnMethod(request: CopyRequest, method: OwnMethod): Promise<void> {
+  const { parts, from, progress, signal } = request;
+  const { places, options, markers, clock } = parts;
+  if (!method.keepData) {
+    await refuseIrreplaceable(parts);
+    await clearAfterProgram(parts);
+  }
+  const marker = { ...(await markerFor(request, async () => null)), program: true };
+  await markers.begin(marker);
+  if (!method.keepData) {
+    await emptyInPlace(places);
+    await emptyParts(marker.elsewhere ?? []);
+  }
+  progress(`running ${method.name}`);
+  const { dsn, env } = await toolLogin(options.pgpassPath, 'postgres', options.replication, from);
+  await runMethod(
+    method,
+    [
+      ['scope', options.scope],
+      ['role', 'replica'],
+      ['datadir', places.dataDir],
+      ['connstring', dsn],
+    ],
+    {
+      clock,
+      signal,
+      limits: { ...methodLimits(parts), timeoutMs: timeoutsOf(parts).cloneMs },
+      env,
+      onLine: (line) => progress(`${method.name}: ${line}`),
+    },
+  );
+  await refuseOtherFuture(request);
+  await makeStandby(request, places.dataDir);
+  if (marker.incarnation !== null) await markers.setIncarnation(marker.incarnation);
+  await markers.end();
+}
+
+/**
+ * After a restore to a point in time the newest backup is often one of what was undone: nothing leads from there to
+ * the leader, not even pg_rewind.
+ * @throws PostgresError it is
+ */
+async function refuseOtherFuture({ parts, from, source }: CopyRequest): Promise<void> {
+  // Another one may lead since the program began.
+  const facts = await source.identify().catch(() => null);
+  if (facts === null) return;
+  const { dataDir } = parts.places;
+  const { timeline, checkpointLsn } = await readControl(parts, dataDir, ctlTimeout(parts.options));
+  if (checkpointLsn <= (sharedUntil(timeline, facts) ?? 0)) return;
+  throw new PostgresError(
+    `the backup is at ${formatLsn(checkpointLsn)} on timeline ${timeline}, which ${from.name} has left before that: take a new one`,
+  );
+}
+
+type Copy = CopyRequest & BasebackupRequest;
+
+async function beside(
+  copy: Copy,
+  marker: WorkMarker,
+  folder: string,
+): Promise<'done' | 'no space'> {
+  const { markers, places, log } = copy.parts;
+  await removeLeftovers(places, null, log);
+  await markers.begin(marker);
+  try {
+    await fill(copy, marker, folder, async () => await clearBeside(places, folder, marker));
+    // The copy took its time, and people start servers by hand.
+    await refuseRunning(copy.parts);
+  } catch (error) {
+    await clearBeside(places, folder, marker);
+    await markers.abandon(marker);
+    if (!copy.signal.aborted && /No space left on device/.test(messageOf(error))) {
+      log('warn', 'no room for a copy beside the data directory: cloning in its place');
+      return 'no space';
+    }
+    throw error;
+  }
+  await swapIn(places, markers, marker, folder);
+  return 'done';
+}
+
+/** The data directory is whole, and what it uses stays. */
+async function clearBeside(
+  { dataDir }: Places,
+  folder: string,
+  { elsewhere = [] }: WorkMarker,
+): Promise<void> {
+  await rm(folder, { recursive: true, force: true });
+  await emptyUnused(elsewhere, dataDir);
+}
+
+/** The marker stays when it fails: the directory is no longer what it was (S7). */
+async function inPlace(copy: Copy, marker: WorkMarker): Promise<void> {
+  const { markers, places } = copy.parts;
+  const clear = async (): Promise<void> => {
+    await emptyInPlace(places);
+    await emptyParts(marker.elsewhere ?? []);
+  };
+  await clearAfterProgram(copy.parts);
+  await markers.begin(marker);
+  await clear();
+  await fill(copy, marker, places.dataDir, clear);
+  if (marker.incarnation !== null) await markers.setIncarnation(marker.incarnation);
+  await markers.end();
+}
+
+/** A copy that is ready to be started as a standby, and durable. */
+async function fill(
+  copy: Copy,
+  { elsewhere = [] }: WorkMarker,
+  folder: string,
+  clear: () => Promise<void>,
+): Promise<void> {
+  const { parts, chosen, progress, signal } = copy;
+  const whole = elsewhere.length === 0 && (await maySyncWhole(parts, folder, chosen));
+  await copyFiles(whole ? { ...copy, chosen: [...chosen, '--no-sync'] } : copy, folder, clear);
+  if (whole) {
+    progress('syncing the copy');
+    await syncWhole(parts, folder, signal, localToolLimits(parts));
+  }
+  await makeStandby(copy, folder);
+}
+
+async function makeStandby({ parts, facts, progress }: CopyRequest, folder: string): Promise<void> {
+  progress('checking the copy');
+  refuseOld(await dataVersion({ ...parts.places, dataDir: folder }));
+  const control = await readControl(parts, folder, ctlTimeout(parts.options));
+  if (control.systemIdentifier !== facts.systemIdentifier) {
+    throw new PostgresError(
+      `clone: the copy has system identifier ${control.systemIdentifier}, its source ${facts.systemIdentifier}`,
+    );
+  }
+  const auto = join(folder, 'postgresql.auto.conf');
+  // Where the group may read the source's data, for backups, it may read these.
+  const mode = await fileMode(folder);
+  await writeAtomically(auto, withoutRecoverySettings((await readIfThere(auto)) ?? ''), mode);
+  // Whoever starts this directory gets a standby, never a second primary (S8).
+  await writeAtomically(join(folder, 'standby.signal'), '', mode);
+  await syncFolder(folder);
+}
+
+/** @throws PostgresError a server runs in the data directory, or may do so */
+async function refuseRunning({ postmaster }: Parts): Promise<void> {
+  if ((await postmaster.look()).kind === 'none') return;
+  throw new PostgresError('clone: PostgreSQL runs in the data directory');
+}
+
+/** Work that left the data directory in pieces. A marker that cannot be read vouches for nothing. */
+async function unfinishedIn({ markers }: Parts): Promise<WorkMarker | null> {
+  const marker = await markers.read().catch(() => null);
+  return marker === null || marker.folder !== null ? null : marker;
+}
+
+/** @throws PostgresError the copy cannot have a place that it needs; nothing was touched */
+async function refuseIrreplaceable(parts: Parts): Promise<void> {
+  await refuseMounts(parts.places);
+  // What a program has linked is not followed.
+  if ((await unfinishedIn(parts))?.program === true) return;
+  const other = await othersData(parts.places.dataDir);
+  if (other === null) return;
+  throw new PostgresError(
+    `clone: ${other} is of another version of PostgreSQL, and a copy needs that folder for itself: remove it if nobody needs it any more`,
+  );
+}
+
+/** A data directory of another cluster is never given up for a copy (S7). */
+async function refuseOtherCluster(parts: Parts, facts: UpstreamFacts): Promise<void> {
+  const own = await readControl(parts, parts.places.dataDir, ctlTimeout(parts.options)).catch(
+    () => null,
+  );
+  if (own === null || own.systemIdentifier === facts.systemIdentifier) return;
+  throw new PostgresError(
+    `clone: the data directory has system identifier ${own.systemIdentifier}, ${facts.name} has ${facts.systemIdentifier}`,
+  );
+}

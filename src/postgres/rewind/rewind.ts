@@ -1,0 +1,176 @@
+/** Making a diverged node a standby again with pg_rewind (C-5.14, rules S7, S8). */
+import { readdir, rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { isMissing, messageOf } from '../../base/files.ts';
+import type { Upstream } from '../../core/model/model.ts';
+import { writeStandbySignal } from '../conf/files.ts';
+import { failureOf, type RunResult } from '../exec/run.ts';
+import { limitHint, Source } from '../exec/tool-progress.ts';
+import { ctlTimeout, databaseOf, type Parts, readControl, timeoutsOf, toolFor } from '../parts.ts';
+import { NotBegun, PostgresError, type Progress } from '../postgres.ts';
+import { refuseUnseen, removeStalePid } from '../process/start.ts';
+import { endOrphans } from '../process/wait-for-exit.ts';
+import type { WorkMarker } from '../provision/markers.ts';
+import { REWIND_FUNCTIONS } from '../sql/roles.ts';
+import type { ControlData } from '../wal/controlfile.ts';
+import { effectiveSetting, resetArchiveStatus, withRestoreCommand } from './archive.ts';
+import { recoverKeepingWal } from './crash-recovery.ts';
+import { NotWhole, refuseShortWal, refuseUnreplayed } from './gaps.ts';
+import { RewindOutput, type RewindRequest, runRewind } from './pg-rewind.ts';
+import { timelineCorrection } from './timeline.ts';
+
+/** libpq's words for a source that is not there, is only starting, turns it away, or has just gone. */
+const NO_SOURCE =
+  /connection to server|could not (?:connect to server|translate host name)|server closed the connection|terminating connection/;
+
+/** A failure that the next attempt would meet again, unlike {@link NotBegun}. */
+class RewindFailed extends PostgresError {}
+
+/**
+ * The server must be stopped.
+ * @throws NotBegun it could not be tried, or lost its source before it changed anything
+ * @throws PostgresError it failed; the marker stays if the data directory must not be started
+ */
+export async function rewindServer(
+  parts: Parts,
+  from: Upstream,
+  progress: Progress,
+  signal: AbortSignal = new AbortController().signal,
+): Promise<void> {
+  const { places, markers, options, clock, configuration } = parts;
+  await toolFor(parts, 'pg_rewind');
+  if ((await parts.postmaster.look()).kind !== 'none') {
+    throw new PostgresError('rewind: PostgreSQL runs in the data directory');
+  }
+  await endOrphans(parts, ctlTimeout(options));
+  await refuseUnseen(parts);
+  await removeStalePid(parts);
+  const marker: WorkMarker = {
+    kind: 'rewind',
+    startedAt: clock.wall().toISOString(),
+    from: `${from.host}:${from.port}`,
+    folder: null,
+    swapping: false,
+    incarnation: null,
+    replaces: null,
+  };
+  const request = { parts, source: new Source(parts, from, signal), progress, signal };
+  const output = new RewindOutput();
+  try {
+    await rewind(request, marker, output);
+  } catch (error) {
+    const unusable = error instanceof NotWhole || output.mayHaveWritten;
+    if (error instanceof NotWhole) await markers.begin(marker);
+    // Whatever happened, whoever starts this directory must get a standby (S8).
+    await writeStandbySignal(places);
+    if (unusable) throw new PostgresError(messageOf(error), { cause: error });
+    await markers.end();
+    if (error instanceof RewindFailed || error instanceof NotBegun) throw error;
+    throw new NotBegun(`rewind: ${messageOf(error)}`, { cause: error });
+  }
+  await writeStandbySignal(places);
+  await removeSlots(places.dataDir);
+  await configuration.restoreCopies();
+  await configuration.write({ role: 'standby', upstream: from });
+  await markers.end();
+}
+
+async function rewind(
+  request: RewindRequest,
+  marker: WorkMarker,
+  output: RewindOutput,
+): Promise<void> {
+  const { parts, source, signal } = request;
+  const control = await prepare(request, marker);
+  const [restoreCommand, archiveMode] = await Promise.all([
+    effectiveSetting(parts, 'restore_command'),
+    effectiveSetting(parts, 'archive_mode'),
+  ]);
+  const flags = restoreCommand === '' ? [] : ['--restore-target-wal'];
+  const correction = await timelineCorrection(parts, control, source);
+  if (signal.aborted) throw new NotBegun('the rewind was cancelled');
+  await parts.markers.begin(marker);
+  let result: RunResult;
+  try {
+    await correction?.apply();
+    result = await withRestoreCommand(parts, restoreCommand, () =>
+      runRewind(request, flags, output),
+    );
+  } finally {
+    await correction?.undo().catch((error: unknown) => {
+      throw new NotWhole(`cannot restore pg_control (${messageOf(error)})`);
+    });
+  }
+  if (result.exitCode !== 0) throw errorOf(parts, result);
+  if (output.commonCheckpointLsn !== null) {
+    refuseUnreplayed(control, output.commonCheckpointLsn);
+    await resetArchiveStatus(parts, archiveMode);
+  }
+  parts.log(
+    'info',
+    `pg_rewind: ${(result.stderr || result.stdout).trim().split('\n').at(-1) ?? 'done'}`,
+  );
+}
+
+/** Brings the data directory to a clean shutdown. Returns pg_control as it was before that. */
+async function prepare(request: RewindRequest, marker: WorkMarker): Promise<ControlData> {
+  const { parts, source, progress, signal } = request;
+  const { places, options, configuration, markers } = parts;
+  const connected = await checkPrivileges(request);
+  configuration.required = null;
+  // Only a standby's file has restore_command; without standby.signal it does not make a standby.
+  await configuration.write({ role: 'standby', upstream: null });
+  const control = await readControl(parts, places.dataDir, ctlTimeout(options));
+  if (control.state === 'shut down' || control.state === 'shut down in recovery') return control;
+  await refuseShortWal(parts, control, source);
+  if (!connected) {
+    // Recovery writes WAL that no other member has, so it must not run in vain.
+    const error = errorOf(parts, await runRewind(request, ['--dry-run']));
+    if (error instanceof NotBegun) throw error;
+  }
+  await markers.begin({ ...marker, recovering: true });
+  progress('crash recovery');
+  await recoverKeepingWal(parts, signal).catch((error: unknown) => {
+    throw signal.aborted ? error : new RewindFailed(`crash recovery: ${messageOf(error)}`);
+  });
+  return control;
+}
+
+/**
+ * pg_rewind first calls one of its functions after it has begun to truncate files. Returns false if no primary
+ * could be asked; libpq may still connect, as with GSSAPI.
+ */
+async function checkPrivileges({ parts: { options }, source }: RewindRequest): Promise<boolean> {
+  const functions = REWIND_FUNCTIONS.map((name) => `'${name}'`).join();
+  const missing = await source
+    .query(
+      `SELECT coalesce(string_agg(name, ', '), '') AS answer FROM unnest(ARRAY[${functions}]) AS name
+        WHERE NOT has_function_privilege(name, 'EXECUTE') HAVING NOT pg_is_in_recovery()`,
+    )
+    .catch((error: unknown) => {
+      if (error instanceof PostgresError) return null;
+      throw error;
+    });
+  if (!missing) return missing !== null;
+  const { username } = options.rewind ?? options.superuser;
+  throw new RewindFailed(
+    `cannot run pg_rewind: permission denied for function ${missing}; in database ${databaseOf(options)} on ${source.upstream.name}, run GRANT EXECUTE ON FUNCTION ${missing} TO "${username}"`,
+  );
+}
+
+function errorOf(parts: Parts, result: RunResult): PostgresError {
+  const why = failureOf(result, timeoutsOf(parts).rewindMs) + limitHint(result, 'rewind_timeout');
+  const transient =
+    result.cancelled || result.stalledMs !== undefined || NO_SOURCE.test(result.stderr);
+  return transient ? new NotBegun(why) : new RewindFailed(why);
+}
+
+/** Slots that hold WAL of another life: members' slots are made anew. */
+async function removeSlots(dataDir: string): Promise<void> {
+  const folder = join(dataDir, 'pg_replslot');
+  const names = await readdir(folder).catch((error: unknown) => {
+    if (isMissing(error)) return [];
+    throw error;
+  });
+  for (const name of names) await rm(join(folder, name), { recursive: true, force: true });
+}

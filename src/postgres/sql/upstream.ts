@@ -1,0 +1,151 @@
+/** Questions to another server over the replication protocol: who it is, what it has (C-5.14). */
+import { isAbsolute } from 'node:path';
+import type { Clock } from '../../base/clock.ts';
+import { messageOf } from '../../base/files.ts';
+import { formatLsn, parseLsn } from '../../core/model/lsn.ts';
+import type { Upstream, UpstreamFacts } from '../../core/model/model.ts';
+import type { Credentials } from '../options.ts';
+import { PostgresError } from '../postgres.ts';
+import { parseHistory } from '../wal/history.ts';
+import { clientConfig } from './connect.ts';
+import { DEFAULT_LOGIN_MS, type Destination, isTurnedAway, type Row, Session } from './session.ts';
+import type { Query } from './session-pool.ts';
+
+export interface Identified {
+  readonly systemIdentifier: string;
+  readonly timeline: number;
+  /** Primary: flushed. Standby: replayed. Bytes. */
+  readonly lsn: number;
+}
+
+/** @throws PostgresError the answer is not IDENTIFY_SYSTEM's */
+export function parseIdentity(row: Row | undefined): Identified {
+  const { systemid, timeline, xlogpos } = row ?? {};
+  if (!systemid || !timeline || !xlogpos) throw new PostgresError('IDENTIFY_SYSTEM: empty answer');
+  return { systemIdentifier: systemid, timeline: Number(timeline), lsn: parseLsn(xlogpos) };
+}
+
+/** Who asks, and as whom. */
+export interface Asker {
+  readonly clock: Clock;
+  readonly replication: Credentials;
+  readonly superuser: Credentials;
+  readonly rewind?: Credentials | undefined;
+  readonly database: string;
+  /** Limit for one login, ms. */
+  readonly loginMs?: number;
+}
+
+/** Not yet connected. */
+export function replicationSession(asker: Asker, upstream: Upstream): Session {
+  return new Session({
+    clock: asker.clock,
+    loginMs: () => asker.loginMs ?? DEFAULT_LOGIN_MS,
+    target: async () => ({
+      ...clientConfig(upstream, asker.replication, asker.database),
+      replication: 'true',
+      // Leaves recovery as the only reason for a read-only transaction: see askUpstream.
+      options: '-c default_transaction_read_only=off',
+    }),
+  });
+}
+
+/**
+ * Not yet connected. Logs in as the rewind user, since pg_hba need not admit the superuser from other
+ * nodes; as the superuser where there is no rewind user or it is rejected.
+ */
+export function sqlSession(asker: Asker, upstream: Upstream): Session {
+  let rejected = false;
+  return new Session({
+    clock: asker.clock,
+    loginMs: () => asker.loginMs ?? DEFAULT_LOGIN_MS,
+    target: async () => {
+      const user = (rejected ? null : asker.rewind) ?? asker.superuser;
+      rejected = false;
+      return clientConfig(upstream, user, asker.database);
+    },
+    otherwise: (error) => {
+      rejected = asker.rewind !== undefined && isTurnedAway(error);
+      return rejected;
+    },
+  });
+}
+
+/**
+ * IDENTIFY_SYSTEM, TIMELINE_HISTORY, and whether it is in recovery.
+ * @param query on a {@link replicationSession}
+ */
+export async function askUpstream(query: Query, { name }: Upstream): Promise<UpstreamFacts> {
+  // First: of a promotion that ends between the questions the new timeline is seen too, never the old one alone.
+  // Not in_hot_standby, which PostgreSQL 13 lacks.
+  const [mode] = await query('SHOW transaction_read_only');
+  const inRecovery = mode?.transaction_read_only !== 'off';
+  const identity = parseIdentity((await query('IDENTIFY_SYSTEM'))[0]);
+  // The first timeline has no history, and asking for it is an error.
+  const file =
+    identity.timeline > 1 ? (await query(`TIMELINE_HISTORY ${identity.timeline}`))[0]?.content : '';
+  return { name, ...identity, history: parseHistory(file ?? ''), inRecovery };
+}
+
+/**
+ * Whether a primary still has the segment with the byte at `lsn`, on whichever timeline. Where nothing has been
+ * written after that it has: between two segments there may be no file for the next one yet.
+ */
+export function hasWalQuestion(lsn: number): string {
+  // A position at the beginning of a segment would name the one before it.
+  const segment = `right(pg_walfile_name('${formatLsn(lsn + 1)}'), 16)`;
+  const written = `pg_current_wal_lsn() <= '${formatLsn(lsn)}'`;
+  const files = `pg_ls_dir('pg_wal', true, false) AS name`;
+  return `SELECT ${written} OR EXISTS (SELECT FROM ${files} WHERE right(name, 16) = ${segment}) AS answer`;
+}
+
+/**
+ * Folders outside of its data directory that a copy of the server fills as well, unless it is told others.
+ * @throws PostgresError also when neither the rewind user nor the superuser may connect from here
+ */
+export async function askForTablespaces(
+  asker: Asker,
+  upstream: Upstream,
+  timeoutMs: number,
+  signal?: AbortSignal,
+): Promise<readonly string[]> {
+  const question = `SELECT json_agg(pg_tablespace_location(oid)) AS answer FROM pg_tablespace`;
+  const session = sqlSession(asker, upstream);
+  try {
+    const [row] = await session.query(question, timeoutMs, { signal });
+    const found: unknown = JSON.parse(row?.answer ?? '[]');
+    const paths = Array.isArray(found) ? found : [];
+    return paths.filter((path): path is string => typeof path === 'string' && isAbsolute(path));
+  } catch (error) {
+    throw failureAt(upstream, error);
+  } finally {
+    session.close();
+  }
+}
+
+/**
+ * One question over SQL, whose answer is a column `answer`, on a connection of its own.
+ * @param timeoutMs for the login, and again for the query
+ * @throws PostgresError
+ */
+export async function answerTo(
+  clock: Clock,
+  config: Destination,
+  timeoutMs: number,
+  question: string,
+): Promise<string | null> {
+  const session = new Session({ clock, loginMs: () => timeoutMs, target: async () => config });
+  try {
+    return (await session.query(question, timeoutMs))[0]?.answer ?? null;
+  } catch (error) {
+    throw failureAt(config, error);
+  } finally {
+    session.close();
+  }
+}
+
+/** Names the server, unless the message does already. */
+export function failureAt({ host, port }: Destination, cause: unknown): PostgresError {
+  const [server, why] = [`${host}:${port}: `, messageOf(cause)];
+  return new PostgresError(why.startsWith(server) ? why : server + why, { cause });
+}

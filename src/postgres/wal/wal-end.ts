@@ -1,0 +1,224 @@
+/**
+ * The end of the WAL of a stopped server: the last record that pg_waldump can read, from where
+ * recovery would have to begin at the latest. Needed to tell whether this node holds something
+ * that the leader does not (C-5.14, S6). There may be many gigabytes since the last checkpoint, so only
+ * the last segment that was written is read: PostgreSQL has flushed each one before it begins the next.
+ */
+import { access, open } from 'node:fs/promises';
+import { join } from 'node:path';
+import type { Clock } from '../../base/clock.ts';
+import { exists } from '../../base/files.ts';
+import { formatLsn, parseLsn } from '../../core/model/lsn.ts';
+import type { WalPoint } from '../../core/model/model.ts';
+import { failureOf, type RunResult, run } from '../exec/run.ts';
+import type { Places } from '../options.ts';
+import { PostgresError } from '../postgres.ts';
+import type { ControlData } from './controlfile.ts';
+import { localTimelines, readHistory } from './history.ts';
+import {
+  isPageAt,
+  PAGE_HEADER,
+  recordEnd,
+  segmentName,
+  shutdownCheckpointEnd,
+} from './wal-math.ts';
+
+/** A record that switches to the next segment, and counts up to there: with the longest header of a page within it. */
+const SWITCH_BYTES = 64;
+
+export interface WalSearch {
+  readonly places: Places;
+  readonly control: ControlData;
+  readonly waldump: string;
+  readonly clock: Clock;
+  /** Longest time for which pg_waldump may make no progress, ms. */
+  readonly timeoutMs: number;
+}
+
+/** It has never been started: its WAL may be in an archive, or at the leader, and PostgreSQL knows how far it needs that. */
+export async function isNewCopy({ dataDir }: Places): Promise<boolean> {
+  return await exists(join(dataDir, 'backup_label'));
+}
+
+/** @throws PostgresError it cannot be found, or pg_waldump stalls */
+export async function findWalEnd(search: WalSearch): Promise<WalPoint> {
+  const { control } = search;
+  // After a clean stop of a primary nothing follows the shutdown checkpoint.
+  if (control.state === 'shut down') {
+    const lsn = shutdownCheckpointEnd(control.checkpointLsn, control.walSegmentSize);
+    return { timeline: control.timeline, lsn };
+  }
+  const start = startOf(control);
+  const base = await endOn(search, start.timeline, start.lsn);
+  return (await onNewerTimeline(search, base)) ?? base;
+}
+
+/**
+ * How far the files themselves reach on the timeline of the minimum recovery point, which {@link findWalEnd} takes on trust.
+ * @throws PostgresError it cannot be found, or pg_waldump stalls
+ */
+export async function findHeldEnd(search: WalSearch): Promise<number> {
+  const { timeline, checkpointLsn, minRecoveryEndTimeline: reached } = search.control;
+  const history = reached > timeline ? await readHistory(search.places.wal, reached) : null;
+  const start = history?.entries.at(-1)?.switchLsn ?? checkpointLsn;
+  const size = search.control.walSegmentSize;
+  if ((await endOfSegments(search, reached, start)) === start) return start;
+  if (!(await isWritten(search, reached, start - (start % size), 'any'))) return start;
+  const { lsn } = await endOn(search, reached, start);
+  const range = { from: Math.max(start, lsn - SWITCH_BYTES), until: Math.ceil(lsn / size) * size };
+  const last = await dump(search, reached, range, [`--end=${formatLsn(range.until)}`]);
+  return /rmgr: XLOG .* desc: SWITCH/.test(last.stdout) ? range.until : lsn;
+}
+
+function startOf(control: ControlData): WalPoint {
+  if (control.minRecoveryEndLsn > control.checkpointLsn) {
+    return { timeline: control.minRecoveryEndTimeline, lsn: control.minRecoveryEndLsn };
+  }
+  return { timeline: control.timeline, lsn: control.checkpointLsn };
+}
+
+/** WAL that was received after the timeline's end, of its newest descendant that has some here. */
+async function onNewerTimeline(search: WalSearch, base: WalPoint): Promise<WalPoint | null> {
+  const { places, control } = search;
+  const newer = (await localTimelines(places.wal)).filter((timeline) => timeline > base.timeline);
+  for (const timeline of newer.reverse()) {
+    const { entries } = await readHistory(places.wal, timeline);
+    const left = entries.find((entry) => entry.timeline === base.timeline);
+    const begin = entries.at(-1);
+    if (left === undefined || begin === undefined || base.lsn < left.switchLsn) continue;
+    const file = join(places.wal, segmentName(timeline, begin.switchLsn, control.walSegmentSize));
+    const there = await access(file).then(
+      () => true,
+      () => false,
+    );
+    if (!there) continue;
+    return await endOn(search, timeline, begin.switchLsn);
+  }
+  return null;
+}
+
+async function endOn(search: WalSearch, timeline: number, start: number): Promise<WalPoint> {
+  const until = await endOfSegments(search, timeline, start);
+  // The data are that new, and no WAL came after it; nor before, where a leader went on while pg_rewind copied from it.
+  const known = start === search.control.minRecoveryEndLsn;
+  if (until === start && (known || (await isNewCopy(search.places))))
+    return { timeline, lsn: start };
+  // Without an end, pg_waldump waits 5 s for a segment after the last one to appear.
+  const end = `--end=${formatLsn(until)}`;
+  const ask = (from: number, options: readonly string[]): Promise<RunResult> =>
+    dump(search, timeline, { from, until }, options);
+  let from = await lastWritten(search, timeline, start, until);
+  let quiet = await ask(from, ['--quiet', end]);
+  // No record begins in it: what is there belongs to one that began before.
+  while (nothingAfter(quiet.stderr) && from > start) {
+    from = Math.max(start, from - search.control.walSegmentSize);
+    quiet = await ask(from, ['--quiet', end]);
+  }
+  if (nothingAfter(quiet.stderr)) return { timeline, lsn: start };
+  // The message names the last record that could be read; its length has to be asked for.
+  const last = /error in WAL record at ([0-9A-F]+\/[0-9A-F]+)/.exec(quiet.stderr)?.[1];
+  const shown =
+    last === undefined ? await ask(from, [end]) : await ask(parseLsn(last), ['--limit=1']);
+  const record = lastRecord(shown.stdout);
+  if (record === null) {
+    throw new PostgresError(`no end of WAL found: ${failureOf(shown, search.timeoutMs)}`);
+  }
+  return { timeline, lsn: recordEnd(record.lsn, record.length, search.control.walSegmentSize) };
+}
+
+/** Where the segments that are here, one after the other from `start`, come to an end. */
+async function endOfSegments(search: WalSearch, timeline: number, start: number): Promise<number> {
+  const size = search.control.walSegmentSize;
+  let begin = start - (start % size);
+  for (;;) {
+    const file = join(search.places.wal, segmentName(timeline, begin, size));
+    const there = await access(file).then(
+      () => true,
+      () => false,
+    );
+    if (!there) return Math.max(begin, start);
+    begin += size;
+  }
+}
+
+/**
+ * Where the last of these segments that has WAL of its own begins, or `start`. Those after it were only
+ * prepared, or had another name before: their first page says so.
+ */
+async function lastWritten(
+  search: WalSearch,
+  timeline: number,
+  start: number,
+  until: number,
+): Promise<number> {
+  const size = search.control.walSegmentSize;
+  // In segments: the last that is known to be written, the first that is known not to be.
+  let written = Math.floor(start / size);
+  let empty = Math.ceil(until / size);
+  while (empty - written > 1) {
+    const middle = Math.floor((written + empty) / 2);
+    if (await isWritten(search, timeline, middle * size)) written = middle;
+    else empty = middle;
+  }
+  return Math.max(start, written * size);
+}
+
+/** By its first page, which is of the timeline before in the segment where one begins. */
+async function isWritten(
+  search: WalSearch,
+  timeline: number,
+  lsn: number,
+  on: 'own' | 'any' = 'own',
+): Promise<boolean> {
+  const { places, control } = search;
+  const file = await open(join(places.wal, segmentName(timeline, lsn, control.walSegmentSize)));
+  try {
+    const { buffer, bytesRead } = await file.read(Buffer.alloc(PAGE_HEADER), 0, PAGE_HEADER, 0);
+    return bytesRead === PAGE_HEADER && isPageAt(buffer, lsn, on === 'own' ? timeline : undefined);
+  } finally {
+    await file.close();
+  }
+}
+
+/** pg_waldump exits with 1 wherever the WAL ends, so only a missing answer is a failure. */
+async function dump(
+  search: WalSearch,
+  timeline: number,
+  { from, until }: { readonly from: number; readonly until: number },
+  options: readonly string[],
+): Promise<RunResult> {
+  const size = search.control.walSegmentSize;
+  const result = await run({
+    file: search.waldump,
+    args: [
+      `--path=${search.places.wal}`,
+      `--timeline=${timeline}`,
+      `--start=${formatLsn(from)}`,
+      ...options,
+      // Without files to begin and end with, pg_waldump learns the size of segments from whichever it
+      // finds first, and gives up when that one was only prepared and has no content yet.
+      ...(until > from ? [from, until - 1] : []).map((lsn) => segmentName(timeline, lsn, size)),
+    ],
+    clock: search.clock,
+    stallMs: search.timeoutMs,
+  });
+  if (result.timedOut || result.notStarted !== null || result.signal !== null) {
+    throw new PostgresError(failureOf(result, search.timeoutMs));
+  }
+  return result;
+}
+
+function nothingAfter(stderr: string): boolean {
+  return /could not find a valid record after/.test(stderr);
+}
+
+/** Position and length of the last record in pg_waldump's output. */
+export function lastRecord(stdout: string): { lsn: number; length: number } | null {
+  const records = stdout.matchAll(
+    /len \(rec\/tot\):\s*\d+\/\s*(\d+), tx:\s*\d+, lsn: ([0-9A-F]+\/[0-9A-F]+)/g,
+  );
+  let last: { lsn: number; length: number } | null = null;
+  for (const [, length, lsn] of records)
+    last = { lsn: parseLsn(lsn as string), length: Number(length) };
+  return last;
+}

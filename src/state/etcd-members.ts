@@ -1,0 +1,56 @@
+/**
+ * Which etcd this is, and where the members of it answer that the configuration does not name, on this node's disk: a
+ * daemon that is started while the only one that is named is down would stop its primary, and one that is started while
+ * the first that is named was installed anew would lead there, beside the leader that the others elect.
+ */
+import { dirname } from 'node:path';
+import { z } from 'zod';
+import { makePrivateFolder, readIfThere, writeAtomically } from '../base/files.ts';
+import type { KeptMembers as Keeper, Kept } from '../store/etcd/members.ts';
+
+const schema = z.object({
+  named: z.array(z.string()),
+  clusterId: z.string(),
+  urls: z.array(z.string()),
+});
+
+type Known = z.infer<typeof schema>;
+
+export class KeptMembers implements Keeper {
+  readonly #path: string;
+  #last: Known | null = null;
+
+  constructor(path: string) {
+    this.#path = path;
+  }
+
+  /** Never rejects: without it those that are named have to do. */
+  async load(): Promise<void> {
+    const read = async (): Promise<Known | null> => {
+      const text = await readIfThere(this.#path);
+      return text === null ? null : schema.parse(JSON.parse(text));
+    };
+    this.#last = await read().catch(() => null);
+  }
+
+  /** With other addresses in the configuration it may be another etcd. */
+  beside(named: readonly string[]): Kept | null {
+    if (this.#last?.named.join() !== named.join()) return null;
+    const { clusterId, urls } = this.#last;
+    return { clusterId, urls };
+  }
+
+  keep(named: readonly string[], { clusterId, urls }: Kept): void {
+    const known = { named: [...named], clusterId, urls: [...urls] };
+    const text = JSON.stringify(known);
+    if (text === JSON.stringify(this.#last)) return;
+    this.#last = known;
+    const save = async (): Promise<void> => {
+      await makePrivateFolder(dirname(this.#path));
+      await writeAtomically(this.#path, `${text}\n`, 0o600);
+    };
+    save().catch(() => {
+      this.#last = null;
+    });
+  }
+}

@@ -1,0 +1,292 @@
+/**
+ * This node's own memory on disk, in `tenure.state_dir`: which timelines it promoted itself to,
+ * which lease backed its leader key, and the story of its decisions. Never inside the data
+ * directory: pg_rewind deletes what only the target has.
+ */
+import { randomUUID } from 'node:crypto';
+import { appendFile, readFile, rename, stat } from 'node:fs/promises';
+import { join } from 'node:path';
+import { isDeepStrictEqual } from 'node:util';
+import { z } from 'zod';
+import { type Clock, within } from '../base/clock.ts';
+import { CombinedChanges } from '../base/combined-changes.ts';
+import { makePrivateFolder } from '../base/files.ts';
+import { BOOT_ID_FILE, bootId } from '../base/proc.ts';
+import { RECORD_ROOM, RecordFile } from '../base/record-file.ts';
+import { Complaints } from '../base/warn-once.ts';
+import type { PromiseRecord } from '../ha/failsafe/promises.ts';
+import { KeptMembers } from './etcd-members.ts';
+import { KeptSlots } from './slots.ts';
+import type { NodeJournal } from './state.ts';
+import { KeptSync } from './sync.ts';
+
+const NODE_FILE = 'node.record';
+const SYNC_FILE = 'sync.record';
+const ETCD_FILE = 'etcd.json';
+const SLOTS_FILE = 'slots.json';
+const STORY_FILE = 'journal.jsonl';
+/** The story is turned over at this size, bytes; one older file is kept. */
+const STORY_BYTES = 4_000_000;
+const PROMOTIONS_KEPT = 100;
+/** For a change to be on the disk, ms: a loop that waits for a disk which hangs decides nothing. */
+const WRITE_MS = 5000;
+
+const electedSchema = z
+  .object({ timeline: z.number().int().positive(), leader: z.string() })
+  .nullish()
+  .catch(null);
+
+const nodeSchema = z.object({
+  promotedHere: z.array(z.number().int().positive()).catch([]),
+  promotedAs: z.record(z.string(), z.string()).optional().catch(undefined),
+  promotionAsked: z
+    .object({ pid: z.number().int().positive(), startTicks: z.number().int().nonnegative() })
+    .nullable()
+    .catch(null),
+  succeeded: z
+    .object({ name: z.string(), checkpointLsn: z.number().nonnegative() })
+    .nullish()
+    .catch(null),
+  owner: electedSchema,
+  claim: electedSchema,
+  parted: z
+    .object({
+      timeline: z.number().int().positive(),
+      why: z.string(),
+      stray: z.literal(true).optional(),
+    })
+    .nullish()
+    .catch(null),
+  leaseId: z.string().nullable().catch(null),
+  nextLeaseId: z.string().nullish().catch(null),
+  leaseBoot: z.string().optional().catch(undefined),
+  promise: z
+    .object({
+      leader: z.string(),
+      until: z.number(),
+      forMs: z.number().nonnegative(),
+      boot: z.string(),
+    })
+    .nullable()
+    .catch(null),
+});
+
+export type NodeRecord = z.infer<typeof nodeSchema>;
+
+export class Journal implements NodeJournal {
+  readonly sync: KeptSync;
+  readonly etcd: KeptMembers;
+  readonly slots: KeptSlots;
+  readonly #directory: string;
+  readonly #complain: (text: string) => void;
+  /** On a full disk every line fails: the log is where the reason of all else is looked for then. */
+  readonly #story: Complaints;
+  readonly #clock: Clock;
+  readonly #name: string;
+  #node: NodeRecord = { promotedHere: [], promotionAsked: null, leaseId: null, promise: null };
+  #boot = '';
+  /** Writes follow one another; a story that cannot be written never holds up a decision. */
+  #tail: Promise<void> = Promise.resolve();
+  #waiting = 0;
+  readonly #record: RecordFile;
+  readonly #changes = new CombinedChanges<NodeRecord>(
+    () => this.#node,
+    (node) => this.#save(node),
+  );
+
+  /** @param name of this member: its claims in the store have the one that it had then */
+  constructor(directory: string, complain: (text: string) => void, clock: Clock, name: string) {
+    this.#directory = directory;
+    this.#name = name;
+    this.#clock = clock;
+    this.#record = new RecordFile(join(directory, NODE_FILE));
+    this.#complain = complain;
+    this.#story = new Complaints(complain);
+    this.etcd = new KeptMembers(join(directory, ETCD_FILE));
+    this.slots = new KeptSlots(join(directory, SLOTS_FILE), complain);
+    this.sync = new KeptSync(join(directory, SYNC_FILE), clock, complain);
+  }
+
+  get node(): NodeRecord {
+    return this.#node;
+  }
+
+  get boot(): string {
+    return this.#boot;
+  }
+
+  /** Reads what an earlier life left. A damaged file is set aside and said, never trusted. */
+  async load(): Promise<NodeRecord> {
+    const path = join(this.#directory, NODE_FILE);
+    // Without a boot id, every start of the daemon counts as a reboot.
+    this.#boot = await readFile(BOOT_ID_FILE, 'utf8').catch(() => randomUUID());
+    await Promise.all([this.sync.load(), this.etcd.load(), this.slots.load()]);
+    try {
+      const text = await this.#record.read();
+      if (text !== null) this.#node = this.#named(parseRecord(text));
+    } catch (error) {
+      const { code } = error as NodeJS.ErrnoException;
+      // What only could not be read may be whole, and a promise may stand in it (S4): no start without it.
+      if (code !== undefined) throw error;
+      this.#complain(
+        `${path} cannot be read (${String(error)}); it is set aside as ${NODE_FILE}.broken`,
+      );
+      await rename(path, `${path}.broken`).catch(() => undefined);
+    }
+    return this.#node;
+  }
+
+  /** On disk before a promotion is begun (rules S1, S6). @throws when it cannot be written */
+  async promoting(
+    timeline: number,
+    postmaster?: NodeRecord['promotionAsked'],
+    limitMs?: number,
+  ): Promise<void> {
+    await this.#change((node) => {
+      const { promotedHere, promotionAsked: before } = node;
+      const promotionAsked =
+        postmaster == null || isDeepStrictEqual(postmaster, before) ? before : postmaster;
+      if (promotedHere.at(-1) === timeline && promotionAsked === before) return node;
+      const others = promotedHere.filter((known) => known !== timeline);
+      const kept = [...others, timeline].slice(-PROMOTIONS_KEPT);
+      const { [timeline]: _former, ...promotedAs } = node.promotedAs ?? {};
+      return this.#named({ ...node, promotedHere: kept, promotedAs, promotionAsked });
+    }, limitMs);
+  }
+
+  /** With the name of today for promotions that have none yet. */
+  #named(node: NodeRecord): NodeRecord {
+    const names = node.promotedHere.map((timeline) => [
+      timeline,
+      node.promotedAs?.[timeline] ?? this.#name,
+    ]);
+    return { ...node, promotedAs: Object.fromEntries(names) };
+  }
+
+  async notAsked(timeline: number): Promise<void> {
+    await this.#change((node) => ({
+      ...node,
+      promotedHere: node.promotedHere.filter((known) => known !== timeline),
+      promotionAsked: null,
+    }));
+  }
+
+  async promoted({ pid, startTicks }: NonNullable<NodeRecord['promotionAsked']>): Promise<void> {
+    await this.#change((node) => {
+      const { promotionAsked: asked } = node;
+      const same = asked?.pid === pid && asked.startTicks === startTicks;
+      return same ? { ...node, promotionAsked: null } : node;
+    });
+  }
+
+  /** The lease behind this node's leader key, so that its next life knows the key as its own. */
+  async leading(leaseId: string | null): Promise<void> {
+    const leaseBoot = this.#boot;
+    await this.#change((node) =>
+      node.leaseId === leaseId && !node.nextLeaseId
+        ? node
+        : { ...node, leaseId, nextLeaseId: null, leaseBoot },
+    );
+  }
+
+  moving(from: string | null, to: string): void {
+    const leaseBoot = this.#boot;
+    this.#change((node) => ({ ...node, leaseId: from, nextLeaseId: to, leaseBoot })).catch(
+      (error: unknown) => this.#complain(`recording the lease: ${String(error)}`),
+    );
+  }
+
+  /** A new data directory has no promotions of its own. */
+  async forgetPromotions(): Promise<void> {
+    this.sync.keep(null);
+    await this.#change((node) =>
+      node.promotedHere.length === 0 ? node : { ...node, promotedHere: [] },
+    );
+  }
+
+  async succeeded(by: NonNullable<NodeRecord['succeeded']> | null): Promise<void> {
+    await this.#change((node) =>
+      isDeepStrictEqual(node.succeeded ?? null, by) ? node : { ...node, succeeded: by },
+    );
+  }
+
+  async follows(elected: Parameters<NodeJournal['follows']>[0]): Promise<void> {
+    await this.#change((node) => ({ ...node, ...elected }));
+  }
+
+  async promised(promise: PromiseRecord): Promise<void> {
+    await this.#change((node) => ({ ...node, promise }));
+  }
+
+  /** Adds a line to the story; waits for nothing, drops when the disk is far behind. */
+  tell(event: Readonly<Record<string, unknown>>): void {
+    if (this.#waiting >= 100) return;
+    this.#waiting += 1;
+    this.#tail = this.#tail
+      .then(() => this.#append(`${JSON.stringify(event)}\n`))
+      .then(() => this.#story.see())
+      .catch((error: unknown) => this.#story.see(`the journal cannot be written: ${String(error)}`))
+      .finally(() => {
+        this.#waiting -= 1;
+      });
+  }
+
+  async #append(line: string): Promise<void> {
+    await makePrivateFolder(this.#directory);
+    const path = join(this.#directory, STORY_FILE);
+    const size = await stat(path).then(
+      (found) => found.size,
+      () => 0,
+    );
+    if (size > STORY_BYTES) await rename(path, `${path}.1`);
+    await appendFile(path, line, { mode: 0o600 });
+  }
+
+  /**
+   * One that is late goes on, before all that follow it.
+   * @throws TimeoutError
+   */
+  #change(change: (node: NodeRecord) => NodeRecord, limitMs: number = WRITE_MS): Promise<void> {
+    const written = this.#changes.make(change);
+    return within(
+      this.#clock,
+      Math.max(WRITE_MS, limitMs),
+      join(this.#directory, NODE_FILE),
+      written,
+    );
+  }
+
+  async #save(node: NodeRecord): Promise<void> {
+    if (node === this.#node) return;
+    const kept = fitting(node);
+    await this.#record.write(recordText(kept));
+    this.#node = kept;
+  }
+}
+
+const bootSchema = z.object({ boot: z.string().nullable().catch(null) });
+
+function recordText(node: NodeRecord): string {
+  return JSON.stringify(node.promotionAsked === null ? node : { ...node, boot: bootId() });
+}
+
+/** No promotion is pending after a reboot, although the new postmaster may have the old one's pid and start time. */
+function parseRecord(text: string): NodeRecord {
+  const stored: unknown = JSON.parse(text);
+  const node = nodeSchema.parse(stored);
+  const [then, now] = [bootSchema.parse(stored).boot, bootId()];
+  const rebooted = then !== null && now !== null && then !== now;
+  return rebooted ? { ...node, promotionAsked: null } : node;
+}
+
+/**
+ * Members may have long names, and each promotion has one: the oldest make room. A record that does not fit would be
+ * the last one, and this node never be promoted again.
+ */
+function fitting(node: NodeRecord): NodeRecord {
+  const { promotedHere, promotedAs } = node;
+  const [oldest, ...others] = promotedHere;
+  if (others.length === 0 || Buffer.byteLength(recordText(node)) <= RECORD_ROOM) return node;
+  const { [oldest as number]: _name, ...names } = promotedAs ?? {};
+  return fitting({ ...node, promotedHere: others, promotedAs: names });
+}

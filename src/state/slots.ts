@@ -1,0 +1,84 @@
+/**
+ * Which replication slots of this server come from `slots` in the configuration. PostgreSQL records no owner, and a
+ * slot may be removed from the configuration while this daemon is down, so the names are kept in the state directory.
+ */
+import { dirname } from 'node:path';
+import { z } from 'zod';
+import { makePrivateFolder, messageOf, readIfThere, writeAtomically } from '../base/files.ts';
+import { Complaints } from '../base/warn-once.ts';
+import type { Observation } from '../core/model/model.ts';
+import type { ConfiguredSlots } from './state.ts';
+
+const schema = z.array(z.string());
+
+export class KeptSlots implements ConfiguredSlots {
+  readonly #path: string;
+  readonly #complaints: Complaints;
+  #names: readonly string[] = [];
+  #saved = '[]';
+  #saving = false;
+
+  constructor(path: string, warn: (text: string) => void) {
+    this.#path = path;
+    this.#complaints = new Complaints(warn);
+  }
+
+  /** Never rejects: without the file, slots are only kept for too long. */
+  async load(): Promise<void> {
+    try {
+      this.#names = schema.parse(JSON.parse((await readIfThere(this.#path)) ?? '[]'));
+      this.#saved = JSON.stringify(this.#names);
+    } catch (error) {
+      this.#warn('read', error);
+    }
+  }
+
+  /** Written to disk by the next {@link track}. */
+  add(names: readonly string[]): void {
+    this.#names = [...new Set([...this.#names, ...names])].sort();
+  }
+
+  track(
+    { cluster, postgres: { sql } }: Pick<Observation, 'cluster' | 'postgres'>,
+    configured: readonly string[],
+  ): readonly string[] {
+    if (sql.known)
+      this.#names = this.#names.filter((kept) => sql.value.slots.some(({ name }) => name === kept));
+    // Without /config the names may be those of an outdated bootstrap section.
+    if (cluster.known && cluster.value.config.kind === 'valid') this.add(configured);
+    void this.#save();
+    return this.#names;
+  }
+
+  forget(dropped: readonly string[]): void {
+    this.#names = this.#names.filter((name) => !dropped.includes(name));
+    void this.#save();
+  }
+
+  /** One write at a time, and the HA loop waits for none. A failed write is repeated in the next cycle. */
+  async #save(): Promise<void> {
+    if (this.#saving) return;
+    this.#saving = true;
+    try {
+      while (this.#saved !== JSON.stringify(this.#names)) {
+        const text = JSON.stringify(this.#names);
+        await makePrivateFolder(dirname(this.#path));
+        await writeAtomically(this.#path, `${text}\n`, 0o600);
+        this.#saved = text;
+        this.#complaints.see();
+      }
+    } catch (error) {
+      this.#warn('write', error);
+    } finally {
+      this.#saving = false;
+    }
+  }
+
+  #warn(action: 'read' | 'write', error: unknown): void {
+    // The message of a failed write names a temporary file that differs each time.
+    const cause = (error as NodeJS.ErrnoException).code ?? messageOf(error);
+    this.#complaints.see(
+      `cannot ${action} ${this.#path}: ${cause}; a slot that is removed from the configuration while this daemon is down may have to be dropped by hand`,
+    );
+  }
+}

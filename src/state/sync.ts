@@ -1,0 +1,78 @@
+/**
+ * What this node wrote to `/sync` last, or saw there, on its disk: where etcd is restored from a backup while the daemon
+ * is down too, nobody else may know who was synchronous (rule S5). A file of its own: the record that promotions wait for
+ * has no room for names, and no time.
+ */
+import { isDeepStrictEqual } from 'node:util';
+import { z } from 'zod';
+import type { Clock } from '../base/clock.ts';
+import { RecordFile } from '../base/record-file.ts';
+import type { KeptSync as Kept, WrittenSync } from '../store/reset/restored.ts';
+
+/** An election writes `/sync`, and its promotion waits for the same disk, ms. */
+export const KEPT_AFTER_MS = 200;
+
+const schema = z.object({
+  timeline: z.number().int().nonnegative(),
+  revision: z.number().int().positive(),
+  system: z.string().optional(),
+  leader: z.string().nullable(),
+  standbys: z.array(z.string()),
+  quorum: z.number().int().nonnegative(),
+  seen: z.literal(true).optional(),
+  returned: z.array(z.string()).optional(),
+});
+
+export class KeptSync implements Kept {
+  readonly #file: RecordFile;
+  readonly #clock: Pick<Clock, 'after'>;
+  readonly #complain: (text: string) => void;
+  #last: WrittenSync | null = null;
+  #saved: WrittenSync | null = null;
+  #isSaving = false;
+  /** Puts the next write off for good; null: none is to come. */
+  #cancel: (() => void) | null = null;
+
+  constructor(path: string, clock: Pick<Clock, 'after'>, complain: (text: string) => void) {
+    this.#file = new RecordFile(path);
+    this.#clock = clock;
+    this.#complain = complain;
+  }
+
+  /** Never rejects: without it the node knows what it would know after the loss of its disk. */
+  async load(): Promise<void> {
+    try {
+      const text = await this.#file.read();
+      this.#last = text === null ? null : schema.nullable().parse(JSON.parse(text));
+      this.#saved = this.#last;
+    } catch (error) {
+      this.#complain(`what was last written to /sync cannot be read: ${String(error)}`);
+    }
+  }
+
+  get last(): WrittenSync | null {
+    return this.#last;
+  }
+
+  keep(written: WrittenSync | null, atOnce = false): void {
+    this.#last = written;
+    if (this.#isSaving || isDeepStrictEqual(written, this.#saved)) return;
+    if (this.#cancel !== null && !atOnce) return;
+    this.#cancel?.();
+    this.#cancel = this.#clock.after(atOnce ? 0 : KEPT_AFTER_MS, () => void this.#save());
+  }
+
+  async #save(): Promise<void> {
+    this.#cancel = null;
+    this.#isSaving = true;
+    const written = this.#last;
+    try {
+      await this.#file.write(JSON.stringify(written));
+    } catch (error) {
+      this.#complain(`recording what was written to /sync: ${String(error)}`);
+    }
+    this.#saved = written;
+    this.#isSaving = false;
+    if (this.#last !== written) this.keep(this.#last);
+  }
+}

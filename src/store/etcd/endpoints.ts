@@ -1,0 +1,360 @@
+/**
+ * Choosing among several etcd endpoints: the last good one first, each attempt with a deadline of
+ * its own, the rest of the time for the others. What is tried again and what is not is decided here
+ * and nowhere else.
+ */
+import type { Etcd3, IResponseHeader } from 'etcd3';
+import { type Clock, within } from '../../base/clock.ts';
+import {
+  type CallKind,
+  type CallOptions,
+  type Header,
+  LeaseGone,
+  StoreRefused,
+  StoreUnavailable,
+} from '../keyvalue.ts';
+import { Histories } from '../reset/histories.ts';
+import { Endpoint, type Login, PROBE_MS, type Tls } from './endpoint.ts';
+import { type Failure, failureOf, isTimeout, OtherStore, StaleAnswer } from './failures.ts';
+import { withinLimit } from './latency.ts';
+import { Logins } from './logins.ts';
+import { EtcdMembers, type Found, type IsMember, type KeptMembers } from './members.ts';
+
+export interface EtcdOptions {
+  /** Such as `http://10.0.0.1:2379`; all http or all https. */
+  readonly urls: readonly string[];
+  readonly username?: string;
+  readonly password?: string;
+  readonly tls?: Tls;
+  /** Told of each call when it is over: how it went and how long it took, all endpoints together, ms. */
+  readonly onCall?: (kind: CallKind, outcome: CallOutcome, ms: number) => void;
+  /** Absent: the next life knows no members but those of `urls`. */
+  readonly members?: KeptMembers;
+}
+
+export type CallOutcome = 'answered' | 'refused' | 'failed';
+
+export type { CallKind } from '../keyvalue.ts';
+
+type Attempt<T> = (client: Etcd3, deadline: { readonly deadline: Date }) => Promise<T>;
+
+/** One call, as each of its attempts sees it. */
+interface Call<T> {
+  readonly what: string;
+  readonly kind: CallKind;
+  readonly options: CallOptions;
+  readonly attempt: Attempt<T>;
+  readonly attemptMs: number;
+  /** Of the whole call, monotonic ms. Nothing extends it. */
+  readonly end: number;
+}
+
+/** Our own timer comes this much after gRPC's, which does not always fire. */
+const GRACE_MS = 30;
+/** Shorter attempts are not worth their messages. */
+const LEAST_ATTEMPT_MS = 5;
+/** For calls on connections that have been replaced. */
+const RETIRE_MS = 5_000;
+const PAUSE_MS = { first: 50, last: 400 };
+/** Of other certificates or another login: longer than a call, as a busy etcd takes its time for both. */
+const TRIAL = { ms: 15_000, patience: 4 };
+/** For an endpoint that is not known to be slower. */
+const ATTEMPT_MS = { least: 250, most: 1000 };
+
+export class Endpoints {
+  readonly #clock: Clock;
+  /** Those of the configuration. */
+  readonly #named: readonly Endpoint[];
+  /** The same, and after them the others that etcd has told of. */
+  #endpoints: readonly Endpoint[];
+  readonly #members: EtcdMembers;
+  #memberCount = 0;
+  readonly #histories: Histories;
+  readonly #logins: Logins;
+  readonly #closing = new AbortController();
+  readonly #onCall: EtcdOptions['onCall'];
+  #preferred: Endpoint;
+  #tls: Tls;
+  #login: Login | null;
+
+  /** @throws Error when there is no URL. */
+  constructor(options: EtcdOptions, clock: Clock) {
+    if (options.urls.length === 0) throw new Error('etcd: no endpoint is configured');
+    this.#clock = clock;
+    this.#tls = options.tls ?? {};
+    this.#login = loginOf(options);
+    this.#named = options.urls.map((url) => this.#endpoint(url));
+    this.#endpoints = this.#named;
+    this.#preferred = this.#named[0] as Endpoint;
+    const urls = this.#named.map(({ url }) => url);
+    const onFound = (found: Found): void => this.#found(found);
+    const isMember: IsMember = (url, clusterId) => this.#isMember(url, clusterId);
+    this.#members = new EtcdMembers(clock, urls, isMember, onFound, options.members);
+    this.#onCall = options.onCall;
+    this.#histories = new Histories(clock, this.#endpoints.length);
+    this.#logins = new Logins(clock);
+  }
+
+  /** The one that answered last. */
+  get preferred(): Endpoint {
+    return this.#preferred;
+  }
+
+  /**
+   * Runs `attempt` on one endpoint after the other until one answers or the time is up.
+   * @throws StoreUnavailable, StoreRefused, LeaseGone
+   */
+  async call<T extends { readonly header: IResponseHeader }>(
+    what: string,
+    kind: CallKind,
+    options: CallOptions,
+    attempt: Attempt<T>,
+  ): Promise<T> {
+    const from = this.#clock.now();
+    let outcome: CallOutcome = 'answered';
+    try {
+      const refusal = this.refusal(what);
+      if (refusal !== null) throw refusal;
+      return await this.#call(what, kind, options, attempt);
+    } catch (error) {
+      outcome = error instanceof StoreUnavailable ? 'failed' : 'refused';
+      throw error;
+    } finally {
+      this.#onCall?.(kind, outcome, this.#clock.now() - from);
+    }
+  }
+
+  async #call<T extends { readonly header: IResponseHeader }>(
+    what: string,
+    kind: CallKind,
+    options: CallOptions,
+    attempt: Attempt<T>,
+  ): Promise<T> {
+    this.#members.recall();
+    const end = this.#clock.now() + options.timeoutMs;
+    const attemptMs = options.attemptMs ?? this.#attemptMs(options.timeoutMs);
+    const call = { what, kind, options, attempt, attemptMs, end };
+    const failures = new Map<Endpoint, string>();
+    for (let round = 0; !this.#closing.signal.aborted; round += 1) {
+      for (const endpoint of this.#order()) {
+        const left = end - this.#clock.now();
+        if (left < LEAST_ATTEMPT_MS) break;
+        const outcome = await this.#attempt(endpoint, call);
+        if ('answer' in outcome) return outcome.answer;
+        this.#histories.failed(this.#endpoints.indexOf(endpoint), kind, options);
+        const unknown = kind === 'write' && outcome.failed.mayHaveHappened;
+        // What was cut short by the end of the call says less than what there was time to find out.
+        if (left >= attemptMs || unknown || !failures.has(endpoint))
+          failures.set(endpoint, `${endpoint.url}: ${outcome.failed.message}`);
+        if (unknown) throw this.#unavailable(what, failures, true);
+      }
+      const left = end - this.#clock.now();
+      if (left < LEAST_ATTEMPT_MS) break;
+      const pause = Math.min(PAUSE_MS.first * 2 ** round, PAUSE_MS.last, left);
+      await this.#clock.wait(pause, this.#closing.signal);
+    }
+    throw this.#unavailable(what, failures, false);
+  }
+
+  /** Why nobody is asked now: our name and password have just been turned away. Null: somebody is. */
+  refusal(what: string): StoreRefused | null {
+    return this.#logins.refusal(what);
+  }
+
+  /** Of an answer just received. */
+  header(header: IResponseHeader): Header {
+    return this.#histories.header(plainHeader(header));
+  }
+
+  /**
+   * Other certificates or another login, from the next call on; calls that are under way end on their
+   * old connections. The endpoints themselves stay. Until one of them has let the new ones in nothing is
+   * changed: a primary that works must not lose its store by a wrong file, nor by a password that etcd does not know yet.
+   * Waits for up to {@link TRIAL}.
+   * @throws StoreRefused nobody lets them in, with the reasons
+   */
+  async renew(options: EtcdOptions): Promise<void> {
+    try {
+      await Promise.any(this.#endpoints.map(({ url }) => this.#tryOut(url, options)));
+    } catch (error) {
+      const refusals = (error as AggregateError).errors.map(({ message }) => message);
+      throw new StoreRefused('UNAUTHENTICATED', [...new Set(refusals)].join('; '));
+    }
+    this.#tls = options.tls ?? {};
+    this.#login = loginOf(options);
+    this.#logins.forget();
+    const old = this.#endpoints.map((endpoint) => endpoint.renew(this.#tls, this.#login));
+    this.#clock.after(RETIRE_MS, () => {
+      for (const client of old) client?.close();
+    });
+  }
+
+  /** @throws Error why an endpoint does not let us in as we say we are, or that it does not answer */
+  async #tryOut(url: string, options: EtcdOptions): Promise<void> {
+    const { ms, patience } = TRIAL;
+    const endpoint = new Endpoint(url, options.tls ?? {}, loginOf(options), this.#clock, patience);
+    try {
+      const asking = async (): Promise<void> => {
+        const client = await endpoint.client(ms);
+        const deadline = new Date(Date.now() + ms);
+        await client.kv.range({ key: Buffer.from('/') }, { deadline });
+      };
+      await within(this.#clock, ms, `trying ${url}`, asking());
+    } catch (error) {
+      const failure = failureOf(error);
+      // What the user may do is for etcd to say at each call; that it is a user is what counts here.
+      const denied = /permission denied/i.test(failure.message) || failure.kind === 'noLogin';
+      if (!denied) throw new Error(failure.message, { cause: error });
+    } finally {
+      endpoint.close();
+    }
+  }
+
+  close(): void {
+    this.#closing.abort();
+    for (const endpoint of this.#endpoints) endpoint.close();
+  }
+
+  #endpoint(url: string): Endpoint {
+    return new Endpoint(url, this.#tls, this.#login, this.#clock);
+  }
+
+  /** See {@link IsMember}. Never rejects. */
+  async #isMember(url: string, clusterId: string): Promise<boolean> {
+    const { ms, patience } = TRIAL;
+    const endpoint = new Endpoint(url, this.#tls, this.#login, this.#clock, patience);
+    const ask = async (): Promise<boolean> => {
+      const client = await endpoint.client(ms);
+      const deadline = new Date(Date.now() + ms);
+      const { header } = await client.cluster.memberList({}, { deadline });
+      return header.cluster_id === clusterId;
+    };
+    try {
+      return await within(this.#clock, ms, url, ask());
+    } catch {
+      return false;
+    } finally {
+      endpoint.close();
+    }
+  }
+
+  #found({ clusterId, count, urls }: Found): void {
+    if (this.#closing.signal.aborted) return;
+    const before = this.#endpoints;
+    const others = urls.map((url) => before.find((one) => one.url === url) ?? this.#endpoint(url));
+    this.#endpoints = [...this.#named, ...others];
+    this.#memberCount = count;
+    this.#histories.endpoints = this.#endpoints.length;
+    this.#histories.recall(clusterId);
+    if (!this.#endpoints.includes(this.#preferred)) this.#preferred = this.#named[0] as Endpoint;
+    for (const gone of before.filter((one) => !this.#endpoints.includes(one))) gone.close();
+  }
+
+  #attemptMs(timeoutMs: number): number {
+    const share = timeoutMs / Math.max(this.#named.length, this.#memberCount);
+    return Math.max(ATTEMPT_MS.least, Math.min(ATTEMPT_MS.most, share));
+  }
+
+  /** The last good one, then the others that are not suspect, then the suspect ones. */
+  #order(): readonly Endpoint[] {
+    const from = Math.max(0, this.#endpoints.indexOf(this.#preferred));
+    const all = [...this.#endpoints.slice(from), ...this.#endpoints.slice(0, from)];
+    return [...all.filter(({ suspect }) => !suspect), ...all.filter(({ suspect }) => suspect)];
+  }
+
+  async #attempt<T extends { readonly header: IResponseHeader }>(
+    endpoint: Endpoint,
+    call: Call<T>,
+  ): Promise<{ answer: T } | { failed: Failure & { kind: 'elsewhere' } }> {
+    const { what, attemptMs, end } = call;
+    for (let logins = 0; ; logins += 1) {
+      let client: Etcd3 | null = null;
+      try {
+        const left = Math.max(1, end - this.#clock.now());
+        client = await endpoint.client(Math.min(left, attemptMs, PROBE_MS));
+        const answer = await this.#send(endpoint, client, call);
+        this.#check(endpoint, plainHeader(answer.header), call);
+        this.#members.answered(endpoint.url, answer.header.member_id, client);
+        this.#preferred = endpoint;
+        this.#logins.worked();
+        return { answer };
+      } catch (error) {
+        const failure = failureOf(error);
+        if (failure.kind === 'elsewhere') {
+          endpoint.suspectNow(client, failure.message);
+          const mayHaveHappened = failure.mayHaveHappened && client !== null;
+          return { failed: { ...failure, mayHaveHappened } };
+        }
+        const again = this.#logins.mayHelp(failure, logins);
+        if (!again || client === null || this.#clock.now() >= end) {
+          this.#logins.failed(failure);
+          throw this.#final(what, failure, error);
+        }
+        endpoint.renewLogin(client, failure.kind === 'login');
+      }
+    }
+  }
+
+  /** Waits for as long as this endpoint has lately needed, within the time of the call. */
+  async #send<T>(endpoint: Endpoint, client: Etcd3, call: Call<T>): Promise<T> {
+    const writes = call.kind === 'write';
+    const latency = writes ? endpoint.writes : endpoint.reads;
+    const from = this.#clock.now();
+    const left = Math.max(1, call.end - from);
+    const limit = (): number => Math.min(left, latency.limit(endpoint.reads.limit(call.attemptMs)));
+    const limitMs = limit();
+    // A read that is given up stays under way: only a late answer tells a slow member from one without a quorum, which
+    // must not get more time. A write must not take effect late, so it is cancelled and the next one gets longer.
+    const deadline = new Date(Date.now() + (writes ? limitMs : left));
+    const answered = call.attempt(client, { deadline }).then((answer) => {
+      latency.took(this.#clock.now() - from);
+      return answer;
+    });
+    try {
+      return await withinLimit(this.#clock, () => limit() + GRACE_MS, call.what, answered);
+    } catch (error) {
+      if (isTimeout(error) && writes) latency.took(limitMs);
+      if (isTimeout(error) && !writes) latency.forget();
+      throw error;
+    }
+  }
+
+  /** @throws OtherStore, StaleAnswer */
+  #check(endpoint: Endpoint, header: Header, { kind, options }: Call<unknown>): void {
+    if (this.#histories.isStranger(this.#endpoints.indexOf(endpoint), header, options))
+      throw new OtherStore(
+        'belongs to another cluster of etcd than before: not used while leases of that may be alive, unless most addresses do',
+      );
+    const refusal = this.#histories.refusal(header, kind, options);
+    if (refusal !== null) throw new StaleAnswer(refusal);
+  }
+
+  #final(what: string, failure: Failure, cause: unknown): Error {
+    const message = `${what}: ${failure.message}`;
+    if (failure.kind === 'leaseGone') return new LeaseGone(message, { cause });
+    const code = 'code' in failure ? failure.code : 'FAILED_PRECONDITION';
+    return new StoreRefused(code, message, { cause });
+  }
+
+  #unavailable(
+    what: string,
+    failures: ReadonlyMap<Endpoint, string>,
+    mayHaveHappened: boolean,
+  ): Error {
+    const reasons = [...failures.values()].join('; ');
+    const why = this.#closing.signal.aborted ? 'closed' : reasons || 'no time left';
+    return new StoreUnavailable(`etcd: ${what}: ${why}`, mayHaveHappened);
+  }
+}
+
+function loginOf({ username, password }: EtcdOptions): Login | null {
+  return username === undefined ? null : { username, password: password ?? '' };
+}
+
+function plainHeader(header: IResponseHeader): Header {
+  return {
+    clusterId: header.cluster_id,
+    revision: Number(header.revision),
+    raftTerm: Number(header.raft_term),
+  };
+}

@@ -1,0 +1,79 @@
+/** Whether anything answers at an etcd endpoint, asked without gRPC and without a login. */
+import { get as getHttp } from 'node:http';
+import { connect } from 'node:http2';
+import { get as getHttps } from 'node:https';
+import { connect as connectTcp, isIP, type Socket } from 'node:net';
+import { connect as connectTls, type SecureContextOptions } from 'node:tls';
+import { sharedLookup } from '../../base/net/dns.ts';
+
+type Certificates = Pick<SecureContextOptions, 'ca' | 'cert' | 'key'>;
+
+/**
+ * A probe that is given up leaves its look-up behind. Where nobody answers for the name of one endpoint, these would
+ * take all threads, and the names of the others never have their turn.
+ */
+const lookup = sharedLookup();
+
+/** How a port that serves only gRPC (etcd's `--listen-client-http-urls`) rejects HTTP/1. */
+const NO_HTTP1 = /^(?:HPE_|ECONNRESET|EPIPE)|no.application.protocol/i;
+
+/** @throws Error why the endpoint cannot be used */
+export async function probe(url: string, tls: Certificates, signal: AbortSignal): Promise<void> {
+  let status: number;
+  try {
+    status = await versionStatus(url, tls, signal);
+  } catch (error) {
+    const { code, message } = error as NodeJS.ErrnoException;
+    if (NO_HTTP1.test(`${code} ${message}`) && (await speaksHttp2(url, tls, signal))) return;
+    throw error;
+  }
+  if (status === 404)
+    throw new Error(
+      "status 404: this is not an etcd member; grpc-proxy is not supported, so list the members' client URLs in etcd3.hosts",
+    );
+  if (status !== 200) throw new Error(`status ${status}`);
+}
+
+/** `/version` and not `/health`: that is false under a NOSPACE alarm, and asks for a quorum. */
+function versionStatus(url: string, tls: Certificates, signal: AbortSignal): Promise<number> {
+  return new Promise((resolve, reject) => {
+    const get = url.startsWith('https:') ? getHttps : getHttp;
+    const request = get(`${url}/version`, { agent: false, lookup, signal, ...tls }, (response) => {
+      response.resume();
+      response.on('error', reject);
+      response.on('end', () => resolve(response.statusCode ?? 0));
+    });
+    request.on('error', reject);
+  });
+}
+
+/** The server's SETTINGS frame is the answer: the kernel accepts connections for a frozen process too. */
+async function speaksHttp2(url: string, tls: Certificates, signal: AbortSignal): Promise<boolean> {
+  if (signal.aborted) return false;
+  const socket = openSocket(new URL(url), tls);
+  const session = connect(url, { createConnection: () => socket });
+  const answered = await new Promise<boolean>((resolve) => {
+    session.on('remoteSettings', () => resolve(true));
+    session.on('error', () => resolve(false));
+    session.on('close', () => resolve(false));
+    signal.addEventListener('abort', () => resolve(false), { once: true });
+  });
+  session.destroy();
+  // The session only half-closes it, and a silent peer would keep it open.
+  socket.destroy();
+  return answered;
+}
+
+function openSocket({ protocol, hostname, port }: URL, tls: Certificates): Socket {
+  const host = hostname.replace(/^\[|\]$/g, '');
+  if (protocol === 'http:') return connectTcp({ host, port: Number(port || 80), lookup });
+  const name = isIP(host) === 0 && { servername: host };
+  return connectTls({
+    host,
+    port: Number(port || 443),
+    lookup,
+    ALPNProtocols: ['h2'],
+    ...name,
+    ...tls,
+  });
+}

@@ -1,0 +1,61 @@
+/** Many requests at once leave time for the lease. Turns of the event loop are counted, not milliseconds. */
+import { once } from 'node:events';
+import { connect, Socket } from 'node:net';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { expect, test, vi } from 'vitest';
+import { Turns } from '../../../src/api/http/request-queue.ts';
+import { opened, serve } from '../serving.ts';
+import { primary } from '../snapshots.ts';
+
+const from = (address: string): Socket =>
+  Object.defineProperty(new Socket(), 'remoteAddress', { value: address });
+
+test.each([
+  ['for metrics', 'HEAD /metrics HTTP/1.1'],
+  ['to be refused', 'PUT /nothing HTTP/1.1'],
+  ['for health, too long to be plain', `HEAD /primary?x=N HTTP/1.1\r\nx: ${'x'.repeat(2000)}`],
+])('other work has its turn between requests that have come together: %s', async (_what, head) => {
+  const api = await serve(primary());
+  const sockets = Array.from({ length: 30 }, () => connect(api.port, '127.0.0.1'));
+  opened.push(...sockets.map((socket) => ({ close: () => socket.destroy() })));
+  const askAll = (request: string) =>
+    Promise.all(
+      sockets.map((socket, index) => {
+        socket.write(`${request.replace('=N', `=${index}`)}\r\n\r\n`);
+        return once(socket, 'data');
+      }),
+    );
+  // Connections are accepted one at a time anyway.
+  await askAll('HEAD /primary HTTP/1.1');
+  const served: string[] = [];
+  api.snapshot = () => {
+    served.push('request');
+    setImmediate(() => served.push('other'));
+    return primary();
+  };
+  await askAll(head);
+  expect(served.filter((what) => what === 'request')).toHaveLength(sockets.length);
+  expect(served.join()).not.toContain('request,request,request');
+});
+
+test('the first is served at once, and then one of each address in turn', async () => {
+  const turns = new Turns();
+  const served: string[] = [];
+  for (const name of ['a1', 'a2', 'a3', 'a4', 'b1', 'b2'])
+    turns.take(from(name.startsWith('a') ? '10.0.0.1' : '10.0.0.2'), () => served.push(name));
+  expect(served).toEqual(['a1']);
+  await vi.waitFor(() => expect(served).toEqual(['a1', 'a2', 'b1', 'a3', 'b2', 'a4']), 10_000);
+});
+
+test('nothing is kept for a caller who has gone, or has been served', async () => {
+  const turns = new Turns();
+  const served: string[] = [];
+  const [gone, patient] = [from('10.0.0.1'), from('10.0.0.1')];
+  turns.take(from('10.0.0.1'), () => served.push('first'));
+  turns.take(gone, () => served.push('gone'));
+  turns.take(patient, () => served.push('patient'));
+  gone.emit('close');
+  await nextTurn();
+  expect(served).toEqual(['first', 'patient']);
+  expect(patient.listenerCount('close')).toBe(0);
+});

@@ -1,0 +1,28 @@
+/** Time that counts suspend, while the machine cannot say it. */
+import { afterEach, beforeEach, expect, it, vi } from 'vitest';
+import { RealClock } from '../../src/base/clock.ts';
+
+const machine = vi.hoisted(() => ({ uptime: 1000.25 }));
+vi.mock('node:os', async (original) => ({
+  ...(await original<typeof import('node:os')>()),
+  uptime: () => machine.uptime,
+}));
+
+beforeEach(() => {
+  vi.useFakeTimers({ toFake: ['performance'] });
+});
+afterEach(() => {
+  vi.useRealTimers();
+});
+
+it('S1: without /proc/uptime no lease is over, and a suspend counts as soon as it is back', () => {
+  const clock = new RealClock();
+  const begun = clock.now();
+  vi.advanceTimersByTime(10);
+  // What Node falls back on: whole seconds, in a container since the start of its host.
+  machine.uptime = 9_000_000;
+  expect(clock.now() - begun).toBeCloseTo(10);
+  vi.advanceTimersByTime(10);
+  machine.uptime = 1060.27;
+  expect(clock.now() - begun).toBeCloseTo(60_020);
+});

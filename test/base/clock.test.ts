@@ -1,0 +1,23 @@
+/** Node's timers end at once when they are told to wait for more than 24.8 days. */
+import { afterEach, beforeEach, expect, it, vi } from 'vitest';
+import { RealClock } from '../../src/base/clock.ts';
+
+const DAY_MS = 86_400_000;
+
+beforeEach(() => {
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
+});
+afterEach(() => {
+  vi.useRealTimers();
+});
+
+it('a time of 30 days, as in primary_start_timeout: 30d, is no time of 1 ms', async () => {
+  const clock = new RealClock();
+  const ended: string[] = [];
+  clock.after(30 * DAY_MS, () => ended.push('after'));
+  void clock.wait(30 * DAY_MS).then(() => ended.push('wait'));
+  await vi.advanceTimersByTimeAsync(24 * DAY_MS);
+  expect(ended).toEqual([]);
+  await vi.advanceTimersByTimeAsync(DAY_MS);
+  expect(ended).toEqual(['after', 'wait']);
+});

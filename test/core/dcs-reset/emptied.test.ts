@@ -1,0 +1,292 @@
+/** A standby whose daemon finds a store that knows nothing of its cluster (contract 5.3.11; rule S4). */
+import { describe, expect, it } from 'vitest';
+import { decide } from '../../../src/core/decide.ts';
+import type { ClusterView, Observation, PostgresFacts } from '../../../src/core/model/model.ts';
+import { type Case, itDecides } from '../decisions.ts';
+import * as given from '../observations.ts';
+
+const RUNNING = given.running(given.standbySql());
+const STOPPED = given.stopped('shut down in recovery', { standbySignal: true });
+
+/** n2 on an etcd where nobody has led, ten minutes after its daemon was started. */
+const onStrangeStore = (
+  postgres: PostgresFacts,
+  change: Partial<Observation> = {},
+  view: Partial<ClusterView> = {},
+): Observation =>
+  given.replica({
+    postgres,
+    cluster: given.known(
+      given.leaderless({
+        initialize: { kind: 'absent' },
+        history: null,
+        timelines: null,
+        status: { optime: null, slots: {}, retainSlots: [] },
+        members: [given.member('n2')],
+        ...view,
+      }),
+    ),
+    memory: given.memory({ lastLeader: null, leaderlessSince: given.NOW - 600_000 }),
+    ...change,
+  });
+
+const { checkpointLsn } = given.control();
+const REPLACED = { lastLeader: null, succeeded: { name: 'n1', checkpointLsn } };
+
+const RESTART = {
+  do: 'restart',
+  id: 1,
+  filter: { role: null, olderThan: null, pendingOnly: false },
+  timeoutMs: null,
+} as const;
+const asked = { leader: null, candidate: 'n2', scheduledAt: null, modRevision: 7 };
+
+/** etcd was emptied while nothing ran: n2, which once led, has waited for a primary and restored /initialize. */
+const allStarted = (
+  peers: Observation['peers'],
+  leaderlessMs = 29_000,
+  view: Partial<ClusterView> = {},
+): Observation =>
+  onStrangeStore(
+    given.running(given.standbySql('n1', { follows: false, walReceiver: null })),
+    {
+      peers,
+      job: given.ended('start', true, 'as standby'),
+      memory: given.memory({ lastLeader: null, leaderlessSince: given.NOW - leaderlessMs }),
+    },
+    {
+      initialize: given.leaderless().initialize,
+      members: [given.member('n2'), given.member('n3', { state: 'stopped', position: null })],
+      ...view,
+    },
+  );
+
+const cases: readonly Case[] = [
+  {
+    given: 'a running standby',
+    observation: onStrangeStore(RUNNING),
+    rule: 'campaign.wiped-store',
+    steps: [],
+    because: 'the primary that it follows takes writes where no daemon is yet',
+  },
+  {
+    given: 'a standby that was stopped',
+    observation: onStrangeStore(STOPPED),
+    rule: 'campaign.wiped-store',
+    steps: [],
+    because: 'started without an upstream it would be promoted beside its primary',
+  },
+  {
+    given: 'a second standby there',
+    observation: onStrangeStore(RUNNING, {}, { members: [given.member('n2'), given.member('n3')] }),
+    rule: 'campaign.wiped-store',
+    steps: [],
+    because: 'two standbys are no more the cluster than one',
+  },
+  {
+    given: 'an operator who asks for a failover to it',
+    observation: onStrangeStore(RUNNING, {}, { failover: asked }),
+    rule: 'campaign.restore-initialize',
+    steps: ['restoreInitialize'],
+    because: 'he knows that the primary is lost',
+  },
+  {
+    given: 'a stopped standby whose standby.signal was taken away',
+    observation: onStrangeStore(given.stopped('shut down in recovery', { standbySignal: false })),
+    rule: 'campaign.start-standby',
+    steps: ['startJob'],
+    because: 'somebody has said that it is none any more',
+  },
+  {
+    given: 'a primary that was stopped',
+    observation: onStrangeStore(given.stopped('shut down')),
+    rule: 'campaign.start-standby',
+    steps: ['startJob'],
+    because: 'it is the cluster, and takes part in the race',
+  },
+  {
+    given: 'the same, whose place n1 took before its daemon ended',
+    observation: onStrangeStore(given.stopped('shut down', { standbySignal: true }), {
+      memory: given.memory({ ...REPLACED, leaderlessSince: given.NOW - 600_000 }),
+    }),
+    rule: 'campaign.wiped-store',
+    steps: [],
+    because: 'S1: n1 may serve, and only this etcd, or the namespace here, knows nothing of it',
+  },
+  {
+    given: 'the same with data that have been in use since',
+    observation: onStrangeStore(
+      given.stopped('in production', {
+        standbySignal: true,
+        control: given.known(given.control({ state: 'in production', checkpointLsn: 4800 })),
+      }),
+      { memory: given.memory({ ...REPLACED, leaderlessSince: given.NOW - 600_000 }) },
+    ),
+    rule: 'campaign.start-standby',
+    steps: ['startJob'],
+    because: 'it has led again, and is the cluster',
+  },
+  {
+    given: 'the same, started to take part in the race',
+    observation: onStrangeStore(
+      given.running(given.standbySql('n1', { follows: false, walReceiver: null })),
+      { job: given.ended('start', true, 'as standby') },
+    ),
+    rule: 'campaign.restore-initialize',
+    steps: ['restoreInitialize'],
+    because: 'it follows nobody',
+  },
+  {
+    given: 'a running standby that follows an archive alone',
+    observation: onStrangeStore(
+      given.running(given.standbySql('n1', { follows: false, walReceiver: null })),
+    ),
+    rule: 'campaign.wiped-store',
+    steps: [],
+    because: 'it was found running, and its primary writes that archive',
+  },
+  {
+    given: 'its primary, whose daemon has just begun and cannot be asked yet',
+    observation: onStrangeStore(
+      RUNNING,
+      {
+        peers: [given.silent('n1')],
+        memory: given.memory({
+          lastLeader: { ...given.LAST_LEADER, modRevision: 0 },
+          leaderlessSince: given.NOW - 600_000,
+        }),
+      },
+      { members: [given.member('n1', { role: 'primary', position: 5000 }), given.member('n2')] },
+    ),
+    rule: 'campaign.wiped-store',
+    steps: [],
+    because: 'that primary takes the key in a moment',
+  },
+  {
+    given: 'an operator who restarts such a standby',
+    observation: onStrangeStore(RUNNING, { request: RESTART }),
+    rule: 'request.restart',
+    steps: ['answer'],
+    because: 'it would come up as a standby of nobody',
+  },
+  {
+    given: 'a standby whose daemon has seen a leader, on a store that was wiped',
+    observation: onStrangeStore(RUNNING, {
+      memory: given.memory({ leaderlessSince: given.NOW - 600_000 }),
+    }),
+    rule: 'campaign.restore-initialize',
+    steps: ['restoreInitialize'],
+    because:
+      'the lease of that leader is over, and a standby whose daemon was started since waits for the word',
+  },
+  {
+    given: 'the same, once the store knows the cluster again',
+    observation: onStrangeStore(
+      RUNNING,
+      { memory: given.memory({ leaderlessSince: given.NOW - 600_000 }) },
+      { initialize: given.leaderless().initialize },
+    ),
+    rule: 'campaign.race',
+    steps: ['campaign', 'startJob'],
+    because: 'nobody is ahead',
+  },
+  {
+    given: 'a former primary, all nodes started again beside it and one of them not up yet',
+    observation: allStarted([given.silent('n3')]),
+    rule: 'campaign.unheard',
+    steps: [],
+    because: 'it may have led since, and this store says nothing of how far anybody was',
+  },
+  {
+    given: 'the same where members have written down again what they know of timelines',
+    observation: allStarted([given.silent('n3')], 29_000, {
+      timelines: { claims: [[2, 'n3']], modRevision: 7 },
+    }),
+    rule: 'campaign.unheard',
+    steps: [],
+    because: 'that says who led, and not how far it was (simulator, c5-4-750)',
+  },
+  {
+    given: 'the same once that one is up, and ahead',
+    observation: allStarted([given.peer('n3', 9_000_000, { timeline: 2 })]),
+    rule: 'campaign.race',
+    steps: [],
+    because: 'the last leader has what the others lack',
+  },
+  {
+    given: 'the same when it does not come up',
+    observation: allStarted([given.silent('n3')], 30_000),
+    rule: 'campaign.race',
+    steps: ['campaign', 'startJob'],
+    because: 'a cluster without a primary serves nobody',
+  },
+  {
+    given: 'the same for a member that an operator names',
+    observation: allStarted([given.silent('n3')], 29_000, { failover: asked }),
+    rule: 'campaign.race',
+    steps: ['campaign', 'startJob'],
+    because: 'he takes the loss upon himself',
+  },
+  {
+    given: 'a standby that has never seen a leader there, once the store knows the cluster again',
+    observation: onStrangeStore(RUNNING, {}, { initialize: given.leaderless().initialize }),
+    rule: 'campaign.race',
+    steps: ['campaign', 'startJob'],
+    because: 'the store is no stranger any more',
+  },
+];
+
+describe('a store that knows nothing of the cluster', () => {
+  itDecides(cases);
+
+  it('says what to do', () => {
+    const { why } = decide(onStrangeStore(RUNNING));
+    expect(why).toMatch(/start the daemon there first/i);
+  });
+});
+
+describe('a daemon that begins beside a running primary and an emptied store', () => {
+  const begun = (agoMs: number, provingMs: number, formerLeaseIds = ['7'], timeline = 1) => {
+    const startedAt = given.NOW - agoMs;
+    const members = [given.member('n2', { timeline })];
+    return given.leader({
+      cluster: onStrangeStore(RUNNING, {}, { members }).cluster,
+      lease: given.ownLease('n1', { deadline: startedAt + provingMs }),
+      memory: given.memory({ lastLeader: null, startedAt, formerLeaseIds }),
+    });
+  };
+
+  it.each([
+    ['waits for the keys of the others', begun(2999, 20_000), 'campaign.wait-for-members'],
+    ['stops when one has gone on', begun(100, 10_000, ['7'], 9), 'campaign.stale-primary'],
+    ['leads when none has', begun(3000, 20_000), 'campaign.keep'],
+    ['leads well before its fence acts', begun(700, 3000), 'campaign.keep'],
+    ['does not wait where its deadline is near', begun(0, 300), 'campaign.keep'],
+    [
+      'nor in a store that knows the cluster',
+      { ...begun(100, 10_000), cluster: given.known(given.leaderless()) },
+      'campaign.keep',
+    ],
+    ['nor beside a standby', { ...begun(100, 10_000), postgres: RUNNING }, 'campaign.wiped-store'],
+    ['adopts a server at once in its first life', begun(100, 10_000, []), 'campaign.keep'],
+  ])('%s', (_what, observation, rule) => {
+    expect(decide(observation).rule).toBe(rule);
+  });
+
+  it.each([
+    ['waits from when it first saw that store (simulator, test-429803)', 2999, null, 20_000, []],
+    ['takes the key after that', 3000, null, 20_000, ['campaign']],
+    ['waits also where it has led itself, and its time is over', 0, 'n1', 20_000, []],
+    ['does not wait within its time', 0, 'n1', 60_001, ['campaign']],
+  ])('in a pause it %s', (_what, seenMs, led, provingMs, steps) => {
+    const seen = begun(60_000, provingMs);
+    const lastLeader =
+      led === null ? null : { name: led, leaseId: '7', tenure: true, modRevision: 5 };
+    const memory = { ...seen.memory, lastLeader, leaderlessSince: given.NOW - seenMs };
+    const decided = decide({ ...seen, memory, settings: given.settings({ paused: true }) });
+    expect([decided.rule, ...decided.steps.map((step) => step.do)]).toEqual([
+      'paused.keep',
+      ...steps,
+    ]);
+  });
+});

@@ -1,0 +1,84 @@
+/** What members told of a store before it was restored, while their keys are away (rules S1, S5, S6). */
+import { expect, it } from 'vitest';
+import { FIRST_STORE } from '../../../src/core/dcs-reset/detection.ts';
+import { formerStore, rememberTold, withTold } from '../../../src/core/dcs-reset/peer-reports.ts';
+import type { PeerWord } from '../../../src/core/model/dcs-records.ts';
+import type { PeerFacts } from '../../../src/core/model/model.ts';
+import * as given from '../observations.ts';
+
+const settings = given.settings({ ttlMs: 15_000 });
+const cluster = given.known(given.leaderless({ timelines: null, history: null }));
+const says = (name: string, told: NonNullable<PeerFacts['told']>): PeerFacts => ({
+  ...given.peer(name, 1),
+  told,
+});
+const after = (now: number, before: ReturnType<typeof rememberTold>, peers: readonly PeerFacts[]) =>
+  rememberTold(before, { now, cluster, peers, settings });
+
+it('stands for two ttl after the member was last heard, and not for ever', () => {
+  const told = after(0, [], [says('n3', { claimed: 4 })]);
+  expect(withTold([given.peer('n2', 1)], { told }, 1)).toMatchObject([
+    { name: 'n2' },
+    { name: 'n3', answer: { known: false }, told: { claimed: 4 }, toldAt: 0 },
+  ]);
+  const goesOn = after(29_000, told, withTold([], { told }, 29_000));
+  expect(withTold([], { told: goesOn }, 29_000)).toHaveLength(1);
+  expect(after(30_000, goesOn, withTold([], { told: goesOn }, 30_000))).toEqual([]);
+});
+
+it('is nothing where this store knows as much', () => {
+  expect(after(0, [], [says('n3', { claimed: 0 }), given.peer('n2', 1)])).toEqual([]);
+  const known = given.known(
+    given.leaderless({ timelines: { claims: [[4, 'n3']], modRevision: 2 } }),
+  );
+  const peers = [says('n3', { claimed: 4 })];
+  expect(rememberTold([], { now: 0, cluster: known, peers, settings })).toEqual([]);
+});
+
+it('stands where this member saw that claim given back: the next winner takes the same number (rule S6)', () => {
+  const memory = given.memory({ store: { ...FIRST_STORE, highest: 4 } });
+  const seen = given.contender({ cluster, memory, peers: [says('n3', { claimed: 4 })] });
+  expect(rememberTold([], seen)).toMatchObject([{ name: 'n3', told: { claimed: 4 } }]);
+});
+
+it('a newer word takes the place of the older one', () => {
+  const told = after(0, [], [says('n3', { claimed: 4 })]);
+  const newer = after(1000, told, [says('n3', { claimed: 5 })]);
+  expect(newer.map((one) => [one.at, one.told.claimed])).toEqual([[1000, 5]]);
+});
+
+it('who held a proven lease may write to its end, though it is silent now (simulator, pa0-857)', () => {
+  const told = after(0, [], [says('n3', { leadsMs: 9000 })]);
+  const left = (now: number) => withTold([given.silent('n3')], { told }, now)[0]?.told?.leadsMs;
+  expect([left(1000), left(8999), left(9000)]).toEqual([8000, 1, undefined]);
+});
+
+const former = (told: PeerWord, leaderlessMs = 0, highest = 0) =>
+  formerStore(
+    given.contender({
+      settings,
+      cluster,
+      peers: [{ ...given.peer('n3', 1), told }],
+      memory: given.memory({
+        leaderlessSince: given.NOW - leaderlessMs,
+        store: { ...FIRST_STORE, highest },
+      }),
+    }),
+  );
+
+it('a store that others saw change is a new one for a ttl, also to who saw nothing of it', () => {
+  const newStore = { ms: 14_000, leader: 'n1' };
+  expect(former({ newStore })).toEqual({ until: given.NOW + 1000, leader: 'n1' });
+  expect(former({ newStore: { ...newStore, ms: 15_000 } })).toBeNull();
+  const told = after(0, [], [says('n3', { newStore })]);
+  expect(withTold([], { told }, 500)[0]?.told?.newStore?.ms).toBe(14_500);
+});
+
+it('so is one that does not know of an election, until the member that tells has had the time to read it', () => {
+  const word = { claimed: 4, holder: 'n3' };
+  expect(former(word, 1000)).toEqual({ until: given.NOW + 4000, leader: 'n3' });
+  expect(former(word, 5000)).toBeNull();
+  expect(former({ claimed: 0 })).toBeNull();
+  // Nor is one that was given back (simulator, rd0-21246).
+  expect(former(word, 1000, 4)).toBeNull();
+});

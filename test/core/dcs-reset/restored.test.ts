@@ -1,0 +1,367 @@
+/** etcd was restored from a backup, or replaced, with primary and daemons running (rules S1, S6, S7). */
+import { expect, it } from 'vitest';
+import { FIRST_STORE, type StoreMemory } from '../../../src/core/dcs-reset/detection.ts';
+import { decide } from '../../../src/core/decide.ts';
+import type { LeaderKey, Memory, Observation } from '../../../src/core/model/model.ts';
+import { type Case, itDecides } from '../decisions.ts';
+import * as given from '../observations.ts';
+
+const BACKUP_KEY: LeaderKey = {
+  name: 'n1',
+  leaseId: 'lease-n1',
+  createRevision: 5,
+  modRevision: 5,
+};
+const restored = (change: Partial<StoreMemory> = {}): Memory =>
+  given.memory({
+    leaderlessSince: given.NOW - 100,
+    store: {
+      ...FIRST_STORE,
+      replaced: 1,
+      since: given.NOW - 1000,
+      leader: 'n1',
+      leaderKey: 5,
+      ...change,
+    },
+  });
+const claims = (...rows: [number, string][]) => ({ timelines: { claims: rows, modRevision: 7 } });
+
+/** n1 has its key back from a backup, and does not lead. */
+const former = (change: Partial<Observation>): Observation =>
+  given.leader({
+    lease: given.ownLease('n1'),
+    postgres: given.stopped('in production'),
+    ...change,
+  });
+
+/** n2 in a store that has `/sync` from a backup; n3, whose PostgreSQL is stopped, has seen a later one. */
+const synchronous = (backup: readonly string[], later: readonly string[]): Observation =>
+  given.contender({
+    settings: given.settings({ synchronousMode: 'on' }),
+    cluster: given.known(
+      given.leaderless({ sync: { leader: 'n1', standbys: backup, quorum: 0, modRevision: 4 } }),
+    ),
+    peers: [
+      {
+        ...given.silent('n3'),
+        told: { sync: { revision: 9, leader: 'n1', standbys: later, quorum: 0 } },
+      },
+    ],
+  });
+
+const cases: readonly Case[] = [
+  {
+    given: 'a standby whose name a restored leader key carries, on its own lease',
+    observation: former({ postgres: given.running(given.standbySql('n2')), memory: restored() }),
+    rule: 'lead.backup-key',
+    steps: ['dropLeaderKey'],
+    because: 'others have led since, and may be writing (simulator, r1-73)',
+  },
+  {
+    given: 'a stopped server whose name it carries',
+    observation: former({ memory: restored() }),
+    rule: 'lead.backup-key',
+    steps: ['dropLeaderKey'],
+    because: 'started in place it would leave out what the cluster wrote since (simulator, r1-21)',
+  },
+  {
+    given: 'the primary itself, within its time, with the key on an earlier lease of its',
+    observation: former({
+      postgres: given.running(given.primarySql()),
+      lease: given.ownLease('n1', { deadline: given.NOW + 5000 }),
+      memory: restored(),
+    }),
+    rule: 'lead.backup-key',
+    steps: ['takeOver'],
+    because: 'nobody else can have been elected, and its clients notice nothing',
+  },
+  {
+    given: 'a daemon that began after the restore, with a key of its earlier life',
+    observation: former({
+      cluster: given.known(given.cluster(claims([1, 'n1'], [2, 'n2']))),
+      memory: given.memory({ formerLeaseIds: ['lease-n1'] }),
+    }),
+    rule: 'lead.backup-key',
+    steps: ['dropLeaderKey'],
+    because: 'the others have written down again who was elected (simulator, r1-50)',
+  },
+  {
+    given: 'the same where the others cannot write yet',
+    observation: former({
+      peers: [given.peer('n2', 9000, { timeline: 2, claimed: 2 })],
+      memory: given.memory({ formerLeaseIds: ['lease-n1'] }),
+    }),
+    rule: 'lead.backup-key',
+    steps: ['dropLeaderKey'],
+    because: 'they say so themselves (simulator, r2-458)',
+  },
+  {
+    given: 'a former leader, where the one who knows of a later one has its PostgreSQL stopped',
+    observation: former({
+      peers: [{ ...given.silent('n2'), told: { claimed: 2 } }],
+      memory: given.memory({ formerLeaseIds: ['lease-n1'] }),
+    }),
+    rule: 'lead.backup-key',
+    steps: ['dropLeaderKey'],
+    because: 'started in place it would leave out what the cluster wrote since (simulator, r5-244)',
+  },
+  {
+    given: 'the same where another member is on a later timeline, and its daemon knows of no claim',
+    observation: former({
+      peers: [given.peer('n2', 5000, { timeline: 2 })],
+      memory: given.memory({ formerLeaseIds: ['lease-n1'] }),
+    }),
+    rule: 'lead.backup-key',
+    steps: ['dropLeaderKey'],
+    because: 'somebody was elected for it (simulator, fc2-1436)',
+  },
+  {
+    given: 'a daemon that began after the restore, and others that have seen a later /sync',
+    observation: former({
+      settings: given.settings({ synchronousMode: 'on' }),
+      cluster: given.known(
+        given.cluster({ sync: { leader: 'n1', standbys: ['n2'], quorum: 0, modRevision: 4 } }),
+      ),
+      peers: [
+        {
+          ...given.peer('n2', 5000),
+          told: { sync: { revision: 9, leader: 'n1', standbys: [], quorum: 0 } },
+        },
+      ],
+      memory: given.memory({ formerLeaseIds: ['lease-n1'] }),
+    }),
+    rule: 'lead.backup-key',
+    steps: ['dropLeaderKey'],
+    because: 'the newest one counts in the race, and this key is as old as its own',
+  },
+  {
+    given:
+      'all nodes started again with a backup that names a member which has followed others since',
+    observation: former({
+      postgres: given.stopped('in archive recovery', {
+        control: given.known(
+          given.control({ state: 'in archive recovery', minRecoveryEndTimeline: 2 }),
+        ),
+      }),
+      peers: [given.silent('n2')],
+      memory: given.memory({ formerLeaseIds: ['lease-n1'] }),
+    }),
+    rule: 'lead.backup-key',
+    steps: ['dropLeaderKey'],
+    because: 'promoted by that key it would leave out what only the last leader has',
+  },
+  {
+    given:
+      'a new life of a leader that was elected after one that never promoted, and replays still',
+    observation: former({
+      cluster: given.known(given.cluster(claims([1, 'n1'], [2, 'n2'], [3, 'n1']))),
+      postgres: given.running(given.standbySql('n2')),
+      peers: [given.peer('n2', 5000, { timeline: 2, claimed: 3 })],
+      memory: given.memory({
+        formerLeaseIds: ['lease-n1'],
+        promotionAsked: { pid: 100, startTicks: 1 },
+      }),
+    }),
+    rule: 'lead.take-over',
+    steps: ['takeOver'],
+    because: 'nobody was elected since, and PostgreSQL may take writes at any moment',
+  },
+  {
+    given: 'the same beside a server that somebody promoted by hand',
+    observation: former({
+      peers: [given.peer('n2', 9000, { timeline: 2, claimed: 1 })],
+      memory: given.memory({ formerLeaseIds: ['lease-n1'] }),
+    }),
+    rule: 'lead.backup-key',
+    steps: ['dropLeaderKey'],
+    because:
+      'nothing tells it from one that was led there; in the race it counts for nothing (field D44)',
+  },
+  {
+    given: 'a primary within its time, and a restored key of who led before it',
+    observation: given.replica({
+      postgres: given.running(given.primarySql()),
+      lease: given.ownLease('n2', { deadline: given.NOW + 5000 }),
+      memory: restored({ past: [BACKUP_KEY] }),
+    }),
+    rule: 'follow.backup-key',
+    steps: ['dropLeaderKey'],
+    because: 'it is the present leader, whatever the backup says',
+  },
+  {
+    given: 'the same after its time',
+    observation: given.replica({
+      postgres: given.running(given.primarySql()),
+      lease: given.ownLease('n2', { deadline: given.NOW - 1 }),
+      memory: restored({ past: [BACKUP_KEY] }),
+    }),
+    rule: 'follow.demote',
+    steps: ['startJob'],
+    because: 'no lease, no writes (S1)',
+  },
+  {
+    given: 'a primary within its time whose daemon never saw the leader of the backup lead',
+    observation: given.replica({
+      cluster: given.known(given.cluster(claims([1, 'n1'], [2, 'n2']))),
+      postgres: given.running(given.primarySql({ timeline: 2 })),
+      lease: given.ownLease('n2', { deadline: given.NOW + 5000 }),
+      memory: restored({ leader: 'n2' }),
+    }),
+    rule: 'follow.backup-key',
+    steps: ['dropLeaderKey'],
+    because: 'it was elected after that one, and its clients need not notice anything',
+  },
+  {
+    given: 'a free key in a store that was just replaced, and no word of the last leader',
+    observation: given.contender({ memory: restored() }),
+    rule: 'campaign.new-store',
+    steps: [],
+    because: 'it may write until its lease would have ended, of which this store knows nothing',
+  },
+  {
+    given: 'the same when all say that they are standbys, the last leader too',
+    observation: given.contender({
+      memory: restored(),
+      peers: [given.peer('n1', 5000), given.peer('n3', 5000)],
+    }),
+    rule: 'campaign.race',
+    steps: ['campaign', 'startJob'],
+    because: 'there is nobody left to wait for',
+  },
+  {
+    given: 'the same on a member whose PostgreSQL is stopped',
+    observation: given.contender({
+      postgres: given.stopped('shut down in recovery'),
+      memory: restored(),
+    }),
+    rule: 'campaign.start-standby',
+    steps: ['startJob'],
+    because: 'it may have what nobody else has, and says so once it is up (simulator, n5-0-883)',
+  },
+  {
+    given: 'a member whose PostgreSQL is stopped, and no lease yet',
+    observation: given.contender({
+      postgres: given.stopped('shut down in recovery'),
+      lease: given.ownLease('n2', { leaseId: null }),
+    }),
+    rule: 'campaign.start-standby',
+    steps: ['startJob'],
+    because: 'the others count on its word meanwhile (simulator, n1-1-2766)',
+  },
+  {
+    given: 'a member that says it is a standby, and holds a proven lease: it is being promoted',
+    observation: given.contender({
+      memory: restored(),
+      peers: [given.peer('n1', 5000), { ...given.peer('n3', 5000), told: { leadsMs: 500 } }],
+    }),
+    rule: 'campaign.new-store',
+    steps: [],
+    because: 'all keys were deleted right after its election (simulator, foc--35)',
+  },
+  {
+    given: 'a daemon that has just begun, and a member that saw the store change while another led',
+    observation: given.contender({
+      peers: [{ ...given.peer('n3', 5000), told: { newStore: { ms: 500, leader: 'n1' } } }],
+    }),
+    rule: 'campaign.new-store',
+    steps: [],
+    because: 'the PostgreSQL of n1 goes on to the end of its lease (simulator, pi0-13936)',
+  },
+  {
+    given: 'the same in a store that was always this one',
+    observation: given.contender({
+      peers: [{ ...given.peer('n3', 5000), told: { leadsMs: 500 } }],
+    }),
+    rule: 'campaign.race',
+    steps: [],
+    because: 'it takes writes at any moment',
+  },
+  {
+    given: 'an emptied store, and a member whose PostgreSQL is stopped',
+    observation: given.contender({
+      cluster: given.known(given.leaderless({ initialize: { kind: 'absent' } })),
+      postgres: given.stopped('shut down in recovery'),
+      memory: restored(),
+    }),
+    rule: 'campaign.new-store',
+    steps: [],
+    because: 'a standby waits there for its primary, after each start of its daemon as well',
+  },
+  {
+    given: 'a daemon that knows of a later timeline than the store, with its PostgreSQL not up',
+    observation: given.contender({ peers: [{ ...given.silent('n3'), told: { claimed: 2 } }] }),
+    rule: 'campaign.new-store',
+    steps: [],
+    because: 'it was elected after what the backup knows, and may have been written to',
+  },
+  {
+    given: 'the same after five seconds',
+    observation: given.contender({
+      peers: [{ ...given.silent('n3'), told: { claimed: 2 } }],
+      memory: given.memory({ lastRole: 'replica', leaderlessSince: given.NOW - 5001 }),
+    }),
+    rule: 'campaign.race',
+    steps: ['campaign', 'startJob'],
+    because: 'a server that does not come back keeps nobody from leading',
+  },
+  {
+    given:
+      'a member on a timeline that the store has forgotten, and that it was elected for itself',
+    observation: given.contender({
+      postgres: given.running(given.standbySql('n1', { timeline: 2 })),
+      cluster: given.known(
+        given.cluster({
+          ...claims([1, 'n1']),
+          leader: null,
+          members: [given.member('n2'), given.member('n3', { timeline: 1 })],
+        }),
+      ),
+      memory: given.memory({
+        lastRole: 'primary',
+        promotedHere: [2],
+        leaderlessSince: given.NOW - 100,
+      }),
+    }),
+    rule: 'campaign.race',
+    steps: ['campaign', 'startJob'],
+    because: 'nobody else promoted it by hand',
+  },
+  {
+    given: 'a member on a timeline that the backup does not know, and another has seen claimed',
+    observation: given.contender({ peers: [given.peer('n3', 4000, { timeline: 2, claimed: 2 })] }),
+    rule: 'campaign.race',
+    steps: [],
+    because: 'it has what was written since (simulator, r2-161)',
+  },
+  {
+    given:
+      'a member that /sync of the backup names, and a later one that another has seen does not',
+    observation: synchronous(['n2'], ['n3']),
+    rule: 'campaign.race',
+    steps: [],
+    because: 'it lacks what was acknowledged since (simulator, dec19-1-2754 and syon-13)',
+  },
+  {
+    given: 'a member that only the later one names',
+    observation: synchronous(['n3'], ['n2']),
+    rule: 'campaign.race',
+    steps: ['campaign', 'setSynchronousNames', 'startJob'],
+    because: 'it has all of it',
+  },
+];
+itDecides(cases);
+
+it('a timeline that another member has seen claimed is taken', () => {
+  const seen = given.contender({ peers: [given.peer('n3', 4000, { claimed: 4 })] });
+  expect(decide(seen).steps[0]).toMatchObject({ do: 'campaign', claim: 5 });
+});
+
+it('a leader promises anew where the store has forgotten the last /sync', () => {
+  const sync = { leader: 'n1', standbys: ['n2'], quorum: 0 };
+  const seen = given.leader({
+    settings: given.settings({ synchronousMode: 'on' }),
+    cluster: given.known(given.cluster({ sync: { ...sync, modRevision: 4, former: 9 } })),
+  });
+  const write = { do: 'writeSync', content: { ...sync, standbys: [] }, modRevision: 4 };
+  expect(decide(seen).steps).toContainEqual(write);
+});

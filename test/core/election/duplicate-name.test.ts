@@ -1,0 +1,29 @@
+/** Two daemons of one name (field D3): the second must not lead while the first may still write. */
+import { expect, it } from 'vitest';
+import { decide } from '../../../src/core/decide.ts';
+import type { ClusterView, Memory } from '../../../src/core/model/model.ts';
+import * as given from '../observations.ts';
+
+/** A running primary that has no time left; the leader key has our name, on a lease with `leftMs` left. */
+const found = (leftMs: number, memory: Partial<Memory>, cluster: Partial<ClusterView> = {}) =>
+  decide(
+    given.leader({
+      lease: given.ownLease('new', { deadline: given.NOW - 1 }),
+      memory: given.memory(memory),
+      cluster: given.known(given.cluster(cluster)),
+      vanishedLeaseMs: given.known(leftMs),
+    }),
+  ).rule;
+
+it('a lease that a daemon like this one has won is left alone to its end', () => {
+  const elected = { name: 'n1', leaseId: 'lease-n1', modRevision: 5 };
+  expect(found(1000, {}, { elected })).toBe('lead.foreign-lease');
+  expect(found(1000, {}, { elected: { ...elected, leaseId: 'before' } })).toBe('lead.take-over');
+});
+
+it('the lease in the record of a machine that was started since may be that of its original', () => {
+  const formerLeaseIds = ['lease-n1'];
+  expect(found(16_000, { formerLeaseIds })).toBe('lead.take-over');
+  expect(found(16_000, { formerLeaseIds, rebooted: true })).toBe('lead.foreign-lease');
+  expect(found(10_001, { formerLeaseIds, rebooted: true })).toBe('lead.take-over');
+});

@@ -1,0 +1,39 @@
+/** Quorum mode where `/sync` names one standby: it counts no votes, so nobody gives any (simulator, syD-198). */
+import { describe } from 'vitest';
+import type { Observation, PeerFacts } from '../../../src/core/model/model.ts';
+import { type Case, itDecides } from '../decisions.ts';
+import * as given from '../observations.ts';
+
+/** n2, which `/sync` names; n3 may lead with one vote. */
+const beside = (n3: PeerFacts, newest = 1): Observation =>
+  given.contender({
+    settings: given.settings({ synchronousMode: 'quorum' }),
+    cluster: given.known(
+      given.leaderless({
+        sync: { leader: 'n1', standbys: ['n2'], quorum: 0, modRevision: 4 },
+        timelines: { claims: [[newest, 'n1']], modRevision: 7 },
+      }),
+    ),
+    peers: [n3],
+  });
+
+const cases: readonly Case[] = [
+  {
+    given: 'another member as far on, with the higher failover_priority',
+    observation: beside(
+      given.peer('n3', 5000, { tags: { ...given.plainTags, failoverPriority: 2 } }),
+    ),
+    rule: 'campaign.race',
+    steps: ['campaign', 'setSynchronousNames', 'startJob'],
+    because: 'that one never gets its vote, and both would wait for ever',
+  },
+  {
+    given: 'another member on a later timeline',
+    observation: beside(given.peer('n3', 5000, { timeline: 2 }), 2),
+    rule: 'campaign.stand-still',
+    steps: ['follow'],
+    because: 'it holds more, and can lead with the vote of this member',
+  },
+];
+
+describe('a member that needs no vote', () => itDecides(cases));

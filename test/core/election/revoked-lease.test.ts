@@ -1,0 +1,80 @@
+/** The lease of a living leader was revoked by mistake, and its own deadline ends its server now (simulator, s2-0-284). */
+import { describe } from 'vitest';
+import type { Handover, PeerFacts } from '../../../src/core/model/model.ts';
+import { type Case, itDecides } from '../decisions.ts';
+import * as given from '../observations.ts';
+
+const ending = (name: string): PeerFacts => ({ ...given.silent(name), told: { mayWrite: true } });
+const handover: Handover = {
+  leader: 'n1',
+  candidate: null,
+  floorLsn: 5000,
+  timeline: 1,
+  modRevision: 6,
+};
+
+const TTL_MS = given.settings().ttlMs;
+
+function seen(
+  peer: PeerFacts,
+  leaderlessMs = 1000,
+  marker: Handover | null = null,
+  ttlMs = TTL_MS,
+): Case['observation'] {
+  const memory = given.memory({
+    lastLeader: { ...given.LAST_LEADER, ttlMs },
+    leaderlessSince: given.NOW - leaderlessMs,
+  });
+  const cluster = given.known(given.leaderless({ handover: marker }));
+  return given.contender({ cluster, memory, peers: [given.peer('n3', 5000), peer] });
+}
+
+const race = ['campaign', 'startJob'];
+const cases: readonly Case[] = [
+  {
+    given: 'the last leader may still take writes',
+    observation: seen(ending('n1')),
+    rule: 'campaign.vanished-lease',
+    steps: [],
+    because: 'nothing but its word says when its server has stopped',
+  },
+  {
+    given: 'the last leader says that it takes none',
+    observation: seen({ ...given.silent('n1'), told: {} }),
+    rule: 'campaign.race',
+    steps: race,
+    because: 'it is stopped, or a standby',
+  },
+  {
+    given: 'another member with a server that says nothing',
+    observation: seen(ending('n9')),
+    rule: 'campaign.race',
+    steps: race,
+    because: 'it did not lead',
+  },
+  {
+    given: 'the last leader may take writes a ttl after its key went',
+    observation: seen(ending('n1'), TTL_MS + 1),
+    rule: 'campaign.race',
+    steps: race,
+    because: 'no lease of its lives any more, whatever hangs there',
+  },
+  {
+    given: 'the same, and ttl was lowered meanwhile',
+    observation: seen(ending('n1'), TTL_MS + 1, null, TTL_MS + 2),
+    rule: 'campaign.vanished-lease',
+    steps: [],
+    because: 'it leads by the ttl that was in force (simulator, s4-0-9943)',
+  },
+  {
+    given: 'the last leader gave its lease away',
+    observation: seen(ending('n1'), 1000, handover),
+    rule: 'campaign.race',
+    steps: race,
+    because: 'it does so only when its server can write no more',
+  },
+];
+
+describe('the race after a lease was revoked by mistake', () => {
+  itDecides(cases);
+});

@@ -1,0 +1,242 @@
+/** A promotion that was asked for and has not come about: nobody else leads beside it (rules S1, S8). */
+import { describe, expect, it } from 'vitest';
+import {
+  BEFORE_STOP,
+  mayTakeWrites,
+  promotionPending,
+} from '../../../src/core/leader/pending-promotion.ts';
+import type { Memory, Observation } from '../../../src/core/model/model.ts';
+import { type Case, itDecides } from '../decisions.ts';
+import * as given from '../observations.ts';
+
+const ASKED = { pid: 100, startTicks: 1 };
+const STANDBY = given.running(given.standbySql());
+const silent = given.running(given.standbySql(), { sql: given.unknown('no answer in 2000 ms') });
+const FAILED: Memory['failures'] = [1, 2, 3].map((ago) => ({
+  kind: 'promote',
+  at: given.NOW - ago,
+  why: 'not promoted after 60000 ms',
+}));
+const END = ['killEverything', 'markStandby', 'resign'];
+
+const memory = (change: Partial<Memory> = {}): Memory =>
+  given.memory({ lastRole: 'replica', promotionAsked: ASKED, ...change });
+const winner = (change: Partial<Observation>): Observation =>
+  given.leader({ postgres: STANDBY, ...change });
+const loser = (change: Partial<Observation> = {}): Observation =>
+  given.replica({ memory: memory(), ...change });
+const PAUSED = given.settings({ paused: true });
+const running = given.ended('promote', true);
+
+const cases: readonly Case[] = [
+  {
+    given: 'three promotions that were asked for and failed',
+    observation: winner({ memory: memory({ failures: FAILED }) }),
+    rule: 'lead.promote-failed',
+    steps: END,
+    because: 'a postmaster that was frozen may still carry one out, beside the next leader',
+  },
+  {
+    given: 'three promotions that failed before PostgreSQL was told to',
+    observation: winner({ memory: memory({ failures: FAILED, promotionAsked: null }) }),
+    rule: 'lead.promote-failed',
+    steps: ['resign'],
+    because: 'nothing can come of them: the standby is left as it is',
+  },
+  {
+    given: 'the same where nobody else can lead',
+    observation: winner({
+      memory: memory({ failures: FAILED }),
+      cluster: given.known(given.cluster({ members: [given.member('n1')] })),
+    }),
+    rule: 'lead.promote-failed',
+    steps: [],
+    because: 'ended, it would begin its replay anew, and the cluster has only this one',
+  },
+  {
+    given: 'a promotion that was asked for of the server before this one',
+    observation: winner({
+      memory: memory({ failures: FAILED, promotionAsked: { pid: 100, startTicks: 0 } }),
+    }),
+    rule: 'lead.promote-failed',
+    steps: ['resign'],
+    because: 'it ended with that server',
+  },
+  {
+    given: 'pre_promote saying no to the second try',
+    observation: winner({ memory: memory({ promotionRefused: given.NOW - 100 }) }),
+    rule: 'lead.pre-promote',
+    steps: END,
+    because: 'the first may still be carried out',
+  },
+  {
+    given: 'a watchdog that is required and fails',
+    observation: winner({ memory: memory(), watchdogFailure: 'EIO' }),
+    rule: 'lead.watchdog',
+    steps: ['startJob'],
+    because: 'a standby that may be promoted yet is stopped first, as a primary is',
+  },
+  {
+    given: 'a failed promotion in pause',
+    observation: winner({ memory: memory(), settings: PAUSED }),
+    rule: 'paused.release',
+    steps: END,
+    because: 'the key is not given away beside it, in pause neither',
+  },
+  {
+    given: 'a daemon that is told to stop in pause',
+    observation: winner({ memory: memory(), settings: PAUSED, stopping: true }),
+    rule: 'leave.stop',
+    steps: ['startJob'],
+    because: 'the key would run out beside a promotion that is pending',
+  },
+  {
+    given: 'a daemon that is told to stop',
+    observation: winner({ memory: memory(), stopping: true }),
+    rule: 'leave.stop',
+    steps: ['startJob'],
+    because: 'PostgreSQL is stopped before the key goes',
+  },
+  {
+    given: 'another leader while the promotion is under way',
+    observation: loser({ job: { ...running, outcome: null } }),
+    rule: 'busy.lost-leadership',
+    steps: ['killEverything', 'markStandby'],
+    because: 'it must not come to its end',
+  },
+  {
+    given: 'another leader after the promotion has failed, or a restart of the daemon',
+    observation: loser(),
+    rule: 'promotion.over',
+    steps: ['killEverything', 'startJob'],
+    because: 'in recovery is no proof that it stays there',
+  },
+  {
+    given: 'the same in pause',
+    observation: loser({ settings: PAUSED }),
+    rule: 'promotion.over',
+    steps: ['killEverything', 'startJob'],
+    because: 'two primaries are no maintenance',
+  },
+  {
+    given: 'the same while the daemon is being stopped',
+    observation: loser({ stopping: true }),
+    rule: 'promotion.over',
+    steps: ['killEverything', 'startJob'],
+    because: 'a fast stop waits for a postmaster that is frozen',
+  },
+  {
+    given: 'a key that has run out',
+    observation: given.contender({
+      memory: memory({ leaderlessSince: given.NOW - 100 }),
+    }),
+    rule: 'promotion.over',
+    steps: ['killEverything', 'startJob'],
+    because: 'any other member may win it',
+  },
+  {
+    given: 'a key that has run out in pause',
+    observation: given.contender({
+      memory: memory({ leaderlessSince: given.NOW - 100 }),
+      settings: PAUSED,
+    }),
+    rule: 'paused.wait',
+    steps: [],
+    because: 'nobody else leads',
+  },
+  {
+    given: 'a server that says nothing, beside another leader',
+    observation: loser({ postgres: silent }),
+    rule: 'promotion.over',
+    steps: ['killEverything', 'startJob'],
+    because: 'it is frozen, or has been promoted: neither may go on',
+  },
+  {
+    given: 'one in pause',
+    observation: loser({ postgres: silent, settings: PAUSED }),
+    rule: 'paused.wait',
+    steps: [],
+    because: 'it may have been the primary for long, and only be busy',
+  },
+  {
+    given: 'one in pause, and a daemon that is told to stop',
+    observation: winner({ postgres: silent, memory: memory(), settings: PAUSED, stopping: true }),
+    rule: 'leave.paused',
+    steps: ['exit'],
+    because: 'it may have been the primary for long, and only be busy',
+  },
+  {
+    given: 'one while nobody leads',
+    observation: given.contender({
+      postgres: silent,
+      memory: memory({ leaderlessSince: given.NOW - 100 }),
+    }),
+    rule: 'campaign.wait-for-server',
+    steps: [],
+    because: 'it is given its time, which the fence ends',
+  },
+  {
+    given: "a key of this node's earlier life",
+    observation: given.leader({
+      postgres: STANDBY,
+      lease: given.ownLease('n1', { leaseId: 'new' }),
+      memory: memory({ formerLeaseIds: ['lease-n1'] }),
+    }),
+    rule: 'lead.take-over',
+    steps: ['takeOver'],
+    because: 'the promotion goes on under it',
+  },
+  {
+    given: 'our name in the key under a lease that was never ours',
+    observation: given.leader({
+      postgres: STANDBY,
+      lease: given.ownLease('n1', { leaseId: 'new' }),
+      memory: memory(),
+    }),
+    rule: 'promotion.over',
+    steps: ['killEverything', 'startJob'],
+    because: 'another daemon of this name leads',
+  },
+];
+
+describe('a promotion that is pending', () => {
+  itDecides(cases);
+
+  it.each<[string, Parameters<typeof promotionPending>[0], boolean]>([
+    ['in recovery', STANDBY, true],
+    ['that says nothing', { ...STANDBY, sql: given.unknown('no answer') }, true],
+    [
+      'that cannot be told to be there',
+      { ...STANDBY, postmaster: { kind: 'unknown', why: 'EIO' } },
+      true,
+    ],
+    ['that has done it', given.running(given.primarySql()), false],
+    ['that is gone', given.stopped('in archive recovery'), false],
+    [
+      'that is another one',
+      given.running(given.standbySql(), {
+        postmaster: { kind: 'alive', pid: 100, startTicks: 2, adopted: false },
+      }),
+      false,
+    ],
+  ])('of a server %s', (_what, facts, pending) => {
+    expect(promotionPending(facts, ASKED)).toBe(pending);
+    expect(promotionPending(facts, null)).toBe(false);
+  });
+});
+
+it.each([
+  ['promote', 'beginning', 2, false],
+  ['promote', 'beginning', 1, true],
+  ['promote', 'promoting', 2, true],
+  ['restart', BEFORE_STOP, 2, false],
+  ['restart', 'stopping', 2, true],
+  ['start', 'beginning', 2, true],
+] as const)(
+  'D4: %s, %s, begun at 1 and seen stopped at %i, may take writes: %s',
+  (kind, phase, seenSince, may) => {
+    const job = { kind, phase, detail: 'as primary', startedAt: 1, outcome: null };
+    const postgres = given.stopped('shut down');
+    expect(mayTakeWrites({ postgres, job, seenSince, promotionAsked: null })).toBe(may);
+  },
+);

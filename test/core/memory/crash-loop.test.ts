@@ -1,0 +1,139 @@
+/** A standby whose PostgreSQL ends again and again right after its start. */
+import { describe, expect, it } from 'vitest';
+import { decide } from '../../../src/core/decide.ts';
+import { type Look, newMemory, remember } from '../../../src/core/memory/memory.ts';
+import type {
+  JobState,
+  Memory,
+  Observation,
+  PostgresFacts,
+} from '../../../src/core/model/model.ts';
+import { type Case, itDecides } from '../decisions.ts';
+import * as given from '../observations.ts';
+
+const down = given.stopped('in archive recovery', { standbySignal: true });
+const up = given.running(given.standbySql());
+
+const job = (kind: JobState['kind'], endedAt: number, detail = 'as standby of n1'): JobState => ({
+  ...given.ended(kind, true, detail),
+  outcome: { ok: true, why: '', endedAt },
+});
+const look = (now: number, postgres: PostgresFacts, last: JobState | null): Look => ({
+  now,
+  name: 'n2',
+  cluster: given.known(given.cluster()),
+  postgres,
+  lease: given.ownLease('n2'),
+  job: last,
+  ended: null,
+});
+/** Each start takes no time, and lasts for so long, ms. */
+const after = (lasted: readonly number[], last = job): Memory['earlyEnds'] => {
+  let now = 0;
+  let memory = newMemory(0, { promotedHere: [], leaseId: null });
+  for (const ms of lasted) {
+    const started = last('start', now);
+    memory = remember(memory, look(now + 1, up, started));
+    now += ms;
+    memory = remember(memory, look(now, down, started));
+    memory = remember(memory, look(now + 1, down, started));
+  }
+  return memory.earlyEnds;
+};
+
+describe('ends right after the start', () => {
+  it('are counted one after the other', () => {
+    expect(after([500, 500, 500])).toEqual({ count: 3, at: 1500 });
+  });
+
+  it('are forgotten once it has run for a while, however it ends', () => {
+    expect(after([500, 500, 60_000])).toBeNull();
+    const ended = remember(
+      given.memory({ earlyEnds: { count: 3, at: 0 } }),
+      look(61_000, up, job('start', 1000)),
+    );
+    expect(ended.earlyEnds).toBeNull();
+  });
+
+  it('are forgotten with the data that they were about', () => {
+    const memory = given.memory({ earlyEnds: { count: 3, at: 0 } });
+    expect(remember(memory, look(100, down, job('clone', 50, 'n1'))).earlyEnds).toBeNull();
+  });
+
+  it('are none of a primary, nor those that were asked for', () => {
+    expect(after([500, 500], (kind, at) => job(kind, at, 'as primary'))).toBeNull();
+    const running = given.memory({ postmaster: { pid: 100, startTicks: 1 } });
+    const stopping = { ...job('stop', 0, 'fast'), outcome: null };
+    expect(remember(running, look(100, down, stopping)).earlyEnds).toBeNull();
+  });
+});
+
+const ended = (count: number, ago: number, change: Partial<Observation> = {}): Observation =>
+  given.replica({
+    postgres: down,
+    job: given.ended('start', true, 'as standby of n1'),
+    memory: given.memory({ earlyEnds: { count, at: given.NOW - ago } }),
+    ...change,
+  });
+const leaderless = {
+  cluster: given.known(given.leaderless({ handover: null })),
+  memory: given.memory({
+    lastRole: 'replica',
+    lastLeader: null,
+    earlyEnds: { count: 20, at: given.NOW - 4000 },
+  }),
+};
+const cases: readonly Case[] = [
+  {
+    given: 'one end',
+    observation: ended(1, 0),
+    rule: 'follow.restart-standby',
+    steps: ['startJob'],
+    because: 'any server may crash once',
+  },
+  {
+    given: 'the fifth in a row',
+    observation: ended(5, 7900),
+    rule: 'follow.ends-early',
+    steps: [],
+    because: 'the next start will end as well',
+  },
+  {
+    given: 'the fifth in a row, 8 s ago',
+    observation: ended(5, 8000),
+    rule: 'follow.restart-standby',
+    steps: ['startJob'],
+    because: 'what was wrong may be over',
+  },
+  {
+    given: 'the hundredth, a minute ago',
+    observation: ended(100, 60_000),
+    rule: 'follow.restart-standby',
+    steps: ['startJob'],
+    because: 'no pause is longer',
+  },
+  {
+    given: 'nobody leads, and the twentieth end was 4 s ago',
+    observation: ended(20, 0, leaderless),
+    rule: 'campaign.start-standby',
+    steps: [],
+    because: 'a start would cost more than it brings',
+  },
+  {
+    given: 'nobody leads, and the twentieth end was 5 s ago',
+    observation: ended(20, 0, { ...leaderless, now: given.NOW + 1000 }),
+    rule: 'campaign.start-standby',
+    steps: ['startJob'],
+    because: 'it may be the one to lead',
+  },
+];
+
+describe('a standby that has ended', () => {
+  itDecides(cases);
+
+  it('says how often, and when it is started again', () => {
+    expect(decide(ended(5, 1000)).why).toBe(
+      'PostgreSQL has ended 5 times in a row right after its start, and its log says why; starting it again in 7 s',
+    );
+  });
+});

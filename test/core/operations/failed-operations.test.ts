@@ -1,0 +1,334 @@
+/** Work on purpose that has failed: what it leaves behind, and for how long that counts (rules F4, S9). */
+import { describe, expect, it } from 'vitest';
+import { decide } from '../../../src/core/decide.ts';
+import { newMemory, remember } from '../../../src/core/memory/memory.ts';
+import type { ClusterView, JobState, Observation } from '../../../src/core/model/model.ts';
+import { itDecides } from '../decisions.ts';
+import * as given from '../observations.ts';
+
+const PAUSED = given.settings({ paused: true });
+const primary = given.memory({ lastRole: 'primary', historyWrittenFor: 1 });
+const since = { ...primary, answeredSince: true };
+const failed = (change: Partial<JobState> = {}): JobState => ({
+  ...given.ended('handover', false, 'to n2', 'nobody caught up'),
+  ...change,
+});
+const mute = given.running(given.primarySql(), {
+  sql: given.unknown('no answer in 2300 ms'),
+  ready: 'no answer',
+});
+const down = given.stopped('shut down', { standbySignal: true });
+const alone = given.known(given.cluster({ members: [given.member('n1')] }));
+
+describe('a stop that failed', () => {
+  const notBegun = { ok: false, why: 'cannot write standby.signal', endedAt: given.NOW - 50 };
+  const restart = { kind: 'restart', detail: 'as primary' } as const;
+
+  itDecides([
+    {
+      given: 'a primary that gives no answer long after a hand-over that failed',
+      observation: given.leader({ postgres: mute, job: failed(), memory: since }),
+      rule: 'lead.wait-for-server',
+      steps: [],
+      because: 'it has answered since, so nothing is stopping it',
+    },
+    {
+      given: 'a standby that gives no answer long after a restart that failed',
+      observation: given.replica({
+        postgres: { ...mute, standbySignal: true },
+        job: failed({ kind: 'restart', detail: 'as standby', phase: 'stopping' }),
+        memory: given.memory({ lastRole: 'replica', answeredSince: true }),
+      }),
+      rule: 'follow.wait-for-server',
+      steps: [],
+      because: 'the same goes for it',
+    },
+    {
+      given: 'no answer right after a hand-over that could not even begin',
+      observation: given.leader({
+        postgres: mute,
+        job: failed({ outcome: { ...notBegun, notBegun: true } }),
+        memory: primary,
+      }),
+      rule: 'lead.wait-for-server',
+      steps: [],
+      because: 'PostgreSQL was not told to stop',
+    },
+    {
+      given: 'a restart whose stop hangs',
+      observation: given.leader({
+        cluster: alone,
+        postgres: mute,
+        job: failed({ ...restart, phase: 'stopping' }),
+        memory: primary,
+      }),
+      rule: 'lead.wait-for-server',
+      steps: ['startJob'],
+      because: 'nothing else would end it',
+    },
+    {
+      given: 'a restart that takes longer than its operator had time for',
+      observation: given.leader({
+        cluster: alone,
+        postgres: { ...mute, ready: 'rejecting' },
+        job: failed({ ...restart, phase: 'waiting: the database system is starting up' }),
+        memory: primary,
+      }),
+      rule: 'lead.wait-for-server',
+      steps: [],
+      because: 'it goes on starting',
+    },
+    {
+      given: 'a crash long after a hand-over that failed, and primary_start_timeout 0',
+      observation: given.leader({
+        settings: given.settings({ primaryStartTimeoutMs: 0 }),
+        postgres: given.stopped('in production'),
+        job: failed(),
+        memory: { ...since, primaryDownSince: given.NOW - 10 },
+      }),
+      rule: 'lead.give-up',
+      steps: ['killEverything', 'markStandby', 'resign'],
+      because: 'this is no planned stop any more',
+    },
+    {
+      given: 'a clean shutdown, and no start until primary_start_timeout was over',
+      observation: given.leader({
+        postgres: given.stopped('shut down'),
+        memory: given.memory({ lastRole: 'primary', primaryDownSince: given.NOW - 300_001 }),
+      }),
+      rule: 'lead.restart-in-place',
+      steps: ['startJob'],
+      because: 'a standby that was away lacks its end (simulator, wb-64175)',
+    },
+    {
+      given: 'a clean shutdown, and primary_start_timeout 0',
+      observation: given.leader({
+        settings: given.settings({ primaryStartTimeoutMs: 0 }),
+        postgres: given.stopped('shut down'),
+        memory: given.memory({ lastRole: 'primary', primaryDownSince: given.NOW - 10 }),
+      }),
+      rule: 'lead.give-up',
+      steps: ['killEverything', 'markStandby', 'resign'],
+      because: 'the operator wants a failover at once (contract 5.8)',
+    },
+    {
+      given: 'SIGTERM long after a switchover that failed before PostgreSQL was stopped',
+      observation: given.leader({ stopping: true, job: failed({ request: 8 }), memory: since }),
+      rule: 'leave.hand-over',
+      steps: ['startJob'],
+      because: 'clients would wait for the end of the lease',
+    },
+    {
+      given: 'SIGTERM, and its own hand-over has failed',
+      observation: given.leader({ stopping: true, job: failed(), memory: since }),
+      rule: 'leave.stop',
+      steps: ['startJob'],
+      because: 'it would fail again and again',
+    },
+  ]);
+
+  it('counts until PostgreSQL has answered a look that began after it', () => {
+    const look = (sql: boolean, job: JobState | null, ended: JobState | null = null) => ({
+      now: 1,
+      name: 'n1',
+      cluster: given.known(given.cluster()),
+      postgres: sql ? given.running(given.primarySql()) : mute,
+      lease: given.leaderLease(),
+      job,
+      ended,
+    });
+    const running = { ...failed(), outcome: null };
+    const looks = [
+      look(true, null),
+      look(true, running),
+      look(false, failed(), failed()),
+      look(true, failed()),
+      look(false, failed()),
+      look(false, failed(), failed()),
+    ];
+    let memory = newMemory(0, { promotedHere: [], leaseId: null });
+    const counts = looks.map((one) => {
+      memory = remember(memory, one);
+      return memory.answeredSince;
+    });
+    expect(counts).toEqual([false, false, false, true, true, false]);
+  });
+});
+
+describe('in pause', () => {
+  /** n1 has won the key with timeline 2, and is still a standby. */
+  const elected = (change: Partial<Observation> = {}): Observation =>
+    given.leader({
+      settings: PAUSED,
+      postgres: given.running(given.standbySql('n3')),
+      cluster: given.known(
+        given.cluster({
+          timelines: {
+            claims: [
+              [1, 'n3'],
+              [2, 'n1'],
+            ],
+            modRevision: given.cluster().leader?.modRevision ?? 0,
+          },
+        }),
+      ),
+      memory: given.memory({ lastRole: 'replica' }),
+      ...change,
+    });
+  const unproven = given.leaderLease({ deadline: null });
+
+  itDecides([
+    {
+      given: 'a switchover that nobody caught up with',
+      observation: given.leader({
+        settings: PAUSED,
+        postgres: down,
+        job: failed(),
+        memory: primary,
+      }),
+      rule: 'paused.finish',
+      steps: ['startJob'],
+      because: 'nobody else would serve before the end of the pause',
+    },
+    {
+      given: 'the same without a proven lease',
+      observation: given.leader({
+        settings: PAUSED,
+        postgres: down,
+        job: failed(),
+        memory: primary,
+        lease: unproven,
+      }),
+      rule: 'paused.finish',
+      steps: [],
+      because: 'a primary needs one (S1)',
+    },
+    {
+      given: 'a primary that was stopped by hand after a switchover that failed',
+      observation: given.leader({ settings: PAUSED, postgres: down, job: failed(), memory: since }),
+      rule: 'paused.release',
+      steps: ['resign'],
+      because: 'whoever stopped it had a reason (5.3.12)',
+    },
+    {
+      given:
+        'the candidate of a switchover that has the key, and was not promoted in the same tick',
+      observation: elected(),
+      rule: 'paused.finish',
+      steps: ['startJob'],
+      because: 'the former leader has stopped for it, and nobody else may lead',
+    },
+    {
+      given: 'the same, and its first renewal is not proven yet',
+      observation: elected({ lease: unproven }),
+      rule: 'paused.finish',
+      steps: [],
+      because: 'it will be, or the key is lost',
+    },
+    {
+      given: 'the same after three promotions that failed',
+      observation: elected({
+        memory: given.memory({
+          lastRole: 'replica',
+          failures: [30, 20, 10].map((ago) => ({
+            kind: 'promote',
+            at: given.NOW - ago,
+            why: 'no space',
+          })),
+        }),
+      }),
+      rule: 'paused.release',
+      steps: ['unclaim', 'resign'],
+      because: 'an operator has to name another',
+    },
+  ]);
+});
+
+describe('SIGTERM while a standby is being restarted', () => {
+  const job = { ...failed({ kind: 'restart', detail: 'as standby' }), outcome: null };
+
+  itDecides([
+    {
+      given: 'a cluster at work',
+      observation: given.replica({ stopping: true, job }),
+      rule: 'leave.finish-job',
+      steps: ['cancelJob'],
+      because: 'it is to be stopped anyway',
+    },
+    {
+      given: 'a pause',
+      observation: given.replica({ stopping: true, job, settings: PAUSED }),
+      rule: 'leave.finish-job',
+      steps: [],
+      because: 'the next daemon would leave it stopped',
+    },
+  ]);
+});
+
+describe('SIGTERM at the leader while the only other member is being restarted', () => {
+  const members = [
+    given.member('n1', { role: 'primary' }),
+    given.member('n2', { state: 'stopped' }),
+  ];
+  const sync = { leader: 'n1', standbys: [], quorum: 0, modRevision: 9 };
+  const candidates = (change: Partial<Observation>, sync: ClusterView['sync'] = null): unknown => {
+    const cluster = given.known(given.cluster({ members, sync }));
+    const [step] = decide(given.leader({ stopping: true, cluster, ...change })).steps;
+    return step?.do === 'startJob' && step.job.kind === 'handover' ? step.job.candidates : step?.do;
+  };
+  const stopped = { postgres: down, job: failed(), memory: primary };
+
+  it('frees the key only for who holds everything: that one would lead without the last commits (F4)', () => {
+    expect(candidates({})).toEqual(['n2']);
+    expect(candidates(stopped)).toBe('exit');
+  });
+
+  it('frees it in synchronous mode, where /sync lets nobody lead who lacks any', () => {
+    const settings = given.settings({ synchronousMode: 'on' });
+    expect(candidates({ settings }, sync)).toEqual([]);
+    expect(candidates({ ...stopped, settings }, sync)).toBe('resign');
+  });
+
+  it('frees it where there is no other member', () => {
+    const cluster = alone;
+    expect(candidates({ cluster })).toEqual([]);
+    expect(candidates({ ...stopped, cluster })).toBe('resign');
+  });
+});
+
+describe('standby_cluster in /config', () => {
+  const settings = given.settings({ standbyCluster: true });
+  const failover = { leader: 'n1', candidate: 'n2', scheduledAt: null, modRevision: 9 };
+
+  itDecides([
+    {
+      given: 'a switchover',
+      observation: given.leader({
+        settings,
+        cluster: given.known(given.cluster({ failover })),
+        peers: [given.peer('n2', 5000)],
+      }),
+      rule: 'hand-over.refused',
+      steps: ['clearFailover'],
+      because: 'no member would take the key',
+    },
+    {
+      given: 'SIGTERM',
+      observation: given.leader({ settings, stopping: true }),
+      rule: 'leave.stop',
+      steps: ['startJob'],
+      because: 'the key is kept for its next life, the only one that may have it',
+    },
+    {
+      given: 'a primary that has crashed three times',
+      observation: given.leader({
+        settings,
+        postgres: given.stopped('in production'),
+        memory: { ...primary, crashes: [1, 2, 3].map((ago) => given.NOW - ago * 1000) },
+      }),
+      rule: 'lead.restart-in-place',
+      steps: ['startJob'],
+      because: 'nobody else can lead',
+    },
+  ]);
+});

@@ -1,0 +1,142 @@
+import { expect, test } from 'vitest';
+import { decide } from '../../../src/core/decide.ts';
+import { remember } from '../../../src/core/memory/memory.ts';
+import type {
+  ClusterView,
+  FailoverRequest,
+  Member,
+  Observation,
+  UpstreamFacts,
+} from '../../../src/core/model/model.ts';
+import { rememberParted } from '../../../src/core/replica/compare-wal.ts';
+import * as given from '../observations.ts';
+
+/** n2 is stopped; somebody had started it as a primary beside n1, on the same timeline. */
+const beside = (
+  change: Partial<UpstreamFacts> | null,
+  parted: Observation['memory']['parted'] = null,
+): Observation =>
+  given.replica({
+    postgres: given.stopped('shut down'),
+    upstream:
+      change === null ? given.unknown('n1: no answer') : given.known(given.upstream(change)),
+    memory: given.memory({ parted }),
+  });
+const FOUND = rememberParted(beside({ sameWal: false }));
+
+test('data that part from the leader’s on its own timeline are remembered, until they are the same or made anew', () => {
+  expect(FOUND).toEqual({
+    timeline: 1,
+    why: 'this server took writes on timeline 1 beside its leader: the WAL of n1 is another one',
+  });
+  // Nobody answers, the leader is a standby yet, or has removed that WAL.
+  for (const change of [null, { inRecovery: true }, {}])
+    expect(rememberParted(beside(change, FOUND))).toEqual(FOUND);
+  expect(rememberParted(beside({ sameWal: true }, FOUND))).toBeNull();
+  const look = { ...beside(null, FOUND), ended: given.ended('clone', true) };
+  expect(remember(look.memory, look).parted).toBeNull();
+  expect(remember(look.memory, { ...look, ended: null }).parted).toEqual(FOUND);
+});
+
+test('a leader with the data of another cluster, as after pg_upgrade in pause, says nothing of them', () => {
+  const other = { systemIdentifier: '7000000000000000009', sameWal: false };
+  expect(rememberParted(beside(other))).toBeNull();
+  expect(rememberParted(beside({ ...other, sameWal: true }, FOUND))).toEqual(FOUND);
+});
+
+test('a copy or a backup that an operator has put in their place is not barred by them', () => {
+  const look = { ...beside(null, FOUND), ended: null };
+  const dataDirectory = { kind: 'cluster', majorVersion: 17, unused: true } as const;
+  const copied = { ...look, postgres: { ...look.postgres, dataDirectory } };
+  expect(remember(look.memory, copied).parted).toBeNull();
+  // A backup that was started until it had reached its target (docs/operations.md, "Other data for the same cluster").
+  const control = given.known(given.control({ timeline: 2 }));
+  const restored = { ...look, postgres: { ...look.postgres, control } };
+  expect(remember(look.memory, restored).parted).toBeNull();
+});
+
+test('they follow nobody, also when the WAL that told has been removed', () => {
+  const { why } = decide(beside({}, FOUND));
+  expect(why).toMatch(/^not starting PostgreSQL: this server took writes on timeline 1 beside/);
+  expect(decide(beside({}))).toMatchObject({ steps: [{ do: 'startJob' }] });
+});
+
+test('started all the same, they are stopped before a leader’s WAL gets into them', () => {
+  const started = (parted: Observation['memory']['parted']): Observation =>
+    given.replica({ memory: given.memory({ parted }) });
+  expect(decide(started(FOUND))).toMatchObject({
+    rule: 'follow.parted',
+    steps: [{ do: 'startJob', job: { kind: 'stop' } }],
+  });
+  expect(decide(started({ timeline: 7, why: '' })).rule).toBe('follow.steady');
+});
+
+test('a former primary waits until the next one can say whether both have the same WAL', () => {
+  const looks = (change: Partial<ClusterView>, sameWal?: boolean): Observation => ({
+    ...beside({ inRecovery: true, ...(sameWal !== undefined && { sameWal }) }),
+    cluster: given.known(given.cluster(change)),
+  });
+  expect(decide(looks({})).why).toMatch(/^n1 is not promoted yet/);
+  expect(decide(looks({}, true)).steps).toMatchObject([{ do: 'startJob' }]);
+  const handover = { leader: 'n2', floorLsn: 5, timeline: 1, candidate: 'n1', modRevision: 9 };
+  expect(decide(looks({ handover })).steps).toMatchObject([{ do: 'startJob' }]);
+});
+
+test('a former leader is compared with a Patroni, which may have taken the number of its timeline', () => {
+  const runs = (change: Partial<Member>, promotedHere = [1]): string => {
+    const leader = given.member('n1', { tenure: null, role: 'primary', timeline: 1, ...change });
+    const members = [leader, given.member('n2')];
+    const cluster = given.known(given.cluster({ members }));
+    return decide(given.replica({ cluster, memory: given.memory({ promotedHere }) })).rule;
+  };
+  expect(runs({})).toBe('follow.parted');
+  expect([runs({ timeline: 2 }), runs({}, [])]).toEqual(['follow.steady', 'follow.steady']);
+  expect(runs({ tenure: given.member('n1').tenure })).toBe('follow.steady');
+  const started = given.ended('start', true, 'as standby of n1');
+  const leader = given.member('n1', { tenure: null, timeline: 1 });
+  const cluster = given.known(given.cluster({ members: [leader, given.member('n2')] }));
+  const memory = given.memory({ promotedHere: [1] });
+  expect(decide(given.replica({ cluster, memory, job: started })).rule).toBe('follow.steady');
+});
+
+test('they take no part in a race, unless an operator names that member', () => {
+  const vacant = (failover: FailoverRequest | null): Observation => ({
+    ...beside(null, FOUND),
+    cluster: given.known(given.leaderless({ failover })),
+  });
+  const { why, steps } = decide(vacant(null));
+  expect(why).toMatch(/^not starting PostgreSQL while nobody leads: this server took writes/);
+  expect(steps).toEqual([]);
+  const named = { leader: null, candidate: 'n2', scheduledAt: null, modRevision: 9 };
+  expect(decide(vacant(named)).steps).toMatchObject([{ do: 'startJob' }]);
+});
+
+test('a primary on the timeline of its leader has parted, though that one never answers (simulator, br1-75)', () => {
+  const finds = (
+    change: Partial<Member>,
+    known: Partial<Observation['memory']> = {},
+    claim = 0,
+  ) => {
+    const timelines = { claims: [[claim, 'n1']], modRevision: 9 } as const;
+    const members = [given.member('n1', { role: 'primary', timeline: 1, ...change })];
+    return rememberParted({
+      ...beside(null),
+      postgres: given.running(given.primarySql()),
+      cluster: given.known(given.cluster({ members, timelines })),
+      memory: given.memory({ formerLeaseIds: ['earlier'], ...known }),
+    });
+  };
+  expect(finds({})?.why).toMatch(/^this server took writes on timeline 1 beside its leader/);
+  expect(finds({ state: 'stopped', timeline: null }, {}, 1)).toEqual(finds({}));
+  // A former leader beside its successor, before and after the promotion.
+  expect([finds({ role: 'replica' }), finds({ timeline: 2 })]).toEqual([null, null]);
+  expect([finds({}, {}, 2), finds({ tenure: null })]).toEqual([null, null]);
+  const { leaseId, modRevision: leaderKey = 0 } = given.cluster().leader ?? {};
+  const rightful = [
+    { promotedHere: [1] },
+    { formerLeaseIds: [leaseId ?? ''] },
+    { formerLeaseIds: [] },
+    { store: { ...given.memory().store, leaderKey } },
+  ];
+  for (const known of rightful) expect(finds({}, known)).toBeNull();
+});

@@ -1,0 +1,126 @@
+/** A standby that was promoted by hand beside its leader (simulator, st-1). */
+import { describe, expect, test } from 'vitest';
+import { decide } from '../../../src/core/decide.ts';
+import { remember } from '../../../src/core/memory/memory.ts';
+import type { ClusterView, Member, Memory, Observation } from '../../../src/core/model/model.ts';
+import { rememberParted } from '../../../src/core/replica/compare-wal.ts';
+import * as given from '../observations.ts';
+
+/** n2 runs as a primary on timeline 2, and n1 leads. */
+function finds(
+  leader: Partial<Member> = {},
+  known: Partial<Memory> = {},
+  claim = 1,
+): Memory['parted'] {
+  const members = [given.member('n1', { role: 'primary', timeline: 1, ...leader })];
+  const timelines = { claims: [[claim, 'n3']], modRevision: 9 } as const;
+  return rememberParted(
+    given.replica({
+      postgres: given.running(given.primarySql({ timeline: 2 })),
+      cluster: given.known(given.cluster({ members, timelines })),
+      memory: given.memory(known),
+    }),
+  );
+}
+
+const STRAY = finds();
+
+test('is remembered', () => {
+  const why = 'this server was promoted to timeline 2 without an election, while n1 led';
+  expect(STRAY).toEqual({ timeline: 2, why, stray: true });
+});
+
+test('a primary that may have been elected is not taken for one', () => {
+  const store = { ...given.memory().store, leaderKey: given.cluster().leader?.modRevision ?? 0 };
+  const elected = { timeline: 2, leader: 'n2' };
+  for (const known of [{ promotedHere: [2] }, { claim: elected }, { store }])
+    expect(finds({}, known)).toBeNull();
+  for (const leader of [{ tenure: null }, { timeline: 3 }]) expect(finds(leader)).toBeNull();
+  expect(finds({}, {}, 2)).toBeNull();
+});
+
+describe('stopped, and compared with a leader', () => {
+  const compared = (upstream: Parameters<typeof given.upstream>[0]): Memory['parted'] =>
+    rememberParted(
+      given.replica({
+        postgres: {
+          ...given.stopped('in production'),
+          walEnd: given.known({ timeline: 2, lsn: 5000 }),
+        },
+        upstream: given.known(given.upstream(upstream)),
+        memory: given.memory({ parted: STRAY }),
+      }),
+    );
+
+  test('it stays one until it is rewound', () => {
+    expect(compared({ timeline: 1 })).toEqual(STRAY);
+  });
+
+  test('beside one that has taken its number it has parted for good', () => {
+    expect(compared({ timeline: 2 })).toEqual({ timeline: 2, why: STRAY?.why });
+  });
+});
+
+test('rewound by hand, it is none any more', () => {
+  const streams = (timeline: number): Memory['parted'] => {
+    const postgres = given.running(given.standbySql('n1', { timeline }));
+    const look = { ...given.replica({ postgres }), ended: null };
+    return remember(given.memory({ parted: STRAY }), look).parted;
+  };
+  expect([streams(1), streams(2)]).toEqual([null, STRAY]);
+});
+
+describe('while nobody leads', () => {
+  function starts(
+    n3: Partial<Member>,
+    view: Partial<ClusterView> = {},
+    { leaderlessMs = 100, settings = given.settings(), parted = STRAY } = {},
+  ): boolean {
+    const members = [given.member('n2', { timeline: null }), given.member('n3', n3)];
+    const seen: Observation = given.replica({
+      settings,
+      postgres: given.stopped('shut down'),
+      cluster: given.known(given.leaderless({ members, ...view })),
+      memory: given.memory({ parted, leaderlessSince: given.NOW - leaderlessMs }),
+    });
+    const { rule, steps } = decide(seen);
+    expect(rule).toBe('campaign.start-standby');
+    return steps.length > 0;
+  }
+
+  test('it leaves the race to others for two ttl', () => {
+    const leaderlessMs = 2 * given.settings().ttlMs;
+    expect(starts({ timeline: 1 }, {}, { leaderlessMs })).toBe(false);
+    expect(starts({ timeline: 1 }, {}, { leaderlessMs: leaderlessMs + 1 })).toBe(true);
+  });
+
+  test('not to one that is stopped, must not lead, or has followed it', () => {
+    const tags = { ...given.member('n3').tags, nofailover: true };
+    for (const n3 of [{ timeline: null }, { timeline: 1, tags }, { timeline: 2 }])
+      expect(starts(n3)).toBe(true);
+  });
+
+  test('nor to one on an older timeline than that of the cluster', () => {
+    const parted = { timeline: 6, why: '', stray: true } as const;
+    const history = [{ timeline: 4, switchLsn: 4000, reason: '' }];
+    const started = [4, 5].map((timeline) => starts({ timeline }, { history }, { parted }));
+    expect(started).toEqual([true, false]);
+  });
+
+  test('for good once somebody has been elected since', () => {
+    const timelines = { claims: [[2, 'n4']], modRevision: 9 } as const;
+    const leaderlessMs = 3 * given.settings().ttlMs;
+    expect(starts({ timeline: null }, { timelines }, { leaderlessMs })).toBe(false);
+  });
+
+  test.each([
+    ['on', ['n2'], 0, true],
+    ['on', ['n3'], 0, false],
+    ['quorum', ['n2', 'n3'], 1, false],
+  ] as const)('in mode %s with %j and quorum %i: %s', (mode, standbys, quorum, expected) => {
+    const sync = { leader: 'n1', standbys, quorum, modRevision: 4 };
+    const settings = given.settings({ synchronousMode: mode });
+    const leaderlessMs = 3 * settings.ttlMs;
+    expect(starts({ timeline: 1 }, { sync }, { settings, leaderlessMs })).toBe(expected);
+  });
+});

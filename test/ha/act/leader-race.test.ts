@@ -1,0 +1,32 @@
+/** A promise to a leader that goes on without the store (contract 5.4) is kept at the moment of acting. */
+import { expect, it } from 'vitest';
+import { Act, type ActOptions } from '../../../src/ha/act/act.ts';
+import * as given from '../../core/observations.ts';
+
+const MARKER = { leader: 'n1', floorLsn: 5000, timeline: 1, candidate: 'n2', modRevision: 9 };
+
+function campaign(handover: typeof MARKER | null): Promise<void> {
+  const options = {
+    clock: { now: () => given.NOW },
+    name: 'n2',
+    failsafe: { standing: { leader: 'n1', until: given.NOW + 20_000 } },
+    lease: {
+      campaign: async () => ({ won: true }),
+      facts: () => given.ownLease('n2'),
+    },
+    journal: { leading: async () => undefined },
+    measures: { elected: () => undefined },
+    log: () => undefined,
+  } as unknown as ActOptions;
+  const cluster = given.known(given.leaderless({ handover }));
+  return new Act(options).carryOut({ do: 'campaign', claim: 2 }, given.contender({ cluster }));
+}
+
+it('keeps a member from taking the key, also when it was given since the look', async () => {
+  await expect(campaign(null)).rejects.toThrow('n1 goes on without the store');
+  await expect(campaign({ ...MARKER, leader: 'n3' })).rejects.toThrow('n1 goes on');
+});
+
+it('is over when that leader has handed over', async () => {
+  await campaign(MARKER);
+});

@@ -1,0 +1,387 @@
+/** The shortest hand-over, and what it never does (rule F4; field D8, D27, D28, D64, D68). */
+import { describe, expect, it } from 'vitest';
+import { TimeoutError } from '../../../src/base/clock.ts';
+import type { Handover, Upstream, UpstreamFacts, WalPoint } from '../../../src/core/model/model.ts';
+import { Jobs } from '../../../src/ha/act/jobs.ts';
+import { type HandoverOptions, handOver } from '../../../src/ha/act/switchover.ts';
+import { PostgresError } from '../../../src/postgres/postgres.ts';
+import type { StatusContent } from '../../../src/store/codec/codecs.ts';
+import { StoreUnavailable } from '../../../src/store/keyvalue.ts';
+import * as given from '../../core/observations.ts';
+import { ManualClock } from '../../store/manual-clock.ts';
+
+const END: WalPoint = { timeline: 1, lsn: 9000 };
+const upstream = (name: string): Upstream => ({ name, host: name, port: 5432 });
+
+/** A primary to be stopped, and standbys that hold what the test says. */
+class Scene {
+  readonly clock = new ManualClock();
+  readonly done: string[] = [];
+  readonly positions: Record<string, number> = {};
+  marker: Omit<Handover, 'modRevision'> | null = null;
+  status: StatusContent | null = null;
+  checkpoint: () => Promise<void> = async () => undefined;
+  resign: () => Promise<boolean> = async () => true;
+  cleanEnd = true;
+  /** What everybody who follows has before the stop. */
+  written = 0;
+  /** After the clean end, which it has come to. */
+  stopFails = false;
+  /** Gives no answer after the stop. */
+  hangs: string | null = null;
+  stranger: Partial<UpstreamFacts> = {};
+  awaitArchiver: (() => boolean) | undefined;
+  held: (() => boolean) | undefined;
+
+  run(change: Partial<HandoverOptions> = {}): Promise<string> {
+    const postgres = {
+      checkpoint: async () => {
+        this.done.push('checkpoint');
+        await this.checkpoint();
+      },
+      stop: async (
+        mode: string,
+        options: {
+          becomeStandby: boolean;
+          onShutDown?: (end: WalPoint) => void;
+          awaitArchiver?: () => boolean;
+          holdSenders?: () => boolean;
+        },
+      ) => {
+        this.done.push(`stop ${mode}${options.becomeStandby ? ', to be a standby' : ''}`);
+        this.awaitArchiver = options.awaitArchiver;
+        this.held = options.holdSenders;
+        if (this.cleanEnd) options.onShutDown?.(END);
+        if (this.stopFails) throw new PostgresError('PostgreSQL did not stop in 5000 ms');
+      },
+      observe: async () =>
+        given.running(given.primarySql({ currentLsn: this.written, timeline: END.timeline })),
+      askUpstream: async ({ name }: Upstream) => {
+        if (name === this.hangs && this.done.length > 1) await new Promise(() => undefined);
+        const lsn = this.positions[name];
+        if (lsn === undefined) throw new PostgresError('no answer');
+        return given.upstream({
+          name,
+          lsn,
+          inRecovery: true,
+          timeline: END.timeline,
+          ...this.stranger,
+        });
+      },
+    };
+    const lease = {
+      resign: async (marker: Omit<Handover, 'modRevision'>, status: StatusContent | null) => {
+        this.done.push('resign');
+        this.marker = marker;
+        this.status = status;
+        return this.resign();
+      },
+    };
+    return handOver(
+      {
+        clock: this.clock,
+        postgres: postgres as unknown as HandoverOptions['postgres'],
+        lease: lease as unknown as HandoverOptions['lease'],
+        name: 'n1',
+        candidates: [upstream('n2'), upstream('n3')],
+        latecomers: async () => [],
+        priorityOf: () => 1,
+        named: null,
+        canWait: false,
+        patienceMs: 10_000,
+        stopTimeoutMs: 60_000,
+        beforeStop: async () => undefined,
+        systemIdentifier: given.SYSTEM,
+        kept: { slots: { n1: 8000, n2: 7000 }, retainSlots: ['n2', 'n4'] },
+        log: () => undefined,
+        ...change,
+      },
+      () => undefined,
+    );
+  }
+
+  /** Lets everything that is due happen. */
+  async pass(ms: number): Promise<void> {
+    for (let gone = 0; gone <= ms; gone += 20) {
+      for (let turn = 0; turn < 12; turn += 1)
+        await new Promise((resolve) => setImmediate(resolve));
+      this.clock.advance(20);
+    }
+  }
+}
+
+describe('a hand-over', () => {
+  it('checkpoints while serving, stops, and releases with the end as the floor', async () => {
+    const scene = new Scene();
+    scene.positions.n2 = END.lsn;
+    expect(await scene.run()).toBe('released the lease; n2 holds everything');
+    expect(scene.done).toEqual(['checkpoint', 'stop fast, to be a standby', 'resign']);
+    expect(scene.marker).toMatchObject({ leader: 'n1', floorLsn: END.lsn, candidate: 'n2' });
+  });
+
+  it('leaves the slots of members that are away in /status: a Patroni drops all others', async () => {
+    const scene = new Scene();
+    scene.positions.n2 = END.lsn;
+    await scene.run();
+    expect(scene.status).toEqual({
+      optime: END.lsn,
+      slots: { n1: END.lsn, n2: 7000 },
+      retainSlots: ['n2', 'n4'],
+    });
+  });
+
+  it('D27: names whoever holds the end, not whoever was ahead before the stop', async () => {
+    const scene = new Scene();
+    scene.positions.n2 = END.lsn - 1;
+    scene.positions.n3 = END.lsn;
+    await scene.run();
+    expect(scene.marker?.candidate).toBe('n3');
+  });
+
+  it.each([
+    [60, 'n4'],
+    [1000, 'n3'],
+  ])('the highest priority has the end %i ms after the others: %s is named', async (ms, named) => {
+    const scene = new Scene();
+    Object.assign(scene.positions, { n2: END.lsn, n3: END.lsn, n4: END.lsn - 1 });
+    const candidates = ['n2', 'n3', 'n4'].map(upstream);
+    const done = scene.run({ candidates, priorityOf: (name) => Number(name[1]) });
+    await scene.pass(ms);
+    scene.positions.n4 = END.lsn;
+    await scene.pass(40);
+    await done;
+    expect(scene.marker?.candidate).toBe(named);
+  });
+
+  it('D28: keeps the lease when the named candidate misses the end', async () => {
+    const scene = new Scene();
+    scene.positions.n2 = END.lsn - 1;
+    scene.positions.n3 = END.lsn;
+    const failed = scene.run({ candidates: [upstream('n2')], named: 'n2' }).catch(String);
+    await scene.pass(12_000);
+    expect(await failed).toContain('keeping the lease');
+    expect(scene.done).not.toContain('resign');
+  });
+
+  it('waits for a candidate that is nearly there', async () => {
+    const scene = new Scene();
+    scene.positions.n2 = END.lsn - 1;
+    const work = scene.run();
+    await scene.pass(200);
+    scene.positions.n2 = END.lsn;
+    await scene.pass(200);
+    expect(await work).toContain('n2 holds everything');
+  });
+
+  it('waits for a slow candidate for as long as it receives WAL', async () => {
+    const scene = new Scene();
+    scene.written = END.lsn - 10;
+    const work = scene.run({ canWait: true, patienceMs: 1000 }).catch(String);
+    for (let left = 20; left >= 0; left -= 1) {
+      scene.positions.n2 = END.lsn - left;
+      await scene.pass(400);
+    }
+    expect(await work).toContain('n2 holds everything');
+  });
+
+  it.each([
+    ['after the release', true, END.lsn, false],
+    ['when clients need this node', false, END.lsn, true],
+    ['after a failure', false, END.lsn - 1, false],
+  ])('waits for the archiver %s: %s', async (_when, expected, lsn, needed) => {
+    const scene = new Scene();
+    scene.positions.n2 = lsn;
+    const work = scene.run({ isNeeded: () => needed }).catch(String);
+    await scene.pass(2000);
+    await work;
+    expect(scene.awaitArchiver?.()).toBe(expected);
+  });
+
+  it('stops nothing when the checkpoint outlasts the limit of the operator', async () => {
+    const scene = new Scene();
+    scene.checkpoint = () => scene.clock.wait(1000);
+    scene.positions.n2 = END.lsn;
+    const work = scene.run({ canWait: true, checkpointLimitMs: 500 }).catch(String);
+    await scene.pass(1200);
+    expect(await work).toContain('outlasts tenure.stop_timeout');
+    expect(scene.done).toEqual(['checkpoint']);
+  });
+
+  it('asks each candidate for itself: one that hangs holds up nobody', async () => {
+    const scene = new Scene();
+    scene.positions.n3 = END.lsn - 1;
+    scene.hangs = 'n2';
+    const work = scene.run();
+    await scene.pass(200);
+    scene.positions.n3 = END.lsn;
+    await scene.pass(100);
+    expect(scene.done).toContain('resign');
+    expect(await work).toContain('n3 holds everything');
+  });
+
+  it('D8: has stopped the primary before the store is asked, so its failure leaves none behind', async () => {
+    const scene = new Scene();
+    scene.positions.n2 = END.lsn;
+    scene.resign = () => Promise.reject(new StoreUnavailable('no endpoint answers', true));
+    await expect(scene.run()).rejects.toThrow('no endpoint answers');
+    expect(scene.done).toEqual(['checkpoint', 'stop fast, to be a standby', 'resign']);
+  });
+
+  it('stops nothing for a switchover while a checkpoint takes its time, unless it has to be', async () => {
+    const scene = new Scene();
+    scene.positions.n2 = END.lsn;
+    const cause = new TimeoutError('no answer in 60000 ms');
+    scene.checkpoint = () => {
+      scene.clock.advance(60_000);
+      return Promise.reject(new PostgresError('checkpoint', { cause }));
+    };
+    const beforeStop = async () => void scene.done.push('before_stop');
+    const refused = scene.run({ canWait: true, beforeStop });
+    await expect(refused).rejects.toThrow('nothing was stopped: ask again');
+    expect(scene.done).toEqual(['checkpoint']);
+    expect(await scene.run()).toContain('released');
+    scene.checkpoint = () => Promise.reject(new PostgresError('checkpoint', { cause }));
+    expect(await scene.run({ canWait: true })).toContain('released');
+  });
+
+  it('stops nothing for a switchover that nobody would hold the end of', async () => {
+    const scene = new Scene();
+    scene.written = END.lsn - 1;
+    scene.positions.n2 = END.lsn - 2;
+    const refused = scene.run({ canWait: true }).catch(String);
+    await scene.pass(12_000);
+    expect(await refused).toContain('nothing was stopped: n2 does not follow: it is at 0/2326');
+    expect(await refused).toContain('n3 cannot be asked: no answer');
+    expect(scene.done).toEqual(['checkpoint']);
+    // It has to be, as at the end of the daemon: somebody may still come.
+    scene.positions.n2 = END.lsn;
+    expect(await scene.run()).toContain('released');
+  });
+
+  it('D68: waits for its own checkpoint, whatever another one has come to', async () => {
+    const scene = new Scene();
+    const waiting: (() => void)[] = [];
+    scene.checkpoint = () => new Promise((resolve) => waiting.push(resolve));
+    scene.positions.n2 = END.lsn;
+    const other = scene.checkpoint();
+    const work = scene.run();
+    waiting[0]?.();
+    await other;
+    await scene.pass(100);
+    expect(scene.done).toEqual(['checkpoint']);
+    waiting[1]?.();
+    await scene.pass(100);
+    expect(await work).toContain('released');
+  });
+
+  it('keeps the lease when no clean end was seen: what it would hand over is not known', async () => {
+    const scene = new Scene();
+    scene.cleanEnd = false;
+    await expect(scene.run()).rejects.toThrow('without a clean shutdown');
+    expect(scene.done).not.toContain('resign');
+    expect(scene.held?.()).toBe(false);
+  });
+
+  it('S1: a stop that did not come to its end leaves no release behind: the server may be started again', async () => {
+    const scene = new Scene();
+    scene.stopFails = true;
+    scene.positions.n2 = END.lsn - 1;
+    const failed = scene.run({ candidates: [upstream('n2')] }).then(
+      () => '',
+      (error: unknown) => {
+        // Started again in place, it streams to the candidate.
+        scene.positions.n2 = END.lsn + 1000;
+        return String(error);
+      },
+    );
+    await scene.pass(12_000);
+    expect(await failed).toContain('did not stop');
+    expect(scene.done).not.toContain('resign');
+  });
+
+  it('S6: a higher position on another timeline, or of another cluster, holds nothing of ours', async () => {
+    for (const stranger of [{ timeline: 7 }, { systemIdentifier: '1' }]) {
+      const scene = new Scene();
+      scene.positions.n2 = END.lsn + 1000;
+      scene.stranger = stranger;
+      const failed = scene.run({ candidates: [upstream('n2')] }).catch(String);
+      await scene.pass(12_000);
+      expect(await failed).toContain('keeping the lease');
+    }
+  });
+
+  it('F4: leaves the walsenders alone until somebody holds the end', async () => {
+    const scene = new Scene();
+    const work = scene.run();
+    await scene.pass(200);
+    expect(scene.held?.()).toBe(true);
+    scene.positions.n2 = END.lsn;
+    await scene.pass(100);
+    await work;
+    expect(scene.held?.()).toBe(false);
+  });
+
+  it('without any other member releases with the floor', async () => {
+    const scene = new Scene();
+    await scene.run({ candidates: [] });
+    expect(scene.marker).toMatchObject({ floorLsn: END.lsn, candidate: null });
+  });
+
+  it.each([
+    [END.lsn, 'n2 holds everything'],
+    [END.lsn - 1, 'keeping the lease'],
+  ])(
+    'asks a member that came during the stop, at %i: %s (simulator, test-226863)',
+    async (lsn, outcome) => {
+      const scene = new Scene();
+      scene.positions.n2 = lsn;
+      const latecomers = async () =>
+        scene.done.includes('stop fast, to be a standby') ? [upstream('n2')] : [];
+      const done = scene.run({ candidates: [], latecomers }).catch(String);
+      await scene.pass(12_000);
+      expect(await done).toContain(outcome);
+      expect(scene.done.includes('resign')).toBe(lsn === END.lsn);
+    },
+  );
+});
+
+describe('jobs', () => {
+  it('D64: a second demotion cannot begin while one is in progress', async () => {
+    const jobs = new Jobs(new ManualClock(), () => undefined);
+    let end: (why: string) => void = () => undefined;
+    const begun: string[] = [];
+    jobs.begin('handover', 'to n2', () => {
+      begun.push('handover');
+      return new Promise((resolve) => {
+        end = resolve;
+      });
+    });
+    const second = (): void =>
+      jobs.begin('stop', 'immediate', async () => {
+        begun.push('stop');
+        return '';
+      });
+    expect(second).toThrow('handover is in progress, stop cannot begin');
+    end('released');
+    await jobs.idle();
+    second();
+    expect(begun).toEqual(['handover', 'stop']);
+  });
+
+  it('tell from when on PostgreSQL refuses clients', () => {
+    const clock = new ManualClock();
+    const told: (number | undefined)[] = [];
+    const jobs = new Jobs(
+      clock,
+      () => undefined,
+      () => told.push(jobs.state?.stoppingSince),
+    );
+    jobs.begin('restart', 'as primary', async (progress) => {
+      progress('checkpoint while serving');
+      clock.advance(40);
+      progress('stopping');
+      return '';
+    });
+    expect(told).toEqual([1_000_040]);
+  });
+});

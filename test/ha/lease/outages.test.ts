@@ -1,0 +1,93 @@
+/** How long etcd may be silent before a primary is touched, whatever the moment: the table of docs/reliability.md. */
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { describe, expect, it } from 'vitest';
+import { gracefulStopMs } from '../../../src/core/model/timing.ts';
+import { LeaseKeeper } from '../../../src/ha/lease/renewal.ts';
+import { ClusterStore } from '../../../src/store/cluster.ts';
+import { ManualClock } from '../../store/manual-clock.ts';
+import { MemoryStore } from '../../store/memory.ts';
+
+const STEP_MS = 50;
+
+/** A leader whose store answers nothing for `outageMs`, from `after` its election on: is PostgreSQL left alone? */
+async function survives(
+  ttlMs: number,
+  retryTimeoutMs: number,
+  outageMs: number,
+  after: number,
+): Promise<boolean> {
+  const clock = new ManualClock();
+  const client = new MemoryStore(clock).client();
+  let deadline = Number.POSITIVE_INFINITY;
+  const store = new ClusterStore(client, {
+    namespace: 'service',
+    scope: 'test',
+    clock,
+    retryTimeoutMs,
+  });
+  const nothing = (): void => undefined;
+  const keeper = new LeaseKeeper({
+    store,
+    clock,
+    name: 'n1',
+    log: nothing,
+    onChange: nothing,
+    onDeadline: (until) => {
+      deadline = until;
+    },
+    healthy: () => true,
+    onMissed: nothing,
+    onSettled: nothing,
+    onMove: () => undefined,
+  });
+  const pass = async (ms: number): Promise<boolean> => {
+    for (let gone = 0; gone < ms; gone += STEP_MS) {
+      clock.advance(STEP_MS);
+      for (let turn = 0; turn < 5; turn += 1) await new Promise((resolve) => setImmediate(resolve));
+      // From here on it is being stopped (fence/self-fence.ts).
+      if (clock.now() >= deadline - gracefulStopMs(ttlMs)) return false;
+    }
+    return true;
+  };
+  keeper.begin(ttlMs, retryTimeoutMs, null);
+  await pass(STEP_MS);
+  const campaign = keeper.campaign(1, 0);
+  await pass(100 + after);
+  expect((await campaign).won).toBe(true);
+  client.fault = () => 'lost request';
+  const left = await pass(outageMs);
+  client.fault = () => null;
+  return left && (await pass(ttlMs));
+}
+
+/** Moments between two renewals at which an outage may begin. */
+const MOMENTS = 4;
+
+describe.each([
+  [3, 1, 1.5],
+  [5, 2, 2.7],
+  [10, 3, 6],
+  [30, 10, 21],
+])('with ttl %i and retry_timeout %i', (ttl, retryTimeout, seconds) => {
+  const everywhere = async (outageMs: number): Promise<boolean> => {
+    const moments = Array.from({ length: MOMENTS }, (_none, at) => (at * ttl * 1000) / 6 / MOMENTS);
+    const outcomes = await Promise.all(
+      moments.map((moment) => survives(ttl * 1000, retryTimeout * 1000, outageMs, moment)),
+    );
+    return outcomes.every(Boolean);
+  };
+
+  it(`etcd may be silent for ${seconds} s, and not for a quarter more`, async () => {
+    expect(await everywhere(seconds * 1000)).toBe(true);
+    expect(await everywhere(seconds * 1250)).toBe(false);
+  });
+
+  it('is what docs/reliability.md says', () => {
+    const document = readFileSync(
+      join(import.meta.dirname, '../../../docs/reliability.md'),
+      'utf8',
+    );
+    expect(document).toContain(`| ${ttl} | ${retryTimeout} | ${seconds} s |`);
+  });
+});

@@ -1,0 +1,38 @@
+/** Looks at PostgreSQL for peers. */
+import { expect, it } from 'vitest';
+import { FreshLook } from '../../../src/ha/observe/fresh-probe.ts';
+
+/** Looks end when the test says so. */
+function looking() {
+  const ends: (() => void)[] = [];
+  const fresh = new FreshLook(() => new Promise((resolve) => ends.push(resolve)));
+  const turns = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
+  return { ends, fresh, turns };
+}
+
+it('is never one that had begun before the question (simulator, ry-666)', async () => {
+  const { ends, fresh, turns } = looking();
+  const heard: string[] = [];
+  const first = fresh.take().then(() => heard.push('first'));
+  const others = [fresh.take(), fresh.take()].map((look) => look.then(() => heard.push('other')));
+  ends[0]?.();
+  await first;
+  await turns();
+  expect([heard, ends.length]).toEqual([['first'], 2]);
+  ends[1]?.();
+  await Promise.all(others);
+  expect(heard).toEqual(['first', 'other', 'other']);
+});
+
+it('goes on after one that failed', async () => {
+  let looks = 0;
+  const fresh = new FreshLook(async () => {
+    looks += 1;
+    if (looks === 1) throw new Error('no answer');
+  });
+  const failing = fresh.take();
+  const next = fresh.take();
+  await expect(failing).rejects.toThrow('no answer');
+  await next;
+  expect(looks).toBe(2);
+});

@@ -1,0 +1,60 @@
+/** A leader's silent server is asked once more before it is ended, where the store was late (simulator, test-568284). */
+import { expect, it } from 'vitest';
+import { decide } from '../../../src/core/decide.ts';
+import { DISK_HEARD, HEARD } from '../../../src/core/memory/unresponsive.ts';
+import type { ClusterView, PostgresFacts } from '../../../src/core/model/model.ts';
+import { complete, look, type Sources } from '../../../src/ha/observe/observe.ts';
+import * as given from '../../core/observations.ts';
+import { ManualClock } from '../../store/manual-clock.ts';
+
+interface Story {
+  readonly hangs: 'server' | 'disk';
+  /** For how long it had done so when the look began, ms. */
+  readonly forMs: number;
+  /** What each read of the store takes, ms. */
+  readonly storeMs: number;
+  /** It is back when the store answers for the last time. */
+  readonly back: boolean;
+}
+
+/** The rule that decides, and how often the server was asked. */
+async function outcome({ hangs, forMs, storeMs, back }: Story): Promise<[string, number]> {
+  const clock = new ManualClock();
+  const silence = { since: clock.now() - forMs, lastAt: clock.now(), looks: 9 };
+  const frame = given.leader();
+  const ailment = hangs === 'disk' ? { diskPendingSince: silence.since } : { silent: 'nothing' };
+  let asked = 0;
+  const observe = async (): Promise<PostgresFacts> => {
+    asked += 1;
+    return { ...frame.postgres, ...((asked === 1 || !back) && ailment) };
+  };
+  const read = async (): Promise<ClusterView> => {
+    await new Promise(setImmediate);
+    clock.advance(storeMs);
+    return given.cluster();
+  };
+  const memory = {
+    ...frame.memory,
+    ...(hangs === 'disk'
+      ? { diskSilence: { ...DISK_HEARD, ...silence } }
+      : { silence: { ...HEARD, ...silence } }),
+  };
+  const sources = { clock, store: { read }, postgres: { observe } } as unknown as Sources;
+  const seen = await look(sources, frame.settings);
+  const lease = { ...frame.lease, deadline: clock.now() + 20_000 };
+  return [decide(await complete(sources, seen, { ...frame, lease, memory })).rule, asked];
+}
+
+const LATE: Story = { hangs: 'disk', forMs: 31_000, storeMs: 500, back: true };
+
+it.each<[string, Partial<Story>, string, number]>([
+  ['a disk that is back', {}, 'lead.steady', 2],
+  ['a server that is back', { hangs: 'server' }, 'lead.steady', 2],
+  ['one that is back after a second read of the store', { storeMs: 3100 }, 'lead.steady', 2],
+  ['a disk that still hangs', { back: false }, 'lead.disk-hangs', 2],
+  ['a server that still hangs', { hangs: 'server', back: false }, 'lead.hung', 2],
+  ['a store that was in time: clients wait', { storeMs: 499 }, 'lead.disk-hangs', 1],
+  ['no verdict yet: looks must not take longer', { forMs: 9000 }, 'lead.steady', 1],
+])('%s', async (_what, story, rule, asked) => {
+  expect(await outcome({ ...LATE, ...story })).toEqual([rule, asked]);
+});

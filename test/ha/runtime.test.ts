@@ -1,0 +1,196 @@
+/** What the running agent does when its policy changes. */
+import { expect, it } from 'vitest';
+import { check } from '../../src/api/health.ts';
+import type { Postgres } from '../../src/postgres/postgres.ts';
+import { ClusterStore } from '../../src/store/cluster.ts';
+import * as given from '../core/observations.ts';
+import { ManualClock } from '../store/manual-clock.ts';
+import { MemoryStore } from '../store/memory.ts';
+import { runtimeOf } from '../support/runtimes.ts';
+
+/** n1 runs as a primary in pause; its leader key is on the lease that a Patroni had. */
+async function scene({ away = false, failures = 1, sql = given.primarySql() } = {}) {
+  const clock = new ManualClock();
+  const client = new MemoryStore(clock).client();
+  const store = new ClusterStore(client, {
+    namespace: 'service',
+    scope: 'demo',
+    clock,
+    retryTimeoutMs: 10_000,
+  });
+  const timeoutMs = 100;
+  await client.grant('4711', 30, { timeoutMs });
+  const leader = { put: '/service/demo/leader', value: 'n1', leaseId: '4711' };
+  const initialize = { put: '/service/demo/initialize', value: given.SYSTEM };
+  await client.transact([], [initialize, leader], [], { timeoutMs });
+  const stops: string[] = [];
+  let configured = 0;
+  let facts = given.running(sql);
+  let starting: AbortSignal | undefined;
+  const crash = (): void => {
+    facts = given.stopped('in production');
+  };
+  const nothing = async (): Promise<void> => undefined;
+  const postgres = {
+    observe: async () => facts,
+    start: (...[, , , , signal]: Parameters<Postgres['start']>) => {
+      starting = signal;
+      return new Promise(() => undefined);
+    },
+    onHint: () => undefined,
+    configure: async () => {
+      configured += 1;
+      if (configured > 1 && configured <= 1 + failures) throw new Error('the disk is full');
+    },
+    slots: nothing,
+    checkpoint: nothing,
+    stop: (mode: string) => {
+      stops.push(mode);
+      return new Promise(() => undefined);
+    },
+    signalStop: () => stops.push('signal'),
+    history: async () => ({ entries: [], writtenAt: null }),
+    freezeEverything: () => ({ signalled: 9 }),
+    killEverything: () => ({ signalled: stops.push('kill') }),
+  };
+  const policy = {
+    settings: given.settings(),
+    server: {},
+    initialConfig: {},
+    see: () => {
+      const news = policy.next !== policy.settings;
+      policy.settings = policy.next;
+      return news;
+    },
+    next: given.settings({ paused: true }),
+  };
+  const warnings: string[] = [];
+  const say = (level: string, text: string): void => {
+    if (level === 'warning') warnings.push(text);
+  };
+  const runtime = runtimeOf({ clock, store, postgres, policy }, say);
+  // The copy of /config is read when the parts are there.
+  policy.settings = policy.next;
+  if (away) client.fault = () => 'refused connection';
+  const pass = async (ms: number): Promise<void> => {
+    for (let gone = 0; gone < ms; gone += 50) {
+      clock.advance(50);
+      for (let turn = 0; turn < 8; turn += 1) await new Promise((resolve) => setImmediate(resolve));
+    }
+  };
+  await runtime.lookFirst();
+  runtime.run().catch(() => undefined); // it never ends: nobody stops it
+  const counts = { configured: () => configured, starting: () => starting };
+  return { clock, client, runtime, policy, pass, stops, warnings, crash, ...counts };
+}
+
+it('at the end of a pause one question for that lease that fails does not stop the primary', async () => {
+  const { clock, client, runtime, policy, pass, stops } = await scene();
+  await pass(12_000);
+  expect(runtime.status.snapshot().cluster?.leader?.leaseId).toBe('4711');
+  client.fault = (call) => (call === 'timeToLive' ? 'refused connection' : null);
+  policy.next = given.settings();
+  runtime.hint('the pause is over');
+  await pass(1000);
+  expect(policy.settings.paused).toBe(false);
+  client.fault = () => null;
+  await pass(30_000);
+  expect(stops).toEqual([]);
+  expect(runtime.status.snapshot().leaderDeadline).toBeGreaterThan(clock.now());
+});
+
+it('a start as primary is given up when the lease ends meanwhile (simulator, z1-0-2794)', async () => {
+  const { client, runtime, policy, pass, crash, starting } = await scene();
+  await pass(12_000);
+  policy.next = given.settings();
+  runtime.hint('the pause is over');
+  await pass(15_000);
+  crash();
+  runtime.hint('PostgreSQL has ended');
+  await pass(1000);
+  expect(starting()?.aborted).toBe(false);
+  client.fault = () => 'refused connection';
+  await pass(30_000);
+  expect(starting()?.aborted).toBe(true);
+});
+
+it('a reload that could not be applied is applied by the next look', async () => {
+  const { runtime, pass, configured } = await scene();
+  await pass(1000);
+  expect(configured()).toBe(1);
+  expect(await runtime.applyPolicy()).toBe(false);
+  runtime.hint('reload');
+  await pass(1000);
+  expect(configured()).toBe(3);
+});
+
+it('on a full disk new settings are tried now and then, and said once', async () => {
+  const { runtime, policy, pass, configured, warnings } = await scene({ failures: 1000 });
+  await pass(1000);
+  policy.next = given.settings({ paused: true, loopWaitMs: 9000 });
+  runtime.hint('/config was changed');
+  await pass(20_000);
+  expect(configured()).toBeGreaterThan(5);
+  expect(configured()).toBeLessThan(20);
+  const applying = warnings.filter((text) => text.startsWith('applying'));
+  expect(applying).toEqual(['applying the configuration: the disk is full']);
+});
+
+it('a slot that keeps WAL for nobody is named once, before the disk is full', async () => {
+  const slot = { name: 'barman', type: 'physical', active: false, restartLsn: 0x5000 } as const;
+  const sql = given.primarySql({ currentLsn: 2 * 1024 ** 3, slots: [slot] });
+  const { pass, warnings } = await scene({ sql });
+  await pass(20_000);
+  const said = warnings.filter((text) => text.includes('replication slot barman'));
+  expect(said).toEqual([expect.stringContaining('keeps all WAL from 0/5000 on')]);
+});
+
+it('C-3.2: in pause a primary stays one for balancers when its daemon is started while etcd is away', async () => {
+  const { runtime, pass } = await scene({ away: true });
+  for (const ms of [0, 5000]) {
+    await pass(ms);
+    const snapshot = runtime.status.snapshot();
+    expect(snapshot).toMatchObject({ paused: true, cluster: null });
+    expect(check('/primary', new URLSearchParams(), snapshot)).toBe(200);
+  }
+});
+
+it('a server of which nothing was known when it was promoted is looked at then, not when the job is over', async () => {
+  const clock = new ManualClock();
+  const client = new MemoryStore(clock).client();
+  const options = { namespace: 'service', scope: 'demo', clock, retryTimeoutMs: 10_000 };
+  const initialize = { put: '/service/demo/initialize', value: given.SYSTEM };
+  await client.transact([], [initialize], [], { timeoutMs: 100 });
+  let facts = given.running(given.standbySql());
+  let writable: ((timeline: number) => void) | undefined;
+  const nothing = async (): Promise<void> => undefined;
+  const postgres = {
+    observe: async () => facts,
+    onHint: () => undefined,
+    configure: nothing,
+    slots: nothing,
+    follow: nothing,
+    promote: (...[, , , onWritable]: Parameters<Postgres['promote']>) => {
+      writable = onWritable;
+      return new Promise(() => undefined);
+    },
+  };
+  const policy = { settings: given.settings(), server: {}, initialConfig: {}, see: () => false };
+  const store = new ClusterStore(client, options);
+  const runtime = runtimeOf({ clock, store, postgres, policy });
+  await runtime.lookFirst();
+  runtime.run().catch(() => undefined); // it never ends: nobody stops it
+  const turns = async (): Promise<void> => {
+    for (let turn = 0; turn < 8; turn += 1) await new Promise((resolve) => setImmediate(resolve));
+  };
+  for (let gone = 0; gone < 60_000 && writable === undefined; gone += 50) {
+    clock.advance(50);
+    await turns();
+  }
+  facts = { ...facts, sql: { known: false, why: 'no answer in time' } };
+  await runtime.freshen();
+  facts = given.running(given.primarySql());
+  writable?.(2);
+  await turns();
+  expect(check('/primary', new URLSearchParams(), runtime.status.snapshot())).toBe(200);
+});

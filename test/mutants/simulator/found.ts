@@ -1,0 +1,147 @@
+/** Bugs that the simulator found in our own code, put back: it must find them again. */
+import type { Variant } from './variant.ts';
+
+export const foundVariants: readonly Variant[] = [
+  {
+    name: 'found-pause-end',
+    what: 'after a pause the fence is not armed until a renewal succeeds (S1)',
+    within: 600,
+    kinds: ['pause, then cut'],
+    edits: [
+      {
+        file: 'src/ha/runtime.ts',
+        find: 'if (resumed) this.#endPause(settings);',
+        replace: 'void resumed;',
+      },
+    ],
+  },
+  {
+    name: 'found-old-look',
+    what: 'the fence trusts a look from before PostgreSQL was started (S1)',
+    within: 4500,
+    slow: true,
+    kinds: ['kill postmaster', 'pause at start', 'store slow', 'cut off store'],
+    modes: { failsafe: false, synchronous: 'off' },
+    edits: [
+      {
+        file: 'src/core/leader/pending-promotion.ts',
+        find: 'seenSince <= job.outcome.endedAt',
+        replace: 'seenSince < 0',
+      },
+    ],
+  },
+  {
+    name: 'found-first-back',
+    what: 'after an outage of the store the first member that is back takes the lease (F4)',
+    within: 600,
+    kinds: ['store outage', 'cut nodes', 'cut off store', 'node crash'],
+    edits: [
+      {
+        file: 'src/core/election/candidates.ts',
+        find: '    behindAbsentMember(situation) ??\n',
+        replace: '',
+      },
+      {
+        file: 'src/core/memory/former-members.ts',
+        find: 'peer.answer.known && soon &&',
+        replace: 'false && soon &&',
+      },
+      {
+        file: 'src/core/memory/former-members.ts',
+        find: 'const kept = now < keptUntil || isEmptied(cluster.value);',
+        replace: 'const kept = false;',
+      },
+    ],
+  },
+  {
+    name: 'found-second-promise',
+    what: 'a member agrees with a second leader while the first relies on its promise (failsafe mode)',
+    within: 2000,
+    slow: true,
+    kinds: ['isolate', 'store outage', 'cut off store'],
+    modes: { failsafe: true },
+    edits: [
+      {
+        file: 'src/ha/failsafe/failsafe.ts',
+        find: 'const promised = leader === null ? this.standing : null;',
+        replace: "const promised = leader === '' ? this.standing : null;",
+      },
+    ],
+  },
+  {
+    name: 'found-deleted-at-election',
+    what: 'nobody learns who won a leader key that is deleted between two looks (S1)',
+    within: 50,
+    kinds: ['delete at election', 'watch break'],
+    modes: { failsafe: false, synchronous: 'off' },
+    edits: [
+      {
+        file: 'src/core/memory/last-leader.ts',
+        find: 'elected.modRevision > (last?.modRevision ?? 0)',
+        replace: 'elected.modRevision < 0',
+      },
+    ],
+  },
+  {
+    name: 'revoked-leader-unasked',
+    what: 'a leader whose lease etcd revoked by mistake is taken for dead (etcd issue 15247)',
+    edits: [
+      {
+        file: 'src/core/memory/former-members.ts',
+        find: '  if (leader !== null) return [];',
+        replace: '  if (leader !== null || own) return [];',
+      },
+    ],
+    within: 100,
+    kinds: ['leases revoked', 'switchover'],
+  },
+  {
+    name: 'parted-data-started',
+    what: 'data that part from the leader’s on one timeline take part in the next race (S6)',
+    edits: [
+      {
+        file: 'src/core/election/start-as-standby.ts',
+        find: 'if (parted !== null &&',
+        replace: 'if (parted === undefined &&',
+      },
+      {
+        file: 'src/core/replica/following.ts',
+        find: '.includes(sql?.timeline ?? null) ? parted : null',
+        replace: '.includes(sql?.timeline ?? null) ? null : null',
+      },
+    ],
+    within: 250,
+    kinds: ['started as a primary', 'switchover', 'node crash', 'isolate', 'daemon restart'],
+    modes: {
+      synchronous: 'off',
+      failsafe: false,
+      tagged: false,
+      unguarded: false,
+      keepsData: true,
+    },
+  },
+  {
+    name: 'stray-unnoticed',
+    what: 'a standby that was promoted by hand takes part in the race after a winner has taken its number (S6)',
+    edits: [
+      { file: 'src/core/replica/compare-wal.ts', find: ' ?? promotedByHand(seen)', replace: '' },
+    ],
+    within: 60,
+    kinds: ['promoted by hand'],
+    modes: { synchronous: 'off', failsafe: false, tagged: false, unguarded: false },
+  },
+  {
+    name: 'renewed-unread',
+    what: 'a leader that can renew and not read keeps its key without a server (F2)',
+    edits: [
+      {
+        file: 'src/store/lease-renewal.ts',
+        find: 'if (calls.proofFailed || lapsed)',
+        replace: 'if (lapsed && !name)',
+      },
+    ],
+    within: 500,
+    kinds: ['cut from store'],
+    modes: { synchronous: 'off', failsafe: false, tagged: false, unguarded: false },
+  },
+];

@@ -1,0 +1,60 @@
+/** Breaks in what keeps the WAL that members need. */
+import type { Variant } from './variant.ts';
+
+const NOT_RETAINED = {
+  file: 'src/core/slots/slots.ts',
+  find: 'for (const name of retained(cluster)) wanted.add(name);',
+  replace: 'void retained;',
+};
+
+export const slotVariants: readonly Variant[] = [
+  {
+    name: 'no-slots',
+    what: 'no member keeps slots for the others: the next leader has removed the WAL of who was away',
+    within: 50,
+    kinds: ['node crash', 'isolate', 'cut nodes', 'switchover'],
+    edits: [
+      {
+        file: 'src/core/slots/slots.ts',
+        find: '(wish) => wish !== own && !sql.slots',
+        replace: '(wish) => wish === own && !sql.slots',
+      },
+    ],
+  },
+  {
+    name: 'slots-dropped-soon',
+    what: 'the slot of a member that is away for a moment is dropped, and not after member_slots_ttl',
+    within: 50,
+    kinds: ['node crash'],
+    edits: [
+      NOT_RETAINED,
+      {
+        file: 'src/core/slots/slots.ts',
+        find: 'seenAt !== undefined && now - seenAt >= settings.memberSlotsTtlMs',
+        replace: 'seenAt !== undefined && now > seenAt',
+      },
+    ],
+  },
+  {
+    name: 'found-slots-not-retained',
+    what: 'a member whose data were rewound makes no slot for one that is away (x-62)',
+    within: 10_000,
+    slow: true,
+    kinds: ['node crash', 'isolate', 'cut from store'],
+    edits: [NOT_RETAINED],
+  },
+  {
+    name: 'found-slots-of-a-copy',
+    what: 'slots on standbys follow those of a leader that was copied while their member was down (wal1-33)',
+    within: 5000,
+    slow: true,
+    kinds: ['node crash', 'isolate', 'disk hangs', 'switchover'],
+    edits: [
+      {
+        file: 'src/core/slots/slots.ts',
+        find: 'sql.inRecovery ? neededBy(s, sql)',
+        replace: 'sql.inRecovery ? (void neededBy, cluster.status.slots)',
+      },
+    ],
+  },
+];

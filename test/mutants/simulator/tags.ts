@@ -1,0 +1,61 @@
+/** Breaks in what becomes of the members' tags. */
+import type { Variant } from './variant.ts';
+
+const modes = { tagged: true, synchronous: 'off', failsafe: false } as const;
+
+export const tagVariants: readonly Variant[] = [
+  {
+    name: 'nofailover-races',
+    what: 'a member with the nofailover tag takes the leader key',
+    within: 300,
+    kinds: ['node crash', 'isolate', 'kill postmaster'],
+    modes,
+    edits: [
+      {
+        file: 'src/core/election/candidates.ts',
+        find: 'if (settings.tags.nofailover || settings.tags.failoverPriority <= 0) {',
+        replace: "if (name === '') {",
+      },
+    ],
+  },
+  {
+    name: 'nosync-named',
+    what: '/sync names members that ask to be left out',
+    within: 100,
+    modes: { ...modes, synchronous: 'on', strict: false },
+    edits: [
+      {
+        file: 'src/core/sync/synchronous.ts',
+        find: 'return !tags.nosync && tags.syncPriority > 0;',
+        replace: "return name !== '';",
+      },
+    ],
+  },
+  {
+    name: 'no-cascade',
+    what: 'everybody streams from the leader, whatever replicatefrom says',
+    within: 50,
+    modes,
+    edits: [
+      {
+        file: 'src/core/replica/cascading.ts',
+        find: 'if (replicatefrom === null || replicatefrom === seen.name) return leader;',
+        replace: "if (replicatefrom === null || replicatefrom !== '') return leader;",
+      },
+    ],
+  },
+  {
+    name: 'found-early-restart',
+    what: 'standbys are restarted when a new leader is elected after 20 s without one',
+    within: 500,
+    kinds: ['node crash', 'isolate', 'daemon pause'],
+    modes,
+    edits: [
+      {
+        file: 'src/core/replica/following.ts',
+        find: 'answeredFor(answers, otherLeader.name, seen.now) < LOST_WAY_MS',
+        replace: 'seen.now - notStreamingSince < LOST_WAY_MS',
+      },
+    ],
+  },
+];

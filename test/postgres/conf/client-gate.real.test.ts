@@ -1,0 +1,166 @@
+/** A primary behind the door (field D39): who gets in, who finds it so, and that it opens whatever happens. */
+import { existsSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { Client } from 'pg';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { Lab, type Node, never, noProgress, primary, settings, standby, until } from '../lab.ts';
+
+const lab = new Lab();
+let node: Node;
+
+beforeAll(async () => {
+  node = await primary(lab, 'a');
+  await lab.ask(node, 'CREATE ROLE app LOGIN');
+}, 60_000);
+afterAll(async () => await lab.close());
+
+/** What an ordinary client hears: null when it gets in. */
+async function app(): Promise<string | null> {
+  const client = new Client({
+    host: '127.0.0.1',
+    port: node.port,
+    user: 'app',
+    database: 'postgres',
+  });
+  client.on('error', () => undefined);
+  try {
+    await client.connect();
+    return null;
+  } catch (error) {
+    return String((error as { code?: unknown }).code);
+  } finally {
+    client.end().catch(() => undefined);
+  }
+}
+
+async function shut(of = node): Promise<boolean> {
+  const { doorShut, sql } = await of.postgres.observe({ searchWalEnd: false });
+  expect(sql.known).toBe(true);
+  return doorShut === true;
+}
+
+async function restart(door: boolean): Promise<void> {
+  await node.postgres.stop('immediate', { becomeStandby: false, timeoutMs: 20_000 });
+  await node.postgres.start('primary', null, 20_000, noProgress, never, door);
+}
+
+const stateDir = (): string => join(dirname(node.dataDir), 'a.tenure');
+const doors = (): string[] => readdirSync(stateDir()).filter((name) => name.includes('hba'));
+const conf = (): string => readFileSync(join(node.dataDir, 'postgresql.conf'), 'utf8');
+const hba = (): string => join(node.dataDir, 'pg_hba.conf');
+
+test('clients are kept out, the daemon and standbys are not; the next daemon finds it so and opens it', async () => {
+  const rules = readFileSync(hba(), 'utf8');
+  await restart(true);
+  expect(await shut()).toBe(true);
+  expect(await app()).toBe('28000');
+  const b = await standby(lab, 'b', node);
+  expect(await shut(b)).toBe(false);
+
+  node = lab.restarted(node);
+  expect(await shut()).toBe(true);
+  await node.postgres.configure(settings({ parameters: { work_mem: '5MB' } }));
+  await node.postgres.setSynchronousNames(null, 20_000);
+  expect(await app()).toBe('28000');
+
+  await node.postgres.openDoor();
+  await until('the client gets in', async () => (await app()) === null);
+  expect(await shut()).toBe(false);
+  expect(await shut(lab.restarted(node))).toBe(false);
+  expect(readFileSync(hba(), 'utf8')).toBe(rules);
+  const { sql } = await node.postgres.observe({ searchWalEnd: false });
+  expect(sql.known && sql.value.pendingRestart).toEqual([]);
+  await node.postgres.openDoor();
+  expect(await app()).toBeNull();
+}, 60_000);
+
+test('rules that are changed later apply, and a start without a door does without all of it', async () => {
+  const tight = ['host all postgres 127.0.0.1/32 trust', 'host replication all 127.0.0.1/32 trust'];
+  await node.postgres.configure(settings({ pgHba: tight }));
+  await until('the client is out', async () => (await app()) === '28000');
+  await node.postgres.configure(settings());
+  await until('the client is in', async () => (await app()) === null);
+  expect(conf()).toContain('tenure-hba');
+  await restart(false);
+  expect(await app()).toBeNull();
+  expect(await shut()).toBe(false);
+  expect(conf()).not.toContain('tenure-hba');
+  expect(doors()).toEqual([]);
+}, 60_000);
+
+test('a daemon that dies while it opens the door leaves it to the next one', async () => {
+  await restart(true);
+  // The link leads to the user's file, and PostgreSQL has not been told.
+  const link = join(stateDir(), 'tenure-hba');
+  rmSync(link);
+  symlinkSync(node.dataDir, link);
+  node = lab.restarted(node);
+  expect(await shut()).toBe(true);
+  expect(await app()).toBe('28000');
+  await node.postgres.openDoor();
+  await until('the client gets in', async () => (await app()) === null);
+  expect(await shut()).toBe(false);
+
+  await restart(true);
+  // All that the daemon knew is gone.
+  rmSync(link);
+  rmSync(join(stateDir(), 'tenure-hba.shut'), { recursive: true });
+  node = lab.restarted(node);
+  expect(await shut()).toBe(true);
+  await node.postgres.openDoor();
+  await until('the client gets in', async () => (await app()) === null);
+}, 60_000);
+
+test("a file of the user's own, with lists beside it, is never touched and is read again", async () => {
+  const own = join(lab.folder, 'rules');
+  const list = join(lab.folder, 'people');
+  const text = 'host all @people 127.0.0.1/32 trust\nhost replication all 127.0.0.1/32 trust\n';
+  writeFileSync(own, text);
+  writeFileSync(list, 'postgres\napp\n');
+  await node.postgres.configure(settings({ pgHba: null, parameters: { hba_file: own } }));
+  await restart(true);
+  expect(await app()).toBe('28000');
+  expect(await shut()).toBe(true);
+  await node.postgres.openDoor();
+  await until('the client gets in', async () => (await app()) === null);
+  expect(readFileSync(own, 'utf8')).toBe(text);
+  writeFileSync(list, 'postgres\n');
+  await lab.ask(node, 'SELECT pg_reload_conf()');
+  await until('the list applies', async () => (await app()) === '28000');
+  writeFileSync(list, 'postgres\napp\n');
+}, 60_000);
+
+test('a file that PostgreSQL cannot read leaves the door shut, until it is right', async () => {
+  const own = join(lab.folder, 'rules');
+  await restart(true);
+  const text = readFileSync(own, 'utf8');
+  writeFileSync(own, `${text}nonsense\n`);
+  await expect(node.postgres.openDoor()).rejects.toThrow(/rules, line 3: .*stay out/);
+  expect(await shut()).toBe(true);
+  writeFileSync(own, text);
+  await node.postgres.openDoor();
+  await until('the client gets in', async () => (await app()) === null);
+  expect(await shut()).toBe(false);
+}, 60_000);
+
+test('where the rules behind the door would keep the daemon out, there is none, and it says so', async () => {
+  await lab.ask(node, 'CREATE ROLE chiefs');
+  await lab.ask(node, 'CREATE ROLE boss SUPERUSER LOGIN IN ROLE chiefs');
+  const among = ['postgres', '+chiefs', 'app'].map((who) => `host all ${who} 127.0.0.1/32 trust`);
+  await node.postgres.configure(settings({ pgHba: among }));
+  await restart(false);
+  node = lab.agent({ ...node.options, superuser: { username: 'boss' } }, node.port, node.said);
+  await node.postgres.configure(settings({ pgHba: among }));
+  await restart(true);
+  expect(await app()).toBeNull();
+  expect(await shut()).toBe(false);
+  expect(node.said.at(-1)).toMatch(/shown at once: no line of .*pg_hba.conf lets in boss/);
+
+  const elsewhere = ['host all boss 10.1.2.3/32 trust', ...among];
+  await node.postgres.configure(settings({ pgHba: elsewhere }));
+  await restart(true);
+  await until('the client gets in', async () => (await app()) === null);
+  expect(await shut()).toBe(false);
+  expect(node.said.at(-1)).toContain('the daemon itself does not get in behind the door');
+  expect(existsSync(join(stateDir(), 'tenure-hba.shut'))).toBe(false);
+}, 60_000);

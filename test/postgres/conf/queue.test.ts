@@ -1,0 +1,83 @@
+/** Writes of the configuration on a disk that hangs: the loop goes on, and the last word stays the last. */
+import { expect, it } from 'vitest';
+import { Row } from '../../../src/postgres/conf/queue.ts';
+import { ManualClock } from '../../store/manual-clock.ts';
+
+const settled = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
+
+function scene() {
+  const clock = new ManualClock();
+  const row = new Row(clock);
+  const written: string[] = [];
+  const ends = new Map<string, () => void>();
+  /** A write that reaches the disk when it is told to. */
+  const write = (what: string) => (): Promise<string> =>
+    new Promise((resolve) => {
+      ends.set(what, () => {
+        written.push(what);
+        resolve(what);
+      });
+    });
+  return { clock, row, written, write, end: (what: string) => ends.get(what)?.(), ends };
+}
+
+it('the loop is let go in time, and a later write comes after the one that it has left', async () => {
+  const { clock, row, written, write, end, ends } = scene();
+  const first = row.take('following n2', 5000, write('n2'));
+  await settled();
+  clock.advance(5001);
+  await expect(first).rejects.toThrow('following n2: no answer in 5000 ms');
+  const job = row.next(write('n3'));
+  await settled();
+  expect([...ends.keys()], 'a job begins when the late one has ended').toEqual(['n2']);
+  end('n2');
+  await settled();
+  end('n3');
+  expect(await job).toBe('n3');
+  expect(written).toEqual(['n2', 'n3']);
+});
+
+it('behind a write that is late nobody waits, and nothing is begun', async () => {
+  const { clock, row, write, end, ends } = scene();
+  const first = row.take('following n2', 5000, write('n2'));
+  await settled();
+  clock.advance(5001);
+  await expect(first).rejects.toThrow();
+  await expect(row.take('settings', 5000, write('settings'))).rejects.toThrow(
+    'settings: following n2 has not come to its end yet',
+  );
+  expect([...ends.keys()]).toEqual(['n2']);
+  end('n2');
+  await settled();
+  const next = row.take('settings', 5000, write('settings'));
+  await settled();
+  end('settings');
+  expect(await next).toBe('settings');
+});
+
+it('what had to wait for its turn until it was given up never begins', async () => {
+  const { clock, row, write, end, ends } = scene();
+  const job = row.next(write('a start'));
+  const given = row.take('following n2', 5000, write('n2'));
+  await settled();
+  clock.advance(5001);
+  await expect(given).rejects.toThrow('no answer');
+  end('a start');
+  await job;
+  await settled();
+  expect([...ends.keys()]).toEqual(['a start']);
+  const next = row.take('following n3', 5000, write('n3'));
+  await settled();
+  end('n3');
+  expect(await next).toBe('n3');
+});
+
+it('a write that fails is told to whoever waits, and does not end the row', async () => {
+  const { row } = scene();
+  const fail = async (): Promise<never> => {
+    throw new Error('no space left on device');
+  };
+  await expect(row.take('settings', 5000, fail)).rejects.toThrow('no space left');
+  await expect(row.next(fail)).rejects.toThrow('no space left');
+  expect(await row.take('settings', 5000, async () => 'written')).toBe('written');
+});

@@ -1,0 +1,152 @@
+/** Settings that PostgreSQL would not start with, and a postgresql.auto.conf that fights ours (C-6.4, 6.5). */
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, expect, test } from 'vitest';
+import { RealClock } from '../../../src/base/clock.ts';
+import type { ServerSettings } from '../../../src/postgres/postgres.ts';
+import { binDir } from '../../support/lab/index.ts';
+import {
+  granted,
+  Lab,
+  type Node,
+  never,
+  noProgress,
+  primary,
+  settings,
+  standby,
+  until,
+} from '../lab.ts';
+
+const lab = new Lab();
+afterAll(async () => await lab.close());
+
+class LaterClock extends RealClock {
+  aheadMs = 0;
+
+  override now(): number {
+    return super.now() + this.aheadMs;
+  }
+}
+
+/** As the agent's loop does it: what a tick has no time for is asked for again. */
+async function configure({ postgres }: Node, wanted: ServerSettings): Promise<void> {
+  const applied = (): Promise<boolean> =>
+    postgres.configure(wanted).then(
+      () => true,
+      () => false,
+    );
+  await until('the settings to be applied', applied, 60_000);
+}
+
+const WRONG = {
+  no_such_setting: '1',
+  work_mem: 'lots',
+  deadlock_timeout: '-7',
+  wal_sync_method: 'by_hand',
+  password_encryption: 'md5',
+  'my.own': 'kept',
+};
+
+test('what it does not know or take is left out with a warning, and everything else applies', async () => {
+  const node = await primary(lab, 'a');
+  const shown = async (name: string): Promise<unknown> =>
+    (await lab.ask(node, `SHOW ${name}`))[0]?.[name];
+  const conf = (): string => readFileSync(join(node.dataDir, 'postgresql.conf'), 'utf8');
+  await configure(node, settings({ parameters: WRONG, recoveryConf: { restore_command: 'true' } }));
+  expect(node.said.filter((line) => line.includes('is left out')).sort()).toEqual([
+    expect.stringMatching(/^warn: .*deadlock_timeout is left out.*valid range/),
+    expect.stringMatching(/^warn: .*no_such_setting is left out.*unrecognized/),
+    expect.stringMatching(/^warn: .*wal_sync_method is left out/),
+    expect.stringMatching(/^warn: .*work_mem is left out/),
+  ]);
+  expect(conf()).not.toMatch(/no_such_setting|'lots'|by_hand/);
+  expect(conf()).toContain("my.own = 'kept'");
+  await node.postgres.stop('fast', { becomeStandby: false, timeoutMs: 20_000 });
+  await node.postgres.start('primary', null, 20_000, noProgress, never);
+  expect(await shown('password_encryption')).toBe('md5');
+  expect(await shown('work_mem')).toBe('4MB');
+});
+
+test('ALTER SYSTEM changes nothing that members have to agree on, nor whom a standby follows', async () => {
+  const node = await primary(lab, 'b');
+  await lab.ask(node, 'ALTER SYSTEM SET max_connections = 77');
+  await lab.ask(node, "ALTER SYSTEM SET wal_level = 'minimal'");
+  await lab.ask(node, 'ALTER SYSTEM SET port = 1');
+  await lab.ask(node, "ALTER SYSTEM SET primary_conninfo = 'host=elsewhere'");
+  await lab.ask(node, "ALTER SYSTEM SET work_mem = '9MB'");
+  await node.postgres.configure(settings({ parameters: { work_mem: '5MB' } }));
+  await node.postgres.stop('fast', { becomeStandby: false, timeoutMs: 20_000 });
+  await node.postgres.start('primary', null, 20_000, noProgress, never);
+  const [row] = await lab.ask(
+    node,
+    `SELECT current_setting('max_connections') AS connections, current_setting('wal_level') AS level,
+      current_setting('port') AS port, current_setting('primary_conninfo') AS conninfo,
+      current_setting('work_mem') AS memory`,
+  );
+  // What is only this server's is the administrator's to change; it is said.
+  expect(row).toEqual({
+    connections: '40',
+    level: 'replica',
+    port: String(node.port),
+    conninfo: '',
+    memory: '9MB',
+  });
+  expect(node.said.filter((line) => line.includes('postgresql.auto.conf'))).toEqual([
+    expect.stringMatching(/^warn: .*work_mem.*9MB.*stands above/),
+  ]);
+});
+
+test('what only a primary has is looked through while the server is a standby: a promotion asks nobody', async () => {
+  const a = await primary(lab, 'c');
+  const b = await standby(lab, 'd', a);
+  const byRole = {
+    primary: {
+      parameters: { work_mem: 'lots', log_min_messages: 'info' },
+      pgHba: null,
+      pgIdent: null,
+    },
+    replica: { parameters: {}, pgHba: null, pgIdent: null },
+  };
+  await configure(b, settings({ byRole }));
+  expect(b.said.filter((line) => line.includes('is left out'))).toEqual([
+    expect.stringMatching(/work_mem is left out/),
+  ]);
+  await a.postgres.stop('immediate', { becomeStandby: false, timeoutMs: 20_000 });
+  await b.postgres.promote(null, 20_000, granted);
+  const conf = readFileSync(join(b.dataDir, 'postgresql.conf'), 'utf8');
+  expect(conf).toContain("log_min_messages = 'info'");
+  expect(conf).not.toContain("'lots'");
+  await b.postgres.stop('fast', { becomeStandby: false, timeoutMs: 20_000 });
+  await b.postgres.start('primary', null, 20_000, noProgress, never);
+});
+
+test('settings that could not be looked through when they were written are looked through later', async () => {
+  const dumb = join(lab.folder, 'dumb');
+  const postgres = join(lab.folder, 'postgres.sh');
+  const real = join(binDir(), 'postgres');
+  // Ended by a signal: no answer.
+  writeFileSync(
+    postgres,
+    `#!/bin/sh\n[ "$1" != -C ] || [ ! -e ${dumb} ] || kill -9 $$\nexec ${real} "$@"\n`,
+    { mode: 0o755 },
+  );
+  const later = new LaterClock();
+  const node = await lab.node('e', { binNames: { postgres }, clock: later });
+  await node.postgres.configure(settings());
+  await node.postgres.bootstrap(noProgress, never);
+  const left = (): number => node.said.filter((line) => line.includes('is left out')).length;
+  const conf = (): string => readFileSync(join(node.dataDir, 'postgresql.conf'), 'utf8');
+  const wrong = settings({ parameters: { work_mem: 'lots' } });
+  writeFileSync(dumb, '');
+  await node.postgres.configure(wrong);
+  expect(node.said.join('\n')).toContain('not looked through');
+  expect(conf()).toContain("'lots'");
+  rmSync(dumb);
+  // Not at once: a tick waits for the answer.
+  expect(node.postgres.unjudged).toBe(false);
+  later.aheadMs = 20_000;
+  expect(node.postgres.unjudged).toBe(true);
+  await configure(node, structuredClone(wrong));
+  expect([left(), node.postgres.unjudged]).toEqual([1, false]);
+  expect(conf()).not.toContain("'lots'");
+});

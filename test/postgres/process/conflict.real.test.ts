@@ -1,0 +1,34 @@
+/** Queries on a standby that may hold up replay for ever do not keep the cluster from having a primary. */
+import { afterAll, expect, test } from 'vitest';
+import { caughtUp, granted, Lab, primary, settings, standby, until } from '../lab.ts';
+
+const lab = new Lab();
+afterAll(async () => await lab.close());
+
+test('a promotion ends the queries that its replay waits for', async () => {
+  const a = await primary(lab, 'a');
+  const b = await standby(lab, 'b', a);
+  await b.postgres.configure(settings({ parameters: { max_standby_streaming_delay: '-1' } }));
+  await lab.ask(a, 'CREATE TABLE t AS SELECT generate_series(1, 100) AS x');
+  await caughtUp(b, a);
+
+  const idle = await lab.sql(b);
+  await idle.query('SELECT count(*) FROM t');
+  const report = await lab.sql(b);
+  await report.query('BEGIN ISOLATION LEVEL REPEATABLE READ');
+  await report.query('SELECT count(*) FROM t');
+  await lab.ask(a, 'DELETE FROM t');
+  await lab.ask(a, 'VACUUM t');
+  await until('replay waits for the report', async () => {
+    const [startup] = await lab.ask(
+      b,
+      `SELECT wait_event FROM pg_stat_activity WHERE backend_type = 'startup'`,
+    );
+    return String(startup?.wait_event).startsWith('RecoveryConflict');
+  });
+
+  expect(await b.postgres.promote(2, 20_000, granted)).toBe(2);
+  expect(b.said).toContainEqual(expect.stringContaining('kept the promotion'));
+  await expect(report.query('SELECT 1')).rejects.toThrow();
+  await idle.query('SELECT 1');
+});

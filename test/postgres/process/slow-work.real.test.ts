@@ -1,0 +1,65 @@
+/** Checkpoints, promotions and stops of a real server are judged by their progress (rule S11). */
+import { symlinkSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, expect, test } from 'vitest';
+import { granted, Lab, never, noProgress, primary, settings, standby } from '../lab.ts';
+
+const lab = new Lab();
+afterAll(async () => await lab.close());
+
+test('a promotion waits for a restore_command that delivers slowly', async () => {
+  const a = await primary(lab, 'a');
+  const b = await lab.node('b');
+  const source = `${lab.folder}/%f`;
+  const piece = `dd if=${source} bs=1M skip=$i count=1 status=none`;
+  const command = `test -e ${source} && for i in $(seq 0 15); do ${piece}; sleep 0.4; done > %p`;
+  await b.postgres.configure(settings({ recoveryConf: { restore_command: command } }));
+  await b.postgres.clone(a.upstream, noProgress, never);
+  await b.postgres.start('standby', null, 20_000, noProgress, never);
+  await lab.ask(a, 'CREATE TABLE kept AS SELECT 1 AS x');
+  const [row] = await lab.ask(a, 'SELECT pg_walfile_name(pg_switch_wal()) AS name');
+  const name = String(row?.name);
+  symlinkSync(join(a.dataDir, 'pg_wal', name), join(lab.folder, name));
+  expect(await b.postgres.promote(null, 4000, granted)).toBe(2);
+  expect(await lab.ask(b, 'SELECT x FROM kept')).toEqual([{ x: 1 }]);
+});
+
+test('a frozen checkpointer stalls a checkpoint, and a stop ends at its limit', async () => {
+  const node = await primary(lab, 'c');
+  const [row] = await lab.ask(
+    node,
+    "SELECT pid FROM pg_stat_activity WHERE backend_type = 'checkpointer'",
+  );
+  process.kill(Number(row?.pid), 'SIGSTOP');
+  await expect(node.postgres.checkpoint(1000)).rejects.toThrow('made no progress for 1 s');
+  const stop = node.postgres.stop('fast', {
+    becomeStandby: false,
+    timeoutMs: 60_000,
+    limitMs: 1000,
+  });
+  await expect(stop).rejects.toThrow('did not stop in 1000 ms, the limit for this shutdown');
+});
+
+test('a reader that stalls unnoticed is disconnected during the stop, and the candidate is not', async () => {
+  const node = await primary(lab, 'd');
+  const candidate = await standby(lab, 'e', node);
+  const [receiver] = await lab.ask(
+    await standby(lab, 'f', node),
+    'SELECT pid FROM pg_stat_wal_receiver',
+  );
+  process.kill(Number(receiver?.pid), 'SIGSTOP');
+  await lab.ask(node, "SELECT pg_logical_emit_message(true, 'x', repeat('x', 60000000))");
+  let endLsn = 0;
+  await node.postgres.stop('fast', {
+    becomeStandby: true,
+    timeoutMs: 30_000,
+    heirs: ['e'],
+    onShutDown: ({ lsn }) => {
+      endLsn = lsn;
+    },
+    holdSenders: () => true,
+  });
+  expect(node.said.join()).toContain('warn: ending 1 walsenders that hold up the stop');
+  const [row] = await lab.ask(candidate, "SELECT pg_last_wal_receive_lsn() - '0/0' AS lsn");
+  expect(Number(row?.lsn)).toBe(endLsn);
+});

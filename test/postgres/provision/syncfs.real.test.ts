@@ -1,0 +1,74 @@
+/** What a tool was told not to sync is synced before it counts (S8). The tools are the real ones, and are listened to. */
+import { existsSync, rmSync } from 'node:fs';
+import { basename } from 'node:path';
+import { afterAll, beforeAll, expect, test, vi } from 'vitest';
+import type { RunRequest } from '../../../src/postgres/exec/run.ts';
+import { Lab, type Node, never, noProgress, primary, settings } from '../lab.ts';
+
+const scene = vi.hoisted(() => ({ ran: [] as RunRequest[], fails: '', type: 0xef53 }));
+vi.mock(import('../../../src/postgres/exec/run.ts'), async (original) => {
+  const real = await original();
+  const heard = (how: typeof real.run) => (request: RunRequest) => {
+    scene.ran.push(request);
+    const fails = request.file === '/bin/sync' && request.args[0] === scene.fails;
+    return how(fails ? { ...request, file: '/bin/false' } : request);
+  };
+  return { ...real, run: heard(real.run), runOrThrow: heard(real.runOrThrow) };
+});
+vi.mock(import('node:os'), async (original) => ({ ...(await original()), release: () => '6.1.0' }));
+vi.mock('node:fs/promises', async (original) => {
+  const real = await original<typeof import('node:fs/promises')>();
+  return {
+    ...real,
+    statfs: async (path: string) => ({ ...(await real.statfs(path)), type: scene.type }),
+  };
+});
+
+/** Who has written or synced since this was last asked. */
+const writers = (): string[] =>
+  scene.ran
+    .splice(0)
+    .filter(({ args }) => /^(?:--pgdata=|-f$)/.test(args[0] ?? ''))
+    .map(({ file, args }) => `${basename(file)}${args.includes('--no-sync') ? ' unsynced' : ''}`);
+
+const lab = new Lab();
+let source: Node;
+let copy: Node;
+beforeAll(async () => {
+  source = await primary(lab, 'p');
+  copy = await lab.node('s');
+  await copy.postgres.configure(settings());
+});
+afterAll(async () => await lab.close());
+
+const clone = () =>
+  copy.postgres.clone({ name: 'p', host: '127.0.0.1', port: source.port }, noProgress, never);
+
+test('a bootstrap and a copy are synced whole', async () => {
+  await clone();
+  expect(writers()).toEqual(['initdb unsynced', 'sync', 'pg_basebackup unsynced', 'sync']);
+});
+
+test('a copy that replaces data is synced file by file', async () => {
+  await clone();
+  expect(writers()).toEqual(['pg_basebackup']);
+});
+
+test('a copy that cannot be synced does not count', async () => {
+  rmSync(copy.dataDir, { recursive: true });
+  scene.fails = '-f';
+  await expect(clone()).rejects.toThrow('false');
+  expect(existsSync(copy.dataDir)).toBe(false);
+});
+
+test.each([
+  ['on a file system in user space', { type: 0x65735546 }, {}],
+  ['with a sync of unknown make', { fails: '--version' }, {}],
+  ['where the operator wants fsync', {}, { recovery_init_sync_method: 'fsync' }],
+])('pg_basebackup syncs by itself %s', async (_where, change, parameters) => {
+  rmSync(copy.dataDir, { recursive: true, force: true });
+  Object.assign(scene, { type: 0xef53, fails: '', ran: [] }, change);
+  await copy.postgres.configure(settings({ parameters }));
+  await clone();
+  expect(writers()).toEqual(['pg_basebackup']);
+});

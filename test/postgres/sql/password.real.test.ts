@@ -1,0 +1,35 @@
+/** The superuser's password is changed in two places: whichever comes first, the daemon gets in. */
+import { afterAll, expect, test } from 'vitest';
+import { Lab, never, noProgress, primary, settings } from '../lab.ts';
+
+const lab = new Lab();
+afterAll(async () => await lab.close());
+
+const FORMER = { username: 'postgres', password: 'super secret' };
+const NEW = { username: 'postgres', password: 'another secret' };
+
+test('a new password that comes into the file first is used once the server knows it', async () => {
+  const a = await primary(lab, 'a');
+  const { postgres, options } = a;
+  const { replication } = options;
+  await postgres.configure(settings({ pgHba: ['host all all 127.0.0.1/32 scram-sha-256'] }));
+  const stop = () => postgres.stop('fast', { becomeStandby: false, timeoutMs: 20_000 });
+  const start = () => postgres.start('primary', null, 20_000, noProgress, never);
+  const look = async () => (await postgres.observe({ searchWalEnd: false })).sql;
+  expect(await look()).toMatchObject({ known: true });
+
+  const changed = postgres.changeUsers({ superuser: NEW, replication });
+  await expect(changed).rejects.toThrow('password authentication failed');
+  await postgres.checkpoint(20_000);
+  await lab.ask(a, `ALTER ROLE postgres PASSWORD '${NEW.password}'`);
+  await Promise.all([postgres.checkpoint(20_000), postgres.checkpoint(20_000)]);
+  await stop();
+  await start();
+  expect(await look()).toMatchObject({ known: true });
+
+  // Read while there was nobody to ask, and not known to the server yet.
+  await stop();
+  await postgres.changeUsers({ superuser: FORMER, replication });
+  await start();
+  expect(await look()).toMatchObject({ known: true });
+});

@@ -1,0 +1,53 @@
+/** pg_control read by ourselves says what pg_controldata says, whatever version of PostgreSQL runs the tests. */
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, expect, test } from 'vitest';
+import { runOrThrow } from '../../../src/postgres/exec/run.ts';
+import { Tools } from '../../../src/postgres/exec/tools.ts';
+import { parseControlBytes } from '../../../src/postgres/wal/controlbytes.ts';
+import { type ControlData, parseControlData } from '../../../src/postgres/wal/controlfile.ts';
+import { caughtUp, clock, Lab, type Node, primary, standby } from '../lab.ts';
+
+const lab = new Lab();
+afterAll(async () => await lab.close());
+
+const fileOf = (node: Node): string => join(node.dataDir, 'global', 'pg_control');
+
+async function byProgram({ dataDir }: Node): Promise<ControlData> {
+  const version = Number(readFileSync(join(dataDir, 'PG_VERSION'), 'utf8'));
+  const file = new Tools().find('pg_controldata', version);
+  const { stdout } = await runOrThrow({ file, args: ['-D', dataDir], clock, timeoutMs: 10_000 });
+  return parseControlData(stdout);
+}
+
+test('of a primary and of a standby, stopped and crashed; a torn or unknown file is left to the program', async () => {
+  const a = await primary(lab, 'a');
+  const b = await standby(lab, 'b', a);
+  await lab.ask(a, 'CREATE TABLE t AS SELECT generate_series(1, 1000) x');
+  await lab.ask(a, 'CHECKPOINT');
+  await caughtUp(b, a);
+  await b.postgres.stop('fast', { becomeStandby: true, timeoutMs: 20_000 });
+  const stopped = parseControlBytes(readFileSync(fileOf(b)));
+  expect(stopped).toEqual(await byProgram(b));
+  expect(stopped).toMatchObject({ state: 'shut down in recovery', minRecoveryEndTimeline: 1 });
+
+  await a.postgres.stop('immediate', { becomeStandby: false, timeoutMs: 20_000 });
+  const bytes = readFileSync(fileOf(a));
+  const crashed = parseControlBytes(bytes);
+  expect(crashed).toEqual(await byProgram(a));
+  expect(crashed?.required.max_connections).toBe(40);
+
+  const changed = (at: number): Buffer => {
+    const copy = Buffer.from(bytes);
+    copy.writeUInt8(copy.readUInt8(at) ^ 1, at);
+    return copy;
+  };
+  for (const at of [8, 16, 33, 228, 280]) expect(parseControlBytes(changed(at))).toBeNull();
+  expect(parseControlBytes(bytes.subarray(0, 100))).toBeNull();
+  // The program warns of a wrong checksum and says what it reads.
+  writeFileSync(fileOf(a), changed(280));
+  expect((await a.postgres.observe({ searchWalEnd: false })).control).toMatchObject({
+    known: true,
+    value: { state: 'in production' },
+  });
+});

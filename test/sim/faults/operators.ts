@@ -1,0 +1,115 @@
+/** What operators seldom do: change the synchronous mode while the cluster runs, delete keys by hand. */
+
+import type { Node } from '../node.ts';
+import { deletedKey, type Fault } from '../schedule.ts';
+import { both, cut, type FaultTarget, type Undo } from './target.ts';
+
+/** How long a client waits before it cancels, and how often one looks at its watch, ms. */
+const PATIENCE_MS = 1000;
+const WATCH_MS = 200;
+
+const MODES = ['off', 'on', 'quorum'] as const;
+
+/** To any other of the modes, node counts and strict or not; half of those that were synchronous stay changed. */
+export function changeSynchronousMode(target: FaultTarget, _node: Node, { amount }: Fault): Undo {
+  const { synchronous_mode, synchronous_mode_strict, synchronous_node_count } = target.config();
+  const before = { synchronous_mode, synchronous_mode_strict, synchronous_node_count };
+  const pick = Math.floor(amount * 1000);
+  const present = MODES.findIndex((mode) => mode === (synchronous_mode ?? 'off'));
+  // Of six, two leave the mode as it is, and change the rest.
+  const mode = MODES[(present + ((pick % 6) >> 1)) % MODES.length];
+  const same = mode === synchronous_mode;
+  const changed = {
+    synchronous_mode: mode,
+    synchronous_mode_strict: same ? synchronous_mode_strict !== true : pick % 7 < 2,
+    synchronous_node_count: 1 + (pick % 2),
+  };
+  target.put('config', JSON.stringify({ ...target.config(), ...changed }));
+  if (before.synchronous_mode !== undefined && amount < 0.5) return () => undefined;
+  return () => target.put('config', JSON.stringify({ ...target.config(), ...before }));
+}
+
+/** By hand, with etcdctl; of the members that of the node which is hit. */
+export function deleteOneKey(target: FaultTarget, { name }: Node, fault: Fault): undefined {
+  const wanted = deletedKey(fault);
+  target.deleteKeys((key) => key === (wanted === 'members/' ? wanted + name : wanted));
+}
+
+const MOMENTS = ['elected', 'promoting', 'shut down'] as const;
+
+/** All keys of the cluster, at once or at the next moment that matters; leases and members live on. */
+export function wipe(target: FaultTarget, _node: Node, { amount }: Fault): Undo | undefined {
+  const deleteAll = (): void => target.deleteKeys(() => true);
+  const moment = MOMENTS[Math.floor(amount * 2 * MOMENTS.length)];
+  if (moment !== undefined) return target.trap(moment, (amount * 100) % 40, deleteAll);
+  deleteAll();
+  return undefined;
+}
+
+/** The leader loses its standbys, and clients do not wait; half of the time it is lost itself before that ends. */
+export function cancelWaits(target: FaultTarget, node: Node, { forMs, amount }: Fault): Undo {
+  const { scheduler } = target.world;
+  const leader = target.leader() ?? node;
+  const others = target.nodes.filter((one) => one !== leader);
+  const heal = cut(
+    target,
+    others.flatMap(({ name }) => both(leader.name, name)),
+  );
+  let over = false;
+  const look = (): void => {
+    if (over) return;
+    leader.server.commits.giveUp(PATIENCE_MS);
+    scheduler.after(WATCH_MS, look);
+  };
+  look();
+  const crashes = amount < 0.5;
+  const cancel = crashes ? scheduler.after(forMs * 0.8, () => leader.crash()) : () => undefined;
+  return () => {
+    over = true;
+    cancel();
+    heal();
+    if (crashes) leader.boot();
+  };
+}
+
+/** From look to look whether a server that is being stopped is down, and for how long one looks, ms. */
+const DOWN_MS = 50;
+const DOWN_LOOKS = 400;
+
+/**
+ * The daemon is stopped, and PostgreSQL started without it, as by its own service after a reboot: whoever was demoted or
+ * stopped in order comes up as a standby (S8). Later the daemon finds that server.
+ */
+export function startByHand({ world, leader }: FaultTarget, node: Node, { kind }: Fault): Undo {
+  const { scheduler } = world;
+  const { server, disk, kills } = node;
+  let looks = DOWN_LOOKS;
+  const look = (): void => {
+    looks -= 1;
+    if (node.supervised || looks <= 0) return;
+    if (node.up && !node.frozen && node.daemon === null && !server.alive) {
+      if (disk.kind !== 'cluster' || disk.broken !== null || disk.hangs !== null) return;
+      // Beside another cluster's data the daemon has ended by itself, and made no standby of them (s39d6-381).
+      if (node.kills > kills || disk.ofAnotherCluster) return;
+      const beside = kind === 'started as a primary' && ![null, node].includes(leader());
+      if (beside) disk.standbySignal = false;
+      const how = disk.standbySignal ? '' : ', as a primary';
+      if (beside) {
+        node.adoptedUntil = Number.POSITIVE_INFINITY;
+        node.besideLeader = true;
+      }
+      world.witness.note('FAULT', `PostgreSQL of ${node.name} is started by hand${how}`);
+      server.start(disk.standbySignal ? 'standby' : 'primary', 100);
+    } else scheduler.after(DOWN_MS, look);
+  };
+  node.supervised = false;
+  // A daemon that was killed has left the data as they were, perhaps as a primary's (h-3-1-317); also one that is
+  // killed while it stops (test-417192).
+  const wasThere = node.daemon !== null;
+  node.terminateDaemon();
+  if (wasThere) look();
+  return () => {
+    node.supervised = true;
+    node.startDaemon();
+  };
+}

@@ -1,0 +1,60 @@
+/** What faults have to do with: requests to a daemon, and links that are cut. */
+import type { Ask } from '../../../src/ha/requests.ts';
+import type { Node } from '../node.ts';
+import type { TrapEvent, World } from '../world.ts';
+import type { Hangs } from './hangs.ts';
+import type { Backups } from './restores.ts';
+
+export interface FaultTarget {
+  readonly world: World;
+  readonly nodes: readonly Node[];
+  readonly synchronous: boolean;
+  /** Who leads by the store at present. */
+  leader(): Node | null;
+  /** Writes to the store as an operator with etcdctl. */
+  put(key: 'failover' | 'config', value: string): void;
+  deleteLeaderKey(): void;
+  /** Those of the cluster's keys that are wanted, by their names below its prefix, all at once. */
+  deleteKeys(wanted: (key: string) => boolean): void;
+  readonly backups: Backups;
+  /** `change` makes another store of it, with other contents. */
+  replaceStore(change: () => void): void;
+  /** Ends a lease before its time, and not by its holder. */
+  revoke(leaseId: string): void;
+  /** `/config` as it stands. */
+  config(): Readonly<Record<string, unknown>>;
+  /** Calls back once, a moment after this next happens anywhere. */
+  trap(event: TrapEvent, afterMs: number, call: (node: Node) => void): () => void;
+  readonly hangs: Hangs;
+  /** A data directory was destroyed on purpose. */
+  diskLost(node: Node): void;
+}
+
+export type Undo = () => void;
+
+/** Over the REST API; whoever asked waits as long as the fault lasts. */
+export function ask({ daemon }: Node, request: Ask): Undo {
+  const patience = new AbortController();
+  const { signal } = patience;
+  daemon?.process.deliver(() => void daemon.runtime.requests.submit(request, signal));
+  return () => daemon?.process.deliver(() => patience.abort());
+}
+
+export function both(one: string, other: string): [string, string][] {
+  return [
+    [one, other],
+    [other, one],
+  ];
+}
+
+export function cut(
+  { world, nodes }: FaultTarget,
+  links: readonly (readonly [string, string])[],
+): Undo {
+  for (const { server } of nodes) server.replication.advance();
+  for (const [from, to] of links) world.network.cut(from, to);
+  for (const { server } of nodes) server.replication.linkChanged();
+  return () => {
+    for (const [from, to] of links) world.network.heal(from, to);
+  };
+}

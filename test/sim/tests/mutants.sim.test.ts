@@ -1,0 +1,31 @@
+/**
+ * A simulator that does not notice a broken agent proves nothing: every variant has to be caught. Here those
+ * that are caught soon, and whichever of the others TENURE_SIM_VARIANTS names (a list with commas).
+ */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { execa } from 'execa';
+import { afterAll, describe, expect, it } from 'vitest';
+import { catalogue } from '../../mutants/simulator/catalogue.ts';
+import { ROOT } from '../../mutants/simulator/variant.ts';
+
+/** Every process loads the same hundreds of files but one or two: only the first ones compile them. */
+const compiled = mkdtempSync(join(tmpdir(), 'tenure-compiled-'));
+afterAll(() => rmSync(compiled, { recursive: true, force: true }));
+
+const named = (process.env.TENURE_SIM_VARIANTS ?? '').split(',');
+
+describe.concurrent('broken agents', { timeout: 600_000 }, () => {
+  it.each(catalogue.filter(({ name, slow }) => !slow || named.includes(name)))(
+    '$name is noticed within $within schedules: $what',
+    async ({ name }) => {
+      const { exitCode, stdout, stderr } = await execa(
+        'nice',
+        ['-n', '10', process.execPath, 'scripts/sim/main.ts', '--variant', name],
+        { cwd: ROOT, reject: false, env: { NODE_COMPILE_CACHE: compiled } },
+      );
+      expect(`${exitCode} ${stdout} ${stderr}`).toMatch(/^0 .*"kind":/);
+    },
+  );
+});

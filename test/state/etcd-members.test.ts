@@ -1,0 +1,37 @@
+/** The members of etcd that the file does not name, for the next start of the daemon. */
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterEach, beforeEach, expect, test, vi } from 'vitest';
+import { KeptMembers } from '../../src/state/etcd-members.ts';
+
+let folder: string;
+beforeEach(() => {
+  folder = mkdtempSync(join(tmpdir(), 'tenure-kept-members.'));
+});
+afterEach(() => rmSync(folder, { recursive: true }));
+
+async function next(path: string): Promise<KeptMembers> {
+  const kept = new KeptMembers(path);
+  await kept.load();
+  return kept;
+}
+
+test('are known again, beside the same addresses alone', async () => {
+  const path = join(folder, 'state', 'etcd.json');
+  const first = await next(path);
+  expect(first.beside(['http://a:1'])).toBeNull();
+  const found = { clusterId: '7', urls: ['http://b:1', 'http://c:1'] };
+  first.keep(['http://a:1'], found);
+  await vi.waitFor(async () => {
+    const second = await next(path);
+    expect(second.beside(['http://a:1'])).toEqual(found);
+    expect(second.beside(['http://d:1'])).toBeNull();
+  });
+});
+
+test('are none where the disk has something else', async () => {
+  const path = join(folder, 'etcd.json');
+  writeFileSync(path, '{"named": 1}');
+  expect((await next(path)).beside(['http://a:1'])).toBeNull();
+});

@@ -1,0 +1,106 @@
+/** What a member says of itself beside the facts: that it leaves `/sync`, and that a pause is not over for it. */
+import { expect, it } from 'vitest';
+import { takesWrites } from '../../src/api/facts.ts';
+import { Remembered } from '../../src/api/http/answer-cache.ts';
+import { RealClock } from '../../src/base/clock.ts';
+import { Measures } from '../../src/base/measures.ts';
+import type { LeaseFacts } from '../../src/core/model/model.ts';
+import type { Settings } from '../../src/core/model/settings.ts';
+import { Status } from '../../src/status/status.ts';
+import * as given from '../core/observations.ts';
+
+/** One: two of them may be some milliseconds apart. */
+const clock = new RealClock();
+const plain = { ...given.plainTags, syncPriority: 4, raw: { sync_priority: 4, zone: 'a' } };
+
+function made(facts: LeaseFacts = given.ownLease('n2'), change: Partial<Settings> = {}): Status {
+  const identity = {
+    scope: 's',
+    name: 'n2',
+    connUrl: 'postgres://h/p',
+    apiUrl: 'http://h/patroni',
+  };
+  return new Status(identity, given.settings({ tags: plain, ...change }), {
+    clock,
+    lease: { facts: () => facts },
+    job: () => null,
+    guard: () => ({ state: 'armed', pid: 7 }),
+    watchdog: () => ({ state: 'off', failure: null }),
+    scheduledRestart: () => null,
+    failsafe: { active: false, standing: null },
+    measures: new Measures(),
+  });
+}
+
+// Whatever its tags are (contract 5.12).
+it('publishes nosync while it asks, and its own tags again afterwards', () => {
+  const tags = plain;
+  const status = made();
+  expect(status.record(true).tags).toEqual(tags);
+  status.withdrawing = true;
+  expect(status.record(true).tags).toMatchObject({
+    nosync: true,
+    syncPriority: 0,
+    raw: { nosync: true, sync_priority: 0, zone: 'a' },
+  });
+  status.withdrawing = false;
+  expect(status.record(true).tags).toEqual(tags);
+});
+
+it('says pause after its end as well, as long as no lease bounds what its server writes (simulator, test-8800)', () => {
+  const status = made();
+  expect(status.record(true).pause).toBe(false);
+  status.writesUnbounded = () => true;
+  expect(status.record(true).pause).toBe(true);
+});
+
+it('does not say that a server runs which nobody has seen yet: its disk is late (S4)', () => {
+  const status = made();
+  const late = { kind: 'unreadable', why: 'no answer in 1500 ms', late: true } as const;
+  const postmaster = { kind: 'unknown', why: late.why } as const;
+  const facts = given.stopped('shut down', { dataDirectory: late, postmaster });
+  status.sawPostgres(facts, 0);
+  expect(status.record(true).state).toBe('starting');
+  status.sawPostgres({ ...given.running(given.standbySql()), postmaster }, 1);
+  expect(status.record(true).state).toBe('running');
+});
+
+it('takes writes as soon as PostgreSQL says so, whatever a look that began before will say (F4)', () => {
+  const status = made();
+  const standby = given.running(given.standbySql());
+  const began = clock.now();
+  status.sawPostgres(standby, began);
+  expect(takesWrites(status.snapshot())).toBe(false);
+  status.promoted(7);
+  expect(takesWrites(status.snapshot())).toBe(true);
+  status.sawPostgres(standby, began);
+  expect(takesWrites(status.snapshot())).toBe(true);
+  expect(status.record(true)).toMatchObject({ role: 'primary', timeline: 7, state: 'running' });
+
+  // One that ended meanwhile takes none.
+  status.sawPostgres(standby, clock.now());
+  status.serverGone('killed');
+  status.promoted(8);
+  expect(takesWrites(status.snapshot())).toBe(false);
+});
+
+it('may take writes until its deadline, whatever a disk that hangs keeps secret (simulator, hand-2)', () => {
+  const unknown = { kind: 'unknown', why: 'no answer in 1500 ms' } as const;
+  const mayWrite = (deadline: number | null, paused = false): boolean => {
+    const status = made(given.leaderLease({ deadline }), { paused });
+    status.sawPostgres(given.stopped('in production', { postmaster: unknown }), clock.now());
+    return status.snapshot().mayTakeWrites;
+  };
+  const now = clock.now();
+  expect([mayWrite(now + 60_000), mayWrite(now), mayWrite(null)]).toEqual([true, false, false]);
+  expect(mayWrite(null, true)).toBe(true);
+});
+
+it('shows nothing as changed that has not, so that an answer is written out once (F6)', () => {
+  const status = made();
+  const { cluster, memory } = given.leader();
+  status.looked(cluster, memory);
+  const answers = new Remembered<object>();
+  const answer = (): object => answers.get({ ...status.snapshot(), now: 0 }, '/', () => ({}));
+  expect(answer()).toBe(answer());
+});

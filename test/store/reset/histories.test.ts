@@ -1,0 +1,31 @@
+/** When answers from the past begin to mean that the store was restored (rule S3, field D20). */
+import { expect, it } from 'vitest';
+import { Histories } from '../../../src/store/reset/histories.ts';
+import { ManualClock } from '../manual-clock.ts';
+
+const header = (revision: number) => ({ clusterId: 'c', revision, raftTerm: 2 });
+const OPTIONS = { timeoutMs: 3000, forgetAfterMs: 13_000, notBefore: header(85) };
+
+/** After a good answer, older ones come with these pauses, ms: is it another store then? */
+function isAnother(pauses: readonly number[]): boolean {
+  const clock = new ManualClock();
+  const histories = new Histories(clock, 1);
+  histories.refusal(header(85), 'read', OPTIONS);
+  for (const ms of pauses) {
+    clock.advance(ms);
+    histories.refusal(header(81), 'read', OPTIONS);
+    histories.failed(0, 'read', OPTIONS);
+  }
+  return histories.header(header(81)).clusterId !== 'c';
+}
+
+it.each([
+  ['not while a lease may live', [100, 6000, 6000], false],
+  ['once none does', [100, 6000, 6000, 1000], true],
+  ['not by the first answer after an outage', [14_000], false],
+  ['nor where the last before it was old too (simulator, lf-2713)', [100, 14_000], false],
+  ['when it has had time to catch up', [100, 14_000, 2100], true],
+  ['also where answers are always far apart', [100, 14_000, 14_000], true],
+])('%s', (_name, pauses, expected) => {
+  expect(isAnother(pauses)).toBe(expected);
+});

@@ -1,0 +1,30 @@
+/** The running agent of n1 over the parts that a test gives: without other members, guard and disk. */
+import { noGuard } from '../../src/fence/guard.ts';
+import { Runtime, type RuntimeOptions } from '../../src/ha/runtime.ts';
+
+type Given = 'clock' | 'store' | 'postgres' | 'policy';
+
+export function runtimeOf(
+  parts: Readonly<Record<Given, unknown>>,
+  say: RuntimeOptions['say'] = () => undefined,
+): Runtime {
+  const nothing = async (): Promise<void> => undefined;
+  const others = {
+    identity: { scope: 'demo', name: 'n1', connUrl: 'postgres://n1:5432/postgres', apiUrl: '' },
+    peers: { ask: async () => [] },
+    journal: {
+      boot: '',
+      node: { promotedHere: [], promotionAsked: null, leaseId: null, promise: null },
+      follows: nothing,
+      leading: nothing,
+      moving: nothing,
+      promised: nothing,
+      promoting: nothing,
+      notAsked: nothing,
+      tell: () => undefined,
+    },
+    guard: noGuard,
+    say,
+  };
+  return new Runtime({ ...others, ...parts } as unknown as RuntimeOptions);
+}
