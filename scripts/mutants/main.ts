@@ -3,13 +3,14 @@
  * of the tree, and shows that its test fails. A test that passes without its feature is no test.
  * --only ID (several times), --unit: without real servers, --real: only those that need them.
  */
-import { cp, mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises';
+import { cp, mkdtemp, rm, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { execa } from 'execa';
-import { guards } from '../../test/mutants/tests/catalogue.ts';
-import type { Guard } from '../../test/mutants/tests/mutant.ts';
+import { patch } from '../../test/mutants/patch.ts';
+import { mutants } from '../../test/mutants/tests/catalogue.ts';
+import type { Mutant } from '../../test/mutants/tests/mutant.ts';
 import { table } from '../lib/table.ts';
 
 const root = join(import.meta.dirname, '../..');
@@ -44,8 +45,8 @@ async function copyTree(): Promise<string> {
 }
 
 /** True when the guard's test passes in `copy`. */
-async function passes(copy: string, guard: Guard): Promise<boolean> {
-  const project = guard.real ? 'integration' : 'unit';
+async function passes(copy: string, mutant: Mutant): Promise<boolean> {
+  const project = mutant.real ? 'integration' : 'unit';
   const result = await execa(
     process.execPath,
     [
@@ -55,56 +56,49 @@ async function passes(copy: string, guard: Guard): Promise<boolean> {
       'native',
       '--project',
       project,
-      guard.test,
+      mutant.test,
       '-t',
-      guard.name,
+      mutant.name,
     ],
     { cwd: copy, reject: false, all: true },
   );
   if (/No test files found|\b0 passed|no tests/i.test(result.all))
-    throw new Error(`${guard.id}: ${guard.test} has no test named "${guard.name}"`);
+    throw new Error(`${mutant.id}: ${mutant.test} has no test named "${mutant.name}"`);
   return result.exitCode === 0;
 }
 
-async function without(copy: string, guard: Guard): Promise<boolean> {
-  const file = join(copy, guard.file);
-  const source = await readFile(file, 'utf8');
-  const found = source.split(guard.guard).length - 1;
-  if (found !== 1)
-    throw new Error(`${guard.id}: the guard stands ${found} times in ${guard.file}, expected once`);
-  await writeFile(
-    file,
-    source.replace(guard.guard, () => guard.without),
-  );
+async function passesMutated(copy: string, mutant: Mutant): Promise<boolean> {
+  const changed = patch([mutant]);
+  for (const [file, text] of changed) await writeFile(join(copy, file), text);
   try {
-    return await passes(copy, guard);
+    return await passes(copy, mutant);
   } finally {
-    await writeFile(file, source);
+    for (const file of changed.keys()) await cp(join(root, file), join(copy, file));
   }
 }
 
 async function main(): Promise<number> {
   const { only, unit, real } = options;
-  const chosen = guards.filter(
-    (guard) =>
-      (only.length === 0 || only.includes(guard.id)) &&
-      !(unit && guard.real) &&
-      (!real || guard.real === true),
+  const chosen = mutants.filter(
+    (mutant) =>
+      (only.length === 0 || only.includes(mutant.id)) &&
+      !(unit && mutant.real) &&
+      (!real || mutant.real === true),
   );
   const copy = await copyTree();
   const rows: string[][] = [['bug', 'rule', 'test', 'guard removed']];
   let wrong = 0;
   try {
-    for (const guard of chosen) {
-      const sound = (await passes(copy, guard)) && !(await without(copy, guard));
+    for (const mutant of chosen) {
+      const sound = (await passes(copy, mutant)) && !(await passesMutated(copy, mutant));
       if (!sound) wrong += 1;
       rows.push([
-        guard.id,
-        guard.rule,
-        guard.test,
+        mutant.id,
+        mutant.rule,
+        mutant.test,
         sound ? 'fails without it' : 'WRONG: see the test',
       ]);
-      process.stdout.write(`${guard.id} ${sound ? 'fails without its guard' : 'is WRONG'}\n`);
+      process.stdout.write(`${mutant.id} ${sound ? 'fails without its guard' : 'is WRONG'}\n`);
     }
   } finally {
     await rm(copy, { recursive: true, force: true });

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { type Profiler, Session } from 'node:inspector/promises';
 import { relative } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
-import { ROOT } from '../../test/mutants/simulator/variant.ts';
+import { ROOT } from '../../test/mutants/patch.ts';
 import type { Batch } from '../../test/sim/batch.ts';
 import { table } from '../lib/table.ts';
 

@@ -6,7 +6,7 @@ import { createHash } from 'node:crypto';
 import { appendFileSync, existsSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { z } from 'zod';
-import { ROOT } from '../../test/mutants/simulator/variant.ts';
+import { ROOT } from '../../test/mutants/patch.ts';
 import type { Totals } from '../../test/sim/totals.ts';
 import { rangesOf } from './proof.ts';
 

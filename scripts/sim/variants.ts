@@ -1,8 +1,8 @@
 /** Every broken variant in a process of its own: is it caught within its number of schedules? */
 import { join } from 'node:path';
 import { execa } from 'execa';
+import { ROOT } from '../../test/mutants/patch.ts';
 import { catalogue } from '../../test/mutants/simulator/catalogue.ts';
-import { ROOT } from '../../test/mutants/simulator/variant.ts';
 
 export async function everyVariant(seed: string): Promise<number> {
   let missed = 0;

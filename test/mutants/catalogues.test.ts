@@ -1,25 +1,48 @@
-/** The catalogue of guards stays true while the source changes; `npm run guards` does the rest. */
+/** Every mutant still applies. `npm run guards` and `npm run sim -- --variants` show that each is detected. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { guards } from './tests/catalogue.ts';
+import { patch, ROOT, readSources } from './patch.ts';
+import { catalogue } from './simulator/catalogue.ts';
+import { mutants } from './tests/catalogue.ts';
 
-const text = (file: string): string =>
-  readFileSync(join(import.meta.dirname, '../..', file), 'utf8');
+const sources = readSources();
 
-describe('the catalogue of guards', () => {
-  it.each(guards)('$id stands once in $file, and its test is there', (guard) => {
-    expect(text(guard.file).split(guard.guard).length - 1).toBe(1);
-    expect(text(guard.test)).toContain(guard.name);
+describe('the patcher', () => {
+  const files = new Map([
+    ['a.ts', 'stop(\n  server,\n  mode,\n);\nwait();'],
+    ['b.ts', 'wait();'],
+  ]);
+
+  it('finds a snippet that was reformatted', () => {
+    const edit = { find: 'stop(server, mode);', replace: '$&' };
+    expect([...patch([edit], files)]).toEqual([['a.ts', '$&\nwait();']]);
   });
 
-  it('is in docs/reliability.md, bug by bug', () => {
-    const document = text('docs/reliability.md');
-    const ids = guards.flatMap(({ id }) => id.match(/D\d+/g) ?? []);
-    // Those of timelines are named in one line; of two ends of a range, the numbers between count.
-    const told = [...document.matchAll(/D(\d+)(?:–D(\d+))?/g)].flatMap(([, from, to = from]) =>
-      Array.from({ length: Number(to) - Number(from) + 1 }, (_none, at) => `D${Number(from) + at}`),
-    );
-    expect(ids.filter((id) => !told.includes(id))).toEqual([]);
+  it('needs a path for a snippet that two files have', () => {
+    const edit = { find: 'wait();', replace: '' };
+    expect(() => patch([edit], files)).toThrow('found in a.ts, b.ts');
+    expect([...patch([{ ...edit, file: 'b.ts' }], files)]).toEqual([['b.ts', '']]);
+  });
+
+  it('refuses a snippet that is gone', () => {
+    expect(() => patch([{ find: 'start()', replace: '' }], files)).toThrow('found in no file');
+  });
+});
+
+describe('mutants for the tests', () => {
+  it.each(mutants)('$id applies, and its test exists', (mutant) => {
+    expect(patch([mutant], sources).size).toBe(1);
+    expect(readFileSync(join(ROOT, mutant.test), 'utf8')).toContain(mutant.name);
+  });
+});
+
+describe('mutants for the simulator', () => {
+  it('have distinct names', () => {
+    expect(new Set(catalogue.map(({ name }) => name)).size).toBe(catalogue.length);
+  });
+
+  it.each(catalogue)('$name applies', ({ edits }) => {
+    expect(patch(edits, sources).size).toBeGreaterThan(0);
   });
 });

@@ -9,7 +9,6 @@ export const agentVariants: readonly Variant[] = [
     kinds: ['cut off store', 'isolate', 'store outage'],
     edits: [
       {
-        file: 'src/ha/runtime.ts',
         find: 'if (policy.settings.paused) return;',
         replace: 'if (policy.settings.paused || deadline > 0) return;',
       },
@@ -22,7 +21,6 @@ export const agentVariants: readonly Variant[] = [
     kinds: ['started by hand', 'switchover', 'daemon restart'],
     edits: [
       {
-        file: 'src/core/operations/shutdown.ts',
         find: "&& !standbySignal ? [{ do: 'markStandby' }] : [];",
         replace: '&& !standbySignal ? [] : [];',
       },
@@ -32,7 +30,6 @@ export const agentVariants: readonly Variant[] = [
         replace: 'becomeStandby: false,',
       },
       {
-        file: 'src/ha/act/start-job.ts',
         find: "await postgres.stop('fast', {\n          becomeStandby: true,",
         replace: "await postgres.stop('fast', {\n          becomeStandby: false,",
       },
@@ -44,10 +41,9 @@ export const agentVariants: readonly Variant[] = [
     within: 100,
     kinds: ['cut off store', 'isolate', 'stop postmaster', 'stop hangs'],
     edits: [
-      { file: 'src/core/model/timing.ts', find: 'immediateMs: 250', replace: 'immediateMs: -900' },
-      { file: 'src/core/model/timing.ts', find: 'killMs: 100', replace: 'killMs: -1000' },
+      { find: 'immediateMs: 250', replace: 'immediateMs: -900' },
+      { find: 'killMs: 100', replace: 'killMs: -1000' },
       {
-        file: 'src/core/model/timing.ts',
         find: 'return Math.max(600, Math.min(3000, ttlMs / 5));',
         replace: 'return -800 + 0 * ttlMs;',
       },
@@ -61,7 +57,6 @@ export const agentVariants: readonly Variant[] = [
     kinds: ['store slow', 'cut from store', 'cut off store', 'stop postmaster'],
     edits: [
       {
-        file: 'src/ha/lease/renewal.ts',
         find: 'leaseDeadline(sentAt, Math.min(this.#grantedMs, renewal',
         replace:
           'leaseDeadline(sentAt * 0 + this.#options.clock.now(), Math.min(this.#grantedMs, renewal',
@@ -75,12 +70,10 @@ export const agentVariants: readonly Variant[] = [
     kinds: ['ttl'],
     edits: [
       {
-        file: 'src/ha/lease/renewal.ts',
         find: 'if (this.#deadline === null || this.#deadline <= limit) return;',
         replace: 'if (this.#deadline === null || limit > 0) return;',
       },
       {
-        file: 'src/ha/lease/renewal.ts',
         find: 'next === null ? deadline : Math.min(deadline, endOf(next))',
         replace: 'deadline',
       },
@@ -93,7 +86,6 @@ export const agentVariants: readonly Variant[] = [
     kinds: ['wall jump', 'cut off store'],
     edits: [
       {
-        file: 'src/ha/lease/renewal.ts',
         find: 'const sentAt = this.#options.clock.now();',
         replace: 'const sentAt = this.#options.clock.wall().getTime() - 1_794_999_000_000;',
       },
@@ -106,7 +98,6 @@ export const agentVariants: readonly Variant[] = [
     kinds: ['machine pause'],
     edits: [
       {
-        file: 'src/fence/self-fence.ts',
         find: 'this.#options.clock.at(stage.at, () => {',
         replace: 'this.#options.clock.after(stage.at - this.#options.clock.now(), () => {',
       },
@@ -125,7 +116,6 @@ export const agentVariants: readonly Variant[] = [
     kinds: ['deposed member'],
     edits: [
       {
-        file: 'src/store/lease-renewal.ts',
         find: 'const proof = await proveLeaderKey(calls, name, leadership, budget);',
         replace:
           "void proveLeaderKey, name; const proof = { ...alive, holds: true, why: '', budget };",
@@ -139,7 +129,6 @@ export const agentVariants: readonly Variant[] = [
     slow: true,
     edits: [
       {
-        file: 'src/store/acquire-leader.ts',
         find: `      { key: leader, createRevision: 0 },
       { key: timeline, modRevision: seen.revision },`,
         replace: '',
@@ -154,12 +143,10 @@ export const agentVariants: readonly Variant[] = [
     kinds: ['node crash', 'kill postmaster', 'daemon crash', 'isolate', 'slow disk'],
     edits: [
       {
-        file: 'src/store/acquire-leader.ts',
         find: 'if (claim <= highest)',
         replace: 'if (claim < 0)',
       },
       {
-        file: 'src/core/timeline/reservations.ts',
         find: 'return Math.max(recorded, ...published) + 1;',
         replace: 'void published; return own + 1;',
       },
@@ -187,7 +174,6 @@ export const agentVariants: readonly Variant[] = [
     kinds: ['node crash', 'isolate', 'daemon crash', 'kill postmaster', 'disk lost'],
     edits: [
       {
-        file: 'src/core/replica/following.ts',
         find: "if (otherLeader === null || postmaster.kind !== 'none' || interrupted !== null) return null;\n  if (!control.known || !standbySignal || seen.memory.failures.length > 0) return null;",
         replace:
           "void interrupted; if (otherLeader === null || postmaster.kind !== 'none') return null;\n  if (!control.known || !standbySignal) return null;",
@@ -207,7 +193,6 @@ export const agentVariants: readonly Variant[] = [
     kinds: ['kill postmaster', 'cut off store', 'store outage'],
     edits: [
       {
-        file: 'src/core/leader/pending-promotion.ts',
         find: 'if (stopped) return false;',
         replace: "if (postgres.postmaster.kind === 'none') return false;",
       },
@@ -221,17 +206,14 @@ export const agentVariants: readonly Variant[] = [
     kinds: ['switchover', 'daemon restart', 'cut nodes'],
     edits: [
       {
-        file: 'src/ha/act/switchover.ts',
         find: 'const holder = await firstHolder(options, end, stopped, waiting);',
         replace: 'void firstHolder, stopped; const holder = options.name;',
       },
       {
-        file: 'src/core/election/candidates.ts',
         find: '    belowFloor(situation) ??\n',
         replace: '',
       },
       {
-        file: 'src/core/election/candidates.ts',
         find: '    behindPeer(situation) ??\n',
         replace: '',
       },
@@ -244,11 +226,10 @@ export const agentVariants: readonly Variant[] = [
     kinds: ['switchover', 'scheduled switchover', 'cut nodes', 'isolate'],
     edits: [
       {
-        file: 'src/ha/act/switchover.ts',
         find: 'const holder = await firstHolder(options, end, stopped, waiting);',
         replace: 'const holder = options.candidates[0]?.name ?? null;',
       },
-      { file: 'src/ha/act/switchover.ts', find: 'floorLsn: end.lsn,', replace: 'floorLsn: null,' },
+      { find: 'floorLsn: end.lsn,', replace: 'floorLsn: null,' },
     ],
   },
   {
@@ -257,7 +238,6 @@ export const agentVariants: readonly Variant[] = [
     within: 25,
     edits: [
       {
-        file: 'src/ha/publish.ts',
         find: ' || clock.now() - this.#statusAt >= seen.settings.loopWaitMs * 0.9;',
         replace: ';',
       },
@@ -270,7 +250,6 @@ export const agentVariants: readonly Variant[] = [
     kinds: ['store lossy', 'switchover'],
     edits: [
       {
-        file: 'src/store/lease-renewal.ts',
         find: `  return [
     { key: leaderKey, leaseId: leadership.leaseId },
     { key: leaderKey, modRevision: leadership.modRevision },
@@ -286,11 +265,10 @@ export const agentVariants: readonly Variant[] = [
     kinds: ['stale reads', 'switchover', 'node crash'],
     edits: [
       {
-        file: 'src/store/reset/histories.ts',
         find: "if (kind !== 'read' || revision >= known) return null;",
         replace: 'return null;',
       },
-      { file: 'src/store/calls.ts', find: 'answer.revision >= needed', replace: 'true' },
+      { find: 'answer.revision >= needed', replace: 'true' },
     ],
   },
 ];

@@ -9,7 +9,6 @@ export const coreVariants: readonly Variant[] = [
     kinds: ['node crash', 'cut nodes', 'isolate', 'machine pause'],
     edits: [
       {
-        file: 'src/core/election/candidates.ts',
         find: '    behindPeer(situation) ??\n',
         replace: '',
       },
@@ -23,7 +22,6 @@ export const coreVariants: readonly Variant[] = [
     modes: { failsafe: false, synchronous: 'off' },
     edits: [
       {
-        file: 'src/core/model/history.ts',
         find: `  return theirs.timeline === ours.timeline
     ? theirs.lsn > ours.lsn
     : theirs.timeline > ours.timeline;`,
@@ -37,9 +35,7 @@ export const coreVariants: readonly Variant[] = [
     within: 2000,
     slow: true,
     kinds: ['node crash', 'cut nodes', 'isolate', 'machine pause'],
-    edits: [
-      { file: 'src/core/election/candidates.ts', find: '    lagging(situation) ??\n', replace: '' },
-    ],
+    edits: [{ find: '    lagging(situation) ??\n', replace: '' }],
   },
   {
     name: 'key-deleted-by-hand',
@@ -48,7 +44,6 @@ export const coreVariants: readonly Variant[] = [
     kinds: ['delete leader key', 'cut off store', 'daemon pause'],
     edits: [
       {
-        file: 'src/core/election/race.ts',
         find: "  { id: 'campaign.vanished-lease', when: (s) => orStart(s, vanishedLease(s)) },",
         replace: "  { id: 'campaign.vanished-lease', when: (s) => (vanishedLease(s), null) },",
       },
@@ -66,7 +61,6 @@ export const coreVariants: readonly Variant[] = [
         replace: '  ...paused.slice(0, 2),\n',
       },
       {
-        file: 'src/core/election/candidates.ts',
         find: 'if (settings.paused && requested !== name && !given)',
         replace: 'if (given && requested === undefined)',
       },
@@ -79,7 +73,6 @@ export const coreVariants: readonly Variant[] = [
     kinds: ['node crash', 'isolate', 'cut off store', 'daemon pause'],
     edits: [
       {
-        file: 'src/core/replica/rewind-or-clone.ts',
         find: 'if (position.lsn <= shared) return null;',
         replace: 'if (position.lsn >= 0) return null;',
       },
@@ -92,18 +85,15 @@ export const coreVariants: readonly Variant[] = [
     kinds: ['kill at promotion', 'node crash', 'switchover', 'daemon restart'],
     edits: [
       {
-        file: 'src/core/leader/leading.ts',
         find: "  'in production',\n  'shutting down',",
         replace:
           "  'in production',\n  'in archive recovery',\n  'shut down in recovery',\n  'shutting down',",
       },
       {
-        file: 'src/core/leader/leading.ts',
         find: "|| seen.memory.lastRole === 'replica')",
         replace: ')',
       },
       {
-        file: 'src/core/leader/leading.ts',
         find: "if (standbySignal && seen.memory.lastRole !== 'primary') return null;",
         replace: 'void standbySignal;',
       },
@@ -116,12 +106,10 @@ export const coreVariants: readonly Variant[] = [
     kinds: ['daemon pause', 'machine pause', 'cut off store'],
     edits: [
       {
-        file: 'src/core/replica/following.ts',
         find: "  { id: 'follow.demote', when: demote },",
         replace: "  { id: 'follow.demote', when: (s) => (demote(s), null) },",
       },
       {
-        file: 'src/ha/runtime.ts',
         find: 'if (policy.settings.paused) return;',
         replace: 'if (policy.settings.paused || deadline > 0) return;',
       },
@@ -133,12 +121,10 @@ export const coreVariants: readonly Variant[] = [
     within: 500,
     edits: [
       {
-        file: 'src/core/replica/following.ts',
         find: "  { id: 'follow.steady', when: steady },",
         replace: "  { id: 'follow.steady', when: (s) => (steady(s), null) },",
       },
       {
-        file: 'src/core/replica/following.ts',
         find: "  { id: 'follow.wait-for-server', when: waitForServer },",
         replace: "  { id: 'follow.wait-for-server', when: (s) => (waitForServer(s), null) },",
       },
@@ -150,7 +136,6 @@ export const coreVariants: readonly Variant[] = [
     within: 5,
     edits: [
       {
-        file: 'src/core/decide.ts',
         find: 'export function decide(seen: Observation): Decision {',
         replace: `let asked = 0;
 export function decide(seen: Observation): Decision {
@@ -167,13 +152,11 @@ function decideFirst(seen: Observation): Decision {`,
     within: 300,
     edits: [
       {
-        file: 'src/store/cluster.ts',
         find: '  readonly #before: KnownBefore;\n',
         replace:
           '  readonly #before: KnownBefore;\n  #reads = 0;\n  #last: ClusterView | null = null;\n',
       },
       {
-        file: 'src/store/cluster.ts',
         find: '    const { kvs, revision } = await this.#calls.range(this.#calls.budget());\n',
         replace: `    this.#reads += 1;
     if (this.#last !== null && this.#reads % 6 !== 0) return this.#last;
@@ -181,7 +164,6 @@ function decideFirst(seen: Observation): Decision {`,
 `,
       },
       {
-        file: 'src/store/cluster.ts',
         find: '    const timelines = this.#claims.of(view);\n',
         replace: '    const timelines = this.#claims.of(view);\n    this.#last = view;\n',
       },
@@ -194,12 +176,10 @@ function decideFirst(seen: Observation): Decision {`,
     kinds: ['isolate', 'node crash', 'cut off store'],
     edits: [
       {
-        file: 'src/core/replica/following.ts',
         find: "['clone', 'reinitialize', 'rewind'].includes(seen.job?.kind ?? '') &&",
         replace: "['promote'].includes(seen.job?.kind ?? '') &&",
       },
       {
-        file: 'src/core/replica/rewind-or-clone.ts',
         find: 'if (position.lsn <= shared) return null;',
         replace: 'if (position.lsn < shared && shared !== Number.POSITIVE_INFINITY) return null;',
       },

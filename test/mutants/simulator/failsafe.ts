@@ -12,7 +12,6 @@ export const failsafeVariants: readonly Variant[] = [
     modes,
     edits: [
       {
-        file: 'src/ha/failsafe/promises.ts',
         find: 'kept === null ? null : {',
         replace: "kept === null || kept.leader !== '' ? null : {",
       },
@@ -26,12 +25,10 @@ export const failsafeVariants: readonly Variant[] = [
     modes,
     edits: [
       {
-        file: 'src/core/election/race.ts',
         find: "  { id: 'campaign.failsafe', when: (s) => orStart(s, failsafe(s)) },",
         replace: "  { id: 'campaign.failsafe', when: (s) => (failsafe(s), null) },",
       },
       {
-        file: 'src/ha/act/act.ts',
         find: "if (step.do === 'campaign' && promise !== null && ![name, freed].includes(promise.leader))",
         replace: "if (step.do === 'campaign' && promise !== null && promise.leader === '')",
       },
@@ -45,7 +42,6 @@ export const failsafeVariants: readonly Variant[] = [
     modes,
     edits: [
       {
-        file: 'src/ha/failsafe/rounds.ts',
         find: 'if (refusals.length > 0) return',
         replace: 'if (refusals.length > 0 && refusals.length === answers.length) return',
       },
@@ -60,7 +56,6 @@ export const failsafeVariants: readonly Variant[] = [
     modes,
     edits: [
       {
-        file: 'src/ha/failsafe/list.ts',
         find: 'const lists = [read ?? {}, this.#confirmed, ...this.#recent().map(({ list }) => list)];',
         replace: 'const lists = this.#recent().length > 0 && read === null ? [{}] : [read ?? {}];',
       },

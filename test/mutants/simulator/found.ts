@@ -9,7 +9,6 @@ export const foundVariants: readonly Variant[] = [
     kinds: ['pause, then cut'],
     edits: [
       {
-        file: 'src/ha/runtime.ts',
         find: 'if (resumed) this.#endPause(settings);',
         replace: 'void resumed;',
       },
@@ -24,7 +23,6 @@ export const foundVariants: readonly Variant[] = [
     modes: { failsafe: false, synchronous: 'off' },
     edits: [
       {
-        file: 'src/core/leader/pending-promotion.ts',
         find: 'seenSince <= job.outcome.endedAt',
         replace: 'seenSince < 0',
       },
@@ -37,17 +35,14 @@ export const foundVariants: readonly Variant[] = [
     kinds: ['store outage', 'cut nodes', 'cut off store', 'node crash'],
     edits: [
       {
-        file: 'src/core/election/candidates.ts',
         find: '    behindAbsentMember(situation) ??\n',
         replace: '',
       },
       {
-        file: 'src/core/memory/former-members.ts',
         find: 'peer.answer.known && soon &&',
         replace: 'false && soon &&',
       },
       {
-        file: 'src/core/memory/former-members.ts',
         find: 'const kept = now < keptUntil || isEmptied(cluster.value);',
         replace: 'const kept = false;',
       },
@@ -62,7 +57,6 @@ export const foundVariants: readonly Variant[] = [
     modes: { failsafe: true },
     edits: [
       {
-        file: 'src/ha/failsafe/failsafe.ts',
         find: 'const promised = leader === null ? this.standing : null;',
         replace: "const promised = leader === '' ? this.standing : null;",
       },
@@ -76,7 +70,6 @@ export const foundVariants: readonly Variant[] = [
     modes: { failsafe: false, synchronous: 'off' },
     edits: [
       {
-        file: 'src/core/memory/last-leader.ts',
         find: 'elected.modRevision > (last?.modRevision ?? 0)',
         replace: 'elected.modRevision < 0',
       },
@@ -87,7 +80,6 @@ export const foundVariants: readonly Variant[] = [
     what: 'a leader whose lease etcd revoked by mistake is taken for dead (etcd issue 15247)',
     edits: [
       {
-        file: 'src/core/memory/former-members.ts',
         find: '  if (leader !== null) return [];',
         replace: '  if (leader !== null || own) return [];',
       },
@@ -100,12 +92,10 @@ export const foundVariants: readonly Variant[] = [
     what: 'data that part from the leader’s on one timeline take part in the next race (S6)',
     edits: [
       {
-        file: 'src/core/election/start-as-standby.ts',
         find: 'if (parted !== null &&',
         replace: 'if (parted === undefined &&',
       },
       {
-        file: 'src/core/replica/following.ts',
         find: '.includes(sql?.timeline ?? null) ? parted : null',
         replace: '.includes(sql?.timeline ?? null) ? null : null',
       },
@@ -123,9 +113,7 @@ export const foundVariants: readonly Variant[] = [
   {
     name: 'stray-unnoticed',
     what: 'a standby that was promoted by hand takes part in the race after a winner has taken its number (S6)',
-    edits: [
-      { file: 'src/core/replica/compare-wal.ts', find: ' ?? promotedByHand(seen)', replace: '' },
-    ],
+    edits: [{ find: ' ?? promotedByHand(seen)', replace: '' }],
     within: 60,
     kinds: ['promoted by hand'],
     modes: { synchronous: 'off', failsafe: false, tagged: false, unguarded: false },
@@ -135,7 +123,6 @@ export const foundVariants: readonly Variant[] = [
     what: 'a leader that can renew and not read keeps its key without a server (F2)',
     edits: [
       {
-        file: 'src/store/lease-renewal.ts',
         find: 'if (calls.proofFailed || lapsed)',
         replace: 'if (lapsed && !name)',
       },

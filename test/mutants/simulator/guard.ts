@@ -10,13 +10,11 @@ export const guardVariants: readonly Variant[] = [
     kinds: ['pause at promotion', 'node crash', 'switchover', 'daemon crash'],
     edits: [
       {
-        file: 'src/fence/fence.ts',
         find: '    this.#guard.arm(deadline);\n    this.#self.arm(deadline, term.ttlMs);',
         replace:
           '    if (this.#self.deadline !== null) this.#guard.arm(deadline);\n    this.#self.arm(deadline, term.ttlMs);',
       },
       {
-        file: 'src/fence/fence.ts',
         find: '    this.#guard.arm(deadline);\n    try {',
         replace: '    void deadline;\n    try {',
       },
@@ -30,7 +28,6 @@ export const guardVariants: readonly Variant[] = [
     kinds: ['daemon crash', 'cut off store', 'isolate', 'store outage'],
     edits: [
       {
-        file: 'src/ha/runtime.ts',
         find: 'const deadline = inForce ?? startedAt + retryTimeoutMs;',
         replace: 'const deadline = startedAt + retryTimeoutMs + 0 * (inForce ?? 0);',
       },
@@ -43,12 +40,10 @@ export const guardVariants: readonly Variant[] = [
     kinds: ['daemon restart', 'stop hangs', 'cut off store', 'stop postmaster', 'isolate'],
     edits: [
       {
-        file: 'src/ha/runtime.ts',
         find: '    this.#stopRequested = true;\n',
         replace: '    this.#stopRequested = true;\n    this.#fence.disarm();\n',
       },
       {
-        file: 'src/ha/runtime.ts',
         find: 'if (policy.settings.paused) return;',
         replace: 'if (policy.settings.paused || this.#stopRequested) return;',
       },

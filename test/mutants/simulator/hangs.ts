@@ -27,7 +27,6 @@ export const hangVariants: readonly Variant[] = [
     kinds: server,
     edits: [
       {
-        file: 'src/core/memory/unresponsive.ts',
         find: 'return silentMs >= hungAfterMs(ttlMs) ? silentMs : null;',
         replace: 'return silentMs >= 3 * hungAfterMs(ttlMs) ? silentMs : null;',
       },

@@ -10,7 +10,6 @@ export const rareVariants: readonly Variant[] = [
     modes: { watchdog: true, device: 'tight' },
     edits: [
       {
-        file: 'src/fence/watchdog-keeper.ts',
         find: 'await driver.open(seconds);',
         replace: 'await driver.open(100 * seconds);',
       },
@@ -22,9 +21,7 @@ export const rareVariants: readonly Variant[] = [
     within: 50,
     kinds: ['cut off store'],
     modes: { watchdog: true, device: 'tight' },
-    edits: [
-      { file: 'src/fence/watchdog-keeper.ts', find: '?.close(off)', replace: '?.close(false)' },
-    ],
+    edits: [{ find: '?.close(off)', replace: '?.close(false)' }],
   },
   {
     name: 'lost-directory-serves',
@@ -33,7 +30,6 @@ export const rareVariants: readonly Variant[] = [
     kinds: ['directory lost'],
     edits: [
       {
-        file: 'src/core/replica/bootstrap.ts',
         find: "[{ do: 'killEverything' }, resign",
         replace: '[resign',
       },
@@ -46,7 +42,6 @@ export const rareVariants: readonly Variant[] = [
     kinds: ['other cluster'],
     edits: [
       {
-        file: 'src/core/replica/bootstrap.ts',
         find: 'if (own === expected)',
         replace: "if (own !== '')",
       },
@@ -59,7 +54,6 @@ export const rareVariants: readonly Variant[] = [
     kinds: ['hangs unheard', 'wall jump'],
     edits: [
       {
-        file: 'src/core/leader/unhealthy.ts',
         find: 'STUCK_MS = 30_000',
         replace: 'STUCK_MS = Infinity',
       },

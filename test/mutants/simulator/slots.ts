@@ -2,7 +2,6 @@
 import type { Variant } from './variant.ts';
 
 const NOT_RETAINED = {
-  file: 'src/core/slots/slots.ts',
   find: 'for (const name of retained(cluster)) wanted.add(name);',
   replace: 'void retained;',
 };
@@ -15,7 +14,6 @@ export const slotVariants: readonly Variant[] = [
     kinds: ['node crash', 'isolate', 'cut nodes', 'switchover'],
     edits: [
       {
-        file: 'src/core/slots/slots.ts',
         find: '(wish) => wish !== own && !sql.slots',
         replace: '(wish) => wish === own && !sql.slots',
       },
@@ -29,7 +27,6 @@ export const slotVariants: readonly Variant[] = [
     edits: [
       NOT_RETAINED,
       {
-        file: 'src/core/slots/slots.ts',
         find: 'seenAt !== undefined && now - seenAt >= settings.memberSlotsTtlMs',
         replace: 'seenAt !== undefined && now > seenAt',
       },
@@ -51,7 +48,6 @@ export const slotVariants: readonly Variant[] = [
     kinds: ['node crash', 'isolate', 'disk hangs', 'switchover'],
     edits: [
       {
-        file: 'src/core/slots/slots.ts',
         find: 'sql.inRecovery ? neededBy(s, sql)',
         replace: 'sql.inRecovery ? (void neededBy, cluster.status.slots)',
       },

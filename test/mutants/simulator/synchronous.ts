@@ -13,7 +13,6 @@ export const synchronousVariants: readonly Variant[] = [
     modes: on,
     edits: [
       {
-        file: 'src/core/sync/quorum.ts',
         find: 'return without(next.voters, holders).length <= next.quorum;',
         replace: 'return without(next.voters, holders).length >= 0;',
       },
@@ -27,14 +26,12 @@ export const synchronousVariants: readonly Variant[] = [
     modes: on,
     edits: [
       {
-        file: 'src/core/sync/quorum.ts',
         find: `  const next = keeps(wanted.required, promised)
     ? wanted.required
     : between(promised, wanted.promised);`,
         replace: '  void between;\n  const next = wanted.required;',
       },
       {
-        file: 'src/core/sync/quorum.ts',
         find: '  if (!agreed) {\n    const known',
         replace: '  if (!agreed && sameRequirement(required, wanted.required)) {\n    const known',
       },
@@ -55,7 +52,6 @@ export const synchronousVariants: readonly Variant[] = [
     modes: quorum,
     edits: [
       {
-        file: 'src/core/sync/eligibility.ts',
         find: 'return inRecovery && !receiving && !isAhead',
         replace: 'void receiving;\n    return inRecovery && !isAhead',
       },
@@ -69,7 +65,6 @@ export const synchronousVariants: readonly Variant[] = [
     modes: { ...on, strict: true },
     edits: [
       {
-        file: 'src/core/sync/synchronous.ts',
         find: 'const { synchronousModeStrict: strict } = seen.settings;',
         replace: 'const strict: boolean = seen.settings.ttlMs < 0;',
       },
@@ -83,7 +78,6 @@ export const synchronousVariants: readonly Variant[] = [
     modes: on,
     edits: [
       {
-        file: 'src/core/sync/eligibility.ts',
         find: "return view.settings.synchronousMode === 'quorum' ? 'by votes' : 'no';",
         replace: "return view.settings.synchronousMode === 'quorum' ? 'by votes' : 'alone';",
       },
@@ -98,7 +92,6 @@ export const synchronousVariants: readonly Variant[] = [
     modes: quorum,
     edits: [
       {
-        file: 'src/core/operations/restart-reinit.ts',
         find: "const leaving = withdraw(s, 'request.reinitialize', 'reinitializing');",
         replace: 'void withdraw;\n  const leaving = null;',
       },
@@ -112,7 +105,6 @@ export const synchronousVariants: readonly Variant[] = [
     modes: { ...on, strict: false },
     edits: [
       {
-        file: 'src/core/sync/synchronous.ts',
         find: '(last ?? 0, streaming.primarySince ?? seen.now) < seen.settings.ttlMs / 2',
         replace: '(last ?? 0, streaming.primarySince ?? seen.now) < -seen.settings.ttlMs',
       },
@@ -126,7 +118,6 @@ export const synchronousVariants: readonly Variant[] = [
     modes: { synchronous: 'off', failsafe: false },
     edits: [
       {
-        file: 'src/core/sync/quorum.ts',
         find: 'return without(next.voters, holders).length <= next.quorum;',
         replace: 'return without(next.voters, holders).length >= 0;',
       },
@@ -140,7 +131,6 @@ export const synchronousVariants: readonly Variant[] = [
     modes: on,
     edits: [
       {
-        file: 'src/core/sync/unconfirmed-commits.ts',
         find: 'const count = (former?.count ?? 0) + givenUp.length;',
         replace: 'const count = (former?.count ?? 0) + 0 * givenUp.length;',
       },
@@ -153,7 +143,6 @@ export const synchronousVariants: readonly Variant[] = [
     modes: { ...on, strict: false },
     edits: [
       {
-        file: 'src/core/sync/synchronous.ts',
         find: 'const able = confirming(s, sql).map(({ name }) => name);',
         replace: 'const able = confirming(s, sql).map(({ name }) => name).slice(0, 0);',
       },
@@ -166,7 +155,6 @@ export const synchronousVariants: readonly Variant[] = [
     modes: { ...on, strict: false, standbys: 2 },
     edits: [
       {
-        file: 'src/core/sync/synchronous.ts',
         find: 'able.slice(0, settings.synchronousNodeCount)',
         replace: 'able.slice(0, 1)',
       },
@@ -180,7 +168,6 @@ export const synchronousVariants: readonly Variant[] = [
     modes: { synchronous: 'off', failsafe: false },
     edits: [
       {
-        file: 'src/core/sync/synchronous.ts',
         find: '  if (sql.synchronousStandbyNames === own || inForce?.ofUser === true) return null;\n',
         replace: '  if (inForce?.ofUser !== false || own !== null) return null;\n',
       },

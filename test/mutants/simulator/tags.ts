@@ -12,7 +12,6 @@ export const tagVariants: readonly Variant[] = [
     modes,
     edits: [
       {
-        file: 'src/core/election/candidates.ts',
         find: 'if (settings.tags.nofailover || settings.tags.failoverPriority <= 0) {',
         replace: "if (name === '') {",
       },
@@ -25,7 +24,6 @@ export const tagVariants: readonly Variant[] = [
     modes: { ...modes, synchronous: 'on', strict: false },
     edits: [
       {
-        file: 'src/core/sync/synchronous.ts',
         find: 'return !tags.nosync && tags.syncPriority > 0;',
         replace: "return name !== '';",
       },
@@ -38,7 +36,6 @@ export const tagVariants: readonly Variant[] = [
     modes,
     edits: [
       {
-        file: 'src/core/replica/cascading.ts',
         find: 'if (replicatefrom === null || replicatefrom === seen.name) return leader;',
         replace: "if (replicatefrom === null || replicatefrom !== '') return leader;",
       },
@@ -52,7 +49,6 @@ export const tagVariants: readonly Variant[] = [
     modes,
     edits: [
       {
-        file: 'src/core/replica/following.ts',
         find: 'answeredFor(answers, otherLeader.name, seen.now) < LOST_WAY_MS',
         replace: 'seen.now - notStreamingSince < LOST_WAY_MS',
       },

@@ -1,16 +1,15 @@
 /** Guards of leading under stress: PostgreSQL hangs, or a script says no. */
-import type { Guard } from './mutant.ts';
+import type { Mutant } from './mutant.ts';
 
-export const healthGuards: readonly Guard[] = [
+export const healthMutants: readonly Mutant[] = [
   {
     id: 'hung PostgreSQL',
     fault: 'the primary accepts connections, or does not even, and answers nothing',
     rule: 'lead.hung: killed and released after max(ttl, 10 s) without a sign of life',
     test: 'test/core/leader/hung.test.ts',
     name: 'a primary that has said nothing',
-    file: 'src/core/leader/unhealthy.ts',
-    guard: "  { id: 'lead.hung', when: hung },\n",
-    without: '',
+    find: "  { id: 'lead.hung', when: hung },\n",
+    replace: '',
   },
   {
     id: 'D67',
@@ -18,9 +17,8 @@ export const healthGuards: readonly Guard[] = [
     rule: 'lead.disk-hangs: killed and released after max(ttl, 10 s) in which nothing could be written',
     test: 'test/core/leader/disk-hangs.test.ts',
     name: 'D67',
-    file: 'src/core/leader/unhealthy.ts',
-    guard: "  { id: 'lead.disk-hangs', when: diskHangs },\n",
-    without: '',
+    find: "  { id: 'lead.disk-hangs', when: diskHangs },\n",
+    replace: '',
   },
   {
     id: 'D67, a busy disk',
@@ -28,9 +26,8 @@ export const healthGuards: readonly Guard[] = [
     rule: 'memory: WAL that PostgreSQL has flushed is a sign of life of the disk',
     test: 'test/core/leader/disk-hangs.test.ts',
     name: 'begins anew when WAL was flushed',
-    file: 'src/core/memory/unresponsive.ts',
-    guard: 'watched && flushedLsn !== null && flushedLsn === before.flushedLsn;',
-    without: 'watched && flushedLsn !== null;',
+    find: 'watched && flushedLsn !== null && flushedLsn === before.flushedLsn;',
+    replace: 'watched && flushedLsn !== null;',
   },
   {
     id: 'hung PostgreSQL, one look',
@@ -38,9 +35,8 @@ export const healthGuards: readonly Guard[] = [
     rule: 'lead.hung: not before three looks in a row have heard nothing',
     test: 'test/core/leader/hung.test.ts',
     name: 'two failed looks',
-    file: 'src/core/memory/unresponsive.ts',
-    guard: 'since === null || looks < HUNG_LOOKS',
-    without: 'since === null',
+    find: 'since === null || looks < HUNG_LOOKS',
+    replace: 'since === null',
   },
   {
     id: 'hung PostgreSQL, nobody to hear',
@@ -48,9 +44,8 @@ export const healthGuards: readonly Guard[] = [
     rule: 'memory: looks that are far apart are not one silence',
     test: 'test/core/leader/hung.test.ts',
     name: 'begins anew',
-    file: 'src/core/memory/unresponsive.ts',
-    guard: 'const goesOn = same && before.lastAt !== null && now - before.lastAt < APART_MS;',
-    without: 'const goesOn = same && before.lastAt !== null;',
+    find: 'const goesOn = same && before.lastAt !== null && now - before.lastAt < APART_MS;',
+    replace: 'const goesOn = same && before.lastAt !== null;',
   },
   {
     id: 'a stuck loop',
@@ -58,9 +53,8 @@ export const healthGuards: readonly Guard[] = [
     rule: 'lease: not renewed by a loop that has not ended a tick in loop_wait + 2 retry_timeout + ttl + 10 s',
     test: 'test/ha/stuck-loop.test.ts',
     name: 'a leader whose loop is stuck',
-    file: 'src/ha/lease/renewal.ts',
-    guard: '    if (!this.#options.healthy()) return;\n',
-    without: '',
+    find: '    if (!this.#options.healthy()) return;\n',
+    replace: '',
   },
   {
     id: 'late writes',
@@ -68,9 +62,8 @@ export const healthGuards: readonly Guard[] = [
     rule: 'row: what has begun comes to its end before anything later begins',
     test: 'test/postgres/conf/queue.test.ts',
     name: 'a later write comes after',
-    file: 'src/postgres/conf/queue.ts',
-    guard: 'const turn = this.#last.then(work);',
-    without: 'const turn = work();',
+    find: 'const turn = this.#last.then(work);',
+    replace: 'const turn = work();',
   },
   {
     id: 'pre_promote, another server',
@@ -79,9 +72,8 @@ export const healthGuards: readonly Guard[] = [
     rule: 'work: the record names the server that is asked, before it is',
     test: 'test/ha/act/start-job.test.ts',
     name: 'that somebody has started while pre_promote ran',
-    file: 'src/ha/act/start-job.ts',
-    guard: '        await journal.promoting(claim, server, recordMs);\n',
-    without: '        void server;\n',
+    find: '        await journal.promoting(claim, server, recordMs);\n',
+    replace: '        void server;\n',
   },
   {
     id: 'pre_promote, the promotion',
@@ -89,9 +81,8 @@ export const healthGuards: readonly Guard[] = [
     rule: 'work: nothing is promoted that the script has not allowed',
     test: 'test/ha/act/start-job.test.ts',
     name: 'says no leaves PostgreSQL as it is',
-    file: 'src/ha/act/start-job.ts',
-    guard: '      await scripts.prePromote(signal);\n',
-    without: '',
+    find: '      await scripts.prePromote(signal);\n',
+    replace: '',
   },
   {
     id: 'pre_promote, the key',
@@ -99,9 +90,8 @@ export const healthGuards: readonly Guard[] = [
     rule: 'lead.pre-promote: the key goes back at once',
     test: 'test/core/election/pre-promote.test.ts',
     name: 'a standby that has won',
-    file: 'src/core/leader/leading.ts',
-    guard: "  { id: 'lead.pre-promote', when: promotionRefused },\n",
-    without: '',
+    find: "  { id: 'lead.pre-promote', when: promotionRefused },\n",
+    replace: '',
   },
   {
     id: 'pre_promote, the race',
@@ -109,9 +99,8 @@ export const healthGuards: readonly Guard[] = [
     rule: 'campaign.pre-promote: others have ttl',
     test: 'test/core/election/pre-promote.test.ts',
     name: 'little after the refusal',
-    file: 'src/core/election/race.ts',
-    guard: "  { id: 'campaign.pre-promote', when: keptBack },\n",
-    without: '',
+    find: "  { id: 'campaign.pre-promote', when: keptBack },\n",
+    replace: '',
   },
   {
     id: 'primary_stop_timeout',
@@ -119,9 +108,8 @@ export const healthGuards: readonly Guard[] = [
     rule: 'work: a fast stop of a primary has primary_stop_timeout there',
     test: 'test/ha/act/start-job.test.ts',
     name: 'has primary_stop_timeout in priority mode',
-    file: 'src/ha/act/start-job.ts',
-    guard: 'if (!primary || !bounded) return',
-    without: 'return',
+    find: 'if (!primary || !bounded) return',
+    replace: 'return',
   },
   {
     id: 'callbacks, one at a time',
@@ -129,8 +117,7 @@ export const healthGuards: readonly Guard[] = [
     rule: 'callbacks: the next one ends the one that runs',
     test: 'test/postgres/exec/callbacks.test.ts',
     name: 'end the one that hangs',
-    file: 'src/postgres/exec/callbacks.ts',
-    guard: 'if (lane.running !== null) lane.running.abort();',
-    without: 'if (lane.running !== null) return;',
+    find: 'if (lane.running !== null) lane.running.abort();',
+    replace: 'if (lane.running !== null) return;',
   },
 ];

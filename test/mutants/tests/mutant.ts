@@ -1,5 +1,7 @@
-/** One guard against a known bug, and the change that takes it away. */
-export interface Guard {
+import type { Edit } from '../patch.ts';
+
+/** A change that brings a known bug back, and the test that must then fail. */
+export interface Mutant extends Edit {
   /** Number of the bug in the field's list. */
   readonly id: string;
   readonly fault: string;
@@ -7,10 +9,6 @@ export interface Guard {
   readonly test: string;
   /** Part of the test's name. */
   readonly name: string;
-  readonly file: string;
-  /** Found exactly once in the file, and replaced. */
-  readonly guard: string;
-  readonly without: string;
   /** Needs real servers and an unprivileged user. */
   readonly real?: true;
 }

@@ -1,16 +1,15 @@
 /** Guards against what disks, data directories, old WAL and other programs do. */
-import type { Guard } from './mutant.ts';
+import type { Mutant } from './mutant.ts';
 
-export const storageGuards: readonly Guard[] = [
+export const storageMutants: readonly Mutant[] = [
   {
     id: 'D49',
     fault: 'the WAL that pg_rewind needs is gone from pg_wal',
     rule: 'rewind: taken from the archive where there is one; else nothing is touched',
     test: 'test/postgres/life.real.test.ts',
     name: 'D49',
-    file: 'src/postgres/rewind/rewind.ts',
-    guard: "['--restore-target-wal']",
-    without: '[]',
+    find: "['--restore-target-wal']",
+    replace: '[]',
     real: true,
   },
   {
@@ -19,9 +18,8 @@ export const storageGuards: readonly Guard[] = [
     rule: 'campaign.race: the last published position counts, however long nobody else comes',
     test: 'test/core/election/race.test.ts',
     name: 'D52',
-    file: 'src/core/election/candidates.ts',
-    guard: 'if (lag <= settings.maximumLagOnFailover) return null;',
-    without: 'if (lag > 0) return null;',
+    find: 'if (lag <= settings.maximumLagOnFailover) return null;',
+    replace: 'if (lag > 0) return null;',
   },
   {
     id: 'D63',
@@ -29,9 +27,8 @@ export const storageGuards: readonly Guard[] = [
     rule: 'processes: a zombie is dead, whoever should have waited for it',
     test: 'test/e2e/cluster/container.real.test.ts',
     name: 'D63',
-    file: 'src/base/proc.ts',
-    guard: "  if (state === 'Z' && !(Number(threads) > 1)) return null;",
-    without: '',
+    find: "  if (state === 'Z' && !(Number(threads) > 1)) return null;",
+    replace: '',
     real: true,
   },
   {
@@ -40,9 +37,8 @@ export const storageGuards: readonly Guard[] = [
     rule: 'silence: an answer that refuses is a sign of life',
     test: 'test/postgres/probe/unresponsive.test.ts',
     name: 'D65',
-    file: 'src/postgres/sql/session.ts',
-    guard: "return code === 'ECONNREFUSED' ||",
-    without: 'return code !== undefined ||',
+    find: "return code === 'ECONNREFUSED' ||",
+    replace: 'return code !== undefined ||',
   },
   {
     id: 'D67',
@@ -50,9 +46,8 @@ export const storageGuards: readonly Guard[] = [
     rule: 'lead.unreadable: everything is killed, and the lease released',
     test: 'test/core/leader/leading.test.ts',
     name: 'D67',
-    file: 'src/core/leader/unhealthy.ts',
-    guard: "  { id: 'lead.unreadable', when: unreadable },\n",
-    without: '',
+    find: "  { id: 'lead.unreadable', when: unreadable },\n",
+    replace: '',
   },
   {
     id: 'copies elsewhere',
@@ -61,10 +56,8 @@ export const storageGuards: readonly Guard[] = [
     rule: 'clone: what it is about to fill is written down first, and emptied before the next copy',
     test: 'test/postgres/provision/tablespaces.real.test.ts',
     name: 'killed again and again',
-    file: 'src/postgres/provision/clone.ts',
-    guard:
-      '=> {\n    await emptyInPlace(places);\n    await emptyParts(marker.elsewhere ?? []);\n  };',
-    without: '=> {\n    await emptyInPlace(places);\n  };',
+    find: '=> {\n    await emptyInPlace(places);\n    await emptyParts(marker.elsewhere ?? []);\n  };',
+    replace: '=> {\n    await emptyInPlace(places);\n  };',
     real: true,
   },
   {
@@ -73,9 +66,8 @@ export const storageGuards: readonly Guard[] = [
     rule: 'start: one message, and nothing is touched',
     test: 'test/e2e/daemon/refusals.real.test.ts',
     name: ': nothing is removed',
-    file: 'src/postgres/local.ts',
-    guard: 'return wrong === null ? [] : [wrong];',
-    without: 'return wrong === null ? [] : [];',
+    find: 'return wrong === null ? [] : [wrong];',
+    replace: 'return wrong === null ? [] : [];',
     real: true,
   },
   {
@@ -84,8 +76,7 @@ export const storageGuards: readonly Guard[] = [
     rule: 'campaign.wiped-store: it does not lead beside the member that took its place',
     test: 'test/core/dcs-reset/emptied.test.ts',
     name: 'the same, whose place n1 took before its daemon ended',
-    file: 'src/core/replica/identity.ts',
-    guard: 'if (successorOf(postgres, succeeded) !== null) return true;',
-    without: '',
+    find: 'if (successorOf(postgres, succeeded) !== null) return true;',
+    replace: '',
   },
 ];

@@ -1,16 +1,15 @@
 /** Guards of synchronous replication. */
-import type { Guard } from './mutant.ts';
+import type { Mutant } from './mutant.ts';
 
-export const synchronousGuards: readonly Guard[] = [
+export const synchronousMutants: readonly Mutant[] = [
   {
     id: 'D36',
     fault: 'a connection is left over of a standby that is gone',
     rule: 'sync: a member whose lease is over confirms nothing, and is replaced at once',
     test: 'test/core/sync/synchronous.test.ts',
     name: 'D36',
-    file: 'src/core/sync/synchronous.ts',
-    guard: 'if (name === s.seen.name || leaseId === null || tags.nostream) return false;',
-    without: 'if (name === s.seen.name || tags.nostream) return false;',
+    find: 'if (name === s.seen.name || leaseId === null || tags.nostream) return false;',
+    replace: 'if (name === s.seen.name || tags.nostream) return false;',
   },
   {
     id: 'D37',
@@ -18,9 +17,8 @@ export const synchronousGuards: readonly Guard[] = [
     rule: 'campaign.race: the member that an operator named may lead, this once',
     test: 'test/core/election/race-synchronous.test.ts',
     name: 'D37',
-    file: 'src/core/election/candidates.ts',
-    guard: 'if (requested !== name && !vouchedFor',
-    without: 'if (!vouchedFor',
+    find: 'if (requested !== name && !vouchedFor',
+    replace: 'if (!vouchedFor',
   },
   {
     id: 'D38',
@@ -29,9 +27,8 @@ export const synchronousGuards: readonly Guard[] = [
     rule: 'unconfirmed: counted as given up while nobody can have confirmed it, and told by the next leader',
     test: 'test/core/sync/unconfirmed-commits.test.ts',
     name: 'D38',
-    file: 'src/core/sync/unconfirmed-commits.ts',
-    guard: 'before.ended.filter((wait) => (confirmed === null ? wait.alone : !isConfirmed(wait)))',
-    without: 'before.ended.filter(({ low, alone }) => alone && low < 0)',
+    find: 'before.ended.filter((wait) => (confirmed === null ? wait.alone : !isConfirmed(wait)))',
+    replace: 'before.ended.filter(({ low, alone }) => alone && low < 0)',
   },
   {
     id: 'D39',
@@ -39,9 +36,8 @@ export const synchronousGuards: readonly Guard[] = [
     rule: 'lead.sync-hand-over: a standby that holds everything takes over, nothing is started in place',
     test: 'test/core/election/race-synchronous.test.ts',
     name: 'D39',
-    file: 'src/core/leader/leading.ts',
-    guard: "  { id: 'lead.sync-hand-over', when: handOverInstead },\n",
-    without: '',
+    find: "  { id: 'lead.sync-hand-over', when: handOverInstead },\n",
+    replace: '',
   },
   {
     id: 'D39, the door',
@@ -49,9 +45,8 @@ export const synchronousGuards: readonly Guard[] = [
     rule: 'lead.door: clients are let in when standbys hold all that recovery found',
     test: 'test/core/sync/client-gate.test.ts',
     name: 'D39',
-    file: 'src/core/sync/client-gate.ts',
-    guard: 'return cluster.known && heldBelow(cluster.value, sql, recovered.lsn);',
-    without: 'return true;',
+    find: 'return cluster.known && heldBelow(cluster.value, sql, recovered.lsn);',
+    replace: 'return true;',
   },
   {
     id: 'D40, the race',
@@ -59,10 +54,8 @@ export const synchronousGuards: readonly Guard[] = [
     rule: 'campaign.race: in synchronous modes /sync decides, not the number of the timeline',
     test: 'test/core/election/race-synchronous.test.ts',
     name: 'D40',
-    file: 'src/core/timeline/unrecorded.ts',
-    guard:
-      '/sync would not name this member (field D40).\n  if (activeSync({ settings, cluster }) !== null) return null;',
-    without: '/sync would not name this member (field D40).',
+    find: '/sync would not name this member (field D40).\n  if (activeSync({ settings, cluster }) !== null) return null;',
+    replace: '/sync would not name this member (field D40).',
   },
   {
     id: 'D40, the heirs',
@@ -70,9 +63,8 @@ export const synchronousGuards: readonly Guard[] = [
     rule: 'promotion: the former leader stays named, nothing is acknowledged without one of them',
     test: 'test/core/sync/synchronous-promotion.test.ts',
     name: 'D40',
-    file: 'src/core/sync/quorum.ts',
-    guard: 'return { voters: union(without(voters, [name]), [leader]), quorum };',
-    without: 'return NO_PROMISE;',
+    find: 'return { voters: union(without(voters, [name]), [leader]), quorum };',
+    replace: 'return NO_PROMISE;',
   },
   {
     id: 'D43',
@@ -80,9 +72,8 @@ export const synchronousGuards: readonly Guard[] = [
     rule: 'sync: when commits have waited for a second, it counts as gone',
     test: 'test/core/sync/synchronous.test.ts',
     name: 'D43',
-    file: 'src/core/sync/streaming.ts',
-    guard: 'return now - waitingSince >= STALL_MS && now - progress.movedAt >= STALL_MS;',
-    without: 'return now < waitingSince;',
+    find: 'return now - waitingSince >= STALL_MS && now - progress.movedAt >= STALL_MS;',
+    replace: 'return now < waitingSince;',
   },
   {
     id: 'S5, the votes',
@@ -90,9 +81,8 @@ export const synchronousGuards: readonly Guard[] = [
     rule: 'campaign.race: only a member that receives nothing any more has voted',
     test: 'test/core/election/race-synchronous.test.ts',
     name: 'a voter that still receives',
-    file: 'src/core/sync/eligibility.ts',
-    guard: 'return inRecovery && !receiving && !isAhead(answer.value) ? [peer.name] : [];',
-    without: 'return inRecovery && !isAhead(answer.value) ? [peer.name] : [];',
+    find: 'return inRecovery && !receiving && !isAhead(answer.value) ? [peer.name] : [];',
+    replace: 'return inRecovery && !isAhead(answer.value) ? [peer.name] : [];',
   },
   {
     id: 'S5, the order',
@@ -100,9 +90,8 @@ export const synchronousGuards: readonly Guard[] = [
     rule: 'sync.write: only holders of everything, confirmed under names that are in force',
     test: 'test/core/sync/quorum-properties.test.ts',
     name: 'holds at every moment',
-    file: 'src/core/sync/quorum.ts',
-    guard: 'return without(next.voters, holders).length <= next.quorum;',
-    without: 'return true;',
+    find: 'return without(next.voters, holders).length <= next.quorum;',
+    replace: 'return true;',
   },
   {
     id: 'S2, the names',
@@ -110,8 +99,7 @@ export const synchronousGuards: readonly Guard[] = [
     rule: "a file written for any other reason keeps the leader's names",
     test: 'test/postgres/replication/standby-names.test.ts',
     name: 'S2: turned off',
-    file: 'src/postgres/replication/standby-names.ts',
-    guard: 'const owned = synchronous || (this.#owned ?? inFile !== user);',
-    without: 'const owned = synchronous;',
+    find: 'const owned = synchronous || (this.#owned ?? inFile !== user);',
+    replace: 'const owned = synchronous;',
   },
 ];

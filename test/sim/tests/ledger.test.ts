@@ -13,7 +13,7 @@ import {
   summary,
 } from '../../../scripts/sim/ledger.ts';
 import { Numbers } from '../../../scripts/sim/numbers.ts';
-import { ROOT } from '../../mutants/simulator/variant.ts';
+import { ROOT } from '../../mutants/patch.ts';
 import { newTotals } from '../totals.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'tenure-ledger-'));

@@ -7,8 +7,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { execa } from 'execa';
 import { afterAll, describe, expect, it } from 'vitest';
+import { ROOT } from '../../mutants/patch.ts';
 import { catalogue } from '../../mutants/simulator/catalogue.ts';
-import { ROOT } from '../../mutants/simulator/variant.ts';
 
 /** Every process loads the same hundreds of files but one or two: only the first ones compile them. */
 const compiled = mkdtempSync(join(tmpdir(), 'tenure-compiled-'));

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { execa } from 'execa';
 import { afterAll, expect, test } from 'vitest';
 import { parseOptions } from '../../../scripts/sim/options.ts';
-import { ROOT } from '../../mutants/simulator/variant.ts';
+import { ROOT } from '../../mutants/patch.ts';
 import { generate } from '../schedule.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'tenure-options-'));

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { execa } from 'execa';
 import { afterAll, describe, expect, it } from 'vitest';
 import { readLedger } from '../../../scripts/sim/ledger.ts';
-import { ROOT } from '../../mutants/simulator/variant.ts';
+import { ROOT } from '../../mutants/patch.ts';
 import { USUAL_KINDS } from '../fault-kinds.ts';
 
 const SCHEDULES = Number(process.env.TENURE_SIM_SCHEDULES ?? 10_000);
