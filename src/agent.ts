@@ -2,6 +2,8 @@
 import './base/interpreted-schemas.ts';
 import { parseArgs } from 'node:util';
 import { hideMemory } from './base/core-dumps.ts';
+import { messageOf } from './base/errors.ts';
+import type { Log } from './base/log/log.ts';
 import { createLogger, type LogOptions, logOptions, type RootLogger } from './base/log/log.ts';
 import { TENURE_VERSION } from './base/version.ts';
 import {
@@ -18,7 +20,6 @@ import { takeLauncherVariables } from './daemon/launcher.ts';
 import { Reloads } from './daemon/reloads.ts';
 import { SystemdNotifier } from './daemon/systemd.ts';
 import { validate, writeConfigOf, writeSample } from './doctor/config-commands.ts';
-import type { Say } from './ha/runtime.ts';
 import { PostgresError } from './postgres/postgres.ts';
 
 const USAGE = `usage: tenure CONFIG.yml                               serve
@@ -55,7 +56,7 @@ async function main(): Promise<number> {
     if (options['generate-sample-config']) return writeSample(path);
     if (options['generate-config']) return await writeConfigOf(path, options.dsn);
   } catch (error) {
-    process.stderr.write(`tenure: ${error instanceof Error ? error.message : String(error)}\n`);
+    process.stderr.write(`tenure: ${messageOf(error)}\n`);
     return 1;
   }
   const loaded = readConfig(path, options['validate-config'] !== true);
@@ -85,9 +86,7 @@ function readArguments():
       throw new TypeError(`one configuration file expected, found ${positionals.length}`);
     return { path: positionals[0], options: values };
   } catch (error) {
-    process.stderr.write(
-      `tenure: ${error instanceof Error ? error.message : String(error)}\n${USAGE}\n`,
-    );
+    process.stderr.write(`tenure: ${messageOf(error)}\n${USAGE}\n`);
     return 2;
   }
 }
@@ -119,7 +118,7 @@ async function serve(
   const { config, warnings, problem } = loaded;
   const log = logOptions(config.log);
   const logger = openLog({ ...log.options, secrets: secretsOf(config) });
-  const say: Say = (level, text) => logger[level](text);
+  const say: Log = (level, text) => logger[level](text);
   if (problem !== undefined) say('error', problem);
   for (const warning of [...warnings, ...log.warnings]) say('warning', warning);
   say(
@@ -171,7 +170,7 @@ function openLog({ file, ...others }: LogOptions): RootLogger {
   try {
     return createLogger({ ...others, file });
   } catch (error) {
-    const why = error instanceof Error ? error.message : String(error);
+    const why = messageOf(error);
     const logger = createLogger(others);
     logger.error(`log.dir cannot be used, and this is the log until the next start: ${why}`);
     return logger;
@@ -179,7 +178,7 @@ function openLog({ file, ...others }: LogOptions): RootLogger {
 }
 
 /** What cannot work at all, such as a missing binary, is said once and ends the start. */
-function assemble(config: Config, say: Say): Daemon | null {
+function assemble(config: Config, say: Log): Daemon | null {
   try {
     return new Daemon(config, say);
   } catch (error) {
@@ -192,7 +191,7 @@ function assemble(config: Config, say: Say): Daemon | null {
 /** A file that cannot be used leaves the configuration in force as it is. */
 function reloadConfig(
   path: string | undefined,
-  say: (level: 'info' | 'error', text: string) => void,
+  say: Log,
   prepare: (config: Config) => () => Promise<void>,
 ): (Loaded & { readonly apply: () => Promise<void> }) | null {
   try {
@@ -201,10 +200,7 @@ function reloadConfig(
     say('info', 'the local configuration has been read again');
     return { ...loaded, apply };
   } catch (error) {
-    say(
-      'error',
-      `the configuration stays as it was: ${error instanceof Error ? error.message : String(error)}`,
-    );
+    say('error', `the configuration stays as it was: ${messageOf(error)}`);
     return null;
   }
 }

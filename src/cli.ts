@@ -7,6 +7,7 @@ import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { CommanderError } from 'commander';
 import { RealClock } from './base/clock.ts';
+import { messageOf } from './base/errors.ts';
 import { type Globals, run, type Wiring } from './ctl/program.ts';
 import { HttpMemberApi } from './ctl/rest.ts';
 import { CtlError, type Session } from './ctl/session.ts';
@@ -87,7 +88,7 @@ function configFile(option: string | undefined): string | undefined {
 
 /** One line, whatever it was. */
 function lineOf(error: unknown): string {
-  const message = error instanceof Error ? error.message : String(error);
+  const message = messageOf(error);
   return `Error: ${message.replace(/:\n\s*/, ': ').replace(/\n\s*/g, '; ')}`;
 }
 

@@ -1,15 +1,20 @@
-/** Things that are wrong for as long as they last: each is said when it begins, not as often as it is seen. */
-export class Complaints {
-  readonly #say: (text: string) => void;
-  #said: ReadonlySet<string> = new Set();
+/** Logs a lasting problem when it begins, rather than in every HA cycle. */
+export class WarnOnce {
+  readonly #log: (text: string) => void;
+  #logged = new Set<string>();
 
-  constructor(say: (text: string) => void) {
-    this.#say = say;
+  constructor(log: (text: string) => void) {
+    this.#log = log;
   }
 
-  /** @param present all that is wrong now */
+  warn(text: string): void {
+    if (!this.#logged.has(text)) this.#log(text);
+    this.#logged.add(text);
+  }
+
+  /** Takes all present problems. One that has gone is logged again if it returns. */
   see(...present: readonly string[]): void {
-    for (const text of present) if (!this.#said.has(text)) this.#say(text);
-    this.#said = new Set(present);
+    for (const text of present) this.warn(text);
+    this.#logged = new Set(present);
   }
 }

@@ -1,12 +1,13 @@
 /** What may not be written into `/config`: checked where it is asked for, so that it can be said (C-6.3). */
 
 import * as z from 'zod';
+import { isObject } from '../base/objects.ts';
 import { MAX_BYTES, TOO_LARGE } from '../core/model/input-limits.ts';
 import { textOf } from '../core/model/text.ts';
 import { readDynamic } from './dynamic.ts';
 import { describeFound, mayHoldSecret, pathText } from './errors.ts';
 import { withoutBlankEntries } from './input/tolerance.ts';
-import { isTree, type Tree, withoutNulls } from './merge.ts';
+import { type Tree, withoutNulls } from './merge.ts';
 import { plainly } from './plain.ts';
 import { dynamicPostgresqlSchema, dynamicSchema } from './schema/dynamic.ts';
 import { parseDuration } from './schema/values.ts';
@@ -55,10 +56,10 @@ function valueFaults(before: Tree, after: Tree, patroni: readonly string[]): str
   const { postgresql, ...shape } = dynamicSchema.shape;
   const faults = faultsOf(shape, before, after, []);
   const section = after.postgresql;
-  if (section !== undefined && section !== null && !isTree(section))
+  if (section !== undefined && section !== null && !isObject(section))
     faults.push(fault(['postgresql'], section, 'a map'));
-  if (isTree(section)) {
-    const old = isTree(before.postgresql) ? before.postgresql : {};
+  if (isObject(section)) {
+    const old = isObject(before.postgresql) ? before.postgresql : {};
     const { authentication } = section;
     if (
       authentication !== undefined &&
@@ -75,7 +76,7 @@ function valueFaults(before: Tree, after: Tree, patroni: readonly string[]): str
     faults.push(...faultsOf(dynamicPostgresqlSchema.shape, old, section, ['postgresql']));
   }
   const { standby_cluster: asked } = after;
-  if (isTree(asked) && Object.keys(asked).length > 0 && !same(asked, before.standby_cluster))
+  if (isObject(asked) && Object.keys(asked).length > 0 && !same(asked, before.standby_cluster))
     faults.push(
       fault(['standby_cluster'], asked, 'nothing: standby clusters are not supported yet'),
     );

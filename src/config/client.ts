@@ -4,12 +4,13 @@
  */
 
 import * as z from 'zod';
+import { isObject } from '../base/objects.ts';
 import { textOf } from '../core/model/text.ts';
 import { ConfigError, describeFound } from './errors.ts';
 import type { Environment } from './input/file-variables.ts';
 import { readSource, type Source } from './input/read.ts';
 import { parseTolerantly } from './input/tolerance.ts';
-import { isTree, type Tree } from './merge.ts';
+import type { Tree } from './merge.ts';
 import { peerCredentials } from './parts.ts';
 import { storeFaults } from './rules.ts';
 import { addressText, parseAddress } from './schema/address.ts';
@@ -100,7 +101,7 @@ function withStore(tree: Tree, url: string): Tree {
     const allowed = 'etcd3://host:port/namespace';
     throw new ConfigError('-d/--dcs-url', [`found ${found}, allowed: ${allowed}`]);
   }
-  const { hosts: _hosts, url: before, ...rest } = isTree(tree.etcd3) ? tree.etcd3 : {};
+  const { hosts: _hosts, url: before, ...rest } = isObject(tree.etcd3) ? tree.etcd3 : {};
   const protocol = scheme.startsWith('http') ? scheme : /^https?(?=:)/.exec(textOf(before))?.[0];
   const namespace = path.replace(/\/+$/, '');
   return {

@@ -1,10 +1,11 @@
 /** Reads `/config` key by key: a value that cannot be used costs that key alone, never the tick (S4). */
 
 import * as z from 'zod';
+import { isObject } from '../base/objects.ts';
 import { describeFound, isSecretPath } from './errors.ts';
 import { renamedPostgresql } from './input/former-names.ts';
 import { withoutBlankEntries } from './input/tolerance.ts';
-import { isTree, type Tree, withoutNulls } from './merge.ts';
+import { type Tree, withoutNulls } from './merge.ts';
 import { dynamicPostgresqlSchema, dynamicSchema, LOCAL_ONLY_POSTGRESQL } from './schema/dynamic.ts';
 import { inspect, jsonSchema } from './schema/inspect.ts';
 
@@ -37,7 +38,7 @@ function postgresqlWarnings(tree: Tree, known: Readonly<Record<string, unknown>>
 function methodsOf(tree: Tree): Tree {
   const names = Array.isArray(tree.create_replica_methods) ? tree.create_replica_methods : [];
   return Object.fromEntries(
-    names.flatMap((name) => (isTree(tree[name]) ? [[name, tree[name]]] : [])),
+    names.flatMap((name) => (isObject(tree[name]) ? [[name, tree[name]]] : [])),
   );
 }
 
@@ -53,8 +54,8 @@ export function readDynamic(tree: Tree): Dynamic {
   const { postgresql: section, ...rest } = clean;
   const { postgresql: _postgresql, ...shape } = dynamicSchema.shape;
   const values = readEach(shape, rest, [], warnings);
-  const below = isTree(section) ? renamedPostgresql(section) : {};
-  if (section !== undefined && !isTree(section)) {
+  const below = isObject(section) ? renamedPostgresql(section) : {};
+  if (section !== undefined && !isObject(section)) {
     warnings.push(
       `/config postgresql: found ${describeFound(section, false)}, allowed: a map: nothing is used`,
     );
@@ -111,7 +112,7 @@ function withoutFaulty(
   warnings: string[],
 ): { readonly data: unknown } | null {
   const faulty = new Map(issues.map(({ path, message }) => [path[0], message]));
-  if (!isTree(value) || faulty.has(undefined)) return null;
+  if (!isObject(value) || faulty.has(undefined)) return null;
   const parsed = z.safeParse(
     schema,
     Object.fromEntries(Object.entries(value).filter(([name]) => !faulty.has(name))),
@@ -124,3 +125,6 @@ function withoutFaulty(
   }
   return parsed;
 }
+
+/** Patroni's name for its copy of `/config` in the data directory (contract 6.1): both read it. */
+export const CACHE_FILE = 'patroni.dynamic.json';

@@ -2,13 +2,15 @@
  * What applies now: built-in defaults, under the dynamic configuration, under the local file, with
  * the exceptions of C-6.1: times and switches of the cluster come from `/config` alone.
  */
+
+import { isObject } from '../base/objects.ts';
 import { asksForStandbyCluster, type Settings, synchronousModeOf } from '../core/model/settings.ts';
 import type { CallbackCommands } from '../postgres/exec/callbacks.ts';
 import type { ScriptCommands } from '../postgres/exec/scripts.ts';
 import type { ServerSettings } from '../postgres/postgres.ts';
 import type { Config } from './config.ts';
 import { type Dynamic, readDynamic } from './dynamic.ts';
-import { isTree, type Tree } from './merge.ts';
+import type { Tree } from './merge.ts';
 import { plainly } from './plain.ts';
 import { serverSettings } from './server.ts';
 import { ignoredSlots, permanentSlots } from './slots.ts';
@@ -149,7 +151,7 @@ export function initialDynamicConfiguration(config: Config): Readonly<Record<str
 /** Everybody may read /config, and nobody reads users from there (C-6.1). */
 function withoutPasswords(dynamic: Tree): Tree {
   const { postgresql } = dynamic;
-  if (!isTree(postgresql) || postgresql.authentication === undefined) return dynamic;
+  if (!isObject(postgresql) || postgresql.authentication === undefined) return dynamic;
   const { authentication: _kept, ...rest } = postgresql;
   return { ...dynamic, postgresql: rest };
 }

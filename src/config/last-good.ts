@@ -8,13 +8,14 @@ import { randomUUID } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { mkdir, rename, writeFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
+import { isObject } from '../base/objects.ts';
 import type { Config } from './config.ts';
 import { ConfigError, valueAt } from './errors.ts';
 import type { Environment } from './input/file-variables.ts';
 import { readHead } from './input/limited-file.ts';
 import { readSource } from './input/read.ts';
 import { type Loaded, loadTree } from './load.ts';
-import { isTree, overlay, type Tree } from './merge.ts';
+import { overlay, type Tree } from './merge.ts';
 
 const FILE = 'last-good.json';
 
@@ -145,7 +146,7 @@ function lineIn(text: string, at: readonly string[]): string | null {
 function readKept(file: string): Kept | null {
   try {
     const kept: unknown = JSON.parse(readFileSync(file, 'utf8'));
-    if (!isTree(kept) || !isTree(kept.tree) || typeof kept.source !== 'string') return null;
+    if (!isObject(kept) || !isObject(kept.tree) || typeof kept.source !== 'string') return null;
     return { source: kept.source, savedAt: String(kept.savedAt), tree: kept.tree };
   } catch {
     return null;

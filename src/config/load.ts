@@ -2,13 +2,14 @@
 
 import { homedir } from 'node:os';
 import { isAbsolute, join, relative, resolve } from 'node:path';
+import { isObject } from '../base/objects.ts';
 import { INITDB_OWN } from '../postgres/exec/tool-options.ts';
 import type { Config } from './config.ts';
 import { ConfigError, faultLine } from './errors.ts';
 import type { Environment } from './input/file-variables.ts';
 import { readSource, type Source } from './input/read.ts';
 import { parseTolerantly } from './input/tolerance.ts';
-import { isTree, type Tree } from './merge.ts';
+import type { Tree } from './merge.ts';
 import { methodSections } from './methods.ts';
 import { allowedOptions } from './options.ts';
 import { refusals, remarks } from './rules.ts';
@@ -98,7 +99,7 @@ function completed(
       ),
     );
   }
-  const bootstrap = isTree(tree.bootstrap) ? tree.bootstrap : {};
+  const bootstrap = isObject(tree.bootstrap) ? tree.bootstrap : {};
   return {
     ...local,
     restapi: { ...local.restapi, connect_address: restapi },
@@ -110,7 +111,7 @@ function completed(
       pgpass: resolve(local.postgresql.pgpass ?? join(environment.HOME ?? homedir(), 'pgpass')),
     },
     tenure: { ...local.tenure, state_dir: stateDirectory },
-    bootstrapDynamic: isTree(bootstrap.dcs) ? bootstrap.dcs : {},
+    bootstrapDynamic: isObject(bootstrap.dcs) ? bootstrap.dcs : {},
   };
 }
 

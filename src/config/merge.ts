@@ -1,18 +1,16 @@
 /** Maps laid over each other. */
-import { SLOT_KEYS } from '../core/slots/slot-keys.ts';
+
+import { isObject } from '../base/objects.ts';
+import { SLOT_KEYS } from '../core/model/settings.ts';
 
 export type Tree = Readonly<Record<string, unknown>>;
-
-export function isTree(value: unknown): value is Tree {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
-}
 
 /** `over` wins; maps are merged key by key, everything else is replaced. */
 export function overlay(base: Tree, over: Tree): Record<string, unknown> {
   const merged: Record<string, unknown> = { ...base };
   for (const [key, value] of Object.entries(over)) {
     const below = merged[key];
-    merged[key] = isTree(below) && isTree(value) ? overlay(below, value) : value;
+    merged[key] = isObject(below) && isObject(value) ? overlay(below, value) : value;
   }
   return merged;
 }
@@ -32,7 +30,7 @@ export function patched(
     const below = merged.get(key);
     if (value === null) {
       if (merged.delete(key)) onRemoved(key, below);
-    } else if (isTree(below) && isTree(value))
+    } else if (isObject(below) && isObject(value))
       merged.set(
         key,
         patched(below, value, (path, old) => onRemoved(`${key}.${path}`, old)),
@@ -48,7 +46,7 @@ export function withoutNulls(tree: Tree, at = ''): Record<string, unknown> {
   return Object.fromEntries(
     Object.entries(tree).flatMap(([key, value]) => {
       if (value === undefined || (value === null && !slots)) return [];
-      return [[key, isTree(value) ? withoutNulls(value, `${at}${key}.`) : value]];
+      return [[key, isObject(value) ? withoutNulls(value, `${at}${key}.`) : value]];
     }),
   );
 }

@@ -1,6 +1,8 @@
 /** Programs of the operator that make a cluster or a replica (C-6.7): a name, and a section of that name. */
+
+import { isObject } from '../base/objects.ts';
 import type { OwnMethod } from '../postgres/options.ts';
-import { isTree, type Tree } from './merge.ts';
+import type { Tree } from './merge.ts';
 import { parseBoolean } from './schema/values.ts';
 
 /** Words of a section that are said to the daemon; everything else is handed to the program. */
@@ -16,7 +18,7 @@ const OWN_WORDS = new Set([
 
 /** The method called `name`, out of its section. Without a command the name is the command. */
 export function methodOf(name: string, section: unknown): OwnMethod {
-  const words: Tree = isTree(section) ? section : {};
+  const words: Tree = isObject(section) ? section : {};
   const flag = (key: string): boolean => parseBoolean(words[key]) ?? false;
   const command = words.command;
   return {
@@ -24,7 +26,7 @@ export function methodOf(name: string, section: unknown): OwnMethod {
     command: typeof command === 'string' && command.trim() !== '' ? command : name,
     options: Object.fromEntries(
       Object.entries(words).flatMap(([key, value]) =>
-        OWN_WORDS.has(key) || isTree(value) || Array.isArray(value) || value === null
+        OWN_WORDS.has(key) || isObject(value) || Array.isArray(value) || value === null
           ? []
           : [[key, String(value)]],
       ),
@@ -37,7 +39,7 @@ export function methodOf(name: string, section: unknown): OwnMethod {
 /** It could make a replica while nobody leads. */
 export function needsNoLeader(section: unknown): boolean {
   return (
-    isTree(section) && [section.no_leader, section.no_master].some((value) => parseBoolean(value))
+    isObject(section) && [section.no_leader, section.no_master].some((value) => parseBoolean(value))
   );
 }
 
@@ -51,7 +53,7 @@ export function methodFaults(
   required: boolean,
 ): readonly (readonly [string, string])[] {
   if (section === undefined && !required) return [];
-  if (!isTree(section)) return [['', 'a map with a command']];
+  if (!isObject(section)) return [['', 'a map with a command']];
   const faults: [string, string][] = [];
   const { command } = section;
   if (command === undefined && required) faults.push(['command', 'a command line']);
@@ -61,15 +63,15 @@ export function methodFaults(
     if (section[key] !== undefined && parseBoolean(section[key]) === undefined)
       faults.push([key, 'on, off, true, false, yes, no, 1 or 0']);
   }
-  if (section.recovery_conf !== undefined && !isTree(section.recovery_conf))
+  if (section.recovery_conf !== undefined && !isObject(section.recovery_conf))
     faults.push(['recovery_conf', 'a map of settings']);
   return faults;
 }
 
 /** Keys that are sections of methods, so that nobody calls them unknown: path and name. */
 export function methodSections(tree: Tree): readonly (readonly [string, string])[] {
-  const postgresql = isTree(tree.postgresql) ? tree.postgresql : {};
-  const bootstrap = isTree(tree.bootstrap) ? tree.bootstrap : {};
+  const postgresql = isObject(tree.postgresql) ? tree.postgresql : {};
+  const bootstrap = isObject(tree.bootstrap) ? tree.bootstrap : {};
   const names = Array.isArray(postgresql.create_replica_methods)
     ? postgresql.create_replica_methods.filter((name) => typeof name === 'string')
     : [];

@@ -1,11 +1,12 @@
 /** The configuration cut for each part of the daemon, in the part's own words. */
 
 import type { TlsNames } from '../base/net/tls.ts';
+import { isObject } from '../base/objects.ts';
 import { PATRONI_PROTOCOL_VERSION } from '../base/version.ts';
 import type { WatchdogPolicy } from '../core/model/watchdog.ts';
 import type { BootstrapMethod } from '../postgres/options.ts';
 import type { Config } from './config.ts';
-import { isTree, type Tree } from './merge.ts';
+import type { Tree } from './merge.ts';
 import { methodOf } from './methods.ts';
 import { type Address, addressText, type ListenAddress, parseAddress } from './schema/address.ts';
 import { parseBoolean, settingText, toolOptionList } from './schema/values.ts';
@@ -74,8 +75,8 @@ export function postgresOptions(config: Config) {
 function bootstrapMethod({ bootstrap }: Config): BootstrapMethod | undefined {
   if (bootstrap === undefined || bootstrap.method === 'initdb') return undefined;
   const section = bootstrap[bootstrap.method];
-  const words: Tree = isTree(section) ? section : {};
-  const recovery = isTree(words.recovery_conf) ? words.recovery_conf : null;
+  const words: Tree = isObject(section) ? section : {};
+  const recovery = isObject(words.recovery_conf) ? words.recovery_conf : null;
   return {
     program: methodOf(bootstrap.method, section),
     recoveryConf:

@@ -1,11 +1,12 @@
 /** What applies of the configuration, and where each value comes from (C-6.9): YAML with comments. */
 import { Redactor } from '../base/log/redact.ts';
+import { isObject } from '../base/objects.ts';
 import { initialDynamicConfiguration } from './effective.ts';
 import { isSecretPath, mayHoldSecret, valueAt } from './errors.ts';
 import type { Environment } from './input/file-variables.ts';
 import { readSource } from './input/read.ts';
 import { loadConfig } from './load.ts';
-import { isTree, overlay, type Tree } from './merge.ts';
+import { overlay, type Tree } from './merge.ts';
 import { secretsOf } from './parts.ts';
 import { addressText } from './schema/address.ts';
 import { jsonSchema, type SchemaNode } from './schema/inspect.ts';
@@ -62,7 +63,7 @@ function linesOf(
   return Object.entries(tree).flatMap(([key, value]) => {
     const path = [...at, key];
     const name = /^[A-Za-z_][\w.-]*$/.test(key) ? key : JSON.stringify(key);
-    if (isTree(value) && Object.keys(value).length > 0)
+    if (isObject(value) && Object.keys(value).length > 0)
       return [`${indent}${name}:`, ...linesOf(value, path, origin, redactor)];
     const shown = mayHoldSecret(path)
       ? JSON.stringify(HIDDEN)
@@ -85,8 +86,8 @@ function defaultsOf(node: SchemaNode, filled: Tree, written: Tree): Tree {
     Object.entries(node.properties ?? {}).flatMap(([key, below]): [string, unknown][] => {
       const [value, said] = [filled[key], written[key]];
       if (value === undefined || key === 'dcs') return [];
-      if (below.properties !== undefined && isTree(value)) {
-        const inside = defaultsOf(below, value, isTree(said) ? said : {});
+      if (below.properties !== undefined && isObject(value)) {
+        const inside = defaultsOf(below, value, isObject(said) ? said : {});
         return Object.keys(inside).length > 0 ? [[key, inside]] : [];
       }
       if (said !== undefined) return [];

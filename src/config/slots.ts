@@ -1,10 +1,11 @@
 /** Permanent slots and slots to be left alone, as `/config` has them (contract 5.16, 6.3). */
 
 import * as z from 'zod';
+import { isObject } from '../base/objects.ts';
 import type { SlotMatcher } from '../core/model/settings.ts';
+import { SLOT_KEYS } from '../core/model/settings.ts';
 import { textOf } from '../core/model/text.ts';
-import { SLOT_KEYS } from '../core/slots/slot-keys.ts';
-import { isTree, type Tree } from './merge.ts';
+import type { Tree } from './merge.ts';
 
 const NAME = /^[a-z0-9_]{1,63}$/;
 
@@ -34,7 +35,7 @@ export function permanentSlots(values: Maps, warnings: string[]): readonly strin
   const key = SLOT_KEYS.find((one) => Object.keys(values[one] ?? {}).length > 0);
   if (key === undefined) return [];
   return Object.entries(values[key] ?? {}).flatMap(([name, what]) => {
-    const said: Tree = isTree(what) ? what : {};
+    const said: Tree = isObject(what) ? what : {};
     const type = said.type ?? (said.plugin === undefined ? 'physical' : 'logical');
     // Slots for a standby cluster only; this is none.
     if (said.cluster_type === 'standby') return [];

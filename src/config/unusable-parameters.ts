@@ -1,8 +1,10 @@
 /** PostgreSQL parameters that are known to be unusable without asking PostgreSQL. */
+
+import { isObject } from '../base/objects.ts';
 import { controlledProblem } from '../postgres/conf/commandline.ts';
 import { isSettingName } from '../postgres/conf/conftext.ts';
 import { describeFound, valueAt } from './errors.ts';
-import { isTree, type Tree } from './merge.ts';
+import type { Tree } from './merge.ts';
 import { settingText } from './schema/values.ts';
 
 /** The keys of a `postgresql` section that hold parameters. */
@@ -19,7 +21,7 @@ export interface Parameter {
 export function parametersOf(tree: Tree, before: Tree = {}): Parameter[] {
   return SECTIONS.flatMap((key) => {
     const map = valueAt(tree, ['postgresql', key]);
-    return Object.entries(isTree(map) ? map : {}).flatMap(([name, value]) =>
+    return Object.entries(isObject(map) ? map : {}).flatMap(([name, value]) =>
       isScalar(value) && value !== valueAt(before, ['postgresql', key, name])
         ? [{ section: `postgresql.${key}`, name, value: settingText(value) }]
         : [],
@@ -64,7 +66,7 @@ export function keepUsable(previous: Tree | null, next: Tree, warnings: string[]
       warnings.push(`/config ${path.join('.')}: ${problem}; the previous value stays in force`);
       return old;
     }
-    if (problem !== null || !isTree(value)) return value;
+    if (problem !== null || !isObject(value)) return value;
     return Object.fromEntries(
       Object.entries(value).map(([key, inner]) => [
         key,
@@ -79,5 +81,5 @@ export function keepUsable(previous: Tree | null, next: Tree, warnings: string[]
 /** Of `postgresql`, a map of parameters in it, or one parameter. */
 function problemAt([, , name]: readonly string[], value: unknown): string | null {
   if (name !== undefined) return parameterProblem(name, value);
-  return isTree(value) ? null : `found ${describeFound(value, true)}, allowed: a map`;
+  return isObject(value) ? null : `found ${describeFound(value, true)}, allowed: a map`;
 }

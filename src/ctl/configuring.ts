@@ -1,10 +1,12 @@
 /** `show-config` and `edit-config` (C-7): the dynamic configuration, replaced only as it was seen. */
 
 import { createReadStream } from 'node:fs';
+import { messageOf } from '../base/errors.ts';
+import { isObject } from '../base/objects.ts';
 import { isTooDeep, MAX_DEPTH, TOO_DEEP } from '../core/model/input-limits.ts';
 import type { ClusterView } from '../core/model/model.ts';
-import { SLOT_KEYS } from '../core/slots/slot-keys.ts';
-import { isMap, merge } from '../protocol/merge-patch.ts';
+import { SLOT_KEYS } from '../core/model/settings.ts';
+import { merge } from '../protocol/merge-patch.ts';
 import { difference } from './difference.ts';
 import { yamlText } from './formats.ts';
 import { CtlError, type Done, type Session } from './session.ts';
@@ -72,7 +74,7 @@ export async function editConfig(
   } catch (error) {
     if (typed.trim() === '') throw error;
     const file = tools.keep(typed, session.scope);
-    throw new CtlError(`${(error as Error).message}\nyour text is in ${file}`, { cause: error });
+    throw new CtlError(`${messageOf(error)}\nyour text is in ${file}`, { cause: error });
   }
 }
 
@@ -155,7 +157,7 @@ async function changed(
   if (apply !== undefined) {
     const patch = await read(apply);
     for (const [key, name] of bareSlots(patch)) {
-      if (isMap(values[key]) && Object.hasOwn(values[key], name)) continue;
+      if (isObject(values[key]) && Object.hasOwn(values[key], name)) continue;
       terminal.warn(
         `Warning: ${key}.${name} has no value, which removes a key in --apply; to create the slot, write {type: physical}`,
       );
@@ -169,7 +171,7 @@ async function changed(
 /** Permanent slots that are named without a value. */
 function bareSlots(values: Fields): readonly (readonly [key: string, name: string])[] {
   return SLOT_KEYS.flatMap((key) =>
-    Object.entries(isMap(values[key]) ? values[key] : {})
+    Object.entries(isObject(values[key]) ? values[key] : {})
       .filter(([, value]) => value === null)
       .map(([name]) => [key, name] as const),
   );
@@ -177,7 +179,7 @@ function bareSlots(values: Fields): readonly (readonly [key: string, name: strin
 
 /** Keys without a value are dropped, except among permanent slots, where they name physical slots. */
 function replacement(values: Fields): Fields {
-  const slots = SLOT_KEYS.filter((key) => isMap(values[key])).map((key) => [key, values[key]]);
+  const slots = SLOT_KEYS.filter((key) => isObject(values[key])).map((key) => [key, values[key]]);
   return { ...merge({}, values), ...Object.fromEntries(slots) };
 }
 
@@ -185,7 +187,7 @@ async function contents(file: string): Promise<string> {
   try {
     return await limitedText(createReadStream(file), 'it');
   } catch (error) {
-    throw new CtlError(`${file} cannot be read: ${(error as Error).message}`);
+    throw new CtlError(`${file} cannot be read: ${messageOf(error)}`);
   }
 }
 

@@ -1,4 +1,6 @@
 /** What is asked of single members: restart, reload, reinit, flush (C-7). */
+
+import { messageOf } from '../base/errors.ts';
 import { isPaused } from '../core/model/cluster.ts';
 import type { ClusterView, Member } from '../core/model/model.ts';
 import { confirmAction, leaderFirst, type Role, select } from './selecting.ts';
@@ -312,7 +314,7 @@ async function answerOf(
     if (body !== undefined) return await postAndWait(session, member, path, timeoutMs, body);
     return await session.members.send(member, method, path, timeoutMs);
   } catch (error) {
-    return { status: 503, text: (error as Error).message, why: '' };
+    return { status: 503, text: messageOf(error), why: '' };
   }
 }
 

@@ -1,4 +1,6 @@
 /** The members' REST API, with the user, password and certificates of the configuration (C-3.6). */
+
+import { messageOf } from '../base/errors.ts';
 import { bodyOf, type Credentials, exchange, type PeerTls } from '../base/net/http.ts';
 import type { Answer, MemberApi } from './session.ts';
 
@@ -35,7 +37,7 @@ export class HttpMemberApi implements MemberApi {
     try {
       return this.#access.tls;
     } catch (error) {
-      throw new Error((error as Error).message.replace(/\n\s*/g, ' '), { cause: error });
+      throw new Error(messageOf(error).replace(/\n\s*/g, ' '), { cause: error });
     }
   }
 }

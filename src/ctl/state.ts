@@ -1,4 +1,6 @@
 /** What a member says of itself. */
+
+import { messageOf } from '../base/errors.ts';
 import type { Member } from '../core/model/model.ts';
 import type { Session } from './session.ts';
 
@@ -33,6 +35,6 @@ export async function stateOf({ members }: Session, member: Member): Promise<Sta
     const said: unknown = JSON.parse(text);
     return typeof said === 'object' && said !== null ? said : 'the answer is no JSON object';
   } catch (error) {
-    return error instanceof SyntaxError ? 'the answer is not JSON' : (error as Error).message;
+    return error instanceof SyntaxError ? 'the answer is not JSON' : messageOf(error);
   }
 }

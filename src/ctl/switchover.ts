@@ -1,4 +1,6 @@
 /** `switchover` and `failover` (C-7): the same questions, then the leader's REST API, else the store. */
+
+import { messageOf } from '../base/errors.ts';
 import { isPaused } from '../core/model/cluster.ts';
 import type { ClusterView, Member } from '../core/model/model.ts';
 import { takesWrites } from '../core/operations/switchover-result.ts';
@@ -47,7 +49,7 @@ async function showAgain(session: Session): Promise<void> {
   try {
     printMembers(session, await session.store.read());
   } catch (error) {
-    session.terminal.warn(`The cluster cannot be shown: ${(error as Error).message}`);
+    session.terminal.warn(`The cluster cannot be shown: ${messageOf(error)}`);
   }
 }
 
@@ -151,7 +153,7 @@ async function carryOut(session: Session, view: ClusterView, wish: Wish): Promis
     await members.send(whom, 'GET', 'patroni', ANSWER_MS);
     answer = await postAndWait(session, whom, action, patienceMs(view), body);
   } catch (error) {
-    return await throughStore(session, view, wish, (error as Error).message);
+    return await throughStore(session, view, wish, messageOf(error));
   }
   const { status, text, why } = answer;
   const reason = why === '' ? '' : `: ${why}`;

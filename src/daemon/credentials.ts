@@ -1,6 +1,8 @@
 /** The certificates and passwords in force, and how others take their place: by a reload, or renewed on disk. */
 import { isDeepStrictEqual } from 'node:util';
 import type { Clock } from '../base/clock.ts';
+import { messageOf } from '../base/errors.ts';
+import type { Log } from '../base/log/log.ts';
 import {
   type Config,
   expiring,
@@ -8,7 +10,6 @@ import {
   readTls,
   type TlsInForce,
 } from '../config/index.ts';
-import type { Say } from '../ha/runtime.ts';
 import type { Peers } from '../peers/peers.ts';
 import { warnDaily } from './cert-expiry.ts';
 import { type Access, accessOf, memberFiles } from './member-access.ts';
@@ -21,7 +22,7 @@ type Users = ReturnType<typeof postgresOptions>;
 
 export interface CredentialsOptions {
   readonly clock: Clock;
-  readonly say: Say;
+  readonly say: Log;
   readonly peers: Peers;
   /** Where other members ask this one. */
   readonly apiUrl: string;
@@ -162,7 +163,7 @@ export class Credentials {
 
   /** Says that what worked goes on, because what is new does not. */
   #kept(section: string, error: unknown): void {
-    const why = error instanceof Error ? error.message : String(error);
+    const why = messageOf(error);
     const text = `${section}: the former certificates and password stay in use: ${why}`;
     this.#options.say('error', text);
   }

@@ -1,10 +1,12 @@
 /** The composition root: the configuration, and from it the real store, server and REST around the agent. */
 
+import { join } from 'node:path';
 import { ApiListenError } from '../api/errors.ts';
 import { allowedNetworks } from '../api/http/access.ts';
 import { type ApiServer, startApi } from '../api/http/server.ts';
 import type { Operator } from '../api/operator.ts';
 import { type Clock, RealClock, within } from '../base/clock.ts';
+import type { Log } from '../base/log/log.ts';
 import { Measures } from '../base/measures.ts';
 import { HeardAddresses } from '../base/net/dns.ts';
 import {
@@ -29,16 +31,17 @@ import { noWatchdog, type Watchdog } from '../fence/watchdog.ts';
 import { linuxWatchdog, testingWatchdog } from '../fence/watchdog-device.ts';
 import { WatchdogKeeper } from '../fence/watchdog-keeper.ts';
 import type { Exit } from '../ha/loop.ts';
-import { Runtime, type Say } from '../ha/runtime.ts';
+import { Runtime } from '../ha/runtime.ts';
 import { HttpPeers } from '../peers/peers.ts';
 import { Callbacks } from '../postgres/exec/callbacks.ts';
 import { toolCounts } from '../postgres/exec/run.ts';
 import { localScripts } from '../postgres/exec/scripts.ts';
 import type { ToolName } from '../postgres/exec/tools.ts';
 import { LocalPostgres } from '../postgres/local.ts';
-import type { Log } from '../postgres/options.ts';
 import { readUsers } from '../postgres/sql/encryption.ts';
-import { Journal } from '../state/node-state.ts';
+import { DecisionLogFile } from '../state/decision-log.ts';
+import { KeptMembers } from '../state/etcd-members.ts';
+import { NodeStateFile } from '../state/node-state.ts';
 import { ClusterStore } from '../store/cluster.ts';
 import { EtcdKeyValueStore, type EtcdOptions } from '../store/etcd/etcd.ts';
 import { Credentials } from './credentials.ts';
@@ -50,12 +53,13 @@ const CACHE_MS = 1000;
 
 export class Daemon {
   readonly #config: Config;
-  readonly #say: Say;
+  readonly #say: Log;
   readonly #policy: Policy;
   readonly #postgres: LocalPostgres;
   readonly #etcd: EtcdKeyValueStore;
   readonly #store: ClusterStore;
-  readonly #journal: Journal;
+  readonly #journal: NodeStateFile;
+  readonly #etcdMembers: KeptMembers;
   readonly #callbacks: Callbacks;
   readonly #runtime: Runtime;
   readonly #measures: Measures = new Measures(toolCounts, () => this.#postgres.archive.backlog());
@@ -68,7 +72,7 @@ export class Daemon {
   #api: ApiServer | null = null;
 
   /** @throws ConfigError, PostgresError a certificate or key cannot be used */
-  constructor(config: Config, say: Say) {
+  constructor(config: Config, say: Log) {
     const clock = this.#clock;
     this.#config = config;
     this.#local = config;
@@ -85,15 +89,15 @@ export class Daemon {
     this.#say = say;
     for (const warning of this.#credentials.tls.warnings) say('warning', warning);
     this.#policy = new Policy(config, say);
-    const log: Log = (level, text) => say(level === 'warn' ? 'warning' : level, text);
-    this.#postgres = new LocalPostgres({ ...postgresOptions(config), clock, log });
+    this.#postgres = new LocalPostgres({ ...postgresOptions(config), clock, log: say });
     const onCall: EtcdOptions['onCall'] = (kind, outcome, ms) => {
       this.#measures.request(kind, outcome, ms);
       if (outcome !== 'answered') this.#credentials.suspectStore();
     };
     const { state_dir: state } = config.tenure;
-    this.#journal = new Journal(state, (text) => say('warning', text), clock, config.name);
-    const members = this.#journal.etcd;
+    this.#journal = new NodeStateFile(state, (text) => say('warning', text), clock, config.name);
+    const members = new KeptMembers(join(state, 'etcd.json'));
+    this.#etcdMembers = members;
     this.#etcd = new EtcdKeyValueStore({ ...this.#credentials.tls.store, onCall, members }, clock);
     this.#store = new ClusterStore(this.#etcd, {
       namespace: config.namespace,
@@ -113,7 +117,7 @@ export class Daemon {
       commands: () => this.#policy.scripts.callbacks,
       scope: config.scope,
       clock,
-      log,
+      log: say,
     });
     this.#runtime = new Runtime({
       identity: {
@@ -128,6 +132,7 @@ export class Daemon {
       postgres: this.#postgres,
       peers: this.#peers,
       journal: this.#journal,
+      decisions: new DecisionLogFile(config.tenure.state_dir, (text) => this.#say('warning', text)),
       policy: this.#policy,
       guard: config.tenure.guard === 'off' ? noGuard : this.#guard(),
       watchdog: this.#watchdog(),
@@ -135,7 +140,7 @@ export class Daemon {
       scripts: localScripts(
         () => this.#policy.scripts,
         clock,
-        log,
+        say,
         () => this.#policy.server.timeouts,
       ),
       say,
@@ -191,7 +196,7 @@ export class Daemon {
       this.#policy
         .loadCache()
         .then(() => this.#postgres.missingTools(neededTools(this.#policy.settings))),
-      this.#journal.load().then(
+      Promise.all([this.#journal.load(), this.#etcdMembers.load()]).then(
         () => null,
         (error: unknown) => `${this.#config.tenure.state_dir} cannot be read: ${String(error)}`,
       ),

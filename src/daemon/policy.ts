@@ -5,6 +5,10 @@
 
 import { readFile, rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { messageOf } from '../base/errors.ts';
+import type { Log } from '../base/log/log.ts';
+import { WarnOnce } from '../base/warn-once.ts';
+import { CACHE_FILE } from '../config/dynamic.ts';
 import {
   type Config,
   type Effective,
@@ -12,19 +16,16 @@ import {
   initialDynamicConfiguration,
   keepUsable,
 } from '../config/index.ts';
+import { parseJson } from '../core/model/input-limits.ts';
 import type { ClusterView } from '../core/model/model.ts';
 import type { Settings } from '../core/model/settings.ts';
 import type { PolicySource } from '../ha/policy-source.ts';
 import type { ServerSettings } from '../postgres/postgres.ts';
-import { parseJson } from '../store/codec/json.ts';
-
-/** Patroni's name for its copy of `/config` in the data directory (contract 6.1): both read it. */
-export const CACHE_FILE = 'patroni.dynamic.json';
 
 type Tree = Readonly<Record<string, unknown>>;
 
 export class Policy implements PolicySource {
-  readonly #log: (level: 'info' | 'warning', text: string) => void;
+  readonly #log: Log;
   #config: Config;
   #dynamic: Tree | null = null;
   /** `/config` with earlier values in place of unusable parameters. It is what the cache file keeps over a restart. */
@@ -32,12 +33,12 @@ export class Policy implements PolicySource {
   #allMembersRunTenure = true;
   #saved = '';
   #saving: Promise<void> | null = null;
-  readonly #warned = new Set<string>();
+  readonly #warnings = new WarnOnce((text) => this.#log('warning', text));
   #settings: Settings;
   #server: ServerSettings;
   #scripts: Effective['scripts'];
 
-  constructor(config: Config, log: (level: 'info' | 'warning', text: string) => void) {
+  constructor(config: Config, log: Log) {
     this.#config = config;
     this.#log = log;
     const effective = effectiveSettings(config, null, { allMembersRunTenure: true });
@@ -89,7 +90,7 @@ export class Policy implements PolicySource {
       } else throw new TypeError('it holds no JSON object');
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code === 'ENOENT') return;
-      const why = error instanceof Error ? error.message : String(error);
+      const why = messageOf(error);
       this.#log('warning', `${CACHE_FILE} cannot be used until etcd answers: ${why}`);
     }
   }
@@ -154,10 +155,7 @@ export class Policy implements PolicySource {
     const kept: string[] = [];
     this.#usable = this.#dynamic && keepUsable(this.#usable, this.#dynamic, kept);
     const effective = this.by(this.#usable);
-    for (const warning of [...kept, ...effective.warnings]) {
-      if (!this.#warned.has(warning)) this.#log('warning', warning);
-      this.#warned.add(warning);
-    }
+    for (const warning of [...kept, ...effective.warnings]) this.#warnings.warn(warning);
     this.#settings = effective.settings;
     this.#server = effective.server;
     this.#scripts = effective.scripts;

@@ -1,6 +1,6 @@
 /** The messages that a unit with Type=notify or notify-reload expects; see sd_notify(3). */
 import { writeSync } from 'node:fs';
-import { messageOf } from '../base/files.ts';
+import { messageOf } from '../base/errors.ts';
 
 export class SystemdNotifier {
   readonly #socket: number | null;

@@ -3,7 +3,7 @@ import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { RealClock } from '../base/clock.ts';
-import { messageOf } from '../base/files.ts';
+import { messageOf } from '../base/errors.ts';
 import { valueAt } from '../config/errors.ts';
 import {
   type Parameter,

@@ -6,6 +6,7 @@
 import { constants, type Stats } from 'node:fs';
 import { access, readFile, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
+import { CACHE_FILE } from '../config/dynamic.ts';
 import {
   type Config,
   type Effective,
@@ -14,9 +15,8 @@ import {
   parametersOf,
   parameterWarnings,
 } from '../config/index.ts';
-import { CACHE_FILE } from '../daemon/policy.ts';
+import { parseJson } from '../core/model/input-limits.ts';
 import { shellWords } from '../postgres/exec/tool-options.ts';
-import { parseJson } from '../store/codec/json.ts';
 import { rejectedParameters } from './parameter-check.ts';
 
 /** Larger files are programs of a machine, not of a person, bytes. */

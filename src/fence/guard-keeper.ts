@@ -5,7 +5,9 @@
 import { rm, stat } from 'node:fs/promises';
 import { uptime } from 'node:os';
 import { type Clock, within } from '../base/clock.ts';
-import { makePrivateFolder, messageOf } from '../base/files.ts';
+import { messageOf } from '../base/errors.ts';
+import { makePrivateFolder } from '../base/files.ts';
+import type { Log } from '../base/log/log.ts';
 import { isAlive, type ProcessIdentity, readProcess, signalProcess } from '../base/proc.ts';
 import type { GuardFacts } from '../core/model/model.ts';
 import { fenceStages } from '../core/model/timing.ts';
@@ -32,7 +34,7 @@ const DIRECTORY_MS = 500;
 export interface GuardKeeperOptions {
   readonly clock: Clock;
   readonly ward: Ward;
-  readonly log: (level: 'info' | 'warning' | 'error' | 'critical', text: string) => void;
+  readonly log: Log;
   /** It has killed processes of PostgreSQL: a hint to look. */
   readonly onShot: (why: string) => void;
 }

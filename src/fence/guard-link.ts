@@ -4,6 +4,7 @@
  * here is synchronous and never waits.
  */
 import { closeSync, constants, openSync, readSync, writeSync } from 'node:fs';
+import { messageOf } from '../base/errors.ts';
 import { isAlive, type ProcessIdentity } from '../base/proc.ts';
 import type { GuardFacts } from '../core/model/model.ts';
 import { GuardError } from './guard.ts';
@@ -45,7 +46,7 @@ export class GuardLink {
       if (!isAlive(identity)) throw new Error('it has ended');
     } catch (error) {
       for (const file of opened) closeSync(file);
-      const why = error instanceof Error ? error.message : String(error);
+      const why = messageOf(error);
       throw new GuardError(`cannot talk to the guard process ${pid}: ${why}`, { cause: error });
     }
     this.identity = identity;

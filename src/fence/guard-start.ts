@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { execa } from 'execa';
 import { ownFile } from '../base/assets.ts';
 import { type Clock, within } from '../base/clock.ts';
+import { messageOf } from '../base/errors.ts';
 import {
   allProcesses,
   directoryKey,
@@ -101,7 +102,7 @@ export async function startGuard(ward: Ward, clock: Clock): Promise<ProcessIdent
     });
   });
   const ready = await within(clock, START_MS, PROGRAM, listening).catch((error: unknown) => {
-    complaint = error instanceof Error ? error.message : String(error);
+    complaint = messageOf(error);
     return false;
   });
   child.stdout.destroy();

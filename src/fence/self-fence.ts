@@ -6,6 +6,7 @@
  * nothing; being armed again with a later deadline is the only thing that calls it off.
  */
 import type { Clock } from '../base/clock.ts';
+import type { Log } from '../base/log/log.ts';
 import { fenceStages, gracefulStopMs } from '../core/model/timing.ts';
 import type { Postgres } from '../postgres/postgres.ts';
 
@@ -14,7 +15,7 @@ export interface FenceOptions {
   readonly postgres: Pick<Postgres, 'stop' | 'signalStop' | 'freezeEverything' | 'killEverything'>;
   /** False only when PostgreSQL is proven stopped or in recovery and nothing is about to change that. */
   readonly mayTakeWrites: () => boolean;
-  readonly log: (level: 'info' | 'warning' | 'error', text: string) => void;
+  readonly log: Log;
   /** Told when a stage was carried out: a hint to look. */
   readonly onShot: (stage: string) => void;
   /** Told at every stage whether there was anything to stop, before it is stopped. */

@@ -13,7 +13,7 @@ import {
 } from 'node:fs';
 import { ownFile } from '../base/assets.ts';
 import type { Clock } from '../base/clock.ts';
-import { messageOf } from '../base/files.ts';
+import { messageOf } from '../base/errors.ts';
 import { failureOf, run } from '../postgres/exec/run.ts';
 import { TimeoutRefused, WatchdogError } from './watchdog.ts';
 

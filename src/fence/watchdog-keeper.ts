@@ -3,7 +3,8 @@
  * nothing else, turned off on proof that nothing is left to reset the machine for (contract 5.18).
  */
 import type { Clock } from '../base/clock.ts';
-import { messageOf } from '../base/files.ts';
+import { messageOf } from '../base/errors.ts';
+import type { Log } from '../base/log/log.ts';
 import type { WatchdogFacts } from '../core/model/model.ts';
 import {
   keepsTooLong,
@@ -30,7 +31,7 @@ export interface WatchdogKeeperOptions {
   readonly device: string;
   /** The ttl in force. */
   readonly ttlMs: () => number;
-  readonly log: (level: 'info' | 'warning' | 'error' | 'critical', text: string) => void;
+  readonly log: Log;
   /** Whether it can be used has changed. */
   readonly onChange: (why: string) => void;
 }

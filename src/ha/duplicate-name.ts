@@ -1,7 +1,8 @@
 /** Two daemons of one name are two leaders of one cluster: the second must not start (C-5.1; field D3). */
 import type { ClusterView } from '../core/model/model.ts';
+import { formerLeases } from '../core/model/node-record.ts';
 import type { Peers } from '../peers/peers.ts';
-import { formerLeases, type NodeJournal } from '../state/state.ts';
+import type { NodeState } from '../state/state.ts';
 import type { Identity } from '../status/status.ts';
 
 const ANSWER_TIMEOUT_MS = 3000;
@@ -14,7 +15,7 @@ export async function twin(
   cluster: ClusterView,
   peers: Pick<Peers, 'liveness'>,
   { name, apiUrl }: Pick<Identity, 'name' | 'apiUrl'>,
-  { node, boot }: Pick<NodeJournal, 'node' | 'boot'>,
+  { node, boot }: Pick<NodeState, 'node' | 'boot'>,
 ): Promise<string | null> {
   const record = cluster.members.find((member) => member.name === name);
   if (record === undefined || record.apiUrl === null || record.apiUrl === apiUrl) return null;

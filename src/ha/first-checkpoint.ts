@@ -1,5 +1,5 @@
 /** A new primary makes its first checkpoint at once: rejoining members wait for it (field D47). */
-import type { Memory } from '../core/model/model.ts';
+import type { Memory } from '../core/model/memory.ts';
 import type { Settings } from '../core/model/settings.ts';
 import { commitsComeFirst } from '../core/sync/streaming.ts';
 import type { Status } from '../status/status.ts';

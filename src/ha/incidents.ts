@@ -1,10 +1,12 @@
 /** Logs what an operator must see and no single decision says: crashes, failovers and outages. */
-import { Complaints } from '../base/warn-once.ts';
+
+import type { Log } from '../base/log/log.ts';
+import { WarnOnce } from '../base/warn-once.ts';
 import { type LeaderLoss, leaderLoss, whyNoPrimary } from '../core/election/outage.ts';
 import { requestedFailover } from '../core/election/requested-candidate.ts';
 import { alsoCrashed, hadCrashLoop } from '../core/leader/crashes.ts';
-import { isWait, type LogLevel } from '../core/log-level.ts';
-import type { UnplannedStop } from '../core/model/dcs-records.ts';
+import { isWait } from '../core/log-level.ts';
+import type { UnplannedStop } from '../core/model/memory.ts';
 import type { Decision, Observation, Step } from '../core/model/model.ts';
 import { promotionMarginMs } from '../core/model/timing.ts';
 import { syncNameWarnings } from '../core/sync/synchronous.ts';
@@ -15,8 +17,6 @@ const LEADER_DOWN_MS = 10_000;
 const OUTAGE_REPEAT_MS = 10_000;
 const WAIT_MS = 15_000;
 const WAIT_REPEAT_MS = 60_000;
-
-type Log = (level: LogLevel, text: string) => void;
 
 /** A condition that is reported once it has lasted, and again at intervals. */
 class Lasting {
@@ -46,7 +46,7 @@ class Lasting {
 
 export class Incidents {
   readonly #log: Log;
-  readonly #names: Complaints;
+  readonly #names: WarnOnce;
   #firstCycle = true;
   #lastStop: UnplannedStop | null = null;
   /** How the postmaster exited; known only of one that this daemon started. */
@@ -60,7 +60,7 @@ export class Incidents {
 
   constructor(log: Log) {
     this.#log = log;
-    this.#names = new Complaints((text) => log('warning', text));
+    this.#names = new WarnOnce((text) => log('warning', text));
   }
 
   /** The postmaster's exit status and the fence's stops reach the loop only as hints. */

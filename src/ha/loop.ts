@@ -4,20 +4,31 @@
  */
 
 import type { Clock } from '../base/clock.ts';
+import { messageOf } from '../base/errors.ts';
+import type { Log } from '../base/log/log.ts';
 import type { Measures } from '../base/measures.ts';
 import { decide } from '../core/decide.ts';
 import { wonByTenure } from '../core/leader/leading.ts';
 import { mayStillPromote, promotionPending } from '../core/leader/pending-promotion.ts';
 import { levelOf } from '../core/log-level.ts';
 import { remember, rememberAnswer } from '../core/memory/memory.ts';
-import type { Decision, JobKind, Memory, Observation, Step } from '../core/model/model.ts';
+import {
+  rememberHistoryWritten,
+  rememberNamesInForce,
+  rememberPersisted,
+  rememberSyncWrite,
+  rememberWithdrawal,
+} from '../core/memory/transitions.ts';
+import type { Memory } from '../core/model/memory.ts';
+import type { Decision, JobKind, Observation, Step } from '../core/model/model.ts';
+import { formerLeases } from '../core/model/node-record.ts';
 import type { Settings } from '../core/model/settings.ts';
 import { leaseDeadline } from '../core/model/timing.ts';
 import { perhapsPrimary } from '../core/replica/identity.ts';
 import { sameReason } from '../core/situation.ts';
 import type { NamesInForce } from '../core/sync/streaming.ts';
 import type { Fence } from '../fence/fence.ts';
-import { formerLeases, type NodeJournal } from '../state/state.ts';
+import type { DecisionLog, NodeState } from '../state/state.ts';
 import type { Status } from '../status/status.ts';
 import { StoreRefused } from '../store/keyvalue.ts';
 import { type Act, StepRefused } from './act/act.ts';
@@ -53,13 +64,14 @@ export interface LoopOptions {
   readonly act: Act;
   readonly status: Status;
   readonly publisher: Publisher;
-  readonly journal: NodeJournal;
+  readonly journal: NodeState;
+  readonly decisions: DecisionLog;
   readonly memory: Memory;
   readonly measures: Measures;
   readonly settings: () => Settings;
   /** Effective policy may have changed with what was read. A text: the daemon must not go on. */
   readonly onSeen: (seen: Seen) => Promise<string | null>;
-  readonly log: (level: 'debug' | 'info' | 'warning' | 'error', text: string) => void;
+  readonly log: Log;
 }
 
 export interface Exit {
@@ -129,17 +141,15 @@ export class Loop {
   }
 
   historyWritten(timeline: number): void {
-    this.#memory = { ...this.#memory, historyWrittenFor: timeline };
+    this.#memory = rememberHistoryWritten(this.#memory, timeline);
   }
 
   syncWrite(state: 'sent' | 'settled'): void {
-    const streaming = { ...this.#memory.streaming, syncUnsettled: state === 'sent' };
-    this.#memory = { ...this.#memory, streaming };
+    this.#memory = rememberSyncWrite(this.#memory, state);
   }
 
   namesInForce(inForce: NamesInForce | null): void {
-    const { streaming } = this.#memory;
-    this.#memory = { ...this.#memory, streaming: { ...streaming, inForce } };
+    this.#memory = rememberNamesInForce(this.#memory, inForce);
   }
 
   /** Ticks until a decision says to exit. Never rejects. */
@@ -206,11 +216,8 @@ export class Loop {
       job,
       ended,
     });
-    // A promotion that failed has used its number up all the same (S6).
-    const { promotedHere, promotedAs = {}, promotionAsked } = this.#options.journal.node;
-    this.#memory = { ...memory, promotedHere, promotedAs, promotionAsked };
-    const configuredSlots = this.#options.journal.slots?.track(seen, settings.permanentSlots);
-    this.#memory = { ...this.#memory, ...(configuredSlots && { configuredSlots }) };
+    const { node, slots } = this.#options.journal;
+    this.#memory = rememberPersisted(memory, node, slots?.track(seen, settings.permanentSlots));
     status.sawPostgres(seen.postgres, seen.since);
     status.looked(seen.cluster, this.#memory);
     this.#standDown(seen);
@@ -316,14 +323,9 @@ export class Loop {
 
   /** Asked as long as decisions say so; published before anything else is done. */
   #withdraw(decision: Decision): void {
-    // What it was asked for goes on: a copy that is being made confirms nothing.
-    const begins = decision.steps.some((step) => step.do === 'startJob');
-    const works = this.#memory.withdrawingSince !== null && (begins || this.#options.jobs.running);
-    const asked = works || decision.steps.some((step) => step.do === 'withdraw');
-    const since = asked ? (this.#memory.withdrawingSince ?? this.#options.clock.now()) : null;
-    if (since !== this.#memory.withdrawingSince)
-      this.#memory = { ...this.#memory, withdrawingSince: since };
-    this.#options.status.withdrawing = asked;
+    const { jobs, clock, status } = this.#options;
+    this.#memory = rememberWithdrawal(this.#memory, decision, jobs.running, clock.now());
+    status.withdrawing = this.#memory.withdrawingSince !== null;
   }
 
   #tell(decision: Decision, observation: Observation): void {
@@ -332,7 +334,7 @@ export class Loop {
     const level = levelOf(decision);
     if (last !== null && sameReason(last, decision) && levelOf(last) === level) return;
     this.#options.log(level, `${decision.why} [${decision.rule}]`);
-    this.#options.journal.tell({
+    this.#options.decisions.append({
       at: this.#options.clock.wall().toISOString(),
       decision,
       observation,
@@ -347,7 +349,7 @@ export class Loop {
         await this.#options.act.carryOut(step, observation);
         this.#incidents.carriedOut(step, observation);
       } catch (error) {
-        const text = `${step.do}: ${error instanceof Error ? error.message : String(error)}`;
+        const text = `${step.do}: ${messageOf(error)}`;
         if (!this.#failures.includes(text))
           this.#options.log(error instanceof StepRefused ? 'info' : 'warning', text);
         failures.push(text);
@@ -389,7 +391,7 @@ export class Loop {
 
   /** A store that is away is told of elsewhere; one that says no to every write looks healthy otherwise. */
   #complain(error: unknown): void {
-    const text = error instanceof Error ? error.message : String(error);
+    const text = messageOf(error);
     this.#options.log('debug', `publishing: ${text}`);
     if (!(error instanceof StoreRefused) || text === this.#refused) return;
     this.#refused = text;

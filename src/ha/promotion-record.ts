@@ -1,10 +1,11 @@
 /** What this node's record says of how its PostgreSQL came to take writes: for its next life, at the latest. */
 import { isDeepStrictEqual } from 'node:util';
-import type { Memory, PostgresFacts } from '../core/model/model.ts';
-import type { NodeJournal } from '../state/state.ts';
+import type { Memory } from '../core/model/memory.ts';
+import type { PostgresFacts } from '../core/model/model.ts';
+import type { NodeState } from '../state/state.ts';
 
 interface RecordOptions {
-  readonly journal: Pick<NodeJournal, 'node' | 'promoted' | 'succeeded' | 'follows'>;
+  readonly journal: Pick<NodeState, 'node' | 'promoted' | 'succeeded' | 'follows'>;
   readonly log: (level: 'warning', text: string) => void;
 }
 

@@ -5,8 +5,10 @@
  */
 
 import type { Clock } from '../base/clock.ts';
+import { messageOf } from '../base/errors.ts';
+import type { Log } from '../base/log/log.ts';
 import { Measures } from '../base/measures.ts';
-import { Complaints } from '../base/warn-once.ts';
+import { WarnOnce } from '../base/warn-once.ts';
 import { mayTakeWrites, promotionPending } from '../core/leader/pending-promotion.ts';
 import { newMemory } from '../core/memory/memory.ts';
 import type { CallbackEvent } from '../core/model/events.ts';
@@ -28,7 +30,7 @@ import type { Watchdog } from '../fence/watchdog.ts';
 import type { Peers } from '../peers/peers.ts';
 import { noScripts, type Scripts } from '../postgres/exec/scripts.ts';
 import type { Postgres } from '../postgres/postgres.ts';
-import type { NodeJournal } from '../state/state.ts';
+import type { DecisionLog, NodeState } from '../state/state.ts';
 import { type Identity, Status } from '../status/status.ts';
 import type { Store } from '../store/store.ts';
 import { Act } from './act/act.ts';
@@ -44,18 +46,14 @@ import type { PolicySource } from './policy-source.ts';
 import { Publisher } from './publish.ts';
 import { Requests } from './requests.ts';
 
-export type Say = (
-  level: 'debug' | 'info' | 'warning' | 'error' | 'critical',
-  text: string,
-) => void;
-
 export interface RuntimeOptions {
   readonly identity: Identity;
   readonly clock: Clock;
   readonly store: Store;
   readonly postgres: Postgres;
   readonly peers: Peers;
-  readonly journal: NodeJournal;
+  readonly journal: NodeState;
+  readonly decisions: DecisionLog;
   readonly policy: PolicySource;
   /** Stops PostgreSQL when this process cannot. */
   readonly guard: Guard;
@@ -65,7 +63,7 @@ export interface RuntimeOptions {
   readonly scripts?: Scripts;
   /** Told of what becomes of PostgreSQL; returns at once. Absent: nobody is told. */
   readonly tell?: (event: CallbackEvent) => void;
-  readonly say: Say;
+  readonly say: Log;
   /** Where times and counts go; absent: into new ones. */
   readonly measures?: Measures;
   /** After every look that found this cluster's data directory. */
@@ -89,8 +87,8 @@ export class Runtime {
   #stopRequested = false;
   /** No other daemon of this name was found when the store could first be read. */
   #unique = false;
-  readonly #problems = new Complaints((text) => this.#options.say('warning', text));
-  readonly #unapplied = new Complaints((text) => this.#options.say('warning', text));
+  readonly #problems = new WarnOnce((text) => this.#options.say('warning', text));
+  readonly #unapplied = new WarnOnce((text) => this.#options.say('warning', text));
   readonly #telling: Telling;
   /** The policy in force has been applied. */
   #applied = false;
@@ -260,7 +258,7 @@ export class Runtime {
       this.#unapplied.see();
       return true;
     } catch (error) {
-      const text = error instanceof Error ? error.message : String(error);
+      const text = messageOf(error);
       this.#unapplied.see(`applying the configuration: ${text}`);
       this.#applied = false;
       return false;
@@ -346,6 +344,7 @@ export class Runtime {
         failsafe,
         name: identity.name,
       }),
+      decisions: this.#options.decisions,
       memory: newMemory(clock.now(), journal.node, journal.boot),
       settings: () => policy.settings,
       onSeen: (seen) => this.#onSeen(seen),

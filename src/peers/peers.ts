@@ -4,6 +4,7 @@
  */
 import type { IncomingMessage } from 'node:http';
 import { z } from 'zod';
+import { messageOf } from '../base/errors.ts';
 import { bodyOf, type Credentials, exchange, type PeerTls, type Sent } from '../base/net/http.ts';
 import { tlsName } from '../base/net/tls.ts';
 import { cutToDepth } from '../core/model/input-limits.ts';
@@ -116,7 +117,7 @@ async function askOne(
     const question = { url: new URL(apiUrl), tls, patienceMs: timeoutMs };
     return peerFacts(name, await exchange(question, timeoutMs, readBody));
   } catch (error) {
-    return { name, answer: unknown(error instanceof Error ? error.message : String(error)) };
+    return { name, answer: unknown(messageOf(error)) };
   }
 }
 
@@ -136,8 +137,7 @@ async function askToGoOn(
       Math.max(1, until - performance.now()),
       (response) => readAcceptance(name, response),
     );
-  const reason = (error: unknown): string =>
-    error instanceof Error ? error.message : String(error);
+  const reason = (error: unknown): string => messageOf(error);
   return attempt().catch((first: unknown) =>
     performance.now() < until
       ? attempt().catch(() => refused(reason(first)))

@@ -1,6 +1,7 @@
 /** The real side of the seam in postgres.ts: puts the parts of this folder together. */
 import { within } from '../base/clock.ts';
-import { exists, messageOf } from '../base/files.ts';
+import { messageOf } from '../base/errors.ts';
+import { exists } from '../base/files.ts';
 import { signalProcess } from '../base/proc.ts';
 import type { PostgresFacts, Upstream, UpstreamFacts } from '../core/model/model.ts';
 import { archiverFacts } from './archive/at-shutdown.ts';
@@ -85,7 +86,8 @@ export class LocalPostgres implements Postgres {
       for (const listener of this.#listeners) listener(why);
     };
     const postmaster = new Postmaster(places, instance, hint, (pid) => {
-      for (const warning of aboutAdopted(pid, postmaster.port, listen.port)) log('warn', warning);
+      for (const warning of aboutAdopted(pid, postmaster.port, listen.port))
+        log('warning', warning);
     });
     const configuration = new Configuration(options, places, listen, tools);
     const session = localSession(
@@ -374,7 +376,7 @@ export class LocalPostgres implements Postgres {
     }
     if (marker !== null && (await isAnother(this.#parts, marker))) {
       log(
-        'warn',
+        'warning',
         `${places.dataDir} holds another cluster than the bootstrap of ${marker.startedAt} made: kept`,
       );
       await markers.end();
@@ -400,7 +402,7 @@ export class LocalPostgres implements Postgres {
       }
     }
     // May take minutes, and nothing waits for it.
-    removeLeftovers(places, null, log).catch((error: unknown) => log('warn', messageOf(error)));
+    removeLeftovers(places, null, log).catch((error: unknown) => log('warning', messageOf(error)));
   }
 }
 

@@ -4,6 +4,7 @@
  */
 import { basename, dirname, join, resolve } from 'node:path';
 import type { Clock } from '../base/clock.ts';
+import type { Log } from '../base/log/log.ts';
 
 /** A database user, with the libpq words of contract 6.2 for how it connects. */
 export interface Credentials {
@@ -50,8 +51,6 @@ export interface BootstrapMethod {
   /** The program has said itself how to recover: recovery.signal and its settings stay. */
   readonly keepRecoveryConf: boolean;
 }
-
-export type Log = (level: 'debug' | 'info' | 'warn' | 'error', text: string) => void;
 
 export interface LocalPostgresOptions {
   /** Name of this member: application_name and slot name come from it. */

@@ -1,5 +1,6 @@
 /** What the operations on the local server share. Made once, by LocalPostgres. */
 import { type Clock, TimeoutError, within } from '../base/clock.ts';
+import type { Log } from '../base/log/log.ts';
 import { DEFAULT_STALL_MS } from '../base/progress.ts';
 import type { Configuration } from './conf/configuration.ts';
 import { run, runOrThrow } from './exec/run.ts';
@@ -11,7 +12,7 @@ import {
   type Tools,
   tooOld,
 } from './exec/tools.ts';
-import type { Listen, LocalPostgresOptions, Log, Places } from './options.ts';
+import type { Listen, LocalPostgresOptions, Places } from './options.ts';
 import { PostgresError, type Timeouts } from './postgres.ts';
 import type { Instance } from './process/instance.ts';
 import type { Postmaster } from './process/postmaster.ts';

@@ -1,4 +1,5 @@
 /** Merge-patch, as `PATCH /config` and `tenurectl edit-config` understand it (C-3.6). Pure. */
+import { isObject } from '../base/objects.ts';
 
 type Fields = Readonly<Record<string, unknown>>;
 
@@ -11,7 +12,7 @@ export function merge(base: Fields, patch: Fields): Fields {
   for (const [key, value] of Object.entries(patch)) {
     const below = Object.hasOwn(merged, key) ? merged[key] : undefined;
     if (value === null) delete merged[key];
-    else define(merged, key, isMap(value) ? merge(isMap(below) ? below : {}, value) : value);
+    else define(merged, key, isObject(value) ? merge(isObject(below) ? below : {}, value) : value);
   }
   return merged;
 }
@@ -24,8 +25,4 @@ function define(target: Record<string, unknown>, key: string, value: unknown): v
     configurable: true,
     writable: true,
   });
-}
-
-export function isMap(value: unknown): value is Fields {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
 }

@@ -1,32 +1,24 @@
 /**
- * This node's own memory on disk, in `tenure.state_dir`: which timelines it promoted itself to,
- * which lease backed its leader key, and the story of its decisions. Never inside the data
- * directory: pg_rewind deletes what only the target has.
+ * The safety record in `state_dir`: the timelines that this node promoted itself to, and the lease
+ * of its leader key. It lies outside the data directory, where pg_rewind would delete it.
  */
 import { randomUUID } from 'node:crypto';
-import { appendFile, readFile, rename, stat } from 'node:fs/promises';
+import { readFile, rename } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { z } from 'zod';
 import { type Clock, within } from '../base/clock.ts';
 import { CombinedChanges } from '../base/combined-changes.ts';
-import { makePrivateFolder } from '../base/files.ts';
 import { BOOT_ID_FILE, bootId } from '../base/proc.ts';
 import { RECORD_ROOM, RecordFile } from '../base/record-file.ts';
-import { Complaints } from '../base/warn-once.ts';
-import type { PromiseRecord } from '../ha/failsafe/promises.ts';
-import { KeptMembers } from './etcd-members.ts';
+import type { NodeRecord, PromiseRecord } from '../core/model/node-record.ts';
 import { KeptSlots } from './slots.ts';
-import type { NodeJournal } from './state.ts';
+import type { NodeState } from './state.ts';
 import { KeptSync } from './sync.ts';
 
 const NODE_FILE = 'node.record';
 const SYNC_FILE = 'sync.record';
-const ETCD_FILE = 'etcd.json';
 const SLOTS_FILE = 'slots.json';
-const STORY_FILE = 'journal.jsonl';
-/** The story is turned over at this size, bytes; one older file is kept. */
-const STORY_BYTES = 4_000_000;
 const PROMOTIONS_KEPT = 100;
 /** For a change to be on the disk, ms: a loop that waits for a disk which hangs decides nothing. */
 const WRITE_MS = 5000;
@@ -36,7 +28,7 @@ const electedSchema = z
   .nullish()
   .catch(null);
 
-const nodeSchema = z.object({
+const nodeSchema: z.ZodType<NodeRecord> = z.object({
   promotedHere: z.array(z.number().int().positive()).catch([]),
   promotedAs: z.record(z.string(), z.string()).optional().catch(undefined),
   promotionAsked: z
@@ -71,23 +63,15 @@ const nodeSchema = z.object({
     .catch(null),
 });
 
-export type NodeRecord = z.infer<typeof nodeSchema>;
-
-export class Journal implements NodeJournal {
+export class NodeStateFile implements NodeState {
   readonly sync: KeptSync;
-  readonly etcd: KeptMembers;
   readonly slots: KeptSlots;
   readonly #directory: string;
   readonly #complain: (text: string) => void;
-  /** On a full disk every line fails: the log is where the reason of all else is looked for then. */
-  readonly #story: Complaints;
   readonly #clock: Clock;
   readonly #name: string;
   #node: NodeRecord = { promotedHere: [], promotionAsked: null, leaseId: null, promise: null };
   #boot = '';
-  /** Writes follow one another; a story that cannot be written never holds up a decision. */
-  #tail: Promise<void> = Promise.resolve();
-  #waiting = 0;
   readonly #record: RecordFile;
   readonly #changes = new CombinedChanges<NodeRecord>(
     () => this.#node,
@@ -101,8 +85,6 @@ export class Journal implements NodeJournal {
     this.#clock = clock;
     this.#record = new RecordFile(join(directory, NODE_FILE));
     this.#complain = complain;
-    this.#story = new Complaints(complain);
-    this.etcd = new KeptMembers(join(directory, ETCD_FILE));
     this.slots = new KeptSlots(join(directory, SLOTS_FILE), complain);
     this.sync = new KeptSync(join(directory, SYNC_FILE), clock, complain);
   }
@@ -120,7 +102,7 @@ export class Journal implements NodeJournal {
     const path = join(this.#directory, NODE_FILE);
     // Without a boot id, every start of the daemon counts as a reboot.
     this.#boot = await readFile(BOOT_ID_FILE, 'utf8').catch(() => randomUUID());
-    await Promise.all([this.sync.load(), this.etcd.load(), this.slots.load()]);
+    await Promise.all([this.sync.load(), this.slots.load()]);
     try {
       const text = await this.#record.read();
       if (text !== null) this.#node = this.#named(parseRecord(text));
@@ -210,36 +192,12 @@ export class Journal implements NodeJournal {
     );
   }
 
-  async follows(elected: Parameters<NodeJournal['follows']>[0]): Promise<void> {
+  async follows(elected: Parameters<NodeState['follows']>[0]): Promise<void> {
     await this.#change((node) => ({ ...node, ...elected }));
   }
 
   async promised(promise: PromiseRecord): Promise<void> {
     await this.#change((node) => ({ ...node, promise }));
-  }
-
-  /** Adds a line to the story; waits for nothing, drops when the disk is far behind. */
-  tell(event: Readonly<Record<string, unknown>>): void {
-    if (this.#waiting >= 100) return;
-    this.#waiting += 1;
-    this.#tail = this.#tail
-      .then(() => this.#append(`${JSON.stringify(event)}\n`))
-      .then(() => this.#story.see())
-      .catch((error: unknown) => this.#story.see(`the journal cannot be written: ${String(error)}`))
-      .finally(() => {
-        this.#waiting -= 1;
-      });
-  }
-
-  async #append(line: string): Promise<void> {
-    await makePrivateFolder(this.#directory);
-    const path = join(this.#directory, STORY_FILE);
-    const size = await stat(path).then(
-      (found) => found.size,
-      () => 0,
-    );
-    if (size > STORY_BYTES) await rename(path, `${path}.1`);
-    await appendFile(path, line, { mode: 0o600 });
   }
 
   /**

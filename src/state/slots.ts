@@ -4,8 +4,9 @@
  */
 import { dirname } from 'node:path';
 import { z } from 'zod';
-import { makePrivateFolder, messageOf, readIfThere, writeAtomically } from '../base/files.ts';
-import { Complaints } from '../base/warn-once.ts';
+import { messageOf } from '../base/errors.ts';
+import { makePrivateFolder, readIfThere, writeAtomically } from '../base/files.ts';
+import { WarnOnce } from '../base/warn-once.ts';
 import type { Observation } from '../core/model/model.ts';
 import type { ConfiguredSlots } from './state.ts';
 
@@ -13,14 +14,14 @@ const schema = z.array(z.string());
 
 export class KeptSlots implements ConfiguredSlots {
   readonly #path: string;
-  readonly #complaints: Complaints;
+  readonly #complaints: WarnOnce;
   #names: readonly string[] = [];
   #saved = '[]';
   #saving = false;
 
   constructor(path: string, warn: (text: string) => void) {
     this.#path = path;
-    this.#complaints = new Complaints(warn);
+    this.#complaints = new WarnOnce(warn);
   }
 
   /** Never rejects: without the file, slots are only kept for too long. */

@@ -1,14 +1,8 @@
-/** What the agent keeps on disk for its next life: the seam between the agent and Journal. */
-import type { Memory, Observation } from '../core/model/model.ts';
-import type { PromiseRecord } from '../ha/failsafe/promises.ts';
+/** What the HA loop needs from `state_dir`. The simulator implements the same interfaces. */
 
-/** Leases that the leader key may have been on when an earlier life ended. */
-export function formerLeases({
-  leaseId,
-  nextLeaseId = null,
-}: Pick<NodeJournal['node'], 'leaseId' | 'nextLeaseId'>): readonly string[] {
-  return [leaseId, nextLeaseId].filter((id) => id !== null);
-}
+import type { Memory } from '../core/model/memory.ts';
+import type { Decision, Observation } from '../core/model/model.ts';
+import type { NodeRecord, PromiseRecord } from '../core/model/node-record.ts';
 
 /** The replication slots of this server that are, or were, permanent slots of the configuration. */
 export interface ConfiguredSlots {
@@ -21,28 +15,9 @@ export interface ConfiguredSlots {
   forget(dropped: readonly string[]): void;
 }
 
-/** This node's own memory on disk; see Journal. */
-export interface NodeJournal {
-  readonly node: {
-    readonly promotedHere: readonly number[];
-    /** See Memory. */
-    readonly promotedAs?: Memory['promotedAs'] | undefined;
-    /** See Memory. */
-    readonly succeeded?: Memory['succeeded'] | undefined;
-    /** See Memory. */
-    readonly owner?: Memory['owner'] | undefined;
-    /** See Memory. */
-    readonly claim?: Memory['claim'] | undefined;
-    /** See Memory. */
-    readonly parted?: Memory['parted'] | undefined;
-    readonly promotionAsked: Memory['promotionAsked'];
-    readonly leaseId: string | null;
-    /** Lease that the leader key was being moved to, when it was on leaseId. */
-    readonly nextLeaseId?: string | null | undefined;
-    /** The {@link NodeJournal.boot} of then. */
-    readonly leaseBoot?: string | undefined;
-    readonly promise: PromiseRecord | null;
-  };
+/** The node's safety record and its transitions. */
+export interface NodeState {
+  readonly node: NodeRecord;
   /** Absent: slots that are removed from the configuration stay. */
   readonly slots?: ConfiguredSlots;
   /** Which start of the machine this is. */
@@ -74,5 +49,16 @@ export interface NodeJournal {
   succeeded(by: Memory['succeeded']): Promise<void>;
   /** On disk before a leader is told that it may go on (contract 5.4). @throws when it cannot be written */
   promised(promise: PromiseRecord): Promise<void>;
-  tell(event: Readonly<Record<string, unknown>>): void;
+}
+
+export interface DecisionEntry {
+  /** ISO 8601. */
+  readonly at: string;
+  readonly decision: Decision;
+  readonly observation: Observation;
+}
+
+export interface DecisionLog {
+  /** Never waits for the disk, and never throws. */
+  append(entry: DecisionEntry): void;
 }

@@ -10,6 +10,7 @@ import { hadCrashLoop } from '../core/leader/crashes.ts';
 import { mayTakeWrites } from '../core/leader/pending-promotion.ts';
 import { type LastHeard, lateAnswer, rememberHeard } from '../core/memory/last-answer.ts';
 import { isEnding, type MemberFacts, memberRole, memberState } from '../core/model/member-state.ts';
+import type { Memory } from '../core/model/memory.ts';
 import type {
   ClusterView,
   Decision,
@@ -17,10 +18,10 @@ import type {
   GuardFacts,
   JobState,
   Known,
+  LeaseFacts,
   MemberRecord,
   MemberRole,
   MemberState,
-  Memory,
   PendingSetting,
   PostgresFacts,
   ScheduledRestart,
@@ -29,7 +30,6 @@ import type {
 import { pendingReasons, scheduledFields } from '../core/model/published.ts';
 import type { Settings } from '../core/model/settings.ts';
 import { knownElections } from '../core/timeline/timeline-owner.ts';
-import type { LeaseKeeper } from '../ha/lease/renewal.ts';
 
 export interface Snapshot {
   /** Monotonic ms of now, from the agent's clock: deadlines below are compared with it. */
@@ -87,6 +87,10 @@ interface Published {
   readonly extra?: Readonly<Record<string, unknown>>;
 }
 
+interface LeaseSource {
+  facts(): LeaseFacts;
+}
+
 interface FailsafeFacts {
   readonly active: boolean;
   readonly standing: FailsafePromise | null;
@@ -106,7 +110,7 @@ const NOTHING_PENDING: readonly PendingSetting[] = [];
 export class Status implements StatusSource {
   readonly #identity: Identity;
   readonly #clock: Clock;
-  readonly #lease: Pick<LeaseKeeper, 'facts'>;
+  readonly #lease: LeaseSource;
   readonly #job: () => JobState | null;
   readonly #guard: () => GuardFacts;
   readonly #watchdog: () => WatchdogFacts;
@@ -139,7 +143,7 @@ export class Status implements StatusSource {
     settings: Settings,
     sources: {
       readonly clock: Clock;
-      readonly lease: Pick<LeaseKeeper, 'facts'>;
+      readonly lease: LeaseSource;
       readonly job: () => JobState | null;
       readonly guard: () => GuardFacts;
       readonly watchdog: () => WatchdogFacts;

@@ -102,7 +102,7 @@ it('a script may run for script_timeout, whether it is active or not', async () 
     localScripts(
       () => ({ prePromote: command, beforeStop: command }),
       new RealClock(),
-      (level, text) => level === 'warn' && warnings.push(text),
+      (level, text) => level === 'warning' && warnings.push(text),
       () => ({ stallMs: 1000, scriptMs }),
     );
   const retrying = scripts("sh -c 'for i in $(seq 50); do echo $i; sleep 0.1; done'", 500);

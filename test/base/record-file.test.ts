@@ -13,7 +13,7 @@ import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { type Clock, RealClock } from '../../src/base/clock.ts';
 import { RecordDamaged, RecordFile } from '../../src/base/record-file.ts';
 import { newMemory } from '../../src/core/memory/memory.ts';
-import { Journal } from '../../src/state/node-state.ts';
+import { NodeStateFile } from '../../src/state/node-state.ts';
 import { KEPT_AFTER_MS } from '../../src/state/sync.ts';
 import type { WrittenSync } from '../../src/store/reset/restored.ts';
 import { fc } from '../e2e/fuzz/draws.ts';
@@ -36,8 +36,8 @@ async function written(...texts: readonly string[]): Promise<void> {
 }
 
 const complaints: string[] = [];
-const journal = (clock: Clock = new RealClock(), name = 'n1'): Journal =>
-  new Journal(join(folder, 'state'), (text) => complaints.push(text), clock, name);
+const journal = (clock: Clock = new RealClock(), name = 'n1'): NodeStateFile =>
+  new NodeStateFile(join(folder, 'state'), (text) => complaints.push(text), clock, name);
 
 describe('a record', () => {
   it('is what was written last, in the next life too, and only its owner can read it', async () => {
@@ -268,24 +268,4 @@ describe('what was last written to /sync', () => {
     expect(next.sync.last).toBeNull();
     expect(complaints.join()).toContain('what was last written to /sync cannot be read');
   });
-});
-
-it('a story that cannot be written, as on a full disk, is said once and not with each line', async () => {
-  const story = join(folder, 'state', 'journal.jsonl');
-  const ours = (): string[] => complaints.filter((text) => text.includes('the journal cannot'));
-  const subject = journal();
-  const tell = async (times: number): Promise<void> => {
-    for (let time = 0; time < times; time += 1) subject.tell({ time });
-    // It waits for nothing, and says nothing when it is done.
-    await new RealClock().wait(100);
-  };
-  mkdirSync(story, { recursive: true });
-  await tell(3);
-  expect(ours()).toHaveLength(1);
-  rmSync(story, { recursive: true });
-  await tell(1);
-  rmSync(story);
-  mkdirSync(story);
-  await tell(3);
-  expect(ours()).toHaveLength(2);
 });

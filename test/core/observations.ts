@@ -3,13 +3,13 @@
 import { FIRST_STORE } from '../../src/core/dcs-reset/detection.ts';
 import { NO_MEMBERS } from '../../src/core/memory/former-members.ts';
 import { DISK_HEARD, HEARD } from '../../src/core/memory/unresponsive.ts';
+import type { Memory } from '../../src/core/model/memory.ts';
 import type {
   ClusterView,
   ControlFile,
   JobState,
   LeaseFacts,
   Member,
-  Memory,
   Observation,
   PeerFacts,
   PostgresFacts,

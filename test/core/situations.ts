@@ -1,13 +1,8 @@
 /** What an agent may find itself in, made of every cluster, server, lease and memory that rules look at. */
 
 import { FIRST_STORE } from '../../src/core/dcs-reset/detection.ts';
-import type {
-  ClusterView,
-  Known,
-  LeaseFacts,
-  Memory,
-  Observation,
-} from '../../src/core/model/model.ts';
+import type { Memory } from '../../src/core/model/memory.ts';
+import type { ClusterView, Known, LeaseFacts, Observation } from '../../src/core/model/model.ts';
 import * as given from './observations.ts';
 import { servers } from './servers.ts';
 import { sender as walSender } from './sync/synchronous-scenes.ts';

@@ -30,7 +30,7 @@ import { findGuards } from '../../src/fence/guard-start.ts';
 import type { Parts } from '../../src/postgres/parts.ts';
 import { Instance } from '../../src/postgres/process/instance.ts';
 import { endStrayTools } from '../../src/postgres/process/wait-for-exit.ts';
-import { Journal } from '../../src/state/node-state.ts';
+import { NodeStateFile } from '../../src/state/node-state.ts';
 import { waitFor } from '../support/lab/wait.ts';
 import { DEADLINE_MS, GuardScene } from './guard-scene.ts';
 
@@ -117,7 +117,8 @@ it.each<[string, (folder: string) => void]>([
 });
 
 it('a promotion is pending after a restart of the daemon, but not after a reboot', async () => {
-  const journal = (): Journal => new Journal(scene.ward.stateDir, ignore, scene.clock, 'n1');
+  const journal = (): NodeStateFile =>
+    new NodeStateFile(scene.ward.stateDir, ignore, scene.clock, 'n1');
   const postmaster = { pid: 700, startTicks: 900 };
   await journal().promoting(2, postmaster);
   expect((await journal().load()).promotionAsked).toEqual(postmaster);

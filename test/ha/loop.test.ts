@@ -1,7 +1,8 @@
 /** What one tick does beside looking, deciding and acting. */
 import { describe, expect, it } from 'vitest';
 import { Measures } from '../../src/base/measures.ts';
-import type { Memory, Observation, Step } from '../../src/core/model/model.ts';
+import type { Memory } from '../../src/core/model/memory.ts';
+import type { Observation, Step } from '../../src/core/model/model.ts';
 import { StepRefused } from '../../src/ha/act/act.ts';
 import { Loop, type LoopOptions } from '../../src/ha/loop.ts';
 import { StoreRefused } from '../../src/store/keyvalue.ts';
@@ -121,9 +122,9 @@ async function play(
       },
       announce: nothing,
     },
+    decisions: { append: () => undefined },
     journal: {
       node: { promotedHere: [], promotionAsked, leaseId: recorded, promise: null },
-      tell: nothing,
       notAsked: async (timeline: number) => taken.push(timeline),
       leading: async (leaseId: string | null) => leases.push(leaseId),
       follows: async () => undefined,
@@ -312,9 +313,9 @@ async function looksWhilePromoted(leadership: object | null): Promise<readonly n
       snapshot: () => ({ postgres }),
     },
     publisher: { publish: nothing, announce: nothing },
+    decisions: { append: () => undefined },
     journal: {
       node: { promotedHere: [], promotionAsked: null, leaseId: lease.leaseId },
-      tell: nothing,
     },
     memory: given.memory({ lastRole: 'replica' }),
     measures: new Measures(),

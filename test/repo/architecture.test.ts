@@ -15,110 +15,63 @@ function files(folder: string): string[] {
 
 const text = (file: string): string => readFileSync(join(root, file), 'utf8');
 
-/** Files of this project that `file` imports, and whether only their types. */
-function imports(file: string): { readonly to: string; readonly typeOnly: boolean }[] {
-  return [...text(file).matchAll(/^(?:import|export)\s+(type\s+)?[^;]*?from\s+'(\.[^']+)'/gms)].map(
-    (match) => ({
-      to: relative(root, join(root, dirname(file), match[2] as string)),
-      typeOnly: match[1] !== undefined,
-    }),
-  );
+/** The project's files that `file` imports, statically or on demand. */
+function imports(file: string): { to: string; typeOnly: boolean }[] {
+  const statement =
+    /(?:^(?:import|export)\s+(type\s+)?[^;']*?from\s+|^import\s+|\bimport\(\s*)'(\.[^']+)'/gm;
+  return [...text(file).matchAll(statement)].map((match) => ({
+    to: join(dirname(file), match[2] as string),
+    typeOnly: match[1] !== undefined,
+  }));
 }
 
-/** From the bottom up: a file may know its own layer's folder and every layer before it. */
-const LAYERS: readonly {
-  readonly name: string;
-  readonly of: (file: string) => boolean;
-  readonly may: readonly string[];
-}[] = [
-  { name: 'core', of: (file) => file.startsWith('src/core/'), may: ['core'] },
-  {
-    name: 'base',
-    of: (file) =>
-      [
-        'src/base/net/certificates.ts',
-        'src/base/clock.ts',
-        'src/base/core-dumps.ts',
-        'src/base/net/http.ts',
-        'src/base/version.ts',
-        'src/base/log/log.ts',
-        'src/base/net/dns.ts',
-        'src/base/measures.ts',
-        'src/base/assets.ts',
-        'src/base/progress.ts',
-        'src/base/net/tls.ts',
-      ].includes(file) || file.startsWith('src/log/'),
-    may: ['base'],
-  },
-  { name: 'store', of: (file) => file.startsWith('src/store/'), may: ['core', 'base', 'store'] },
-  {
-    name: 'postgres',
-    of: (file) => file.startsWith('src/postgres/'),
-    may: ['core', 'base', 'postgres'],
-  },
-  { name: 'peers', of: (file) => file === 'src/peers/peers.ts', may: ['core', 'base', 'peers'] },
-  {
-    name: 'fence',
-    of: (file) => file.startsWith('src/fence/'),
-    may: ['core', 'base', 'fence', 'postgres'],
-  },
-  {
-    name: 'config',
-    of: (file) => file.startsWith('src/config/'),
-    may: ['core', 'base', 'config', 'postgres'],
-  },
-  {
-    // What the REST API's bodies are, without the server: the command line shows the same.
-    name: 'schema',
-    of: (file) => ['src/protocol/cluster-body.ts', 'src/protocol/merge-patch.ts'].includes(file),
-    may: ['core'],
-  },
-  {
-    name: 'ctl',
-    of: (file) => file.startsWith('src/ctl/'),
-    may: ['core', 'base', 'store', 'schema', 'ctl'],
-  },
-  {
-    name: 'api',
-    of: (file) => file.startsWith('src/api/'),
-    may: ['core', 'base', 'api', 'schema', 'status', 'store'],
-  },
-  { name: 'status', of: (file) => file === 'src/status/status.ts', may: ['core', 'base', 'agent'] },
-];
-const ENTRY_POINTS = ['src/agent.ts', 'src/daemon/daemon.ts', 'src/cli.ts'];
+const SHARED = ['core', 'base'];
 
-const layerOf = (file: string): string => LAYERS.find((layer) => layer.of(file))?.name ?? 'agent';
+/** What each folder of src may import besides itself. `X types` allows `import type` only. */
+const LIBRARY: Record<string, string[]> = {
+  core: [],
+  base: [],
+  store: SHARED,
+  postgres: SHARED,
+  peers: SHARED,
+  status: SHARED,
+  protocol: SHARED,
+  fence: [...SHARED, 'postgres'],
+  config: [...SHARED, 'postgres'],
+  state: [...SHARED, 'store types'],
+  ha: [...SHARED, 'store', 'postgres', 'peers', 'fence', 'state', 'status'],
+  api: [...SHARED, 'status', 'protocol', 'store types'],
+  ctl: [...SHARED, 'protocol', 'store'],
+  doctor: [...SHARED, 'config', 'postgres'],
+};
+const MAY_IMPORT: Record<string, string[]> = {
+  ...LIBRARY,
+  daemon: Object.keys(LIBRARY),
+  'agent.ts': [...Object.keys(LIBRARY), 'daemon'],
+  'cli.ts': [...Object.keys(LIBRARY), 'daemon'],
+};
+
+const folderOf = (file: string): string => relative('src', file).split('/')[0] as string;
 
 describe('the architecture', () => {
+  it('has an import rule for every folder', () => {
+    expect(new Set(files('src').map(folderOf))).toEqual(new Set(Object.keys(MAY_IMPORT)));
+  });
+
   it('has imports in one direction only', () => {
     const wrong = files('src').flatMap((file) => {
-      const may = LAYERS.find((layer) => layer.of(file))?.may;
-      if (may === undefined) return [];
+      const allowed = [folderOf(file), ...(MAY_IMPORT[folderOf(file)] ?? [])];
       return imports(file)
-        .filter(
-          ({ to, typeOnly }) =>
-            !may.includes(layerOf(to)) ||
-            (file === 'src/status/status.ts' && layerOf(to) === 'agent' && !typeOnly),
-        )
+        .filter(({ to }) => !allowed.includes(folderOf(to)))
+        .filter(({ to, typeOnly }) => !(typeOnly && allowed.includes(`${folderOf(to)} types`)))
         .map(({ to }) => `${file} imports ${to}`);
     });
     expect(wrong).toEqual([]);
   });
 
-  it('lets nobody import an entry point but another one', () => {
-    const wrong = files('src')
-      .filter((file) => !ENTRY_POINTS.includes(file))
-      .flatMap((file) =>
-        imports(file)
-          .filter(({ to }) => ENTRY_POINTS.includes(to))
-          .map(({ to }) => `${file} imports ${to}`),
-      );
-    expect(wrong).toEqual([]);
-  });
-
   it('has a pure core: nothing from outside, no clock, no promise', () => {
     const impure = files('src/core').filter((file) =>
-      /from '(?!\.\/)|\bDate\b|performance\.|process\.|setTimeout|\bPromise\b|\basync\b|\bawait\b/.test(
+      /from '(?!\.)|\bDate\b|performance\.|process\.|setTimeout|\bPromise\b|\basync\b|\bawait\b/.test(
         text(file).replace(/\/\*[\s\S]*?\*\/|\/\/.*$/gm, ''),
       ),
     );

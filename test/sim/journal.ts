@@ -1,12 +1,12 @@
 /**
- * The agent's journal on a simulated disk, as Journal keeps it: one write after the other, and what is not on the disk
+ * The agent's journal on a simulated disk, as NodeStateFile keeps it: one write after the other, and what is not on the disk
  * is not in the record. A daemon that is killed meanwhile leaves what was there before.
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { Clock } from '../../src/base/clock.ts';
 import { CombinedChanges } from '../../src/base/combined-changes.ts';
-import type { Decision, Observation } from '../../src/core/model/model.ts';
-import type { NodeJournal } from '../../src/state/state.ts';
+import type { NodeRecord } from '../../src/core/model/node-record.ts';
+import type { NodeState } from '../../src/state/state.ts';
 import type { KeptSync } from '../../src/store/reset/restored.ts';
 import type { Disk } from './postgres/disk.ts';
 import type { Random } from './random.ts';
@@ -14,7 +14,7 @@ import type { Random } from './random.ts';
 /** For a record to be on the disk, ms. */
 const WRITE_MS: readonly [number, number] = [0.5, 3];
 
-type Recorded = NodeJournal['node'];
+type Recorded = NodeRecord;
 type Asked = NonNullable<Recorded['promotionAsked']>;
 
 export interface JournalOptions {
@@ -27,10 +27,9 @@ export interface JournalOptions {
   readonly boot: string;
   /** What this node wrote to `/sync` last. */
   readonly sync: Pick<KeptSync, 'keep'>;
-  readonly decided: (decision: Decision, observation: Observation) => void;
 }
 
-export class SimJournal implements NodeJournal {
+export class SimNodeState implements NodeState {
   readonly #options: JournalOptions;
   readonly boot: string;
   readonly #changes = new CombinedChanges<Recorded>(
@@ -99,11 +98,11 @@ export class SimJournal implements NodeJournal {
     );
   }
 
-  follows(elected: Parameters<NodeJournal['follows']>[0]): Promise<void> {
+  follows(elected: Parameters<NodeState['follows']>[0]): Promise<void> {
     return this.#change((node) => ({ ...node, ...elected }));
   }
 
-  succeeded(succeeded: Parameters<NodeJournal['succeeded']>[0]): Promise<void> {
+  succeeded(succeeded: Parameters<NodeState['succeeded']>[0]): Promise<void> {
     return this.#change((node) =>
       isDeepStrictEqual(node.succeeded ?? null, succeeded) ? node : { ...node, succeeded },
     );
@@ -111,10 +110,6 @@ export class SimJournal implements NodeJournal {
 
   promised(promise: NonNullable<Recorded['promise']>): Promise<void> {
     return this.#change((node) => ({ ...node, promise }));
-  }
-
-  tell({ decision, observation }: Readonly<Record<string, unknown>>): void {
-    this.#options.decided(decision as Decision, observation as Observation);
   }
 
   #change(change: (node: Recorded) => Recorded): Promise<void> {

@@ -8,7 +8,7 @@ import { noWatchdog } from '../../src/fence/watchdog.ts';
 import type { Exit } from '../../src/ha/loop.ts';
 import { Runtime } from '../../src/ha/runtime.ts';
 import { type GuardProcess, SimGuard } from './guard.ts';
-import { SimJournal } from './journal.ts';
+import { SimNodeState } from './journal.ts';
 import { Patroni } from './patroni/patroni.ts';
 import { type Answering, type Api, SimPeers } from './peers.ts';
 import { SimPolicy } from './policy.ts';
@@ -367,15 +367,17 @@ export class Node implements Machine {
       store,
       postgres,
       peers: this.#peers(process, clock),
-      journal: new SimJournal({
+      journal: new SimNodeState({
         disk: this.disk,
         clock,
         chance: world.random(`journal ${name}`),
         name,
         boot: `boot ${this.#life}`,
         sync,
-        decided: (decision, observation) => world.witness.decided(this, decision, observation),
       }),
+      decisions: {
+        append: ({ decision, observation }) => world.witness.decided(this, decision, observation),
+      },
       policy,
       guard: this.#options.unguarded ? noGuard : guard,
       watchdog: this.watchdog?.keeper({ clock, ttlMs, log: say, onChange }) ?? noWatchdog,

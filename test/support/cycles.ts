@@ -1,7 +1,9 @@
 /** Looks of one agent, and what it remembers after them. */
 
-import { type Look, newMemory, remember } from '../../src/core/memory/memory.ts';
-import type { JobState, Memory, PostgresFacts } from '../../src/core/model/model.ts';
+import type { Look } from '../../src/core/memory/cycle.ts';
+import { newMemory, remember } from '../../src/core/memory/memory.ts';
+import type { Memory } from '../../src/core/model/memory.ts';
+import type { JobState, PostgresFacts } from '../../src/core/model/model.ts';
 import * as given from '../core/observations.ts';
 
 export const look = (now: number, postgres: PostgresFacts, change: Partial<Look> = {}): Look => ({

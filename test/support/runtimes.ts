@@ -12,6 +12,7 @@ export function runtimeOf(
   const others = {
     identity: { scope: 'demo', name: 'n1', connUrl: 'postgres://n1:5432/postgres', apiUrl: '' },
     peers: { ask: async () => [] },
+    decisions: { append: () => undefined },
     journal: {
       boot: '',
       node: { promotedHere: [], promotionAsked: null, leaseId: null, promise: null },
@@ -21,7 +22,6 @@ export function runtimeOf(
       promised: nothing,
       promoting: nothing,
       notAsked: nothing,
-      tell: () => undefined,
     },
     guard: noGuard,
     say,

@@ -1,6 +1,9 @@
 /** `PATCH /config`, `PUT /config` (C-3.6, 6.3): checked, and by compare-and-set only. */
+
+import { messageOf } from '../../base/errors.ts';
+import { isObject } from '../../base/objects.ts';
 import type { ClusterView } from '../../core/model/model.ts';
-import { isMap, merge } from '../../protocol/merge-patch.ts';
+import { merge } from '../../protocol/merge-patch.ts';
 import { problem } from '../errors.ts';
 import { type Operator, type Reply, reply } from '../operator.ts';
 
@@ -42,7 +45,7 @@ async function write(
   try {
     written = await operator.store.replaceConfig(after, modRevision);
   } catch (error) {
-    return failed('config_not_written', (error as Error).message);
+    return failed('config_not_written', messageOf(error));
   }
   if (!written) return failed('config_changed');
   operator.hint('/config was changed');
@@ -51,7 +54,7 @@ async function write(
 
 /** The order of keys says nothing. */
 function equal(one: unknown, other: unknown): boolean {
-  if (isMap(one) && isMap(other)) {
+  if (isObject(one) && isObject(other)) {
     const keys = Object.keys(one);
     return (
       keys.length === Object.keys(other).length &&

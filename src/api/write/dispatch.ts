@@ -4,6 +4,7 @@
  */
 
 import type { FastifyReply, FastifyRequest } from 'fastify';
+import { isObject } from '../../base/objects.ts';
 import { isTooDeep } from '../../core/model/input-limits.ts';
 import { type ProblemName, problem } from '../errors.ts';
 import { denied, listedOnly } from '../http/access.ts';
@@ -111,8 +112,7 @@ function fieldsOf(request: FastifyRequest, optional: boolean): Fields | ProblemN
   try {
     const parsed: unknown = JSON.parse(typeof body === 'string' ? body : '');
     if (isTooDeep(parsed)) return 'too_deep';
-    const isObject = typeof parsed === 'object' && parsed !== null && !Array.isArray(parsed);
-    if (!isObject) return 'bad_request';
+    if (!isObject(parsed)) return 'bad_request';
     const empty = Object.keys(parsed).length === 0;
     return empty && !optional ? 'bad_request' : (parsed as Fields);
   } catch {

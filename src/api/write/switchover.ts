@@ -3,6 +3,7 @@
  * and words, then the failover key. The leader does the work; any node may be asked.
  */
 
+import { messageOf } from '../../base/errors.ts';
 import { whyLeftOut } from '../../core/election/failsafe-exclusion.ts';
 import { primaryWithoutDaemon } from '../../core/election/live-primary.ts';
 import { isOver } from '../../core/election/requested-candidate.ts';
@@ -196,8 +197,4 @@ export async function deleteSwitchover(operator: Operator): Promise<Reply> {
   if (!withdrawn) return reply(409, 'the failover key has changed meanwhile');
   operator.hint('the request to hand over was withdrawn');
   return reply(200, 'scheduled switchover deleted');
-}
-
-function messageOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
 }

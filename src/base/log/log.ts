@@ -27,6 +27,9 @@ export interface Logger {
   critical(text: string, fields?: Fields): void;
 }
 
+/** A logger as one function, for the parts that only write. */
+export type Log = (level: keyof Logger, text: string, fields?: Fields) => void;
+
 /** The logger of the process: made once, closed once. */
 export interface RootLogger extends Logger {
   /** True when `level` would be written. */

@@ -2,6 +2,7 @@
 import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { createSecureContext, type SecureContextOptions } from 'node:tls';
+import { messageOf } from '../errors.ts';
 
 /** A file of certificates or keys cannot be used. The message names the key, the file and the fault. */
 export class CertificateError extends Error {
@@ -48,7 +49,7 @@ function read(name: string, file: string): Buffer {
   try {
     return readFileSync(file);
   } catch (error) {
-    throw fault(name, `${file} cannot be read: ${(error as Error).message}`, error);
+    throw fault(name, `${file} cannot be read: ${messageOf(error)}`, error);
   }
 }
 

@@ -1,4 +1,5 @@
 /** What went wrong with a TLS connection, in words that name what to look at. */
+import { messageOf } from '../errors.ts';
 
 /** What the asking side has been configured with: the key, and the file where there is one. */
 export interface TlsNames {
@@ -46,7 +47,7 @@ const NO_TLS = /wrong version number|packet length too long|unexpected message/i
 /** Null: nothing to do with certificates. */
 export function tlsProblem(error: unknown, names: TlsNames): string | null {
   const code = codeOf(error);
-  const message = error instanceof Error ? error.message : String(error);
+  const message = messageOf(error);
   if (UNKNOWN_AUTHORITY.has(code)) {
     // Node.js adds advice for people who write programs.
     const [reason = message] = message.split(';');
@@ -62,7 +63,7 @@ export function tlsProblem(error: unknown, names: TlsNames): string | null {
 
 /** As {@link tlsProblem}, or what the error says itself. */
 export function connectionProblem(error: unknown, names: TlsNames): string {
-  const message = error instanceof Error ? error.message : String(error);
+  const message = messageOf(error);
   return tlsProblem(error, names) ?? message;
 }
 

@@ -1,6 +1,8 @@
 /** Keys under the names that they once had, and words beside the usual ones, as files have them: read as those of today. */
+
+import { isObject } from '../../base/objects.ts';
 import { textOf } from '../../core/model/text.ts';
-import { isTree, type Tree } from '../merge.ts';
+import type { Tree } from '../merge.ts';
 
 type Layer = readonly [name: string, tree: Tree];
 
@@ -13,7 +15,7 @@ export function renamedPostgresql(section: Tree): Tree {
 /** Before `authentication` existed, the users stood in `postgresql` itself, and `pg_rewind` named a superuser. */
 function renamedUsers(section: Tree): Tree {
   const { replication, pg_rewind: rewind, superuser = rewind, ...others } = section;
-  if (section.authentication !== undefined || !isTree(replication)) return section;
+  if (section.authentication !== undefined || !isObject(replication)) return section;
   return {
     ...(rewind !== undefined && { use_pg_rewind: true }),
     ...others,
@@ -24,7 +26,7 @@ function renamedUsers(section: Tree): Tree {
 /** `etcd3.url` may hold the login, which Patroni does not percent-decode, and a path, which it ignores. */
 export function withUrlLogin(tree: Tree): Tree {
   const { etcd3 } = tree;
-  if (!isTree(etcd3) || typeof etcd3.url !== 'string') return tree;
+  if (!isObject(etcd3) || typeof etcd3.url !== 'string') return tree;
   const [, scheme, username, password, host] =
     /^(https?:\/\/)(?:([^:/]+):([^/]*)@)?([^/@\s]+)(?:\/[^@]*)?$/.exec(etcd3.url) ?? [];
   if (host === undefined) return tree;
@@ -59,15 +61,17 @@ function renamedMode(section: Tree): Tree {
 export function renamed(files: readonly Layer[]): readonly Layer[] {
   const named = files.some(([, tree]) => tree.name !== undefined);
   const authenticated = (key: string): boolean =>
-    files.some(([, { [key]: section }]) => isTree(section) && section.authentication !== undefined);
+    files.some(
+      ([, { [key]: section }]) => isObject(section) && section.authentication !== undefined,
+    );
   return files.map(([file, tree]): Layer => {
     const read: Record<string, unknown> = { ...tree };
     for (const key of ['restapi', 'ctl']) {
       const section = tree[key];
-      if (isTree(section)) read[key] = renamedAuth(section, authenticated(key));
+      if (isObject(section)) read[key] = renamedAuth(section, authenticated(key));
     }
-    if (isTree(tree.watchdog)) read.watchdog = renamedMode(tree.watchdog);
-    if (!isTree(tree.postgresql)) return [file, read];
+    if (isObject(tree.watchdog)) read.watchdog = renamedMode(tree.watchdog);
+    if (!isObject(tree.postgresql)) return [file, read];
     const { name, ...postgresql } = renamedUsers(renamedPostgresql(tree.postgresql));
     return [file, { ...(named || name === undefined ? {} : { name }), ...read, postgresql }];
   });

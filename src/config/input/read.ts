@@ -2,9 +2,11 @@
 
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
+import { messageOf } from '../../base/errors.ts';
+import { isObject } from '../../base/objects.ts';
 import { MAX_BYTES, TOO_LARGE } from '../../core/model/input-limits.ts';
 import { ConfigError } from '../errors.ts';
-import { isTree, overlay, patched, type Tree, withoutNulls } from '../merge.ts';
+import { overlay, patched, type Tree, withoutNulls } from '../merge.ts';
 import { type EnvironmentRead, readEnvironment } from './environment.ts';
 import type { Environment } from './file-variables.ts';
 import { renamed, withUrlLogin } from './former-names.ts';
@@ -75,7 +77,7 @@ function sourceOf(name: string, texts: readonly Text[], variables: EnvironmentRe
     tree: withUrlLogin(overlay(written, variables.values)),
     layers: [...renamed(files), ...variables.layers],
     warnings: [...warnings, ...variables.warnings],
-    emptyPostgresqlKeys: Object.entries(isTree(merged.postgresql) ? merged.postgresql : {})
+    emptyPostgresqlKeys: Object.entries(isObject(merged.postgresql) ? merged.postgresql : {})
       .filter(
         ([, value]) =>
           value === null || value === '' || (Array.isArray(value) && value.length === 0),
@@ -106,6 +108,6 @@ function readPath(path: string): readonly Text[] {
     });
   } catch (error) {
     if (error instanceof ConfigError) throw error;
-    throw new ConfigError(path, [`cannot be read: ${(error as Error).message}`], { cause: error });
+    throw new ConfigError(path, [`cannot be read: ${messageOf(error)}`], { cause: error });
   }
 }

@@ -4,8 +4,9 @@
  * an error where a guess could open the REST API or cost data.
  */
 import type * as z from 'zod';
+import { isObject } from '../../base/objects.ts';
 import { faultLine, pathText, valueAt } from '../errors.ts';
-import { isTree, type Tree } from '../merge.ts';
+import type { Tree } from '../merge.ts';
 import { parseBytes, parseInteger } from '../schema/values.ts';
 
 type Path = readonly PropertyKey[];
@@ -46,7 +47,7 @@ function nearestInteger(value: unknown, least: number, most: number): Repair | n
 }
 
 function usableHeaders(value: unknown): Repair | null {
-  if (!isTree(value)) return null;
+  if (!isObject(value)) return null;
   const usable = Object.entries(value).filter(([name]) => !/^(connection|keep-alive)$/i.test(name));
   if (usable.length === Object.keys(value).length) return null;
   return { value: Object.fromEntries(usable), effect: 'Connection and Keep-Alive are left out' };
@@ -57,7 +58,7 @@ function usableOptions(value: unknown): Repair {
   const usable = value.filter(
     (entry) =>
       typeof entry === 'string' ||
-      (isTree(entry) && Object.values(entry).every((inner) => typeof inner !== 'object')),
+      (isObject(entry) && Object.values(entry).every((inner) => typeof inner !== 'object')),
   );
   return { value: usable, effect: 'other entries are left out' };
 }
@@ -180,7 +181,7 @@ function changed(value: unknown, path: Path, changes: ReadonlyMap<string, unknow
     return value
       .map((item, index) => changed(item, [...path, index], changes))
       .filter((item) => item !== undefined);
-  if (!isTree(value)) return value;
+  if (!isObject(value)) return value;
   return Object.fromEntries(
     Object.entries(value)
       .map(([key, item]) => [key, changed(item, [...path, key], changes)])

@@ -13,6 +13,7 @@ import {
   type Scalar,
   type YAMLMap,
 } from 'yaml';
+import { isObject } from '../../base/objects.ts';
 import {
   isTooDeep,
   MAX_BYTES,
@@ -21,7 +22,6 @@ import {
   TOO_LARGE,
 } from '../../core/model/input-limits.ts';
 import { isSecretPath, mayHoldSecret, pathText } from '../errors.ts';
-import { isTree } from '../merge.ts';
 
 type Path = readonly (string | number)[];
 
@@ -142,7 +142,7 @@ export class YamlValues {
   /** The entries of `<<`; of several maps the first one wins. */
   #merged(at: Node, value: unknown): [string, unknown][] {
     const maps: readonly unknown[] = Array.isArray(value) ? value : [value];
-    if (!maps.every(isTree)) this.#fail(at, 'a merge (<<) takes a map or a list of maps');
+    if (!maps.every(isObject)) this.#fail(at, 'a merge (<<) takes a map or a list of maps');
     return maps.toReversed().flatMap((map) => Object.entries(map));
   }
 

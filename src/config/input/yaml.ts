@@ -12,9 +12,9 @@ import {
   type ScalarTag,
   type Tags,
 } from 'yaml';
+import { isObject } from '../../base/objects.ts';
 import { MAX_BYTES, MAX_DEPTH, TOO_DEEP, TOO_LARGE } from '../../core/model/input-limits.ts';
 import { ConfigError } from '../errors.ts';
-import { isTree } from '../merge.ts';
 import { lexemesOf } from './yaml-lexemes.ts';
 import { QUOTE_IT, type Reporter, UNKNOWN_TAG, YamlValues } from './yaml-values.ts';
 
@@ -90,7 +90,7 @@ export function parseYaml(
   };
   const root = compose(tokensOf(content, new Parser(lines.addNewLine), reporter), reporter);
   const value = new YamlValues(reporter).read(root, []) ?? {};
-  if (isTree(value)) return value;
+  if (isObject(value)) return value;
   throw new ConfigError(source, [
     ...unseen(content),
     'line 1: found no map, allowed: a map of sections',

@@ -3,8 +3,9 @@
  * are not supported, keys that are refused.
  */
 import * as z from 'zod';
+import { isObject } from '../../base/objects.ts';
 import { faultLine, pathText } from '../errors.ts';
-import { isTree, type Tree } from '../merge.ts';
+import type { Tree } from '../merge.ts';
 import { dynamicSchema } from './dynamic.ts';
 import type { Marks } from './marks.ts';
 
@@ -43,7 +44,7 @@ export function inspect(node: SchemaNode, tree: Tree, at: readonly string[] = []
     } else if (below.unsupported !== undefined) {
       if (!isOff(value))
         warnings.push(`${pathText(path)} is not supported yet: ${below.unsupported}`);
-    } else if (isTree(value)) {
+    } else if (isObject(value)) {
       const found = inspect(below, value, path);
       warnings.push(...found.warnings);
       faults.push(...found.faults);
@@ -57,7 +58,7 @@ export function isOff(value: unknown): boolean {
   if (value === false || value === null || value === undefined) return true;
   if (typeof value === 'string') return ['', 'off', 'false', 'no'].includes(value.toLowerCase());
   if (Array.isArray(value)) return value.length === 0;
-  return isTree(value) && Object.keys(value).length === 0;
+  return isObject(value) && Object.keys(value).length === 0;
 }
 
 function nest(path: readonly string[], value: unknown): unknown {

@@ -6,7 +6,8 @@
 import type { ClusterView } from '../model/cluster.ts';
 import type { PeerWord, Told } from '../model/dcs-records.ts';
 import type { Known } from '../model/known.ts';
-import type { Memory, Observation, PeerFacts } from '../model/model.ts';
+import type { Memory } from '../model/memory.ts';
+import type { Observation, PeerFacts } from '../model/model.ts';
 import { recordedTimeline } from '../timeline/reservations.ts';
 
 interface Answers {

@@ -6,7 +6,8 @@
 
 import { livePrimary } from '../election/live-primary.ts';
 import { primaryWithoutLease } from '../leader/foreign-lease.ts';
-import type { Decision, Memory, Observation } from '../model/model.ts';
+import type { Memory } from '../model/memory.ts';
+import type { Decision, Observation } from '../model/model.ts';
 import { AS_STANDBY } from '../replica/identity.ts';
 import { decision, runsAsPrimary, runsAsStandby, type Situation } from '../situation.ts';
 import { newestSync } from '../sync/eligibility.ts';

@@ -8,6 +8,7 @@ import { clusterTimeline, isAhead, type Position } from '../model/history.ts';
 import { formatLsn } from '../model/lsn.ts';
 import type { ClusterView, Handover, PeerFacts } from '../model/model.ts';
 import { slotName } from '../model/names.ts';
+import { staysOutOfRace } from '../model/tags.ts';
 import { awaitOthersMs } from '../model/timing.ts';
 import { absentSlots } from '../slots/slots.ts';
 import { activeSync, ballot, electors, holdsEnd, vouched } from '../sync/eligibility.ts';
@@ -62,7 +63,7 @@ function barred(situation: CandidateSituation): Candidacy | null {
   const given = handover?.candidate === name && handover.leader !== name;
   if (settings.paused && requested !== name && !given) return no('the cluster is paused');
   if (settings.standbyCluster) return no(STANDBY_CLUSTER);
-  if (settings.tags.nofailover || settings.tags.failoverPriority <= 0) {
+  if (staysOutOfRace(settings.tags)) {
     return no('the nofailover tag is set');
   }
   // The leader may be going on without the store, and has asked everybody but this member (contract 5.9a). An

@@ -5,7 +5,8 @@
 
 import { clusterTimeline, isAhead } from '../model/history.ts';
 import { formatLsn } from '../model/lsn.ts';
-import type { ClusterView, Handover, Known, Memory } from '../model/model.ts';
+import type { Memory } from '../model/memory.ts';
+import type { ClusterView, Handover, Known } from '../model/model.ts';
 import { activeSync } from '../sync/eligibility.ts';
 import {
   answerOf,

@@ -1,6 +1,7 @@
 /** Crashes of a primary, of its postmaster or of a child: when another member should take over. */
 import { failoverPossible, handoverCandidates } from '../election/successors.ts';
-import type { Decision, Memory, Observation, PostgresFacts } from '../model/model.ts';
+import type { Memory } from '../model/memory.ts';
+import type { Decision, Observation, PostgresFacts } from '../model/model.ts';
 import { nameKey } from '../model/names.ts';
 import { decision, type Rule, runsAsPrimary, type Situation } from '../situation.ts';
 

@@ -3,7 +3,8 @@
 import { returnBackupKey } from '../dcs-reset/restored.ts';
 import { failoverPossible, handoverCandidates } from '../election/successors.ts';
 import { formatLsn } from '../model/lsn.ts';
-import type { ClusterView, Decision, Memory, Observation, Step } from '../model/model.ts';
+import type { Memory } from '../model/memory.ts';
+import type { ClusterView, Decision, Observation, Step } from '../model/model.ts';
 import { rejoinBackoffMs } from '../model/timing.ts';
 import {
   afterFailedPlan,

@@ -3,14 +3,9 @@
  * so at any later time, beside the next leader. In recovery or not, such a server is harmless only when
  * it is gone (rule S1): who frees the key, or has lost it, ends it first.
  */
-import type {
-  Decision,
-  JobState,
-  Memory,
-  Observation,
-  PostgresFacts,
-  Step,
-} from '../model/model.ts';
+
+import type { Memory } from '../model/memory.ts';
+import type { Decision, JobState, Observation, PostgresFacts, Step } from '../model/model.ts';
 import { decision, type Rule, runningJob, type Situation } from '../situation.ts';
 
 type Resign = Extract<Step, { do: 'resign' }>;

@@ -3,15 +3,8 @@
  * wal_sender_timeout, and the member cannot reconnect. The primary or cascading source terminates it.
  */
 
-import type { SenderActivity } from '../model/dcs-records.ts';
-import type {
-  Decision,
-  Member,
-  Memory,
-  PostgresFacts,
-  SqlFacts,
-  WalSenderFacts,
-} from '../model/model.ts';
+import type { Memory, SenderActivity } from '../model/memory.ts';
+import type { Decision, Member, PostgresFacts, SqlFacts, WalSenderFacts } from '../model/model.ts';
 import { nameKey, slotName } from '../model/names.ts';
 import type { Situation } from '../situation.ts';
 

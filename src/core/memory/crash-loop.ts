@@ -2,7 +2,9 @@
  * A standby whose PostgreSQL ends again and again right after its start, as with WAL that cannot be read, or a full
  * disk: each start costs the machine, and its upstream, more than it brings.
  */
-import type { JobKind, JobState, Memory, Observation, PostmasterProcess } from '../model/model.ts';
+
+import type { Memory } from '../model/memory.ts';
+import type { JobKind, JobState, Observation, PostmasterProcess } from '../model/model.ts';
 import { rejoinBackoffMs } from '../model/timing.ts';
 
 /** An end that comes later after the start is one for itself, ms. */

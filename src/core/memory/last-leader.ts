@@ -1,5 +1,6 @@
 /** Who led last, and since when nobody has: whose lease is to be waited for before anybody is elected (rule S1). */
 import { clusterTimeline } from '../model/history.ts';
+import type { Memory } from '../model/memory.ts';
 import type {
   ClusterView,
   Elected,
@@ -7,7 +8,6 @@ import type {
   Known,
   LeaderKey,
   Member,
-  Memory,
   Observation,
 } from '../model/model.ts';
 

@@ -73,38 +73,3 @@ export interface TimelineOwner {
   readonly timeline: number;
   readonly leader: string;
 }
-
-/** PostgreSQL went down although no job of this daemon was stopping it. */
-export interface UnplannedStop {
-  /** When it was noticed, monotonic ms. */
-  readonly at: number;
-  /** `child`: the postmaster survived and restarted its children. `shutdown`: a clean one. */
-  readonly kind: 'postmaster' | 'child' | 'shutdown';
-}
-
-/** What a standby that does not stream knows about its attempts under the present leader. */
-export interface StreamAttempts {
-  readonly leader: string;
-  readonly since: number;
-  /** Why the daemon's own replication connection to the leader last failed; null: it did not. */
-  readonly error: string | null;
-}
-
-/** The last sign of life from a walsender's client. */
-export interface SenderActivity {
-  /** Changes with every reply, and when the client falls behind. */
-  readonly mark: string;
-  readonly since: number;
-  /** As of the last answer from PostgreSQL. */
-  readonly silentMs: number;
-}
-
-/** What is remembered in order to notice crashes and broken replication. Absent: nothing yet. */
-export interface HealthMemory {
-  /** Pid of the checkpointer; null from a crash until PostgreSQL answers again. */
-  readonly checkpointer?: number | null;
-  readonly unplannedStop?: UnplannedStop | null;
-  readonly streamAttempts?: StreamAttempts | null;
-  /** By pid. */
-  readonly senders?: Readonly<Record<number, SenderActivity>>;
-}

@@ -21,3 +21,15 @@ export function cutToDepth(value: unknown, levels = MAX_DEPTH): unknown {
     Object.entries(value as object).map(([key, inner]) => [key, cutToDepth(inner, levels - 1)]),
   );
 }
+
+/** `undefined` when the text is not JSON. What is nested too deeply is cut off, and `onCut` is told. Never throws. */
+export function parseJson(text: string, onCut?: () => void): unknown {
+  try {
+    const parsed: unknown = JSON.parse(text);
+    const value = cutToDepth(parsed);
+    if (value !== parsed) onCut?.();
+    return value;
+  } catch {
+    return undefined;
+  }
+}

@@ -1,5 +1,7 @@
 /** The state and the role in which a member shows itself: in its key, to health checks and to operators (contract 2.5). */
-import type { JobState, MemberRole, MemberState, Memory, PostgresFacts } from './model.ts';
+
+import type { Memory } from './memory.ts';
+import type { JobState, MemberRole, MemberState, PostgresFacts } from './model.ts';
 
 export interface MemberFacts {
   /** Null before the first look at the server. */

@@ -85,3 +85,6 @@ export function asksForStandbyCluster(section: unknown): boolean {
   if (section === undefined || section === null || section === false) return false;
   return !(typeof section === 'object' && Object.keys(section).length === 0);
 }
+
+/** The keys of `/config` that name permanent slots, in order of precedence. */
+export const SLOT_KEYS = ['permanent_replication_slots', 'permanent_slots', 'slots'] as const;

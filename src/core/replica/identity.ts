@@ -1,13 +1,13 @@
 /** What was found on this node: whose is it, and may it be taking writes? */
 
 import { requestedFailover } from '../election/requested-candidate.ts';
+import type { Memory } from '../model/memory.ts';
 import type {
   ClusterView,
   ControlFile,
   ControlState,
   JobKind,
   Known,
-  Memory,
   Observation,
   PostgresFacts,
   Successor,

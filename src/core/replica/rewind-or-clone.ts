@@ -6,11 +6,11 @@
 import type { Parted, TimelineOwner } from '../model/dcs-records.ts';
 import { type HistoryEntry, type Position, sharedUntil } from '../model/history.ts';
 import { formatLsn } from '../model/lsn.ts';
+import type { Memory } from '../model/memory.ts';
 import type {
   ControlFile,
   InterruptedWork,
   Known,
-  Memory,
   TimelineClaims,
   UpstreamFacts,
 } from '../model/model.ts';

@@ -1,7 +1,7 @@
 /** What a running standby says of itself. */
 
 import { hasMoreToReplay } from '../memory/replay.ts';
-import type { StreamAttempts } from '../model/dcs-records.ts';
+import type { StreamAttempts } from '../model/memory.ts';
 import type { Observation } from '../model/model.ts';
 
 /** After that people are told, ms: a leader that has just been elected needs a moment. */

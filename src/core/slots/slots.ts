@@ -1,10 +1,10 @@
 /** Physical replication slots for the members (contract 2.7, 5.16). */
 
 import type { Known } from '../model/known.ts';
+import type { Memory } from '../model/memory.ts';
 import type {
   ClusterView,
   Member,
-  Memory,
   Observation,
   PostgresFacts,
   SqlFacts,

@@ -6,7 +6,8 @@
 import type { ClusterView, TimelineClaims } from '../model/cluster.ts';
 import type { TimelineOwner } from '../model/dcs-records.ts';
 import type { Known } from '../model/known.ts';
-import type { JobState, Memory } from '../model/model.ts';
+import type { Memory } from '../model/memory.ts';
+import type { JobState } from '../model/model.ts';
 import type { ControlState, PostgresFacts } from '../model/server.ts';
 import type { Situation } from '../situation.ts';
 

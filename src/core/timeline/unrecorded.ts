@@ -1,7 +1,7 @@
 /** Timelines in the race that the store does not know of (contract 5.9; rule S6). */
 import { type Candidacy, type CandidateSituation, mayLead, no } from '../election/candidacy.ts';
 import { clusterTimeline } from '../model/history.ts';
-import type { Memory } from '../model/model.ts';
+import type { Memory } from '../model/memory.ts';
 import { activeSync, isBefore } from '../sync/eligibility.ts';
 import { isRecorded, recordedTimeline } from './reservations.ts';
 

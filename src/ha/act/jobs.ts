@@ -1,5 +1,6 @@
 /** The one piece of long work on the local PostgreSQL (rule S9). */
 import type { Clock } from '../../base/clock.ts';
+import { messageOf } from '../../base/errors.ts';
 import { FIRST_PHASE } from '../../core/leader/pending-promotion.ts';
 import type { JobKind, JobState } from '../../core/model/model.ts';
 import { GuardError } from '../../fence/guard.ts';
@@ -76,7 +77,7 @@ export class Jobs {
     this.#current = work(progress, abort.signal).then(
       (why) => this.#end(true, why),
       (error: unknown) =>
-        this.#end(false, error instanceof Error ? error.message : String(error), {
+        this.#end(false, messageOf(error), {
           ...(error instanceof PromotionRefused ? { refused: true as const } : {}),
           ...(error instanceof GuardError || error instanceof NotBegun
             ? { notBegun: true as const }

@@ -3,12 +3,15 @@
  * S9). Nothing is chosen here; what makes a primary re-proves the lease at the moment of acting.
  */
 import type { Clock } from '../../base/clock.ts';
+import { messageOf } from '../../base/errors.ts';
+import type { Log } from '../../base/log/log.ts';
 import { DEFAULT_STALL_MS } from '../../base/progress.ts';
 import { requestedFailover } from '../../core/election/requested-candidate.ts';
 import { successors } from '../../core/election/successors.ts';
 import { PROMOTION_TRIES } from '../../core/leader/leading.ts';
 import { BEFORE_STOP, mayStillPromote } from '../../core/leader/pending-promotion.ts';
-import type { ClusterView, Job, Memory, Observation, Upstream } from '../../core/model/model.ts';
+import type { Memory } from '../../core/model/memory.ts';
+import type { ClusterView, Job, Observation, Upstream } from '../../core/model/model.ts';
 import { promotionMarginMs } from '../../core/model/timing.ts';
 import { STILL_STARTING } from '../../core/operations/restart-reinit.ts';
 import { commitsNeed, writesNeed } from '../../core/operations/stop-blocks-writes.ts';
@@ -25,7 +28,7 @@ import {
   StillStarting,
   type Timeouts,
 } from '../../postgres/postgres.ts';
-import type { NodeJournal } from '../../state/state.ts';
+import type { NodeState } from '../../state/state.ts';
 import type { Store } from '../../store/store.ts';
 import type { LeaseKeeper } from '../lease/renewal.ts';
 import { freshView } from '../observe/fresh-view.ts';
@@ -39,7 +42,7 @@ export interface WorkOptions {
   readonly lease: LeaseKeeper;
   readonly store: Pick<Store, 'read'>;
   readonly jobs: Jobs;
-  readonly journal: NodeJournal;
+  readonly journal: NodeState;
   readonly requests: Requests;
   readonly fence: Pick<Fence, 'ready' | 'readyToLead' | 'during' | 'limit'>;
   /** The operator's own programs. */
@@ -55,7 +58,7 @@ export interface WorkOptions {
   readonly onReleased?: () => void;
   /** As configured now; absent: the defaults. */
   readonly timeouts?: () => Timeouts | undefined;
-  readonly log: (level: 'info' | 'warning' | 'error', text: string) => void;
+  readonly log: Log;
 }
 
 /** A premise of a step did not hold when it was to be carried out. Ends the tick; the next one looks again. */
@@ -350,7 +353,7 @@ export class Work {
           progress(BEFORE_STOP);
           // A replica's is a restartpoint, which spares it replay as well.
           await checkpoint(before).catch((error: unknown) => {
-            throw new StepRefused(error instanceof Error ? error.message : String(error));
+            throw new StepRefused(messageOf(error));
           });
           await postgres.prepareStop?.({ stopArchiver: true });
           await scripts.beforeStop();
@@ -416,7 +419,7 @@ export class Work {
       settle(200, success, why);
       return why;
     } catch (error) {
-      const why = error instanceof Error ? error.message : String(error);
+      const why = messageOf(error);
       settle(503, error instanceof StillStarting ? STILL_STARTING : `${what} failed`, why);
       // PostgreSQL has not failed to start, so nobody is to give it up for that.
       if (error instanceof StepRefused) return `not started again yet: ${why}`;

@@ -4,6 +4,8 @@
  * shutdown checkpoint, release with that end as the floor of the race.
  */
 import { type Clock, TimeoutError, within } from '../../base/clock.ts';
+import { messageOf } from '../../base/errors.ts';
+import type { Log } from '../../base/log/log.ts';
 import { DEFAULT_STALL_MS, ProgressWatch } from '../../base/progress.ts';
 import { BEFORE_STOP, KEY_RELEASED } from '../../core/leader/pending-promotion.ts';
 import { formatLsn } from '../../core/model/lsn.ts';
@@ -65,7 +67,7 @@ export interface HandoverOptions {
   readonly systemIdentifier: string;
   /** As last published: a Patroni that takes over drops at once whatever member's slot is not named there. */
   readonly kept: Pick<StatusContent, 'slots' | 'retainSlots'>;
-  readonly log: (level: 'info' | 'warning', text: string) => void;
+  readonly log: Log;
 }
 
 /**
@@ -229,7 +231,7 @@ async function whyNot(
     const { lsn, timeline } = await postgres.askUpstream(candidate, ASK_TIMEOUT_MS);
     return `${name} does not follow: it is at ${formatLsn(lsn)} on timeline ${timeline}, and not at ${formatLsn(wanted)}`;
   } catch (error) {
-    return `${name} cannot be asked: ${error instanceof Error ? error.message : String(error)}`;
+    return `${name} cannot be asked: ${messageOf(error)}`;
   }
 }
 

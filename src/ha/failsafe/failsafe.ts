@@ -1,10 +1,11 @@
 /** Failsafe mode (contract 5.4): both sides of it, put together for one agent. */
 import type { Clock } from '../../base/clock.ts';
+import type { Log } from '../../base/log/log.ts';
 import type { FailsafePromise } from '../../core/model/model.ts';
 import type { Settings } from '../../core/model/settings.ts';
 import { publishedSlots } from '../../core/slots/slots.ts';
 import type { Peers } from '../../peers/peers.ts';
-import type { NodeJournal } from '../../state/state.ts';
+import type { NodeState } from '../../state/state.ts';
 import type { Identity, Snapshot } from '../../status/status.ts';
 import type { LeaseKeeper } from '../lease/renewal.ts';
 import { FailsafeList } from './list.ts';
@@ -16,13 +17,13 @@ export interface FailsafeOptions {
   readonly peers: Peers;
   readonly lease: LeaseKeeper;
   readonly identity: Identity;
-  readonly journal: NodeJournal;
+  readonly journal: NodeState;
   readonly settings: () => Settings;
   readonly snapshot: () => Snapshot;
   /** False: this node is not healthy enough to lead (rule F2). */
   readonly healthy: () => boolean;
   readonly hint: (why: string) => void;
-  readonly log: (level: 'info' | 'warning', text: string) => void;
+  readonly log: Log;
 }
 
 /** What is said to a leader whose request is refused (contract 3.6). */

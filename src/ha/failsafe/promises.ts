@@ -5,6 +5,7 @@
  */
 import type { Clock } from '../../base/clock.ts';
 import type { FailsafePromise } from '../../core/model/model.ts';
+import type { PromiseRecord } from '../../core/model/node-record.ts';
 
 /** Patroni's leaders know no ttl below this one, and their loop is slower (protocol, failsafe), ms. */
 export const PATRONI_TTL_MS = 20_000;
@@ -24,17 +25,6 @@ export interface FailsafeRequest {
   readonly ttlMs: number | null;
   /** Positions of its replication slots, bytes. */
   readonly slots: Readonly<Record<string, number>>;
-}
-
-/** What is kept on disk. */
-export interface PromiseRecord {
-  readonly leader: string;
-  /** End of the promise on a clock that counts from the machine's start, ms. */
-  readonly until: number;
-  /** How long it was given for, ms: what it is worth after the machine was started again. */
-  readonly forMs: number;
-  /** Which start of the machine `until` is counted from. */
-  readonly boot: string;
 }
 
 export interface PromisesOptions {

@@ -4,6 +4,7 @@
  * of them has agreed, writes may go on for one ttl from the time of asking (rule S1).
  */
 import type { Clock } from '../../base/clock.ts';
+import type { Log } from '../../base/log/log.ts';
 import { slotName } from '../../core/model/names.ts';
 import { leaderRenewalMs } from '../../core/model/timing.ts';
 import type { FailsafeAnswer, Peers } from '../../peers/peers.ts';
@@ -18,7 +19,7 @@ export interface RoundsOptions {
   readonly apiUrl: string;
   /** What holds at the moment of asking. */
   readonly situation: () => FailsafeSituation;
-  readonly log: (level: 'info' | 'warning', text: string) => void;
+  readonly log: Log;
 }
 
 export interface FailsafeSituation {

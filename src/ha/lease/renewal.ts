@@ -5,7 +5,10 @@
  * PostgreSQL may take writes only until the earliest end of any lease that the leader key is on, or may come
  * to be on: the one in use and, while a new ttl is on its way into force, the next. Both are kept alive.
  */
-import { within } from '../../base/clock.ts';
+import { type Clock, within } from '../../base/clock.ts';
+import { messageOf } from '../../base/errors.ts';
+import type { Log } from '../../base/log/log.ts';
+import type { Measures } from '../../base/measures.ts';
 import type { Handover, LeaseFacts, SyncWrite } from '../../core/model/model.ts';
 import {
   leaderRenewalMs,
@@ -15,9 +18,7 @@ import {
 } from '../../core/model/timing.ts';
 import { LeaseGone } from '../../store/keyvalue.ts';
 import { mayHaveHappened } from '../../store/repeatable-txn.ts';
-import type { CampaignResult, Leadership, StatusContent } from '../../store/store.ts';
-import { endOf, type Grant, type Life, type Next, refresh } from './lease-life.ts';
-import type { FormerKey, LeaseKeeperOptions } from './lease-options.ts';
+import type { CampaignResult, Leadership, StatusContent, Store } from '../../store/store.ts';
 
 /** A renewal that failed is tried again after this pause, ms. */
 const RETRY_MS = 200;
@@ -392,8 +393,69 @@ export class LeaseKeeper {
   }
 
   #complain(error: unknown): void {
-    const text = error instanceof Error ? error.message : String(error);
+    const text = messageOf(error);
     if (!this.#failing) this.#options.log('warning', `the lease could not be renewed: ${text}`);
     this.#failing = true;
   }
+}
+
+/** The leader key as it was seen, on a lease of this node's earlier life. */
+export interface FormerKey {
+  readonly leaseId: string | null;
+  readonly modRevision: number;
+}
+
+export interface LeaseKeeperOptions {
+  readonly store: Store;
+  readonly clock: Clock;
+  readonly name: string;
+  readonly log: Log;
+  /** Something that decisions depend on has changed. */
+  readonly onChange: (why: string) => void;
+  /** The deadline has moved (monotonic ms): by proof, or to give a primary found running its time. */
+  readonly onDeadline: (deadline: number, ttlMs: number, proven: boolean) => void;
+  /** False: the node is not healthy enough to keep the lease (rule F2). */
+  readonly healthy: () => boolean;
+  /** A leader's renewal has failed: from here on other proof has to be looked for (contract 5.4). */
+  readonly onMissed: () => void;
+  readonly measures?: Pick<Measures, 'renewals'>;
+  /** The leader key is about to be moved from one lease to another: should this life end now, it is on either. */
+  readonly onMove: (from: string | null, to: string) => void;
+  /** Leadership is proven again, or over. */
+  readonly onSettled: () => void;
+}
+
+export interface Grant {
+  readonly leaseId: string;
+  readonly ttlSeconds: number;
+}
+
+export interface Life {
+  /** When it was last proven to begin anew: monotonic ms, of the sending. */
+  readonly since: number;
+  readonly ttlSeconds: number;
+}
+
+/** A lease for a new ttl, on its way into use. */
+export interface Next extends Grant, Life {
+  readonly ttlMs: number;
+}
+
+/** With the leader key on it PostgreSQL may take writes until then, monotonic ms (S1). */
+export function endOf({ since, ttlSeconds }: Life): number {
+  return leaseDeadline(since, ttlSeconds * 1000);
+}
+
+/**
+ * Begins the life of a lease anew, with proof. Null: it is gone.
+ * @throws StoreUnavailable, StoreRefused
+ */
+export async function refresh(
+  { clock, store }: { readonly clock: Clock; readonly store: Store },
+  leaseId: string,
+  timeoutMs: number,
+): Promise<Life | null> {
+  const since = clock.now();
+  const { ttlSeconds } = await store.refresh(leaseId, { timeoutMs });
+  return ttlSeconds === 0 ? null : { since, ttlSeconds };
 }

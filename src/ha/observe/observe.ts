@@ -4,6 +4,7 @@
  */
 
 import { type Clock, within } from '../../base/clock.ts';
+import { messageOf } from '../../base/errors.ts';
 import { withTold } from '../../core/dcs-reset/peer-reports.ts';
 import { hasLapsed, isNewStore } from '../../core/dcs-reset/restored.ts';
 import { awaitsNamed } from '../../core/election/candidates.ts';
@@ -11,6 +12,7 @@ import { vanishedMembers, withElected, withoutKey } from '../../core/memory/form
 import { validHandover } from '../../core/memory/last-leader.ts';
 import { answeredFor } from '../../core/memory/leader-answers.ts';
 import type { HistoryEntry } from '../../core/model/history.ts';
+import type { Memory } from '../../core/model/memory.ts';
 import type {
   ClusterView,
   FailoverRequest,
@@ -19,7 +21,6 @@ import type {
   Known,
   LeaseFacts,
   LocalRequest,
-  Memory,
   Observation,
   PeerFacts,
   PostgresFacts,
@@ -89,7 +90,7 @@ async function readCluster(
     );
     return { known: true, value };
   } catch (error) {
-    return { known: false, why: error instanceof Error ? error.message : String(error) };
+    return { known: false, why: messageOf(error) };
   }
 }
 
@@ -261,7 +262,7 @@ async function askUpstream(
       await within(clock, DESPITE_NEWS_MS, upstream.name, answer).catch(() => undefined);
     return { known: true, value: await (hurried ? orNews(answer, news) : answer) };
   } catch (error) {
-    return { known: false, why: error instanceof Error ? error.message : String(error) };
+    return { known: false, why: messageOf(error) };
   }
 }
 
@@ -355,7 +356,7 @@ async function askLease(
     const { leftMs, ttlMs } = await store.leaseRemaining(last.leaseId);
     return { vanishedLeaseMs: { known: true, value: leftMs }, vanishedTtlMs: ttlMs };
   } catch (error) {
-    const why = error instanceof Error ? error.message : String(error);
+    const why = messageOf(error);
     return { vanishedLeaseMs: { known: false, why }, vanishedTtlMs: 0 };
   }
 }

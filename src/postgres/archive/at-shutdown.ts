@@ -55,7 +55,7 @@ export class Archiving {
     const left = await this.#waiting();
     if (!left) return;
     this.#parts.log(
-      'warn',
+      'warning',
       `PostgreSQL stopped with ${left} WAL files not in the archive; the daemon archives them when this member rejoins`,
     );
   }

@@ -1,6 +1,7 @@
 /** Finds the files that PostgreSQL would never archive, and sets them aside in the spool (rule S12). */
 import { join } from 'node:path';
-import { messageOf, readIfThere } from '../../base/files.ts';
+import { messageOf } from '../../base/errors.ts';
+import { readIfThere } from '../../base/files.ts';
 import type { WalRange } from '../../core/model/archive.ts';
 import { formatLsn } from '../../core/model/lsn.ts';
 import type { Parts } from '../parts.ts';

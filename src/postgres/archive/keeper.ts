@@ -4,7 +4,7 @@
  */
 import { join } from 'node:path';
 import { within } from '../../base/clock.ts';
-import { messageOf } from '../../base/files.ts';
+import { messageOf } from '../../base/errors.ts';
 import type { ArchiveBacklog } from '../../base/measures.ts';
 import { isAlive, type ProcessIdentity } from '../../base/proc.ts';
 import type { ArchiveReport } from '../../core/model/archive.ts';
@@ -145,7 +145,7 @@ export class ArchiveKeeper {
     const left = await within(clock, CLOSE_MS, 'archiving', rest).catch(() => this.#pending);
     if (left.length > 0)
       log(
-        'warn',
+        'warning',
         `${left.length} WAL files in ${spool.folder} are not archived yet; the daemon goes on with them at its next start`,
       );
   }

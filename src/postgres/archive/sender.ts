@@ -1,6 +1,7 @@
 /** Archives the files of the spool, one at a time. A file that fails never holds up the others. */
 import { readFile, rm, writeFile } from 'node:fs/promises';
-import { exists, messageOf } from '../../base/files.ts';
+import { messageOf } from '../../base/errors.ts';
+import { exists } from '../../base/files.ts';
 import { isStub } from '../wal/history.ts';
 import { archiveThroughServer } from './archiver.ts';
 import type { ArchiveState } from './collect.ts';
@@ -135,7 +136,7 @@ export class SpoolSender {
     // A backlog means that the archive may be down.
     if ((await marked(parts.places.wal, 'ready')).length > 0) return false;
     parts.log(
-      'warn',
+      'warning',
       `archive_command refused ${name} of an earlier promotion; check that the archive has it`,
     );
     return true;

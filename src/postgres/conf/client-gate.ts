@@ -13,13 +13,8 @@
  */
 import { access, mkdir, readdir, readFile, readlink, rename, rm, symlink } from 'node:fs/promises';
 import { basename, dirname, join, resolve } from 'node:path';
-import {
-  exists,
-  makePrivateFolder,
-  messageOf,
-  readIfThere,
-  writeAtomically,
-} from '../../base/files.ts';
+import { messageOf } from '../../base/errors.ts';
+import { exists, makePrivateFolder, readIfThere, writeAtomically } from '../../base/files.ts';
 import { signalProcess } from '../../base/proc.ts';
 import type { Parts } from '../parts.ts';
 import { PostgresError } from '../postgres.ts';

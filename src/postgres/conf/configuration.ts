@@ -4,6 +4,7 @@ import { release } from 'node:os';
 import { basename, join, resolve } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { exists, isMissing, readIfThere, syncFile } from '../../base/files.ts';
+import { WarnOnce } from '../../base/warn-once.ts';
 import type { Upstream } from '../../core/model/model.ts';
 import type { Tools } from '../exec/tools.ts';
 import type { Listen, LocalPostgresOptions, Places } from '../options.ts';
@@ -84,7 +85,9 @@ export class Configuration {
   readonly #options: LocalPostgresOptions;
   readonly #places: Places;
   readonly #listen: Listen;
-  readonly #warned = new Set<string>();
+  readonly #warnings = new WarnOnce((text) =>
+    this.#options.log('warning', `postgresql.parameters: ${text}`),
+  );
   /** Everything that writes the files takes its turn in it. */
   readonly row: Row;
   /** The password file may be on another disk: if that one hangs, a primary's files are written all the same. */
@@ -113,7 +116,7 @@ export class Configuration {
       places,
       tools,
       text: (conf) => fileText(places, conf, options.customConf ?? null),
-      warn: (text) => this.#warn(text),
+      warn: (text) => this.#warnings.warn(text),
     });
   }
 
@@ -133,7 +136,9 @@ export class Configuration {
   #withoutWrongNames(values: Values): Values {
     const wrong = Object.keys(values).filter((name) => !isSettingName(name));
     for (const name of wrong)
-      this.#warn(`${JSON.stringify(name)} is left out: it cannot be set in postgresql.conf`);
+      this.#warnings.warn(
+        `${JSON.stringify(name)} is left out: it cannot be set in postgresql.conf`,
+      );
     return Object.fromEntries(Object.entries(values).filter(([name]) => !wrong.includes(name)));
   }
 
@@ -186,7 +191,7 @@ export class Configuration {
       this.#required,
       this.#closed,
     );
-    for (const warning of controlled.warnings) this.#warn(warning);
+    for (const warning of controlled.warnings) this.#warnings.warn(warning);
     return controlled;
   }
 
@@ -336,16 +341,10 @@ export class Configuration {
       const [there, here] = /command/.test(name)
         ? ['the value', 'that of the configuration']
         : [`'${other}'`, `'${value}'`];
-      this.#warn(
+      this.#warnings.warn(
         `${name}: ${there} of postgresql.auto.conf stands above ${here} (ALTER SYSTEM RESET ${name} takes it back)`,
       );
     }
-  }
-
-  #warn(text: string): void {
-    if (this.#warned.has(text)) return;
-    this.#warned.add(text);
-    this.#options.log('warn', `postgresql.parameters: ${text}`);
   }
 
   get confName(): string {

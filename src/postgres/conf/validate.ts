@@ -5,7 +5,8 @@
  * that. Nor has a write that clients wait for: then what nobody has looked through yet comes later.
  */
 import type { Clock } from '../../base/clock.ts';
-import { messageOf, readIfThere } from '../../base/files.ts';
+import { messageOf } from '../../base/errors.ts';
+import { readIfThere } from '../../base/files.ts';
 import type { Tools } from '../exec/tools.ts';
 import type { Places } from '../options.ts';
 import type { ServerSettings } from '../postgres.ts';

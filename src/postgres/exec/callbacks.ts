@@ -3,9 +3,9 @@
  * One at a time: the next one ends the one that runs, with its children; on_reload has a lane of its own.
  */
 import type { Clock } from '../../base/clock.ts';
+import type { Log } from '../../base/log/log.ts';
 import { whileProgressing } from '../../base/progress.ts';
 import type { CallbackAction, CallbackEvent } from '../../core/model/events.ts';
-import type { Log } from '../options.ts';
 import { failureOf, run } from './run.ts';
 import { shellWords } from './tool-options.ts';
 
@@ -66,7 +66,7 @@ export class Callbacks {
     const { clock, log } = this.#options;
     const wait = { what: 'callback on_stop', stallMs: LAST_MS, measure: () => this.#activeAt };
     await whileProgressing(clock, wait, this.#life.work).catch((error: unknown) =>
-      log('warn', `${String(error)}: the daemon ends without it`),
+      log('warning', `${String(error)}: the daemon ends without it`),
     );
   }
 
@@ -99,9 +99,9 @@ export class Callbacks {
         own: true,
       });
       if (result.exitCode === 0) log('info', `callback ${action} as ${role}: done`);
-      else log('warn', `callback ${action} as ${role}: ${failureOf(result)}`);
+      else log('warning', `callback ${action} as ${role}: ${failureOf(result)}`);
     } catch (error) {
-      log('warn', `callback ${action} as ${role}: ${String(error)}`);
+      log('warning', `callback ${action} as ${role}: ${String(error)}`);
     }
   }
 }

@@ -3,7 +3,7 @@
  * the configuration; no shell reads them, and nothing else is put among them.
  */
 import type { Clock } from '../../base/clock.ts';
-import type { Log } from '../options.ts';
+import type { Log } from '../../base/log/log.ts';
 import { PostgresError, type Timeouts } from '../postgres.ts';
 import { failureOf, type RunResult, run } from './run.ts';
 import { shellWords } from './tool-options.ts';
@@ -74,7 +74,7 @@ export function localScripts(
     },
     beforeStop: async () => {
       const failure = await of('before_stop', commands().beforeStop).catch(String);
-      if (failure !== null) log('warn', `${failure}; stopping all the same`);
+      if (failure !== null) log('warning', `${failure}; stopping all the same`);
     },
   };
 }

@@ -4,7 +4,7 @@
  */
 import { statfs } from 'node:fs/promises';
 import { within } from '../../base/clock.ts';
-import { messageOf } from '../../base/files.ts';
+import { messageOf } from '../../base/errors.ts';
 import type { Parts } from '../parts.ts';
 import { PostgresError } from '../postgres.ts';
 

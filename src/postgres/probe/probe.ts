@@ -1,7 +1,8 @@
 /** Everything that can be seen of the local server, in one bounded round (S4). */
 import { readdir, readFile, stat } from 'node:fs/promises';
 import { TimeoutError, within } from '../../base/clock.ts';
-import { exists, isMissing, messageOf } from '../../base/files.ts';
+import { messageOf } from '../../base/errors.ts';
+import { exists, isMissing } from '../../base/files.ts';
 import type { ProcessIdentity } from '../../base/proc.ts';
 import type {
   ControlFile,

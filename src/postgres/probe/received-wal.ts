@@ -3,7 +3,7 @@
  * and where replay is delayed hours. While nobody leads that decides who may (S5), so its disk is asked.
  */
 import { within } from '../../base/clock.ts';
-import { messageOf } from '../../base/files.ts';
+import { messageOf } from '../../base/errors.ts';
 import type { SqlFacts, WalPoint } from '../../core/model/model.ts';
 import { type Parts, readControl, timeoutsOf, toolFor } from '../parts.ts';
 import { PostgresError } from '../postgres.ts';
@@ -50,7 +50,7 @@ export class HeldWal {
       const waldump = await toolFor(this.#parts, 'pg_waldump');
       return await findWalEnd({ places, control, waldump, clock, timeoutMs: stallMs });
     } catch (error) {
-      log('warn', `only what is replayed counts for this standby: ${messageOf(error)}`);
+      log('warning', `only what is replayed counts for this standby: ${messageOf(error)}`);
       return null;
     }
   }

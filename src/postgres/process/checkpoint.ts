@@ -1,6 +1,6 @@
 /** CHECKPOINT on the running server, awaited for as long as the checkpointer works (rule S11). */
 
-import { messageOf } from '../../base/files.ts';
+import { messageOf } from '../../base/errors.ts';
 import { type ProgressMark, whileProgressing } from '../../base/progress.ts';
 import type { Parts } from '../parts.ts';
 import { PostgresError } from '../postgres.ts';

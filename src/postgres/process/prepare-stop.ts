@@ -1,6 +1,6 @@
 /** Settles what would delay a fast shutdown, while clients are still served (rule F4). */
 
-import { messageOf } from '../../base/files.ts';
+import { messageOf } from '../../base/errors.ts';
 import { signalProcess } from '../../base/proc.ts';
 import { type ProgressMark, ProgressWatch } from '../../base/progress.ts';
 import { nameKey } from '../../core/model/names.ts';
@@ -111,7 +111,7 @@ async function disconnectStalled(parts: Parts, how: StopPreparation): Promise<vo
     const sender = senders.find((entry) => entry.pid === pid);
     if (sender === undefined || (candidate && !hasCandidate)) continue;
     log(
-      'warn',
+      'warning',
       `disconnecting WAL reader "${name}" before the shutdown: it is ${availableLsn - sentLsn} bytes behind and has stopped reading`,
     );
     signalProcess(sender, 'SIGTERM');

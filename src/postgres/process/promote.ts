@@ -2,7 +2,7 @@
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { TimeoutError, within } from '../../base/clock.ts';
-import { messageOf } from '../../base/files.ts';
+import { messageOf } from '../../base/errors.ts';
 import { signalProcess } from '../../base/proc.ts';
 import { type ProgressMark, ProgressWatch } from '../../base/progress.ts';
 import { parseLsn } from '../../core/model/lsn.ts';
@@ -126,7 +126,7 @@ export async function promoteServer(
     });
     const [timeline] = await Promise.all([writable, writeConfiguration(parts)]);
     if (claim !== null && told !== null && timeline !== claim) {
-      parts.log('warn', `promoted to timeline ${timeline}, where ${claim} was reserved`);
+      parts.log('warning', `promoted to timeline ${timeline}, where ${claim} was reserved`);
     }
     return timeline;
   };
@@ -148,13 +148,13 @@ async function writeConfiguration({ configuration, clock, postmaster, log }: Par
       if (running !== null) signalProcess(running, 'SIGHUP');
     },
     (error: unknown) =>
-      log('warn', `the configuration of a primary could not be written: ${messageOf(error)}`),
+      log('warning', `the configuration of a primary could not be written: ${messageOf(error)}`),
   );
   try {
     await within(clock, CHANGE_MS, 'the configuration of a primary', written);
   } catch (error) {
     late = true;
-    log('warn', `${messageOf(error)}; it is written when the disk answers`);
+    log('warning', `${messageOf(error)}; it is written when the disk answers`);
   }
 }
 
@@ -257,5 +257,6 @@ function forgetRequest({ places }: Parts): void {
 async function endConflicts({ session, log }: Parts): Promise<void> {
   const [row] = await session.query(END_CONFLICTS, ASK_MS);
   const ended = Number(row?.ended ?? 0);
-  if (ended > 0) log('warn', `ended ${ended} sessions: queries kept the promotion from its replay`);
+  if (ended > 0)
+    log('warning', `ended ${ended} sessions: queries kept the promotion from its replay`);
 }

@@ -1,6 +1,8 @@
 /** Waiting until a server that was just started accepts connections. */
 
-import { messageOf } from '../../base/files.ts';
+import { readFile } from 'node:fs/promises';
+import { TimeoutError, within } from '../../base/clock.ts';
+import { messageOf } from '../../base/errors.ts';
 import { isAlive } from '../../base/proc.ts';
 import { ProgressWatch } from '../../base/progress.ts';
 import type { Upstream } from '../../core/model/model.ts';
@@ -11,7 +13,6 @@ import { PostgresError, type Progress, StillStarting } from '../postgres.ts';
 import { type LoginWait, sqlState } from '../sql/session.ts';
 import { recoveryProgress } from './children.ts';
 import type { Exit, Started } from './postmaster.ts';
-import { untilSaysReady } from './says-ready.ts';
 
 /** From try to try, ms: first and last. */
 const FIRST_TRY_MS = 10;
@@ -146,4 +147,33 @@ export async function untilReady(
   } finally {
     request.signal.removeEventListener('abort', cancel);
   }
+}
+
+/** From look to look, ms: clients may be waiting, and the file is in memory. */
+const LOOK_MS = 5;
+
+/** For the disk, ms: each look at one that hangs would keep a thread for ever. */
+const DISK_MS = 1000;
+
+const STATUS_LINE = 7;
+
+/**
+ * Waits until it says that it takes connections, and no longer than `ms`: then false, and when `signal` aborts.
+ * True as well where the disk does not answer: there is nothing to wait for in that file any more.
+ */
+export async function untilSaysReady(
+  { clock, places }: Pick<Parts, 'clock' | 'places'>,
+  ms: number,
+  signal: AbortSignal,
+): Promise<boolean> {
+  const until = clock.now() + ms;
+  while (!signal.aborted && clock.now() < until) {
+    await clock.wait(Math.min(LOOK_MS, until - clock.now()), signal);
+    const reading = readFile(places.postmasterPid, 'latin1');
+    const text = await within(clock, DISK_MS, 'postmaster.pid', reading).catch((error: unknown) =>
+      error instanceof TimeoutError ? null : '',
+    );
+    if (text === null || /^(ready|standby)/.test(text.split('\n')[STATUS_LINE] ?? '')) return true;
+  }
+  return false;
 }

@@ -1,6 +1,7 @@
 /** What pg_control says of a shutdown, and where the last record of it ends (rule F4). */
 import { within } from '../../base/clock.ts';
-import { exists, messageOf } from '../../base/files.ts';
+import { messageOf } from '../../base/errors.ts';
+import { exists } from '../../base/files.ts';
 import type { WalPoint } from '../../core/model/model.ts';
 import { standsBy } from '../../core/replica/identity.ts';
 import { type Parts, readControl } from '../parts.ts';
@@ -56,7 +57,7 @@ export function teller(parts: Parts, onShutDown: (end: WalPoint) => void): Tell 
       onShutDown({ timeline: control.timeline, lsn });
       return true;
     } catch (error) {
-      parts.log('warn', `the end of the shutdown checkpoint is not known: ${messageOf(error)}`);
+      parts.log('warning', `the end of the shutdown checkpoint is not known: ${messageOf(error)}`);
       return false;
     }
   };

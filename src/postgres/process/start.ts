@@ -3,7 +3,8 @@
 import { readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { within } from '../../base/clock.ts';
-import { messageOf, readIfThere } from '../../base/files.ts';
+import { messageOf } from '../../base/errors.ts';
+import { readIfThere } from '../../base/files.ts';
 import { readProcess } from '../../base/proc.ts';
 import type { Upstream, UpstreamFacts } from '../../core/model/model.ts';
 import { makeDoor, removeDoor } from '../conf/client-gate.ts';
@@ -260,7 +261,7 @@ async function dropBranch(
       log('info', `cleared an unfinished record where ${name} left timeline ${timeline}`);
   } catch (error) {
     // Then it may ask the leader for the rest of that record, which the loop sees (follow.lost-way).
-    log('warn', `WAL behind the end of timeline ${timeline}: ${messageOf(error)}`);
+    log('warning', `WAL behind the end of timeline ${timeline}: ${messageOf(error)}`);
   }
 }
 
@@ -281,7 +282,7 @@ async function prepareDoor(parts: Parts, write: Write): Promise<void> {
   const { configuration, log } = parts;
   await write({ role: 'primary' });
   const door = await makeDoor(parts, configuration.hba).catch((error: unknown) => {
-    log('warn', `commits that no standby has confirmed are shown at once: ${messageOf(error)}`);
+    log('warning', `commits that no standby has confirmed are shown at once: ${messageOf(error)}`);
     return null;
   });
   await write({ role: 'primary', door }, { look: false });

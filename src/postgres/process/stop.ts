@@ -1,7 +1,8 @@
 /** Stopping the server until nothing of it is left (C-5.13, rules S8, F4). */
 import { join } from 'node:path';
 import { TimeoutError, within } from '../../base/clock.ts';
-import { messageOf, removeIfThere } from '../../base/files.ts';
+import { messageOf } from '../../base/errors.ts';
+import { removeIfThere } from '../../base/files.ts';
 import {
   isAlive,
   type ProcessEntry,
@@ -123,7 +124,7 @@ async function stopImmediately(parts: Parts, request: StopRequest): Promise<void
     instance.processes(found);
   } else if (found.kind === 'unknown') {
     const signalled = instance.kill(null);
-    log('warn', `cannot tell whether it runs (${found.why}): killed ${signalled} processes`);
+    log('warning', `cannot tell whether it runs (${found.why}): killed ${signalled} processes`);
   }
   const marked = request.becomeStandby
     ? markStandby(parts).catch((error: unknown) => log('error', messageOf(error)))
@@ -162,7 +163,7 @@ async function endRest(parts: Parts): Promise<void> {
     await within(clock, limit, 'the data directory', endOrphans(parts, LEFTOVERS_MS));
   } catch (error) {
     if (!(error instanceof TimeoutError)) throw error;
-    parts.log('warn', `looking for processes without a postmaster: ${messageOf(error)}`);
+    parts.log('warning', `looking for processes without a postmaster: ${messageOf(error)}`);
     const left = instance.processes(null);
     instance.kill(null);
     if (await waitUntilGone(clock, left, LEFTOVERS_MS)) return;
@@ -174,7 +175,7 @@ async function endRest(parts: Parts): Promise<void> {
 /** @throws PostgresError it has SIGKILL pending, and waits for a disk */
 async function insist({ clock, instance, log }: Parts, postmaster: ProcessIdentity): Promise<void> {
   instance.kill(postmaster);
-  log('warn', 'killed PostgreSQL: it did not exit after an immediate shutdown request');
+  log('warning', 'killed PostgreSQL: it did not exit after an immediate shutdown request');
   // Freeing a large shared_buffers takes its time, even after SIGKILL.
   const watch = new ProgressWatch(clock, { stallMs: LEFTOVERS_MS });
   while (watch.expired() === null) {
@@ -334,7 +335,7 @@ class HoldUp {
   async #quitPostmaster(): Promise<void> {
     if (!isShutDown(await lookAtControl(this.#parts))) return;
     this.#over = true;
-    this.#parts.log('warn', 'PostgreSQL is shut down and does not end: sending SIGQUIT');
+    this.#parts.log('warning', 'PostgreSQL is shut down and does not end: sending SIGQUIT');
     signalProcess(this.#postmaster, 'SIGQUIT');
   }
 }

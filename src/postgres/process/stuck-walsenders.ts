@@ -4,7 +4,7 @@
  * wal_sender_timeout when a reader has stalled, and has no limit when a subscriber is far behind.
  */
 
-import { messageOf } from '../../base/files.ts';
+import { messageOf } from '../../base/errors.ts';
 import { type ProcessIdentity, signalProcess } from '../../base/proc.ts';
 import type { ProgressMark } from '../../base/progress.ts';
 import type { Parts } from '../parts.ts';
@@ -77,7 +77,7 @@ export class StuckSenders {
     if (senders.every(({ pid }) => this.#reported.has(pid))) return;
     for (const { pid } of senders) this.#reported.add(pid);
     log(
-      'warn',
+      'warning',
       `ending ${senders.length} walsenders that hold up the stop: their clients read too slowly, or not at all`,
     );
   }

@@ -45,7 +45,7 @@ export async function copyFiles(
       throw new PostgresError(failure + NOT_EMPTY_HINT);
     if (result.timedOut) throw new PostgresError(failure + limitHint(result, 'clone_timeout'));
     if (attempt === TRIES) throw new PostgresError(failure);
-    parts.log('warn', `trying again: ${failure}`);
+    parts.log('warning', `trying again: ${failure}`);
   }
   throw new PostgresError('the clone was cancelled');
 }
@@ -107,7 +107,7 @@ export async function backupOptions(parts: Parts): Promise<string[]> {
     given.some((option) => option.split('=')[0] === `--${name}`);
   if (has('compress') && ((await basebackupVersion(parts)) ?? 15) < 15) {
     parts.log(
-      'warn',
+      'warning',
       'postgresql.basebackup: compress is ignored: it needs PostgreSQL 15 or later',
     );
     given = given.filter((option) => !option.startsWith('--compress='));

@@ -2,7 +2,8 @@
 import { appendFile, mkdir, readdir, rename, rm, rmdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { within } from '../../base/clock.ts';
-import { exists, isMissing, makePrivateFolder, messageOf, readIfThere } from '../../base/files.ts';
+import { messageOf } from '../../base/errors.ts';
+import { exists, isMissing, makePrivateFolder, readIfThere } from '../../base/files.ts';
 import { runOrThrow } from '../exec/run.ts';
 import { INITDB_OWN, shellWords, toolArguments } from '../exec/tool-options.ts';
 import { localToolLimits } from '../exec/tool-progress.ts';
@@ -254,9 +255,12 @@ async function setAside({ places, log, options }: Parts): Promise<void> {
     await rm(aside, { recursive: true, force: true });
     await rename(dataDir, aside);
     if (dataDir !== places.dataDir) await mkdir(dataDir, { mode: 0o700 });
-    log('warn', `the failed bootstrap is kept in ${aside}`);
+    log('warning', `the failed bootstrap is kept in ${aside}`);
   } catch (error) {
-    log('warn', `deleting the failed bootstrap: cannot move it to ${aside}: ${messageOf(error)}`);
+    log(
+      'warning',
+      `deleting the failed bootstrap: cannot move it to ${aside}: ${messageOf(error)}`,
+    );
     for (const name of await readdir(places.dataDir)) {
       await rm(join(places.dataDir, name), { recursive: true, force: true });
     }

@@ -3,7 +3,7 @@ import { randomUUID } from 'node:crypto';
 import { open, readdir, rm, writeFile } from 'node:fs/promises';
 import { endianness } from 'node:os';
 import { join } from 'node:path';
-import { messageOf } from '../../base/files.ts';
+import { messageOf } from '../../base/errors.ts';
 import type { Source } from '../exec/tool-progress.ts';
 import type { Parts } from '../parts.ts';
 import { PostgresError } from '../postgres.ts';

@@ -1,7 +1,8 @@
 /** Making this node a copy of another: pg_basebackup (C-6.7, rules S7, S8). */
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { fileMode, messageOf, readIfThere, syncFolder, writeAtomically } from '../../base/files.ts';
+import { messageOf } from '../../base/errors.ts';
+import { fileMode, readIfThere, syncFolder, writeAtomically } from '../../base/files.ts';
 import { sharedUntil } from '../../core/model/history.ts';
 import { formatLsn } from '../../core/model/lsn.ts';
 import type { Upstream, UpstreamFacts } from '../../core/model/model.ts';
@@ -79,7 +80,7 @@ export async function cloneServer(
       failure = error instanceof PostgresError ? error : new PostgresError(messageOf(error));
       if (signal.aborted) break;
       if (method !== methods.at(-1))
-        parts.log('warn', `trying the next method: ${failure.message}`);
+        parts.log('warning', `trying the next method: ${failure.message}`);
     }
   }
   if (!made) throw failure;
@@ -130,7 +131,7 @@ async function markerFor(
   ];
   await refuseInUse(elsewhere);
   for (const path of leftovers)
-    parts.log('warn', `reinitialize: removing left-over PostgreSQL files from ${path}`);
+    parts.log('warning', `reinitialize: removing left-over PostgreSQL files from ${path}`);
   return {
     kind: 'clone',
     startedAt: parts.clock.wall().toISOString(),
@@ -245,7 +246,7 @@ async function beside(
     await clearBeside(places, folder, marker);
     await markers.abandon(marker);
     if (!copy.signal.aborted && /No space left on device/.test(messageOf(error))) {
-      log('warn', 'no room for a copy beside the data directory: cloning in its place');
+      log('warning', 'no room for a copy beside the data directory: cloning in its place');
       return 'no space';
     }
     throw error;

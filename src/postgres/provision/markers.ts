@@ -4,9 +4,9 @@
  */
 import { randomUUID } from 'node:crypto';
 import { join } from 'node:path';
+import { messageOf } from '../../base/errors.ts';
 import {
   makePrivateFolder,
-  messageOf,
   readIfThere,
   removeIfThere,
   writeAtomically,

@@ -18,7 +18,8 @@ import {
 } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { exists, isMissing, makePrivateFolder, syncFolder } from '../../base/files.ts';
-import type { Log, Places } from '../options.ts';
+import type { Log } from '../../base/log/log.ts';
+import type { Places } from '../options.ts';
 import { PostgresError } from '../postgres.ts';
 import { isIncarnation, type Markers, type WorkMarker } from './markers.ts';
 import { isMountPoint, mountBelow, onOneMount } from './mounts.ts';

@@ -1,6 +1,6 @@
 /** Ending the walreceiver of a standby, where a reload does not (rules F5, S5). */
 
-import { messageOf } from '../../base/files.ts';
+import { messageOf } from '../../base/errors.ts';
 import { readProcess, signalProcess } from '../../base/proc.ts';
 import type { Upstream } from '../../core/model/model.ts';
 import type { Parts } from '../parts.ts';
@@ -29,7 +29,7 @@ export async function endReceiver(
     if (found !== null && found.parent === postmaster.current()?.pid)
       signalProcess(found, 'SIGTERM');
   } catch (error) {
-    log('warn', `ending the walreceiver: ${messageOf(error)}`);
+    log('warning', `ending the walreceiver: ${messageOf(error)}`);
   }
 }
 

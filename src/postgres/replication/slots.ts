@@ -1,5 +1,6 @@
 /** Replication slots of the local server (C-2.8, 5.16). */
 import { escapeLiteral } from 'pg';
+import { messageOf } from '../../base/errors.ts';
 import { formatLsn } from '../../core/model/lsn.ts';
 import { PostgresError } from '../postgres.ts';
 import { SLOTS } from '../sql/lock-free-views.ts';
@@ -39,7 +40,7 @@ export async function changeSlots(session: Session, change: SlotChange): Promise
     try {
       await session.query(sql, TIMEOUT_MS);
     } catch (error) {
-      failures.push(`${what}: ${error instanceof Error ? error.message : String(error)}`);
+      failures.push(`${what}: ${messageOf(error)}`);
     }
   };
   const { renew = [] } = change;

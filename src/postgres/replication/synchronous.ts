@@ -1,7 +1,7 @@
 /** Synchronous replication on the local server: what commits wait for (contract 5.15; rule S2). */
 import { escapeLiteral } from 'pg';
 import { within } from '../../base/clock.ts';
-import { messageOf } from '../../base/files.ts';
+import { messageOf } from '../../base/errors.ts';
 import { type ProcessIdentity, signalProcess } from '../../base/proc.ts';
 import { parseLsn } from '../../core/model/lsn.ts';
 import { CHANGE_MS } from '../conf/queue.ts';

@@ -41,5 +41,5 @@ export async function abandonRecovery(parts: Parts): Promise<void> {
   }
   if (await exists(join(places.dataDir, 'PG_VERSION'))) await writeStandbySignal(places);
   await markers.end();
-  log('warn', 'a rewind was interrupted before pg_rewind ran; the data directory is intact');
+  log('warning', 'a rewind was interrupted before pg_rewind ran; the data directory is intact');
 }

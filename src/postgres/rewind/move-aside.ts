@@ -23,7 +23,7 @@ export async function moveAside({ places, markers, clock, log }: Parts): Promise
   const aside = join(places.stateDir, `failed-rewind.${time}`);
   await rename(dataDir, aside);
   log(
-    'warn',
+    'warning',
     `moved the data directory to ${aside}: an unfinished rewind left it unusable, and remove_data_directory_on_rewind_failure is off; delete it when you no longer need it`,
   );
   await mkdir(dataDir, { mode: 0o700 });

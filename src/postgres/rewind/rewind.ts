@@ -1,7 +1,8 @@
 /** Making a diverged node a standby again with pg_rewind (C-5.14, rules S7, S8). */
 import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { isMissing, messageOf } from '../../base/files.ts';
+import { messageOf } from '../../base/errors.ts';
+import { isMissing } from '../../base/files.ts';
 import type { Upstream } from '../../core/model/model.ts';
 import { writeStandbySignal } from '../conf/files.ts';
 import { failureOf, type RunResult } from '../exec/run.ts';

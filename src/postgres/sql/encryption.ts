@@ -6,6 +6,7 @@ import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { type ConnectionOptions, checkServerIdentity } from 'node:tls';
+import { messageOf } from '../../base/errors.ts';
 import {
   CertificateError,
   readAuthority,
@@ -92,7 +93,7 @@ function revoked(section: string, { sslcrl, sslcrldir }: Credentials): Material 
     return files.length === 0 ? {} : { crl: files.map((file) => readFileSync(file)) };
   } catch (error) {
     const key = sslcrl === undefined ? 'sslcrldir' : 'sslcrl';
-    throw new CertificateError(`${section}.${key}`, (error as Error).message, { cause: error });
+    throw new CertificateError(`${section}.${key}`, messageOf(error), { cause: error });
   }
 }
 

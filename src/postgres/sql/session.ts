@@ -5,7 +5,7 @@
 import { isIP, Socket } from 'node:net';
 import { Client, type ClientConfig } from 'pg';
 import { type Clock, TimeoutError, within } from '../../base/clock.ts';
-import { messageOf } from '../../base/files.ts';
+import { messageOf } from '../../base/errors.ts';
 import { connectionProblem, type TlsNames, tlsProblem } from '../../base/net/tls.ts';
 import { CancelledError } from '../../base/progress.ts';
 import type { PostgresFacts } from '../../core/model/model.ts';

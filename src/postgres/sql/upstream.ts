@@ -1,7 +1,7 @@
 /** Questions to another server over the replication protocol: who it is, what it has (C-5.14). */
 import { isAbsolute } from 'node:path';
 import type { Clock } from '../../base/clock.ts';
-import { messageOf } from '../../base/files.ts';
+import { messageOf } from '../../base/errors.ts';
 import { formatLsn, parseLsn } from '../../core/model/lsn.ts';
 import type { Upstream, UpstreamFacts } from '../../core/model/model.ts';
 import type { Credentials } from '../options.ts';

@@ -1,5 +1,6 @@
 /** Other passwords, certificates or names of users while the server runs. */
-import { messageOf } from '../../base/files.ts';
+
+import { messageOf } from '../../base/errors.ts';
 import type { Parts } from '../parts.ts';
 import { PostgresError } from '../postgres.ts';
 import type { Users } from './encryption.ts';

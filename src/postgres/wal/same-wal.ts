@@ -4,7 +4,7 @@
  */
 import { open, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { messageOf } from '../../base/files.ts';
+import { messageOf } from '../../base/errors.ts';
 import { type HistoryEntry, sharedUntil } from '../../core/model/history.ts';
 import type { Upstream, UpstreamFacts } from '../../core/model/model.ts';
 import type { WalPoint } from '../../core/model/server.ts';

@@ -3,8 +3,9 @@
  * Patroni tolerates; writers write its very bytes. No decoder throws.
  */
 
+import { isObject } from '../../base/objects.ts';
 import type { HistoryEntry } from '../../core/model/history.ts';
-import { MAX_DEPTH } from '../../core/model/input-limits.ts';
+import { MAX_DEPTH, parseJson } from '../../core/model/input-limits.ts';
 import type {
   ClusterView,
   FailoverRequest,
@@ -13,16 +14,7 @@ import type {
   SyncContent,
 } from '../../core/model/model.ts';
 import type { KeyValue } from '../keyvalue.ts';
-import {
-  compactJson,
-  described,
-  isObject,
-  isPosition,
-  isTimeline,
-  parseJson,
-  positionOf,
-  wholeNumber,
-} from './json.ts';
+import { compactJson, described, isPosition, isTimeline, positionOf, wholeNumber } from './json.ts';
 import type { Report } from './problems.ts';
 
 /** Content of `failover` when nothing is asked for; the key is never deleted. */

@@ -1,30 +1,9 @@
-/**
- * JSON as it stands in the store: written like Patroni does (compact, ASCII), read with suspicion.
- */
-import { cutToDepth } from '../../core/model/input-limits.ts';
-
 /** Compact; everything outside printable ASCII as \uXXXX, as Python writes it. */
 export function compactJson(value: unknown): string {
   return JSON.stringify(value).replace(
     /[\u007f-\uffff]/g,
     (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`,
   );
-}
-
-/** `undefined` when the text is not JSON. What is nested too deeply is cut off, and `onCut` is told. Never throws. */
-export function parseJson(text: string, onCut?: () => void): unknown {
-  try {
-    const parsed: unknown = JSON.parse(text);
-    const value = cutToDepth(parsed);
-    if (value !== parsed) onCut?.();
-    return value;
-  } catch {
-    return undefined;
-  }
-}
-
-export function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
 /** A whole number that survived the way through JSON. */

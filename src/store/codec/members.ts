@@ -2,20 +2,14 @@
  * `members/<name>` (contract 2.5): what other agents and tools read of a member. Fields of others
  * that we do not know are ignored; the order of ours is the contract's.
  */
+
+import { isObject } from '../../base/objects.ts';
 import { archiveReportOf } from '../../core/model/archive.ts';
+import { parseJson } from '../../core/model/input-limits.ts';
 import type { MemberRecord, TenureRecord } from '../../core/model/model.ts';
 import type { Tags } from '../../core/model/settings.ts';
 import { parseTags } from '../../core/model/tags.ts';
-import {
-  compactJson,
-  described,
-  isObject,
-  isPosition,
-  isTimeline,
-  POSITIONS,
-  parseJson,
-  TIMELINES,
-} from './json.ts';
+import { compactJson, described, isPosition, isTimeline, POSITIONS, TIMELINES } from './json.ts';
 import type { Report } from './problems.ts';
 
 /** What we publish: the record and fields that only readers of the key itself care about. */

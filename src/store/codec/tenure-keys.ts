@@ -1,16 +1,10 @@
 /** Values of our own keys, below `tenure/` (design 4, rules S6 and F4). */
+
+import { isObject } from '../../base/objects.ts';
+import { parseJson } from '../../core/model/input-limits.ts';
 import type { Elected, Handover, TimelineClaims, Unconfirmed } from '../../core/model/model.ts';
 import type { KeyValue } from '../keyvalue.ts';
-import {
-  compactJson,
-  described,
-  isObject,
-  isPosition,
-  isTimeline,
-  POSITIONS,
-  parseJson,
-  TIMELINES,
-} from './json.ts';
+import { compactJson, described, isPosition, isTimeline, POSITIONS, TIMELINES } from './json.ts';
 import type { Report } from './problems.ts';
 
 export type Claim = TimelineClaims['claims'][number];

@@ -2,7 +2,8 @@
 import { expect, it } from 'vitest';
 import { FIRST_STORE, type StoreMemory } from '../../../src/core/dcs-reset/detection.ts';
 import { decide } from '../../../src/core/decide.ts';
-import type { LeaderKey, Memory, Observation } from '../../../src/core/model/model.ts';
+import type { Memory } from '../../../src/core/model/memory.ts';
+import type { LeaderKey, Observation } from '../../../src/core/model/model.ts';
 import { type Case, itDecides } from '../decisions.ts';
 import * as given from '../observations.ts';
 

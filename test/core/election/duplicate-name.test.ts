@@ -1,7 +1,8 @@
 /** Two daemons of one name (field D3): the second must not lead while the first may still write. */
 import { expect, it } from 'vitest';
 import { decide } from '../../../src/core/decide.ts';
-import type { ClusterView, Memory } from '../../../src/core/model/model.ts';
+import type { Memory } from '../../../src/core/model/memory.ts';
+import type { ClusterView } from '../../../src/core/model/model.ts';
 import * as given from '../observations.ts';
 
 /** A running primary that has no time left; the leader key has our name, on a lease with `leftMs` left. */

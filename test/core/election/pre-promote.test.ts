@@ -1,7 +1,8 @@
 /** pre_promote says no: the key goes back, and this member keeps out of the race for ttl (C-5.9, C-5.10). */
 import { describe, expect, it } from 'vitest';
 import { newMemory, remember } from '../../../src/core/memory/memory.ts';
-import type { JobState, Memory, Observation } from '../../../src/core/model/model.ts';
+import type { Memory } from '../../../src/core/model/memory.ts';
+import type { JobState, Observation } from '../../../src/core/model/model.ts';
 import { type Case, itDecides } from '../decisions.ts';
 import * as given from '../observations.ts';
 

@@ -2,13 +2,8 @@
 import { describe, expect, it } from 'vitest';
 import { decide } from '../../../src/core/decide.ts';
 import { rememberLeader } from '../../../src/core/memory/last-leader.ts';
-import type {
-  ClusterView,
-  Member,
-  Memory,
-  Observation,
-  PeerFacts,
-} from '../../../src/core/model/model.ts';
+import type { Memory } from '../../../src/core/model/memory.ts';
+import type { ClusterView, Member, Observation, PeerFacts } from '../../../src/core/model/model.ts';
 import { itDecides } from '../decisions.ts';
 import * as given from '../observations.ts';
 

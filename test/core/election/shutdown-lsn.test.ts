@@ -1,7 +1,8 @@
 /** n1 has handed over to n3, which cannot be promoted: n2 lacks the end, and waits for n1 (simulator, test-725870). */
 import { describe, expect, it } from 'vitest';
 import { rememberUnmetFloor } from '../../../src/core/election/shutdown-lsn.ts';
-import type { ClusterView, Handover, Memory, Observation } from '../../../src/core/model/model.ts';
+import type { Memory } from '../../../src/core/model/memory.ts';
+import type { ClusterView, Handover, Observation } from '../../../src/core/model/model.ts';
 import { itDecides } from '../decisions.ts';
 import * as given from '../observations.ts';
 

@@ -1,7 +1,9 @@
 /** A former primary knows in its next life that another member has taken its place, whatever etcd it asks then. */
 import { expect, it } from 'vitest';
-import { type Look, newMemory, remember } from '../../../src/core/memory/memory.ts';
-import type { ClusterView, Memory, PostgresFacts } from '../../../src/core/model/model.ts';
+import type { Look } from '../../../src/core/memory/cycle.ts';
+import { newMemory, remember } from '../../../src/core/memory/memory.ts';
+import type { Memory } from '../../../src/core/model/memory.ts';
+import type { ClusterView, PostgresFacts } from '../../../src/core/model/model.ts';
 import * as given from '../observations.ts';
 
 const { checkpointLsn } = given.control();

@@ -1,9 +1,11 @@
 /** A server that runs and says nothing (rule F2; field D67, contract section 9, issue 10). */
 import { describe, expect, it } from 'vitest';
 import { decide } from '../../../src/core/decide.ts';
-import { type Look, newMemory, remember } from '../../../src/core/memory/memory.ts';
+import type { Look } from '../../../src/core/memory/cycle.ts';
+import { newMemory, remember } from '../../../src/core/memory/memory.ts';
 import { HEARD, type Silence } from '../../../src/core/memory/unresponsive.ts';
-import type { Memory, Observation, PostgresFacts } from '../../../src/core/model/model.ts';
+import type { Memory } from '../../../src/core/model/memory.ts';
+import type { Observation, PostgresFacts } from '../../../src/core/model/model.ts';
 import { type Case, itDecides } from '../decisions.ts';
 import * as given from '../observations.ts';
 

@@ -1,7 +1,8 @@
 /** A leader whose data directory was replaced by a copy or a snapshot of before, within its ttl. */
 import { describe, expect, it } from 'vitest';
 import { decide } from '../../../src/core/decide.ts';
-import type { Member, Memory, Observation } from '../../../src/core/model/model.ts';
+import type { Memory } from '../../../src/core/model/memory.ts';
+import type { Member, Observation } from '../../../src/core/model/model.ts';
 import * as given from '../observations.ts';
 
 /** It held 5000 bytes of WAL, and n2 has so many. */

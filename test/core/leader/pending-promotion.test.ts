@@ -5,7 +5,8 @@ import {
   mayTakeWrites,
   promotionPending,
 } from '../../../src/core/leader/pending-promotion.ts';
-import type { Memory, Observation } from '../../../src/core/model/model.ts';
+import type { Memory } from '../../../src/core/model/memory.ts';
+import type { Observation } from '../../../src/core/model/model.ts';
 import { type Case, itDecides } from '../decisions.ts';
 import * as given from '../observations.ts';
 

@@ -1,13 +1,10 @@
 /** A standby whose PostgreSQL ends again and again right after its start. */
 import { describe, expect, it } from 'vitest';
 import { decide } from '../../../src/core/decide.ts';
-import { type Look, newMemory, remember } from '../../../src/core/memory/memory.ts';
-import type {
-  JobState,
-  Memory,
-  Observation,
-  PostgresFacts,
-} from '../../../src/core/model/model.ts';
+import type { Look } from '../../../src/core/memory/cycle.ts';
+import { newMemory, remember } from '../../../src/core/memory/memory.ts';
+import type { Memory } from '../../../src/core/model/memory.ts';
+import type { JobState, Observation, PostgresFacts } from '../../../src/core/model/model.ts';
 import { type Case, itDecides } from '../decisions.ts';
 import * as given from '../observations.ts';
 

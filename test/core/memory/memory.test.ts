@@ -1,12 +1,9 @@
 /** What one tick tells the next about ends that nobody asked for (field D69) and requests that failed (D28). */
 import { describe, expect, it, test } from 'vitest';
-import { type Look, newMemory, remember, rememberAnswer } from '../../../src/core/memory/memory.ts';
-import type {
-  LeaseFacts,
-  Memory,
-  PostgresFacts,
-  WalSenderFacts,
-} from '../../../src/core/model/model.ts';
+import type { Look } from '../../../src/core/memory/cycle.ts';
+import { newMemory, remember, rememberAnswer } from '../../../src/core/memory/memory.ts';
+import type { Memory } from '../../../src/core/model/memory.ts';
+import type { LeaseFacts, PostgresFacts, WalSenderFacts } from '../../../src/core/model/model.ts';
 import { after, down, ended, look, up } from '../../support/cycles.ts';
 import * as given from '../observations.ts';
 import { sender } from '../sync/synchronous-scenes.ts';

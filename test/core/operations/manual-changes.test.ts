@@ -1,7 +1,8 @@
 /** What people do behind the daemon's back: restarts with pg_ctl, `standby.signal` removed, another name. */
 import { describe, expect, it } from 'vitest';
 import { decide } from '../../../src/core/decide.ts';
-import type { Memory, Observation, UpstreamFacts } from '../../../src/core/model/model.ts';
+import type { Memory } from '../../../src/core/model/memory.ts';
+import type { Observation, UpstreamFacts } from '../../../src/core/model/model.ts';
 import { PLACEHOLDER } from '../../../src/core/sync/quorum.ts';
 import { itDecides } from '../decisions.ts';
 import * as given from '../observations.ts';

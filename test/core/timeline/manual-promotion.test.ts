@@ -2,7 +2,8 @@
 import { describe, expect, test } from 'vitest';
 import { decide } from '../../../src/core/decide.ts';
 import { remember } from '../../../src/core/memory/memory.ts';
-import type { ClusterView, Member, Memory, Observation } from '../../../src/core/model/model.ts';
+import type { Memory } from '../../../src/core/model/memory.ts';
+import type { ClusterView, Member, Observation } from '../../../src/core/model/model.ts';
 import { rememberParted } from '../../../src/core/replica/compare-wal.ts';
 import * as given from '../observations.ts';
 

@@ -1,7 +1,8 @@
 /** A timeline number that was taken twice, as the store had forgotten the first time (rule S6). */
 import { describe, expect, it } from 'vitest';
 import { remember } from '../../../src/core/memory/memory.ts';
-import type { Memory, PostgresFacts, TimelineClaims } from '../../../src/core/model/model.ts';
+import type { Memory } from '../../../src/core/model/memory.ts';
+import type { PostgresFacts, TimelineClaims } from '../../../src/core/model/model.ts';
 import {
   knownElections,
   rememberClaim,

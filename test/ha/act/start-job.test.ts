@@ -1,7 +1,8 @@
 /** Nothing of PostgreSQL is started or promoted without a guard that has confirmed (rules S1, S9). */
 import { describe, expect, it, test } from 'vitest';
 import { TimeoutError } from '../../../src/base/clock.ts';
-import type { Job, LeaseFacts, Memory, Observation } from '../../../src/core/model/model.ts';
+import type { Memory } from '../../../src/core/model/memory.ts';
+import type { Job, LeaseFacts, Observation } from '../../../src/core/model/model.ts';
 import { GuardError } from '../../../src/fence/guard.ts';
 import { Jobs } from '../../../src/ha/act/jobs.ts';
 import { Work, type WorkOptions } from '../../../src/ha/act/start-job.ts';

@@ -4,7 +4,7 @@ import type { Clock } from '../../../src/base/clock.ts';
 import type { Settings } from '../../../src/core/model/settings.ts';
 import { Failsafe } from '../../../src/ha/failsafe/failsafe.ts';
 import type { LeaseKeeper } from '../../../src/ha/lease/renewal.ts';
-import type { NodeJournal } from '../../../src/state/state.ts';
+import type { NodeState } from '../../../src/state/state.ts';
 import type { Snapshot } from '../../../src/status/status.ts';
 
 const NOW = 50_000;
@@ -59,7 +59,7 @@ function member({ promised, leader, readAgo }: Given): Failsafe {
       boot: 'this',
       node: { promotedHere: [], promotionAsked: null, leaseId: null, promise },
       promised: async () => undefined,
-    } as unknown as NodeJournal,
+    } as unknown as NodeState,
     lease: { facts: () => ({ holdsLeaderKey: false }), campaigning: false } as LeaseKeeper,
     settings: () => ({ failsafeMode: true, ttlMs: TTL }) as Settings,
     snapshot: () =>

@@ -1,6 +1,7 @@
 /** A promise binds for as long as the leader may rely on it, this life and the next (contract 5.4). */
 import { describe, expect, it } from 'vitest';
-import { type PromiseRecord, Promises } from '../../../src/ha/failsafe/promises.ts';
+import type { PromiseRecord } from '../../../src/core/model/node-record.ts';
+import { Promises } from '../../../src/ha/failsafe/promises.ts';
 import { ManualClock } from '../../store/manual-clock.ts';
 
 const BOOT = 'this start';

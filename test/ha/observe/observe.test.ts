@@ -2,10 +2,10 @@
 import { describe, expect, it } from 'vitest';
 import { decide } from '../../../src/core/decide.ts';
 import { NO_MEMBERS, rememberMembers } from '../../../src/core/memory/former-members.ts';
+import type { Memory } from '../../../src/core/model/memory.ts';
 import type {
   ClusterView,
   JobState,
-  Memory,
   PeerFacts,
   PostgresFacts,
 } from '../../../src/core/model/model.ts';

@@ -12,7 +12,7 @@ export const tagVariants: readonly Variant[] = [
     modes,
     edits: [
       {
-        find: 'if (settings.tags.nofailover || settings.tags.failoverPriority <= 0) {',
+        find: 'if (staysOutOfRace(settings.tags)) {',
         replace: "if (name === '') {",
       },
     ],

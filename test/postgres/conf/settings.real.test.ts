@@ -54,10 +54,10 @@ test('what it does not know or take is left out with a warning, and everything e
   const conf = (): string => readFileSync(join(node.dataDir, 'postgresql.conf'), 'utf8');
   await configure(node, settings({ parameters: WRONG, recoveryConf: { restore_command: 'true' } }));
   expect(node.said.filter((line) => line.includes('is left out')).sort()).toEqual([
-    expect.stringMatching(/^warn: .*deadlock_timeout is left out.*valid range/),
-    expect.stringMatching(/^warn: .*no_such_setting is left out.*unrecognized/),
-    expect.stringMatching(/^warn: .*wal_sync_method is left out/),
-    expect.stringMatching(/^warn: .*work_mem is left out/),
+    expect.stringMatching(/^warning: .*deadlock_timeout is left out.*valid range/),
+    expect.stringMatching(/^warning: .*no_such_setting is left out.*unrecognized/),
+    expect.stringMatching(/^warning: .*wal_sync_method is left out/),
+    expect.stringMatching(/^warning: .*work_mem is left out/),
   ]);
   expect(conf()).not.toMatch(/no_such_setting|'lots'|by_hand/);
   expect(conf()).toContain("my.own = 'kept'");
@@ -92,7 +92,7 @@ test('ALTER SYSTEM changes nothing that members have to agree on, nor whom a sta
     memory: '9MB',
   });
   expect(node.said.filter((line) => line.includes('postgresql.auto.conf'))).toEqual([
-    expect.stringMatching(/^warn: .*work_mem.*9MB.*stands above/),
+    expect.stringMatching(/^warning: .*work_mem.*9MB.*stands above/),
   ]);
 });
 

@@ -67,9 +67,9 @@ it('end the one that hangs, and leave the lane of on_reload alone', async () => 
 it('that fail are only logged', async () => {
   const all = callbacks({ on_start: 'false', on_stop: "quo'te" });
   all.tell({ action: 'on_start', role: 'primary' });
-  await until(/warn callback on_start as primary: false failed with exit code 1/);
+  await until(/warning callback on_start as primary: false failed with exit code 1/);
   all.tell({ action: 'on_stop', role: 'primary' });
-  await until(/warn callback on_stop as primary: /);
+  await until(/warning callback on_stop as primary: /);
 });
 
 it('on_stop is waited for at the end of the daemon, others are not', async () => {

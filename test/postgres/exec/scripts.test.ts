@@ -72,5 +72,5 @@ it('get their words as they are configured: no shell reads them', async () => {
 it('do not keep PostgreSQL from being stopped', async () => {
   const { beforeStop, said } = scripts({ beforeStop: 'false' });
   await beforeStop();
-  expect(said.at(-1)).toMatch(/^warn before_stop: .*exit code 1.*; stopping all the same$/);
+  expect(said.at(-1)).toMatch(/^warning before_stop: .*exit code 1.*; stopping all the same$/);
 });

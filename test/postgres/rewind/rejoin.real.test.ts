@@ -215,7 +215,7 @@ describe('a rewind', () => {
     rmSync(tablespace);
     await clone();
     await follows(old, leader);
-    const aside = /warn: moved the data directory to (\S+):/.exec(old.said.join('\n'))?.[1];
+    const aside = /warning: moved the data directory to (\S+):/.exec(old.said.join('\n'))?.[1];
     expect(existsSync(`${aside}/evidence`)).toBe(true);
   });
 });

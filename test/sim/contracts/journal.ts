@@ -1,12 +1,12 @@
-/** What every {@link NodeJournal} promises the agent; run against the one on disk and the simulator's. */
+/** What every {@link NodeState} promises the agent; run against the one on disk and the simulator's. */
 import { expect, test } from 'vitest';
-import type { NodeJournal } from '../../../src/state/state.ts';
+import type { NodeState } from '../../../src/state/state.ts';
 
 export interface JournalSubject {
   /** The next life of the daemon on the same machine. */
-  life(): Promise<NodeJournal>;
+  life(): Promise<NodeState>;
   /** The same after another start of the machine. */
-  boot(): Promise<NodeJournal>;
+  boot(): Promise<NodeState>;
 }
 
 const ASKED = { pid: 7, startTicks: 70 };

@@ -7,7 +7,7 @@ import { afterEach, beforeEach, describe, vi } from 'vitest';
 import { startApi } from '../../../src/api/http/server.ts';
 import { RealClock } from '../../../src/base/clock.ts';
 import { HttpPeers } from '../../../src/peers/peers.ts';
-import { Journal } from '../../../src/state/node-state.ts';
+import { NodeStateFile } from '../../../src/state/node-state.ts';
 import { Scene } from '../../api/operating.ts';
 import { opened } from '../../api/serving.ts';
 import { describeClock } from './clock.ts';
@@ -32,11 +32,11 @@ describe('the journal on disk', () => {
     folder = mkdtempSync(join(tmpdir(), 'tenure-contract-'));
   });
   afterEach(() => rmSync(folder, { recursive: true, force: true }));
-  const life = async (): Promise<Journal> => {
+  const life = async (): Promise<NodeStateFile> => {
     const complain = (text: string): void => {
       throw new Error(text);
     };
-    const journal = new Journal(join(folder, 'state'), complain, new RealClock(), 'n1');
+    const journal = new NodeStateFile(join(folder, 'state'), complain, new RealClock(), 'n1');
     await journal.load();
     return journal;
   };

@@ -1,9 +1,9 @@
 /** What the agent relies on, of the implementations that the simulator uses. */
 import { afterEach, beforeEach, describe } from 'vitest';
-import type { NodeJournal } from '../../../src/state/state.ts';
+import type { NodeState } from '../../../src/state/state.ts';
 import { replica } from '../../api/snapshots.ts';
 import { SimGuard } from '../guard.ts';
-import { SimJournal } from '../journal.ts';
+import { SimNodeState } from '../journal.ts';
 import { type Api, SimPeers } from '../peers.ts';
 import { Playground } from '../playground.ts';
 import { Disk, keptSync } from '../postgres/disk.ts';
@@ -32,16 +32,15 @@ describe('the simulated journal', () => {
 
 function journalOn(disk: Disk): JournalSubject {
   let boots = 0;
-  const life = async (): Promise<NodeJournal> => {
+  const life = async (): Promise<NodeState> => {
     const { clock } = playground.life();
-    return new SimJournal({
+    return new SimNodeState({
       disk,
       clock,
       chance: playground.world.random('journal'),
       name: 'n1',
       boot: `boot ${boots}`,
       sync: keptSync(disk, clock),
-      decided: () => undefined,
     });
   };
   return {

@@ -2,8 +2,8 @@
 
 import type { Clock } from '../../../src/base/clock.ts';
 import type { ControlState } from '../../../src/core/model/model.ts';
+import type { NodeRecord } from '../../../src/core/model/node-record.ts';
 import { readSetting } from '../../../src/postgres/conf/conftext.ts';
-import type { NodeJournal } from '../../../src/state/state.ts';
 import { KEPT_AFTER_MS } from '../../../src/state/sync.ts';
 import type { KeptSync, WrittenSync } from '../../../src/store/reset/restored.ts';
 import { type History, Wal } from './wal.ts';
@@ -70,14 +70,14 @@ export class Disk {
   /** In the state directory. */
   marker: Marker | null = null;
   /** The agent's journal, in the state directory. */
-  journal: NodeJournal['node'] = {
+  journal: NodeRecord = {
     promotedHere: [],
     promotionAsked: null,
     leaseId: null,
     promise: null,
   };
   /** The one on the disk before this one: it is gone, but those who have promised the same tell of it (simulator, z6-0-1048). */
-  lostPromise: NodeJournal['node']['promise'] = null;
+  lostPromise: NodeRecord['promise'] = null;
   /** In the state directory: what was written to `/sync` last from here. */
   sync: WrittenSync | null = null;
   /** The copy of `/config` in the data directory. */

@@ -1,0 +1,85 @@
+/** Remembers failed jobs, for backoff and for the choice of the next step. */
+import type { Memory } from '../model/memory.ts';
+import type { Look } from './cycle.ts';
+
+/** Failures kept: enough for the longest pause between tries. */
+const FAILURES_KEPT = 10;
+
+const COUNTED: readonly string[] = [
+  'bootstrap',
+  'clone',
+  'reinitialize',
+  'rewind',
+  'start',
+  'restart',
+  'promote',
+];
+
+/** After the last of several promotions that failed it is tried again, ms. */
+const PROMOTION_FORGOTTEN_MS = 30_000;
+
+export function stopRefusedSince(before: Memory, { ended }: Look): number | null {
+  if (ended === null) return before.stopRefusedSince;
+  const stops = ended.kind === 'stop' || ended.kind === 'handover';
+  if (!stops || !ended.outcome?.notBegun) return null;
+  return before.stopRefusedSince ?? ended.outcome.endedAt;
+}
+
+export function failedHandover(before: Memory, { ended }: Look): Memory['failedHandover'] {
+  if (ended?.kind !== 'handover' || ended.request === undefined) return before.failedHandover;
+  if (ended.outcome?.ok !== false) return null;
+  return { request: ended.request, why: ended.outcome.why };
+}
+
+export function promotionRefused(before: Memory, { ended }: Look): Memory['promotionRefused'] {
+  if (ended?.kind !== 'promote' || ended.outcome === null) return before.promotionRefused;
+  if (ended.outcome.refused) return ended.outcome.endedAt;
+  return ended.outcome.ok ? null : before.promotionRefused;
+}
+
+/** The job was over before the look began, so any answer came after it. */
+export function answeredSince(before: Memory, { postgres, job, ended }: Look): boolean {
+  if (job === null || job.outcome === null) return false;
+  return postgres.sql.known || (ended === null && before.answeredSince);
+}
+
+/**
+ * No copy is put off because the last leader gave none (simulator, s39d38-255). One failure makes no pause, and has
+ * the data compared before they are started.
+ */
+export function underNextLeader(failed: Memory['failures']): Memory['failures'] {
+  const clone = failed.findLast(({ kind }) => kind === 'clone');
+  return failed.filter((one) => one === clone || !['rewind', 'clone'].includes(one.kind));
+}
+
+export function failures(before: Memory, look: Look, healthy: boolean): Memory['failures'] {
+  const { now, ended, job } = look;
+  const failed = ended?.outcome?.ok === false && ended.outcome.fenced !== true;
+  // A restart whose stop failed has tried no start.
+  const stopFailed = ended?.kind === 'restart' && ended.phase === 'stopping';
+  if (failed && !stopFailed && COUNTED.includes(ended.kind)) {
+    const { endedAt: at, why, notBegun } = ended.outcome;
+    const failure = { kind: ended.kind, at, why, ...(notBegun ? { notBegun } : {}) };
+    return [...before.failures, failure].slice(-FAILURES_KEPT);
+  }
+  if (ended?.outcome?.ok === true && ended.kind === 'clone') return [];
+  if (before.failures.length === 0) return before.failures;
+  // Without a leader nobody streams, and whoever may not promote again leaves the cluster without one.
+  const last = before.failures.findLast(({ kind }) => kind === 'promote')?.at ?? now;
+  const tries = job?.kind === 'promote' && job.outcome === null;
+  const over = !tries && (now - last >= PROMOTION_FORGOTTEN_MS || isAnotherElection(look));
+  // A rejoin is over when the standby streams; a promotion that failed leaves a healthy standby behind.
+  return before.failures.filter(({ kind }) => (kind === 'promote' ? !over : !healthy));
+}
+
+/**
+ * The one that this node left to others has its primary, or an operator asks for this node under the winner. In the next
+ * one they may wait for it (simulator, test-357904).
+ */
+function isAnotherElection({ cluster, name: own }: Look): boolean {
+  if (!cluster.known) return false;
+  const { leader, members, failover } = cluster.value;
+  if (leader === null || leader.name === own) return false;
+  const isPrimary = members.some(({ name, role }) => name === leader.name && role === 'primary');
+  return isPrimary || failover?.candidate === own;
+}

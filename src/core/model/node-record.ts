@@ -1,0 +1,34 @@
+/** The safety record that a member persists for its next run: `node.record` in `state_dir`. */
+import type { TimelineMemory } from './memory.ts';
+
+type Optional<T> = { readonly [Key in keyof T]?: T[Key] | undefined };
+
+export interface NodeRecord extends Optional<TimelineMemory> {
+  readonly promotedHere: TimelineMemory['promotedHere'];
+  readonly promotionAsked: TimelineMemory['promotionAsked'];
+  readonly leaseId: string | null;
+  /** The lease that the leader key was being moved to from `leaseId`. */
+  readonly nextLeaseId?: string | null | undefined;
+  /** The machine's boot id when the lease was recorded. */
+  readonly leaseBoot?: string | undefined;
+  readonly promise: PromiseRecord | null;
+}
+
+/** What is kept on disk. */
+export interface PromiseRecord {
+  readonly leader: string;
+  /** End of the promise on a clock that counts from the machine's start, ms. */
+  readonly until: number;
+  /** How long it was given for, ms: what it is worth after the machine was started again. */
+  readonly forMs: number;
+  /** Which start of the machine `until` is counted from. */
+  readonly boot: string;
+}
+
+/** Leases that the leader key may have been on when the previous run ended. */
+export function formerLeases({
+  leaseId,
+  nextLeaseId = null,
+}: Pick<NodeRecord, 'leaseId' | 'nextLeaseId'>): readonly string[] {
+  return [leaseId, nextLeaseId].filter((id) => id !== null);
+}
