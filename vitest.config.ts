@@ -1,81 +1,81 @@
 import { tmpdir, userInfo } from 'node:os';
 import { join } from 'node:path';
-import { defineConfig } from 'vitest/config';
+import { defineConfig, type TestProjectInlineConfiguration } from 'vitest/config';
+import { MAIN_PATHS } from './test/support/main-paths.ts';
 import { LongestFirst } from './test/support/order.ts';
 import { OutsideErrors } from './test/support/outside-errors.ts';
 
-/** scripts/env/test.sh names a file here when it wants the results as JSON too. */
+type Project = NonNullable<TestProjectInlineConfiguration['test']>;
+
+/** A file for the results as JSON. */
 const report = process.env.TENURE_TEST_REPORT;
+/** `quick`: what `npm test` runs. `rest`: what it leaves out. Not set: both. */
+const part = process.env.TENURE_TEST_PART;
+
+const unit: Project = {
+  name: 'unit',
+  include: part === 'rest' ? [] : ['test/**/*.test.ts'],
+  exclude: ['test/**/*.{real,sim,install,container}.test.ts', '**/node_modules/**'],
+  maxWorkers: 3,
+  testTimeout: 60_000,
+  sequence: { groupOrder: 0 },
+};
+
+/** Runs at a low priority, on the processor time that the real servers leave. */
+const simulation: Project = {
+  name: 'simulation',
+  include: [part === 'quick' ? 'test/**/schedules.sim.test.ts' : 'test/**/*.sim.test.ts'],
+  maxWorkers: 5,
+  maxConcurrency: 2,
+  sequence: { groupOrder: 1 },
+};
+
+/** Real PostgreSQL, etcd and HAProxy. They need an unprivileged user: scripts/env/unprivileged.sh. */
+const realServers: Project = {
+  globalSetup: ['test/support/initdb-cache.ts'],
+  setupFiles: ['test/support/failure-logs.ts'],
+  // More workers than cores, because these tests mostly wait for servers and leases.
+  maxWorkers: 5,
+  // A last resort: each wait has its own deadline, which says what was missing.
+  testTimeout: 180_000,
+  hookTimeout: 180_000,
+  sequence: { groupOrder: 1 },
+};
+
+const integration: Project = {
+  ...realServers,
+  name: 'integration',
+  include: part === 'quick' ? MAIN_PATHS : ['test/**/*.real.test.ts'],
+  exclude: part === 'rest' ? MAIN_PATHS : [],
+};
+
+/** Needs the packages that `npm run test:install` and `test:upgrade` prepare. */
+const install: Project = {
+  ...realServers,
+  name: 'install',
+  include: ['test/**/*.install.test.ts'],
+};
+
+/** Needs the images that scripts/env/containers.sh builds. */
+const containers: Project = {
+  name: 'containers',
+  include: ['test/**/*.container.test.ts'],
+  maxWorkers: 2,
+  testTimeout: 300_000,
+  hookTimeout: 300_000,
+};
+
+const prepared = [install, containers].filter(({ name }) => process.argv.includes(String(name)));
 
 export default defineConfig({
   cacheDir: join(tmpdir(), `tenure-vitest-${userInfo().uid}`),
   test: {
-    passWithNoTests: true,
+    silent: 'passed-only',
     sequence: { sequencer: LongestFirst },
     fsModuleCache: false, // its folder would be in the checkout, which the unprivileged user cannot write
     reporters: report ? ['default', 'json', new OutsideErrors(`${report}.errors`)] : ['default'],
+    slowTestThreshold: 60_000,
     ...(report ? { outputFile: { json: report } } : {}),
-    projects: [
-      {
-        extends: true,
-        test: {
-          name: 'unit',
-          include: ['test/**/*.test.ts'],
-          // For a machine that has much else to do: what a test waits for has deadlines of its own.
-          testTimeout: 30_000,
-          exclude: [
-            'test/**/*.real.test.ts',
-            'test/**/*.sim.test.ts',
-            'test/**/*.container.test.ts',
-            '**/node_modules/**',
-          ],
-          sequence: { groupOrder: 0 },
-        },
-      },
-      {
-        extends: true,
-        test: {
-          // Thousands of schedules in virtual time, in processes of their own with a low priority:
-          // they use what the real servers leave of the processors.
-          name: 'simulation',
-          include: ['test/**/*.sim.test.ts'],
-          maxWorkers: 5,
-          maxConcurrency: 2,
-          sequence: { groupOrder: 1 },
-        },
-      },
-      {
-        extends: true,
-        test: {
-          // Real PostgreSQL, etcd and HAProxy: needs an unprivileged user (scripts/env/unprivileged.sh).
-          name: 'integration',
-          include: ['test/**/*.real.test.ts'],
-          globalSetup: ['test/support/initdb-cache.ts'],
-          setupFiles: ['test/support/failure-logs.ts'],
-          // Mostly they wait for PostgreSQL and for leases to end. The schedules have two of these.
-          maxWorkers: 5,
-          // A test is several waits, each with a deadline of its own that says what was missing.
-          testTimeout: 180_000,
-          hookTimeout: 180_000,
-          sequence: { groupOrder: 1 },
-        },
-      },
-      // Docker and images made for it: only where scripts/env/containers.sh asks for it.
-      ...(process.env.TENURE_IMAGE
-        ? [
-            {
-              extends: true as const,
-              test: {
-                name: 'containers',
-                include: ['test/**/*.container.test.ts'],
-                maxWorkers: 2,
-                // Each wait in a test has a deadline of its own that says what was missing.
-                testTimeout: 300_000,
-                hookTimeout: 300_000,
-              },
-            },
-          ]
-        : []),
-    ],
+    projects: [unit, simulation, integration, ...prepared].map((test) => ({ extends: true, test })),
   },
 });

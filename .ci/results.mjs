@@ -1,13 +1,13 @@
 /**
  * results.mjs again REPORT: the files of real servers that failed, for a second try; nothing when they are many.
- * results.mjs sum REPORT STATUS CONTAINERS: what every part of `.ci/run` has found, and the last line, `N passed, N failed`.
+ * results.mjs sum STATUS CONTAINERS REPORT...: what every part of `.ci/run` has found, and the last line, `N passed, N failed`.
  */
 import { readFileSync } from 'node:fs';
 
 /** More than this is no coincidence. */
 const MOST_AGAIN = 3;
 
-const [command, reportFile, ...rest] = process.argv.slice(2);
+const [command, ...args] = process.argv.slice(2);
 
 function read(name) {
   try {
@@ -16,6 +16,8 @@ function read(name) {
     return undefined;
   }
 }
+
+const linesOf = (name) => (read(name) ?? '').split('\n').filter(Boolean);
 
 /** undefined: vitest did not get as far as a report, or it was cut off while it was written. */
 function reportOf(name) {
@@ -32,12 +34,12 @@ const hasFailed = ({ status }) => status === 'failed';
 const failedFiles = (report) => (report?.testResults ?? []).filter(hasFailed);
 
 /** Vitest fails because of them, whatever becomes of the tests (test/support/outside-errors.ts). */
-const errorsOutside = (name) => (read(`${name}.errors`) ?? '').split('\n').filter(Boolean);
+const errorsOutside = (name) => linesOf(`${name}.errors`);
 
 /** Real servers on a busy machine; everything else gives the same result each time. */
-function again(report) {
+function again(reportFile) {
   if (errorsOutside(reportFile).length > 0) return [];
-  const names = failedFiles(report).map(pathOf);
+  const names = failedFiles(reportOf(reportFile)).map(pathOf);
   const real = names.filter((name) => /\.(real|container)\.test\.ts$/.test(name));
   return real.length === names.length && names.length <= MOST_AGAIN ? names : [];
 }
@@ -46,18 +48,18 @@ function again(report) {
 function failuresIn(file) {
   const { message, assertionResults } = file;
   const tests = assertionResults.filter(hasFailed);
-  const causes =
-    tests.length > 0 ? tests : [{ fullName: 'the file', failureMessages: [message] }];
+  const causes = tests.length > 0 ? tests : [{ fullName: 'the file', failureMessages: [message] }];
   return causes.map(({ fullName, failureMessages }) => {
     const why = String(failureMessages[0]).split('\n').slice(0, 6).join('\n    ');
     return `${pathOf(file)}: ${fullName}\n    ${why}`;
   });
 }
 
-function sum(status, containers) {
+function sum(status, containers, ...reports) {
   let passed = 0;
   const failures = [];
-  const count = (name, second) => {
+  const count = (name) => {
+    const second = reportOf(`${name}.again`);
     const report = reportOf(name);
     for (const error of [...errorsOutside(name), ...errorsOutside(`${name}.again`)])
       failures.push(`outside of any test: ${error}`);
@@ -78,19 +80,18 @@ function sum(status, containers) {
     }
     return report;
   };
-  for (const line of (read(`${reportFile}.checks`) ?? '').split('\n').filter(Boolean)) {
+  for (const line of reports.flatMap((name) => linesOf(`${name}.checks`))) {
     if (!line.endsWith(' passed')) failures.push(line);
     else passed += 1;
     if (/ at the second try, .* passed$/.test(line)) console.log(`PASSED ONLY ${line}`);
   }
-  count(reportFile, reportOf(`${reportFile}.again`));
+  for (const name of reports) count(name);
   const unavailable = read(`${containers}.unavailable`);
   if (unavailable !== undefined) {
     console.log(`container tests: NOT RUN, Docker cannot run here: ${unavailable.trim()}`);
   } else {
-    const both = (name) => count(name, reportOf(`${name}.again`));
-    const { numPassedTests: ran, numPendingTests: skipped } = both(`${containers}.tests`);
-    const { numPassedTests: with17 } = both(`${containers}.postgres17`);
+    const { numPassedTests: ran, numPendingTests: skipped } = count(`${containers}.tests`);
+    const { numPassedTests: with17 } = count(`${containers}.postgres17`);
     console.log(
       `container tests: ${ran} passed, ${skipped} skipped; with PostgreSQL 17: ${with17} passed`,
     );
@@ -104,5 +105,5 @@ function sum(status, containers) {
 }
 
 if (command === 'again') {
-  for (const name of again(reportOf(reportFile))) console.log(name);
-} else sum(...rest);
+  for (const name of again(args[0])) console.log(name);
+} else sum(...args);

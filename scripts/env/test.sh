@@ -1,12 +1,17 @@
 #!/bin/sh
-# npm test: set-up, type-check, lint, build, unit and integration tests. Runs all of them and fails if one did.
-# TENURE_TEST_REPORT=FILE: vitest's results as JSON in FILE, the checks' in FILE.checks.
+# npm test: types, lint, build, unit tests, fixed simulator seeds and the main paths on real servers.
+# Arguments go to vitest, and select among all tests. Every step runs, even after one has failed.
+# TENURE_TEST_REPORT=FILE: vitest's results as JSON in FILE, those of the other steps in FILE.checks.
 set -eu
 cd "$(dirname "$0")/../.."
 sh scripts/env/setup.sh
-sh scripts/env/system-packages.sh pgbackrest
-# Where there is none to be had, its tests are skipped.
-sh scripts/env/system-packages.sh --optional patroni || echo "test: no Patroni; the tests of a change-over are skipped" >&2
+[ $# -gt 0 ] || export TENURE_TEST_PART="${TENURE_TEST_PART:-quick}"
+if [ "${TENURE_TEST_PART:-}" = quick ]; then
+  sh scripts/env/system-packages.sh
+else
+  sh scripts/env/system-packages.sh pgbackrest
+  sh scripts/env/system-packages.sh --optional patroni || echo "test: Patroni is not available; the migration tests are skipped" >&2
+fi
 PATH=$PWD/node_modules/.bin:$PATH
 report=${TENURE_TEST_REPORT:-}
 status=0
@@ -18,11 +23,13 @@ check() {
   if "$@"; then result=passed; else result=failed; status=1; fi
   [ -z "$report" ] || echo "$name $result" >> "$report.checks"
 }
-check type-check tsc --noEmit
-check lint biome check --error-on-warnings
-# What people run; and each of some hundred daemons of the tests starts with a third of the processor time.
-check build sh scripts/build/build.sh
-# native: Node reads vitest.config.ts itself; the bundling loader would write into the checkout.
+if [ "${TENURE_TEST_PART:-}" != rest ]; then
+  check type-check npm run --silent typecheck
+  check lint biome check --error-on-warnings
+  # The tests run what users run, and a built daemon starts three times faster.
+  check build sh scripts/build/build.sh
+fi
+# The native loader reads vitest.config.ts in place; the bundling one would write into the checkout.
 echo "== tests"
 set -- sh scripts/env/unprivileged.sh vitest run --configLoader native "$@"
 if [ "$status" = 0 ]; then exec "$@"; fi

@@ -41,7 +41,7 @@ it('an error outside of tests is no matter of a second try, and is named at the 
   expect(results('again', report)).toBe('');
   write(`${report}.again`, 'passed');
   writeFileSync(join(folder, 'containers.unavailable'), 'no');
-  const said = results('sum', report, '0', join(folder, 'containers'));
+  const said = results('sum', '0', join(folder, 'containers'), report);
   expect(said).toContain('FAILED outside of any test: write EPIPE in a socket\n1 passed, 1 failed');
 });
 
@@ -51,7 +51,7 @@ it('so are tests of containers, and what passes then is named', () => {
   write(`${containers}.tests`, 'passed');
   write(`${containers}.postgres17`, 'failed');
   write(`${containers}.postgres17.again`, 'passed');
-  const said = results('sum', report, '0', containers);
+  const said = results('sum', '0', containers, report);
   expect(said).toContain('PASSED ONLY AT THE SECOND TRY test/e2e/cluster/one.real.test.ts: a test');
   expect(said).toMatch(/\n3 passed, 0 failed\n$/);
 });
@@ -62,7 +62,14 @@ it('chaos that needed a second try is named, and what it found when it failed', 
   const late = 'chaos quorum at the second try, after: VIOLATION: healed after 30000 ms passed';
   const lost = 'chaos failsafe failed: VIOLATION: 3 acknowledged writes lost';
   writeFileSync(`${report}.checks`, `${late}\n${lost}\n`);
-  const said = results('sum', report, '1', join(folder, 'containers'));
+  const said = results('sum', '1', join(folder, 'containers'), report);
   expect(said).toContain(`PASSED ONLY ${late}\n`);
   expect(said).toMatch(new RegExp(`\nFAILED ${lost}\n2 passed, 1 failed\n$`));
+});
+
+it('a suite that left no report fails', () => {
+  write(report, 'passed');
+  writeFileSync(join(folder, 'containers.unavailable'), 'no');
+  const said = results('sum', '0', join(folder, 'containers'), report, join(folder, 'upgrade'));
+  expect(said).toMatch(/upgrade: no report\n1 passed, 1 failed\n$/);
 });

@@ -1,18 +1,24 @@
-/** What the daemons and servers of a failed test wrote last: it may fail once on a machine that nobody can look into. */
-import { existsSync, readFileSync } from 'node:fs';
-import { basename } from 'node:path';
+/** Keeps the output of daemons and servers out of a test run, and prints its end when a test fails. */
+import { closeSync, existsSync, openSync, readFileSync } from 'node:fs';
+import { basename, join } from 'node:path';
 import { beforeEach, onTestFailed } from 'vitest';
 import { openLogs } from './lab/lab.ts';
 
 const LINES = 120;
 
+// A PostgreSQL that a test starts without a daemon inherits this worker's stderr. Node has no
+// dup2, but open() returns the lowest free descriptor.
+const inherited = join(process.env.TENURE_LAB_CACHE as string, `stderr-${process.pid}.log`);
+closeSync(2);
+openSync(inherited, 'a');
+
 beforeEach(() => {
   onTestFailed(({ task }) => {
-    for (const log of openLogs()) {
-      if (!existsSync(log)) continue;
-      const lines = readFileSync(log, 'utf8').trimEnd().split('\n');
-      const told = `== ${task.name}: ${basename(log)}, the last ${LINES} of ${lines.length} lines`;
-      process.stderr.write(`${told}\n${lines.slice(-LINES).join('\n')}\n`);
+    for (const log of [...openLogs(), inherited].filter(existsSync)) {
+      const lines = readFileSync(log, 'utf8').split('\n').filter(Boolean);
+      if (lines.length === 0) continue;
+      const title = `== ${task.name}: the end of ${basename(log)} (${lines.length} lines)`;
+      process.stdout.write(`${title}\n${lines.slice(-LINES).join('\n')}\n`);
     }
   });
 });
