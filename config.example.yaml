@@ -1,4 +1,4 @@
-# A complete configuration of Tenure. The keys are Patroni's; docs/configuration.md has all of them.
+# A complete configuration of Tenure. The keys are Patroni's; docs/reference/configuration.md has all of them.
 # Change names, addresses, folders and passwords; what is commented out is an example.
 
 # The cluster's name, the same on every member, and the folder in etcd that clusters live in.

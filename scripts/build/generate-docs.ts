@@ -8,9 +8,9 @@ import {
 } from '../../src/config/schema/documentation.ts';
 
 const DOCUMENTS = {
-  'docs/configuration.md': configurationMarkdown,
+  'docs/reference/configuration.md': configurationMarkdown,
   'docs/configuration.schema.json': configurationSchemaText,
-  'docs/metrics.md': metricsMarkdown,
+  'docs/reference/metrics.md': metricsMarkdown,
 };
 
 for (const [name, text] of Object.entries(DOCUMENTS)) {

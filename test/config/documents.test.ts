@@ -13,9 +13,9 @@ import { localAddress } from '../../src/postgres/options.ts';
 const root = join(import.meta.dirname, '../..');
 const read = (name: string): string => readFileSync(join(root, name), 'utf8');
 
-describe('docs/configuration.md', () => {
+describe('docs/reference/configuration.md', () => {
   it('is what the schema says (node scripts/build/generate-docs.ts writes it)', () => {
-    expect(read('docs/configuration.md')).toBe(configurationMarkdown());
+    expect(read('docs/reference/configuration.md')).toBe(configurationMarkdown());
   });
 
   it('has a description of every key that can be set', () => {

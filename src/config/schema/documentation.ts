@@ -1,4 +1,4 @@
-/** docs/configuration.md and the JSON Schema, out of the zod schema. */
+/** docs/reference/configuration.md and the JSON Schema, out of the zod schema. */
 import * as z from 'zod';
 import { environmentVariables } from '../input/environment.ts';
 import { jsonSchema, type SchemaNode } from './inspect.ts';
