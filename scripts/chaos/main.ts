@@ -9,8 +9,7 @@ import { parseArgs } from 'node:util';
 import { WalArchive } from '../../test/support/lab/archive.ts';
 import type { Lab } from '../../test/support/lab/index.ts';
 import { runScript } from '../../test/support/lab/script.ts';
-import { mustBeWritable } from '../lib/output.ts';
-import { enter, nextOf, readLedger, summary } from './ledger.ts';
+import { appendResult, mustBeWritable } from '../lib/output.ts';
 import { MODES, type Mode } from './modes.ts';
 import { Network } from './network.ts';
 import { checkRestore } from './restore.ts';
@@ -19,12 +18,11 @@ import { Scene } from './scene.ts';
 import { kindsFor, plan } from './schedule.ts';
 
 const HELP = `usage: npm run chaos -- [OPTIONS]
-       npm run chaos -- --summary FILE...
-  --minutes M     begin no fault after this time (default 5)
-  --seed S        of the schedule, a whole number (default 1)
+  --minutes M     stop injecting faults after this time (default 5)
+  --seed S        seed of the fault schedule, a whole number (default 1)
   --mode MODE     ${MODES.join(', ')} (default ${MODES[0]})
-  --faults N      play at most so many
-  --out FILE      add a line for each fault; a later run with the same seed and mode goes on after the last
+  --faults N      inject at most N faults
+  --out FILE      append the result of each fault to FILE as a line of JSON
   --logs FOLDER   after a violation, copy the daemons' logs there`;
 
 function fail(message: string): never {
@@ -52,13 +50,13 @@ function parsed() {
   }
 }
 
-const { values, positionals } = parsed();
+const { values } = parsed();
 if (values.help) {
   console.log(HELP);
   process.exit(0);
 }
 if (values.summary) {
-  console.log(summary(positionals.flatMap(readLedger)).join('\n'));
+  console.error('--summary has no effect: each run reports its own totals');
   process.exit(0);
 }
 
@@ -85,20 +83,19 @@ const OWN_LINE = /^[\d-]+ [\d:]+,\d/;
 
 async function chaos(lab: Lab, stopped: AbortSignal): Promise<number> {
   const kinds = kindsFor(namespaces ? 'namespaces' : 'loopback');
-  const first = out === undefined ? 0 : nextOf(readLedger(out), seed, mode);
   const network = namespaces ? await Network.create(Scene.members()) : null;
   const archive = new WalArchive(lab);
   const scene = await Scene.start(lab, mode, network, archive);
   console.log(
-    `${mode}, seed ${seed}, from fault ${first}; ${namespaces ? 'networks of their own' : 'on the loopback'}`,
+    `${mode}, seed ${seed}; ${namespaces ? 'one network namespace per member' : 'on the loopback interface'}`,
   );
   const end = performance.now() + minutes * 60_000;
   const played: Played[] = [];
   while (performance.now() < end && played.length < faults && !stopped.aborted) {
-    const fault = plan(seed, first + played.length, kinds);
+    const fault = plan(seed, played.length, kinds);
     const result = await play(scene, fault);
     played.push(result);
-    if (out !== undefined) enter(out, { at: new Date().toISOString(), seed, ...result });
+    if (out !== undefined) appendResult(out, { seed, ...result });
     tell(result);
     if (result.violations.length > 0) showLogs(scene, result);
     if (result.healedMs === null) break;
@@ -107,18 +104,25 @@ async function chaos(lab: Lab, stopped: AbortSignal): Promise<number> {
   if (!stopped.aborted && played.at(-1)?.healedMs !== null) {
     await checkRestore(scene, archive).then(console.log, (error: Error) => {
       violations.push(error.message);
-      showLogs(scene, { violations: [error.message], number: first + played.length });
+      showLogs(scene, { violations: [error.message], number: played.length });
     });
   }
+  const sum = (field: 'acknowledged' | 'lost'): number =>
+    played.reduce((total, one) => total + one[field], 0);
+  const outageMs = Math.max(0, ...played.map((one) => one.outageMs));
+  console.log(
+    `${sum('acknowledged')} writes acknowledged, ${sum('lost')} lost; longest outage ${outageMs} ms`,
+  );
   console.log(`${played.length} faults, ${violations.length} violations (${mode}, seed ${seed})`);
   return violations.length === 0 ? 0 : 1;
 }
 
 function tell(one: Played): void {
-  const healed = one.healedMs === null ? 'not healed' : `healed in ${one.healedMs} ms`;
+  const healed = one.healedMs === null ? 'not recovered' : `recovered in ${one.healedMs} ms`;
   const lost =
     one.lost === 0 ? '' : `, ${one.lost} lost (${one.lostBytes} bytes, ${one.lostMs} ms)`;
-  const excused = one.excused === 0 ? '' : `, ${one.excused} by a second node right after a pause`;
+  const excused =
+    one.excused === 0 ? '' : `, ${one.excused} by a second node just after it was unfrozen`;
   console.log(
     `${one.number} ${one.kind}, ${one.on}, ${one.durationMs} ms: outage ${one.outageMs} ms, ${healed}, ${one.acknowledged} acknowledged${lost}${excused}`,
   );

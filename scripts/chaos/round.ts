@@ -5,7 +5,7 @@ import { type Node, pause, waitFor } from '../../test/support/lab/index.ts';
 import { longestGap } from '../../test/support/lab/writer.ts';
 import { inflict } from './faults.ts';
 import type { History } from './history.ts';
-import type { Entry } from './ledger.ts';
+import type { Mode } from './modes.ts';
 import { PROXY, type Scene } from './scene.ts';
 import type { Fault } from './schedule.ts';
 import { healsWithinMs, judge } from './verdict.ts';
@@ -16,7 +16,27 @@ const PATIENCE_MS = 60_000;
 /** Writes of this time before a fault are judged with it, ms. */
 const BEFORE_MS = 2000;
 
-export type Played = Omit<Entry, 'at' | 'seed'>;
+export interface Played extends Pick<Fault, 'number' | 'kind' | 'durationMs'> {
+  readonly mode: Mode;
+  readonly network: 'namespaces' | 'loopback';
+  readonly on: string;
+  /** Longest time between two acknowledgements through HAProxy. */
+  readonly outageMs: number;
+  /** From the end of the fault; null if the cluster did not recover. */
+  readonly healedMs: number | null;
+  /** One-minute load average per processor. */
+  readonly load: number;
+  readonly acknowledged: number;
+  /** Commits that returned the warning that no standby has them; not counted as acknowledged. */
+  readonly cancelledWaits: number;
+  readonly lost: number;
+  /** From the first lost write to the last write of its server. */
+  readonly lostBytes: number;
+  readonly lostMs: number;
+  /** Writes acknowledged by a second node within 50 ms of being unfrozen. */
+  readonly excused: number;
+  readonly violations: readonly string[];
+}
 
 export async function play(scene: Scene, fault: Fault): Promise<Played> {
   const from = performance.now();
@@ -74,7 +94,7 @@ async function rowsOf(
     first.set(writer, Math.min(id, first.get(writer) ?? id));
   }
   // A leader may still change right after the cluster was whole: then another one is asked.
-  const found = await waitFor('a primary that says what it has', PATIENCE_MS, async () =>
+  const found = await waitFor('the rows of the primary', PATIENCE_MS, async () =>
     readRows(await scene.primary(), first),
   );
   return (writer, id) => found.has(`${writer} ${id}`);

@@ -1,5 +1,5 @@
 /** Files that a script writes its results to. */
-import { closeSync, openSync } from 'node:fs';
+import { appendFileSync, closeSync, openSync } from 'node:fs';
 
 /** Before the work, not after it. Ends the process (2) when the file cannot be written. */
 export function mustBeWritable(option: string, file: string): void {
@@ -13,4 +13,9 @@ export function mustBeWritable(option: string, file: string): void {
     );
     process.exit(2);
   }
+}
+
+/** Appends a result to `file` as one line of JSON, with the current time. */
+export function appendResult(file: string, result: object): void {
+  appendFileSync(file, `${JSON.stringify({ at: new Date().toISOString(), ...result })}\n`);
 }

@@ -6,10 +6,9 @@ import { cpus, loadavg } from 'node:os';
 import { Cluster, type Lab, pause } from '../../test/support/lab/index.ts';
 import { runScript } from '../../test/support/lab/script.ts';
 import { Options } from '../lib/options.ts';
-import { mustBeWritable } from '../lib/output.ts';
+import { appendResult, mustBeWritable } from '../lib/output.ts';
 import { table } from '../lib/table.ts';
 import { anyOf, difference, type Evidence, readEvidence } from './evidence.ts';
-import { Ledger } from './ledger.ts';
 import { makeTables, startBurners, startPgbench } from './load.ts';
 
 const options = Options.parse(
@@ -22,13 +21,13 @@ const options = Options.parse(
     rate: 'string',
     loaded: 'boolean',
   },
-  `  --minutes N        how long (default 5)
-  --seed N           of the load (default 1)
+  `  --minutes N        duration (default 5)
+  --seed N           seed of the load (default 1)
   --burners N        busy processes (default two for each processor)
-  --loaded           start none: other work keeps the processors busy
-  --rate N           transactions a second of pgbench (default: as many as it can)
-  --out FILE         add each minute to this file, and sum up all that it holds
-  with --ttl N alone, loop_wait and retry_timeout are a third of it`,
+  --loaded           start no busy processes: the machine is already loaded
+  --rate N           pgbench transactions per second (default: unlimited)
+  --out FILE         append the result of each minute to FILE as a line of JSON
+  here ttl defaults to 10, and loop_wait and retry_timeout to a third of ttl`,
 );
 
 const minutes = options.number('minutes') ?? 5;
@@ -67,7 +66,6 @@ async function watchLeader(lab: Lab, cluster: Cluster): Promise<string> {
 const read = ({ logs, watch }: Watched): Evidence => readEvidence(logs, watch);
 
 async function overload(lab: Lab): Promise<number> {
-  const ledger = new Ledger(out);
   const cluster = await Cluster.create(lab, { ...options.cluster(), dcs: timing });
   await cluster.startDaemons();
   let primary = await cluster.healthy(DEADLINE_MS);
@@ -79,7 +77,7 @@ async function overload(lab: Lab): Promise<number> {
   let load = await startPgbench(lab, primary, { seed, rate });
   await startBurners(lab, seed, burners);
   console.error(
-    `${primary.name} leads; ttl ${timing.ttl}, loop_wait ${timing.loop_wait}, retry_timeout ${timing.retry_timeout}; pgbench and ${burners} busy processes on ${cpus().length} processors`,
+    `${primary.name} is the leader; ttl ${timing.ttl}, loop_wait ${timing.loop_wait}, retry_timeout ${timing.retry_timeout}; pgbench and ${burners} busy processes on ${cpus().length} processors`,
   );
   const first = read(watched);
   let before = first;
@@ -92,33 +90,29 @@ async function overload(lab: Lab): Promise<number> {
     const now = read(watched);
     const found = difference(before, now);
     before = now;
-    ledger.add({
-      at: new Date().toISOString(),
-      ttl,
-      seed,
-      minutes: Math.min(1, minutes - minute),
-      ...found,
-      load: (loadavg()[0] ?? 0) / cpus().length,
-    });
+    if (out !== undefined)
+      appendResult(out, {
+        ttl,
+        seed,
+        minutes: Math.min(1, minutes - minute),
+        ...found,
+        load: (loadavg()[0] ?? 0) / cpus().length,
+      });
     console.error(
       `minute ${minute + 1}: ${JSON.stringify(found)}, load ${loadavg()[0]?.toFixed(1)}`,
     );
   }
-  console.log(totals(ledger).join('\n'));
   const all = difference(first, before);
+  console.log(totals(all).join('\n'));
   if (anyOf(all))
     for (const node of cluster.nodes) console.error(`--- ${node.name}\n${node.daemon?.tail(40)}`);
   return anyOf(all) ? 1 : 0;
 }
 
-function totals(ledger: Ledger): string[] {
-  const rows = ledger
-    .totals()
-    .map((one) =>
-      [one.ttl, one.minutes, one.demotions, one.fenceShots, one.leaderChanges].map(String),
-    );
-  const head = ['ttl', 'minutes', 'demotions', 'shots of the fence', 'changes of leader'];
-  return table([head, ...rows], [0, 1, 2, 3, 4]);
+function totals({ demotions, fenceShots, leaderChanges }: Evidence): string[] {
+  const row = [ttl, minutes, demotions, fenceShots, leaderChanges].map(String);
+  const head = ['ttl', 'minutes', 'demotions', 'fencing events', 'leader changes'];
+  return table([head, row], [0, 1, 2, 3, 4]);
 }
 
 if (out !== undefined) mustBeWritable('--out', out);

@@ -33,10 +33,10 @@ export async function coverage(batch: Batch, count: number): Promise<void> {
   const taken = files.reduce((sum, file) => sum + file.taken, 0);
   const branches = files.reduce((sum, file) => sum + file.count, 0);
   console.log(
-    table([['file', 'taken', 'branches', '', 'never, by line'], ...rows], [1, 2, 3]).join('\n'),
+    table([['file', 'taken', 'branches', '', 'lines not reached'], ...rows], [1, 2, 3]).join('\n'),
   );
   console.log(
-    `${totals.schedules} schedules take ${taken} of ${branches} branches of src/core: ${((100 * taken) / branches).toFixed(1)}%`,
+    `${totals.schedules} schedules reach ${taken} of ${branches} branches of src/core: ${((100 * taken) / branches).toFixed(1)}%`,
   );
   showRules(totals);
 }

@@ -7,10 +7,7 @@ import { join } from 'node:path';
 import { breakIt, type Variant } from '../../test/mutants/simulator/variant.ts';
 import type { Batch } from '../../test/sim/batch.ts';
 import type { Schedule } from '../../test/sim/schedule.ts';
-import { BadOption, type Options, parseOptions, RECORDS, USAGE } from './options.ts';
-
-/** Entered into the ledger at a time: what is lost when the run is broken off. */
-const STRETCH = 1000;
+import { BadOption, type Options, parseOptions, USAGE } from './options.ts';
 
 const CRASHES = ['agent error', 'simulator error', 'unhandled rejection'];
 
@@ -31,22 +28,17 @@ function optionsOrExit(): Options {
 async function main(): Promise<number> {
   const { help, variants, variant, replay, summary, seedOf, coverage, seed } = options;
   if (help) return say(USAGE);
+  if (summary || options.ledger !== undefined)
+    console.error('--ledger and --summary have no effect: each run reports its own totals');
+  if (summary) return 0;
   if (variants) return (await import('./variants.ts')).everyVariant(seed);
   if (variant !== undefined) return notice(variant);
   if (replay !== undefined) return story(replay);
-  if (summary) return summed();
   if (seedOf !== undefined) {
     const { scheduleOf } = await import('../../test/sim/batch.ts');
     return story(scheduleOf(batch(), seedOf));
   }
   return coverage ? covered() : search();
-}
-
-async function summed(): Promise<number> {
-  const { proofOf } = await import('./proof.ts');
-  const { readLedger, sourceDigest, summary } = await import('./ledger.ts');
-  const entries = readLedger(options.ledger ?? RECORDS);
-  return say([...summary(entries), proofOf(entries, sourceDigest())].join('\n'));
 }
 
 async function covered(): Promise<number> {
@@ -89,27 +81,14 @@ async function notice(broken: Variant): Promise<number> {
 }
 
 async function search(): Promise<number> {
-  const { add, newTotals } = await import('../../test/sim/totals.ts');
   const { showTotals, Progress } = await import('./show.ts');
   const { Threads } = await import('./threads.ts');
-  const ledger = await import('./ledger.ts');
-  const { seed, nodesText, ledger: path, schedules: wanted } = options;
-  const same = { source: ledger.sourceDigest(), seed, nodes: nodesText };
-  const known = path === undefined ? [] : ledger.readLedger(path);
-  const begin = options.first ?? ledger.nextOf(known, same);
-  const progress = new Progress(wanted);
+  const { first, schedules } = options;
+  const progress = new Progress(schedules);
   const threads = new Threads(options.workers);
-  const totals = newTotals();
-  for (let first = begin; first < begin + wanted && totals.found.length === 0; first += STRETCH) {
-    const range = { first, end: Math.min(first + STRETCH, begin + wanted) };
-    const before = progress.seconds;
-    const { totals: more, end } = await threads.run(batch(), range, (sofar) =>
-      progress.show(totals.schedules + sofar.schedules, sofar.found.length),
-    );
-    add(totals, more);
-    if (path !== undefined)
-      ledger.enter(path, { ...same, first, end }, more, progress.seconds - before);
-  }
+  const totals = await threads.run(batch(), { first, end: first + schedules }, (sofar) =>
+    progress.show(sofar.schedules, sofar.found.length),
+  );
   await threads.end();
   progress.end();
   showTotals(totals, progress.seconds);
@@ -130,6 +109,6 @@ async function writeDown(schedule: Schedule, kind: string): Promise<void> {
   writeFileSync(path, `${JSON.stringify(small, null, 2)}\n`);
   writeFileSync(path.replace(/json$/, 'txt'), timeline(small, await simulate(small, true)));
   console.log(`  ${schedule.faults.length} faults, ${small.faults.length} after shrinking`);
-  console.log(`  story: ${path.replace(/json$/, 'txt')}`);
-  console.log(`  again: npm run sim -- --replay ${path}`);
+  console.log(`  trace: ${path.replace(/json$/, 'txt')}`);
+  console.log(`  replay: npm run sim -- --replay ${path}`);
 }

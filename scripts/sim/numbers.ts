@@ -1,17 +1,12 @@
-/**
- * Numbers of schedules, handed out one by one to however many threads. So a range that ends early has no gap, and the
- * next one can go on right behind it.
- */
+/** Hands out the schedule numbers of a range to several threads, each number once. */
 export interface Shared {
   readonly first: number;
-  /** How many were asked for, and how many there are: fewer once it was closed. */
+  /** How many numbers were requested, and how many the range has. */
   readonly cells: Int32Array<SharedArrayBuffer>;
 }
 
 const ASKED = 0;
 const THERE = 1;
-/** More than any range has. */
-const CLOSED = 2 ** 30;
 
 export class Numbers {
   /** For another thread, which makes its own `Numbers` of it. */
@@ -37,13 +32,6 @@ export class Numbers {
 
   /** No thread gets another one. */
   close(): void {
-    const { cells } = this.shared;
-    const asked = Atomics.exchange(cells, ASKED, CLOSED);
-    if (asked < Atomics.load(cells, THERE)) Atomics.store(cells, THERE, asked);
-  }
-
-  /** The first that nobody gets: all before it were handed out, when every thread has ended. */
-  get end(): number {
-    return this.shared.first + Atomics.load(this.shared.cells, THERE);
+    Atomics.store(this.shared.cells, THERE, 0);
   }
 }

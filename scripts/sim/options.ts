@@ -1,7 +1,6 @@
 /** The command line of `npm run sim`, checked before anything is begun. */
 
-import { accessSync, constants, readFileSync } from 'node:fs';
-import { dirname } from 'node:path';
+import { readFileSync } from 'node:fs';
 import { parseArgs } from 'node:util';
 import { catalogue } from '../../test/mutants/simulator/catalogue.ts';
 import type { Variant } from '../../test/mutants/simulator/variant.ts';
@@ -10,24 +9,21 @@ import type { Modes, Schedule } from '../../test/sim/schedule.ts';
 import { SETUPS } from '../../test/sim/watchdog-setups.ts';
 
 export const USAGE = `usage: npm run sim -- [options]
-  --schedules N     how many (default 1000)
-  --seed S          schedule i has the seed S-i (default 1)
-  --first I         begin with schedule I (default 0): ranges can be taken up again
-  --nodes A..B      members of a cluster (default 3..7)
-  --modes JSON      instead of what the seed draws, as {"failsafe":true,"synchronous":"quorum"}
-  --kinds LIST      only these faults, as 'node crash,switchover'
-  --swarm           a few kinds that each seed draws, close together (not with --modes, --kinds or --ledger)
-  --workers N       threads, no more than 2 (default 2)
-  --out DIR         where violations are written (default ./sim-violations)
-  --ledger FILE     enter what was run into FILE, and go on where it ends for this source and seed
-                    (not with --modes or --kinds)
-  --summary         with --ledger: the sum of all that is in it
-  --coverage        which rules and branches of the decision core the schedules take
-  --replay FILE     run one schedule again and print its story
-  --seed-of SEED    print the story of the schedule with exactly this seed
-  --variant NAME    break the agent on purpose; succeeds when that is noticed
-  --variants        every broken variant, one after the other
-  --help            this text`;
+  --schedules N     number of fault schedules to run (default 1000)
+  --seed S          schedule i uses the seed S-i (default 1)
+  --first I         start with schedule I (default 0)
+  --nodes A..B      cluster size (default 3..7)
+  --modes JSON      override the random modes, such as '{"failsafe":true,"synchronous":"quorum"}'
+  --kinds LIST      inject only these faults, such as 'node crash,switchover'
+  --swarm           inject a few kinds of fault per seed, close together (not with --modes or --kinds)
+  --workers N       threads, at most 2 (default 2)
+  --out DIR         where to save failing schedules and their traces (default ./sim-violations)
+  --coverage        report which rules and branches of src/core the schedules reach
+  --replay FILE     run a saved schedule and print its trace
+  --seed-of SEED    run the schedule with exactly this seed and print its trace
+  --variant NAME    inject a known bug into the daemon; exit with 0 if a check detects it
+  --variants        do the same for every known bug
+  --help            show this help`;
 
 /** A command line that cannot be carried out: one line that says what is wrong, what was found and what is allowed. */
 export class BadOption extends Error {
@@ -39,22 +35,18 @@ export class BadOption extends Error {
 }
 
 const MOST_WORKERS = 2;
-/** What `--summary` sums up where no ledger is given. */
-export const RECORDS = 'docs/simulation-runs.jsonl';
 
 export interface Options {
   readonly schedules: number;
   readonly seed: string;
-  /** Undefined: 0, or where the ledger ends. */
-  readonly first: number | undefined;
-  /** As given: ranges of the ledger are told apart by it. */
-  readonly nodesText: string;
+  readonly first: number;
   readonly nodes: readonly [number, number];
   readonly modes: Partial<Modes>;
   readonly kinds: readonly FaultKind[];
   readonly swarm: boolean;
   readonly workers: number;
   readonly out: string;
+  /** Obsolete, like `summary`: accepted so that existing command lines still run. */
   readonly ledger: string | undefined;
   readonly summary: boolean;
   readonly coverage: boolean;
@@ -68,7 +60,7 @@ export interface Options {
 const KINDS = {
   schedules: { type: 'string', default: '1000' },
   seed: { type: 'string', default: '1' },
-  first: { type: 'string' },
+  first: { type: 'string', default: '0' },
   nodes: { type: 'string', default: '3..7' },
   modes: { type: 'string' },
   kinds: { type: 'string' },
@@ -93,7 +85,7 @@ function given(args: readonly string[]): Given {
     return parseArgs({ args: [...args], options: KINDS }).values;
   } catch (error) {
     const text = error instanceof Error ? error.message : String(error);
-    throw new BadOption(`${text.replace(/\s+/g, ' ')} (--help: what is allowed)`);
+    throw new BadOption(`${text.replace(/\s+/g, ' ')} (see --help)`);
   }
 }
 
@@ -101,13 +93,11 @@ function given(args: readonly string[]): Given {
 export function parseOptions(args: readonly string[]): Options {
   const values = given(args);
   refuseMixture(values);
-  refuseUnusable(values);
   const { seed, nodes, out, ledger, summary, coverage, variants, swarm, help } = values;
   return {
     ...{ seed, out, ledger, summary, coverage, variants, swarm, help },
     schedules: whole('schedules', values.schedules, 1),
-    first: values.first === undefined ? undefined : whole('first', values.first, 0),
-    nodesText: nodes,
+    first: whole('first', values.first, 0),
     nodes: sizes(nodes),
     modes: values.modes === undefined ? {} : modesOf(values.modes),
     kinds: values.kinds === undefined ? [] : kindsOf(values.kinds),
@@ -118,32 +108,10 @@ export function parseOptions(args: readonly string[]): Options {
   };
 }
 
-/** Its sum is what the source has stood, in all of the weather that seeds draw. */
 function refuseMixture(values: Given): void {
   const other = (['kinds', 'modes'] as const).find((name) => values[name] !== undefined);
   if (values.swarm && other !== undefined)
     throw BadOption.of('swarm', `it together with --${other}`, 'either of them');
-  if (values.ledger !== undefined && (other !== undefined || values.swarm))
-    throw BadOption.of(
-      'ledger',
-      `it together with --${other ?? 'swarm'}`,
-      'either of them, as a ledger counts schedules with all faults and modes that their seeds draw',
-    );
-}
-
-/** Hours may pass before anything is entered. */
-function refuseUnusable({ ledger, summary }: Given): void {
-  const path = ledger ?? RECORDS;
-  const [way, wanted] = summary
-    ? ([path, constants.R_OK] as const)
-    : ([dirname(path), constants.W_OK] as const);
-  if (ledger === undefined && !summary) return;
-  try {
-    accessSync(way, wanted);
-  } catch (error) {
-    const allowed = summary ? 'a file that --ledger has written' : 'a file in a folder to write to';
-    throw BadOption.of('ledger', `"${path}" (${(error as NodeJS.ErrnoException).code})`, allowed);
-  }
 }
 
 function whole(option: string, text: string, least: number): number {
@@ -154,11 +122,7 @@ function whole(option: string, text: string, least: number): number {
 function sizes(text: string): readonly [number, number] {
   const [, least, most = least] = /^([1-9])(?:\.\.([1-9]))?$/.exec(text) ?? [];
   if (least !== undefined && Number(least) <= Number(most)) return [Number(least), Number(most)];
-  throw BadOption.of(
-    'nodes',
-    `"${text}"`,
-    'a number of members up to 9, or the least and the most: 3..7',
-  );
+  throw BadOption.of('nodes', `"${text}"`, 'a number of members up to 9, or a range such as 3..7');
 }
 
 function kindsOf(text: string): readonly FaultKind[] {
@@ -189,7 +153,7 @@ const MODES: Readonly<Record<keyof Modes, readonly unknown[]>> = {
 function modesOf(text: string): Partial<Modes> {
   const modes = json(text);
   if (!isObject(modes))
-    throw BadOption.of('modes', text, 'an object in JSON, as {"failsafe":true}');
+    throw BadOption.of('modes', text, 'a JSON object such as {"failsafe":true}');
   for (const [key, value] of Object.entries(modes)) {
     if (!isMode(key)) throw BadOption.of('modes', `"${key}"`, Object.keys(MODES).join(', '));
     if (!MODES[key].includes(value))
@@ -208,7 +172,7 @@ function variantOf(name: string): Variant {
   throw BadOption.of('variant', `"${name}"`, catalogue.map((one) => one.name).join(', '));
 }
 
-const WRITTEN = 'a schedule that a violation was written down as (--out)';
+const WRITTEN = 'a schedule file saved by an earlier run (see --out)';
 
 function scheduleIn(path: string): Schedule {
   let text: string;
@@ -220,7 +184,7 @@ function scheduleIn(path: string): Schedule {
   }
   const schedule = json(text);
   if (isSchedule(schedule)) return schedule;
-  throw BadOption.of('replay', `something else in "${path}"`, WRITTEN);
+  throw BadOption.of('replay', `no schedule in "${path}"`, WRITTEN);
 }
 
 /** What every one of them has had, and nothing else that people keep in JSON. */

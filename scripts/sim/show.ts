@@ -36,10 +36,10 @@ export function showTotals(totals: Totals, seconds: number): void {
     `${schedules} schedules in ${seconds.toFixed(1)} s: ${(schedules / seconds).toFixed(1)}/s, ${Math.round(virtualMs / 1000)} virtual s (${times} times real time), ${events} events`,
   );
   console.log(
-    `${promotions} promotions; ${acknowledged} writes acknowledged, ${lost} of them lost by crashes, ${unguarded} while no agent guarded the server`,
+    `${promotions} promotions; ${acknowledged} writes acknowledged, ${lost} of them lost in failovers, ${unguarded} acknowledged by a primary without fencing`,
   );
   console.log(
-    `${totals.shots} shots of guards; two servers acknowledged at once for ${(totals.unfencedMs / 1000).toFixed(1)} s: in a pause, just after a suspend, or with daemon and guard both gone`,
+    `${totals.shots} kills by the fencing process; two servers acknowledged writes at once for ${(totals.unfencedMs / 1000).toFixed(1)} s in excused cases (docs/design/simulation.md)`,
   );
   console.log(
     `slowest recovery after the last fault: ${(totals.slowestHealMs / 1000).toFixed(1)} s`,
@@ -53,6 +53,6 @@ export function showTotals(totals: Totals, seconds: number): void {
 export function showRules({ rules: decided }: Totals): void {
   const never = rules.filter(({ id }) => !(id in decided)).map(({ id }) => id);
   console.log(
-    `rules: ${rules.length - never.length} of ${rules.length} decided; never: ${never.join(', ') || 'none'}`,
+    `rules: ${rules.length - never.length} of ${rules.length} used; unused: ${never.join(', ') || 'none'}`,
   );
 }

@@ -5,12 +5,6 @@ import { add, newTotals, type Totals } from '../../test/sim/totals.ts';
 import { Numbers } from './numbers.ts';
 import type { Message, Share } from './worker.ts';
 
-export interface Played {
-  readonly totals: Totals;
-  /** The first that was not played: violations end a range early. */
-  readonly end: number;
-}
-
 export class Threads {
   readonly #workers: readonly Worker[];
 
@@ -24,7 +18,7 @@ export class Threads {
     batch: Batch,
     range: { readonly first: number; readonly end: number },
     onProgress: (sofar: Totals) => void,
-  ): Promise<Played> {
+  ): Promise<Totals> {
     const numbers = Numbers.between(range.first, range.end);
     const share = { batch, numbers: numbers.shared };
     const sofar = new Map<Worker, Totals>();
@@ -41,7 +35,7 @@ export class Threads {
         }),
       ),
     );
-    return { totals: sum(), end: numbers.end };
+    return sum();
   }
 
   async end(): Promise<void> {

@@ -1,5 +1,5 @@
 /** What is wrong with the command line of `npm run sim` is said in one line, before anything is begun. */
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { execa } from 'execa';
@@ -29,7 +29,7 @@ function complaint(args: readonly string[]): string {
 test('takes what is right', () => {
   expect(parseOptions([])).toMatchObject({
     schedules: 1000,
-    first: undefined,
+    first: 0,
     nodes: [3, 7],
     modes: {},
     kinds: [],
@@ -60,24 +60,19 @@ test.each([
   ['--workers 1.5', '--workers: found "1.5"; allowed: a whole number'],
   [
     '--nodes 7..3',
-    '--nodes: found "7..3"; allowed: a number of members up to 9, or the least and the most',
+    '--nodes: found "7..3"; allowed: a number of members up to 9, or a range such as 3..7',
   ],
   ['--kinds isolate,rain', '--kinds: found "rain"; allowed: kill postmaster, stop postmaster, '],
   ['--kinds=', '--kinds: found ""; allowed: kill postmaster, '],
-  ['--modes {failsafe:true}', '--modes: found {failsafe:true}; allowed: an object in JSON, as {"f'],
-  ['--modes []', '--modes: found []; allowed: an object in JSON'],
+  ['--modes {failsafe:true}', '--modes: found {failsafe:true}; allowed: a JSON object such as {"f'],
+  ['--modes []', '--modes: found []; allowed: a JSON object'],
   ['--modes {"sync":"on"}', '--modes: found "sync"; allowed: failsafe, synchronous, strict, '],
   ['--modes {"strict":1}', '--modes: found "strict": 1; allowed: true, false'],
   ['--modes {"synchronous":true}', 'found "synchronous": true; allowed: off, on, quorum'],
   ['--variant none', '--variant: found "none"; allowed: no-deadline, '],
-  ['--replay /none.json', '--replay: found no file "/none.json"; allowed: a schedule that a viol'],
-  ['--ledger x --kinds isolate', '--ledger: found it together with --kinds; allowed: either of'],
-  ['--ledger x --swarm', '--ledger: found it together with --swarm; allowed: either of them'],
+  ['--replay /none.json', '--replay: found no file "/none.json"; allowed: a schedule file saved'],
   ['--swarm --modes {}', '--swarm: found it together with --modes; allowed: either of them'],
-  ['--ledger x --modes {}', '--ledger: found it together with --modes; allowed: either of them'],
   ['--nodes 99', '--nodes: found "99"; allowed: a number of members up to 9'],
-  ['--ledger /none/x', '--ledger: found "/none/x" (ENOENT); allowed: a file in a folder to write'],
-  ['--summary --ledger /none', '--ledger: found "/none" (ENOENT); allowed: a file that --ledger '],
   ['--rain', "'--rain'"],
   ['rain', "'rain'"],
 ])('%s', (args, expected) => {
@@ -91,7 +86,7 @@ test.each([
   ['another JSON', '{"seed":"1-7"}'],
 ])('--replay of a file with %s', (_what, text) => {
   const path = file('other.json', text);
-  expect(complaint(['--replay', path])).toContain(`--replay: found something else in "${path}"`);
+  expect(complaint(['--replay', path])).toContain(`--replay: found no schedule in "${path}"`);
 });
 
 test('the program says only that, and ends with 2', async () => {
@@ -103,3 +98,19 @@ test('the program says only that, and ends with 2', async () => {
   expect([exitCode, stdout]).toEqual([2, '']);
   expect(stderr).toBe(complaint(['--schedules', 'abc']));
 });
+
+test.each([
+  ['--summary', /^$/],
+  ['--schedules 1 --workers 1 --seed test', /^1 schedules in /],
+])(
+  'the obsolete --ledger is accepted with a notice: %s',
+  { timeout: 120_000 },
+  async (args, output) => {
+    const path = join(folder, 'runs.jsonl');
+    const command = ['scripts/sim/main.ts', '--ledger', path, ...args.split(' ')];
+    const { stdout, stderr } = await execa(process.execPath, command, { cwd: ROOT });
+    expect(stderr).toMatch(/^--ledger and --summary have no effect.*$/);
+    expect(stdout).toMatch(output);
+    expect(existsSync(path)).toBe(false);
+  },
+);

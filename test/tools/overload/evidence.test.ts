@@ -1,10 +1,8 @@
-/** What `npm run overload` counts, and how it sums up over runs. */
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+/** What `npm run overload` counts. */
+import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { anyOf, DEMOTING_RULES, difference, evidence } from '../../../scripts/overload/evidence.ts';
-import { Ledger } from '../../../scripts/overload/ledger.ts';
 
 const NOTHING = { demotions: 0, fenceShots: 0, leaderChanges: 0 };
 
@@ -49,34 +47,5 @@ describe('evidence of a demotion', () => {
     const before = { demotions: 1, fenceShots: 2, leaderChanges: 3 };
     const after = { demotions: 2, fenceShots: 2, leaderChanges: 5 };
     expect(difference(before, after)).toEqual({ demotions: 1, fenceShots: 0, leaderChanges: 2 });
-  });
-});
-
-describe('the ledger', () => {
-  let folder = '';
-  beforeEach(() => {
-    folder = mkdtempSync(join(tmpdir(), 'ledger-'));
-  });
-  afterEach(() => rmSync(folder, { recursive: true }));
-
-  const entry = { at: '2026-07-01T12:00:00Z', seed: 1, minutes: 1, ...NOTHING, load: 2 };
-
-  it('adds up what earlier runs have left, by ttl', () => {
-    const file = join(folder, 'overload.jsonl');
-    new Ledger(file).add({ ...entry, ttl: 10 });
-    const ledger = new Ledger(file);
-    ledger.add({ ...entry, ttl: 10, demotions: 1 });
-    ledger.add({ ...entry, ttl: 3 });
-    expect(ledger.totals()).toEqual([
-      { ttl: 3, minutes: 1, ...NOTHING },
-      { ttl: 10, minutes: 2, ...NOTHING, demotions: 1 },
-    ]);
-    expect(readFileSync(file, 'utf8').split('\n')).toHaveLength(4);
-  });
-
-  it('refuses a file of something else', () => {
-    const file = join(folder, 'other');
-    writeFileSync(file, '{"minutes":"many"}\n');
-    expect(() => new Ledger(file)).toThrow();
   });
 });
