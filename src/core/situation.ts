@@ -2,6 +2,8 @@
  * What a rule is: an ordinary function from the situation to a decision, or null when it does not
  * apply. Rules are tried in order; the first that applies wins.
  */
+
+import { PHASE_STOPPING } from './model/job-texts.ts';
 import { unfinished } from './model/member-state.ts';
 import type {
   ClusterView,
@@ -138,7 +140,7 @@ export function runsAsPrimary(situation: Situation): boolean {
 
 /** A stop was begun and did not end in time; nothing else will end it. A restart may have come further. */
 export function stopHangs({ job, postgres, memory }: Observation): boolean {
-  const restarts = job?.kind === 'restart' && job.phase === 'stopping';
+  const restarts = job?.kind === 'restart' && job.phase === PHASE_STOPPING;
   const stops = job?.kind === 'stop' || job?.kind === 'handover' || restarts;
   if (!stops || job.outcome?.ok !== false || job.outcome.notBegun) return false;
   // One that failed and left PostgreSQL as it was is no reason to end it at a later look without an answer.

@@ -4,6 +4,7 @@
  * it is gone (rule S1): who frees the key, or has lost it, ends it first.
  */
 
+import { START_DETAIL } from '../model/job-texts.ts';
 import type { Memory } from '../model/memory.ts';
 import type { Decision, JobState, Observation, PostgresFacts, Step } from '../model/model.ts';
 import { decision, type Rule, runningJob, type Situation } from '../situation.ts';
@@ -44,7 +45,7 @@ export function mayTakeWrites({ postgres, job, seenSince, promotionAsked }: Serv
   if (running && job.phase === KEY_RELEASED) return false;
   if (running && job.kind === 'promote') return true;
   const starts = job?.kind === 'start' || job?.kind === 'restart';
-  if (running && starts && job.detail === 'as primary') return true;
+  if (running && starts && job.detail === START_DETAIL.primary) return true;
   if (postgres === null) return true;
   // What was seen before the last work ended says nothing of what it left running.
   if (job !== null && job.outcome !== null && seenSince <= job.outcome.endedAt) return true;

@@ -3,6 +3,7 @@
  * disk: each start costs the machine, and its upstream, more than it brings.
  */
 
+import { START_DETAIL } from '../model/job-texts.ts';
 import type { Memory } from '../model/memory.ts';
 import type { JobKind, JobState, Observation, PostmasterProcess } from '../model/model.ts';
 import { rejoinBackoffMs } from '../model/timing.ts';
@@ -21,7 +22,7 @@ export function rememberEarlyEnds(
 ): Memory['earlyEnds'] {
   const outcome = job?.outcome ?? null;
   if (job !== null && outcome === null) return before;
-  const started = job?.detail.startsWith('as standby') === true && outcome?.ok === true;
+  const started = job?.detail.startsWith(START_DETAIL.standby) === true && outcome?.ok === true;
   const early = started && now - outcome.endedAt < EARLY_MS;
   if (unasked) return early ? { count: (before?.count ?? 0) + 1, at: now } : null;
   const repaired = job !== null && REPAIRS.includes(job.kind) && outcome?.ok === true;

@@ -1,4 +1,6 @@
 /** Remembers failed jobs, for backoff and for the choice of the next step. */
+
+import { PHASE_STOPPING } from '../model/job-texts.ts';
 import type { Memory } from '../model/memory.ts';
 import type { Look } from './cycle.ts';
 
@@ -56,7 +58,7 @@ export function failures(before: Memory, look: Look, healthy: boolean): Memory['
   const { now, ended, job } = look;
   const failed = ended?.outcome?.ok === false && ended.outcome.fenced !== true;
   // A restart whose stop failed has tried no start.
-  const stopFailed = ended?.kind === 'restart' && ended.phase === 'stopping';
+  const stopFailed = ended?.kind === 'restart' && ended.phase === PHASE_STOPPING;
   if (failed && !stopFailed && COUNTED.includes(ended.kind)) {
     const { endedAt: at, why, notBegun } = ended.outcome;
     const failure = { kind: ended.kind, at, why, ...(notBegun ? { notBegun } : {}) };

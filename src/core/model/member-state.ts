@@ -1,5 +1,6 @@
 /** The state and the role in which a member shows itself: in its key, to health checks and to operators (contract 2.5). */
 
+import { PHASE_STOPPING, START_DETAIL } from './job-texts.ts';
 import type { Memory } from './memory.ts';
 import type { JobState, MemberRole, MemberState, PostgresFacts } from './model.ts';
 
@@ -41,7 +42,7 @@ export function memberState({ postgres, job: latest, memory, gone }: MemberFacts
   if (job?.kind === 'bootstrap') return 'initializing new cluster';
   if (job?.kind === 'clone') return 'creating replica';
   if (job?.kind === 'reinitialize')
-    return job.phase === 'stopping' ? 'stopping' : 'creating replica';
+    return job.phase === PHASE_STOPPING ? 'stopping' : 'creating replica';
   if (isRestarting(latest)) return 'restarting';
   if (job?.kind === 'start') return 'starting';
   if (isStopping(latest)) return 'stopping';
@@ -64,7 +65,7 @@ export function memberRole({ postgres, job, memory, holdsLeaderKey }: MemberFact
   if (postgres === null) return 'uninitialized';
   if (postgres.sql.known) return postgres.sql.value.inRecovery ? 'replica' : 'primary';
   // A restart changes nothing but the process (appendix E).
-  if (isRestarting(job)) return job?.detail === 'as primary' ? 'primary' : 'replica';
+  if (isRestarting(job)) return job?.detail === START_DETAIL.primary ? 'primary' : 'replica';
   const { kind } = postgres.dataDirectory;
   if (kind === 'absent' || kind === 'empty' || postgres.interrupted !== null)
     return 'uninitialized';

@@ -1,6 +1,7 @@
 /** A job is in progress on the local PostgreSQL (rule S9). */
 
 import { promotionPending } from '../leader/pending-promotion.ts';
+import { PHASE_COPYING, PHASE_REWINDING, STANDBY_OF, START_DETAIL } from '../model/job-texts.ts';
 import type { Decision, JobKind } from '../model/model.ts';
 import { slotName } from '../model/names.ts';
 import {
@@ -40,7 +41,7 @@ function lostLeadership({ seen, otherLeader }: Situation): Decision | null {
       100,
     );
   const asPrimary =
-    (job?.kind === 'start' || job?.kind === 'restart') && job.detail === 'as primary';
+    (job?.kind === 'start' || job?.kind === 'restart') && job.detail === START_DETAIL.primary;
   if (!asPrimary || otherLeader === null) return null;
   return decision(
     seen,
@@ -51,8 +52,6 @@ function lostLeadership({ seen, otherLeader }: Situation): Decision | null {
   );
 }
 
-/** Of a start, before the name of whom it is to follow. */
-export const STANDBY_OF = 'as standby of ';
 /** A start that is nearly there is not cut for a new leader, ms. */
 const STARTING_MS = 10_000;
 
@@ -76,11 +75,11 @@ function upstreamGone(s: Situation): Decision | null {
   );
 }
 
-/** Phases in which a job depends on its source (postgres/provision/basebackup.ts, postgres/rewind/pg-rewind.ts). */
+/** Phases in which a job depends on its source. */
 const NEEDS_SOURCE: Partial<Record<JobKind, string>> = {
-  clone: 'copying',
-  reinitialize: 'copying',
-  rewind: 'pg_rewind',
+  clone: PHASE_COPYING,
+  reinitialize: PHASE_COPYING,
+  rewind: PHASE_REWINDING,
 };
 
 /**

@@ -8,6 +8,7 @@ import {
 } from '../election/successors.ts';
 import { endAndResign, FIRST_PHASE, mayStillPromote } from '../leader/pending-promotion.ts';
 import { hungAfterMs } from '../memory/unresponsive.ts';
+import { START_DETAIL } from '../model/job-texts.ts';
 import type { Decision, Observation, Step } from '../model/model.ts';
 import { AS_STANDBY } from '../replica/identity.ts';
 import {
@@ -75,7 +76,7 @@ function finishJob(seen: Observation): Decision | null {
   // left as it is, and nothing would start it before the end of that.
   const restart = job.kind === 'restart';
   const needed =
-    (restart && job.detail === 'as primary') ||
+    (restart && job.detail === START_DETAIL.primary) ||
     (seen.settings.paused && (restart || job.kind === 'start'));
   // tenure.script_timeout may allow pre_promote much longer.
   const inScript = job.kind === 'promote' && job.phase === FIRST_PHASE;

@@ -1,13 +1,11 @@
 /** Whom a standby streams from: the leader, or the member that its tags name (contract 5.10.3). */
 import { answeredFor } from '../memory/leader-answers.ts';
+import { LOST_ITS_WAY } from '../model/job-texts.ts';
 import type { ClusterView, Known, Member, Observation, Upstream } from '../model/model.ts';
 import { syncNameProblem } from '../model/names.ts';
 import { memberNamed, type Situation, upstreamOf } from '../situation.ts';
 import { isSynchronous } from '../sync/eligibility.ts';
 import { isTakenTwice } from '../timeline/timeline-owner.ts';
-
-/** Why a standby was stopped that did not find its way to the leader's timeline. */
-export const LOST_ITS_WAY = 'lost its way';
 
 /** Where to stream from under this leader; null: from nobody. Unknown: that member has no address. */
 export function followUpstream(s: Situation, leader: Member | null): Known<Upstream | null> {

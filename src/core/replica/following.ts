@@ -5,9 +5,9 @@ import { pauseAfterEarlyEnds } from '../memory/crash-loop.ts';
 import { answeredFor } from '../memory/leader-answers.ts';
 import { hasMoreToReplay } from '../memory/replay.ts';
 import type { Position } from '../model/history.ts';
+import { DIVERGED, LOST_ITS_WAY, STANDBY_OF } from '../model/job-texts.ts';
 import { formatLsn } from '../model/lsn.ts';
 import type { Decision, Known, Member, Observation, Step, Upstream } from '../model/model.ts';
-import { STANDBY_OF } from '../operations/running-job.ts';
 import {
   decision,
   type Rule,
@@ -20,7 +20,7 @@ import {
 import { wantedSlots } from '../slots/slots.ts';
 import { withdraw } from '../sync/leave-sync.ts';
 import { cloneJob, cloneSource, pauseAfterFailure } from './bootstrap.ts';
-import { followTarget, followUpstream, LOST_ITS_WAY } from './cascading.ts';
+import { followTarget, followUpstream } from './cascading.ts';
 import { compare, isStranded, lacksWal } from './compare-wal.ts';
 import { standing, whyNotStreaming } from './standby-state.ts';
 
@@ -96,7 +96,7 @@ function restartStandby(s: Situation): Decision | null {
   if (!control.known || !standbySignal || seen.memory.failures.length > 0) return null;
   // Stopped on purpose to be rewound, cloned or compared (simulator, u-1-622): starting it again would go in circles.
   const stopped = seen.job?.kind === 'stop' ? seen.job.detail : '';
-  if (['diverged', LOST_ITS_WAY].some((why) => stopped.includes(why))) return null;
+  if ([DIVERGED, LOST_ITS_WAY].some((why) => stopped.includes(why))) return null;
   const made =
     ['clone', 'reinitialize', 'rewind'].includes(seen.job?.kind ?? '') &&
     seen.job?.outcome?.ok === true;
@@ -201,7 +201,7 @@ function partedWhileRunning(s: Situation): Decision | null {
     seen,
     'follow.parted',
     `stopping the standby: ${why}`,
-    [{ do: 'startJob', job: { kind: 'stop', mode: 'fast', becomeStandby: true, why: 'diverged' } }],
+    [{ do: 'startJob', job: { kind: 'stop', mode: 'fast', becomeStandby: true, why: DIVERGED } }],
     SOON_MS,
   );
   // A mere comparison is part of every switchover to Patroni.
@@ -251,7 +251,7 @@ function divergedWhileRunning(s: Situation): Decision | null {
     seen,
     'follow.diverged',
     `stopping the standby to ${verdict.how} it: ${verdict.why}`,
-    [{ do: 'startJob', job: { kind: 'stop', mode: 'fast', becomeStandby: true, why: 'diverged' } }],
+    [{ do: 'startJob', job: { kind: 'stop', mode: 'fast', becomeStandby: true, why: DIVERGED } }],
     SOON_MS,
   );
 }

@@ -3,11 +3,10 @@
 import { hasMoreToReplay } from '../memory/replay.ts';
 import type { StreamAttempts } from '../model/memory.ts';
 import type { Observation } from '../model/model.ts';
+import { isInconclusive } from '../model/server.ts';
 
 /** After that people are told, ms: a leader that has just been elected needs a moment. */
 const TELL_MS = 10_000;
-/** The daemon did not hear the leader out, which says nothing about the connection. */
-const NO_ATTEMPT = /^not (?:asked|waited for)|login still in progress$/;
 
 export function rememberStreamAttempts(seen: Observation): StreamAttempts | null {
   const { memory, cluster, upstream, now } = seen;
@@ -18,7 +17,7 @@ export function rememberStreamAttempts(seen: Observation): StreamAttempts | null
   const before = memory.streamAttempts?.leader === leader ? memory.streamAttempts : null;
   const attempts = before ?? { leader, since: now, error: null };
   if (upstream.known) return { ...attempts, error: null };
-  return NO_ATTEMPT.test(upstream.why) ? attempts : { ...attempts, error: upstream.why };
+  return isInconclusive(upstream.why) ? attempts : { ...attempts, error: upstream.why };
 }
 
 /** Why a standby that should stream does not; null: it does, or has had no need or no time to. */
