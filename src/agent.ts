@@ -22,16 +22,16 @@ import { SystemdNotifier } from './daemon/systemd.ts';
 import { validate, writeConfigOf, writeSample } from './doctor/config-commands.ts';
 import { PostgresError } from './postgres/postgres.ts';
 
-const USAGE = `usage: tenure CONFIG.yml                               serve
-       tenure --validate-config [-p] [-i] CONFIG.yml   say what is wrong; -p: show what applies,
-                                                       -i: do not look whether ports are free
-       tenure --generate-sample-config [FILE]          a configuration to begin with
-       tenure --generate-config [--dsn DSN] [FILE]     from a PostgreSQL that runs
+const USAGE = `usage: tenure CONFIG.yml                               run the daemon
+       tenure --validate-config [-p] [-i] CONFIG.yml   check the configuration; -p: print it,
+                                                       -i: do not check that ports are free
+       tenure --generate-sample-config [FILE]          write a sample configuration
+       tenure --generate-config [--dsn DSN] [FILE]     write a configuration for a running PostgreSQL
        tenure --version`;
 
 /** Else it leaves files that the right user cannot read: the next start, and PostgreSQL's, would fail on them. */
 const AS_ROOT =
-  'tenure: PostgreSQL does not run as root, and nor does this daemon: start it as the user who owns the data directory (sudo -u postgres tenure …)';
+  'tenure: cannot run as root: start the daemon as the user who owns the data directory (sudo -u postgres tenure …)';
 
 const OPTIONS = {
   version: { type: 'boolean' },
@@ -102,7 +102,7 @@ function readConfig(
     if (!(error instanceof ConfigError)) throw error;
     const old = mayBeOld ? lastGood(path, process.env) : null;
     if (old !== null) {
-      const problem = `the configuration cannot be used, and the last good one, of ${old.savedAt}, is in force: ${error.message}`;
+      const problem = `the configuration cannot be used; starting with the last good one, saved at ${old.savedAt}: ${error.message}`;
       return { ...old, problem };
     }
     process.stderr.write(`tenure: ${error.message}\n`);
@@ -123,7 +123,7 @@ async function serve(
   for (const warning of [...warnings, ...log.warnings]) say('warning', warning);
   say(
     'info',
-    `Tenure ${TENURE_VERSION}: ${config.name} of ${config.scope}, process ${process.pid}`,
+    `Tenure ${TENURE_VERSION}: starting member ${config.name} of cluster ${config.scope}, process ${process.pid}`,
   );
   const daemon = assemble(config, say);
   if (daemon === null) {
@@ -172,7 +172,9 @@ function openLog({ file, ...others }: LogOptions): RootLogger {
   } catch (error) {
     const why = messageOf(error);
     const logger = createLogger(others);
-    logger.error(`log.dir cannot be used, and this is the log until the next start: ${why}`);
+    logger.error(
+      `log.dir cannot be used; logging to standard output until the daemon is restarted: ${why}`,
+    );
     return logger;
   }
 }
@@ -197,10 +199,10 @@ function reloadConfig(
   try {
     const loaded = loadConfig(path, process.env);
     const apply = prepare(loaded.config);
-    say('info', 'the local configuration has been read again');
+    say('info', 'reloading the local configuration');
     return { ...loaded, apply };
   } catch (error) {
-    say('error', `the configuration stays as it was: ${messageOf(error)}`);
+    say('error', `reload failed; keeping the current configuration: ${messageOf(error)}`);
     return null;
   }
 }

@@ -33,7 +33,11 @@ export const MILESTONES: readonly Milestone[] = [
     what: 'PostgreSQL: told to stop',
     pattern: /received fast shutdown request/,
   },
-  { who: 'old leader', what: 'PostgreSQL: sessions are ended', pattern: /LOG:\s+shutting down/ },
+  {
+    who: 'old leader',
+    what: 'PostgreSQL: sessions are terminated',
+    pattern: /LOG:\s+shutting down/,
+  },
   {
     who: 'old leader',
     what: 'PostgreSQL: shutdown checkpoint begins',
@@ -47,7 +51,7 @@ export const MILESTONES: readonly Milestone[] = [
   },
   {
     who: 'old leader',
-    what: 'daemon: waits for the candidate to hold the end',
+    what: 'daemon: waits for the candidate to receive all WAL',
     pattern: /in progress: waiting for a candidate/,
   },
   {
@@ -136,7 +140,7 @@ export const MILESTONES: readonly Milestone[] = [
   },
   {
     who: 'new leader',
-    what: 'daemon: knows that it takes writes',
+    what: 'daemon: the promotion is complete',
     pattern: /promote to timeline \d+: promoted|cleared rewind state after becoming the leader/,
   },
   // Bootstrap.

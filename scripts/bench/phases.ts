@@ -58,7 +58,7 @@ export function phases(rounds: readonly Telling[]): Phase[] {
     writer('last acknowledgement before the gap', (round) => round.gapFrom),
     {
       who: 'etcd' as const,
-      what: 'the last renewal + ttl is over',
+      what: 'the lease is due to expire (last renewal + ttl)',
       times: rounds.flatMap(({ leaseEnd, faultAt }) =>
         leaseEnd === undefined ? [] : [leaseEnd - faultAt],
       ),

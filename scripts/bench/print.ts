@@ -47,7 +47,7 @@ function floorNotes({ floor }: Run): string[] {
       : `${found.median.toFixed(2)} s (${found.min.toFixed(2)}–${found.max.toFixed(2)})`;
   if (floor === null) return [];
   return [
-    `PostgreSQL alone, just before: from kill -9 to the next query ${text(floor.crash)}; from a fast stop to the first write on its promoted standby ${text(floor.handOver)}`,
+    `baseline, PostgreSQL without a daemon: from kill -9 to the next query ${text(floor.crash)}; from a fast stop to the first write on its promoted standby ${text(floor.handOver)}`,
   ];
 }
 
@@ -129,6 +129,6 @@ function courseLines(label: string, course: readonly Memory[]): string[] {
   const of = (kind: keyof Memory): string => course.map((step) => step[kind].toFixed(0)).join(', ');
   return [
     `${label}, RSS through the last round: ${of('rss')} MB`,
-    `${label}, of that not pages of files: ${of('anonymous')} MB`,
+    `${label}, of which anonymous memory: ${of('anonymous')} MB`,
   ];
 }

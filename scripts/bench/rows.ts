@@ -78,7 +78,7 @@ export const ROWS: readonly Row[] = [
   },
   {
     id: 'return-rewound',
-    title: 'killed node with writes that nobody else has, until it streams',
+    title: 'killed node with unreplicated writes, until it streams',
     target: {},
     ...fault,
     losesRows: false,

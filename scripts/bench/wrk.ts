@@ -26,7 +26,8 @@ export class NotWrk extends Error {
 /** What wrk prints. @throws NotWrk */
 export function readWrk(text: string): WrkResult {
   const perSecond = Number(/^Requests\/sec: +([\d.]+)$/m.exec(text)?.[1] ?? Number.NaN);
-  if (!Number.isFinite(perSecond)) throw new NotWrk(`no Requests/sec in what wrk said: ${text}`);
+  if (!Number.isFinite(perSecond))
+    throw new NotWrk(`no Requests/sec in the output of wrk: ${text}`);
   const refused = Number(/^ *Non-2xx or 3xx responses: (\d+)$/m.exec(text)?.[1] ?? 0);
   const broken = /^ *Socket errors: (.*)$/m.exec(text)?.[1] ?? '';
   const errors = [...broken.matchAll(/\d+/g)].reduce((sum, [count]) => sum + Number(count), 0);

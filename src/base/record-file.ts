@@ -51,7 +51,7 @@ export class RecordFile {
     const newest = slots
       .filter((slot) => slot !== null)
       .toSorted((one, other) => other.sequence - one.sequence)[0];
-    if (newest === undefined) throw new RecordDamaged('neither copy in it is complete');
+    if (newest === undefined) throw new RecordDamaged('both copies of the record are corrupt');
     this.#sequence = newest.sequence;
     return newest.text;
   }
@@ -99,7 +99,7 @@ function encode({ sequence, text }: Slot): Buffer {
   const line = Buffer.from(`${sequence} ${digest(sequence, text)} ${text}`);
   if (line.length >= SLOT || text.includes('\n') || text.endsWith(' '))
     throw new RangeError(
-      `a record of ${line.length} bytes; allowed are ${SLOT - 1}, in one line without blanks at its end`,
+      `cannot write a record of ${line.length} bytes: it must be one line of at most ${SLOT - 1} bytes without trailing spaces`,
     );
   return Buffer.concat([line, Buffer.alloc(SLOT - 1 - line.length, ' '), Buffer.from('\n')]);
 }

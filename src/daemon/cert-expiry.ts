@@ -24,7 +24,7 @@ export function warnDaily(
     const lines = expiring();
     if (lines.length > 0) renew();
     if (hours % HOURS === 0)
-      for (const line of lines) say('warning', `${line}; if the file is a new one, reload`);
+      for (const line of lines) say('warning', `${line}; renew the certificate and reload Tenure`);
     cancel = clock.after(HOUR_MS, look);
   };
   let cancel = clock.after(HOUR_MS, look);

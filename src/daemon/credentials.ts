@@ -116,7 +116,7 @@ export class Credentials {
     if (/certificate|TLS/.test(why))
       this.#options.say(
         'warning',
-        `members that are configured like this one cannot ask it over REST: ${why}`,
+        `TLS self-check failed: members with the same configuration cannot reach this REST API: ${why}`,
       );
   }
 
@@ -126,11 +126,11 @@ export class Credentials {
     const changes = (before === null) !== (rest === null);
     if (changes) {
       const now = before === null ? 'http' : 'https';
-      const text = `restapi.certfile: the REST API goes on with ${now} until the daemon is started again`;
+      const text = `restapi.certfile: the REST API keeps using ${now} until the daemon is restarted`;
       this.#options.say('warning', text);
     } else if (rest !== null && !isDeepStrictEqual(before, rest)) {
       this.#options.renewRest(rest);
-      this.#options.say('info', 'the REST API uses the new certificates from now on');
+      this.#options.say('info', 'reloaded the certificates of the REST API');
     }
     this.#tls = { ...this.#tls, peers, rest: changes ? before : rest };
     this.#access = accessOf(this.#options.local(), this.#tls);
@@ -155,7 +155,7 @@ export class Credentials {
     try {
       await this.#options.renewStore(store);
       this.#tls = { ...this.#tls, store };
-      this.#options.say('info', 'etcd is asked with the new certificates and password from now on');
+      this.#options.say('info', 'reloaded the certificates and password for etcd');
     } catch (error) {
       this.#kept('etcd3', error);
     }
@@ -164,7 +164,7 @@ export class Credentials {
   /** Says that what worked goes on, because what is new does not. */
   #kept(section: string, error: unknown): void {
     const why = messageOf(error);
-    const text = `${section}: the former certificates and password stay in use: ${why}`;
+    const text = `${section}: keeping the previous certificates and password: ${why}`;
     this.#options.say('error', text);
   }
 }

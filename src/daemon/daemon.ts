@@ -218,7 +218,7 @@ export class Daemon {
         port,
         freshen: () => this.#runtime.freshen(),
         operator: this.#operator(),
-        onError: (error) => this.#say('error', `REST: ${String(error)}`),
+        onError: (error) => this.#say('error', `REST API error: ${String(error)}`),
         onRefusal: (text) => this.#say('warning', text),
         tls: this.#credentials.tls.rest,
         headers: () => this.#credentials.access.headers,

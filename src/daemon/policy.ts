@@ -87,11 +87,14 @@ export class Policy implements PolicySource {
       if (typeof cached === 'object' && cached !== null && !Array.isArray(cached)) {
         this.#dynamic = cached as Tree;
         this.#apply();
-      } else throw new TypeError('it holds no JSON object');
+      } else throw new TypeError('the file is not a JSON object');
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code === 'ENOENT') return;
       const why = messageOf(error);
-      this.#log('warning', `${CACHE_FILE} cannot be used until etcd answers: ${why}`);
+      this.#log(
+        'warning',
+        `ignoring ${CACHE_FILE}; the dynamic configuration is unknown until etcd answers: ${why}`,
+      );
     }
   }
 

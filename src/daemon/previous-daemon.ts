@@ -50,16 +50,19 @@ export async function endEarlier(
   if (!stopped && !ending && (await peers.liveness(record.apiUrl, ANSWER_MS)))
     return {
       kind: 'healthy',
-      why: `Can't start; process ${found.pid} already looks after this node`,
+      why: `Can't start; process ${found.pid} already manages this node`,
     };
   signalProcess(found, 'SIGKILL');
-  const state = ending ? 'was ending' : stopped ? 'was stopped' : 'gave no answer';
+  const state = ending ? 'was exiting' : stopped ? 'was stopped' : 'did not answer';
   if (await waitUntilGone(clock, [found], END_MS))
     return {
       kind: 'ended',
-      why: `ended process ${found.pid}, the daemon before this one: it ${state}`,
+      why: `killed the previous daemon (process ${found.pid}): it ${state}`,
     };
-  return { kind: 'healthy', why: `Can't start; process ${found.pid} ${state} and does not end` };
+  return {
+    kind: 'healthy',
+    why: `Can't start; process ${found.pid} ${state} and did not exit after SIGKILL`,
+  };
 }
 
 /** For the next one. Best effort: without it a stopped daemon keeps its port. */

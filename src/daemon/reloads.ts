@@ -15,7 +15,9 @@ export class Reloads {
    */
   add(apply: () => Promise<void>, keep: () => Promise<unknown>): void {
     const applying = this.#applied.then(apply);
-    this.#applied = applying.catch((error: unknown) => this.#complain(`reload: ${String(error)}`));
+    this.#applied = applying.catch((error: unknown) =>
+      this.#complain(`reload failed: ${String(error)}`),
+    );
     this.#kept = Promise.all([applying, this.#kept]).then(keep, () => undefined);
   }
 }

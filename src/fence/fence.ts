@@ -222,7 +222,7 @@ export class Fence {
     };
     untilStopped()
       .catch((error: unknown) =>
-        this.#options.log('error', `turning the watchdog off: ${String(error)}`),
+        this.#options.log('error', `could not turn the watchdog off: ${String(error)}`),
       )
       .finally(() => {
         this.#turningOff = false;

@@ -70,7 +70,7 @@ export class GuardKeeper implements Guard {
       await makePrivateFolder(ward.stateDir);
     } catch (error) {
       const cure = `as root: install -d -m 700 -o USER ${ward.stateDir}, with the user of this daemon; or set tenure.state_dir`;
-      throw new GuardError(`the guard has no place: ${messageOf(error)} (${cure})`, {
+      throw new GuardError(`cannot create the state directory: ${messageOf(error)} (${cure})`, {
         cause: error,
       });
     }
@@ -82,7 +82,9 @@ export class GuardKeeper implements Guard {
       this.#replacing = this.#upgrade().finally(() => {
         this.#replacing = null;
       });
-    this.#watch().catch((error: unknown) => log('error', `watching the guard: ${String(error)}`));
+    this.#watch().catch((error: unknown) =>
+      log('error', `could not monitor the guard process: ${String(error)}`),
+    );
     return found === null || found.state === 'disarmed' ? null : this.#deadline;
   }
 
@@ -106,7 +108,7 @@ export class GuardKeeper implements Guard {
     this.#listen();
     if (this.#trouble() !== null)
       await within(clock, timeoutMs, 'guard', this.#replace()).catch((cause: unknown) => {
-        throw new GuardError('no other guard could be started in time', { cause });
+        throw new GuardError('timed out replacing the guard process', { cause });
       });
     for (;;) {
       this.#listen();
@@ -177,7 +179,7 @@ export class GuardKeeper implements Guard {
     const at = new Date(this.#options.clock.wall().getTime() - agoMs).toISOString();
     this.#options.log(
       'critical',
-      `the guard killed ${killed} processes of PostgreSQL at ${at}, ${Math.round(agoMs)} ms ago: the lease had not been proven in time`,
+      `the guard killed ${killed} processes of PostgreSQL at ${at}, ${Math.round(agoMs)} ms ago: the lease was not renewed in time`,
     );
     this.#options.onShot('the guard killed PostgreSQL');
   }
@@ -185,7 +187,7 @@ export class GuardKeeper implements Guard {
   /** Why the guard cannot be relied on; null when it can. */
   #trouble(): string | null {
     const { clock } = this.#options;
-    if (this.#link === null) return 'is not there';
+    if (this.#link === null) return 'is not running';
     const { identity } = this.#link;
     if (!isAlive(identity)) return 'was killed';
     if (isStopped(identity)) return 'was stopped';
@@ -226,12 +228,12 @@ export class GuardKeeper implements Guard {
       await this.#start();
       const pid = (this.#link as GuardLink | null)?.identity.pid;
       const what = former === null ? 'the guard' : `the guard process ${former.pid}`;
-      log('warning', `${what} ${why}; ${pid} has taken its place`);
+      log('warning', `${what} ${why}; replaced it with process ${pid}`);
       this.#complaint = '';
     } catch (error) {
       const text = messageOf(error);
       if (text !== this.#complaint)
-        log('error', `the guard ${why}, and there is no other: ${text}`);
+        log('error', `the guard ${why} and could not be replaced: ${text}`);
       this.#complaint = text;
     }
   }
@@ -259,7 +261,7 @@ export class GuardKeeper implements Guard {
   async #kill(identity: ProcessIdentity): Promise<void> {
     signalProcess(identity, 'SIGKILL');
     if (!(await waitUntilGone(this.#options.clock, [identity], GONE_MS)))
-      throw new GuardError(`the guard process ${identity.pid} does not end`);
+      throw new GuardError(`the guard process ${identity.pid} did not exit after SIGKILL`);
   }
 
   /** The guard of an earlier life that answers; others are ended. Null: there is none. */
@@ -270,7 +272,7 @@ export class GuardKeeper implements Guard {
       const answer: Answer | null = adopted === null ? await this.#asked(identity) : null;
       adopted ??= answer;
       if (answer !== null) continue;
-      log('warning', `ending the guard process ${identity.pid}, which does not answer`);
+      log('warning', `killing the guard process ${identity.pid}, which does not answer`);
       await this.#kill(identity).catch((error: unknown) => log('error', messageOf(error)));
     }
     if (adopted !== null && adopted.state !== 'disarmed') {

@@ -43,7 +43,7 @@ export class GuardLink {
     try {
       opened.push(openSync(`/proc/${pid}/fd/0`, O_WRONLY | O_NONBLOCK));
       opened.push(openSync(`/proc/${pid}/fd/1`, O_RDONLY | O_NONBLOCK));
-      if (!isAlive(identity)) throw new Error('it has ended');
+      if (!isAlive(identity)) throw new Error('the process has exited');
     } catch (error) {
       for (const file of opened) closeSync(file);
       const why = messageOf(error);

@@ -37,7 +37,7 @@ export function lockFile({ stateDir }: Ward): string {
 /** @throws GuardError */
 function program(): string {
   const file = ownFile(`bin/${PROGRAM}`);
-  if (file === null) throw new GuardError(`bin/${PROGRAM} is not there`);
+  if (file === null) throw new GuardError(`bin/${PROGRAM} is missing; reinstall Tenure`);
   return file;
 }
 
@@ -111,8 +111,8 @@ export async function startGuard(ward: Ward, clock: Clock): Promise<ProcessIdent
   const identity = ready && pid !== undefined ? identify(pid) : null;
   if (identity !== null) return identity;
   if (pid !== undefined) events.kill('SIGKILL');
-  const why = complaint.trim() || 'it ended at once';
+  const why = complaint.trim() || 'the process exited immediately';
   throw new GuardError(
-    `the guard cannot be started: ${why}. It needs perl (Debian: perl-base); tenure.guard: off does without it`,
+    `the guard cannot be started: ${why}. It needs perl (Debian: perl-base); to run without this fencing process, set tenure.guard: off`,
   );
 }

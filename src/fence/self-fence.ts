@@ -93,7 +93,7 @@ export class SelfFence {
     } catch (error) {
       const failure = String(error);
       if (failure !== this.#failure)
-        this.#options.log('error', `stopping PostgreSQL before the lease ends: ${failure}`);
+        this.#options.log('error', `fencing could not stop PostgreSQL: ${failure}`);
       this.#failure = failure;
       return false;
     }
@@ -102,14 +102,14 @@ export class SelfFence {
   #stopFast(): void {
     this.#options.log(
       'error',
-      'the lease could not be renewed in time: stopping PostgreSQL before it ends',
+      'the lease could not be renewed in time: stopping PostgreSQL before the lease expires',
     );
     const timeoutMs = Math.max(0, (this.#deadline ?? 0) - this.#options.clock.now());
     // Whether it succeeds is seen by the stages after it, not by this promise.
     this.#options.postgres
       .stop('fast', { becomeStandby: true, timeoutMs, limitMs: timeoutMs })
       .catch((error: unknown) =>
-        this.#options.log('warning', `fast stop before the lease ends: ${String(error)}`),
+        this.#options.log('warning', `the fast shutdown for fencing failed: ${String(error)}`),
       );
     this.#options.onShot('fast stop');
   }
@@ -125,7 +125,7 @@ export class SelfFence {
     if (signalled > 0)
       this.#options.log(
         'error',
-        `killed ${signalled} processes of PostgreSQL before the lease ends`,
+        `killed ${signalled} processes of PostgreSQL because the lease is expiring`,
       );
     this.#options.onShot('kill');
   }

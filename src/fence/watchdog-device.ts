@@ -121,7 +121,7 @@ export function linuxWatchdog(
       throw new WatchdogError(`${device}: ${failureOf(result, HELPER_MS)}`);
     if (Number(timeout) > seconds)
       throw new TimeoutRefused(
-        `${device} (${identity}) waits for ${timeout} s and cannot be told to wait for ${seconds} s`,
+        `${device} (${identity}) has a timeout of ${timeout} s and does not accept ${seconds} s`,
       );
     return {
       options: Number(options),

@@ -120,7 +120,7 @@ export class WatchdogKeeper implements Watchdog {
     if (this.#device !== null && (endless || !stopped))
       log(
         'critical',
-        `${device} resets this machine in ${timeoutMs} ms: ${endless ? 'nothing turns it off (nowayout)' : 'PostgreSQL may still be running'}`,
+        `${device} resets this machine in ${timeoutMs} ms: ${endless ? 'the watchdog cannot be turned off (nowayout)' : 'PostgreSQL may still be running'}`,
       );
     this.#letGo(stopped);
   }
@@ -152,7 +152,7 @@ export class WatchdogKeeper implements Watchdog {
     const obstacle = driver.obstacle();
     if (obstacle !== null) return `the watchdog ${device} cannot be used: ${obstacle}`;
     if (policy.mode === 'automatic' && driver.endless())
-      return `the watchdog ${device} is left alone: nothing turns it off again (nowayout), so a planned stop would end in a reset; watchdog.mode: required uses it all the same`;
+      return `the watchdog ${device} is not used: it cannot be turned off (nowayout), so stopping the daemon would reset the machine; set watchdog.mode: required to use it anyway`;
     const seconds = watchdogSeconds(this.#ttlMs, policy);
     const unfit = watchdogUnfit(seconds * 1000, this.#ttlMs);
     return unfit === null ? null : `the watchdog ${device} cannot be used: ${unfit}`;
@@ -254,7 +254,7 @@ export class WatchdogKeeper implements Watchdog {
     if (!device.magicClose)
       log(
         'warning',
-        `${name} is turned off by closing it: a daemon that is killed is left to the guard`,
+        `${name} does not support magic close: if the daemon is killed, the watchdog turns off and only the guard process can fence PostgreSQL`,
       );
     // One that an earlier life left counting has heard nothing yet, unless it took the timeout.
     if (this.#deadline !== null) this.#keepAlive(device, this.#deadline);
@@ -327,7 +327,7 @@ export class WatchdogKeeper implements Watchdog {
     const { clock, device: name, log } = this.#options;
     log(
       'warning',
-      `nothing turns the watchdog ${name} off (nowayout): it is kept alive while this daemon runs, and resets the machine ${device.timeoutMs} ms after it`,
+      `the watchdog ${name} cannot be turned off (nowayout): it is kept alive while this daemon runs, and resets the machine ${device.timeoutMs} ms after the daemon exits`,
     );
     const next = (): void => {
       try {

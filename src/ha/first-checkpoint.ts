@@ -35,7 +35,7 @@ export class FirstCheckpoint {
     void sources.postgres
       .checkpoint(TIMEOUT_MS)
       .then(this.#onDone, (error: unknown) =>
-        log('warning', `checkpoint after the promotion: ${String(error)}`),
+        log('warning', `the checkpoint after the promotion failed: ${String(error)}`),
       )
       .finally(() => {
         this.#running = false;

@@ -106,7 +106,7 @@ export class Loop {
 
   /** Cuts the wait in progress short, or skips the next one. */
   hint(why: string): void {
-    this.#options.log('debug', `looking again: ${why}`);
+    this.#options.log('debug', `waking the HA loop: ${why}`);
     this.#incidents.hinted(why);
     // Without a reason an error is made for it, with its stack, at every hint.
     if (!this.#hurried()) this.#wake.abort(why);
@@ -122,7 +122,7 @@ export class Loop {
   /** The agent has been told to stop. */
   stop(): void {
     this.#stopping = true;
-    this.hint('told to stop');
+    this.hint('shutdown requested');
   }
 
   /** When the last tick came to its end, monotonic ms. One that failed counts only while a primary serves. */
@@ -182,7 +182,7 @@ export class Loop {
       const text = error instanceof Error ? (error.stack ?? error.message) : String(error);
       this.#options.log(
         'error',
-        `unexpected error in the loop, please report it as a bug: ${text}`,
+        `unexpected error in the HA loop, please report it as a bug: ${text}`,
       );
       return { exit: null, waitMs: 1000, decision: { rule: FAILED, why: String(error) } };
     }
@@ -278,7 +278,9 @@ export class Loop {
     if (formerLeases(journal.node).includes(cluster.value.leader?.leaseId ?? '')) return;
     await journal
       .leading(leaseId)
-      .catch((error: unknown) => log('warning', `recording the lease: ${String(error)}`));
+      .catch((error: unknown) =>
+        log('warning', `could not record the lease in node.record: ${String(error)}`),
+      );
   }
 
   /**
@@ -349,7 +351,7 @@ export class Loop {
         await this.#options.act.carryOut(step, observation);
         this.#incidents.carriedOut(step, observation);
       } catch (error) {
-        const text = `${step.do}: ${messageOf(error)}`;
+        const text = `step ${step.do} failed: ${messageOf(error)}`;
         if (!this.#failures.includes(text))
           this.#options.log(error instanceof StepRefused ? 'info' : 'warning', text);
         failures.push(text);
@@ -382,7 +384,7 @@ export class Loop {
       await this.#options.publisher.publish(observation);
       // There may have been nothing to write, or no lease to write it with.
       if (observation.cluster.value.full) return;
-      if (this.#refused !== '') this.#options.log('info', 'the store takes writes again');
+      if (this.#refused !== '') this.#options.log('info', 'etcd accepts writes again');
       this.#refused = '';
     } catch (error) {
       this.#complain(error);
@@ -392,10 +394,10 @@ export class Loop {
   /** A store that is away is told of elsewhere; one that says no to every write looks healthy otherwise. */
   #complain(error: unknown): void {
     const text = messageOf(error);
-    this.#options.log('debug', `publishing: ${text}`);
+    this.#options.log('debug', `could not publish this member's state: ${text}`);
     if (!(error instanceof StoreRefused) || text === this.#refused) return;
     this.#refused = text;
-    this.#options.log('error', `the store takes no writes, and a failover needs them: ${text}`);
+    this.#options.log('error', `etcd rejects writes, so no failover is possible: ${text}`);
   }
 }
 

@@ -27,7 +27,7 @@ export function recordPromotion(
   underWay.add(asked);
   journal.promoted(asked).catch((error: unknown) => {
     underWay.delete(asked);
-    log('warning', `recording that PostgreSQL was promoted: ${String(error)}`);
+    log('warning', `could not record the completed promotion in node.record: ${String(error)}`);
   });
 }
 
@@ -40,7 +40,7 @@ export function recordElected(
   if (owner === known && claim === last && parted === former) return;
   if (isDeepStrictEqual([owner, claim, parted], [known, last, former])) return;
   journal.follows({ owner, claim, parted }).catch((error: unknown) => {
-    log('warning', `recording whose timeline PostgreSQL is on: ${String(error)}`);
+    log('warning', `could not record the timeline's leader in node.record: ${String(error)}`);
   });
 }
 
@@ -53,6 +53,6 @@ export async function recordSuccessor(
   if (succeeded?.name === recorded?.name && succeeded?.checkpointLsn === recorded?.checkpointLsn)
     return;
   await journal.succeeded(succeeded).catch((error: unknown) => {
-    log('warning', `recording who leads in place of this member: ${String(error)}`);
+    log('warning', `could not record the new leader in node.record: ${String(error)}`);
   });
 }

@@ -44,7 +44,7 @@ export class Requests {
       return Promise.resolve({ status: 503, text: `${ask.do} failed`, why: this.#closed });
     if (this.#waiting !== null) {
       const text = `${this.#waiting.do} already in progress`;
-      return Promise.resolve({ status: 503, text, why: 'another request came first' });
+      return Promise.resolve({ status: 503, text, why: 'another request is pending' });
     }
     const id = this.#nextId;
     this.#nextId += 1;
@@ -52,7 +52,7 @@ export class Requests {
     return new Promise((resolve) => {
       this.#open.set(id, resolve);
       signal.addEventListener('abort', () => this.#withdraw(id, ask.do), { once: true });
-      this.#onChange(`${ask.do} was asked for`);
+      this.#onChange(`${ask.do} was requested`);
     });
   }
 
@@ -86,7 +86,7 @@ export class Requests {
   unschedule(): boolean {
     if (this.#scheduled === null) return false;
     this.#scheduled = null;
-    this.#onChange('the scheduled restart is gone');
+    this.#onChange('removed the scheduled restart');
     return true;
   }
 
@@ -102,7 +102,9 @@ export class Requests {
   #withdraw(id: number, what: string): void {
     const unbegun = this.#waiting?.id === id;
     const text = unbegun ? `${what} failed` : `${what} status unknown`;
-    const why = unbegun ? 'this node could not decide about it in time' : 'it has not ended yet';
+    const why = unbegun
+      ? 'the request timed out before this member could start it'
+      : 'the operation is still running';
     this.settle(id, { status: 503, text, why });
   }
 }

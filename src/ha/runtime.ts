@@ -152,11 +152,11 @@ export class Runtime {
       mayTakeWrites: () => this.#mayTakeWrites(),
       log: say,
       onShot: (stage) => {
-        this.status.serverGone(`stopped by the fence: ${stage}`);
+        this.status.serverGone(`PostgreSQL was fenced: ${stage}`);
         this.#jobs.fenced();
         // A start as primary would only come after the shot, if this process stood still (simulator, z1-0-2794).
         this.#jobs.cancel();
-        this.hint(`the fence acted: ${stage}`);
+        this.hint(`PostgreSQL was fenced: ${stage}`);
       },
     });
     const job = (): ReturnType<Status['snapshot']>['job'] => this.#jobs.state;
@@ -238,7 +238,7 @@ export class Runtime {
   /** SIGTERM, SIGINT. */
   stop(): void {
     this.#stopRequested = true;
-    this.requests.close('this node is being stopped');
+    this.requests.close('the daemon is shutting down');
     this.#loop?.stop();
   }
 
@@ -259,7 +259,7 @@ export class Runtime {
       return true;
     } catch (error) {
       const text = messageOf(error);
-      this.#unapplied.see(`applying the configuration: ${text}`);
+      this.#unapplied.see(`could not apply the configuration: ${text}`);
       this.#applied = false;
       return false;
     }
@@ -377,7 +377,7 @@ export class Runtime {
       // Before it, as a reload may fail meanwhile. On a full disk each try does, for hours perhaps.
       this.#applied = true;
       const soonMs = (await this.applyPolicy()) ? SETTLED_MS : 8 * SETTLED_MS;
-      this.#options.clock.after(soonMs, () => this.hint('settings were applied, or are to be'));
+      this.#options.clock.after(soonMs, () => this.hint('checking the new settings'));
     } else if (local.unjudged && ours)
       await local.configure(policy.server).catch(() => {
         this.#applied = false;

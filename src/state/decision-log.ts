@@ -29,7 +29,7 @@ export class DecisionLogFile implements DecisionLog {
       .then(() => this.#write(`${JSON.stringify(entry)}\n`))
       .then(() => this.#errors.see())
       .catch((error: unknown) =>
-        this.#errors.see(`the journal cannot be written: ${String(error)}`),
+        this.#errors.see(`could not write journal.jsonl: ${String(error)}`),
       )
       .finally(() => {
         this.#pending -= 1;

@@ -111,7 +111,7 @@ export class NodeStateFile implements NodeState {
       // What only could not be read may be whole, and a promise may stand in it (S4): no start without it.
       if (code !== undefined) throw error;
       this.#complain(
-        `${path} cannot be read (${String(error)}); it is set aside as ${NODE_FILE}.broken`,
+        `${path} cannot be read (${String(error)}); renaming it to ${NODE_FILE}.broken`,
       );
       await rename(path, `${path}.broken`).catch(() => undefined);
     }
@@ -174,7 +174,8 @@ export class NodeStateFile implements NodeState {
   moving(from: string | null, to: string): void {
     const leaseBoot = this.#boot;
     this.#change((node) => ({ ...node, leaseId: from, nextLeaseId: to, leaseBoot })).catch(
-      (error: unknown) => this.#complain(`recording the lease: ${String(error)}`),
+      (error: unknown) =>
+        this.#complain(`could not record the lease in node.record: ${String(error)}`),
     );
   }
 

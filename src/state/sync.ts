@@ -46,7 +46,7 @@ export class KeptSync implements Kept {
       this.#last = text === null ? null : schema.nullable().parse(JSON.parse(text));
       this.#saved = this.#last;
     } catch (error) {
-      this.#complain(`what was last written to /sync cannot be read: ${String(error)}`);
+      this.#complain(`ignoring sync.record, which cannot be read: ${String(error)}`);
     }
   }
 
@@ -69,7 +69,7 @@ export class KeptSync implements Kept {
     try {
       await this.#file.write(JSON.stringify(written));
     } catch (error) {
-      this.#complain(`recording what was written to /sync: ${String(error)}`);
+      this.#complain(`could not write sync.record: ${String(error)}`);
     }
     this.#saved = written;
     this.#isSaving = false;

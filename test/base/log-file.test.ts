@@ -59,7 +59,7 @@ it('has the fields that are listed, under their names', async () => {
     format,
     static_fields: { app: 'pg' },
   });
-  expect(warnings).toEqual(['log.format: colour is not known: left out']);
+  expect(warnings).toEqual(['log.format: colour is not a known field and is omitted']);
   const log = createLogger(options);
   log.warning('text', { more: 1 });
   expect(await log.close(5000)).toBe(true);

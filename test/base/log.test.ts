@@ -127,7 +127,7 @@ describe('the log section', () => {
       '%(message)s',
     );
     expect(logOptions({ type: 'plain', level: 'INFO', format: '%(bogus)s' }).warnings).toEqual([
-      'log.format: bogus is not known: written as it stands',
+      'log.format: bogus is not a known attribute and is printed literally',
     ]);
     expect(logOptions({ type: 'plain', level: 'INFO', format: ['message'] }).warnings).toHaveLength(
       1,

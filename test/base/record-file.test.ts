@@ -266,6 +266,6 @@ describe('what was last written to /sync', () => {
     const next = journal();
     await next.load();
     expect(next.sync.last).toBeNull();
-    expect(complaints.join()).toContain('what was last written to /sync cannot be read');
+    expect(complaints.join()).toContain('ignoring sync.record, which cannot be read');
   });
 });

@@ -20,7 +20,7 @@ it('says once a day which certificates are about to end, until the daemon does',
   found = ['restapi.certfile: the certificate in own.pem expires on 2026-07-14'];
   clock.advance(DAY_MS);
   clock.advance(DAY_MS);
-  expect(said).toEqual(Array(2).fill(`${found[0]}; if the file is a new one, reload`));
+  expect(said).toEqual(Array(2).fill(`${found[0]}; renew the certificate and reload Tenure`));
   end();
   clock.advance(DAY_MS);
   expect(said).toHaveLength(2);

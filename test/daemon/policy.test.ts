@@ -51,7 +51,7 @@ it('says so when the copy cannot be read, and does without it', async () => {
     await policy.loadCache();
     expect(policy.settings.ttlMs).toBe(50_000);
     expect(said.splice(0)).toEqual([
-      expect.stringMatching(/^warning: patroni\.dynamic\.json cannot be used until etcd answers: /),
+      expect.stringMatching(/^warning: ignoring patroni\.dynamic\.json; .* until etcd answers: /),
     ]);
   }
 });

@@ -21,7 +21,7 @@ it('a state directory that hangs holds up no reload: a renewed password is in fo
   expect(done).toEqual([
     'apply one',
     'keep one',
-    'reload: Error: refused',
+    'reload failed: Error: refused',
     'apply two',
     'keep two',
     'apply three',

@@ -92,7 +92,7 @@ describe("the kernel's device", () => {
 
   it('that cannot be told the timeout is turned off again', async () => {
     const { driver } = helped('256 60 Fixed');
-    await expect(driver.open(25)).rejects.toThrow('waits for 60 s and cannot be told');
+    await expect(driver.open(25)).rejects.toThrow('has a timeout of 60 s and does not accept 25 s');
     expect(execFileSync('cat', [device], { encoding: 'utf8' })).toBe('V');
   });
 

@@ -193,14 +193,14 @@ describe('a promotion that was recorded with the key, when the tick does not com
 it('a full store that cannot be read any more is not said to take writes again', async () => {
   const logged = async (ticks: number) =>
     (await play(given.replica(), { store: ['full', 'away'], ticks })).logged;
-  expect(await logged(2)).not.toContain('info: the store takes writes again');
-  expect(await logged(3)).toContain('info: the store takes writes again');
+  expect(await logged(2)).not.toContain('info: etcd accepts writes again');
+  expect(await logged(3)).toContain('info: etcd accepts writes again');
 });
 
 it('nor is one to which nothing was written since', async () => {
   const seen = given.replica({ cluster: given.known(given.cluster({ full: true })) });
   const { logged } = await play(seen, { store: ['full'], ticks: 2 });
-  expect(logged.filter((line) => line.includes('the store takes'))).toHaveLength(1);
+  expect(logged.filter((line) => /etcd \w+ writes/.test(line))).toHaveLength(1);
 });
 
 it('a standby without a free slot follows the new leader all the same', async () => {

@@ -15,7 +15,7 @@ describe('requests', () => {
     const requests = new Requests((why) => hints.push(why));
     const answer = requests.submit(RESTART, never);
     expect(requests.waiting).toMatchObject({ do: 'restart', id: 1 });
-    expect(hints).toEqual(['restart was asked for']);
+    expect(hints).toEqual(['restart was requested']);
     requests.begun(1);
     expect(requests.waiting).toBeNull();
     requests.settle(1, DONE);
@@ -54,8 +54,8 @@ describe('requests', () => {
   it('are refused by an agent that is being stopped', async () => {
     const requests = new Requests(() => undefined);
     const waiting = requests.submit(RESTART, never);
-    requests.close('this node is being stopped');
-    const why = 'this node is being stopped';
+    requests.close('the daemon is shutting down');
+    const why = 'the daemon is shutting down';
     expect(await waiting).toEqual({ status: 503, text: 'restart failed', why });
     expect(await requests.submit(RESTART, never)).toMatchObject({ status: 503, why });
   });

@@ -133,7 +133,7 @@ it('on a full disk new settings are tried now and then, and said once', async ()
   expect(configured()).toBeGreaterThan(5);
   expect(configured()).toBeLessThan(20);
   const applying = warnings.filter((text) => text.startsWith('applying'));
-  expect(applying).toEqual(['applying the configuration: the disk is full']);
+  expect(applying).toEqual(['could not apply the configuration: the disk is full']);
 });
 
 it('a slot that keeps WAL for nobody is named once, before the disk is full', async () => {

@@ -94,7 +94,9 @@ export function createLogger(options: LogOptions, fd = 1): RootLogger {
   redactor.add(options.secrets ?? []);
   const maximum = options.maximumWaiting ?? MAXIMUM_WAITING;
   const onRecovered = (dropped: number): void =>
-    log.warning(`${dropped} lines of the log were dropped: they were not read fast enough`);
+    log.warning(
+      `${dropped} lines of the log were dropped: the log destination was too slow or full`,
+    );
   const sink =
     options.file === undefined
       ? openSink(fd, maximum, onRecovered)
@@ -207,15 +209,17 @@ function layoutOf(
   if (type === 'json' && fields !== null && fields.length > 0) {
     const unknown = unknownFields(fields);
     if (unknown.length > 0)
-      warnings.push(`log.format: ${unknown.join(', ')} is not known: left out`);
+      warnings.push(`log.format: ${unknown.join(', ')} is not a known field and is omitted`);
     return { fields };
   }
   if (typeof format !== 'string') {
-    warnings.push('log.format: a list is for type json: the standard layout is used');
+    warnings.push('log.format: a list requires log.type json; using the default format');
     return {};
   }
   const unknown = unknownAttributes(format);
   if (unknown.length > 0)
-    warnings.push(`log.format: ${unknown.join(', ')} is not known: written as it stands`);
+    warnings.push(
+      `log.format: ${unknown.join(', ')} is not a known attribute and is printed literally`,
+    );
   return { format };
 }

@@ -88,7 +88,7 @@ export function readOwnCertificate(keys: OwnKeys, files: OwnFiles): OwnCertifica
   if (!first.checkPrivateKey(parsed)) {
     throw fault(
       keyName,
-      `the key in ${keyFile} is not that of the certificate in ${files.certificate}`,
+      `the key in ${keyFile} does not match the certificate in ${files.certificate}`,
     );
   }
   return { cert, key, ...(files.password === undefined ? {} : { passphrase: files.password }) };
@@ -111,7 +111,7 @@ function readKey(
   }
   const encrypted = /ENCRYPTED/.test(text);
   if (encrypted && password === undefined) {
-    const way = setting === null ? 'it has to be without a password' : `${setting} is not set`;
+    const way = setting === null ? 'use an unencrypted key' : `${setting} is not set`;
     throw fault(name, `the key in ${file} is encrypted: ${way}`);
   }
   try {
@@ -129,7 +129,8 @@ export function checkContext(name: string, options: SecureContextOptions): void 
     createSecureContext(options);
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException;
-    const text = code === 'ERR_SSL_NO_CIPHER_MATCH' ? 'no cipher of this list is known' : message;
+    const text =
+      code === 'ERR_SSL_NO_CIPHER_MATCH' ? 'the list contains no supported cipher' : message;
     throw fault(name, text, error);
   }
 }

@@ -96,7 +96,7 @@ export function exchange<T>(
 function explained(error: Error, { names }: PeerTls, hungUp: boolean): Error {
   const { code } = error as NodeJS.ErrnoException;
   if (hungUp && (code === 'ECONNRESET' || code === 'EPIPE')) {
-    const text = `it hung up after the TLS handshake: it may not accept ${names.own} as a client certificate`;
+    const text = `the server closed the connection after the TLS handshake: it may not accept ${names.own} as a client certificate`;
     return new Error(text, { cause: error });
   }
   return new Error(connectionProblem(error, names), { cause: error });

@@ -63,7 +63,7 @@ export class Act {
       case 'releaseInitialize':
         return refuseUnless(
           await store.releaseInitialize(name, step.modRevision, step.leaving),
-          '/initialize is not ours to release',
+          'cannot release /initialize: this member does not hold it',
         );
       case 'restoreInitialize':
         return store.restoreInitialize(step.systemIdentifier);
@@ -84,7 +84,12 @@ export class Act {
         return jobs.cancel();
       case 'follow':
         if (await postgres.follow(step.upstream))
-          this.#options.log('info', `following ${step.upstream?.name ?? 'nobody'}`);
+          this.#options.log(
+            'info',
+            step.upstream
+              ? `following ${step.upstream.name}`
+              : 'disconnected from the upstream server',
+          );
         return;
       case 'slots':
         return this.#changeSlots(step);
@@ -119,7 +124,7 @@ export class Act {
       case 'answer':
         return this.#options.requests.settle(step.request, step);
       case 'dropSchedule':
-        this.#options.log('info', `the scheduled restart is gone: ${step.why}`);
+        this.#options.log('info', `removed the scheduled restart: ${step.why}`);
         this.#options.requests.unschedule();
         return;
       case 'withdraw':
@@ -185,10 +190,11 @@ export class Act {
     try {
       await postgres.openDoor();
       this.#shut = '';
-      log('info', 'clients are let in again');
+      log('info', 'pg_hba.conf admits clients again');
     } catch (error) {
       const why = String(error);
-      if (why !== this.#shut) log('error', `clients are not let in: ${why}`);
+      if (why !== this.#shut)
+        log('error', `could not restore client access in pg_hba.conf: ${why}`);
       this.#shut = why;
     }
   }
@@ -198,7 +204,10 @@ export class Act {
     const { postgres, lease, clock } = this.#options;
     this.#leadership();
     const { deadline } = lease.facts();
-    refuseUnless(deadline !== null && clock.now() < deadline, 'the lease is not proven');
+    refuseUnless(
+      deadline !== null && clock.now() < deadline,
+      'the leader lease was not renewed in time',
+    );
     // Late, they may come into force behind our back: then nothing may rely on the former ones.
     this.#options.onNamesInForce(null);
     const inForce = await postgres.setSynchronousNames(names, NAMES_TIMEOUT_MS);
@@ -215,8 +224,7 @@ export class Act {
     const result = await fence.during(clock.now() + ttlMs / 2, () =>
       lease.finishBootstrap(systemIdentifier, this.#options.policy.initialConfig),
     );
-    if (!result.won)
-      throw new StepRefused(`could not finish the bootstrap in the store: ${result.why}`);
+    if (!result.won) throw new StepRefused(`could not record the bootstrap in etcd: ${result.why}`);
     await journal.leading(lease.facts().leaseId);
   }
 
@@ -240,7 +248,7 @@ export class Act {
     const promise = failsafe.standing;
     const freed = validHandover({ seen, cluster })?.leader;
     if (step.do === 'campaign' && promise !== null && ![name, freed].includes(promise.leader))
-      throw new StepRefused(`${promise.leader} goes on without the store`);
+      throw new StepRefused(`${promise.leader} remains the leader in failsafe mode`);
     const result =
       step.do === 'campaign'
         ? await lease.campaign(
@@ -263,7 +271,7 @@ export class Act {
     const written = [journal.leading(lease.facts().leaseId)];
     if (claim !== null) written.push(journal.promoting(claim, postmasterOf(seen)));
     Promise.all(written).catch((error: unknown) =>
-      log('warning', `recording the promotion: ${String(error)}`),
+      log('warning', `could not record the pending promotion in node.record: ${String(error)}`),
     );
   }
 
@@ -278,7 +286,7 @@ export class Act {
       return;
     }
     const doubt = step.ifAlone ? await this.#whyNotAlone(settings) : null;
-    if (doubt !== null) return log('warning', `the leader key is left to run out: ${doubt}`);
+    if (doubt !== null) return log('warning', `leaving the leader key to expire: ${doubt}`);
     const marker = {
       leader: name,
       floorLsn: step.floorLsn,
@@ -286,11 +294,11 @@ export class Act {
       candidate: step.candidate,
     };
     try {
-      refuseUnless(await lease.resign(marker, null), 'the leader key was not ours any more');
+      refuseUnless(await lease.resign(marker, null), 'this member no longer holds the leader key');
     } catch (error) {
       // A full store stays full, and a daemon that has been told to stop has nothing else to wait for.
       if (!stopping || !(error instanceof StoreRefused)) throw error;
-      log('warning', `the leader key is left to run out: ${error.message}`);
+      log('warning', `leaving the leader key to expire: ${error.message}`);
     }
   }
 
@@ -298,8 +306,9 @@ export class Act {
   #whyNotAlone(settings: Observation['settings']): Promise<string | null> {
     const { clock, store, name } = this.#options;
     return freshView(clock, store).then(
-      (view) => (othersMayLead(view, name, settings) ? 'another member has come' : null),
-      (error: unknown) => `other members cannot be looked for (${String(error)})`,
+      (view) =>
+        othersMayLead(view, name, settings) ? 'another failover candidate has joined' : null,
+      (error: unknown) => `cannot read the members from etcd (${String(error)})`,
     );
   }
 

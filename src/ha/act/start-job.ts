@@ -254,7 +254,7 @@ export class Work {
     const left = deadline === null ? 0 : deadline - this.#options.clock.now();
     if (!holdsLeaderKey || left < promotionMarginMs(ttlMs)) {
       throw new StepRefused(
-        `the lease is not proven for long enough (${Math.round(left)} ms left)`,
+        `the leader lease is not held or expires too soon (${Math.round(left)} ms left)`,
       );
     }
   }
@@ -267,7 +267,7 @@ export class Work {
     const work = async (progress: Progress): Promise<string> => {
       // Not the same as nobody to hand over to: then the key is released without asking anybody (F4).
       if (candidates.length === 0 && job.candidates.length > 0)
-        throw new NotBegun(`no address of ${job.candidates.join(', ')} can be used`);
+        throw new NotBegun(`no usable conn_url for ${job.candidates.join(', ')}`);
       return handOver(
         {
           clock,
@@ -327,13 +327,13 @@ export class Work {
   async #latecomers(seen: Observation): Promise<readonly Upstream[]> {
     const { clock, store } = this.#options;
     const cluster = await freshView(clock, store).catch((cause: unknown) => {
-      const text = `other members cannot be looked for (${String(cause)}); keeping the lease`;
+      const text = `cannot read the members from etcd (${String(cause)}); keeping the lease`;
       throw new PostgresError(text, { cause });
     });
     const names = successors(cluster, seen.name, seen.settings);
     const upstreams = upstreamsOf(cluster, names);
     if (upstreams.length === 0 && names.length > 0)
-      throw new PostgresError(`no address of ${names.join(', ')} can be used; keeping the lease`);
+      throw new PostgresError(`no usable conn_url for ${names.join(', ')}; keeping the lease`);
     return upstreams;
   }
 
@@ -422,7 +422,7 @@ export class Work {
       const why = messageOf(error);
       settle(503, error instanceof StillStarting ? STILL_STARTING : `${what} failed`, why);
       // PostgreSQL has not failed to start, so nobody is to give it up for that.
-      if (error instanceof StepRefused) return `not started again yet: ${why}`;
+      if (error instanceof StepRefused) return `PostgreSQL was not restarted: ${why}`;
       throw error;
     }
   }
@@ -441,7 +441,7 @@ export function postmasterOf({ postgres }: Observation): Memory['promotionAsked'
 }
 
 export function clusterOf(seen: Observation): ClusterView {
-  if (!seen.cluster.known) throw new StepRefused('the store cannot be read');
+  if (!seen.cluster.known) throw new StepRefused('etcd is unreachable');
   return seen.cluster.value;
 }
 

@@ -165,7 +165,7 @@ async function stopAndRelease(
     await Promise.allSettled([released]);
   }
   if (released === null || end === null) {
-    throw new PostgresError('PostgreSQL ended without a clean shutdown; keeping the lease');
+    throw new PostgresError('PostgreSQL exited without a clean shutdown; keeping the lease');
   }
   return released;
 }
@@ -192,15 +192,15 @@ export async function checkpoint({
   } catch (error) {
     if (canWait && limitMs !== undefined && error instanceof TimeoutError)
       throw new NotBegun(
-        'the checkpoint outlasts tenure.stop_timeout; nothing was stopped: ask again when it is done',
+        'the checkpoint exceeded tenure.stop_timeout; nothing was stopped: retry when the checkpoint has finished',
       );
     // To connect there is less time: a server that takes nobody in does not have its own checkpoint to blame.
     const late = clock.now() - since >= stallMs;
     if (canWait && late && error instanceof Error && error.cause instanceof TimeoutError)
       throw new NotBegun(
-        `the checkpoint made no progress for ${stallMs / 1000} s (tenure.stall_timeout); nothing was stopped: ask again when it is done`,
+        `the checkpoint made no progress for ${stallMs / 1000} s (tenure.stall_timeout); nothing was stopped: retry when the checkpoint has finished`,
       );
-    log('warning', `checkpoint before the stop: ${String(error)}`);
+    log('warning', `the checkpoint before the shutdown failed: ${String(error)}`);
   }
 }
 
@@ -229,9 +229,9 @@ async function whyNot(
   const { name } = candidate;
   try {
     const { lsn, timeline } = await postgres.askUpstream(candidate, ASK_TIMEOUT_MS);
-    return `${name} does not follow: it is at ${formatLsn(lsn)} on timeline ${timeline}, and not at ${formatLsn(wanted)}`;
+    return `${name} has not caught up: it is at ${formatLsn(lsn)} on timeline ${timeline}, and the primary at ${formatLsn(wanted)}`;
   } catch (error) {
-    return `${name} cannot be asked: ${messageOf(error)}`;
+    return `could not query ${name}: ${messageOf(error)}`;
   }
 }
 
@@ -258,7 +258,8 @@ async function release(
     planned.candidates.length > 0
       ? planned
       : { ...planned, candidates: await planned.latecomers() };
-  const waiting = (): void => progress(`waiting for a candidate to hold ${formatLsn(end.lsn)}`);
+  const waiting = (): void =>
+    progress(`waiting for a candidate to receive WAL up to ${formatLsn(end.lsn)}`);
   waiting();
   const holder = await firstHolder(options, end, stopped, waiting);
   if (holder === null && options.candidates.length > 0) {
@@ -283,10 +284,10 @@ async function release(
     status,
   );
   if (!given)
-    throw new PostgresError('the leader key was not ours any more when it was to be released');
+    throw new PostgresError('cannot release the leader key: this member no longer holds it');
   return holder === null
     ? 'released the lease; there is no other candidate'
-    : `released the lease; ${holder} holds everything`;
+    : `released the lease; ${holder} has received all WAL`;
 }
 
 /**
@@ -346,7 +347,7 @@ async function untilHeld(
     if (watch.note(lsn) && !over.aborted) onProgress?.();
     await clock.wait(ASK_EVERY_MS, over);
   }
-  throw new PostgresError(`${candidate.name} did not hold the end in time`);
+  throw new PostgresError(`${candidate.name} did not receive the shutdown checkpoint in time`);
 }
 
 /** How far it has our WAL; null: it is no standby of ours. @throws PostgresError it cannot be asked */

@@ -104,23 +104,23 @@ export class Failsafe {
   async agree(request: FailsafeRequest): Promise<Refusal | null> {
     const { lease, settings, snapshot } = this.#options;
     if (!settings().failsafeMode) return { status: 502, text: 'Failsafe mode is disabled.' };
-    if (this.#promises === null) return { status: 503, text: 'this member is only starting' };
+    if (this.#promises === null) return { status: 503, text: 'this member is still starting' };
     // A shorter promise than the leader relies on would be none.
     const longest = longestPromiseMs(settings().ttlMs);
     if ((request.ttlMs ?? 0) > longest)
       return {
         status: 500,
-        text: `ttl of ${request.ttlMs} ms: at most ${longest} ms are promised`,
+        text: `ttl of ${request.ttlMs} ms exceeds the failsafe limit of ${longest} ms`,
       };
     const { postgres, cluster, clusterReadAt, now } = snapshot();
     const fresh = clusterReadAt !== null && now - clusterReadAt < settings().ttlMs;
     const leader = fresh ? (cluster?.leader?.name ?? null) : null;
     if (leader !== null && leader !== request.leader)
-      return { status: 500, text: `${leader} leads` };
+      return { status: 500, text: `${leader} holds the leader key` };
     // One promise at a time: the other leader still relies on it, and nothing newer is known.
     const promised = leader === null ? this.standing : null;
     if (promised !== null && promised.leader !== request.leader)
-      return { status: 500, text: `${promised.leader} goes on without the store` };
+      return { status: 500, text: `${promised.leader} remains the leader in failsafe mode` };
     const primary = postgres?.sql.known === true && !postgres.sql.value.inRecovery;
     if (primary || lease.facts().holdsLeaderKey || lease.campaigning)
       return { status: 500, text: 'Running as a leader' };

@@ -65,7 +65,7 @@ export class Promises {
     // Binds from here on, whatever begins while it is written down.
     this.#standing = { leader, until, slots };
     await save({ leader, until, forMs, boot });
-    if (isNew) onChange(`${leader} goes on without the store, and this member has agreed`);
+    if (isNew) onChange(`${leader} remains the leader in failsafe mode, confirmed by this member`);
   }
 
   #of(leader: string): FailsafePromise | null {

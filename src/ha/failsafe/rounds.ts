@@ -121,8 +121,8 @@ export class Rounds {
   #tell(refusal: string | null): void {
     const text =
       refusal === null
-        ? 'the store cannot be reached; all members have agreed that this node goes on (failsafe mode)'
-        : `the store cannot be reached, and failsafe mode does not help: ${refusal}`;
+        ? 'etcd is unreachable; continuing as the leader in failsafe mode: all members have agreed'
+        : `etcd is unreachable, and failsafe mode cannot keep this member the leader: ${refusal}`;
     if (text === this.#said) return;
     this.#said = text;
     if (this.#options.situation().allowed) this.#options.log('warning', text);

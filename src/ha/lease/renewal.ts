@@ -100,7 +100,7 @@ export class LeaseKeeper {
     const granted = await this.#options.store.grantLease(Math.ceil(ttlMs / 1000));
     this.#next = { ...granted, ttlMs, since };
     await this.#move();
-    if (ttlMs !== this.#ttlMs) throw new LeaseGone('the lease for the new ttl is gone');
+    if (ttlMs !== this.#ttlMs) throw new LeaseGone('the lease for the new ttl has expired');
   }
 
   /** Puts the next lease into use, with the leader key if that is ours; not before the outcome is known. */
@@ -109,7 +109,8 @@ export class LeaseKeeper {
     const former = this.#leadership;
     if (next === null) return;
     // Asked for with the lease in use, which has to stay that until the key is on it.
-    if (former === null && this.#campaigning) throw new Error('the leader key is being asked for');
+    if (former === null && this.#campaigning)
+      throw new Error('cannot change ttl during the leader race');
     if (former === null) return this.#adopt(next);
     this.#boundBy(next);
     this.#options.onMove(former.leaseId, next.leaseId);
@@ -117,7 +118,7 @@ export class LeaseKeeper {
     // A renewal has found the key on it before.
     if (this.#next?.leaseId !== next.leaseId) return;
     // Why it could not be moved the next renewal finds out.
-    if (!moved.won) throw new Error(`moving the leader key to a new lease: ${moved.why}`);
+    if (!moved.won) throw new Error(`could not move the leader key to a new lease: ${moved.why}`);
     await this.#adopt(next, moved.leadership);
   }
 
@@ -146,7 +147,7 @@ export class LeaseKeeper {
 
   /** The leader key is about to be put on it, perhaps unheard: PostgreSQL must not outlive it (S1). */
   #boundBy(life: Life | null): void {
-    if (life === null) throw new LeaseGone('the lease is gone');
+    if (life === null) throw new LeaseGone('the lease has expired');
     const limit = endOf(life);
     if (this.#deadline === null || this.#deadline <= limit) return;
     this.#reach(limit, life.ttlSeconds * 1000);
@@ -263,7 +264,7 @@ export class LeaseKeeper {
     for (let again = false; ; again = true) {
       if (this.#leaseId === null) await this.#grant();
       const leaseId = this.#leaseId;
-      if (leaseId === null) return { won: false, why: 'the store grants no lease' };
+      if (leaseId === null) return { won: false, why: 'etcd did not grant a lease' };
       try {
         // A primary runs, with the time that another lease gave it.
         if (this.#deadline !== null)
@@ -297,7 +298,7 @@ export class LeaseKeeper {
   async #once(): Promise<number> {
     try {
       await (this.#leaseId === null ? this.#grant() : this.#renew());
-      if (this.#failing) this.#options.log('info', 'the lease is renewed again');
+      if (this.#failing) this.#options.log('info', 'etcd answers lease requests again');
       this.#failing = false;
     } catch (error) {
       this.#complain(error);
@@ -377,7 +378,7 @@ export class LeaseKeeper {
     const moved = await this.#options.store.takeOver(this.#options.name, leaseId, { modRevision });
     if (this.#leadership !== former) return;
     if (moved.won) await this.#lead(moved.leadership);
-    else this.#lose(`it was being released, and ${moved.why}`, 'info');
+    else this.#lose(`an earlier release was not confirmed, and ${moved.why}`, 'info');
   }
 
   #lose(why: string, level: 'info' | 'error' = 'error'): void {

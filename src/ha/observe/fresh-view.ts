@@ -18,5 +18,5 @@ export async function freshView(clock: Clock, store: Pick<Store, 'read'>): Promi
     const view = await store.read();
     if (clock.now() - askedAt < OUTDATED_MS) return view;
   }
-  throw new StoreUnavailable(`no answer of the store within ${OUTDATED_MS} ms`, false);
+  throw new StoreUnavailable(`etcd did not answer within ${OUTDATED_MS} ms`, false);
 }

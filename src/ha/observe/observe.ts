@@ -85,7 +85,7 @@ async function readCluster(
     const value = await within(
       clock,
       settings.retryTimeoutMs + 100,
-      'reading the store',
+      'reading from etcd',
       store.read(),
     );
     return { known: true, value };
@@ -247,7 +247,7 @@ async function askUpstream(
   const member = memberNamed(cluster, leader.name);
   const upstream = member === null ? null : upstreamOf(member);
   if (upstream === null)
-    return { known: false, why: `${leader.name} has not published how to reach it` };
+    return { known: false, why: `${leader.name} has not published a usable conn_url` };
   try {
     const walAt = stuckAt(clock.now(), facts, frame);
     // With a connection that is renewed at each look a standby would keep itself from streaming.

@@ -23,8 +23,8 @@ function campaign(handover: typeof MARKER | null): Promise<void> {
 }
 
 it('keeps a member from taking the key, also when it was given since the look', async () => {
-  await expect(campaign(null)).rejects.toThrow('n1 goes on without the store');
-  await expect(campaign({ ...MARKER, leader: 'n3' })).rejects.toThrow('n1 goes on');
+  await expect(campaign(null)).rejects.toThrow('n1 remains the leader in failsafe mode');
+  await expect(campaign({ ...MARKER, leader: 'n3' })).rejects.toThrow('n1 remains the leader');
 });
 
 it('is over when that leader has handed over', async () => {

@@ -22,7 +22,7 @@ it('leaves the key to run out where the store refuses', async () => {
   const full = new StoreRefused('RESOURCE_EXHAUSTED', 'mvcc: database space exceeded');
   const told: string[] = [];
   await resign(true, full, told);
-  expect(told).toEqual([expect.stringContaining('left to run out: mvcc')]);
+  expect(told).toEqual([expect.stringContaining('leader key to expire: mvcc')]);
   await expect(resign(false, full)).rejects.toBe(full);
 });
 
@@ -34,14 +34,14 @@ it('tries again where the store could not be asked', async () => {
 /** Each answer of the store: how long it takes, ms, and who is there beside the leader. */
 it.each<[string, readonly (readonly [number, 'nobody' | 'others'])[], string]>([
   ['nobody has come', [[0, 'nobody']], 'released'],
-  ['others have come', [[0, 'others']], 'another member has come'],
+  ['others have come', [[0, 'others']], 'another failover candidate has joined'],
   [
     'they came while the daemon stood still',
     [
       [3000, 'nobody'],
       [0, 'others'],
     ],
-    'another member has come',
+    'another failover candidate has joined',
   ],
   [
     'one answer was slow',
@@ -58,9 +58,9 @@ it.each<[string, readonly (readonly [number, 'nobody' | 'others'])[], string]>([
       [3000, 'nobody'],
       [0, 'nobody'],
     ],
-    'no answer of the store within 3000 ms',
+    'etcd did not answer within 3000 ms',
   ],
-  ['there is none', [], 'cannot be looked for'],
+  ['there is none', [], 'cannot read the members'],
 ])(
   'F4: a leader that was alone looks again before it gives the key away: %s',
   async (_, answers, outcome) => {

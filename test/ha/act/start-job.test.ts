@@ -293,7 +293,7 @@ test('a hand-over to members that cannot be asked ends before PostgreSQL is stop
   const job = { kind: 'handover', candidates: ['n2'], named: null } as const;
   const asked = { ...job, thenStandby: false, request: null };
   const { calls, why, notBegun } = await done(asked, allow, { observation });
-  const expected = { calls: [], why: 'no address of n2 can be used', notBegun: true };
+  const expected = { calls: [], why: 'no usable conn_url for n2', notBegun: true };
   expect({ calls, why, notBegun }).toEqual(expected);
 });
 

@@ -114,7 +114,7 @@ describe('a hand-over', () => {
   it('checkpoints while serving, stops, and releases with the end as the floor', async () => {
     const scene = new Scene();
     scene.positions.n2 = END.lsn;
-    expect(await scene.run()).toBe('released the lease; n2 holds everything');
+    expect(await scene.run()).toBe('released the lease; n2 has received all WAL');
     expect(scene.done).toEqual(['checkpoint', 'stop fast, to be a standby', 'resign']);
     expect(scene.marker).toMatchObject({ leader: 'n1', floorLsn: END.lsn, candidate: 'n2' });
   });
@@ -170,7 +170,7 @@ describe('a hand-over', () => {
     await scene.pass(200);
     scene.positions.n2 = END.lsn;
     await scene.pass(200);
-    expect(await work).toContain('n2 holds everything');
+    expect(await work).toContain('n2 has received all WAL');
   });
 
   it('waits for a slow candidate for as long as it receives WAL', async () => {
@@ -181,7 +181,7 @@ describe('a hand-over', () => {
       scene.positions.n2 = END.lsn - left;
       await scene.pass(400);
     }
-    expect(await work).toContain('n2 holds everything');
+    expect(await work).toContain('n2 has received all WAL');
   });
 
   it.each([
@@ -203,7 +203,7 @@ describe('a hand-over', () => {
     scene.positions.n2 = END.lsn;
     const work = scene.run({ canWait: true, checkpointLimitMs: 500 }).catch(String);
     await scene.pass(1200);
-    expect(await work).toContain('outlasts tenure.stop_timeout');
+    expect(await work).toContain('exceeded tenure.stop_timeout');
     expect(scene.done).toEqual(['checkpoint']);
   });
 
@@ -216,7 +216,7 @@ describe('a hand-over', () => {
     scene.positions.n3 = END.lsn;
     await scene.pass(100);
     expect(scene.done).toContain('resign');
-    expect(await work).toContain('n3 holds everything');
+    expect(await work).toContain('n3 has received all WAL');
   });
 
   it('D8: has stopped the primary before the store is asked, so its failure leaves none behind', async () => {
@@ -250,8 +250,8 @@ describe('a hand-over', () => {
     scene.positions.n2 = END.lsn - 2;
     const refused = scene.run({ canWait: true }).catch(String);
     await scene.pass(12_000);
-    expect(await refused).toContain('nothing was stopped: n2 does not follow: it is at 0/2326');
-    expect(await refused).toContain('n3 cannot be asked: no answer');
+    expect(await refused).toContain('nothing was stopped: n2 has not caught up: it is at 0/2326');
+    expect(await refused).toContain('could not query n3: no answer');
     expect(scene.done).toEqual(['checkpoint']);
     // It has to be, as at the end of the daemon: somebody may still come.
     scene.positions.n2 = END.lsn;
@@ -328,7 +328,7 @@ describe('a hand-over', () => {
   });
 
   it.each([
-    [END.lsn, 'n2 holds everything'],
+    [END.lsn, 'n2 has received all WAL'],
     [END.lsn - 1, 'keeping the lease'],
   ])(
     'asks a member that came during the stop, at %i: %s (simulator, test-226863)',

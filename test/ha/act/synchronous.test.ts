@@ -98,10 +98,12 @@ describe('D39: letting clients in', () => {
     } as unknown as ActOptions);
     await acting.carryOut({ do: 'openDoor' }, given.leader());
     await acting.carryOut({ do: 'openDoor' }, given.leader());
-    expect(said).toEqual(['clients are not let in: Error: pg_hba.conf, line 3']);
+    expect(said).toEqual([
+      'could not restore client access in pg_hba.conf: Error: pg_hba.conf, line 3',
+    ]);
     works = true;
     await acting.carryOut({ do: 'openDoor' }, given.leader());
-    expect(said.at(-1)).toBe('clients are let in again');
+    expect(said.at(-1)).toBe('pg_hba.conf admits clients again');
   });
 });
 

@@ -26,7 +26,7 @@ const table: readonly (Given & { readonly says: string | null; readonly because:
   {
     asks: 'n3',
     promised: 'n2',
-    says: 'n2 goes on without the store',
+    says: 'n2 remains the leader in failsafe mode',
     because: 'n2 still relies on the promise, and two leaders would have one each',
   },
   {
@@ -34,7 +34,7 @@ const table: readonly (Given & { readonly says: string | null; readonly because:
     promised: 'n2',
     leader: 'n2',
     readAgo: TTL + 1,
-    says: 'n2 goes on without the store',
+    says: 'n2 remains the leader in failsafe mode',
     because: 'a view that old says nothing, the promise does',
   },
   {
@@ -45,7 +45,13 @@ const table: readonly (Given & { readonly says: string | null; readonly because:
     says: null,
     because: 'the store knows better than the promise who leads',
   },
-  { asks: 'n3', leader: 'n2', readAgo: 100, says: 'n2 leads', because: 'the store says so' },
+  {
+    asks: 'n3',
+    leader: 'n2',
+    readAgo: 100,
+    says: 'n2 holds the leader key',
+    because: 'the store says so',
+  },
 ];
 
 function member({ promised, leader, readAgo }: Given): Failsafe {
@@ -91,7 +97,7 @@ describe('a member that is asked to let a leader go on', () => {
     expect(await promised(60_000)).toBeNull();
     expect(await promised(60_001)).toEqual({
       status: 500,
-      text: 'ttl of 60001 ms: at most 60000 ms are promised',
+      text: 'ttl of 60001 ms exceeds the failsafe limit of 60000 ms',
     });
   });
 });
