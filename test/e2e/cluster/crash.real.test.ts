@@ -125,7 +125,7 @@ describe('a cluster of three', () => {
     await nothingIsLost(writer);
     const story = readFileSync(old.log, 'utf8');
     expect(story).not.toContain('pg_rewind');
-    expect(story).toMatch(/released the lease; n\d holds everything/);
+    expect(story).toMatch(/released the lease; n\d has received all WAL/);
     const history = await waitFor('/history with its leader', DEADLINE_MS, async () => {
       const rows = JSON.parse(
         (await cluster.etcd.get(key('history')))?.value ?? '[]',

@@ -30,10 +30,10 @@ it('is used as soon as etcd knows it, and the primary goes on', async () => {
   const mark = logMark(primary);
   primary.configure({ etcd3: { password: 'Secret-2' } });
   primary.daemon?.signal('SIGHUP');
-  await logged(primary, mark, /etcd3: the former certificates and password stay/, DEADLINE_MS);
+  await logged(primary, mark, /etcd3: keeping the previous certificates and password/, DEADLINE_MS);
   const change = ['user', 'passwd', '--interactive=false', 'tenure'];
   await cluster.etcd.etcdctl(change, undefined, 'Secret-2\n');
-  await logged(primary, mark, /etcd is asked with the new certificates and password/, DEADLINE_MS);
+  await logged(primary, mark, /reloaded the certificates and password for etcd/, DEADLINE_MS);
   await cluster.waitForPrimary();
   expect(primary.postmaster()).toEqual(postmaster);
 });

@@ -236,7 +236,7 @@ describe('the guard', { timeout: TEST_MS }, () => {
     // Gone as it stands: there is nothing left that could wake up.
     await waitFor('the end of the frozen server', DEADLINE_MS, () => !isAlive(frozen));
     // The rule, or the fence where the looks at a frozen server take too long.
-    const reason = /was told to promote and has not|stopping PostgreSQL before it ends/;
+    const reason = /was told to promote and has not|stopping PostgreSQL before the lease expires/;
     await logged(candidate, mark, reason, DEADLINE_MS);
     await old.start();
     expect((await cluster.healthy(DEADLINE_MS)).name).toBe(next.name);
@@ -336,7 +336,7 @@ describe('two daemons of one node', { timeout: TEST_MS }, () => {
     const primary = await cluster.healthy(DEADLINE_MS);
     const { exited } = await another(primary);
     expect((await exited).code).toBe(1);
-    expect(readFileSync(primary.log, 'utf8')).toContain('already looks after this node');
+    expect(readFileSync(primary.log, 'utf8')).toContain('already manages this node');
     expect((await cluster.healthy(DEADLINE_MS)).name).toBe(primary.name);
   });
 
@@ -350,9 +350,7 @@ describe('two daemons of one node', { timeout: TEST_MS }, () => {
       await guardIs(primary, 'armed');
       await isPrimary(primary);
       expect(primary.postmaster()).toEqual(postmaster);
-      expect(readFileSync(primary.log, 'utf8')).toContain(
-        'the daemon before this one: it was stopped',
-      );
+      expect(readFileSync(primary.log, 'utf8')).toMatch(/previous daemon .*: it was stopped/);
       await next.end('SIGKILL', DEADLINE_MS);
       await primary.start();
       await isPrimary(primary);

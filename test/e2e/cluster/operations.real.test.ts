@@ -191,7 +191,9 @@ describe('a switchover', () => {
       const started = await startedAt(old);
       const body = { leader: old.name, candidate: candidate.name };
       const refused = await ask(old, 'POST', '/switchover', body);
-      expect(refused.text).toMatch(/^Switchover failed.*nothing was stopped: n\d does not follow/);
+      expect(refused.text).toMatch(
+        /^Switchover failed.*nothing was stopped: n\d has not caught up/,
+      );
       expect(await startedAt(old)).toBe(started);
       const answer = await ask(old, 'POST', '/failover', { candidate: candidate.name });
       // A busy machine may need longer than an answer may take; what counts is how it ends.

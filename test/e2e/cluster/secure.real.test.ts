@@ -123,7 +123,7 @@ test('PostgreSQL’s log has no complaint about handshakes that never come', () 
   const noise = /could not accept SSL connection/;
   for (const node of cluster.nodes) {
     expect(saidBy(node)).not.toMatch(noise);
-    expect(saidBy(node)).not.toContain('members that are configured like this one cannot ask it');
+    expect(saidBy(node)).not.toContain('TLS self-check failed');
   }
 });
 
@@ -136,7 +136,7 @@ describe('certificates while it runs', () => {
     const { certfile, keyfile } = pki.authority.issue(name);
     const taken = logMark(node);
     reload(node);
-    await logged(node, taken, /the REST API uses the new certificates from now on/);
+    await logged(node, taken, /reloaded the certificates of the REST API/);
     const after = await shownBy(node);
     expect(after).not.toBe(before);
 
@@ -144,9 +144,9 @@ describe('certificates while it runs', () => {
     writeFileSync(keyfile, readFileSync(pki.authority.issue('other').keyfile));
     const refused = logMark(node);
     reload(node);
-    const line = await logged(node, refused, /the configuration stays as it was/);
+    const line = await logged(node, refused, /reload failed; keeping the current configuration/);
     expect(line).toContain('restapi.keyfile:');
-    await logged(node, refused, new RegExp(`the key in ${keyfile} is not that of .* ${certfile}`));
+    await logged(node, refused, new RegExp(`the key in ${keyfile} does not match .* ${certfile}`));
     expect(await shownBy(node)).toBe(after);
     expect((await node.rest('/primary')).status).toBe(200);
     writeFileSync(keyfile, good);
@@ -172,7 +172,7 @@ describe('certificates while it runs', () => {
     const back = logMark(node);
     node.configure(before);
     reload(node);
-    await logged(node, back, /the local configuration has been read again/);
+    await logged(node, back, /reloading the local configuration/);
     await cluster.healthy(DEADLINE_MS);
   }
 
@@ -195,12 +195,8 @@ describe('certificates while it runs', () => {
 
     // The certificate of a member's REST API is not known to the one who asks.
     await having(replica, { restapi: foreign }, async (mark) => {
-      await logged(replica, mark, /the REST API uses the new certificates/);
-      await logged(
-        replica,
-        mark,
-        /WARNING: members that are configured like this one cannot ask it/,
-      );
+      await logged(replica, mark, /reloaded the certificates of the REST API/);
+      await logged(replica, mark, /WARNING: TLS self-check failed/);
       expect(await reason()).toContain(
         `its certificate is not signed by an authority of ctl.cacert (${pki.authority.file})`,
       );
@@ -208,7 +204,7 @@ describe('certificates while it runs', () => {
 
     // The certificate of the one who asks is not known to the member.
     await having(primary, { ctl: { ...foreign, keyfile_password: undefined } }, async (mark) => {
-      await logged(primary, mark, /the local configuration has been read again/);
+      await logged(primary, mark, /reloading the local configuration/);
       const heard = logMark(replica);
       expect(await reason()).toContain(`ctl.certfile (${foreign.certfile})`);
       await logged(replica, heard, /REST: a connection was refused: its client certificate/);
@@ -216,7 +212,11 @@ describe('certificates while it runs', () => {
 
     // etcd's certificate is not known: what works stays in use.
     await having(primary, { etcd3: { cacert: file } }, async (mark) => {
-      const line = await logged(primary, mark, /etcd3: the former certificates and password stay/);
+      const line = await logged(
+        primary,
+        mark,
+        /etcd3: keeping the previous certificates and password/,
+      );
       expect(line).toContain(`not signed by an authority of etcd3.cacert (${file})`);
       expect((await primary.rest('/primary')).status).toBe(200);
     });
@@ -227,7 +227,11 @@ describe('certificates while it runs', () => {
       primary,
       { postgresql: { authentication: { superuser: trusting } } },
       async (mark) => {
-        const line = await logged(primary, mark, /superuser: the former certificates and password/);
+        const line = await logged(
+          primary,
+          mark,
+          /superuser: keeping the previous certificates and password/,
+        );
         expect(line).toContain(`not signed by an authority of sslrootcert (${file})`);
         expect((await primary.rest('/primary')).status).toBe(200);
       },
@@ -270,7 +274,7 @@ test('failsafe mode: members agree over https while etcd is silent', async () =>
   }
   const mark = logMark(primary);
   cluster.etcd.member(0).pause();
-  await logged(primary, mark, /all members have agreed that this node goes on/, DEADLINE_MS);
+  await logged(primary, mark, /failsafe mode: all members have agreed/, DEADLINE_MS);
   cluster.etcd.member(0).resume();
   await cluster.etcd.ready();
   // Its lease may have ended meanwhile: then somebody leads anew.

@@ -167,7 +167,7 @@ it('a full etcd is said by every daemon, costs no primary, and is over once ther
   const postmasters = cluster.nodes.map((node) => node.postmaster());
   await fillUp();
   for (const { node, mark } of marks) {
-    await logged(node, mark, /ERROR: the store takes no writes, .*database space exceeded/);
+    await logged(node, mark, /ERROR: etcd rejects writes, .*database space exceeded/);
   }
   const renewals = async (): Promise<number> => {
     const { text } = await primary.rest('/metrics');
@@ -190,7 +190,7 @@ it('a full etcd is said by every daemon, costs no primary, and is over once ther
   expect(refused.text).toMatch(/^failed to write failover key into DCS/);
 
   await makeRoom();
-  for (const { node, mark } of marks) await logged(node, mark, /the store takes writes again/);
+  for (const { node, mark } of marks) await logged(node, mark, /etcd accepts writes again/);
   expect(await cluster.healthy()).toBe(primary);
   expect(cluster.nodes.map((node) => node.postmaster())).toEqual(postmasters);
   await replicates(primary, replica);

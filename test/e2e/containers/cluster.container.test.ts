@@ -131,7 +131,7 @@ describe('docker-compose.yml', () => {
     await cluster.compose(['stop', before]);
     const { State } = await cluster.inspect(before);
     expect(State.ExitCode).toBe(0);
-    expect(await cluster.logs(before)).toMatch(/released the lease; node\d holds everything/);
+    expect(await cluster.logs(before)).toMatch(/released the lease; node\d has received all WAL/);
     await cluster.primary(before);
     await writer.acknowledges(20);
     await cluster.start(before);

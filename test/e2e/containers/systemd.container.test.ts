@@ -53,7 +53,7 @@ describe('tenure@.service, hardened', () => {
   it('reads its configuration again at a reload', async () => {
     await machine.configure('a', A, { tags: { rack: 'west' } });
     await machine.run('systemctl reload tenure@a');
-    await machine.says('tenure@a', 'the local configuration has been read again');
+    await machine.says('tenure@a', 'reloading the local configuration');
   });
 
   it('starts a daemon again that was killed, which finds its PostgreSQL', async () => {
@@ -67,7 +67,7 @@ describe('tenure@.service, hardened', () => {
   it('hands the lease over when it is stopped, and stops PostgreSQL', async () => {
     await machine.run('systemctl stop tenure@a');
     expect(await shown('a', 'Result')).toBe('success');
-    await machine.says('tenure@a', 'released the lease; b holds everything');
+    await machine.says('tenure@a', 'released the lease; b has received all WAL');
     await machine.answers(B, '/primary');
     expect((await machine.exec('test -e /var/lib/postgresql/a/postmaster.pid')).code).toBe(1);
     await machine.run('systemctl start tenure@a');

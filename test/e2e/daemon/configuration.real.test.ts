@@ -72,7 +72,7 @@ test('certificates that cannot be used', async () => {
   node.configure({ restapi: { certfile: one.certfile, keyfile: other.keyfile } });
   await refusesWith([
     'restapi.keyfile:',
-    `the key in ${other.keyfile} is not that of the certificate in ${one.certfile}`,
+    `the key in ${other.keyfile} does not match the certificate in ${one.certfile}`,
   ]);
   node.config = config;
   const replication = { sslmode: 'verify-full', sslrootcert: join(node.folder, 'gone.pem') };

@@ -136,7 +136,11 @@ describe('SIGHUP', () => {
       writeFileSync(primary.configFile, text);
       const mark = logMark(primary);
       primary.daemon?.signal('SIGHUP');
-      const line = await logged(primary, mark, /ERROR: the configuration stays as it was: /);
+      const line = await logged(
+        primary,
+        mark,
+        /ERROR: reload failed; keeping the current configuration: /,
+      );
       expect(line, what).toContain(/other/.test(what) ? 'another node' : primary.configFile);
       expect(mark.since(), what).not.toMatch(WORDS);
     }
@@ -161,7 +165,7 @@ describe('SIGHUP', () => {
         seen(value);
         return value === '7MB';
       });
-      await logged(node, mark, /INFO: the local configuration has been read again/);
+      await logged(node, mark, /INFO: reloading the local configuration/);
       expect(node.postmaster()).toEqual(postmaster);
       expect(await cluster.etcd.get(`/service/${cluster.scope}/leader`)).toEqual(leader);
     },
@@ -195,7 +199,7 @@ describe('a start', () => {
     const line = await logged(
       primary,
       mark,
-      /ERROR: the configuration cannot be used, and the last/,
+      /ERROR: the configuration cannot be used; starting with the last/,
     );
     expect(line).toContain(primary.configFile);
     await logged(primary, mark, /use_unix_socket: found "perhaps", allowed: on, off/);
@@ -205,6 +209,6 @@ describe('a start', () => {
     expect(mark.since()).not.toMatch(WORDS);
     writeFileSync(primary.configFile, good);
     primary.daemon?.signal('SIGHUP');
-    await logged(primary, mark, /INFO: the local configuration has been read again/);
+    await logged(primary, mark, /INFO: reloading the local configuration/);
   });
 });
