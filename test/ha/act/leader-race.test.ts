@@ -1,9 +1,14 @@
 /** A promise to a leader that goes on without the store (contract 5.4) is kept at the moment of acting. */
-import { expect, it } from 'vitest';
+import { beforeEach, expect, it, vi } from 'vitest';
 import { Act, type ActOptions } from '../../../src/ha/act/act.ts';
 import * as given from '../../core/observations.ts';
 
 const MARKER = { leader: 'n1', floorLsn: 5000, timeline: 1, candidate: 'n2', modRevision: 9 };
+
+const takeKey = vi.fn(async (_timeline: number) => ({ won: true }));
+beforeEach(() => {
+  takeKey.mockClear();
+});
 
 function campaign(handover: typeof MARKER | null): Promise<void> {
   const options = {
@@ -11,7 +16,7 @@ function campaign(handover: typeof MARKER | null): Promise<void> {
     name: 'n2',
     failsafe: { standing: { leader: 'n1', until: given.NOW + 20_000 } },
     lease: {
-      campaign: async () => ({ won: true }),
+      campaign: takeKey,
       facts: () => given.ownLease('n2'),
     },
     journal: { leading: async () => undefined },
@@ -25,8 +30,10 @@ function campaign(handover: typeof MARKER | null): Promise<void> {
 it('keeps a member from taking the key, also when it was given since the look', async () => {
   await expect(campaign(null)).rejects.toThrow('n1 remains the leader in failsafe mode');
   await expect(campaign({ ...MARKER, leader: 'n3' })).rejects.toThrow('n1 remains the leader');
+  expect(takeKey).not.toHaveBeenCalled();
 });
 
 it('is over when that leader has handed over', async () => {
   await campaign(MARKER);
+  expect(takeKey.mock.calls.map(([timeline]) => timeline)).toEqual([2]);
 });

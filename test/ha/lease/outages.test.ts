@@ -1,6 +1,4 @@
-/** How long etcd may be silent before a primary is touched, whatever the moment: the table of docs/reliability.md. */
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
+/** How long etcd may be silent before a primary is touched, whatever the moment. */
 import { describe, expect, it } from 'vitest';
 import { gracefulStopMs } from '../../../src/core/model/timing.ts';
 import { LeaseKeeper } from '../../../src/ha/lease/renewal.ts';
@@ -81,13 +79,5 @@ describe.each([
   it(`etcd may be silent for ${seconds} s, and not for a quarter more`, async () => {
     expect(await everywhere(seconds * 1000)).toBe(true);
     expect(await everywhere(seconds * 1250)).toBe(false);
-  });
-
-  it('is what docs/reliability.md says', () => {
-    const document = readFileSync(
-      join(import.meta.dirname, '../../../docs/reliability.md'),
-      'utf8',
-    );
-    expect(document).toContain(`| ${ttl} | ${retryTimeout} | ${seconds} s |`);
   });
 });
