@@ -117,13 +117,14 @@ async function serve(
 ): Promise<number> {
   const { config, warnings, problem } = loaded;
   const log = logOptions(config.log);
-  const logger = openLog({ ...log.options, secrets: secretsOf(config) });
-  const say: Log = (level, text) => logger[level](text);
+  const logger = openLog({ ...log.options, member: config.name, secrets: secretsToMask(config) });
+  const say: Log = (level, text, fields) => logger[level](text, fields);
   if (problem !== undefined) say('error', problem);
   for (const warning of [...warnings, ...log.warnings]) say('warning', warning);
   say(
     'info',
     `Tenure ${TENURE_VERSION}: starting member ${config.name} of cluster ${config.scope}, process ${process.pid}`,
+    { event: 'daemon.started' },
   );
   const daemon = assemble(config, say);
   if (daemon === null) {
@@ -137,10 +138,10 @@ async function serve(
   };
   process.on('SIGTERM', stop);
   process.on('SIGINT', stop);
-  const reloads = new Reloads((text) => say('error', text));
+  const reloads = new Reloads((text) => say('error', text, { event: 'reload.failed' }));
   const reload = (): void => {
     const reloaded = reloadConfig(path, say, (config) => {
-      logger.hide(secretsOf(config));
+      logger.hide(secretsToMask(config));
       const apply = daemon.prepare(config);
       logger.setLevel(config.log.level);
       return apply;
@@ -159,9 +160,16 @@ async function serve(
     if (problem === undefined) void keepLastGood(path, loaded, new Date());
   };
   const exit = await daemon.run(onStarted);
-  say(exit.code === 0 ? 'info' : 'critical', exit.message);
+  say(exit.code === 0 ? 'info' : 'critical', exit.message, {
+    event: exit.code === 0 ? 'daemon.stopped' : 'daemon.failed',
+  });
   await logger.close();
   return exit.code;
+}
+
+/** Everybody knows the scope and the name: masking one would reveal that it is also a password. */
+function secretsToMask(config: Config): readonly string[] {
+  return secretsOf(config).filter((secret) => secret !== config.scope && secret !== config.name);
 }
 
 /** A log that cannot be written, as on a disk that is read-only or gone, is no reason to leave PostgreSQL alone. */
@@ -185,7 +193,7 @@ function assemble(config: Config, say: Log): Daemon | null {
     return new Daemon(config, say);
   } catch (error) {
     if (!(error instanceof ConfigError || error instanceof PostgresError)) throw error;
-    say('critical', error.message);
+    say('critical', error.message, { event: 'daemon.failed' });
     return null;
   }
 }
@@ -199,10 +207,12 @@ function reloadConfig(
   try {
     const loaded = loadConfig(path, process.env);
     const apply = prepare(loaded.config);
-    say('info', 'reloading the local configuration');
+    say('info', 'reloading the local configuration', { event: 'reload.started' });
     return { ...loaded, apply };
   } catch (error) {
-    say('error', `reload failed; keeping the current configuration: ${messageOf(error)}`);
+    say('error', `reload failed; keeping the current configuration: ${messageOf(error)}`, {
+      event: 'reload.failed',
+    });
     return null;
   }
 }

@@ -3,6 +3,8 @@ import { isDeepStrictEqual } from 'node:util';
 import type { Clock } from '../base/clock.ts';
 import { messageOf } from '../base/errors.ts';
 import type { Log } from '../base/log/log.ts';
+import { exchange } from '../base/net/http.ts';
+import { TlsError } from '../base/net/tls.ts';
 import {
   type Config,
   expiring,
@@ -10,7 +12,6 @@ import {
   readTls,
   type TlsInForce,
 } from '../config/index.ts';
-import type { Peers } from '../peers/peers.ts';
 import { warnDaily } from './cert-expiry.ts';
 import { type Access, accessOf, memberFiles } from './member-access.ts';
 import { RenewedFiles } from './renewed-files.ts';
@@ -23,7 +24,6 @@ type Users = ReturnType<typeof postgresOptions>;
 export interface CredentialsOptions {
   readonly clock: Clock;
   readonly say: Log;
-  readonly peers: Peers;
   /** Where other members ask this one. */
   readonly apiUrl: string;
   /** The local file in force. */
@@ -108,16 +108,17 @@ export class Credentials {
    */
   async askOurselves(): Promise<void> {
     if (this.#tls.rest === null) return;
-    const { local, apiUrl, peers } = this.#options;
-    const own = { name: local().name, apiUrl };
-    const [facts] = await peers.ask([own], OURSELVES_MS);
-    if (facts === undefined || facts.answer.known) return;
-    const { why } = facts.answer;
-    if (/certificate|TLS/.test(why))
-      this.#options.say(
-        'warning',
-        `TLS self-check failed: members with the same configuration cannot reach this REST API: ${why}`,
-      );
+    const { apiUrl, say } = this.#options;
+    try {
+      const question = { url: new URL(apiUrl), tls: this.#tls.peers, patienceMs: OURSELVES_MS };
+      await exchange(question, OURSELVES_MS, async () => undefined);
+    } catch (error) {
+      if (error instanceof TlsError)
+        say(
+          'warning',
+          `TLS self-check failed: members with the same configuration cannot reach this REST API: ${error.message}`,
+        );
+    }
   }
 
   /** The certificates of the REST API and what other members are shown, from the next connection on. */

@@ -30,6 +30,7 @@ import { GuardKeeper } from '../fence/guard-keeper.ts';
 import { noWatchdog, type Watchdog } from '../fence/watchdog.ts';
 import { linuxWatchdog, testingWatchdog } from '../fence/watchdog-device.ts';
 import { WatchdogKeeper } from '../fence/watchdog-keeper.ts';
+import { positionFields } from '../ha/log-fields.ts';
 import type { Exit } from '../ha/loop.ts';
 import { Runtime } from '../ha/runtime.ts';
 import { HttpPeers } from '../peers/peers.ts';
@@ -72,14 +73,14 @@ export class Daemon {
   #api: ApiServer | null = null;
 
   /** @throws ConfigError, PostgresError a certificate or key cannot be used */
-  constructor(config: Config, say: Log) {
+  constructor(config: Config, log: Log) {
+    const say = this.#withPosition(log);
     const clock = this.#clock;
     this.#config = config;
     this.#local = config;
     this.#credentials = new Credentials({
       clock,
       say,
-      peers: this.#peers,
       apiUrl: apiUrl(config),
       local: () => this.#local,
       renewRest: (rest) => this.#api?.renew(rest),
@@ -147,6 +148,15 @@ export class Daemon {
       measures: this.#measures,
       onSeen: () => this.#onSeen(),
     });
+  }
+
+  /** Adds leader, timeline and LSN to events. None is logged before the runtime exists. */
+  #withPosition(log: Log): Log {
+    return (level, text, fields) => {
+      if (fields?.event === undefined) return log(level, text, fields);
+      const snapshot = this.#runtime.status.snapshot();
+      log(level, text, { ...positionFields(snapshot), ...fields });
+    };
   }
 
   #onSeen(): Promise<void> {

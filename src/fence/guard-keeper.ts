@@ -180,6 +180,7 @@ export class GuardKeeper implements Guard {
     this.#options.log(
       'critical',
       `the guard killed ${killed} processes of PostgreSQL at ${at}, ${Math.round(agoMs)} ms ago: the lease was not renewed in time`,
+      { event: 'fence.killed' },
     );
     this.#options.onShot('the guard killed PostgreSQL');
   }

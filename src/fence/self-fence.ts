@@ -93,7 +93,9 @@ export class SelfFence {
     } catch (error) {
       const failure = String(error);
       if (failure !== this.#failure)
-        this.#options.log('error', `fencing could not stop PostgreSQL: ${failure}`);
+        this.#options.log('error', `fencing could not stop PostgreSQL: ${failure}`, {
+          event: 'fence.failed',
+        });
       this.#failure = failure;
       return false;
     }
@@ -103,6 +105,7 @@ export class SelfFence {
     this.#options.log(
       'error',
       'the lease could not be renewed in time: stopping PostgreSQL before the lease expires',
+      { event: 'fence.stopping' },
     );
     const timeoutMs = Math.max(0, (this.#deadline ?? 0) - this.#options.clock.now());
     // Whether it succeeds is seen by the stages after it, not by this promise.
@@ -126,6 +129,7 @@ export class SelfFence {
       this.#options.log(
         'error',
         `killed ${signalled} processes of PostgreSQL because the lease is expiring`,
+        { event: 'fence.killed' },
       );
     this.#options.onShot('kill');
   }

@@ -18,6 +18,9 @@ const OUTAGE_REPEAT_MS = 10_000;
 const WAIT_MS = 15_000;
 const WAIT_REPEAT_MS = 60_000;
 
+/** Marks the hints that explain why PostgreSQL is down. */
+export type HintCode = 'postmaster-exit' | 'fenced';
+
 /** A condition that is reported once it has lasted, and again at intervals. */
 class Lasting {
   readonly #since: number;
@@ -37,6 +40,10 @@ class Lasting {
     if (now < dueAt) return false;
     this.#reportedAt = now;
     return true;
+  }
+
+  elapsedMs(now: number): number {
+    return Math.round(now - this.#since);
   }
 
   duration(now: number): string {
@@ -64,9 +71,9 @@ export class Incidents {
   }
 
   /** The postmaster's exit status and the fence's stops reach the loop only as hints. */
-  hinted(why: string): void {
-    if (/^postmaster \d+ ended/.test(why)) this.#exit = why;
-    if (why.startsWith('the fence acted')) this.#killed = true;
+  hinted(why: string, code?: HintCode): void {
+    if (code === 'postmaster-exit') this.#exit = why;
+    if (code === 'fenced') this.#killed = true;
   }
 
   /** Once per HA cycle, before the decision is logged and carried out. */
@@ -104,6 +111,7 @@ export class Incidents {
     this.#log(
       'warning',
       `PostgreSQL was not shut down cleanly (pg_control: ${state}): it crashed or was killed before this daemon started`,
+      { event: 'postgres.crashed' },
     );
   }
 
@@ -115,7 +123,9 @@ export class Incidents {
     const fenced = deadline !== null && now >= deadline - promotionMarginMs(settings.ttlMs);
     if (stop !== null && stop !== this.#lastStop && !fenced && !this.#killed) {
       const maintenance = stop.kind === 'shutdown' && settings.paused;
-      this.#log(maintenance ? 'info' : 'warning', describeStop(stop, seen, this.#exit));
+      this.#log(maintenance ? 'info' : 'warning', describeStop(stop, seen, this.#exit), {
+        event: stop.kind === 'shutdown' ? 'postgres.stopped_externally' : 'postgres.crashed',
+      });
       this.#reportSharedCause(seen);
     }
     this.#lastStop = stop;
@@ -132,6 +142,7 @@ export class Incidents {
     this.#log(
       'error',
       `not switching over although PostgreSQL keeps crashing: ${other} kept crashing too as the primary; look for a common cause, such as a query or an extension`,
+      { event: 'postgres.crash_loop' },
     );
   }
 
@@ -146,7 +157,10 @@ export class Incidents {
     this.#loss = loss;
     if (loss === null) return;
     const next = seen.settings.paused ? 'no automatic failover in pause' : 'a failover is needed';
-    this.#log('warning', `the cluster has no leader: ${loss.cause}; ${next}`);
+    this.#log('warning', `the cluster has no leader: ${loss.cause}; ${next}`, {
+      event: 'cluster.no_leader',
+      previous_leader: loss.leader,
+    });
   }
 
   #reportFailover({ name, cluster }: Observation, timeline: number): void {
@@ -157,6 +171,7 @@ export class Incidents {
     this.#log(
       'warning',
       `${manual ? 'manual failover' : 'failover'} from ${leader} to ${name}, promoting to timeline ${timeline}: ${cause}`,
+      { event: 'failover.started', leader: name, previous_leader: leader, timeline },
     );
   }
 
@@ -165,7 +180,11 @@ export class Incidents {
     const cause = whyNoPrimary(seen);
     if (cause === null) {
       if (this.#outage?.reported)
-        this.#log('warning', `the cluster has a primary again after ${this.#outage.duration(now)}`);
+        this.#log(
+          'warning',
+          `the cluster has a primary again after ${this.#outage.duration(now)}`,
+          { event: 'cluster.primary_restored', duration_ms: this.#outage.elapsedMs(now) },
+        );
       this.#outage = null;
       return;
     }
@@ -173,14 +192,22 @@ export class Incidents {
     const firstMs = cluster.known && cluster.value.leader !== null ? LEADER_DOWN_MS : LEADERLESS_MS;
     if (!this.#outage.takeDue(now, firstMs, OUTAGE_REPEAT_MS)) return;
     const state = rule === 'follow.steady' ? '' : `; ${why} [${rule}]`;
-    this.#log('error', `no primary for ${this.#outage.duration(now)}: ${cause}${state}`);
+    this.#log('error', `no primary for ${this.#outage.duration(now)}: ${cause}${state}`, {
+      event: 'cluster.no_primary',
+      rule,
+      duration_ms: this.#outage.elapsedMs(now),
+    });
   }
 
   #reportWait({ now }: Observation, decision: Decision): void {
     this.#wait = isWait(decision) ? (this.#wait ?? new Lasting(now)) : null;
     if (!this.#wait?.takeDue(now, WAIT_MS, WAIT_REPEAT_MS)) return;
     const { why, rule } = decision;
-    this.#log('warning', `still waiting after ${this.#wait.duration(now)}: ${why} [${rule}]`);
+    this.#log('warning', `still waiting after ${this.#wait.duration(now)}: ${why} [${rule}]`, {
+      event: 'decision.waiting',
+      rule,
+      duration_ms: this.#wait.elapsedMs(now),
+    });
   }
 }
 

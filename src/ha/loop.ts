@@ -35,8 +35,9 @@ import { type Act, StepRefused } from './act/act.ts';
 import { isHurried, type Jobs } from './act/jobs.ts';
 import type { Failsafe } from './failsafe/failsafe.ts';
 import { FirstCheckpoint } from './first-checkpoint.ts';
-import { Incidents } from './incidents.ts';
+import { type HintCode, Incidents } from './incidents.ts';
 import type { LeaseKeeper } from './lease/renewal.ts';
+import { decisionFields } from './log-fields.ts';
 import { complete, look, type Sources } from './observe/observe.ts';
 import type { Seen } from './observe/partial-observation.ts';
 import { recordElected, recordPromotion, recordSuccessor } from './promotion-record.ts';
@@ -105,9 +106,9 @@ export class Loop {
   }
 
   /** Cuts the wait in progress short, or skips the next one. */
-  hint(why: string): void {
+  hint(why: string, code?: HintCode): void {
     this.#options.log('debug', `waking the HA loop: ${why}`);
-    this.#incidents.hinted(why);
+    this.#incidents.hinted(why, code);
     // Without a reason an error is made for it, with its stack, at every hint.
     if (!this.#hurried()) this.#wake.abort(why);
   }
@@ -335,7 +336,11 @@ export class Loop {
     this.#told = decision;
     const level = levelOf(decision);
     if (last !== null && sameReason(last, decision) && levelOf(last) === level) return;
-    this.#options.log(level, `${decision.why} [${decision.rule}]`);
+    this.#options.log(
+      level,
+      `${decision.why} [${decision.rule}]`,
+      decisionFields(decision, observation.job),
+    );
     this.#options.decisions.append({
       at: this.#options.clock.wall().toISOString(),
       decision,
@@ -353,7 +358,10 @@ export class Loop {
       } catch (error) {
         const text = `step ${step.do} failed: ${messageOf(error)}`;
         if (!this.#failures.includes(text))
-          this.#options.log(error instanceof StepRefused ? 'info' : 'warning', text);
+          this.#options.log(error instanceof StepRefused ? 'info' : 'warning', text, {
+            event: 'step.failed',
+            rule: decision.rule,
+          });
         failures.push(text);
         if (UPKEEP.includes(step.do)) continue;
         await this.#forgetUnasked(decision, observation);
@@ -384,7 +392,8 @@ export class Loop {
       await this.#options.publisher.publish(observation);
       // There may have been nothing to write, or no lease to write it with.
       if (observation.cluster.value.full) return;
-      if (this.#refused !== '') this.#options.log('info', 'etcd accepts writes again');
+      if (this.#refused !== '')
+        this.#options.log('info', 'etcd accepts writes again', { event: 'etcd.writes_resumed' });
       this.#refused = '';
     } catch (error) {
       this.#complain(error);
@@ -397,7 +406,9 @@ export class Loop {
     this.#options.log('debug', `could not publish this member's state: ${text}`);
     if (!(error instanceof StoreRefused) || text === this.#refused) return;
     this.#refused = text;
-    this.#options.log('error', `etcd rejects writes, so no failover is possible: ${text}`);
+    this.#options.log('error', `etcd rejects writes, so no failover is possible: ${text}`, {
+      event: 'etcd.writes_rejected',
+    });
   }
 }
 

@@ -38,7 +38,9 @@ import { Jobs } from './act/jobs.ts';
 import { Telling } from './callbacks.ts';
 import { twin } from './duplicate-name.ts';
 import { Failsafe } from './failsafe/failsafe.ts';
+import type { HintCode } from './incidents.ts';
 import { LeaseKeeper } from './lease/renewal.ts';
+import { jobFields } from './log-fields.ts';
 import { type Exit, Loop } from './loop.ts';
 import { FreshLook } from './observe/fresh-probe.ts';
 import type { Seen } from './observe/partial-observation.ts';
@@ -106,7 +108,7 @@ export class Runtime {
     const onEnd = (job: JobState): void => {
       const ok = job.outcome?.ok !== false;
       this.#measures.worked(job);
-      say(ok ? 'info' : 'warning', `${jobName(job)}: ${job.outcome?.why ?? ''}`);
+      say(ok ? 'info' : 'warning', `${jobName(job)}: ${job.outcome?.why ?? ''}`, jobFields(job));
       this.hint(`${job.kind} has ended`);
     };
     this.#jobs = new Jobs(clock, onEnd, () => {
@@ -156,7 +158,7 @@ export class Runtime {
         this.#jobs.fenced();
         // A start as primary would only come after the shot, if this process stood still (simulator, z1-0-2794).
         this.#jobs.cancel();
-        this.hint(`PostgreSQL was fenced: ${stage}`);
+        this.#loop?.hint(`PostgreSQL was fenced: ${stage}`, 'fenced');
       },
     });
     const job = (): ReturnType<Status['snapshot']>['job'] => this.#jobs.state;
@@ -204,9 +206,9 @@ export class Runtime {
     const { store, postgres } = this.#options;
     const loop = this.#assemble();
     this.#loop = loop;
-    postgres.onHint((why) => {
+    postgres.onHint((why, code?: HintCode) => {
       this.status.serverGone(why);
-      loop.hint(why);
+      loop.hint(why, code);
     });
     const watch = store.watch((why) => {
       loop.hint(why);

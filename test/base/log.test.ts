@@ -80,6 +80,23 @@ describe('JSON lines', () => {
   });
 });
 
+describe('event fields', () => {
+  it('yield to the names in static_fields and log.format', async () => {
+    const text = await written(
+      { type: 'json', member: 'n1', staticFields: { job: 'pg' }, fields: [['message', 'event']] },
+      (log) => log.info('text', { event: 'job.finished', job: 'start', duration_ms: 5 }),
+    );
+    expect(JSON.parse(text)).toEqual({ event: 'text', job: 'pg', member: 'n1', duration_ms: 5 });
+  });
+
+  it('are masked, except for constants', async () => {
+    const text = await written({ type: 'json', secrets: ['postgres'] }, (log) =>
+      log.info('text', { event: 'postgres.crashed', leader: 'postgres' }),
+    );
+    expect(JSON.parse(text)).toMatchObject({ event: 'postgres.crashed', leader: '***' });
+  });
+});
+
 describe('secrets', () => {
   it('are hidden by the name of the field, however deep', async () => {
     const text = await written({ type: 'json' }, (log) =>

@@ -1,7 +1,9 @@
 /**
  * The log. Lines like Patroni's, or JSON; written without ever blocking the daemon; without secrets.
  */
+
 import pino from 'pino';
+import type { LogEvent } from './events.ts';
 import {
   DEFAULT_FORMAT,
   type JsonLayout,
@@ -17,7 +19,10 @@ import type { LogFile } from './rotating.ts';
 import { openFileSink, openSink } from './sink.ts';
 
 /** Written in the json log only: what a plain line has to say is in its text. */
-export type Fields = Readonly<Record<string, unknown>>;
+export interface Fields {
+  readonly event?: LogEvent;
+  readonly [name: string]: unknown;
+}
 
 export interface Logger {
   debug(text: string, fields?: Fields): void;
@@ -58,6 +63,8 @@ export interface LogOptions {
   readonly dateformat?: string;
   /** Added to each JSON object. */
   readonly staticFields?: Fields;
+  /** This member's name, added to each JSON object. */
+  readonly member?: string;
   readonly secrets?: readonly string[];
   /** Characters kept for a slow reader; default 1 MiB. */
   readonly maximumWaiting?: number;
@@ -108,8 +115,7 @@ export function createLogger(options: LogOptions, fd = 1): RootLogger {
     (level: 'debug' | 'info' | 'warn' | 'error' | 'fatal') =>
     (text: string, fields?: Fields): void => {
       if (!writer.isLevelEnabled(level)) return;
-      const shown = fields === undefined ? {} : (redactor.fields(fields) as Fields);
-      writer[level](shown, redactor.text(text));
+      writer[level](jsonFields(fields, options, redactor), redactor.text(text));
     };
   const log: RootLogger = {
     debug: at('debug'),
@@ -125,6 +131,21 @@ export function createLogger(options: LogOptions, fd = 1): RootLogger {
     close: (ms = FLUSH_MS) => sink.close(ms),
   };
   return log;
+}
+
+/** Their values are constants: a mask in one would break alerts and reveal the password that it matches. */
+const ENUMERATED: readonly string[] = ['event', 'rule', 'job'];
+
+/** Masks secrets. A name that the operator uses in `static_fields` or `format` keeps that meaning. */
+function jsonFields(fields: Fields | undefined, options: LogOptions, redactor: Redactor): Fields {
+  if (options.type !== 'json') return {};
+  const { member, staticFields = {}, fields: layout = [] } = options;
+  const taken = [...Object.keys(staticFields), ...layout.map(([, key]) => key)];
+  return Object.fromEntries(
+    Object.entries(redactor.fields({ member, ...fields }) as Fields)
+      .filter(([name]) => !taken.includes(name))
+      .map(([name, masked]) => [name, ENUMERATED.includes(name) ? fields?.[name] : masked]),
+  );
 }
 
 function pinoOptions(options: LogOptions, redactor: Redactor): pino.LoggerOptions {

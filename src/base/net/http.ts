@@ -5,7 +5,7 @@
 import { request as httpRequest, type IncomingMessage } from 'node:http';
 import { request as httpsRequest } from 'node:https';
 import { sharedLookup } from './dns.ts';
-import { connectionProblem, type TlsNames } from './tls.ts';
+import { connectionProblem, isTlsFailure, TlsError, type TlsNames } from './tls.ts';
 
 const lookup = sharedLookup();
 
@@ -97,9 +97,10 @@ function explained(error: Error, { names }: PeerTls, hungUp: boolean): Error {
   const { code } = error as NodeJS.ErrnoException;
   if (hungUp && (code === 'ECONNRESET' || code === 'EPIPE')) {
     const text = `the server closed the connection after the TLS handshake: it may not accept ${names.own} as a client certificate`;
-    return new Error(text, { cause: error });
+    return new TlsError(text, { cause: error });
   }
-  return new Error(connectionProblem(error, names), { cause: error });
+  const Failure = isTlsFailure(error) ? TlsError : Error;
+  return new Failure(connectionProblem(error, names), { cause: error });
 }
 
 /** Says how long the other side may take, ms. */

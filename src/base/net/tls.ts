@@ -9,6 +9,9 @@ export interface TlsNames {
   readonly own: string;
 }
 
+/** A connection failed because of certificates or the TLS handshake. */
+export class TlsError extends Error {}
+
 /** The key with its file, or that it is not set. */
 export function tlsName(key: string, file: string | undefined): string {
   return file === undefined ? `${key} (not set)` : `${key} (${file})`;
@@ -65,6 +68,16 @@ export function tlsProblem(error: unknown, names: TlsNames): string | null {
 export function connectionProblem(error: unknown, names: TlsNames): string {
   const message = messageOf(error);
   return tlsProblem(error, names) ?? message;
+}
+
+/** Also true of the rarer failures that {@link tlsProblem} has no text for. */
+export function isTlsFailure(error: unknown): boolean {
+  const code = codeOf(error);
+  return (
+    UNKNOWN_AUTHORITY.has(code) ||
+    BAD_CERTIFICATE.has(code) ||
+    /^(EPROTO$|ERR_SSL_|ERR_TLS_)|CERT/.test(code)
+  );
 }
 
 function codeOf(error: unknown): string {

@@ -83,14 +83,7 @@ export class Act {
       case 'cancelJob':
         return jobs.cancel();
       case 'follow':
-        if (await postgres.follow(step.upstream))
-          this.#options.log(
-            'info',
-            step.upstream
-              ? `following ${step.upstream.name}`
-              : 'disconnected from the upstream server',
-          );
-        return;
+        return this.#follow(step);
       case 'slots':
         return this.#changeSlots(step);
       case 'writeSync':
@@ -131,6 +124,12 @@ export class Act {
       case 'exit':
         return; // The loop's to carry out: the member key says the one, the process ends with the other.
     }
+  }
+
+  async #follow({ upstream }: Extract<Step, { do: 'follow' }>): Promise<void> {
+    const { postgres, log } = this.#options;
+    if (await postgres.follow(upstream))
+      log('info', upstream ? `following ${upstream.name}` : 'no longer following any member');
   }
 
   async #changeSlots(step: Extract<Step, { do: 'slots' }>): Promise<void> {

@@ -125,7 +125,10 @@ export class Rounds {
         : `etcd is unreachable, and failsafe mode cannot keep this member the leader: ${refusal}`;
     if (text === this.#said) return;
     this.#said = text;
-    if (this.#options.situation().allowed) this.#options.log('warning', text);
+    if (this.#options.situation().allowed)
+      this.#options.log('warning', text, {
+        event: refusal === null ? 'failsafe.active' : 'failsafe.refused',
+      });
   }
 }
 

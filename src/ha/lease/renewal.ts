@@ -298,7 +298,10 @@ export class LeaseKeeper {
   async #once(): Promise<number> {
     try {
       await (this.#leaseId === null ? this.#grant() : this.#renew());
-      if (this.#failing) this.#options.log('info', 'etcd answers lease requests again');
+      if (this.#failing)
+        this.#options.log('info', 'etcd answers lease requests again', {
+          event: 'lease.renewal_resumed',
+        });
       this.#failing = false;
     } catch (error) {
       this.#complain(error);
@@ -384,7 +387,10 @@ export class LeaseKeeper {
   #lose(why: string, level: 'info' | 'error' = 'error'): void {
     this.#leadership = null;
     this.#options.onSettled();
-    this.#options.log(level, `lost the leader key: ${why}`);
+    this.#options.log(level, `lost the leader key: ${why}`, {
+      event: 'lease.lost',
+      leader: undefined,
+    });
     this.#options.onChange('the leader key is lost');
   }
 
@@ -395,7 +401,10 @@ export class LeaseKeeper {
 
   #complain(error: unknown): void {
     const text = messageOf(error);
-    if (!this.#failing) this.#options.log('warning', `the lease could not be renewed: ${text}`);
+    if (!this.#failing)
+      this.#options.log('warning', `the lease could not be renewed: ${text}`, {
+        event: 'lease.renewal_failed',
+      });
     this.#failing = true;
   }
 }
