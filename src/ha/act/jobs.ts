@@ -2,6 +2,7 @@
 import type { Clock } from '../../base/clock.ts';
 import { messageOf } from '../../base/errors.ts';
 import { FIRST_PHASE } from '../../core/leader/pending-promotion.ts';
+import { PHASE_STOPPING } from '../../core/model/job-texts.ts';
 import type { JobKind, JobState } from '../../core/model/model.ts';
 import { GuardError } from '../../fence/guard.ts';
 import { PromotionRefused } from '../../postgres/exec/scripts.ts';
@@ -103,7 +104,7 @@ export class Jobs {
   #progress(phase: string): void {
     if (this.#state === null || this.#state.outcome !== null) return;
     const heardAt = this.#clock.now();
-    const stops = phase === 'stopping' && this.#state.stoppingSince === undefined;
+    const stops = phase === PHASE_STOPPING && this.#state.stoppingSince === undefined;
     const stopping = stops ? { stoppingSince: heardAt } : {};
     this.#state = { ...this.#state, phase, heardAt, ...stopping };
     // Whoever is shown this node's state learns at once that it refuses clients now (D7).

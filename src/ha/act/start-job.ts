@@ -10,6 +10,7 @@ import { requestedFailover } from '../../core/election/requested-candidate.ts';
 import { successors } from '../../core/election/successors.ts';
 import { PROMOTION_TRIES } from '../../core/leader/leading.ts';
 import { BEFORE_STOP, mayStillPromote } from '../../core/leader/pending-promotion.ts';
+import { PHASE_STOPPING, STANDBY_OF, START_DETAIL } from '../../core/model/job-texts.ts';
 import type { Memory } from '../../core/model/memory.ts';
 import type { ClusterView, Job, Observation, Upstream } from '../../core/model/model.ts';
 import { promotionMarginMs } from '../../core/model/timing.ts';
@@ -187,7 +188,7 @@ export class Work {
       await postgres.stop(mode, {
         becomeStandby,
         ...(fast ? this.#fastStopLimits(seen) : { timeoutMs: IMMEDIATE_TIMEOUT_MS }),
-        onProgress: () => progress('stopping'),
+        onProgress: () => progress(PHASE_STOPPING),
         awaitArchiver,
       });
       return 'PostgreSQL is stopped';
@@ -198,8 +199,11 @@ export class Work {
     const { jobs, postgres, fence } = this.#options;
     if (job.as === 'primary') this.#mustHoldLease(seen.settings.ttlMs);
     const { timeoutMs, whileAdvancing } = this.#startLimit(job.as, seen, afterFailedPlan(seen));
-    const of = job.as === 'standby' && job.upstream !== null ? ` of ${job.upstream.name}` : '';
-    jobs.begin('start', `as ${job.as}${of}`, async (progress, signal) => {
+    const detail =
+      job.as === 'standby' && job.upstream !== null
+        ? `${STANDBY_OF}${job.upstream.name}`
+        : START_DETAIL[job.as];
+    jobs.begin('start', detail, async (progress, signal) => {
       await (job.as === 'primary' ? fence.readyToLead() : fence.ready());
       if (job.as === 'primary') this.#mustHoldLease(seen.settings.ttlMs);
       const upstream = job.as === 'standby' ? job.upstream : null;
@@ -347,7 +351,7 @@ export class Work {
         ? this.#startLimit(job.as, seen, true)
         : { timeoutMs: job.timeoutMs, whileAdvancing: false };
     const before = { clock, postgres, log, canWait: primary, ...this.#checkpointLimits() };
-    jobs.begin('restart', `as ${job.as}`, (progress, signal) =>
+    jobs.begin('restart', START_DETAIL[job.as], (progress, signal) =>
       this.#answering(job.request, 'restart', 'restarted successfully', async () => {
         if (seen.postgres.postmaster.kind !== 'none') {
           progress(BEFORE_STOP);
@@ -359,12 +363,12 @@ export class Work {
           await scripts.beforeStop();
         }
         if (signal.aborted) throw new PostgresError('the restart was cancelled');
-        progress('stopping');
+        progress(PHASE_STOPPING);
         // Should this agent die now, whatever starts the directory gets a standby (S8).
         await postgres.stop('fast', {
           becomeStandby: true,
           ...this.#fastStopLimits(seen),
-          onProgress: () => progress('stopping'),
+          onProgress: () => progress(PHASE_STOPPING),
           awaitArchiver: () => false,
         });
         if (signal.aborted) throw new PostgresError('the restart was cancelled');
@@ -393,7 +397,7 @@ export class Work {
     // A signal file alone in a folder would make it one that no copy may replace.
     const becomeStandby = !['absent', 'empty'].includes(before.dataDirectory.kind);
     jobs.begin('reinitialize', job.from.name, async (progress, signal) => {
-      progress('stopping');
+      progress(PHASE_STOPPING);
       const timeoutMs = IMMEDIATE_TIMEOUT_MS;
       await postgres.stop('immediate', { becomeStandby, timeoutMs });
       await this.#options.fence.ready();

@@ -8,6 +8,7 @@ import { messageOf } from '../../base/errors.ts';
 import type { Log } from '../../base/log/log.ts';
 import { DEFAULT_STALL_MS, ProgressWatch } from '../../base/progress.ts';
 import { BEFORE_STOP, KEY_RELEASED } from '../../core/leader/pending-promotion.ts';
+import { PHASE_STOPPING } from '../../core/model/job-texts.ts';
 import { formatLsn } from '../../core/model/lsn.ts';
 import type { Upstream, WalPoint } from '../../core/model/model.ts';
 import { slotName } from '../../core/model/names.ts';
@@ -117,7 +118,7 @@ async function stopAndRelease(
   onSettled: () => void,
 ): Promise<string> {
   const { clock } = options;
-  let phase = 'stopping';
+  let phase = PHASE_STOPPING;
   const progress = (next: string = phase): void => {
     phase = next;
     report(phase);

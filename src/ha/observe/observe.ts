@@ -28,6 +28,7 @@ import type {
   UpstreamFacts,
 } from '../../core/model/model.ts';
 import { due } from '../../core/model/schedule.ts';
+import { NOT_QUERIED, QUERY_ABANDONED } from '../../core/model/server.ts';
 import type { Settings } from '../../core/model/settings.ts';
 import { isStranded } from '../../core/replica/compare-wal.ts';
 import { LOST_WAY_MS } from '../../core/replica/following.ts';
@@ -227,7 +228,7 @@ async function askPeers(
   return withTold([...answers, ...counted], frame.memory, now);
 }
 
-const NOT_ASKED: Known<never> = { known: false, why: 'not asked' };
+const NOT_ASKED: Known<never> = { known: false, why: NOT_QUERIED };
 
 async function askUpstream(
   { postgres, clock }: Sources,
@@ -285,7 +286,7 @@ async function historyOf(
  */
 function orNews<T>(answer: Promise<T>, news: AbortSignal): Promise<T> {
   return new Promise((resolve, reject) => {
-    const giveUp = (): void => reject(new Error(`not waited for: ${news.reason}`));
+    const giveUp = (): void => reject(new Error(`${QUERY_ABANDONED}: ${news.reason}`));
     news.addEventListener('abort', giveUp, { once: true });
     answer.then(resolve, reject).finally(() => news.removeEventListener('abort', giveUp));
     // An answer that is there already comes first.
