@@ -9,6 +9,8 @@ import { USUAL_KINDS } from '../fault-kinds.ts';
 
 const SCHEDULES = Number(process.env.TENURE_SIM_SCHEDULES ?? 300);
 
+/** The 300 seeds from here on have every kind of fault at least three times; those from 0 lack one. */
+const FIRST = 500;
 const ENOUGH_FOR_EVERY_KIND = 300;
 
 /** For a machine that is many times slower than two idle cores, and for making a violation small. */
@@ -19,7 +21,12 @@ afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
 describe('the whole daemon in virtual time', () => {
   it(`passes every check in ${SCHEDULES} schedules`, { timeout: PATIENCE_MS }, async () => {
-    const options = ['--schedules', String(SCHEDULES), '--seed', 'test', '--out', folder];
+    const options = [
+      '--seed=test',
+      `--first=${FIRST}`,
+      `--schedules=${SCHEDULES}`,
+      `--out=${folder}`,
+    ];
     const { stdout, stderr, exitCode } = await execa(
       'nice',
       ['-n', '10', process.execPath, 'scripts/sim/main.ts', ...options],
