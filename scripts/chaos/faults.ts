@@ -139,7 +139,8 @@ function cutting(
 ): (target: Target) => Promise<Undo> {
   return async (target) => {
     const { network } = target.scene;
-    if (network === null) throw new Error(`${target.fault.kind}: no network of its own here`);
+    if (network === null)
+      throw new Error(`${target.fault.kind}: this fault requires network namespaces`);
     await apply(network, target);
     return () => network.mend();
   };

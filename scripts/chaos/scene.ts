@@ -154,7 +154,7 @@ export class Scene {
   }
 
   async #confirmed(deadlineMs: number): Promise<void> {
-    await waitFor('a standby that confirms', deadlineMs, async (seen) => {
+    await waitFor('a synchronous standby', deadlineMs, async (seen) => {
       const members = (await this.cluster.members()) ?? [];
       seen(members.map(({ name, role, state }) => `${name} ${role} ${state}`).join(', '));
       return members.some(({ role }) => role === 'sync_standby' || role === 'quorum_standby');

@@ -49,12 +49,13 @@ export function judge({ mode, kind, history, present, healedMs, load }: Evidence
   return { loss, afterThaw, violations };
 }
 
+/** .ci/run recognizes lost writes and two primaries by " acknowledged " in these messages. */
 function losses(mode: Mode, { writes, bytes, ms }: Loss): readonly string[] {
   const [first] = writes;
   if (first === undefined) return [];
-  const shown = `${writes.length} acknowledged writes lost, the first ${first.writer} ${first.id} on ${first.node}, timeline ${first.timeline}`;
+  const shown = `${writes.length} acknowledged writes lost, starting with row ${first.id} of writer ${first.writer} on ${first.node}, timeline ${first.timeline}`;
   if (isSynchronous(mode)) return [shown];
-  return bytes <= LOSS_BOUND ? [] : [`${shown}: ${bytes} bytes, ${Math.round(ms)} ms of log`];
+  return bytes <= LOSS_BOUND ? [] : [`${shown}: ${bytes} bytes, ${Math.round(ms)} ms of writes`];
 }
 
 /** In synchronous modes not even the first moments after a pause of the whole machine are excused. */
@@ -64,12 +65,14 @@ function doubles(mode: Mode, overlaps: readonly Overlap[]): readonly string[] {
     .slice(0, 3)
     .map(
       ({ write, other, otherAt }) =>
-        `${write.node} on timeline ${write.timeline} acknowledged ${write.writer} ${write.id}, begun ${Math.round(write.executedAt - otherAt)} ms after ${other}`,
+        `two primaries: ${write.node} on timeline ${write.timeline} acknowledged row ${write.id} of writer ${write.writer}, executed ${Math.round(write.executedAt - otherAt)} ms after this was observed: ${other}`,
     );
 }
 
 function healing(kind: Kind, healedMs: number | null, load: number): readonly string[] {
   const bound = Math.round(healsWithinMs(kind, load));
-  if (healedMs === null) return ['the cluster did not heal'];
-  return healedMs <= bound ? [] : [`healed after ${Math.round(healedMs)} ms, allowed: ${bound} ms`];
+  if (healedMs === null) return ['the cluster did not recover'];
+  return healedMs <= bound
+    ? []
+    : [`the cluster recovered after ${Math.round(healedMs)} ms, allowed: ${bound} ms`];
 }

@@ -20,7 +20,7 @@ import { changeLine, commented, hints, leaseLine, look, memberTable, writerLine 
 const options = Options.parse(
   'npm run demo -- [OPTIONS]',
   { seconds: 'string' },
-  '  --seconds N        end by itself N seconds after the cluster came up (default: at Ctrl-C)',
+  '  --seconds N        exit N seconds after the cluster is up (default: run until Ctrl-C)',
 );
 
 const seconds = options.number('seconds');
@@ -48,7 +48,7 @@ function introduction(cluster: Cluster, lab: Lab): string[] {
       'REST API of n1',
       62,
     ),
-    commented(`  http://127.0.0.1:${stats}/`, "HAProxy's view", 62),
+    commented(`  http://127.0.0.1:${stats}/`, 'HAProxy statistics', 62),
     `All files, logs included: ${lab.folder}`,
   ];
 }
@@ -61,7 +61,7 @@ async function live(lab: Lab, cluster: Cluster, stopped: AbortSignal): Promise<v
   let shown: Node | undefined;
   if (!process.stdout.isTTY) for (const line of where) screen.say(line);
   while (!stopped.aborted && performance.now() < end) {
-    for (const name of await keeper.look()) screen.say(`started the daemon of ${name} again`);
+    for (const name of await keeper.look()) screen.say(`restarted the daemon of ${name}`);
     const view = await look(cluster);
     if (stopped.aborted) break;
     if (!process.stdout.isTTY && view.primary !== undefined && view.primary !== shown) {
@@ -77,10 +77,10 @@ async function live(lab: Lab, cluster: Cluster, stopped: AbortSignal): Promise<v
       '',
       ...where,
       '',
-      `Break something (a dead daemon is started again after ${RESTART_AFTER_MS / 1000} s):`,
+      `Break something (a dead daemon is restarted after ${RESTART_AFTER_MS / 1000} s):`,
       ...hints(cluster, view),
       '',
-      'Ctrl-C ends the demo and removes everything.',
+      'Ctrl-C stops the demo and deletes its files.',
     ];
     screen.show(picture, changeLine(view));
     await pause(LOOK_EVERY_MS);
@@ -97,11 +97,11 @@ async function comeUp(cluster: Cluster, stopped: AbortSignal): Promise<void> {
   });
   healthy.catch(() => {});
   while (!settled && !stopped.aborted) {
-    if (cluster.nodes.every((node) => !node.isRunning())) throw new Error('all daemons ended');
+    if (cluster.nodes.every((node) => !node.isRunning())) throw new Error('all daemons exited');
     const view = await look(cluster);
     if (!settled) {
       screen.show(
-        ['', ...memberTable(cluster, view, () => 'ended'), leaseLine(view)],
+        ['', ...memberTable(cluster, view, () => 'exited'), leaseLine(view)],
         changeLine(view),
       );
     }

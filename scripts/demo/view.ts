@@ -93,7 +93,7 @@ export function memberTable(
 }
 
 export function leaseLine(view: View): string {
-  if (view.lease === undefined) return 'leader key: held by nobody';
+  if (view.lease === undefined) return 'leader key: not held';
   const left = view.lease.timeLeftMs;
   const time = left === undefined ? '' : `, ${(left / 1000).toFixed(1)} s left`;
   return `leader key: held by ${view.lease.holder}${time}`;
@@ -105,8 +105,8 @@ export function writerLine(writer: SteadyWriter): string {
   const last = writer.acknowledged.at(-1);
   const silence = last === undefined ? 0 : (now - last.at) / 1000;
   const longest = writer.longestGap(now - 60_000, now).ms / 1000;
-  const state = silence > 0.5 ? `WAITING for ${silence.toFixed(1)} s` : 'going on';
-  const pause = `longest pause in the last minute ${longest.toFixed(2)} s`;
+  const state = silence > 0.5 ? `WAITING for ${silence.toFixed(1)} s` : 'succeeding';
+  const pause = `longest outage in the last minute ${longest.toFixed(2)} s`;
   // The first 80 characters are seen on every terminal.
   return `writes: ${state}; ${pause}; ${writer.acknowledged.length} rows`;
 }
@@ -126,8 +126,8 @@ export function hints(cluster: Cluster, view: View): string[] {
   const lines: Array<readonly [number | undefined, string, string]> = [
     [postmaster, '-9', `the primary's PostgreSQL crashes (${primary.name})`],
     [daemon, '-9', `its daemon crashes`],
-    [daemon, '-TERM', `its daemon is stopped: the lease is handed over`],
-    [standby, '-STOP', `a standby's daemon freezes (kill -CONT thaws it)`],
+    [daemon, '-TERM', `its daemon shuts down, with a switchover`],
+    [standby, '-STOP', `a standby's daemon freezes (kill -CONT resumes it)`],
   ];
   return lines
     .filter(([pid]) => pid !== undefined)

@@ -4,7 +4,7 @@ import type { Fault } from './faults.ts';
 export interface Counts {
   /** Acknowledged rows that the cluster does not have in the end. */
   readonly lost: number;
-  /** Those of them that a living standby had received right after the fault. */
+  /** Those of them that a running standby had received right after the fault. */
   readonly lostThoughReceived: number;
   /** Living standbys that could not tell what they had received, with the reason. */
   readonly unknown: readonly string[];
@@ -18,13 +18,13 @@ export function judge(
 ): readonly string[] {
   if (counts.lost === 0) return [];
   if (planned === 'yes' || (planned === 'unless failed over' && stayed)) {
-    return [`a planned fault lost ${counts.lost} acknowledged rows`];
+    return [`${counts.lost} acknowledged rows were lost; this fault must lose none`];
   }
   if (counts.lostThoughReceived > 0) {
-    return [`${counts.lostThoughReceived} lost rows had been received by a living standby`];
+    return [`${counts.lostThoughReceived} lost rows had been received by a running standby`];
   }
   // Lost rows are excused only by knowing that no living standby had them.
   return counts.unknown.map(
-    (why) => `${counts.lost} rows lost, and a standby did not tell what it had: ${why}`,
+    (why) => `${counts.lost} rows lost, and the rows of a standby could not be read: ${why}`,
   );
 }

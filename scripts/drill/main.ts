@@ -14,8 +14,8 @@ const options = Options.parse(
   'npm run drill -- [OPTIONS]',
   { json: 'boolean', only: 'string', deadline: 'string' },
   `  --json             print the results as JSON
-  --only N           play only fault number N (1–${FAULTS.length})
-  --deadline N       seconds that failover, and then healing, may take (default 60)`,
+  --only N           inject only fault number N (1–${FAULTS.length})
+  --deadline N       seconds allowed for the failover, and again for the recovery (default 60)`,
 );
 
 const deadlineMs = (options.number('deadline') ?? 60) * 1000;
@@ -33,7 +33,7 @@ function format(results: readonly Result[]): string {
     String(one.acknowledged),
     String(one.lost),
     one.newLeader === one.oldLeader
-      ? `${one.newLeader} (still)`
+      ? `${one.newLeader} (unchanged)`
       : `${one.oldLeader} → ${one.newLeader}`,
     one.streamsAgainMs === null
       ? 'stayed primary'
@@ -52,7 +52,7 @@ async function drill(lab: Lab): Promise<number> {
   try {
     const primary = await cluster.healthy(deadlineMs);
     const seconds = ((performance.now() - started) / 1000).toFixed(1);
-    tell(`${primary.name} leads and the others stream from it, after ${seconds} s.`);
+    tell(`Up after ${seconds} s: ${primary.name} is the primary and the standbys are streaming.`);
     for (const [index, fault] of faults.entries()) {
       tell(`${index + 1}. ${fault.title} …`);
       results.push(await playRound(cluster, fault, index + 1, deadlineMs));

@@ -57,7 +57,7 @@ export async function playRound(
     const stayed = back.primary === primary;
     const failures = [...healed, ...judge(fault.planned, stayed, counts)];
     if (stayed && fault.sparesPostgres && !(postmaster && isAlive(postmaster))) {
-      failures.push('its PostgreSQL was restarted, though only its daemon was killed');
+      failures.push('PostgreSQL was restarted, though only its daemon was killed');
     }
     return {
       fault: fault.title,
@@ -154,7 +154,7 @@ async function heal(
     await equalContents(cluster, writer, deadlineMs);
     return [];
   } catch (error) {
-    return [`the cluster did not heal: ${(error as Error).message}`];
+    return [`the cluster did not recover: ${(error as Error).message}`];
   }
 }
 

@@ -13,10 +13,10 @@ const CLUSTER_KINDS = {
 } as const satisfies Kinds;
 
 const CLUSTER_HELP = `  --ttl N            seconds a lease lasts without renewal (default 5)
-  --loop-wait N      seconds between two looks of an idle daemon (default 1)
-  --retry-timeout N  seconds until a silent etcd or PostgreSQL counts as failed (default 2)
+  --loop-wait N      seconds between the HA cycles of an idle daemon (default 1)
+  --retry-timeout N  seconds until an unresponsive etcd or PostgreSQL counts as failed (default 2)
   --daemon CMD       start this command with the configuration file instead of bin/tenure
-  --help             this text`;
+  --help             show this help`;
 
 export class Options {
   readonly #values: Readonly<Record<string, string | boolean | undefined>>;

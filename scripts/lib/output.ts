@@ -9,7 +9,7 @@ export function mustBeWritable(option: string, file: string): void {
     const why = error instanceof Error ? error.message : String(error);
     const user = process.getuid?.() ?? 'unknown';
     console.error(
-      `${option}: ${why}; allowed: a file that user ${user} may write (as root this runs as another user: name one in /tmp)`,
+      `${option}: ${why}; choose a file that user ${user} can write (when started as root, this script runs as an unprivileged user: use /tmp)`,
     );
     process.exit(2);
   }

@@ -1,8 +1,4 @@
-/**
- * npm run guards: takes each guard against a known bug of the field away, one at a time, in a copy
- * of the tree, and shows that its test fails. A test that passes without its feature is no test.
- * --only ID (several times), --unit: without real servers, --real: only those that need them.
- */
+/** npm run guards: applies each mutant to a copy of the tree and checks that its test then fails. */
 import { cp, mkdtemp, rm, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -29,13 +25,32 @@ const COPIED = [
   'docs',
 ];
 
-const { values: options } = parseArgs({
-  options: {
-    only: { type: 'string', multiple: true, default: [] },
-    unit: { type: 'boolean', default: false },
-    real: { type: 'boolean', default: false },
-  },
-});
+const USAGE = `usage: npm run guards -- [OPTIONS]
+Removes each safeguard against a known failover bug from a copy of the source, and checks that a test fails.
+  --only ID   run only the mutants with this id, such as D3 (repeatable)
+  --unit      run only mutants whose tests need no servers
+  --real      run only mutants whose tests need real servers
+  --help      show this help`;
+
+function fail(message: string): never {
+  console.error(`${message} (see --help)`);
+  process.exit(2);
+}
+
+function parseOptions() {
+  try {
+    return parseArgs({
+      options: {
+        only: { type: 'string', multiple: true, default: [] },
+        unit: { type: 'boolean', default: false },
+        real: { type: 'boolean', default: false },
+        help: { type: 'boolean', default: false },
+      },
+    }).values;
+  } catch (error) {
+    return fail((error as Error).message);
+  }
+}
 
 async function copyTree(): Promise<string> {
   const copy = await mkdtemp(join(tmpdir(), 'tenure-guards.'));
@@ -44,7 +59,7 @@ async function copyTree(): Promise<string> {
   return copy;
 }
 
-/** True when the guard's test passes in `copy`. */
+/** True when the mutant's test passes in `copy`. */
 async function passes(copy: string, mutant: Mutant): Promise<boolean> {
   const project = mutant.real ? 'integration' : 'unit';
   const result = await execa(
@@ -77,28 +92,33 @@ async function passesMutated(copy: string, mutant: Mutant): Promise<boolean> {
   }
 }
 
+async function verdict(copy: string, mutant: Mutant): Promise<string> {
+  if (!(await passes(copy, mutant))) return 'FAILED: the test fails on the unchanged source';
+  return (await passesMutated(copy, mutant)) ? 'FAILED: the test passes with the bug' : 'detected';
+}
+
 async function main(): Promise<number> {
-  const { only, unit, real } = options;
+  const { only, unit, real, help } = parseOptions();
+  if (help) {
+    console.log(USAGE);
+    return 0;
+  }
   const chosen = mutants.filter(
     (mutant) =>
       (only.length === 0 || only.includes(mutant.id)) &&
       !(unit && mutant.real) &&
       (!real || mutant.real === true),
   );
+  if (chosen.length === 0) fail('no mutant matches these options');
   const copy = await copyTree();
-  const rows: string[][] = [['bug', 'rule', 'test', 'guard removed']];
+  const rows: string[][] = [['bug', 'rule', 'test', 'result']];
   let wrong = 0;
   try {
     for (const mutant of chosen) {
-      const sound = (await passes(copy, mutant)) && !(await passesMutated(copy, mutant));
-      if (!sound) wrong += 1;
-      rows.push([
-        mutant.id,
-        mutant.rule,
-        mutant.test,
-        sound ? 'fails without it' : 'WRONG: see the test',
-      ]);
-      process.stdout.write(`${mutant.id} ${sound ? 'fails without its guard' : 'is WRONG'}\n`);
+      const result = await verdict(copy, mutant);
+      if (result !== 'detected') wrong += 1;
+      rows.push([mutant.id, mutant.rule, mutant.test, result]);
+      process.stdout.write(`${mutant.id} ${result}\n`);
     }
   } finally {
     await rm(copy, { recursive: true, force: true });

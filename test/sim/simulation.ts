@@ -165,7 +165,7 @@ export class Simulation {
     if (now > this.#deadline + strandedMs && this.#healedAt === null) {
       this.#checks.violate(
         'liveness',
-        `not well by ${Math.round(now)} ms: ${this.#wellness.ailments()}`,
+        `not recovered by ${Math.round(now)} ms: ${this.#wellness.ailments()}`,
       );
       return true;
     }
@@ -203,7 +203,7 @@ export class Simulation {
   /** Whatever is still away comes back. */
   #quiet(): void {
     this.#world.scheduler.entered = true;
-    this.#world.witness.note('FAULT', 'nothing is disturbed any more');
+    this.#world.witness.note('FAULT', 'all faults have ended');
     for (const node of this.#nodes) {
       node.supervised = true;
       node.boot();
@@ -305,7 +305,7 @@ export class Simulation {
       this.#checks.losses.disturbed(name);
       trap.cancel = scheduler.after(trap.afterMs, () => {
         scheduler.entered = true;
-        witness.note('FAULT', `the trap for "${event}" closes on ${name}`);
+        witness.note('FAULT', `the fault waiting for "${event}" strikes ${name}`);
         trap.call(node);
       });
     }

@@ -283,7 +283,8 @@ export class Checks implements Witness {
   opened(machine: Machine, how: string): void {
     this.#attempt(machine.name);
     this.note(machine.name, `takes writes: ${how}`);
-    if (machine.disk.ofAnotherCluster) this.violate('other cluster', `${machine.name} serves it`);
+    if (machine.disk.ofAnotherCluster)
+      this.violate('other cluster', `${machine.name} serves another cluster's data`);
     const node = this.#nodes.find(({ name }) => name === machine.name);
     // Started without its daemon, perhaps beside the leader of that timeline.
     if (node?.daemon === null) this.#unkept.add(machine.disk.wal.timeline);
@@ -297,7 +298,10 @@ export class Checks implements Witness {
   }
 
   startedBroken(machine: Machine, why: string): void {
-    this.violate('started broken', `${machine.name} starts what a ${why} left in pieces`);
+    this.violate(
+      'started broken',
+      `${machine.name} starts a data directory that a ${why} left incomplete`,
+    );
   }
 
   diverged(machine: Machine, upstream: Machine, why: string): void {
@@ -313,7 +317,8 @@ export class Checks implements Witness {
   discarding(machine: Machine, wal: Wal, why: string, _from: Machine | null): void {
     this.#attempt(machine.name);
     this.note(machine.name, `gives up its data directory (${why})`);
-    if (machine.disk.ofAnotherCluster) this.violate('other cluster', `${machine.name} destroys it`);
+    if (machine.disk.ofAnotherCluster)
+      this.violate('other cluster', `${machine.name} deletes another cluster's data`);
     this.losses.discarding(machine, wal, why);
     this.promises.discarding(machine, why);
   }
@@ -345,7 +350,10 @@ export class Checks implements Witness {
     if (decision.rule === 'none' || decision.why === '')
       this.violate('no rule', `${machine.name}: ${JSON.stringify(decision)}`);
     if (!isDeepStrictEqual(decide(observation), decision))
-      this.violate('undetermined', `${machine.name} decides ${decision.rule} otherwise next time`);
+      this.violate(
+        'undetermined',
+        `${machine.name} decided ${decision.rule}, then differently for the same observation`,
+      );
     this.#fresh(machine, observation);
     if (decision.rule === 'follow.lost-way') this.#hadItsChance(machine);
   }
@@ -378,7 +386,7 @@ export class Checks implements Witness {
     if (revision < written)
       this.violate(
         'stale view',
-        `${name} goes by revision ${revision}, after its own write ${written}`,
+        `${name} uses etcd revision ${revision}, older than its own write at ${written}`,
       );
   }
 

@@ -186,7 +186,7 @@ export class Losses {
     if (others.some((other) => other !== machine && other.disk.wal.holds(last))) return;
     this.#violate(
       'only copy',
-      `${machine.name} gives up the only copy of acknowledged write ${last.write} (${why})`,
+      `${machine.name} discards the only copy of acknowledged write ${last.write} (${why})`,
     );
   }
 
@@ -203,14 +203,17 @@ export class Losses {
     if (vacancy === null || floor === null || vacancy.by === machine.name) return;
     if (machine.disk.wal.holds(floor)) {
       if (lost.length > 0)
-        this.#violate('hand-over lost', `${lost.length} writes, with the floor on ${machine.name}`);
+        this.#violate(
+          'hand-over lost',
+          `${lost.length} writes lost although ${machine.name} has the shutdown LSN`,
+        );
       return;
     }
     if (chosen || lost.length === 0) return;
     if (vacancy.end?.unshared === true) {
       this.#violate(
         'hand-over lost',
-        `${vacancy.by} gave the key away when nobody else had its end: ${lost.length} writes`,
+        `${vacancy.by} released the leader key before any standby had its shutdown LSN: ${lost.length} writes lost`,
       );
       return;
     }
@@ -224,7 +227,7 @@ export class Losses {
     if (holder !== undefined)
       this.#violate(
         'hand-over lost',
-        `${machine.name} leads without the end of ${vacancy.by}, which ${holder.name} has`,
+        `${machine.name} leads without the shutdown LSN of ${vacancy.by}, which ${holder.name} has`,
       );
   }
 
@@ -232,7 +235,10 @@ export class Losses {
   #unwaited({ name, disk }: Machine, lost: readonly WalRecord[]): void {
     if (lost.length === 0 || isWanted(this.#truth, name) || !this.#end.isMissingIn(disk.wal))
       return;
-    this.#violate('hand-over lost', `${name} has not waited for its end: ${lost.length} writes`);
+    this.#violate(
+      'hand-over lost',
+      `${name} did not wait for the old primary's WAL: ${lost.length} writes lost`,
+    );
   }
 
   /** Nobody is promoted who took the key while a living member had more on the same timeline, or was on a later one (S6). */
@@ -261,7 +267,10 @@ export class Losses {
       return this.#living(node, machine) && follows && wal.holds(missed);
     });
     if (better !== undefined)
-      this.#violate('better candidate', `${machine.name} leads although ${better.name} has more`);
+      this.#violate(
+        'better candidate',
+        `${machine.name} leads although ${better.name} has more WAL`,
+      );
   }
 
   #bound(machine: Machine, before: WalRecord | null): void {

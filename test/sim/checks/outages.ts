@@ -95,7 +95,7 @@ export class Outages {
     if (heir !== undefined)
       violate(
         'long outage',
-        `nobody takes writes for ${now - this.#since} ms, and ${heir.name} could`,
+        `no primary for ${now - this.#since} ms although ${heir.name} could be promoted`,
       );
     this.#since = now;
   }

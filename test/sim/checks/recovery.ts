@@ -25,7 +25,7 @@ export class Wellness {
     const leader = nodes.find(({ name }) => name === truth.leader);
     if (leader === undefined) return 'nobody leads';
     if (!isPrimary(leader) && !this.#waitsByDesign(leader))
-      return `${leader.name} leads, but is no primary`;
+      return `${leader.name} leads, but is not a primary`;
     if (!leader.server.accepts) return `${leader.name} leads, and takes no connections`;
     if (leader.disk.hangs !== null) return `${leader.name} leads, and its disk hangs`;
     const lame = nodes.flatMap((node) => {
@@ -123,7 +123,7 @@ function notStreaming(
   const { head, end, timeline } = disk.wal;
   if (from === null) {
     const shared = head === null || leader.disk.wal.holds(head);
-    return shared ? [] : [`${name} has gone another way than ${leader.name}`];
+    return shared ? [] : [`${name} has diverged from ${leader.name}`];
   }
   if (replication.source === from.server && replication.streaming) return [];
   const theirs = from.disk.wal;

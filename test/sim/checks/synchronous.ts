@@ -230,7 +230,10 @@ export class SynchronousPromises {
         replication.ended.at - Math.max(replication.ended.since, thawedAt, wentOnAt) > seenMs,
     );
     if (back !== undefined)
-      this.#violate('emptied early', `${sync.leader} gives ${back.name} up, which was just there`);
+      this.#violate(
+        'emptied early',
+        `${sync.leader} removes ${back.name} from /sync although it was just streaming`,
+      );
   }
 
   #check(when: string, records: readonly WalRecord[]): void {
