@@ -17,7 +17,7 @@ const OWN: Readonly<Record<Mode, Readonly<Record<string, unknown>>>> = {
   failsafe: { failsafe_mode: true },
 };
 
-/** No acknowledged write may be lost: promise P1 of docs/reliability.md. */
+/** No acknowledged write may be lost: promise P1 of docs/design/guarantees.md. */
 export const isSynchronous = (mode: Mode): boolean => mode === 'synchronous' || mode === 'quorum';
 
 /**

@@ -268,7 +268,7 @@ export class Node implements Machine {
     else this.adoptedUntil = now + left;
   }
 
-  /** As docs/operations.md has it: a guard that its daemon has left behind is ended first. */
+  /** As the manual has it: a guard that its daemon has left behind is ended first. */
   #startPatroni(process: DaemonProcess, clock: Clock): void {
     const world = this.#world;
     const { name } = this;

@@ -177,7 +177,7 @@ export function generate(
   };
   // Nobody can know of the cluster on an empty disk beside an empty store, and who is alone there makes a new one.
   const tags = drawn.tagged ? drawTags(seed, names) : {};
-  // Nor of whose data are the right ones without `/initialize`: deleting it is how others are brought in (Open 23).
+  // Nor of whose data are the right ones without `/initialize`: deleting it is how others are brought in (docs/guide/known-limits.md).
   const disowned =
     happens('other cluster') &&
     faults.some((one) => one.kind === 'key deleted' && deletedKey(one) === 'initialize');

@@ -220,7 +220,7 @@ export class Simulation {
     this.#watchHealth();
   }
 
-  /** What docs/operations.md has an operator do where the members may not decide by themselves. */
+  /** What the manual has an operator do where the members may not decide by themselves. */
   #operate(): void {
     const { now } = this.#world.scheduler;
     const patience = 2000 * this.#schedule.timing.ttl;

@@ -6,7 +6,7 @@ import { EMPTYING, type FaultKind, KINDS, LOSING, SELDOM, type Weighted } from '
 import { Random } from './random.ts';
 import { generate, type Modes, type Schedule, SETTLED_MS } from './schedule.ts';
 
-/** Several of these in a row end in what is known to be open (docs/simulation.md). */
+/** Several of these in a row end in what is known to be open (docs/guide/known-limits.md). */
 const LEFT_OUT: readonly FaultKind[] = [
   ...EMPTYING,
   ...LOSING,

@@ -159,7 +159,7 @@ export class Losses {
 
   /**
    * In a store that was restored from a backup a former leader begins where it was, if nobody is there who knows of a later
-   * one (docs/simulation.md, Open): what was acknowledged since is lost as by a crash.
+   * one (docs/guide/known-limits.md): what was acknowledged since is lost as by a crash.
    */
   begun(machine: Machine): void {
     if (!this.#truth.replaced) return;

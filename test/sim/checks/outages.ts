@@ -16,7 +16,7 @@ const ELECTION_MS = 10_000;
 const RESTART_MS = 10_000;
 /** Beyond ttl and loop_wait, for a member that cannot read the store, ms. Not the agent's number, which this holds in check. */
 const UNREAD_MS = 3000;
-/** The 30 s for which a member stays out after promotions that failed (docs/operations.md), and its election, ms. */
+/** The 30 s for which a member stays out after promotions that failed (docs/guide/known-limits.md), and its election, ms. */
 const UNPROMOTED_MS = 35_000;
 
 /** Others wait for a whole ttl after these: leases live on without their keys, and a pause has no deadline. */

@@ -132,7 +132,7 @@ export class SynchronousPromises {
 
   /**
    * Who leads by a store that has forgotten the last leader, with nobody there who knows of it, is to blame for nothing
-   * (docs/simulation.md, Open 5). Members are found by their keys.
+   * (docs/guide/known-limits.md). Members are found by their keys.
    */
   begun(machine: Machine): void {
     if (!this.on || !this.#truth.replaced) return;
