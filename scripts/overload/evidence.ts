@@ -29,7 +29,7 @@ const DEMOTION = new RegExp(
   'g',
 );
 const FENCE =
-  /the lease could not be renewed in time|processes of PostgreSQL before the lease ends/g;
+  /the lease could not be renewed in time|processes of PostgreSQL because the lease is expiring/g;
 
 /** @param logs text of each daemon's log; @param watched output of `etcdctl watch` on the leader key */
 export function evidence(logs: readonly string[], watched: string): Evidence {

@@ -195,7 +195,7 @@ export class SimGuard implements Guard {
     for (;;) {
       if (this.#kept === null || !this.#kept.runs)
         await within(clock, timeoutMs, 'guard', this.#replace()).catch((cause: unknown) => {
-          throw new GuardError('no other guard could be started in time', { cause });
+          throw new GuardError('timed out replacing the guard process', { cause });
         });
       const state = this.#kept?.runs === true ? this.#kept.state : 'missing';
       const wanted = this.#deadline === null ? 'disarmed' : 'armed';

@@ -1,6 +1,6 @@
 /**
- * Servers and disks that hang, and how long a leader may keep its place with one (docs/design/guarantees.md,
- * "A primary that runs and serves nobody"). Some last until the agent has done something about it:
+ * Servers and disks that hang, and how long a leader may keep its place with one (docs/design/guarantees.md).
+ * Some last until the agent has done something about it:
  * a leader that never does is not well in the end.
  */
 import type { Node } from '../node.ts';

@@ -20,11 +20,11 @@ async function story(...faults: readonly Fault[]): Promise<string> {
 it('a primary goes on while ttl is lowered and raised', async () => {
   const told = await story({ ...TTL, at: 20_000 }, { ...TTL, at: 40_000 });
   expect(told).toMatch(/timeout of 3000 ms now.*timeout of 28000 ms now/s);
-  expect(told).not.toContain('before it ends');
+  expect(told).not.toContain('before the lease expires');
 });
 
 it('a leader that loses the store right after ttl was lowered is stopped, and not reset', async () => {
   const told = await story({ ...TTL, at: 20_000 }, { ...TTL, kind: 'cut off store', at: 20_100 });
-  expect(told).toContain('before it ends');
+  expect(told).toContain('before the lease expires');
   expect(told).not.toContain('the watchdog resets the machine');
 });

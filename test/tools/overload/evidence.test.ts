@@ -15,11 +15,11 @@ describe('evidence of a demotion', () => {
     },
     { log: 'INFO: n2 holds the lease; stopping our primary [follow.demote]', is: { demotions: 1 } },
     {
-      log: 'ERROR: the lease could not be renewed in time: stopping PostgreSQL before it ends',
+      log: 'ERROR: the lease could not be renewed in time: stopping PostgreSQL before the lease expires',
       is: { fenceShots: 1 },
     },
     {
-      log: 'ERROR: killed 12 processes of PostgreSQL before the lease ends',
+      log: 'ERROR: killed 12 processes of PostgreSQL because the lease is expiring',
       is: { fenceShots: 1 },
     },
   ])('in a log: $log', ({ log, is }) => {
