@@ -20,15 +20,15 @@ import { failureLines, json, loadNow, pageLines, phasesLines, type Run } from '.
 import { crashWithMuchWal } from './replay.ts';
 import { misses, NoComparison, ratio } from './report.ts';
 import { Results } from './results.ts';
+import { RoundLogs } from './round-logs.ts';
 import { ROWS } from './rows.ts';
-import { Tellings } from './tellings.ts';
 
 const EXIT = { failed: 1, badArguments: 2, noRatio: 3, stopped: 130 } as const;
 
 const options = parsedOptions();
 if (options.json !== undefined) mustBeWritable('--json', options.json);
 const results = new Results();
-const tellings = new Tellings();
+const roundLogs = new RoundLogs();
 let run: Run | undefined;
 
 function measurements(): readonly Measurement[] {
@@ -69,7 +69,7 @@ async function bench(): Promise<number> {
     results,
     tell: (text) => console.error(text),
     onRound: ({ label }) => {
-      for (const { id } of rows) tellings.keep(results.stories(label, id));
+      for (const { id } of rows) roundLogs.keep(results.stories(label, id));
       if (options.json !== undefined) writeFileSync(options.json, json(current, results));
     },
   });
@@ -78,7 +78,7 @@ async function bench(): Promise<number> {
 
 function report(current: Run): number {
   console.log(pageLines(current, results).join('\n'));
-  if (options.phases) console.log(`\n${phasesLines(current, results, tellings).join('\n')}`);
+  if (options.phases) console.log(`\n${phasesLines(current, results, roundLogs).join('\n')}`);
   const failed = failureLines(current, results);
   for (const line of failed) console.error(`FAILED: ${line}`);
   // The targets are this project's.

@@ -21,7 +21,7 @@ export function parseLog(text: string): LogLine[] {
   }));
 }
 
-export interface Telling {
+export interface RoundLog {
   readonly faultAt: number;
   readonly gapFrom: number | null;
   readonly gapTo: number;
@@ -41,12 +41,12 @@ export interface Phase {
 }
 
 /** @param rounds rounds of the same daemon and fault */
-export function phases(rounds: readonly Telling[]): Phase[] {
+export function phases(rounds: readonly RoundLog[]): Phase[] {
   const found = MILESTONES.map((milestone) => {
     const times = rounds.flatMap((round) => firstMatch(round, milestone));
     return { who: milestone.who, what: milestone.what, times };
   });
-  const writer = (what: string, time: (round: Telling) => number | null) => ({
+  const writer = (what: string, time: (round: RoundLog) => number | null) => ({
     who: 'writer' as const,
     what,
     times: rounds.flatMap((round) => {
@@ -81,7 +81,7 @@ export function phases(rounds: readonly Telling[]): Phase[] {
 /** A little after the gap counts: a log line may be later than what it tells. */
 const LATE_MS = 250;
 
-function firstMatch({ faultAt, gapTo, lines }: Telling, milestone: Milestone): number[] {
+function firstMatch({ faultAt, gapTo, lines }: RoundLog, milestone: Milestone): number[] {
   const { who, pattern, after } = milestone;
   const told = lines
     .filter((log) => log.who === who)

@@ -7,9 +7,9 @@ import { phaseLines, phases } from './phases.ts';
 import type { Memory } from './proc.ts';
 import { markdown } from './report.ts';
 import type { Results } from './results.ts';
+import type { RoundLogs } from './round-logs.ts';
 import { type Row, rowOf } from './rows.ts';
 import type { Summary } from './statistics.ts';
-import type { Tellings } from './tellings.ts';
 
 export interface Run {
   readonly daemons: readonly DaemonUnderTest[];
@@ -87,13 +87,13 @@ function notes(daemons: readonly DaemonUnderTest[], results: Results): string[] 
 export function phasesLines(
   { daemons, rows }: Run,
   results: Results,
-  tellings: Tellings,
+  roundLogs: RoundLogs,
 ): string[] {
   return rows.flatMap(({ id, title }) =>
     daemons.flatMap(({ label }) => {
       const stories = results.stories(label, id);
       if (stories.length === 0) return [];
-      return phaseLines(`${title}: ${label}`, phases(tellings.of(stories)));
+      return phaseLines(`${title}: ${label}`, phases(roundLogs.of(stories)));
     }),
   );
 }

@@ -1,7 +1,4 @@
-/**
- * A certificate ends at a time that everybody knew, and that nobody thinks of: a daemon runs for months after its start,
- * and members that do not trust each other any more elect nobody.
- */
+/** Warns about certificates that expire soon and looks for renewed files. */
 import type { Clock } from '../base/clock.ts';
 
 /** From look to look, ms: some certificates live for a day, and are renewed hours before its end. */
@@ -12,7 +9,7 @@ const HOURS = 24;
  * Says once a day what `expiring` finds in the certificates in force. Before that `renew` is called, every hour: in
  * most places a program writes a new file in time, and nobody tells this daemon. Returns what ends it.
  */
-export function warnDaily(
+export function watchCertificateExpiry(
   clock: Pick<Clock, 'after'>,
   expiring: () => readonly string[],
   say: (level: 'warning', text: string) => void,

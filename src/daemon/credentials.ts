@@ -12,12 +12,12 @@ import {
   readTls,
   type TlsInForce,
 } from '../config/index.ts';
-import { warnDaily } from './cert-expiry.ts';
+import { watchCertificateExpiry } from './cert-expiry.ts';
 import { type Access, accessOf, memberFiles } from './member-access.ts';
 import { RenewedFiles } from './renewed-files.ts';
 
 /** For an answer of our own, ms. */
-const OURSELVES_MS = 2000;
+const SELF_CHECK_MS = 2000;
 
 type Users = ReturnType<typeof postgresOptions>;
 
@@ -82,7 +82,7 @@ export class Credentials {
    */
   watch(): () => void {
     const { clock, local, say } = this.#options;
-    return warnDaily(
+    return watchCertificateExpiry(
       clock,
       () => expiring(local(), this.#tls),
       say,
@@ -106,12 +106,12 @@ export class Credentials {
    * As another member with the same configuration would: Patroni's members do not verify each other, so
    * certificates may have been wrong for years. Never rejects.
    */
-  async askOurselves(): Promise<void> {
+  async checkOwnTls(): Promise<void> {
     if (this.#tls.rest === null) return;
     const { apiUrl, say } = this.#options;
     try {
-      const question = { url: new URL(apiUrl), tls: this.#tls.peers, patienceMs: OURSELVES_MS };
-      await exchange(question, OURSELVES_MS, async () => undefined);
+      const question = { url: new URL(apiUrl), tls: this.#tls.peers, patienceMs: SELF_CHECK_MS };
+      await exchange(question, SELF_CHECK_MS, async () => undefined);
     } catch (error) {
       if (error instanceof TlsError)
         say(
@@ -135,7 +135,7 @@ export class Credentials {
     }
     this.#tls = { ...this.#tls, peers, rest: changes ? before : rest };
     this.#access = accessOf(this.#options.local(), this.#tls);
-    void this.askOurselves();
+    void this.checkOwnTls();
   }
 
   /** A file that says otherwise whether there is TLS at all waits for the next start. */

@@ -41,13 +41,13 @@ import type { ToolName } from '../postgres/exec/tools.ts';
 import { LocalPostgres } from '../postgres/local.ts';
 import { readUsers } from '../postgres/sql/encryption.ts';
 import { DecisionLogFile } from '../state/decision-log.ts';
-import { KeptMembers } from '../state/etcd-members.ts';
+import { EtcdMembersFile } from '../state/etcd-members.ts';
 import { NodeStateFile } from '../state/node-state.ts';
 import { ClusterStore } from '../store/cluster.ts';
 import { EtcdKeyValueStore, type EtcdOptions } from '../store/etcd/etcd.ts';
 import { Credentials } from './credentials.ts';
 import { Policy } from './policy.ts';
-import { endEarlier, recordDaemon } from './previous-daemon.ts';
+import { recordDaemon, replacePreviousDaemon } from './previous-daemon.ts';
 
 /** For the copy of `/config` to be written, ms. */
 const CACHE_MS = 1000;
@@ -60,7 +60,7 @@ export class Daemon {
   readonly #etcd: EtcdKeyValueStore;
   readonly #store: ClusterStore;
   readonly #journal: NodeStateFile;
-  readonly #etcdMembers: KeptMembers;
+  readonly #etcdMembers: EtcdMembersFile;
   readonly #callbacks: Callbacks;
   readonly #runtime: Runtime;
   readonly #measures: Measures = new Measures(toolCounts, () => this.#postgres.archive.backlog());
@@ -97,7 +97,7 @@ export class Daemon {
     };
     const { state_dir: state } = config.tenure;
     this.#journal = new NodeStateFile(state, (text) => say('warning', text), clock, config.name);
-    const members = new KeptMembers(join(state, 'etcd.json'));
+    const members = new EtcdMembersFile(join(state, 'etcd.json'));
     this.#etcdMembers = members;
     this.#etcd = new EtcdKeyValueStore({ ...this.#credentials.tls.store, onCall, members }, clock);
     this.#store = new ClusterStore(this.#etcd, {
@@ -201,8 +201,8 @@ export class Daemon {
    */
   async run(onStarted: () => void = () => undefined): Promise<Exit> {
     // At the same time: clients may be waiting for this node.
-    const [earlier, missing, unreadable] = await Promise.all([
-      endEarlier(this.#config.tenure.state_dir, this.#clock, this.#peers),
+    const [previous, missing, unreadable] = await Promise.all([
+      replacePreviousDaemon(this.#config.tenure.state_dir, this.#clock, this.#peers),
       this.#policy
         .loadCache()
         .then(() => this.#postgres.missingTools(neededTools(this.#policy.settings))),
@@ -212,8 +212,8 @@ export class Daemon {
       ),
     ]);
     if (unreadable !== null) return { code: 1, message: unreadable };
-    if (earlier.kind === 'healthy') return { code: 1, message: earlier.why };
-    if (earlier.kind === 'ended') this.#say('warning', earlier.why);
+    if (previous.kind === 'healthy') return { code: 1, message: previous.why };
+    if (previous.kind === 'ended') this.#say('warning', previous.why);
     if (missing.length > 0) return { code: 1, message: missing.join('; ') };
     // The first release kept no list of slots; the cached /config names those that it created.
     if (this.#policy.seenConfig !== null)
@@ -235,7 +235,7 @@ export class Daemon {
       });
       this.#api = api;
       this.#hearOfMembers();
-      void this.#credentials.askOurselves();
+      void this.#credentials.checkOwnTls();
     } catch (error) {
       if (!(error instanceof ApiListenError)) throw error;
       return { code: 1, message: error.message };

@@ -1,7 +1,5 @@
 /**
- * The daemon that was started before this one on the same node. One that is healthy keeps its place;
- * one that is stopped or silent is ended, or it would go on one day beside us where it was stopped
- * (protocol: two daemons of one name end in one).
+ * Finds this node's previous daemon and kills it if it hangs, so that it cannot resume beside this one.
  */
 import { stat } from 'node:fs/promises';
 import { uptime } from 'node:os';
@@ -27,18 +25,18 @@ const recordSchema = z.object({
   apiUrl: z.string(),
 });
 
-export type Earlier =
+export type PreviousDaemon =
   | { readonly kind: 'none' }
   | { readonly kind: 'ended'; readonly why: string }
   /** This daemon must not go on. */
   | { readonly kind: 'healthy'; readonly why: string };
 
 /** Looks for it, and ends it when it is good for nothing. Never rejects. */
-export async function endEarlier(
+export async function replacePreviousDaemon(
   stateDir: string,
   clock: Clock,
   peers: Pick<Peers, 'liveness'>,
-): Promise<Earlier> {
+): Promise<PreviousDaemon> {
   const record = await recorded(join(stateDir, FILE));
   const found = record === null ? null : readProcess(record.pid);
   if (record === null || found === null || found.pid === process.pid) return { kind: 'none' };

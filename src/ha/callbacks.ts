@@ -1,8 +1,8 @@
-/** Keeps what operators were told of PostgreSQL, so that each event is told once. */
+/** Turns changes of PostgreSQL's state into callback events, each reported once. */
 import { type CallbackEvent, TOLD_NOTHING, type Told, tell } from '../core/model/events.ts';
 import type { JobState, PostgresFacts } from '../core/model/model.ts';
 
-export class Telling {
+export class CallbackTracker {
   readonly #say: (event: CallbackEvent) => void;
   #told: Told = TOLD_NOTHING;
 

@@ -1,4 +1,4 @@
-/** Two daemons of one name are two leaders of one cluster: the second must not start (C-5.1; field D3). */
+/** Refuses to start while another daemon runs under this member's name. */
 import type { ClusterView } from '../core/model/model.ts';
 import { formerLeases } from '../core/model/node-record.ts';
 import type { Peers } from '../peers/peers.ts';
@@ -11,7 +11,7 @@ const ANSWER_TIMEOUT_MS = 3000;
  * Why this daemon must not go on, null when it may. Any HTTP answer from the address that the
  * member key of our name gives is a living twin; our own address cannot be one, as we listen there.
  */
-export async function twin(
+export async function checkDuplicateName(
   cluster: ClusterView,
   peers: Pick<Peers, 'liveness'>,
   { name, apiUrl }: Pick<Identity, 'name' | 'apiUrl'>,

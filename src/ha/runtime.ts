@@ -35,14 +35,14 @@ import { type Identity, Status } from '../status/status.ts';
 import type { Store } from '../store/store.ts';
 import { Act } from './act/act.ts';
 import { Jobs } from './act/jobs.ts';
-import { Telling } from './callbacks.ts';
-import { twin } from './duplicate-name.ts';
+import { CallbackTracker } from './callbacks.ts';
+import { checkDuplicateName } from './duplicate-name.ts';
 import { Failsafe } from './failsafe/failsafe.ts';
 import type { HintCode } from './incidents.ts';
 import { LeaseKeeper } from './lease/renewal.ts';
 import { jobFields } from './log-fields.ts';
 import { type Exit, Loop } from './loop.ts';
-import { FreshLook } from './observe/fresh-probe.ts';
+import { FreshProbe } from './observe/fresh-probe.ts';
 import type { Seen } from './observe/partial-observation.ts';
 import type { PolicySource } from './policy-source.ts';
 import { Publisher } from './publish.ts';
@@ -85,13 +85,13 @@ export class Runtime {
   readonly #fence: Fence;
   readonly #measures: Measures;
   #loop: Loop | null = null;
-  readonly #fresh = new FreshLook(() => this.#lookAtPostgres());
+  readonly #fresh = new FreshProbe(() => this.#lookAtPostgres());
   #stopRequested = false;
   /** No other daemon of this name was found when the store could first be read. */
   #unique = false;
   readonly #problems = new WarnOnce((text) => this.#options.say('warning', text));
   readonly #unapplied = new WarnOnce((text) => this.#options.say('warning', text));
-  readonly #telling: Telling;
+  readonly #callbacks: CallbackTracker;
   /** The policy in force has been applied. */
   #applied = false;
   /** The store has been seen, and says nothing against it that this PostgreSQL gets our settings. */
@@ -102,7 +102,7 @@ export class Runtime {
   constructor(options: RuntimeOptions) {
     this.#options = options;
     const { clock, store, postgres, policy, identity, say } = options;
-    this.#telling = new Telling((event) => options.tell?.(event));
+    this.#callbacks = new CallbackTracker((event) => options.tell?.(event));
     this.#measures = options.measures ?? new Measures();
     this.requests = new Requests((why) => this.hint(why));
     const onEnd = (job: JobState): void => {
@@ -256,7 +256,7 @@ export class Runtime {
       // A changed ttl has moved the leader key to a new lease: the next life must know it as its own.
       const { holdsLeaderKey, leaseId } = this.#lease.facts();
       if (holdsLeaderKey) await this.#options.journal.leading(leaseId);
-      this.#telling.reloaded();
+      this.#callbacks.reloaded();
       this.#unapplied.see();
       return true;
     } catch (error) {
@@ -356,11 +356,11 @@ export class Runtime {
 
   /** What stops the daemon, null when nothing does. */
   async #onSeen({ cluster, postgres }: Pick<Seen, 'cluster' | 'postgres'>): Promise<string | null> {
-    this.#telling.see(postgres, this.#jobs.state);
+    this.#callbacks.see(postgres, this.#jobs.state);
     if (!cluster.known) return null;
     const { identity, peers, policy, postgres: local, journal, say } = this.#options;
     if (!this.#unique) {
-      const duplicate = await twin(cluster.value, peers, identity, journal);
+      const duplicate = await checkDuplicateName(cluster.value, peers, identity, journal);
       if (duplicate !== null) return duplicate;
       this.#unique = true;
       const plan = this.requests.adopt(cluster.value, identity.name);

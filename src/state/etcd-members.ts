@@ -1,12 +1,11 @@
 /**
- * Which etcd this is, and where the members of it answer that the configuration does not name, on this node's disk: a
- * daemon that is started while the only one that is named is down would stop its primary, and one that is started while
- * the first that is named was installed anew would lead there, beside the leader that the others elect.
+ * Persists etcd's cluster id and discovered members, so that a restarted daemon finds the same
+ * etcd cluster when a configured host is down or was reinstalled.
  */
 import { dirname } from 'node:path';
 import { z } from 'zod';
 import { makePrivateFolder, readIfThere, writeAtomically } from '../base/files.ts';
-import type { KeptMembers as Keeper, Kept } from '../store/etcd/members.ts';
+import type { Kept, KeptMembers } from '../store/etcd/members.ts';
 
 const schema = z.object({
   named: z.array(z.string()),
@@ -16,7 +15,7 @@ const schema = z.object({
 
 type Known = z.infer<typeof schema>;
 
-export class KeptMembers implements Keeper {
+export class EtcdMembersFile implements KeptMembers {
   readonly #path: string;
   #last: Known | null = null;
 

@@ -12,9 +12,9 @@ import { CombinedChanges } from '../base/combined-changes.ts';
 import { BOOT_ID_FILE, bootId } from '../base/proc.ts';
 import { RECORD_ROOM, RecordFile } from '../base/record-file.ts';
 import type { NodeRecord, PromiseRecord } from '../core/model/node-record.ts';
-import { KeptSlots } from './slots.ts';
+import { SlotsFile } from './slots.ts';
 import type { NodeState } from './state.ts';
-import { KeptSync } from './sync.ts';
+import { SyncRecordFile } from './sync.ts';
 
 const NODE_FILE = 'node.record';
 const SYNC_FILE = 'sync.record';
@@ -64,8 +64,8 @@ const nodeSchema: z.ZodType<NodeRecord> = z.object({
 });
 
 export class NodeStateFile implements NodeState {
-  readonly sync: KeptSync;
-  readonly slots: KeptSlots;
+  readonly sync: SyncRecordFile;
+  readonly slots: SlotsFile;
   readonly #directory: string;
   readonly #complain: (text: string) => void;
   readonly #clock: Clock;
@@ -85,8 +85,8 @@ export class NodeStateFile implements NodeState {
     this.#clock = clock;
     this.#record = new RecordFile(join(directory, NODE_FILE));
     this.#complain = complain;
-    this.slots = new KeptSlots(join(directory, SLOTS_FILE), complain);
-    this.sync = new KeptSync(join(directory, SYNC_FILE), clock, complain);
+    this.slots = new SlotsFile(join(directory, SLOTS_FILE), complain);
+    this.sync = new SyncRecordFile(join(directory, SYNC_FILE), clock, complain);
   }
 
   get node(): NodeRecord {

@@ -1,7 +1,4 @@
-/**
- * Which replication slots of this server come from `slots` in the configuration. PostgreSQL records no owner, and a
- * slot may be removed from the configuration while this daemon is down, so the names are kept in the state directory.
- */
+/** Persists which replication slots came from the configuration, as PostgreSQL records no owner. */
 import { dirname } from 'node:path';
 import { z } from 'zod';
 import { messageOf } from '../base/errors.ts';
@@ -12,7 +9,7 @@ import type { ConfiguredSlots } from './state.ts';
 
 const schema = z.array(z.string());
 
-export class KeptSlots implements ConfiguredSlots {
+export class SlotsFile implements ConfiguredSlots {
   readonly #path: string;
   readonly #complaints: WarnOnce;
   #names: readonly string[] = [];

@@ -1,16 +1,12 @@
-/**
- * What this node wrote to `/sync` last, or saw there, on its disk: where etcd is restored from a backup while the daemon
- * is down too, nobody else may know who was synchronous (rule S5). A file of its own: the record that promotions wait for
- * has no room for names, and no time.
- */
+/** Persists the last known `/sync`, which a restore of etcd could otherwise erase (rule S5). */
 import { isDeepStrictEqual } from 'node:util';
 import { z } from 'zod';
 import type { Clock } from '../base/clock.ts';
 import { RecordFile } from '../base/record-file.ts';
-import type { KeptSync as Kept, WrittenSync } from '../store/reset/restored.ts';
+import type { KeptSync, WrittenSync } from '../store/reset/restored.ts';
 
 /** An election writes `/sync`, and its promotion waits for the same disk, ms. */
-export const KEPT_AFTER_MS = 200;
+export const SAVE_DELAY_MS = 200;
 
 const schema = z.object({
   timeline: z.number().int().nonnegative(),
@@ -23,7 +19,7 @@ const schema = z.object({
   returned: z.array(z.string()).optional(),
 });
 
-export class KeptSync implements Kept {
+export class SyncRecordFile implements KeptSync {
   readonly #file: RecordFile;
   readonly #clock: Pick<Clock, 'after'>;
   readonly #complain: (text: string) => void;
@@ -59,7 +55,7 @@ export class KeptSync implements Kept {
     if (this.#isSaving || isDeepStrictEqual(written, this.#saved)) return;
     if (this.#cancel !== null && !atOnce) return;
     this.#cancel?.();
-    this.#cancel = this.#clock.after(atOnce ? 0 : KEPT_AFTER_MS, () => void this.#save());
+    this.#cancel = this.#clock.after(atOnce ? 0 : SAVE_DELAY_MS, () => void this.#save());
   }
 
   async #save(): Promise<void> {

@@ -1,6 +1,6 @@
 /** A daemon that was started a year ago, with certificates for a year. */
 import { expect, it } from 'vitest';
-import { warnDaily } from '../../src/daemon/cert-expiry.ts';
+import { watchCertificateExpiry } from '../../src/daemon/cert-expiry.ts';
 import { ManualClock } from '../store/manual-clock.ts';
 
 const DAY_MS = 86_400_000;
@@ -9,7 +9,7 @@ it('says once a day which certificates are about to end, until the daemon does',
   const clock = new ManualClock();
   const said: string[] = [];
   let found: readonly string[] = [];
-  const end = warnDaily(
+  const end = watchCertificateExpiry(
     clock,
     () => found,
     (_level, text) => said.push(text),
@@ -31,7 +31,7 @@ it('looks every hour for a new file where one is about to end, and says nothing 
   const said: string[] = [];
   let found: readonly string[] = [];
   let looks = 0;
-  const end = warnDaily(
+  const end = watchCertificateExpiry(
     clock,
     () => found,
     (_level, text) => said.push(text),

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { RealClock } from '../../src/base/clock.ts';
 import { identify, isAlive, type ProcessIdentity, readProcess } from '../../src/base/proc.ts';
-import { endEarlier, recordDaemon } from '../../src/daemon/previous-daemon.ts';
+import { recordDaemon, replacePreviousDaemon } from '../../src/daemon/previous-daemon.ts';
 import { waitFor } from '../support/lab/wait.ts';
 
 const API = 'http://127.0.0.1:8008/patroni';
@@ -31,7 +31,8 @@ const recordOf = (change: object = {}): void =>
     JSON.stringify({ pid: daemon.pid, startTicks: daemon.startTicks, apiUrl: API, ...change }),
   );
 const look = async (answers: boolean): Promise<string> =>
-  (await endEarlier(folder, clock, { liveness: async (url) => answers && url === API })).kind;
+  (await replacePreviousDaemon(folder, clock, { liveness: async (url) => answers && url === API }))
+    .kind;
 
 describe('the daemon before this one', () => {
   it('keeps its place while it answers', async () => {

@@ -23,7 +23,7 @@ import {
   signalProcess,
 } from '../../src/base/proc.ts';
 import { RecordFile } from '../../src/base/record-file.ts';
-import { endEarlier } from '../../src/daemon/previous-daemon.ts';
+import { replacePreviousDaemon } from '../../src/daemon/previous-daemon.ts';
 import { GuardKeeper } from '../../src/fence/guard-keeper.ts';
 import { GuardLink } from '../../src/fence/guard-link.ts';
 import { findGuards } from '../../src/fence/guard-start.ts';
@@ -111,7 +111,9 @@ it.each<[string, (folder: string) => void]>([
   const stranger = await scene.server();
   writeFileSync(join(stateDir, 'daemon.json'), JSON.stringify({ ...stranger, apiUrl: '' }));
   date(stateDir);
-  const earlier = await endEarlier(stateDir, scene.clock, { liveness: async () => false });
+  const earlier = await replacePreviousDaemon(stateDir, scene.clock, {
+    liveness: async () => false,
+  });
   expect(earlier).toEqual({ kind: 'none' });
   expect(isAlive(stranger)).toBe(true);
 });

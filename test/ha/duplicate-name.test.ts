@@ -1,6 +1,6 @@
 /** Another daemon of this name, and what only looks like one (contract 5.1; field D3). */
 import { expect, it } from 'vitest';
-import { twin } from '../../src/ha/duplicate-name.ts';
+import { checkDuplicateName } from '../../src/ha/duplicate-name.ts';
 import * as given from '../core/observations.ts';
 
 const OLD = 'http://10.0.0.1:8008/patroni';
@@ -10,7 +10,10 @@ const before = { promotedHere: [], promotionAsked: null, promise: null, leaseBoo
 
 /** Whoever is at the old address answers. */
 const found = (leaseId: string | null, boot = 'today', answers = true): Promise<string | null> =>
-  twin(cluster, { liveness: async () => answers }, own, { node: { ...before, leaseId }, boot });
+  checkDuplicateName(cluster, { liveness: async () => answers }, own, {
+    node: { ...before, leaseId },
+    boot,
+  });
 
 it('a living daemon at another address keeps this one from starting', async () => {
   expect(await found('5')).toContain(`already a node named 'n1' running at ${OLD}`);

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import { KeptMembers } from '../../src/state/etcd-members.ts';
+import { EtcdMembersFile } from '../../src/state/etcd-members.ts';
 
 let folder: string;
 beforeEach(() => {
@@ -11,8 +11,8 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(folder, { recursive: true }));
 
-async function next(path: string): Promise<KeptMembers> {
-  const kept = new KeptMembers(path);
+async function next(path: string): Promise<EtcdMembersFile> {
+  const kept = new EtcdMembersFile(path);
   await kept.load();
   return kept;
 }

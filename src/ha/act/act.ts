@@ -15,16 +15,16 @@ import type { Failsafe } from '../failsafe/failsafe.ts';
 import { freshView } from '../observe/fresh-view.ts';
 import {
   clusterOf,
+  JobStarter,
+  type JobStarterOptions,
   postmasterOf,
   refuseUnless,
   StepRefused,
-  Work,
-  type WorkOptions,
 } from './start-job.ts';
 
 export { StepRefused } from './start-job.ts';
 
-export interface ActOptions extends WorkOptions {
+export interface ActOptions extends JobStarterOptions {
   readonly store: Store;
   readonly failsafe: Pick<Failsafe, 'standing'>;
   readonly measures: Pick<Measures, 'elected'>;
@@ -45,13 +45,13 @@ const NAMES_TIMEOUT_MS = 2_000;
 
 export class Act {
   readonly #options: ActOptions;
-  readonly #work: Work;
+  readonly #starter: JobStarter;
   /** Why clients could not be let in, as it was logged. */
   #shut = '';
 
   constructor(options: ActOptions) {
     this.#options = options;
-    this.#work = new Work(options);
+    this.#starter = new JobStarter(options);
   }
 
   /** @throws StepRefused, store and PostgreSQL errors: the rest of the steps is not carried out */
@@ -79,7 +79,7 @@ export class Act {
       case 'resign':
         return this.#resign(step, seen);
       case 'startJob':
-        return this.#work.begin(step.job, seen);
+        return this.#starter.begin(step.job, seen);
       case 'cancelJob':
         return jobs.cancel();
       case 'follow':

@@ -22,7 +22,7 @@ export function isHurried(job: JobState | null, now: number): boolean {
   return job.kind === 'handover' && job.stoppingSince !== undefined;
 }
 
-export type Work = (progress: Progress, signal: AbortSignal) => Promise<string>;
+export type JobBody = (progress: Progress, signal: AbortSignal) => Promise<string>;
 
 export class Jobs {
   readonly #clock: Clock;
@@ -66,7 +66,7 @@ export class Jobs {
    * Begins `work`; does not wait for it. What it returns or throws becomes the outcome.
    * @throws Error when another job is in progress
    */
-  begin(kind: JobKind, detail: string, work: Work, request?: number): void {
+  begin(kind: JobKind, detail: string, work: JobBody, request?: number): void {
     if (this.running)
       throw new Error(`${this.#state?.kind ?? 'a job'} is in progress, ${kind} cannot begin`);
     const abort = new AbortController();

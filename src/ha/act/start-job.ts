@@ -1,7 +1,4 @@
-/**
- * Begins the jobs of a decision: the long work on the local PostgreSQL, one piece at a time (rule
- * S9). Nothing is chosen here; what makes a primary re-proves the lease at the moment of acting.
- */
+/** Starts the job that a decision names, checking the lease again before it creates a primary. */
 import type { Clock } from '../../base/clock.ts';
 import { messageOf } from '../../base/errors.ts';
 import type { Log } from '../../base/log/log.ts';
@@ -35,9 +32,9 @@ import type { LeaseKeeper } from '../lease/renewal.ts';
 import { freshView } from '../observe/fresh-view.ts';
 import type { Requests } from '../requests.ts';
 import type { Jobs } from './jobs.ts';
-import { checkpoint, type HandoverOptions, handOver } from './switchover.ts';
+import { checkpoint, type SwitchoverOptions, switchOver } from './switchover.ts';
 
-export interface WorkOptions {
+export interface JobStarterOptions {
   readonly clock: Clock;
   readonly postgres: Postgres;
   readonly lease: LeaseKeeper;
@@ -84,10 +81,10 @@ interface StartLimit {
 
 type JobOf<K extends Job['kind']> = Extract<Job, { kind: K }>;
 
-export class Work {
-  readonly #options: WorkOptions;
+export class JobStarter {
+  readonly #options: JobStarterOptions;
 
-  constructor(options: WorkOptions) {
+  constructor(options: JobStarterOptions) {
     this.#options = options;
   }
 
@@ -143,7 +140,7 @@ export class Work {
     return this.#options.timeouts?.()?.stallMs ?? DEFAULT_STALL_MS;
   }
 
-  #checkpointLimits(): Pick<HandoverOptions, 'stallMs' | 'checkpointLimitMs'> {
+  #checkpointLimits(): Pick<SwitchoverOptions, 'stallMs' | 'checkpointLimitMs'> {
     return { stallMs: this.#stallMs, checkpointLimitMs: this.#options.timeouts?.()?.stopMs };
   }
 
@@ -272,7 +269,7 @@ export class Work {
       // Not the same as nobody to hand over to: then the key is released without asking anybody (F4).
       if (candidates.length === 0 && job.candidates.length > 0)
         throw new NotBegun(`no usable conn_url for ${job.candidates.join(', ')}`);
-      return handOver(
+      return switchOver(
         {
           clock,
           postgres,

@@ -1,7 +1,6 @@
 /**
- * The shortest way to give the lease away without losing a row (rules F4, S8; field D28):
- * checkpoint while still serving, fast stop, wait until a candidate has flushed the end of the
- * shutdown checkpoint, release with that end as the floor of the race.
+ * Runs the old primary's side of a switchover: checkpoint, fast shutdown, wait until a candidate has
+ * flushed the shutdown checkpoint, release the leader key.
  */
 import { type Clock, TimeoutError, within } from '../../base/clock.ts';
 import { messageOf } from '../../base/errors.ts';
@@ -27,7 +26,7 @@ const AFTER_STOP_MS = 1500;
 /** How much longer than for the first one that holds the end clients wait for one of a higher priority, ms. */
 const PREFERENCE_MS = 250;
 
-export interface HandoverOptions {
+export interface SwitchoverOptions {
   readonly clock: Clock;
   readonly postgres: Postgres;
   readonly lease: LeaseKeeper;
@@ -76,7 +75,7 @@ export interface HandoverOptions {
  * @throws PostgresError nobody caught up in time and the lease was kept; or nothing was stopped, as that would have
  * taken too long
  */
-export async function handOver(options: HandoverOptions, progress: Progress): Promise<string> {
+export async function switchOver(options: SwitchoverOptions, progress: Progress): Promise<string> {
   const asking = new AbortController();
   try {
     progress(BEFORE_STOP);
@@ -89,7 +88,7 @@ export async function handOver(options: HandoverOptions, progress: Progress): Pr
 
 /** Everything that can be done while clients are served. @throws NotBegun */
 async function prepare(
-  options: HandoverOptions,
+  options: SwitchoverOptions,
   asking: AbortSignal,
 ): Promise<{ readonly stopArchiver: boolean }> {
   const { postgres, canWait, stallMs = DEFAULT_STALL_MS } = options;
@@ -106,13 +105,13 @@ async function prepare(
   return { stopArchiver };
 }
 
-function refuseIfCancelled({ whyCancelled }: HandoverOptions): void {
+function refuseIfCancelled({ whyCancelled }: SwitchoverOptions): void {
   const why = whyCancelled?.();
   if (why) throw new NotBegun(`cancelled because ${why}; nothing was stopped`);
 }
 
 async function stopAndRelease(
-  options: HandoverOptions,
+  options: SwitchoverOptions,
   archiverStopped: boolean,
   report: Progress,
   onSettled: () => void,
@@ -183,7 +182,7 @@ export async function checkpoint({
   stallMs = DEFAULT_STALL_MS,
   checkpointLimitMs: limitMs,
 }: Pick<
-  HandoverOptions,
+  SwitchoverOptions,
   'checkpointLimitMs' | 'stallMs' | 'clock' | 'postgres' | 'log' | 'canWait'
 >): Promise<void> {
   const since = clock.now();
@@ -210,7 +209,7 @@ export async function checkpoint({
  * everybody is served.
  * @throws NotBegun it is so for all of them
  */
-async function mustFollow(options: HandoverOptions): Promise<void> {
+async function mustFollow(options: SwitchoverOptions): Promise<void> {
   const { postgres, candidates } = options;
   const { sql } = await postgres.observe({ searchWalEnd: false });
   if (candidates.length === 0 || !sql.known) return;
@@ -223,7 +222,7 @@ async function mustFollow(options: HandoverOptions): Promise<void> {
 }
 
 async function whyNot(
-  { postgres }: HandoverOptions,
+  { postgres }: SwitchoverOptions,
   candidate: Upstream,
   wanted: number,
 ): Promise<string> {
@@ -238,7 +237,7 @@ async function whyNot(
 
 /** While the server still serves: connecting would take longer than the answers (F3). */
 async function connect(
-  { clock, postgres, candidates }: HandoverOptions,
+  { clock, postgres, candidates }: SwitchoverOptions,
   asking: AbortSignal,
 ): Promise<void> {
   const how = { keepMs: KEEP_MS, waitForLogin: true, keepUntil: asking, signal: asking };
@@ -249,7 +248,7 @@ async function connect(
 }
 
 async function release(
-  planned: HandoverOptions,
+  planned: SwitchoverOptions,
   end: WalPoint,
   stopped: AbortSignal,
   progress: Progress,
@@ -296,7 +295,7 @@ async function release(
  * none does in time. One that hangs holds others up for no more than that moment.
  */
 async function firstHolder(
-  options: HandoverOptions,
+  options: SwitchoverOptions,
   end: WalPoint,
   stopped: AbortSignal,
   onProgress?: () => void,
@@ -327,7 +326,7 @@ async function firstHolder(
 
 /** @throws PostgresError the candidate did not hold `end` in time */
 async function untilHeld(
-  options: HandoverOptions,
+  options: SwitchoverOptions,
   candidate: Upstream,
   end: WalPoint,
   stopped: AbortSignal,
@@ -353,7 +352,7 @@ async function untilHeld(
 
 /** How far it has our WAL; null: it is no standby of ours. @throws PostgresError it cannot be asked */
 async function received(
-  { postgres, systemIdentifier }: Pick<HandoverOptions, 'postgres' | 'systemIdentifier'>,
+  { postgres, systemIdentifier }: Pick<SwitchoverOptions, 'postgres' | 'systemIdentifier'>,
   candidate: Upstream,
   end: WalPoint,
 ): Promise<number | null> {

@@ -1,5 +1,5 @@
-/** Looks at PostgreSQL for whoever asks: peers in a race compare positions with what is found. */
-export class FreshLook {
+/** Probes PostgreSQL on request, so that peers in a leader race compare current LSNs. */
+export class FreshProbe {
   readonly #look: () => Promise<void>;
   #running: Promise<void> | null = null;
   #next: Promise<void> | null = null;

@@ -38,7 +38,7 @@ import type { Peers } from '../../peers/peers.ts';
 import { BRIEFLY_MS, type Postgres } from '../../postgres/postgres.ts';
 import type { Store } from '../../store/store.ts';
 import type { Seen } from './partial-observation.ts';
-import { deservesLastWord, isHeard, lastWord } from './recheck-primary.ts';
+import { isHeard, needsRecheck, recheckPrimary } from './recheck-primary.ts';
 
 const PEER_TIMEOUT_MS = 2000;
 const UPSTREAM_TIMEOUT_MS = 2000;
@@ -126,7 +126,7 @@ export async function complete(
   const ask = async (): Promise<readonly PeerFacts[]> =>
     matter ? askPeers(sources, cluster, seen, frame) : [];
   const whole = async (): Promise<PostgresFacts> => {
-    const facts = deservesLastWord(seen, frame) ? await lastWord(sources, seen) : seen.postgres;
+    const facts = needsRecheck(seen, frame) ? await recheckPrimary(sources, seen) : seen.postgres;
     return busy ? facts : await withWalEnd(sources, cluster, facts, frame);
   };
   const server = whole();

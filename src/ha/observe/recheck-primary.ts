@@ -1,7 +1,6 @@
 /**
- * A leader's server is ended for its silence, or that of its disk. Where the store has answered late, what was found of
- * them is of the past; and a stall of storage that both share ends for both at once (simulator, test-568284). So it is
- * asked once more, right before that verdict and at no other look: looks that took longer would be no one silence.
+ * Probes an unresponsive primary once more before it is stopped, because a storage stall that also
+ * delayed etcd's answer may have ended since the last probe.
  */
 
 import { hungMs, SILENT_LOOK_MS } from '../../core/memory/unresponsive.ts';
@@ -15,7 +14,7 @@ export function isHeard({ silent, diskPendingSince }: PostgresFacts): boolean {
 }
 
 /** This node leads, its server or disk counts as hung, and that was found a while ago. */
-export function deservesLastWord(
+export function needsRecheck(
   { now, cluster, silentAt }: Seen,
   { name, memory, settings }: Pick<Observation, 'name' | 'memory' | 'settings'>,
 ): boolean {
@@ -30,7 +29,7 @@ export function deservesLastWord(
  * The facts of the look, without a silence that has ended. Nothing else is taken from the later ones: neither memory nor
  * the view of the store knows of them. Waits as long as a look at a silent server takes.
  */
-export async function lastWord(
+export async function recheckPrimary(
   { postgres }: { readonly postgres: Postgres },
   seen: Seen,
 ): Promise<PostgresFacts> {

@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import type { ClusterView } from '../../../src/core/model/model.ts';
 import type { Settings } from '../../../src/core/model/settings.ts';
 import { Jobs } from '../../../src/ha/act/jobs.ts';
-import { Work, type WorkOptions } from '../../../src/ha/act/start-job.ts';
+import { JobStarter, type JobStarterOptions } from '../../../src/ha/act/start-job.ts';
 import { noScripts } from '../../../src/postgres/exec/scripts.ts';
 import type { Postgres, StopPreparation } from '../../../src/postgres/postgres.ts';
 import * as given from '../../core/observations.ts';
@@ -59,7 +59,7 @@ async function outcome(scene: Scene): Promise<string> {
   };
   const request = exits ? null : REQUEST.modRevision;
   const settings = given.settings(scene.settings);
-  new Work(options as unknown as WorkOptions).begin(
+  new JobStarter(options as unknown as JobStarterOptions).begin(
     { kind: 'handover', candidates: others, named: null, thenStandby: !exits, request },
     given.leader({ cluster: given.known(view), stopping: exits, settings }),
   );

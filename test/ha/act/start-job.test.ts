@@ -5,7 +5,7 @@ import type { Memory } from '../../../src/core/model/memory.ts';
 import type { Job, LeaseFacts, Observation } from '../../../src/core/model/model.ts';
 import { GuardError } from '../../../src/fence/guard.ts';
 import { Jobs } from '../../../src/ha/act/jobs.ts';
-import { Work, type WorkOptions } from '../../../src/ha/act/start-job.ts';
+import { JobStarter, type JobStarterOptions } from '../../../src/ha/act/start-job.ts';
 import { PromotionRefused } from '../../../src/postgres/exec/scripts.ts';
 import { type Postgres, PostgresError, StillStarting } from '../../../src/postgres/postgres.ts';
 import * as given from '../../core/observations.ts';
@@ -150,7 +150,7 @@ async function done(
     name: 'n1',
     log: () => undefined,
   };
-  new Work(options as unknown as WorkOptions).begin(job, observation);
+  new JobStarter(options as unknown as JobStarterOptions).begin(job, observation);
   await jobs.idle();
   const { why = '', refused, notBegun } = jobs.state?.outcome ?? {};
   return { calls, answers, why, refused, notBegun, asked, startMs };

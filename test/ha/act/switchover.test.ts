@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { TimeoutError } from '../../../src/base/clock.ts';
 import type { Handover, Upstream, UpstreamFacts, WalPoint } from '../../../src/core/model/model.ts';
 import { Jobs } from '../../../src/ha/act/jobs.ts';
-import { type HandoverOptions, handOver } from '../../../src/ha/act/switchover.ts';
+import { type SwitchoverOptions, switchOver } from '../../../src/ha/act/switchover.ts';
 import { PostgresError } from '../../../src/postgres/postgres.ts';
 import type { StatusContent } from '../../../src/store/codec/codecs.ts';
 import { StoreUnavailable } from '../../../src/store/keyvalue.ts';
@@ -33,7 +33,7 @@ class Scene {
   awaitArchiver: (() => boolean) | undefined;
   held: (() => boolean) | undefined;
 
-  run(change: Partial<HandoverOptions> = {}): Promise<string> {
+  run(change: Partial<SwitchoverOptions> = {}): Promise<string> {
     const postgres = {
       checkpoint: async () => {
         this.done.push('checkpoint');
@@ -77,11 +77,11 @@ class Scene {
         return this.resign();
       },
     };
-    return handOver(
+    return switchOver(
       {
         clock: this.clock,
-        postgres: postgres as unknown as HandoverOptions['postgres'],
-        lease: lease as unknown as HandoverOptions['lease'],
+        postgres: postgres as unknown as SwitchoverOptions['postgres'],
+        lease: lease as unknown as SwitchoverOptions['lease'],
         name: 'n1',
         candidates: [upstream('n2'), upstream('n3')],
         latecomers: async () => [],

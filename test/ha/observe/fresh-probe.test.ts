@@ -1,11 +1,11 @@
 /** Looks at PostgreSQL for peers. */
 import { expect, it } from 'vitest';
-import { FreshLook } from '../../../src/ha/observe/fresh-probe.ts';
+import { FreshProbe } from '../../../src/ha/observe/fresh-probe.ts';
 
 /** Looks end when the test says so. */
 function looking() {
   const ends: (() => void)[] = [];
-  const fresh = new FreshLook(() => new Promise((resolve) => ends.push(resolve)));
+  const fresh = new FreshProbe(() => new Promise((resolve) => ends.push(resolve)));
   const turns = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
   return { ends, fresh, turns };
 }
@@ -26,7 +26,7 @@ it('is never one that had begun before the question (simulator, ry-666)', async 
 
 it('goes on after one that failed', async () => {
   let looks = 0;
-  const fresh = new FreshLook(async () => {
+  const fresh = new FreshProbe(async () => {
     looks += 1;
     if (looks === 1) throw new Error('no answer');
   });

@@ -1,11 +1,11 @@
 /** Phases of an outage, read from the daemons' logs. */
 import { describe, expect, it } from 'vitest';
-import { parseLog, phases, type Telling } from '../../../scripts/bench/phases.ts';
+import { parseLog, phases, type RoundLog } from '../../../scripts/bench/phases.ts';
 
 const at = (ms: number): number => Date.parse('2026-07-01T12:00:00Z') + ms;
 const line = (ms: number, text: string) => ({ at: at(ms), text });
 
-function telling(shift: number): Telling {
+function roundLog(shift: number): RoundLog {
   return {
     faultAt: at(0),
     gapFrom: at(5),
@@ -44,7 +44,7 @@ describe('phases', () => {
   });
 
   it('orders the events of all rounds by their medians', () => {
-    const found = phases([telling(0), telling(10), telling(100)]);
+    const found = phases([roundLog(0), roundLog(10), roundLog(100)]);
     expect(found.map(({ what, at: ms, took, rounds }) => [what, ms, took, rounds])).toEqual([
       ['PostgreSQL: checkpoint while serving is done', 3, 0, 3],
       ['last acknowledgement before the gap', 5, 2, 3],
@@ -57,7 +57,7 @@ describe('phases', () => {
   });
 
   it("has the end of a dead leader's lease", () => {
-    const { lines, ...times } = telling(0);
+    const { lines, ...times } = roundLog(0);
     const found = phases([{ ...times, leaseEnd: at(50), lines: lines.slice(1) }]);
     expect(found.map(({ who, at: ms }) => [who, ms])).toEqual([
       ['writer', 5],
@@ -68,7 +68,7 @@ describe('phases', () => {
   });
 
   it('leaves out what happened before the fault or after the gap', () => {
-    const before: Telling = {
+    const before: RoundLog = {
       faultAt: at(0),
       gapFrom: null,
       gapTo: at(50),

@@ -1,13 +1,13 @@
-/** The logs of rounds, read while the files are there: a cluster takes its logs with it. */
+/** Reads each round's log lines before its cluster and the log files are removed. */
 import { readFileSync } from 'node:fs';
 import type { Story } from './measurement.ts';
-import { parseLog, type Telling } from './phases.ts';
+import { parseLog, type RoundLog } from './phases.ts';
 
 /** Lines that belong to a story: a little before it, and a little after it. */
 const AROUND_MS = 1000;
 
-export class Tellings {
-  readonly #read = new Map<Story, Telling>();
+export class RoundLogs {
+  readonly #read = new Map<Story, RoundLog>();
 
   keep(stories: readonly Story[]): void {
     for (const story of stories) {
@@ -22,7 +22,7 @@ export class Tellings {
     }
   }
 
-  of(stories: readonly Story[]): readonly Telling[] {
+  of(stories: readonly Story[]): readonly RoundLog[] {
     return stories.flatMap((story) => this.#read.get(story) ?? []);
   }
 }
