@@ -114,7 +114,8 @@ export const MILESTONES: readonly Milestone[] = [
   {
     who: 'new leader',
     what: 'daemon: takes the lease',
-    pattern: /taking the lease with timeline|promoted self to leader by acquiring/,
+    pattern:
+      /acquiring the leader key for timeline|taking the lease with timeline|promoted self to leader by acquiring/,
   },
   {
     who: 'new leader',

@@ -87,7 +87,7 @@ describe('a record', () => {
 
   it('refuses what does not fit, and keeps what it has', async () => {
     await written('one');
-    await expect(written('x'.repeat(SLOT))).rejects.toThrow('allowed are 4095');
+    await expect(written('x'.repeat(SLOT))).rejects.toThrow('at most 4095');
     await expect(written('two\nlines')).rejects.toThrow(RangeError);
     await expect(written('blank ')).rejects.toThrow(RangeError);
     expect(await new RecordFile(path).read()).toBe('one');

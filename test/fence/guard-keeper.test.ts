@@ -90,7 +90,9 @@ describe('the keeper of the guard', { timeout: 60_000 }, () => {
     expect(isAlive(former)).toBe(false);
     await keeper.ready(DEADLINE_MS);
     expect(keeper.facts().state).toBe('armed');
-    expect(said.join()).toMatch(new RegExp(`warning: .*${former.pid} was ${word}; \\d+ has taken`));
+    expect(said.join()).toMatch(
+      new RegExp(`warning: .*${former.pid} was ${word}; replaced it with process \\d+`),
+    );
     keeper.close(false);
     expect(Math.abs(((await newKeeper().open()) ?? 0) - deadline)).toBeLessThan(LATER_MS / 2);
   });

@@ -132,7 +132,7 @@ it('on a full disk new settings are tried now and then, and said once', async ()
   await pass(20_000);
   expect(configured()).toBeGreaterThan(5);
   expect(configured()).toBeLessThan(20);
-  const applying = warnings.filter((text) => text.startsWith('applying'));
+  const applying = warnings.filter((text) => text.startsWith('could not apply'));
   expect(applying).toEqual(['could not apply the configuration: the disk is full']);
 });
 

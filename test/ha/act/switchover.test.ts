@@ -237,7 +237,7 @@ describe('a hand-over', () => {
     };
     const beforeStop = async () => void scene.done.push('before_stop');
     const refused = scene.run({ canWait: true, beforeStop });
-    await expect(refused).rejects.toThrow('nothing was stopped: ask again');
+    await expect(refused).rejects.toThrow('nothing was stopped: retry');
     expect(scene.done).toEqual(['checkpoint']);
     expect(await scene.run()).toContain('released');
     scene.checkpoint = () => Promise.reject(new PostgresError('checkpoint', { cause }));
