@@ -1,7 +1,7 @@
-# A cluster of three nodes with etcd and HAProxy on one machine, to try or to start from: docs/containers.md.
-#   sh deploy/containers/secrets.sh     makes the passwords, once
-#   docker compose up --build -d        or docker-compose, from 1.29 on
-# What runs on one machine goes down with it: for real use put each node on a machine of its own.
+# Three nodes with etcd and HAProxy on one machine (docs/guide/containers.md).
+#   sh deploy/containers/secrets.sh     generates the passwords, once
+#   docker compose up --build -d        docker-compose 1.29 also works
+# In production, run each node on a separate machine.
 
 x-etcd: &etcd
   image: ${ETCD_IMAGE:-tenure-etcd}
@@ -35,17 +35,17 @@ x-node: &node
     TENURE_RESTAPI_PASSWORD_FILE: /run/secrets/restapi
   secrets: [superuser, replication, rewind, restapi]
   healthcheck:
-    # Ready: it leads, or it streams. The image's own check only asks whether the daemon is alive.
+    # A node is ready when it leads or streams. The image's default check is only /liveness.
     test: ["CMD", "tenure-health", "/readiness"]
     interval: 5s
     timeout: 5s
     retries: 3
     start_period: 60s
-  # A stopping primary writes a checkpoint, waits for a standby to have everything, and lets it lead.
+  # A stopping primary needs time for its checkpoint and the switchover.
   stop_grace_period: 1h
-  # Names of containers that are gone are asked outside of Docker: without an answer, not for 20 s.
+  # Docker forwards lookups of stopped containers to external DNS, which can take 20 s to fail.
   dns_opt: ["timeout:1", "attempts:1"]
-  # Parallel queries share memory through /dev/shm, for which Docker's 64 MB are little.
+  # Docker's default of 64 MB is too small for parallel queries.
   shm_size: 256m
   depends_on:
     etcd1: { condition: service_healthy }
@@ -81,7 +81,7 @@ services:
       ETCD_ADVERTISE_CLIENT_URLS: http://etcd3:2379
     volumes: ["etcd3:/var/lib/etcd"]
 
-  # The host name is the member's name and the address under which the others reach it.
+  # The host name is the member's name and its address for the other members.
   node1:
     <<: *node
     hostname: node1
@@ -108,7 +108,7 @@ services:
       interval: 5s
       timeout: 5s
       retries: 3
-    # 5000: the primary; 5001: a replica; 7000: the statistics page. For this machine only.
+    # 5000: the primary; 5001: a replica; 7000: the statistics page. Loopback only.
     ports: ["127.0.0.1:5000:5000", "127.0.0.1:5001:5001", "127.0.0.1:7000:7000"]
 
 networks:

@@ -1,6 +1,6 @@
 #!/bin/sh
-# The image's entry point. Arguments: none (the image's own configuration), a configuration file or folder,
-# an option of tenure, or another program to run in its place (psql, bash).
+# The image's entry point. It accepts a configuration file or directory, a tenure option, or another
+# program to run (psql, bash). Without arguments it uses the image's configuration.
 set -eu
 default=/etc/tenure/tenure.yml
 
@@ -14,8 +14,8 @@ case ${1:-} in
     ;;
 esac
 
-# What the image's configuration cannot know: its name, and where the others reach it. Both are the container's
-# host name unless they are given; so give it one that stays (docker run --hostname, hostname: in compose).
+# The member's name and addresses default to the container's host name, so give the container a
+# stable one (docker run --hostname, or hostname: in Compose).
 if [ "${1:-}" = "$default" ]; then
   given() { eval "[ -n \"\${TENURE_$1:-}\${PATRONI_$1:-}\" ]"; }
   here=$(hostname)

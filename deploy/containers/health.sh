@@ -1,7 +1,7 @@
 #!/bin/bash
-# tenure-health [PATH [URL]]: succeeds when the daemon's REST API answers 200. Default: /liveness at
-# http://127.0.0.1:8008, https where a variable names a certificate for it. In bash (and openssl), as a client
-# of its own every few seconds would cost more than the daemon.
+# tenure-health [PATH [URL]]: succeeds if the REST API returns 200. The default is /liveness at
+# http://127.0.0.1:8008, or https if TENURE_RESTAPI_CERTFILE or PATRONI_RESTAPI_CERTFILE is set. It
+# uses bash and openssl to keep frequent checks cheap.
 path=${1:-/liveness}
 scheme=http
 [ -z "${TENURE_RESTAPI_CERTFILE:-}${PATRONI_RESTAPI_CERTFILE:-}" ] || scheme=https
@@ -9,7 +9,8 @@ url=${2:-$scheme://127.0.0.1:8008}
 address=${url#*://}
 request=$'GET '$path$' HTTP/1.0\r\nHost: '$address$'\r\n\r\n'
 if [[ $url == https://* ]]; then
-  # It asks itself: whose certificate it is does not matter. With verify_client: required it has to show one.
+  # The server is local, so its certificate is not verified. A client certificate is needed with
+  # verify_client: required.
   certificate=${TENURE_CTL_CERTFILE:-${PATRONI_CTL_CERTFILE:-}}
   key=${TENURE_CTL_KEYFILE:-${PATRONI_CTL_KEYFILE:-$certificate}}
   own=()

@@ -1,10 +1,10 @@
 #!/bin/sh
-# Makes a random password in each file that docker-compose.yml mounts as a secret; those that are there stay.
+# Generates the password files that docker-compose.yml mounts as secrets. Existing ones are kept.
 #   secrets.sh [FOLDER]      default: secrets, beside this script
 set -eu
 folder=${1:-$(dirname "$0")/secrets}
 mkdir -p "$folder"
-# Only you may enter the folder; the files themselves are read by the image's own user.
+# The directory is private. The files must be readable by the container's user.
 chmod 700 "$folder"
 for name in superuser replication rewind restapi; do
   [ ! -s "$folder/$name" ] || continue

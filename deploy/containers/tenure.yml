@@ -1,6 +1,6 @@
-# The image's configuration, for a container that is given nothing but variables (docs/containers.md).
-# Name, addresses, etcd and passwords come from TENURE_* or PATRONI_* variables, which lie over this file;
-# TENURE_…_FILE names a file that holds the value. Mount a file of your own here to change the rest.
+# The image's default configuration (docs/guide/containers.md). Set the name, addresses, etcd and
+# passwords with TENURE_* or PATRONI_* variables, which override this file. To change anything else,
+# mount your own file at /etc/tenure/tenure.yml.
 scope: tenure
 
 restapi:
