@@ -52,12 +52,12 @@ describe('a primary that hangs', () => {
     [
       'with every process of it',
       'all',
-      /PostgreSQL hangs: no sign of life for \d+ s \(it answers nothing\)/,
+      /PostgreSQL hangs: no sign of life for \d+ s \(it does not answer queries\)/,
     ],
     [
       'with its postmaster alone: sessions go on',
       'postmaster',
-      /PostgreSQL hangs: no sign of life for \d+ s \(it takes no connections\)/,
+      /PostgreSQL hangs: no sign of life for \d+ s \(it does not accept connections\)/,
     ],
   ])(
     '%s: another leads, nothing is lost, and the old one follows',

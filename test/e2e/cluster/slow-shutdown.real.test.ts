@@ -182,7 +182,7 @@ it(
     signalProcess(await processOf(third, "backend_type = 'walreceiver'"), 'SIGSTOP');
     await fillSegments(50);
     expect((await switchover()).text).toBe(switched());
-    expect(logged()).not.toContain('hold up the stop');
+    expect(logged()).not.toContain('delay the shutdown');
     expect(logged()).toContain(`disconnecting WAL reader "${third.name}" before the shutdown`);
   },
   TEST_MS,

@@ -151,7 +151,7 @@ describe('the data directory', () => {
   });
 
   test.each([
-    ['13', /was made by PostgreSQL 13, and .*postgres is PostgreSQL \d+ .*pg_upgrade/],
+    ['13', /was initialized by PostgreSQL 13, but .*postgres is PostgreSQL \d+ .*pg_upgrade/],
     ['12', /PostgreSQL 12 is not supported: Tenure works with 13 to/],
   ])('of PostgreSQL %s: nothing is removed', async (version, message) => {
     const node = await newcomer(`of-${version}`);
@@ -176,7 +176,7 @@ describe('the data directory', () => {
   test.skipIf(rootsOwn === undefined)('of another owner', async () => {
     const node = await newcomer('n6', { postgresql: { data_dir: rootsOwn } });
     node.configure({ tenure: { state_dir: join(node.folder, 'state') } });
-    await expectRefusal(node, [`${rootsOwn}`, /belongs to user 0/, /this is user \d+/]);
+    await expectRefusal(node, [`${rootsOwn}`, /is owned by uid 0/, /the daemon runs as uid \d+/]);
   });
 });
 
@@ -203,7 +203,7 @@ describe('a program of PostgreSQL is missing', () => {
     const node = await newcomer(`without-${missing.replace('_', '-')}`, {
       postgresql: { bin_dir: folder },
     });
-    await expectRefusal(node, [folder, `${missing} is not in`, /postgresql\.bin_dir/]);
+    await expectRefusal(node, [folder, `${missing} was not found in`, /postgresql\.bin_dir/]);
     expect(readdirSync(node.folder).sort()).toEqual(['config.yml', 'daemon.log']);
     rmSync(folder, { recursive: true });
   });
