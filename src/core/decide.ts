@@ -97,7 +97,7 @@ function blind(seen: Observation, why: string): Decision {
     return decision(
       seen,
       'blind.busy',
-      `${job.kind} in progress: ${job.phase}; the store cannot be read: ${why}`,
+      `${job.kind} in progress: ${job.phase}; cannot read from etcd: ${why}`,
       [],
       1000,
     );
@@ -108,7 +108,7 @@ function blind(seen: Observation, why: string): Decision {
     return decision(
       seen,
       'blind.wait',
-      `the store cannot be read: ${why}; PostgreSQL is left as it is`,
+      `cannot read from etcd: ${why}; PostgreSQL is left as it is`,
       slots === null ? [] : [slots],
       1000,
     );
@@ -117,7 +117,7 @@ function blind(seen: Observation, why: string): Decision {
     return decision(
       seen,
       'blind.primary',
-      'the store cannot be read; writes go on until the proven lease ends',
+      `etcd is unreachable; this primary stops accepting writes within ${Math.ceil((deadline - seen.now) / 1000)} s unless its leadership is confirmed`,
       opening(seen, null),
       500,
     );
@@ -125,7 +125,7 @@ function blind(seen: Observation, why: string): Decision {
   return decision(
     seen,
     'blind.demote',
-    'the store cannot be read and the lease is over: demoting',
+    'demoting: etcd is unreachable and the lease was not renewed in time',
     [{ do: 'startJob', job: { kind: 'stop', mode: 'immediate', becomeStandby: true } }],
     250,
   );

@@ -2,6 +2,7 @@
 import type { Decision, Step } from './model/model.ts';
 
 export type LogLevel = NonNullable<Decision['level']>;
+type Logged = Pick<Decision, 'rule' | 'steps' | 'level'>;
 
 /** The leader cannot serve, or the member stays broken until an operator acts. */
 const ERRORS: ReadonlySet<string> = new Set([
@@ -73,7 +74,7 @@ const WAITS: ReadonlySet<string> = new Set([
   'lead.wait-for-server',
 ]);
 
-export function levelOf({ rule, steps, level }: Decision): LogLevel {
+export function levelOf({ rule, steps, level }: Logged): LogLevel {
   if (level !== undefined) return level;
   if (ERRORS.has(rule)) return 'error';
   const has = (what: Step['do']): boolean => steps.some((step) => step.do === what);
@@ -82,7 +83,7 @@ export function levelOf({ rule, steps, level }: Decision): LogLevel {
   return dropped || WARNINGS.has(rule) || steps.some(isForceful) ? 'warning' : 'info';
 }
 
-export function isWait(decision: Decision): boolean {
+export function isWait(decision: Logged): boolean {
   return WAITS.has(decision.rule) && levelOf(decision) === 'info';
 }
 

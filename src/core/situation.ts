@@ -1,7 +1,4 @@
-/**
- * What a rule is: an ordinary function from the situation to a decision, or null when it does not
- * apply. Rules are tried in order; the first that applies wins.
- */
+/** Defines a rule, the situation that it is given, and the predicates that rules share. */
 
 import { PHASE_STOPPING } from './model/job-texts.ts';
 import { unfinished } from './model/member-state.ts';

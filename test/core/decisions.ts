@@ -1,24 +1,61 @@
 /** Tables of "given, decides, because": each row is one situation and what is done in it. */
 import { expect, it } from 'vitest';
 import { decide } from '../../src/core/decide.ts';
-import type { Observation } from '../../src/core/model/model.ts';
+import { documentedLevels, RULES_BY_SUBJECT } from '../../src/core/documentation.ts';
+import { levelOf } from '../../src/core/log-level.ts';
+import type { Observation, Step } from '../../src/core/model/model.ts';
+
+type Subset<T> = { readonly [K in keyof T]?: Subset<T[K]> };
+/** A step's name, or the step with those of its arguments that matter. */
+export type ExpectedStep = string | (Subset<Step> & Pick<Step, 'do'>);
 
 export interface Case {
   readonly given: string;
   readonly observation: Observation;
   readonly rule: string;
-  /** The names of the steps, in order. */
-  readonly steps: readonly string[];
+  /** All steps, in order. */
+  readonly steps: readonly ExpectedStep[];
   readonly because: string;
 }
 
+export function stops(mode: 'fast' | 'immediate', becomeStandby = true): ExpectedStep {
+  return { do: 'startJob', job: { kind: 'stop', mode, becomeStandby } };
+}
+
+export function startsStandbyOf(name: string | null): ExpectedStep {
+  const upstream = name === null ? null : { name };
+  return { do: 'startJob', job: { kind: 'start', as: 'standby', upstream } };
+}
+
+export const startsPrimary: ExpectedStep = {
+  do: 'startJob',
+  job: { kind: 'start', as: 'primary' },
+};
+
+export function promotesTo(timeline: number): ExpectedStep {
+  return { do: 'startJob', job: { kind: 'promote', claim: timeline } };
+}
+
+export function switchesOverTo(
+  candidates: readonly string[],
+  named: string | null = null,
+): ExpectedStep {
+  return { do: 'startJob', job: { kind: 'handover', candidates, named } };
+}
+
+const LEVELS = new Map(
+  Object.values(RULES_BY_SUBJECT)
+    .flatMap((entries) => Object.entries(entries))
+    .map(([rule, entry]) => [rule, documentedLevels(rule, entry)]),
+);
+
 export function itDecides(cases: readonly Case[]): void {
-  it.each(cases)('$given: $rule $steps, because $because', ({ observation, rule, steps }) => {
+  it.each(cases)('$given: $rule, because $because', ({ observation, rule, steps }) => {
     const decision = decide(observation);
     expect(decision.rule, decision.why).toBe(rule);
-    expect(
-      decision.steps.map((step) => step.do),
-      decision.why,
-    ).toEqual(steps);
+    expect(decision.steps, decision.why).toMatchObject(
+      steps.map((step) => (typeof step === 'string' ? { do: step } : step)),
+    );
+    expect(LEVELS.get(rule), 'the levels in rules.md').toContain(levelOf(decision));
   });
 }

@@ -1,4 +1,4 @@
-/** Whether the store is still the one that it was, from look to look. */
+/** Detects, from one HA cycle to the next, that etcd was restored or replaced. */
 import type { ClusterView, LeaderKey } from '../model/cluster.ts';
 import type { Known } from '../model/known.ts';
 

@@ -1,4 +1,4 @@
-/** A store that does not know the cluster: it was emptied, or is not this cluster's at all (field D20; rule S4). */
+/** Rules for an etcd that has no record of the cluster, because it was emptied or is the wrong one (field D20; rule S4). */
 
 import { requestedFailover } from '../election/requested-candidate.ts';
 import { COMING_BACK_MS } from '../memory/former-members.ts';
@@ -35,7 +35,7 @@ export function awaitMembers(s: Situation): Decision | null {
   return decision(
     seen,
     'campaign.wait-for-members',
-    'the store was emptied while this daemon was away; waiting a moment for members that may be on a later timeline',
+    "etcd lost the cluster's keys while this daemon was down or disconnected; waiting briefly for members that may be on a later timeline",
     [],
     left,
   );
@@ -71,14 +71,14 @@ export function wipedStore(s: Situation): Decision | null {
     return null;
   if (followsStranger(seen, cluster, seen.memory)) {
     const successor = successorOf(seen.postgres, seen.memory.succeeded);
-    const why = successor === null ? '' : `${successor} has led since this member did. `;
+    const why = successor === null ? '' : `${successor} replaced this member as the leader; `;
     return decision(seen, 'campaign.wiped-store', `${why}${STRANGE_STORE}`, [], 1000);
   }
   if (leaderlessMs(s) >= patienceMs(seen)) return null;
   return decision(
     seen,
     'campaign.wiped-store',
-    'the store does not know this cluster; waiting for its primary to restore /initialize',
+    'etcd has no record of this cluster; waiting for its primary to restore /initialize',
     [],
     1000,
   );
@@ -96,7 +96,7 @@ export function restoreInitialize(s: Situation): Decision | null {
   return decision(
     seen,
     'campaign.restore-initialize',
-    'nobody leads who could restore /initialize; doing it, so that every member knows the store',
+    'restoring /initialize so that all members can join the leader race: no primary has restored it',
     [{ do: 'restoreInitialize', systemIdentifier }],
     0,
   );
@@ -122,7 +122,7 @@ export function awaitUnheard(s: Situation): Decision | null {
   return decision(
     seen,
     'campaign.unheard',
-    `the store was emptied, and ${unheard.name} has not said yet where it stands: it may hold more`,
+    `delaying the leader race: etcd lost the cluster's keys, and ${unheard.name} may be ahead but has not reported its LSN yet`,
     [],
     SOON_MS,
   );

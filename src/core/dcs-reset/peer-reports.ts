@@ -1,6 +1,6 @@
 /**
- * What members have told of a store that this one has forgotten, kept while their keys are away: those who know better
- * refuse a restored store for a while, and its leases on their member keys end meanwhile (simulator, n11-0-13852).
+ * Remembers what peers reported about etcd before a restore, since their member keys expire while they reject the
+ * restored one (simulator, n11-0-13852).
  */
 
 import type { ClusterView } from '../model/cluster.ts';

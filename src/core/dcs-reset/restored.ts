@@ -1,7 +1,6 @@
 /**
- * etcd was restored from a backup, or replaced, while this daemon ran. The leader key and its lease are from the past
- * then: whom it names may have been replaced since, and who led last may write until its lease would have ended, though
- * this store knows nothing of that (rules S1, S7).
+ * Rules for a restored or replaced etcd, whose leader key may be outdated while the last leader still accepts writes
+ * (rules S1, S7).
  */
 
 import { livePrimary } from '../election/live-primary.ts';
@@ -41,7 +40,7 @@ export function returnBackupKey(s: Situation): Decision | null {
     return decision(
       seen,
       'lead.backup-key',
-      'the leader key is from a backup of the store, and this primary still leads; moving it to its lease',
+      'moving the leader key to the current lease: the key is from an etcd backup, and this primary is still the leader',
       [{ do: 'takeOver', leaseId, modRevision }],
       0,
     );
@@ -51,7 +50,7 @@ export function returnBackupKey(s: Situation): Decision | null {
   return decision(
     seen,
     'lead.backup-key',
-    `the leader key carries our name, but ${ahead ?? 'it is from a backup of the store'}; giving it back`,
+    `giving up the leader key: it names this member, but ${ahead ?? 'it is from an etcd backup'}`,
     down || runsAsStandby(s)
       ? [...first, { do: 'dropLeaderKey', leaseId: leaseId ?? '0', modRevision }]
       : primaryWithoutLease(seen),
@@ -74,7 +73,7 @@ export function dropBackupKey(s: Situation): Decision | null {
   return decision(
     seen,
     'follow.backup-key',
-    `the leader key of ${leader.name} is from a backup of the store, and others have led since; deleting it`,
+    `deleting the leader key of ${leader.name}: it is from an etcd backup and has been superseded`,
     [{ do: 'dropLeaderKey', leaseId: leaseId ?? '0', modRevision }],
     SOON_MS,
   );
@@ -103,7 +102,7 @@ function aheadOf({ seen, cluster, sql }: Situation): string | null {
   if (present === 0) return null;
   const recorded = recordedTimeline(cluster) ?? present;
   if (AS_STANDBY.includes(state) && present > recorded)
-    return `this member has followed another one to timeline ${present}, and the store knows of ${recorded} at most`;
+    return `this member has followed another leader to timeline ${present}, and the latest timeline in etcd is ${recorded}`;
   // Whose claim is the newest may only not have been promoted yet: who was elected before it has lost to it.
   const [newest, winner] = cluster.timelines?.claims.at(-1) ?? [0, ''];
   const own = winner === seen.name ? Math.max(present, newest) : present;
@@ -115,18 +114,18 @@ function aheadOf({ seen, cluster, sql }: Situation): string | null {
   const known = Math.max(own, cluster.timelines?.claims.at(-1)?.[0] ?? 0);
   const forgotten = seen.peers.find(({ told }) => (told?.claimed ?? 0) > known);
   if (forgotten !== undefined)
-    return `${forgotten.name} has seen timeline ${forgotten.told?.claimed} reserved, which this store does not know`;
+    return `${forgotten.name} has seen timeline ${forgotten.told?.claimed} reserved, which etcd has no record of`;
   // A standby was led there, though its daemon may have begun later, and know of no election (simulator, fc2-1436).
   const led = seen.peers.find(
     ({ answer }) => answer.known && answer.value.inRecovery && (answer.value.timeline ?? 0) > known,
   );
   if (led !== undefined)
-    return `${led.name} has followed another leader to a timeline that this store does not know`;
+    return `${led.name} has followed another leader to a timeline that etcd has no record of`;
   // By that one a member may be told to lead which lacks what was acknowledged since (simulator, n6-0-3518).
   const { sync } = cluster;
   return seen.settings.synchronousMode !== 'off' &&
     newestSync(seen.name, { leader: null, sync, timelines: cluster.timelines }, seen.peers) !== sync
-    ? 'others have seen a later /sync than this store has'
+    ? 'other members have seen a newer /sync than the one in etcd'
     : null;
 }
 
@@ -143,7 +142,7 @@ export function awaitFormerLeader({ seen }: Situation): Decision | null {
   return decision(
     seen,
     'campaign.new-store',
-    `the store was restored or replaced, and ${leader ?? 'somebody'} may have led until then; waiting for ${Math.round(until - now)} ms more, or until all members say that they are standbys`,
+    `etcd was restored or replaced, and ${leader ?? 'another member'} may still be accepting writes; waiting ${Math.round(until - now)} ms, or until all members report that they are standbys`,
     [],
     SOON_MS,
   );

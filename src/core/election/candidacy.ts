@@ -1,4 +1,4 @@
-/** What is known when members race for the free leader key, and whose answer counts in it. */
+/** The inputs and result of a candidacy check, and which peers' answers count in the leader race. */
 
 import { COMING_BACK_MS } from '../memory/former-members.ts';
 import type { Position } from '../model/history.ts';

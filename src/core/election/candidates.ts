@@ -45,16 +45,16 @@ export function candidacy(situation: CandidateSituation): Candidacy {
     behindPeer(situation) ??
     behindSilentPeer(situation) ??
     behindAbsentMember(situation) ??
-    yes(`at ${at(situation.position)}, no living member is ahead`)
+    yes(`at ${at(situation.position)}, no reachable candidate is ahead`)
   );
 }
 
 /** What an operator can do who knows more than any member. */
 const OVERRIDE =
-  'when the members that have more are lost for good, a manual failover to a named member overrides this';
+  'if the members with more WAL are permanently lost, a manual failover to a named member overrides this';
 
 /** Why nobody is made a primary. */
-export const STANDBY_CLUSTER = 'standby_cluster is configured, which this version does not run';
+export const STANDBY_CLUSTER = 'standby_cluster is configured, which this version does not support';
 
 function barred(situation: CandidateSituation): Candidacy | null {
   const { settings, cluster, name, handover, requested, watchdogFailure } = situation;
@@ -78,7 +78,7 @@ function barred(situation: CandidateSituation): Candidacy | null {
     const sync = activeSync(situation);
     const named = sync === null ? '' : electors(sync).join(', ');
     return no(
-      `synchronous mode is on, and /sync names ${named || 'nobody that can be read'}, not this member; ${OVERRIDE}`,
+      `synchronous mode is on, and /sync names ${named || 'no readable member'}, not this member; ${OVERRIDE}`,
     );
   }
   return null;
@@ -86,14 +86,15 @@ function barred(situation: CandidateSituation): Candidacy | null {
 
 function behindPrimary({ name, peers, handover }: CandidateSituation): Candidacy | null {
   const primary = livePrimary(peers, handover);
-  if (primary !== null) return wait(`primary ${primary} is still alive`);
+  if (primary !== null)
+    return wait(`${primary} is running as a primary or has won the leader race`);
   // Who was not asked, and finds a store without `/failsafe`, hears it from who was (simulator, v1-0-15099).
   const released = [undefined, name, handover?.leader];
   const promised = peers.find(({ told }) => !released.includes(told?.promisedTo));
   return promised === undefined
     ? null
     : wait(
-        `${promised.name} has agreed that ${promised.told?.promisedTo} goes on without the store`,
+        `${promised.name} has agreed that ${promised.told?.promisedTo} stays the primary in failsafe mode`,
       );
 }
 
@@ -137,7 +138,7 @@ function belowFloor(situation: CandidateSituation): Candidacy | null {
   });
   if (holder === undefined) return null;
   return wait(
-    `at ${at(position)}, below the hand-over's end ${formatLsn(floor)}, which ${holder.name} has`,
+    `this member is at ${at(position)}, behind the old primary's shutdown LSN ${formatLsn(floor)}, which ${holder.name} has`,
   );
 }
 
@@ -175,14 +176,15 @@ function namedCandidate(situation: CandidateSituation): Candidacy | null {
   if (candidate === name && !heir) return null;
   // A name is no vote: without the end of a clean shutdown the others have to be asked.
   if (candidate === name && needsVotes(situation)) return null;
-  if (candidate === name) return yes('named as the candidate of the hand-over');
+  if (candidate === name) return yes('the previous leader named this member as the candidate');
   if (isLeftOut(candidate, situation)) return null;
-  if (awaitsNamed(handover, cluster, name, leaderlessMs)) return wait(`${candidate} was named`);
+  if (awaitsNamed(handover, cluster, name, leaderlessMs))
+    return wait(`${candidate} is the named candidate`);
   const answer = answerOf(candidate, situation);
   // It may have been tagged since (simulator, ri2-3377).
   if (answer === null || neverLeads(candidate, answer, situation)) return null;
   if (hadItsTime(situation)) return null;
-  return wait(`${candidate} was named and is alive`);
+  return wait(`${candidate} is the named candidate and is reachable`);
 }
 
 /** Whoever holds the end of a clean shutdown holds everything; others need the votes of `/sync`. */
@@ -200,9 +202,7 @@ function tooFewVotes(situation: CandidateSituation): Candidacy | null {
   );
   if (votes.length >= needed) return null;
   const of = `${votes.length} of ${needed} votes${votes.length > 0 ? ` (${votes.join(', ')})` : ''}`;
-  return wait(
-    `${of}: members of /sync that are not ahead and receive nothing any more; ${missing.join('; ')}; ${OVERRIDE}`,
-  );
+  return wait(`only ${of} from members of /sync: ${missing.join('; ')}; ${OVERRIDE}`);
 }
 
 /**
@@ -227,7 +227,7 @@ function lagging({
   const lag = optime - position.lsn;
   if (lag <= settings.maximumLagOnFailover) return null;
   return wait(
-    `${lag} bytes behind the last position the leader published, more than maximum_lag_on_failover ${settings.maximumLagOnFailover}; ${OVERRIDE}`,
+    `this member is ${lag} bytes behind the leader's last published LSN, more than maximum_lag_on_failover ${settings.maximumLagOnFailover}; ${OVERRIDE}`,
   );
 }
 
@@ -274,18 +274,19 @@ function behindPeer(situation: CandidateSituation): Candidacy | null {
     const unheard =
       vouched(peer.name, situation) === 'by votes' && activeSync(situation)?.quorum === 0;
     if (isAhead(theirs, position)) {
-      const why = `${peer.name} is ahead at ${at(theirs)}, own position is ${at(position)}`;
+      const why = `${peer.name} is ahead at ${at(theirs)}, this member is at ${at(position)}`;
       const moving = unheard || theirs.timeline === position.timeline;
       return { eligible: false, why, waiting: true, ...(moving && { behind: peer.name }) };
     }
     const equal = theirs.timeline === position.timeline && theirs.lsn === position.lsn;
-    if (equal && peer.name === first) return wait(`the switchover is to ${peer.name}, as far on`);
+    if (equal && peer.name === first)
+      return wait(`${peer.name} is the switchover candidate and has the same LSN`);
     if (unheard) continue;
     // A preference alone, and that one may know of a `/sync` that keeps it from leading (simulator, a-3-3-412).
     const preferred = tags.failoverPriority > settings.tags.failoverPriority;
     if (equal && name !== first && preferred && situation.leaderlessMs <= 2 * settings.ttlMs) {
       return wait(
-        `${peer.name} has the same position and the higher failover_priority ${tags.failoverPriority}`,
+        `${peer.name} has the same LSN and the higher failover_priority ${tags.failoverPriority}`,
       );
     }
   }
@@ -301,7 +302,8 @@ function behindSilentPeer(situation: CandidateSituation): Candidacy | null {
   const { position, cluster, peers, name, leaderlessMs, settings, handover } = situation;
   if (leaderlessMs > awaitOthersMs(settings.ttlMs) || activeSync(situation) !== null) return null;
   const heir = startingHeir(position, cluster, peers);
-  if (heir !== null) return wait(`${heir} may have been on a later timeline, and is not up yet`);
+  if (heir !== null)
+    return wait(`${heir} may be on a later timeline, and its PostgreSQL is not up yet`);
   const silent = cluster.members.find((member) => {
     // Whoever gave the lease away has said that it cannot lead.
     if (member.name === name || member.name === handover?.leader) return false;
@@ -316,8 +318,8 @@ function behindSilentPeer(situation: CandidateSituation): Candidacy | null {
   });
   if (silent === undefined) return null;
   return peers.some((peer) => peer.name === silent.name && peer.answer.known)
-    ? wait(`${silent.name} is ahead, and may yet read the store again`)
-    : wait(`${silent.name} does not answer but published a position ahead of ours`);
+    ? wait(`${silent.name} is ahead and may still reconnect to etcd`)
+    : wait(`${silent.name} does not answer but published an LSN ahead of this member`);
 }
 
 /**
@@ -333,18 +335,20 @@ function behindAbsentMember(situation: CandidateSituation): Candidacy | null {
   const patient = leaderlessMs <= awaitOthersMs(settings.ttlMs);
   const promoted = clusterTimeline(cluster.history) ?? 0;
   if (patient && position.timeline < promoted)
-    return wait(`own position is ${at(position)}, and others may be on timeline ${promoted}`);
+    return wait(`this member is at ${at(position)}, and others may be on timeline ${promoted}`);
   const { optime } = cluster.status;
   const left = handover?.leader ?? cluster.timelines?.claims.at(-1)?.[1] ?? '';
   const here = [...cluster.members.map((member) => member.name), name, left];
   const absent = absentSlots(cluster, here);
   if (patient && absent.length > 0 && optime !== null && position.lsn < optime)
     return wait(
-      `at ${at(position)}, behind the last published ${formatLsn(optime)}, and ${absent.join(', ')} may come back with it`,
+      `this member is at ${at(position)}, behind the leader's last published LSN ${formatLsn(optime)}, and ${absent.join(', ')} may return with the missing WAL`,
     );
   const coming = memberMs < COMING_BACK_MS ? [...absent, ...unheardLeader(situation)] : [];
   return coming.length > 0
-    ? wait(`this member has just come back, and ${coming.join(', ')} may do so too and hold more`)
+    ? wait(
+        `this member has just registered in etcd; waiting briefly for ${coming.join(', ')}, which may be ahead`,
+      )
     : null;
 }
 

@@ -1,4 +1,4 @@
-/** `failsafe_mode`: whom the last leader has not asked may not race, as it may be going on (contract 5.9a). */
+/** Excludes members missing from `/failsafe` from the leader race, because the old primary may still run (contract 5.9a). */
 import type { ClusterView } from '../model/cluster.ts';
 import type { Settings } from '../model/settings.ts';
 
@@ -25,5 +25,5 @@ export function whyLeftOut(
 ): string | null {
   if (!isLeftOut(name, { settings, cluster })) return null;
   const named = Object.keys(cluster.failsafe ?? {}).join(', ');
-  return `failsafe_mode is on, and /failsafe does not name ${name}: one of ${named} may lead without etcd; if PostgreSQL is stopped there for good, set failsafe_mode to false`;
+  return `failsafe_mode is on, and /failsafe does not name ${name}: one of ${named} may still be the primary without etcd; if PostgreSQL is permanently stopped there, set failsafe_mode to false`;
 }

@@ -1,4 +1,4 @@
-/** Who writes, or may at any moment, whatever the store says (rule S1). */
+/** Finds a member that accepts writes, or soon may, regardless of what etcd says (rule S1). */
 import type { ClusterView, Handover } from '../model/cluster.ts';
 import type { PeerFacts, SqlFacts } from '../model/model.ts';
 import { upstreamOf } from '../situation.ts';
@@ -35,5 +35,5 @@ export function primaryWithoutDaemon(
     return member.role === 'replica' && upstream?.host === host && upstream?.port === port;
   });
   if (cascades) return null;
-  return `a primary at ${host}:${port} sends WAL, or did less than wal_receiver_timeout ago: stop PostgreSQL there first, or start its daemon, which leads again then`;
+  return `a primary at ${host}:${port} sends WAL, or did less than wal_receiver_timeout ago: stop PostgreSQL there first, or start its daemon so that it becomes the leader again`;
 }

@@ -1,4 +1,4 @@
-/** Nobody holds the leader key (contract 5.9; rules S1, S6, F3, F4; field D13, D20, D26). */
+/** Rules for the leader race, while no member holds the leader key (contract 5.9; rules S1, S6, F3, F4; field D13, D20, D26). */
 
 import { awaitMembers, awaitUnheard, restoreInitialize, wipedStore } from '../dcs-reset/emptied.ts';
 import { awaitFormerLeader } from '../dcs-reset/restored.ts';
@@ -55,7 +55,7 @@ export const campaigning: readonly Rule[] = [
 
 function noLease({ seen }: Situation): Decision | null {
   return seen.lease.leaseId === null
-    ? decision(seen, 'campaign.no-lease', 'waiting for a lease from the store', [], SOON_MS)
+    ? decision(seen, 'campaign.no-lease', 'waiting for a lease from etcd', [], SOON_MS)
     : null;
 }
 
@@ -110,7 +110,7 @@ function keep(s: Situation): Decision | null {
     return decision(
       seen,
       'campaign.keep',
-      `not taking the lease: ${blocked}`,
+      `not acquiring the leader key: ${blocked}`,
       [{ do: 'startJob', job: { kind: 'stop', mode: 'fast', becomeStandby: true } }],
       SOON_MS,
     );
@@ -118,7 +118,7 @@ function keep(s: Situation): Decision | null {
   return decision(
     seen,
     'campaign.keep',
-    'running as primary with the leader key free; taking it',
+    'acquiring the free leader key: PostgreSQL is already running as a primary',
     [{ do: 'campaign', claim: null }],
     SOON_MS,
   );
@@ -129,7 +129,8 @@ function barredPrimary({ seen }: Situation): string | null {
   const { deadline } = seen.lease;
   if (seen.watchdogFailure !== null)
     return `watchdog.mode is required, and ${seen.watchdogFailure}`;
-  if (deadline !== null && seen.now >= deadline) return 'the time to prove leadership is over';
+  if (deadline !== null && seen.now >= deadline)
+    return "this primary's leadership was not confirmed in time; demoting";
   return null;
 }
 
@@ -144,7 +145,7 @@ function failsafe(s: Situation): Decision | null {
   return decision(
     s.seen,
     'campaign.failsafe',
-    `${promise.leader} goes on without the store, and this member has agreed to it for ${Math.round(left)} ms more`,
+    `staying out of the leader race for another ${Math.round(left)} ms: this member agreed that ${promise.leader} stays the primary in failsafe mode`,
     [],
     Math.min(SOON_MS * 4, left),
   );
@@ -166,18 +167,19 @@ function vanishedLease(s: Situation): Decision | null {
   if (why === null) return null;
   const said =
     s.cluster.handover?.leader === last.name
-      ? `the hand-over by ${last.name} may be outdated, as a later timeline is known; waiting for as long as a lease lasts`
-      : `the leader key is gone without a hand-over, but ${why}`;
+      ? `delaying failover for up to one ttl: a later timeline exists, so the record that ${last.name} released the leader key may be outdated`
+      : `delaying failover: the leader key disappeared without being released, and ${why}`;
   return decision(seen, 'campaign.vanished-lease', said, [], SOON_MS);
 }
 
 function whyVanished({ vanishedLeaseMs: left, peers }: Observation, last: string): string | null {
   if (!left.known) return `the lease of ${last} cannot be read: ${left.why}`;
-  if (left.value > 0) return `the lease of ${last} lives for ${Math.round(left.value)} ms more`;
+  if (left.value > 0)
+    return `the lease of ${last} is valid for another ${Math.round(left.value)} ms`;
   // Revoked by mistake it says nothing of what its holder does: until its server has stopped, its word has to do
   // (simulator, s2-0-284).
   const writes = peers.some(({ name, told }) => name === last && told?.mayWrite === true);
-  return writes ? `${last} may take writes until its server has stopped` : null;
+  return writes ? `${last} may accept writes until its PostgreSQL has stopped` : null;
 }
 
 /**
@@ -195,7 +197,7 @@ function stillPaused(s: Situation): Decision | null {
   return decision(
     seen,
     'campaign.still-paused',
-    `${last.name} may not know yet that the pause is over, and would write on; waiting for its word or one ttl`,
+    `delaying failover: ${last.name} may still be paused and accepting writes; waiting up to one ttl for it to resume`,
     [],
     SOON_MS,
   );
@@ -234,7 +236,13 @@ export function racePaused(s: Situation): Decision | null {
   const unasked = requestedFailover(s.cluster) !== null && validHandover(s) === null;
   const primary = unasked ? primaryWithoutDaemon(s.sql, s.cluster) : null;
   if (primary !== null)
-    return decision(s.seen, 'paused.candidate', `not taking the lease: ${primary}`, [], 1000);
+    return decision(
+      s.seen,
+      'paused.candidate',
+      `not acquiring the leader key: ${primary}`,
+      [],
+      1000,
+    );
   const decided = noLease(s) ?? awaitFormerLeader(s) ?? vanishedLease(s) ?? race(s);
   return decided === null ? null : { ...decided, rule: 'paused.candidate' };
 }
@@ -245,14 +253,14 @@ function race(s: Situation): Decision | null {
   if (chances === null || sql === null) return null;
   const failed = seen.memory.failures.filter((failure) => failure.kind === 'promote');
   if (failed.length >= PROMOTION_TRIES) {
-    const why = `not taking the lease: promotion failed ${failed.length} times, last: ${failed.at(-1)?.why ?? ''}`;
+    const why = `not acquiring the leader key: promotion failed ${failed.length} times, last: ${failed.at(-1)?.why ?? ''}`;
     return decision(seen, 'campaign.race', why, [], 1000);
   }
   if (!chances.eligible) {
     return decision(
       seen,
       'campaign.race',
-      `not taking the lease: ${chances.why}`,
+      `not acquiring the leader key: ${chances.why}`,
       [],
       chances.waiting ? SOON_MS : 1000,
     );
@@ -263,7 +271,7 @@ function race(s: Situation): Decision | null {
   return decision(
     seen,
     'campaign.race',
-    `taking the lease with timeline ${claim}: ${chances.why}`,
+    `acquiring the leader key for timeline ${claim}: ${chances.why}`,
     [
       { do: 'campaign', claim, ...(sync === null ? {} : { sync }) },
       ...firstSlots(s),
@@ -283,7 +291,7 @@ function promise(s: Situation): Decision | null {
   return decision(
     seen,
     'campaign.promise',
-    'nobody leads, and /sync counts votes: receiving nothing more from the former leader',
+    "no leader; disconnecting from the old primary so that this member's quorum vote counts",
     [{ do: 'follow', upstream: null }],
     PROMISE_MS,
   );
@@ -308,7 +316,7 @@ function standStill(s: Situation): Decision | null {
   return decision(
     seen,
     'campaign.stand-still',
-    `nobody leads, and ${behind} is ahead: receiving nothing more from the former leader, so that positions stand still`,
+    `no leader and ${behind} is ahead; disconnecting from the old primary so that LSNs can be compared`,
     [{ do: 'follow', upstream: null }],
     PROMISE_MS,
   );
@@ -321,7 +329,7 @@ function keptBack(s: Situation): Decision | null {
   return decision(
     s.seen,
     'campaign.pre-promote',
-    `pre_promote did not allow the last promotion; not racing for ${Math.round(left)} ms more`,
+    `pre_promote did not allow the last promotion; staying out of the leader race for another ${Math.round(left)} ms`,
     [],
     Math.min(1000, left),
   );
@@ -329,14 +337,14 @@ function keptBack(s: Situation): Decision | null {
 
 function waitForServer({ seen }: Situation): Decision {
   const { ready, sql, standbySignal, postmaster } = seen.postgres;
-  const why = `nobody leads, and PostgreSQL ${ready === 'rejecting' ? 'is still starting up' : `cannot be asked: ${sql.known ? 'in transition' : sql.why}`}`;
+  const why = `no leader, and PostgreSQL ${ready === 'rejecting' ? 'is still starting up' : `cannot be queried: ${sql.known ? 'it is starting or stopping' : sql.why}`}`;
   const perhapsPrimary = postmaster.kind !== 'none' && !sql.known && !standbySignal;
   const overdue =
     perhapsPrimary && (seen.lease.deadline === null || seen.now >= seen.lease.deadline);
   return decision(
     seen,
     'campaign.wait-for-server',
-    overdue ? `${why}; it may be a primary without a lease, stopping it` : why,
+    overdue ? `${why}; stopping it because it may be a primary without the leader key` : why,
     overdue
       ? [{ do: 'startJob', job: { kind: 'stop', mode: 'immediate', becomeStandby: true } }]
       : [],

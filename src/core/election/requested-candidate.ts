@@ -1,4 +1,4 @@
-/** Whom an operator wants to lead while nobody does (contract 5.9a, 5.9c; field D27). */
+/** Finds the candidate that an operator named in the failover key (contract 5.9a, 5.9c; field D27). */
 import type { ClusterView } from '../model/cluster.ts';
 
 type Requests = Pick<ClusterView, 'failover' | 'members'>;

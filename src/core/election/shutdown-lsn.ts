@@ -1,6 +1,6 @@
 /**
- * The floor of a planned hand-over outlives winners that give the key back or lose it unpromoted, though its marker
- * has gone with their election (rule F4; simulator, test-725870). This only ever makes members wait: nobody may lead by it.
+ * Makes a standby that lacks the old primary's shutdown LSN wait, even after a winner lost the key unpromoted
+ * (rule F4; simulator, test-725870).
  */
 
 import { clusterTimeline, isAhead } from '../model/history.ts';
@@ -54,7 +54,7 @@ export function belowUnmetFloor(situation: CandidateSituation): Candidacy | null
   if (holds || unmetFloorMs > settings.ttlMs || activeSync(situation) !== null) return null;
   if (cannotLead(leader, situation)) return null;
   return wait(
-    `at ${formatLsn(position.lsn)}, below the end ${formatLsn(floorLsn)} of the hand-over by ${leader}; nobody has been promoted since, and ${leader} has a ttl to come back`,
+    `this member is at ${formatLsn(position.lsn)}, behind the shutdown LSN ${formatLsn(floorLsn)} of ${leader}, and no member has been promoted since; waiting up to one ttl for ${leader} to return`,
   );
 }
 

@@ -1,4 +1,4 @@
-/** Nobody leads, and PostgreSQL is down here: it is started as a standby, to take part in the race (contract 5.9; field D13). */
+/** Starts a stopped PostgreSQL as a standby so that it can join the leader race (contract 5.9; field D13). */
 import { pauseAfterEarlyEnds } from '../memory/crash-loop.ts';
 import type { Decision } from '../model/model.ts';
 import { awaitsHeir, pauseAfterFailure } from '../replica/bootstrap.ts';
@@ -15,7 +15,7 @@ export function endOrphans({ seen }: Situation): Decision | null {
   return decision(
     seen,
     'campaign.end-orphans',
-    `${seen.postgres.orphans} processes outlived their postmaster and may still acknowledge; ending them`,
+    `killing ${seen.postgres.orphans} processes that outlived their postmaster and may still acknowledge commits`,
     [{ do: 'killOrphans' }],
     0,
   );
@@ -30,7 +30,7 @@ export function startStandby(s: Situation): Decision | null {
     return decision(
       seen,
       'campaign.start-standby',
-      `the data directory is not whole (${interrupted} unfinished); waiting for a leader to clone from`,
+      `the data directory is incomplete (${interrupted} unfinished); waiting for a leader to clone from`,
       [],
       1000,
     );
@@ -40,7 +40,7 @@ export function startStandby(s: Situation): Decision | null {
     return decision(
       seen,
       'campaign.start-standby',
-      `not starting PostgreSQL while nobody leads: ${parted.why}; if these data are to lead, start it by hand`,
+      `not starting PostgreSQL while there is no leader: ${parted.why}; if this member should become the leader, start PostgreSQL manually`,
       [],
       1000,
     );
@@ -49,7 +49,7 @@ export function startStandby(s: Situation): Decision | null {
     return decision(
       seen,
       'campaign.start-standby',
-      `start failed: ${seen.memory.failures.at(-1)?.why ?? ''}; pausing`,
+      `start failed: ${seen.memory.failures.at(-1)?.why ?? ''}; waiting before the next attempt`,
       [],
       Math.min(pause, 1000),
     );
@@ -60,14 +60,14 @@ export function startStandby(s: Situation): Decision | null {
     return decision(
       seen,
       'campaign.start-standby',
-      'PostgreSQL crashed, and the lease was given away; waiting for who takes it, to compare with',
+      'PostgreSQL crashed and the leader key was released; waiting for a new leader to compare WAL with before starting',
       [],
       SOON_MS,
     );
   return decision(
     seen,
     'campaign.start-standby',
-    'nobody leads; starting as a standby to take part in the race',
+    'no leader; starting as a standby to join the leader race',
     [{ do: 'startJob', job: { kind: 'start', as: 'standby', upstream: null } }],
     SOON_MS,
   );

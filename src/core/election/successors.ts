@@ -1,4 +1,4 @@
-/** Who could take over from a leader that is about to go. */
+/** Lists the failover candidates of a leader that is about to step down. */
 
 import type { ClusterView } from '../model/model.ts';
 import type { Settings } from '../model/settings.ts';

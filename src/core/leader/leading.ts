@@ -1,4 +1,4 @@
-/** This node holds the leader key (contract 5.8, 5.10; rules S1, S2, F4; field D6, D69). */
+/** Rules for the member that the leader key names (contract 5.8, 5.10; rules S1, S2, F4; field D6, D69). */
 
 import { returnBackupKey } from '../dcs-reset/restored.ts';
 import { failoverPossible, handoverCandidates } from '../election/successors.ts';
@@ -70,7 +70,7 @@ export function takeOver(s: Situation): Decision | null {
   return decision(
     seen,
     'lead.take-over',
-    "the leader key is from this node's earlier life; moving it to the new lease",
+    'taking over the leader key that a previous run or attempt of this member acquired',
     [{ do: 'takeOver', leaseId: leader.leaseId, modRevision: leader.modRevision }],
     0,
   );
@@ -101,7 +101,7 @@ function foreignLease({ seen, cluster, ours }: Situation): Decision | null {
   return decision(
     seen,
     'lead.foreign-lease',
-    'the leader key carries our name under a lease that is not ours; waiting for it to run out',
+    'the leader key names this member but has an unknown lease; waiting for it to expire (check for a second daemon with this name)',
     primaryWithoutLease(seen),
     SOON_MS,
   );
@@ -113,7 +113,7 @@ function unproven({ seen, ours, mayWrite }: Situation): Decision | null {
   return decision(
     seen,
     'lead.unproven',
-    'the lease is not proven for long enough to begin anything',
+    'waiting for a lease renewal: too little confirmed time is left to act as the leader',
     [],
     SOON_MS,
   );
@@ -152,7 +152,7 @@ function promotionRefused(s: Situation): Decision | null {
   return decision(
     seen,
     'lead.pre-promote',
-    `pre_promote did not allow the promotion (${seen.job?.outcome?.why ?? ''}); releasing the lease`,
+    `pre_promote did not allow the promotion (${seen.job?.outcome?.why ?? ''}); releasing the leader key`,
     resignAsStandby(seen),
     1000,
   );
@@ -168,7 +168,7 @@ function promoteFailed(s: Situation): Decision | null {
     seen,
     'lead.promote-failed',
     `promotion failed ${failed.length} times, last: ${failed.at(-1)?.why ?? ''}; ${
-      others ? 'releasing the lease' : 'no other member can lead, so it is tried again soon'
+      others ? 'releasing the leader key' : 'retrying soon because no other member can take over'
     }`,
     others ? resignAsStandby(seen) : [],
     1000,
@@ -201,7 +201,7 @@ export function promote(s: Situation): Decision | null {
   return decision(
     seen,
     'lead.promote',
-    `promoting: holding the lease and reserved timeline ${claim}`,
+    `promoting: this member holds the leader key and has reserved timeline ${claim}`,
     [...prepared, { do: 'startJob', job: { kind: 'promote', claim } }],
     SOON_MS,
   );
@@ -235,7 +235,7 @@ function giveUp(s: Situation): Decision | null {
   return decision(
     seen,
     'lead.give-up',
-    `${why}; releasing the lease`,
+    `${why}; releasing the leader key`,
     seen.postgres.postmaster.kind === 'none'
       ? endAndResign(resignation(seen))
       : [{ do: 'startJob', job: { kind: 'stop', mode: 'immediate', becomeStandby: true } }],
@@ -268,7 +268,7 @@ function crashLoop(s: Situation): Decision | null {
   return decision(
     seen,
     'lead.crash-loop',
-    `PostgreSQL has ended ${recent} times in ${CRASH_WINDOW_MS / 60_000} minutes; releasing the lease instead of restarting it in place`,
+    `PostgreSQL crashed ${recent} times in ${CRASH_WINDOW_MS / 60_000} minutes; releasing the leader key instead of restarting it in place`,
     endAndResign(resignation(seen)),
     SOON_MS,
   );
@@ -293,7 +293,7 @@ function handOverInstead(s: Situation): Decision | null {
   return decision(
     seen,
     'lead.sync-hand-over',
-    `PostgreSQL is down; ${candidate ?? 'the standbys of /sync together'} held everything: releasing the lease`,
+    `releasing the leader key: PostgreSQL is down, and ${candidate ?? 'the quorum in /sync'} has every acknowledged commit`,
     endAndResign({ ...resignation(seen), candidate }),
     SOON_MS,
   );
@@ -319,7 +319,7 @@ function pauseBetweenStarts({ seen, ours }: Situation): Decision | null {
   return decision(
     seen,
     'lead.pause',
-    `starting PostgreSQL failed (${last.why}), and no other member can lead; trying again in ${Math.ceil(pause / 1000)} s`,
+    `starting PostgreSQL failed (${last.why}), and no other member can take over; trying again in ${Math.ceil(pause / 1000)} s`,
     [],
     Math.min(pause, 1000),
   );
@@ -345,7 +345,7 @@ export function restartInPlace({ seen, ours, cluster }: Situation): Decision | n
   return decision(
     seen,
     'lead.restart-in-place',
-    `PostgreSQL is down (pg_control: ${control.value.state}); starting it again in place${door.door ? ', with the door shut to clients' : ''}`,
+    `PostgreSQL is down (pg_control: ${control.value.state}); starting it again in place${door.door ? ', rejecting clients until the synchronous standbys catch up' : ''}`,
     [{ do: 'startJob', job: { kind: 'start', as: 'primary', ...door } }],
     SOON_MS,
   );
@@ -370,7 +370,7 @@ function waitForServer(seen: Observation): Decision {
     decision(seen, 'lead.wait-for-server', why, steps, SOON_MS);
   if (interrupted !== null)
     return decided(
-      `the data directory is not whole (${interrupted} unfinished); releasing the lease`,
+      `the data directory is incomplete (${interrupted} unfinished); releasing the leader key`,
       [{ do: 'killEverything' }, { do: 'resign', floorLsn: null, timeline: null, candidate: null }],
     );
   if (stopHangs(seen))
@@ -379,5 +379,7 @@ function waitForServer(seen: Observation): Decision {
       [{ do: 'startJob', job: { kind: 'stop', mode: 'immediate', becomeStandby: true } }],
     );
   if (ready === 'rejecting') return decided('PostgreSQL is still starting up');
-  return decided(`PostgreSQL's state is unknown: ${sql.known ? 'in transition' : sql.why}`);
+  return decided(
+    `PostgreSQL's state is unknown: ${sql.known ? 'it is starting or stopping' : sql.why}`,
+  );
 }

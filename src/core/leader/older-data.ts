@@ -1,4 +1,4 @@
-/** A leader whose data are older than what others have from it: a copy or a snapshot was put in their place. */
+/** Releases the leader key when the leader's data directory was replaced by an older copy. */
 import { failoverPossible, handoverCandidates } from '../election/successors.ts';
 import { formatLsn, isLess } from '../model/lsn.ts';
 import type { Decision } from '../model/model.ts';
@@ -26,7 +26,7 @@ export function olderData({ seen, ours, cluster }: Situation): Decision | null {
   return decision(
     seen,
     'lead.older-data',
-    `the local WAL ends at ${formatLsn(lsn)} on timeline ${timeline}, and ${candidate} has more from this leader: its data are from before; releasing the lease`,
+    `the local WAL ends at ${formatLsn(lsn)} on timeline ${timeline}, and ${candidate} is ahead of that, so the local data directory is an older copy; releasing the leader key`,
     endAndResign({ do: 'resign', floorLsn: null, timeline: null, candidate }),
     SOON_MS,
   );

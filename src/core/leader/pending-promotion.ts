@@ -1,7 +1,6 @@
 /**
- * A promotion that PostgreSQL was told to carry out and has not: frozen, or busy with replay, it may do
- * so at any later time, beside the next leader. In recovery or not, such a server is harmless only when
- * it is gone (rule S1): who frees the key, or has lost it, ends it first.
+ * Kills a server whose promotion is pending when the leader key is released or lost, because the promotion could
+ * complete at any later time (rule S1).
  */
 
 import { START_DETAIL } from '../model/job-texts.ts';
@@ -137,7 +136,7 @@ function promotionOver({ seen, cluster, ours, otherLeader }: Situation): Decisio
   return decision(
     seen,
     'promotion.over',
-    'PostgreSQL was told to promote and has not, and the leader key is not ours any more: ending it',
+    'killing PostgreSQL: lost the leader key while a promotion was pending',
     [
       { do: 'killEverything' },
       { do: 'startJob', job: { kind: 'stop', mode: 'immediate', becomeStandby: true } },

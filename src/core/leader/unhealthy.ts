@@ -1,8 +1,6 @@
 /**
- * This node holds the leader key and cannot serve, and no ordinary way back ends in time: a disk
- * that hangs or cannot be read, a stop that does not come to its end, a server that is there and says
- * nothing. Everything of PostgreSQL is sent SIGKILL first, which is what allows the release (rules
- * S1, F2; field D10, D67). Or it must not serve, as the watchdog that is required does not work.
+ * Rules for a leader whose disk, PostgreSQL, job or required watchdog has failed: it releases the leader key only after
+ * PostgreSQL can no longer accept writes (rules S1, F2; field D10, D67).
  */
 import { failoverPossible } from '../election/successors.ts';
 import { hungAfterMs, hungMs } from '../memory/unresponsive.ts';
@@ -62,7 +60,7 @@ function letOthersLead(
   return decision(
     s.seen,
     rule,
-    `${why}; ending PostgreSQL and releasing the lease`,
+    `${why}; killing PostgreSQL and releasing the leader key`,
     disk === 'answers' || mayStillPromote(s.seen)
       ? endAndResign()
       : [
@@ -84,13 +82,13 @@ function hung(s: Situation): Decision | null {
     return null;
   const silentMs = hungMs(seen.memory.silence, seen.now, seen.settings.ttlMs);
   if (silentMs === null) return null;
-  const why = `PostgreSQL hangs: no sign of life for ${Math.round(silentMs / 1000)} s (${silent})`;
+  const why = `PostgreSQL hangs: no response for ${Math.round(silentMs / 1000)} s (${silent})`;
   if (failoverPossible(cluster, seen.name, seen.settings))
     return letOthersLead(s, 'lead.hung', why, 'answers');
   return decision(
     seen,
     'lead.hung',
-    `${why}; ending it, to start it again: no other member can lead`,
+    `${why}; killing and restarting it because no other member can take over`,
     [{ do: 'killEverything' }],
     SOON_MS,
   );
@@ -141,7 +139,7 @@ function unwatched(s: Situation): Decision | null {
   return decision(
     seen,
     'lead.watchdog',
-    `watchdog.mode is required, and ${failure}; ${safe ? 'releasing the lease' : 'stopping PostgreSQL'}`,
+    `watchdog.mode is required, and ${failure}; ${safe ? 'releasing the leader key' : 'stopping PostgreSQL'}`,
     safe
       ? [{ do: 'resign', floorLsn: null, timeline: null, candidate: null }]
       : [{ do: 'startJob', job: { kind: 'stop', mode: 'immediate', becomeStandby: true } }],
@@ -159,6 +157,6 @@ function stuck(s: Situation): Decision | null {
   // A promotion may take as long as replay does, and any other job as long as it advances.
   if (job?.kind === 'promote' || jobIdleMs(s) < STUCK_MS) return null;
   if (!failoverPossible(cluster, seen.name, seen.settings)) return null;
-  const what = job === null ? 'PostgreSQL does not come back' : `${job.kind} makes no progress`;
+  const what = job === null ? 'PostgreSQL has not recovered' : `${job.kind} makes no progress`;
   return letOthersLead(s, 'lead.stuck', `${what} (down for ${Math.round(downMs(s) / 1000)} s)`);
 }

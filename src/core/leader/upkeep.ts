@@ -1,4 +1,4 @@
-/** What a leader keeps in order for everybody: the cluster's keys, and the members' slots (contract 2.3, 5.16). */
+/** The leader's routine maintenance of the cluster's etcd keys and replication slots (contract 2.3, 5.16). */
 import { clusterTimeline } from '../model/history.ts';
 import type { Step } from '../model/model.ts';
 import type { Situation } from '../situation.ts';

@@ -1,7 +1,4 @@
-/**
- * A standby whose PostgreSQL ends again and again right after its start, as with WAL that cannot be read, or a full
- * disk: each start costs the machine, and its upstream, more than it brings.
- */
+/** Backs off the starts of a standby that keeps exiting shortly after starting. */
 
 import { START_DETAIL } from '../model/job-texts.ts';
 import type { Memory } from '../model/memory.ts';
@@ -38,6 +35,6 @@ export function pauseAfterEarlyEnds(
   const { count, at } = earlyEnds;
   const ms = at + Math.min(mostMs, rejoinBackoffMs(count - 1)) - now;
   if (ms <= 0) return null;
-  const why = `PostgreSQL has ended ${count} times in a row right after its start, and its log says why; starting it again in ${Math.ceil(ms / 1000)} s`;
+  const why = `PostgreSQL exited ${count} times in a row shortly after starting (see the PostgreSQL log); starting it again in ${Math.ceil(ms / 1000)} s`;
   return { ms, why };
 }

@@ -1,8 +1,6 @@
 /**
- * Members whose keys are away, and are asked all the same. They write theirs anew one after the other once all keys of
- * the cluster were deleted, and whoever is there first must not take itself for the only one (simulator, fb0-154). So
- * it is for who has seen nothing of the store for so long that leases may have ended: others may have been elected, and
- * a store that was restored from a backup says nothing of that (simulator, pc0-6034).
+ * Remembers members whose keys vanished in an etcd outage or reset, so that the leader race still queries them
+ * (simulator, fb0-154, pc0-6034).
  */
 
 import { livePrimary } from '../election/live-primary.ts';
@@ -144,7 +142,7 @@ export function withoutKey(
   const soon = now - (leaderlessSince ?? now) < COMING_BACK_MS;
   const mayLead = peer.answer.known && soon && peer.name !== members.leader?.name;
   if (mayLead || livePrimary([peer]) !== null) return [peer];
-  const answer = { known: false, why: 'it has no key' } as const;
+  const answer = { known: false, why: 'it has no member key' } as const;
   return peer.told === undefined ? [] : [{ ...peer, answer }];
 }
 

@@ -1,7 +1,4 @@
-/**
- * What the local server said last, for the moment in which it is late with its next answer: a busy disk may
- * hold one up for seconds. Only what balancers hear is made of it, never a decision (rule S4).
- */
+/** Keeps PostgreSQL's last answer while the next one is late, for health checks only and never for decisions (rule S4). */
 import type { JobState } from '../model/model.ts';
 import type { PostgresFacts } from '../model/server.ts';
 

@@ -1,4 +1,4 @@
-/** Who led last, and since when nobody has: whose lease is to be waited for before anybody is elected (rule S1). */
+/** Tracks the last leader, whose lease must be waited out, and how long the leader key has been free (rule S1). */
 import { clusterTimeline } from '../model/history.ts';
 import type { Memory } from '../model/memory.ts';
 import type {

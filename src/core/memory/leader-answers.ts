@@ -1,4 +1,4 @@
-/** For how long a standby that does not stream has seen its leader answer as a primary: its time to connect by itself. */
+/** Tracks how long the leader has been reachable while this standby is not streaming. */
 
 export interface LeaderAnswers {
   readonly name: string;

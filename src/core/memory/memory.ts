@@ -1,7 +1,4 @@
-/**
- * What one tick has to tell the next. Everything that decisions remember is here, so that an
- * observation is complete and any decision replays as a test.
- */
+/** Computes the Memory that one HA cycle passes to the next, so that any decision can be replayed from its observation. */
 
 import { FIRST_STORE, rememberBackup, rememberStore } from '../dcs-reset/detection.ts';
 import { rememberTold } from '../dcs-reset/peer-reports.ts';

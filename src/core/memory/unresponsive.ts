@@ -1,8 +1,6 @@
 /**
- * Since when a server that runs gives no sign of life (rule F2; issues 10 and 11 of the contract's
- * section 9). A refusal is a sign of life, "too many clients" and "starting up" included; so is a
- * query that was cancelled because it took too long. And since when its disk has not: then it answers
- * from memory, and only commits wait.
+ * Tracks how long PostgreSQL or its disk has been unresponsive; an error such as "too many clients" or a statement
+ * timeout counts as a response (rule F2).
  */
 import type { PostgresFacts } from '../model/server.ts';
 

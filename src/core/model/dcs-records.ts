@@ -1,4 +1,4 @@
-/** What a member remembers of a store that may have become another one: types alone. */
+/** Types for what a member remembers of etcd across a restore or replacement. */
 import type { SeenSync } from './cluster.ts';
 
 /** `apiUrl` by name. */

@@ -1,4 +1,4 @@
-/** What of PostgreSQL's life operators are told by their callbacks (contract 5.18). */
+/** The PostgreSQL events that trigger callbacks (contract 5.18). */
 import type { JobState } from './model.ts';
 import type { PostgresFacts } from './server.ts';
 

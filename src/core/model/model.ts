@@ -1,3 +1,22 @@
+/**
+ * The vocabulary of the decision core.
+ *
+ * Terminology
+ * - leader: the member named by the leader key in the store. There is at most one.
+ * - primary: a PostgreSQL that is not in recovery. Only the leader's PostgreSQL may be one.
+ * - lease: the store's promise, for a time, that keys bound to it stay. One lease per agent backs
+ *   its member key and, while it leads, the leader key.
+ * - deadline: the monotonic instant before which this agent's PostgreSQL may take writes (rule S1).
+ * - proven: a renewal that a later linearizable read confirmed (rule S1).
+ * - claim: the timeline number reserved in the transaction that takes the leader key (rule S6).
+ * - floor: the end of the shutdown checkpoint of a planned hand-over; nobody below it may lead
+ *   while a living member has it (rule F4).
+ * - job: the one piece of long work in progress on the local PostgreSQL (rule S9).
+ *
+ * Units: every time is monotonic milliseconds and ends in `Ms` or is called `now`, `…At` or
+ * `deadline`; every WAL position (`…Lsn`, `position`) is a number of bytes; names of keys and of
+ * PostgreSQL settings keep their own spelling.
+ */
 import type { ClusterView, SyncWrite } from './cluster.ts';
 import type { PeerWord } from './dcs-records.ts';
 import type { HistoryEntry } from './history.ts';

@@ -1,4 +1,4 @@
-/** What PostgreSQL calls a member: of its slot, and of its connection to the primary. */
+/** Derives a member's slot name and application_name. */
 
 /** PostgreSQL allows only [a-z0-9_], at most 63 of them (contract 2.7). */
 export function slotName(member: string): string {

@@ -1,4 +1,4 @@
-/** Parts of what is published, in Patroni's fields (contract 2.5, 3.3, 6.6), and back. */
+/** Converts values to and from Patroni's published fields (contract 2.5, 3.3, 6.6). */
 import type { RestartFilter, ScheduledRestart } from './requests.ts';
 import { parseInstant } from './schedule.ts';
 import type { PendingSetting } from './server.ts';

@@ -83,10 +83,13 @@ export function due(
   { wallNow, settings }: Pick<Observation, 'wallNow' | 'settings'>,
 ): Due {
   const instant = parseInstant(at);
-  if (instant.kind !== 'instant') return { when: 'never', why: `${at} cannot be read as a time` };
+  if (instant.kind !== 'instant') return { when: 'never', why: `${at} is not a valid timestamp` };
   const inMs = instant.epochMs - wallNow;
   if (inMs > 0) return { when: 'later', inMs };
   if (inMs < -Math.max(1.5 * settings.loopWaitMs, LEAST_WINDOW_MS))
-    return { when: 'never', why: `its time, ${at}, went by ${Math.round(-inMs / 1000)} s ago` };
+    return {
+      when: 'never',
+      why: `the scheduled time ${at} passed ${Math.round(-inMs / 1000)} s ago`,
+    };
   return { when: 'now' };
 }

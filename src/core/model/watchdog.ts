@@ -45,5 +45,5 @@ export function stopBefore(resetAt: number): number {
 export function watchdogUnfit(timeoutMs: number, ttlMs: number): string | null {
   const neededMs = leaderRenewalMs(ttlMs) + gracefulStopMs(ttlMs) + ROOM_MS;
   if (timeoutMs >= neededMs) return null;
-  return `it would wait for ${timeoutMs} ms, and with ttl ${ttlMs} ms it has to wait for ${Math.ceil(neededMs)} ms: use a longer ttl or a smaller watchdog.safety_margin`;
+  return `the watchdog timeout would be ${timeoutMs} ms, but ttl ${ttlMs} ms requires at least ${Math.ceil(neededMs)} ms: use a longer ttl or a smaller watchdog.safety_margin`;
 }

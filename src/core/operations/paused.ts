@@ -44,7 +44,7 @@ export const paused: readonly Rule[] = [
 function leave({ seen, cluster }: Situation): Decision {
   const stopped = seen.postgres.postmaster.kind === 'none';
   const why = stopped
-    ? 'paused: PostgreSQL does not run, and nothing starts it before the pause ends'
+    ? 'paused: PostgreSQL is not running and is not started automatically until the cluster is resumed'
     : 'paused: PostgreSQL is left as it is';
   return decision(seen, 'paused.wait', cluster.leader === null ? `${why}; ${vacant(seen)}` : why);
 }
@@ -53,7 +53,7 @@ function leave({ seen, cluster }: Situation): Decision {
 function vacant({ memory, name }: Observation): string {
   const last = memory.lastLeader?.name ?? name;
   const look = last === name ? '' : ` (make sure first that PostgreSQL of ${last} is stopped)`;
-  return `nobody leads, and nobody takes over before the pause ends or a manual failover names a member${look}`;
+  return `there is no leader, and none is elected until the cluster is resumed or a manual failover names a member${look}`;
 }
 
 /**
@@ -66,7 +66,7 @@ function finish(s: Situation): Decision | null {
   const decided = afterFailedPlan(seen) ? restartInPlace(s) : promoteElected(s);
   if (decided === null) return null;
   if (mayWrite) return { ...decided, rule: 'paused.finish' };
-  const why = 'paused: the lease is not proven for long enough to make a primary';
+  const why = 'paused: waiting for a lease renewal before starting or promoting the primary';
   return decision(seen, 'paused.finish', why, [], 1000);
 }
 
@@ -97,7 +97,7 @@ function release(s: Situation): Decision | null {
   return decision(
     seen,
     'paused.release',
-    'paused, and PostgreSQL does not run as a primary: releasing the lease',
+    'paused, and PostgreSQL is not running as a primary: releasing the leader key',
     [
       ...(seen.postgres.orphans > 0 ? [{ do: 'killOrphans' } as const] : []),
       ...resignAsStandby(seen, floorLsn === null ? ended : { ...ended, candidate: seen.name }),
@@ -119,17 +119,25 @@ function keep(s: Situation): Decision | null {
   if (cluster.leader !== null)
     return (
       takeOver(s) ??
-      warning(decision(seen, 'paused.keep', 'paused: continue to run as primary without the lease'))
+      warning(
+        decision(
+          seen,
+          'paused.keep',
+          'paused: continuing to run as a primary without the leader key',
+        ),
+      )
     );
   const behind = leftBehind(s);
   if (behind !== null)
-    return warning(decision(seen, 'paused.keep', `paused: not taking the leader key: ${behind}`));
+    return warning(
+      decision(seen, 'paused.keep', `paused: not acquiring the leader key: ${behind}`),
+    );
   const waits = awaitMembers(s);
   if (waits !== null) return { ...waits, rule: 'paused.keep' };
   return decision(
     seen,
     'paused.keep',
-    'paused: running as primary with the leader key free; taking it',
+    'paused: acquiring the free leader key: PostgreSQL is already running as a primary',
     [{ do: 'campaign', claim: null }],
   );
 }
@@ -147,7 +155,7 @@ function rejoin(s: Situation): Decision | null {
   return decision(
     seen,
     'paused.rejoin',
-    `paused: starting as a standby of ${upstream?.name ?? 'nobody'} after the ${seen.job?.kind}`,
+    `paused: starting as a standby of ${upstream?.name ?? 'no upstream'} after the ${seen.job?.kind}`,
     [{ do: 'startJob', job: { kind: 'start', as: 'standby', upstream } }],
     250,
   );
@@ -166,7 +174,7 @@ function follow(s: Situation): Decision | null {
   const slots = wantedSlots(s);
   if (slots !== null) steps.push(slots);
   if (!connected && upstream !== null) steps.push({ do: 'follow', upstream });
-  const why = `paused: following ${target?.name ?? 'nobody'}`;
+  const why = `paused: following ${target?.name ?? 'no upstream'}`;
   const problem = whyNotStreaming(seen);
   if (problem === null) return decision(seen, 'paused.follow', why, steps);
   return warning(decision(seen, 'paused.follow', `${why}, but not streaming: ${problem}`, steps));

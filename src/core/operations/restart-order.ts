@@ -1,7 +1,4 @@
-/**
- * Settings of which a standby may not have less than its primary: its replay stops, and then it cannot be
- * promoted. What is raised is raised on the standbys first (contract 6.4); where it was not, they follow.
- */
+/** Restarts standbys first for settings that must be at least as high on a standby as on its primary (contract 6.4). */
 
 import type { Decision, Member } from '../model/model.ts';
 import type { PendingSetting } from '../model/server.ts';

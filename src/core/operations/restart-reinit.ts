@@ -86,7 +86,9 @@ function begin(
     rule,
     `asked to restart PostgreSQL as ${plan.as}`,
     [
-      ...(id === undefined ? [{ do: 'dropSchedule', why: 'it is carried out' } as const] : []),
+      ...(id === undefined
+        ? [{ do: 'dropSchedule', why: 'the restart is starting' } as const]
+        : []),
       { do: 'startJob', job: { kind: 'restart', ...plan, timeoutMs, request: id ?? null } },
     ],
     SOON_MS,
@@ -113,16 +115,16 @@ function restartAs(s: Situation):
           upstream: null,
           ...doorFor(s.cluster),
         }
-      : 'the lease is not proven for long enough';
+      : "too little confirmed time is left on the leader's lease; check the connection to etcd";
   }
   if (!runsAsStandby(s) && !isLeftStopped(s))
-    return seen.postgres.sql.known ? 'PostgreSQL does not run' : seen.postgres.sql.why;
+    return seen.postgres.sql.known ? 'PostgreSQL is not running' : seen.postgres.sql.why;
   // It would come up as a standby of nobody.
   if (followsStranger(seen, s.cluster, seen.memory))
-    return 'it follows a primary that etcd does not know';
+    return 'this standby follows a primary that etcd has no record of';
   // Its primary may only lack a daemon: commits may wait for this standby, and by it others know that it runs.
   if (seen.settings.paused && otherLeader === null && s.sql?.follows === true)
-    return 'in pause and without a leader it would not follow its primary again; start the daemon there first, or use pg_ctl';
+    return 'the cluster is paused and has no leader, so this standby would not reconnect; start Tenure on the primary first, or use pg_ctl';
   const upstream = followUpstream(s, otherLeader);
   return upstream.known ? { as: 'standby', upstream: upstream.value } : upstream.why;
 }
@@ -143,14 +145,13 @@ function unmetCondition(s: Situation, filter: RestartFilter): string | null {
   if (sql === null) {
     const { role, olderThan, pendingOnly } = filter;
     const any = (role ?? 'replica') === 'replica' && olderThan === null && !pendingOnly;
-    return !any && isLeftStopped(s) ? 'PostgreSQL is a replica that does not run' : null;
+    return !any && isLeftStopped(s) ? 'PostgreSQL is a replica that is not running' : null;
   }
   const role = sql.inRecovery ? 'replica' : 'primary';
   if (filter.role !== null && filter.role !== role) return `PostgreSQL is a ${role}`;
   if (filter.olderThan !== null && sql.serverVersion >= filter.olderThan)
     return `PostgreSQL has version ${sql.serverVersion}, not below ${filter.olderThan}`;
-  if (filter.pendingOnly && sql.pendingRestart.length === 0)
-    return 'no setting waits for a restart';
+  if (filter.pendingOnly && sql.pendingRestart.length === 0) return 'no restart is pending';
   return null;
 }
 
@@ -168,7 +169,7 @@ function scheduledRestart(s: Situation): Decision | null {
     );
   const other = plan.postmasterStartTime;
   if (sql !== null && other !== null && sql.postmasterStartTime !== other)
-    return drop('PostgreSQL has been restarted since it was asked for');
+    return drop('PostgreSQL has been restarted since the restart was scheduled');
   const state = due(plan.at, seen);
   if (state.when === 'later') return null;
   const how = restartAs(s);
@@ -191,9 +192,12 @@ function reinitialize(s: Situation): Decision | null {
   if (request?.do !== 'reinitialize') return null;
   const refuse = (text: string, why: string): Decision | null =>
     answer(s, 'request.reinitialize', text, why);
-  if (cluster.leader === null) return refuse(NO_LEADER, 'nobody holds the leader key');
+  if (cluster.leader === null) return refuse(NO_LEADER, 'no member holds the leader key');
   if (otherLeader === null)
-    return refuse('I am the leader, can not reinitialize', 'its data is what the others copy');
+    return refuse(
+      'I am the leader, can not reinitialize',
+      'this member holds the leader key; switch over first',
+    );
   const busy = runningJob(seen);
   if (busy !== null && !request.force)
     return refuse(`${busy.kind} already in progress`, busy.phase);
@@ -202,7 +206,9 @@ function reinitialize(s: Situation): Decision | null {
     return decision(
       seen,
       'request.reinitialize',
-      cancel ? `cancelling ${busy.kind} to reinitialize` : `waiting for ${busy.kind} to end`,
+      cancel
+        ? `cancelling ${busy.kind} to reinitialize`
+        : `waiting for the ${busy.kind} job to finish before reinitializing`,
       cancel ? [{ do: 'cancelJob' }] : [],
       SOON_MS,
     );
@@ -221,8 +227,7 @@ function beginReinitialize(
 ): Decision | null {
   const { seen } = s;
   const from = request.fromLeader ? upstreamOf(otherLeader) : cloneSource(s, otherLeader);
-  const problem =
-    from === null ? `${otherLeader.name} has no address that can be used` : sourceProblem(s);
+  const problem = from === null ? `${otherLeader.name} has no usable conn_url` : sourceProblem(s);
   // There is a leader: Patroni, which does not ask it first, has no words for this.
   if (from === null || problem !== null)
     return answer(s, 'request.reinitialize', `${problem}, can not reinitialize`, problem ?? '');

@@ -36,7 +36,7 @@ function lostLeadership({ seen, otherLeader }: Situation): Decision | null {
     return decision(
       seen,
       'busy.lost-leadership',
-      `${otherLeader.name} took the lease while PostgreSQL was promoted; ending it`,
+      `killing PostgreSQL: ${otherLeader.name} acquired the leader key during the promotion`,
       [{ do: 'killEverything' }, { do: 'markStandby' }],
       100,
     );
@@ -46,7 +46,7 @@ function lostLeadership({ seen, otherLeader }: Situation): Decision | null {
   return decision(
     seen,
     'busy.lost-leadership',
-    `${otherLeader.name} took the lease while PostgreSQL was starting`,
+    `cancelling the start as a primary: ${otherLeader.name} acquired the leader key`,
     [{ do: 'cancelJob' }],
     100,
   );
@@ -69,7 +69,7 @@ function upstreamGone(s: Situation): Decision | null {
   return decision(
     seen,
     'busy.upstream-gone',
-    `starting as a standby of ${upstream}, but ${otherLeader.name} leads; beginning anew`,
+    `cancelling the start as a standby of ${upstream} to follow the leader ${otherLeader.name}`,
     [{ do: 'cancelJob' }],
     100,
   );
@@ -98,7 +98,7 @@ function sourceGone(s: Situation): Decision | null {
   return decision(
     seen,
     'busy.source-gone',
-    `${job.detail} is gone and sends nothing, cancelling the ${job.kind === 'rewind' ? 'rewind' : 'clone'} from it`,
+    `${job.detail} has left the cluster and sends no data; cancelling the ${job.kind === 'rewind' ? 'rewind' : 'clone'} from it`,
     [{ do: 'cancelJob' }],
     100,
   );

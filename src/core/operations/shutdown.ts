@@ -1,4 +1,4 @@
-/** The agent was told to stop: hand the lease over, stop PostgreSQL, go (contract 5.13; F4, S8). */
+/** Rules for the daemon's shutdown: switch over, stop PostgreSQL, exit (contract 5.13; F4, S8). */
 
 import {
   failoverPossible,
@@ -54,10 +54,15 @@ export function leaveBlind(seen: Observation): Decision {
     finishJob(seen) ??
     leavePaused(seen) ??
     (seen.postgres.postmaster.kind === 'none' && seen.postgres.orphans === 0
-      ? decision(seen, 'leave.stopped-blind', 'PostgreSQL is stopped; the store cannot be told', [
-          ...markOnce(seen),
-          { do: 'exit', code: 0, message: 'stopped; the lease runs out by itself' },
-        ])
+      ? decision(
+          seen,
+          'leave.stopped-blind',
+          'PostgreSQL is stopped; exiting without updating etcd, which is unreachable',
+          [
+            ...markOnce(seen),
+            { do: 'exit', code: 0, message: 'stopped; the lease is left to expire' },
+          ],
+        )
       : stopServer(seen))
   );
 }
@@ -85,7 +90,9 @@ function finishJob(seen: Observation): Decision | null {
   return decision(
     seen,
     'leave.finish-job',
-    cancel ? `cancelling ${job.kind} before stopping` : `stopping after ${job.kind} has ended`,
+    cancel
+      ? `cancelling ${job.kind} before stopping`
+      : `shutting down: waiting for the ${job.kind} job to finish`,
     cancel ? [{ do: 'cancelJob' }] : [],
     SOON_MS,
   );
@@ -105,7 +112,7 @@ function endPromotion({ seen, cluster, ours, sql }: Situation): Decision | null 
   return decision(
     seen,
     'leave.finish-job',
-    `the promotion has not come to its end: ending it before stopping${released ? ', and releasing the lease' : ''}`,
+    `the promotion has not finished in time for the shutdown; killing PostgreSQL${released ? ' and releasing the leader key' : ''}`,
     released ? endAndResign() : [{ do: 'killEverything' }, { do: 'markStandby' }],
     SOON_MS,
   );
@@ -118,7 +125,7 @@ function stopped(s: Situation): Decision | null {
     return decision(
       seen,
       'leave.stopped',
-      'ending processes that outlived their postmaster',
+      'killing processes that outlived their postmaster',
       [{ do: 'killOrphans' }],
       SOON_MS,
     );
@@ -140,11 +147,8 @@ function stopped(s: Situation): Decision | null {
     return decision(
       seen,
       'leave.stopped',
-      'PostgreSQL is stopped, and no other member holds everything; the lease is left to run out',
-      [
-        ...markOnce(seen),
-        { do: 'exit', code: 0, message: 'stopped; the lease runs out by itself' },
-      ],
+      'PostgreSQL is stopped, and no other member is known to have all its WAL; leaving the leader key to expire',
+      [...markOnce(seen), { do: 'exit', code: 0, message: 'stopped; the lease is left to expire' }],
     );
   }
   const resign = { do: 'resign', floorLsn: null, timeline: null, candidate: null } as const;
@@ -188,8 +192,8 @@ function handOver(s: Situation): Decision | null {
     seen,
     'leave.hand-over',
     candidates.length > 0
-      ? `handing the lease over to one of ${candidates.join(', ')}`
-      : 'no other member can take over; stopping and releasing the lease',
+      ? `shutting down: switching over to one of ${candidates.join(', ')}`
+      : 'no other member can take over; stopping and releasing the leader key',
     [
       {
         do: 'startJob',
@@ -207,7 +211,7 @@ function replaced(s: Situation): Decision | null {
   return decision(
     seen,
     'leave.replaced',
-    `stopping PostgreSQL at once: ${otherLeader.name} leads`,
+    `stopping PostgreSQL in immediate mode: ${otherLeader.name} is the leader`,
     [{ do: 'startJob', job: { kind: 'stop', mode: 'immediate', becomeStandby: true } }],
     SOON_MS,
   );
@@ -220,7 +224,7 @@ function stopServer(seen: Observation): Decision {
     seen,
     'leave.stop',
     failed
-      ? `fast stop failed: ${seen.job?.outcome?.why ?? ''}; stopping at once`
+      ? `fast stop failed: ${seen.job?.outcome?.why ?? ''}; stopping in immediate mode`
       : 'stopping PostgreSQL',
     [{ do: 'startJob', job: { kind: 'stop', mode, becomeStandby: true } }],
     SOON_MS,

@@ -1,8 +1,6 @@
 /**
- * A leader that is asked to hand over, by the failover key (contract 5.11; field D27, D28, D35, D71).
- *
- * The request stays in the key until somebody else leads, or until it has failed: while it is there
- * a second one is refused, and it can be seen from everywhere that something is going on.
+ * Rules for a switchover or failover request, which stays in the failover key until it succeeds or fails
+ * (contract 5.11; field D27, D28, D35, D71).
  */
 
 import { STANDBY_CLUSTER } from '../election/candidates.ts';
@@ -66,7 +64,7 @@ function voided(s: Situation, { scheduledAt }: FailoverRequest): Decision | null
   if (scheduledAt === null) return null;
   const state = due(scheduledAt, s.seen);
   return state.when === 'never'
-    ? clear(s, 'hand-over.void', `the scheduled switchover is void: ${state.why}`)
+    ? clear(s, 'hand-over.void', `scheduled switchover dropped: ${state.why}`)
     : null;
 }
 
@@ -84,12 +82,12 @@ function objection(s: Situation, request: FailoverRequest): string | null {
   if (request.candidate === seen.name) return 'the candidate is the leader already';
   if (seen.settings.standbyCluster) return STANDBY_CLUSTER;
   if (seen.settings.paused && request.candidate === null)
-    return 'in pause only a named candidate can take over';
+    return 'the cluster is paused, so only a named candidate can take over';
   const { able, barred } = candidatesFor(s, request);
   if (able.length > 0) return null;
   if (barred.length > 0) return `no member can take over: ${barred.join('; ')}`;
   return request.candidate === null
-    ? 'there is no member but the leader'
+    ? 'the leader is the only member'
     : `there is no member ${request.candidate}`;
 }
 
@@ -98,7 +96,7 @@ function requested(s: Situation, request: FailoverRequest): Decision | null {
   return decision(
     s.seen,
     'hand-over.requested',
-    `asked to hand over to ${request.candidate ?? `the best of ${candidates.join(', ')}`}`,
+    `switching over on request to ${request.candidate ?? `the best of ${candidates.join(', ')}`}`,
     [
       {
         do: 'startJob',
@@ -161,12 +159,12 @@ export function candidateProblem(
   const { tags } = member;
   if (staysOutOfRace(tags)) return 'has the nofailover tag';
   const answer = peers.find((peer) => peer.name === member.name)?.answer;
-  if (answer === undefined) return 'has not been asked';
+  if (answer === undefined) return 'has not been queried';
   if (!answer.known) return `does not answer: ${answer.why}`;
   const { inRecovery, position, timeline, watchdogFailed } = answer.value;
   if (staysOutOfRace(answer.value.tags)) return 'has the nofailover tag';
   if (!inRecovery) return 'runs as a primary already';
-  if (watchdogFailed) return 'cannot use the watchdog that it needs';
+  if (watchdogFailed) return 'cannot use its required watchdog';
   if (timeline !== null && from.timeline !== null && timeline !== from.timeline)
     return `is on timeline ${timeline}, the leader on ${from.timeline}`;
   const lag = from.position === null ? 0 : from.position - position;

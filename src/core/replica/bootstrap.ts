@@ -1,6 +1,6 @@
 /**
- * The data directory: is it ours, is it there, where does it come from (contract 5.3.10–11, 5.7;
- * rules S4, S7; field D20).
+ * Rules that check the data directory and fill an empty one by bootstrap or clone (contract 5.3.10–11, 5.7; rules S4, S7;
+ * field D20).
  */
 
 import { returnBackupKey } from '../dcs-reset/restored.ts';
@@ -58,7 +58,7 @@ function unheardKey(s: Situation): Decision | null {
 
 /**
  * Whatever is in it: never touched, never guessed at (S4, S7). Below a server that runs it is the disk that
- * hangs or fails; how long a leader may go on like that is for unfit.ts to say.
+ * hangs or fails; how long a leader may go on like that is for leader/unhealthy.ts to say.
  */
 export function unreadableDirectory(seen: Observation): Decision | null {
   const { dataDirectory, diskPendingSince: since } = seen.postgres;
@@ -71,7 +71,7 @@ export function unreadableDirectory(seen: Observation): Decision | null {
   const said =
     since === undefined
       ? `data directory: ${why}`
-      : `the data disk has not answered for ${Math.round((seen.now - since) / 1000)} s; nothing is begun on it`;
+      : `the data disk has not answered for ${Math.round((seen.now - since) / 1000)} s; waiting for it to respond`;
   return decision(seen, 'join.unreadable', said, [], 1000);
 }
 
@@ -94,7 +94,7 @@ function otherCluster({ seen, cluster, ours }: Situation): Decision | null {
   const own = seen.postgres.control.value.systemIdentifier;
   const expected = cluster.initialize.systemIdentifier;
   if (own === expected) return null;
-  const why = `the data directory has system identifier ${own}, but the cluster's is ${expected}: it belongs to another cluster. Where that is meant, as after pg_upgrade: docs/operations.md, "Other data for the same cluster"`;
+  const why = `the data directory has system identifier ${own}, but the cluster's is ${expected}: it belongs to another cluster. If that is intended, as after pg_upgrade, see docs/guide/operations.md, "Major upgrade or point-in-time restore"`;
   if (seen.settings.paused) {
     // Whoever is the cluster's own may have it (contract 5.3.11).
     const resign = { do: 'resign', floorLsn: null, timeline: null, candidate: null } as const;
@@ -130,7 +130,7 @@ function bootstrapFailed(s: Situation): Decision | null {
     return decision(
       seen,
       'join.bootstrap-failed',
-      'the bootstrap did not finish; stopping what it left running',
+      'the bootstrap did not finish; stopping PostgreSQL',
       [{ do: 'startJob', job: { kind: 'stop', mode: 'immediate', becomeStandby: false } }],
       SOON_MS,
     );
@@ -141,7 +141,7 @@ function bootstrapFailed(s: Situation): Decision | null {
   const why =
     seen.job?.kind === 'bootstrap'
       ? (seen.job.outcome?.why ?? '')
-      : 'interrupted in an earlier life';
+      : 'interrupted in a previous run of the daemon';
   return decision(
     seen,
     'join.bootstrap-failed',
@@ -163,7 +163,7 @@ function keepBootstrapped(s: Situation, modRevision: number): Decision | null {
     decision(
       seen,
       'join.bootstrap-failed',
-      `PostgreSQL has ended after the bootstrap; ${how}`,
+      `PostgreSQL exited after the bootstrap; ${how}`,
       steps,
       1000,
     );
@@ -177,7 +177,9 @@ function keepBootstrapped(s: Situation, modRevision: number): Decision | null {
   }
   // Somebody else may lead, or have led: that is for the rules of an emptied store, which go by member keys.
   const shown = cluster.members.some((member) => member.name === seen.name && showsData(member));
-  return shown ? null : keep('keeping /initialize until the member key shows its data');
+  return shown
+    ? null
+    : keep('keeping /initialize until the member key shows that this member has a data directory');
 }
 
 function showsData({ leaseId, role, timeline }: Member): boolean {
@@ -202,7 +204,7 @@ function lostDirectory({ seen, ours }: Situation): Decision | null {
   return decision(
     seen,
     'join.lost-directory',
-    'the data directory is empty, so PostgreSQL is ended and the lease is released',
+    'the data directory is empty; killing PostgreSQL and releasing the leader key',
     [{ do: 'killEverything' }, resign],
     SOON_MS,
   );
@@ -215,7 +217,7 @@ function lostServer({ seen }: Situation): Decision | null {
   return decision(
     seen,
     'join.lost-server',
-    'PostgreSQL runs, and its data directory is empty; ending it',
+    'killing PostgreSQL: it is running, but its data directory is empty',
     [{ do: 'killEverything' }],
     SOON_MS,
   );
@@ -231,7 +233,7 @@ function forgotten({ seen, cluster }: Situation): string | null {
   const last = seen.memory.lastLeader;
   // One that is only presumed may have failed to make the cluster.
   if (last === null || last.modRevision === 0) return null;
-  return `${last.name} has led it; if a new one is wanted, restart this daemon`;
+  return `${last.name} was its leader (to bootstrap a new cluster, restart this daemon)`;
 }
 
 function bootstrap(s: Situation): Decision | null {
@@ -264,8 +266,8 @@ function clone(s: Situation): Decision | null {
   if (from === null || pause > 0) {
     const why =
       from === null
-        ? `${otherLeader.name} has not published how to reach it`
-        : 'pausing after a failed clone';
+        ? `${otherLeader.name} has not published a usable conn_url`
+        : 'backing off after a failed attempt';
     return decision(
       seen,
       'join.clone',
@@ -356,7 +358,7 @@ function waitForLeader(s: Situation): Decision | null {
       : seen.settings.paused
         ? 'paused with an empty data directory'
         : wiped !== null
-          ? `the store does not know this cluster, but ${wiped}; waiting for its leader`
+          ? `etcd has no record of this cluster, but ${wiped}; waiting for its leader`
           : `waiting for leader to bootstrap${ownerless(cluster)}`;
   return decision(seen, 'join.wait-for-leader', why, [], 1000);
 }
@@ -365,7 +367,7 @@ function waitForLeader(s: Situation): Decision | null {
 function ownerless({ initialize, leader, members }: Situation['cluster']): string {
   const holders = members.some(({ role }) => !['', 'uninitialized'].includes(role));
   if (initialize.kind !== 'initialized' || leader !== null || holders) return '';
-  return `: the store knows a cluster with system identifier ${initialize.systemIdentifier}, and no member that is here has its data: start one that does. Only for a new, empty cluster remove its keys (tenurectl remove)`;
+  return `: etcd records a cluster with system identifier ${initialize.systemIdentifier}, but no registered member has its data; start a member that does. To start over with an empty cluster instead, remove the keys (tenurectl remove)`;
 }
 
 /** For another member to take a key that was given away, before its last holder races for it again, ms. */

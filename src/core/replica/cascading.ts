@@ -12,7 +12,7 @@ export function followUpstream(s: Situation, leader: Member | null): Known<Upstr
   const target = leader === null ? null : followTarget(s, leader);
   const upstream = target === null ? null : upstreamOf(target);
   return target !== null && upstream === null
-    ? { known: false, why: `${target.name} has not published how to reach it` }
+    ? { known: false, why: `${target.name} has not published a usable conn_url` }
     : { known: true, value: upstream };
 }
 

@@ -1,4 +1,4 @@
-/** The data here beside those of the leader: what is known of both, for `rejoin` (rule S6). */
+/** Gathers the facts by which `rejoin` compares the local WAL with the leader's, and remembers divergence (rule S6). */
 
 import type { Parted } from '../model/dcs-records.ts';
 import { type Position, sharedUntil } from '../model/history.ts';
@@ -77,7 +77,7 @@ function secondPrimary({ name, cluster, postgres, memory }: Looked): Parted | nu
     return null;
   return {
     timeline,
-    why: `this server took writes on timeline ${timeline} beside its leader: ${leader.name} was the primary of that timeline`,
+    why: `this server accepted writes on timeline ${timeline} while ${leader.name} was the primary of that timeline`,
   };
 }
 

@@ -1,4 +1,4 @@
-/** Another member leads: come to follow it, and stay (contract 5.10.3, 5.14; rules S6–S8). */
+/** Rules that make and keep this member a standby while another is the leader (contract 5.10.3, 5.14; rules S6–S8). */
 
 import { dropBackupKey } from '../dcs-reset/restored.ts';
 import { pauseAfterEarlyEnds } from '../memory/crash-loop.ts';
@@ -56,7 +56,7 @@ function demote(s: Situation): Decision | null {
   return decision(
     seen,
     'follow.demote',
-    `${otherLeader.name} holds the lease; stopping our ${primary ? 'primary' : 'server, which may be a primary'}`,
+    `${otherLeader.name} holds the leader key; stopping the local ${primary ? 'primary' : 'server, which may be a primary'}`,
     [{ do: 'startJob', job: { kind: 'stop', mode: 'immediate', becomeStandby: true } }],
     SOON_MS,
   );
@@ -72,7 +72,7 @@ function endOrphans({ seen, otherLeader }: Situation): Decision | null {
   return decision(
     seen,
     'follow.end-orphans',
-    `${seen.postgres.orphans} processes outlived their postmaster and may still acknowledge; ending them`,
+    `killing ${seen.postgres.orphans} processes that outlived their postmaster and may still acknowledge commits`,
     [{ do: 'killOrphans' }],
     0,
   );
@@ -130,7 +130,7 @@ function startUnder(upstream: Upstream | null): Step {
 }
 
 function nameOf(target: Pick<Member, 'name'> | null): string {
-  return target === null ? 'nobody' : target.name;
+  return target === null ? 'no upstream' : target.name;
 }
 
 function pauseBetweenTries({ seen, otherLeader }: Situation): Decision | null {
@@ -138,7 +138,8 @@ function pauseBetweenTries({ seen, otherLeader }: Situation): Decision | null {
   if (otherLeader === null || seen.postgres.postmaster.kind !== 'none' || pause === 0) return null;
   const last = seen.memory.failures.at(-1);
   const stuck = last?.kind === 'rewind' && !seen.settings.removeDataDirectoryOnRewindFailure;
-  const help = '; if it never can, allow remove_data_directory_on_rewind_failure or reinitialize';
+  const help =
+    '; if it keeps failing, enable remove_data_directory_on_rewind_failure or run tenurectl reinit';
   return decision(
     seen,
     'follow.pause',
@@ -156,8 +157,13 @@ function rejoinStopped(s: Situation): Decision | null {
   const from = upstreamOf(otherLeader);
   const say = (why: string, steps: readonly Step[]): Decision =>
     decision(seen, 'follow.rejoin', why, steps, SOON_MS);
+  // The first attempt has warned of the loss, and a rewind that keeps being refused discards nothing.
+  const retried = verdict.how === 'rewind' && seen.memory.failures.at(-1)?.kind === 'rewind';
+  const note = retried
+    ? 'the previous attempt failed'
+    : 'if this succeeds, any writes that only this member holds are discarded';
   const discard = (why: string, steps: readonly Step[]): Decision => ({
-    ...say(`${why}; any writes that only this member holds are discarded`, steps),
+    ...say(`${why}; ${note}`, steps),
     level: 'warning',
   });
   switch (verdict.how) {
@@ -165,7 +171,7 @@ function rejoinStopped(s: Situation): Decision | null {
       if (!target.known) return say(target.why, []);
       return say(`following ${nameOf(target.value)}: ${verdict.why}`, [startUnder(target.value)]);
     case 'rewind':
-      if (from === null) return say(`${otherLeader.name} has not published how to reach it`, []);
+      if (from === null) return say(`${otherLeader.name} has not published a usable conn_url`, []);
       return (
         withdraw(s, 'follow.rejoin', 'rewinding') ??
         discard(`rewinding to ${from.name}: ${verdict.why}`, [
@@ -174,7 +180,8 @@ function rejoinStopped(s: Situation): Decision | null {
       );
     case 'clone': {
       const source = cloneSource(s, otherLeader);
-      if (source === null) return say(`${otherLeader.name} has not published how to reach it`, []);
+      if (source === null)
+        return say(`${otherLeader.name} has not published a usable conn_url`, []);
       return (
         withdraw(s, 'follow.rejoin', 'cloning') ??
         discard(`cloning from ${source.name}: ${verdict.why}`, [
@@ -219,7 +226,7 @@ function mayPart({ seen, sql }: Situation, leader: Member): string | null {
     return null;
   const { kind, detail } = seen.job ?? {};
   if (kind === 'start' && detail === `${STANDBY_OF}${leader.name}`) return null;
-  return `this node promoted itself to timeline ${timeline}, and ${leader.name}, which runs Patroni, may have taken that number too`;
+  return `its WAL must be compared with that of ${leader.name}, which runs Patroni and may also use timeline ${timeline}`;
 }
 
 /** A running standby that does not stream may have gone another way than the leader (S6, field D44). */
@@ -289,8 +296,8 @@ function lostWay(s: Situation): Decision | null {
   const lost = beyond
     ? `it asks for WAL from ${formatLsn(lsn)} on, and ${otherLeader.name} is at ${formatLsn(end)}`
     : timeline === sql.timeline
-      ? `it heads for timeline ${torn}, which it was never promoted to, and ${otherLeader.name} is on ${timeline}`
-      : `it does not find its way from timeline ${sql.timeline} to timeline ${timeline} of ${otherLeader.name}`;
+      ? `its recovery targets timeline ${torn} of an unfinished promotion, and ${otherLeader.name} is on ${timeline}`
+      : `it has not switched from timeline ${sql.timeline} to timeline ${timeline} of ${otherLeader.name}`;
   return decision(
     seen,
     'follow.lost-way',
@@ -321,7 +328,7 @@ function walGone(s: Situation): Decision | null {
   return {
     ...calm,
     rule: 'follow.wal-gone',
-    why: `this standby is stuck at ${formatLsn(stranded.lsn)}: the WAL after it is gone at ${otherLeader?.name}; reinitialize it, or allow remove_data_directory_on_diverged_timelines`,
+    why: `this standby is stuck at ${formatLsn(stranded.lsn)}: ${otherLeader?.name} has removed the WAL that it needs next; reinitialize it, or enable remove_data_directory_on_diverged_timelines`,
   };
 }
 
@@ -353,7 +360,7 @@ function steady(s: Situation): Decision | null {
     return decision(
       seen,
       'follow.steady',
-      `${target.name} has not published how to reach it`,
+      `${target.name} has not published a usable conn_url`,
       steps,
       SOON_MS,
     );
@@ -384,7 +391,7 @@ function waitForServer({ seen, otherLeader }: Situation): Decision | null {
   const why =
     seen.postgres.ready === 'rejecting'
       ? 'still starting up as a standby'
-      : `PostgreSQL's state is unknown: ${seen.postgres.sql.known ? 'in transition' : seen.postgres.sql.why}`;
+      : `PostgreSQL's state is unknown: ${seen.postgres.sql.known ? 'it is starting or stopping' : seen.postgres.sql.why}`;
   const steps: readonly Step[] = stopHangs(seen)
     ? [{ do: 'startJob', job: { kind: 'stop', mode: 'immediate', becomeStandby: true } }]
     : [];
@@ -405,5 +412,5 @@ export function idleRewind(
   // Data that were rewound are "in archive recovery".
   if (state !== 'shut down in recovery' || reached <= timeline) return null;
   if (leader.role !== 'primary' || leader.timeline !== timeline) return null;
-  return `pg_rewind found nothing to do, though these data are on timeline ${reached} and ${leader.name} is on ${timeline}; they may hold writes that it lacks: pause the cluster before its leader changes, save those, then reinitialize this member`;
+  return `pg_rewind found nothing to do, although the local data is on timeline ${reached} and ${leader.name} is on ${timeline}; this member may have writes that the leader lacks: pause the cluster before the leader changes, save those writes, then reinitialize this member`;
 }

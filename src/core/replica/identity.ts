@@ -1,4 +1,4 @@
-/** What was found on this node: whose is it, and may it be taking writes? */
+/** Determines whether the local data belongs to this cluster, and whether its server may be a primary. */
 
 import { requestedFailover } from '../election/requested-candidate.ts';
 import type { Memory } from '../model/memory.ts';
@@ -130,4 +130,4 @@ export function followsStranger(
 
 /** What is said of it then. Patroni ends instead, if its standby runs (contract 5.3.11). */
 export const STRANGE_STORE =
-  'etcd knows nothing of this cluster, and PostgreSQL here is a standby: its primary may be serving. Start the daemon there first; look at etcd3, namespace and scope. Without that primary: docs/operations.md, "A standby that waits for its primary"';
+  'etcd has no record of this cluster, and the local PostgreSQL is a standby whose primary may still be running. Start Tenure on the primary first, and check etcd3, namespace and scope. If that primary is lost, see docs/guide/troubleshooting.md';

@@ -71,7 +71,7 @@ export function rejoin(
   if (control.systemIdentifier !== upstream.systemIdentifier) {
     return {
       how: 'refuse',
-      why: `the data directory has system identifier ${control.systemIdentifier}, ${leader.name} has ${upstream.systemIdentifier}: another cluster`,
+      why: `the data directory has system identifier ${control.systemIdentifier}, ${leader.name} has ${upstream.systemIdentifier}: they are different clusters`,
     };
   }
   if (!local.position.known) {
@@ -83,12 +83,12 @@ export function rejoin(
   if (diverged === null && upstream.inRecovery && local.unasked && upstream.sameWal !== true)
     return {
       how: 'wait',
-      why: `${leader.name} is not promoted yet, and then says whether it has the same WAL`,
+      why: `waiting for the promotion of ${leader.name} before comparing WAL`,
     };
   if (diverged === null) {
     // Nothing here that the leader does not have; but S7: only with leave, and from a leader that is one.
     if (local.walGone && settings.removeDataDirectoryOnDivergedTimelines && !upstream.inRecovery)
-      return { how: 'clone', why: `the WAL after ${at(position)} is gone at ${leader.name}` };
+      return { how: 'clone', why: `${leader.name} has removed the WAL after ${at(position)}` };
     return {
       how: 'follow',
       why: `the local WAL ends at ${at(position)}, which ${leader.name} also has`,
@@ -131,7 +131,7 @@ interface Divergence {
 function besideLeader({ timeline }: Position, { name, sameWal }: UpstreamFacts): Divergence | null {
   if (sameWal !== false) return null;
   return {
-    why: `this server took writes on timeline ${timeline} beside its leader: the WAL of ${name} is another one`,
+    why: `this server accepted writes on timeline ${timeline} as a second primary: its WAL differs from that of ${name}`,
     discardedBytes: null,
     sameNumber: true,
   };
@@ -159,7 +159,7 @@ function takenTwice(
   const origin = here ? { timeline, leader: promotedAs[timeline] ?? name } : owner;
   const holder = origin?.timeline === timeline ? takenBy(origin, claims) : null;
   if (holder === null) return null;
-  const whose = here ? 'this node promoted itself' : `these data followed ${origin?.leader}`;
+  const whose = here ? 'this member was promoted' : `this member followed ${origin?.leader}`;
   return {
     why: `${whose} to timeline ${timeline}, which was reserved by ${holder}`,
     discardedBytes: null,
@@ -186,7 +186,7 @@ function otherBeginning(
   });
   if (here === there) return null;
   return {
-    why: `timeline ${timeline} of these data began at ${here}, that of ${upstream.name} at ${there}`,
+    why: `the local timeline ${timeline} began at ${here}, that of ${upstream.name} at ${there}`,
     discardedBytes: null,
     sameNumber: true,
   };
@@ -196,7 +196,7 @@ function divergence(position: Position, upstream: UpstreamFacts): Divergence | n
   const shared = sharedUntil(position.timeline, upstream);
   if (shared === null) {
     return {
-      why: `timeline ${position.timeline} is no ancestor of timeline ${upstream.timeline} of ${upstream.name}`,
+      why: `timeline ${position.timeline} is not an ancestor of timeline ${upstream.timeline} of ${upstream.name}`,
       discardedBytes: null,
       sameNumber: false,
     };
@@ -219,8 +219,11 @@ function repair(
   const mayClone = settings.removeDataDirectoryOnDivergedTimelines;
   if (diverged.sameNumber) {
     return mayClone
-      ? { how: 'clone', why: `${diverged.why}; pg_rewind cannot tell the two apart` }
-      : refuse(diverged.why, 'pg_rewind cannot tell the two apart', REMOVE);
+      ? {
+          how: 'clone',
+          why: `${diverged.why}; pg_rewind cannot distinguish timelines with the same number`,
+        }
+      : refuse(diverged.why, 'pg_rewind cannot distinguish timelines with the same number', REMOVE);
   }
   const rewindable = control.dataChecksums || control.walLogHints;
   // Without leave to clone it is tried again, with pauses: what was missing may be there by then, and
@@ -252,7 +255,7 @@ function repair(
 const REMOVE = 'remove_data_directory_on_diverged_timelines';
 
 function refuse(why: string, because: string, allow: string): Rejoin {
-  return { how: 'refuse', why: `${why}; ${because}: allow ${allow}, or reinitialize this member` };
+  return { how: 'refuse', why: `${why}; ${because}: enable ${allow}, or reinitialize this member` };
 }
 
 /** An unfinished clone or rewind left a directory that must not be started (S7, field D48). */
@@ -268,7 +271,7 @@ function afterInterruption(
   ) {
     return {
       how: 'refuse',
-      why: `an interrupted rewind left system identifier ${control.value.systemIdentifier}, ${upstream.name} has ${upstream.systemIdentifier}: another cluster`,
+      why: `an interrupted rewind left system identifier ${control.value.systemIdentifier}, ${upstream.name} has ${upstream.systemIdentifier}: they are different clusters`,
     };
   }
   if (upstream.inRecovery) {
@@ -279,7 +282,7 @@ function afterInterruption(
   }
   return {
     how: 'clone',
-    why: `a ${work} was begun here and never finished, so the data directory is not whole`,
+    why: `a ${work} was interrupted, so the data directory is incomplete`,
   };
 }
 

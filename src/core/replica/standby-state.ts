@@ -1,4 +1,4 @@
-/** What a running standby says of itself. */
+/** Describes a running standby, including why it is not streaming. */
 
 import { hasMoreToReplay } from '../memory/replay.ts';
 import type { StreamAttempts } from '../model/memory.ts';
@@ -41,6 +41,6 @@ export function standing(seen: Observation, source: string): string {
   const { name, memory, now } = seen;
   if (now - (memory.notStreamingSince ?? now) < TELL_MS)
     return `no action. I am (${name}), a secondary, and following ${source}`;
-  const why = whyNotStreaming(seen) ?? "PostgreSQL's log has the reason";
-  return `I am (${name}), a secondary, following ${source}, and nothing streams from there: ${why}`;
+  const why = whyNotStreaming(seen) ?? 'see the PostgreSQL log';
+  return `I am (${name}), a secondary, following ${source}, but not streaming: ${why}`;
 }

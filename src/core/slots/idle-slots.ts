@@ -1,8 +1,4 @@
-/**
- * Slots that keep WAL for nobody: a subscriber that has gone, and after each switchover whatever clients had on the
- * former leader, as they go on at the next one. Users' slots are never dropped, and PostgreSQL says nothing of them
- * until the disk is full.
- */
+/** Warns about inactive user-created replication slots that retain much WAL. */
 import type { ClusterView } from '../model/cluster.ts';
 import { formatLsn } from '../model/lsn.ts';
 import type { SqlFacts } from '../model/model.ts';
@@ -24,7 +20,7 @@ export function idleSlots(
     const idle = !active && restartLsn !== null && lost !== true && !ours.has(name);
     if (!idle) return [];
     return [
-      `nobody uses the replication slot ${name} of this server, and it keeps all WAL from ${formatLsn(restartLsn)} on, more than 1 GB, until the disk is full: if nobody comes back for it here, drop it (SELECT pg_drop_replication_slot('${name}'))`,
+      `inactive replication slot ${name} retains more than 1 GB of WAL (from ${formatLsn(restartLsn)}) and can fill the disk; if it is no longer needed on this server, drop it (SELECT pg_drop_replication_slot('${name}'))`,
     ];
   });
 }

@@ -1,4 +1,4 @@
-/** What a new leader takes over of the guarantee of the one before: nothing that was acknowledged may be missing (rule S5). */
+/** Carries `/sync` and synchronous_standby_names over to a new leader, so that no acknowledged commit is lost (rule S5). */
 import type { SyncKey, SyncWrite } from '../model/cluster.ts';
 import type { Step } from '../model/model.ts';
 import type { Situation } from '../situation.ts';

@@ -1,8 +1,6 @@
 /**
- * The door (field D39). A primary that is started in place has commits that no standby had confirmed,
- * and nobody knows any more which. While `/sync` names standbys such a start lets in nobody but the
- * daemon's own accounts and standbys, until as many as synchronous_standby_names asks for hold all
- * that recovery found, or until nobody is asked for any more.
+ * The client gate (`door`): a primary restarted in place rejects clients until the required synchronous standbys have
+ * all recovered WAL, which may contain unconfirmed commits (field D39).
  */
 import type { ClusterView } from '../model/cluster.ts';
 import { formatLsn } from '../model/lsn.ts';
@@ -75,8 +73,8 @@ export function doorWhy(seen: Observation, sql: SqlFacts, opens: boolean): strin
   const lsn = seen.memory.streaming.recovered?.lsn ?? sql.currentLsn ?? 0;
   const names = sql.synchronousStandbyNames;
   if (!opens)
-    return `clients are kept out: commits up to ${formatLsn(lsn)} may never have been confirmed; waiting for standbys (${names}) to hold them`;
+    return `rejecting client connections: commits up to ${formatLsn(lsn)} may never have been confirmed; waiting for standbys (${names}) to flush them`;
   return held(seen, sql)
-    ? `letting clients in: standbys (${names}) hold everything up to ${formatLsn(lsn)}`
-    : 'letting clients in: no standby has to confirm anything';
+    ? `accepting client connections: standbys (${names}) have all WAL up to ${formatLsn(lsn)}`
+    : 'accepting client connections: no synchronous standby is required';
 }

@@ -85,10 +85,10 @@ export function ballot(
 
 /** Why a member that is asked for its vote gives none. */
 function withheld(peer: PeerFacts | undefined): string {
-  if (peer === undefined) return 'is not there';
+  if (peer === undefined) return 'has no member key';
   if (!peer.answer.known) return `does not answer: ${peer.answer.why}`;
-  if (!peer.answer.value.inRecovery) return 'is no standby';
-  return peer.answer.value.receiving ? 'may still receive' : 'is ahead';
+  if (!peer.answer.value.inRecovery) return 'is not a standby';
+  return peer.answer.value.receiving ? 'may still receive WAL' : 'is ahead';
 }
 
 /**

@@ -35,7 +35,7 @@ export function withdraw(
   return decision(
     seen,
     rule,
-    `asking ${s.otherLeader.name} to name another member in /sync before ${before}`,
+    `asking ${s.otherLeader.name} to replace this member in /sync before ${before}`,
     [{ do: 'withdraw' }],
     SOON_MS,
   );

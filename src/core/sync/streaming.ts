@@ -1,6 +1,6 @@
 /**
- * What a primary remembers of its standbys: PostgreSQL gives no event when one goes or stalls, so
- * what was seen at one look is held against the next (rule F1; contract 5.15).
+ * Tracks standbys' progress across HA cycles, since PostgreSQL has no event for one that disconnects or stalls
+ * (rule F1; contract 5.15).
  */
 import type { ClusterView, Unconfirmed } from '../model/cluster.ts';
 import type { Urls } from '../model/dcs-records.ts';

@@ -1,7 +1,7 @@
 /**
  * The leader's part of synchronous replication (contract 5.15; rules S2, S5; field D36, D37, D40,
  * D43): which standbys have to confirm, and the one next safe step towards it. The arithmetic is in
- * guarantee.ts.
+ * quorum.ts.
  *
  * A standby that is gone or stalled is replaced at once when another streams. The set is emptied
  * only when nobody is left who may come back soon, and in strict mode never.
@@ -131,7 +131,11 @@ function synchronize(s: Situation, sql: SqlFacts): Next | null {
   const { sync } = cluster;
   if (seen.settings.synchronousMode === 'off') return switchedOff(s, sql);
   if (sync === null || sync.unreadable === true || !isOwn(sync, seen.name))
-    return write(s, { leader: seen.name, standbys: [], quorum: 0 }, 'promising for this leader');
+    return write(
+      s,
+      { leader: seen.name, standbys: [], quorum: 0 },
+      'this leader has no synchronous standby yet',
+    );
   const wanted = wantedGuarantee(s, sql);
   const promised = { voters: sync.standbys, quorum: sync.quorum };
   const required = parseRequirement(sql.synchronousStandbyNames);
@@ -151,7 +155,7 @@ function synchronize(s: Situation, sql: SqlFacts): Next | null {
   if (next?.step?.do !== 'setSynchronousNames' || !seen.memory.streaming.syncUnsettled) return next;
   // It would take effect on a revision that is gone then.
   const { leader, standbys, quorum } = sync;
-  return write(s, { leader, standbys, quorum }, 'what became of an earlier write is not known');
+  return write(s, { leader, standbys, quorum }, 'the outcome of an earlier write is unknown');
 }
 
 /**
@@ -164,7 +168,7 @@ function isKept(required: Requirement | null, promised: Promised): boolean {
 }
 
 function notKept({ synchronousStandbyNames: names }: SqlFacts): string {
-  return `commits may do without whom it named: somebody else has set synchronous_standby_names = '${names}'`;
+  return `commits may not wait for the listed standbys because synchronous_standby_names = '${names}' was set outside Tenure`;
 }
 
 function carriedOut(s: Situation, next: GuaranteeStep, why: string): Next | null {
@@ -173,7 +177,7 @@ function carriedOut(s: Situation, next: GuaranteeStep, why: string): Next | null
       return null;
     case 'wait':
       return {
-        why: `waiting for ${next.for.join(', ')} to hold what was acknowledged`,
+        why: `waiting for ${next.for.join(', ')} to flush all acknowledged commits`,
         step: null,
       };
     case 'promise': {
@@ -193,7 +197,7 @@ function write({ cluster }: Situation, content: SyncContent | null, why: string)
   const text =
     content === null
       ? 'removing /sync'
-      : `/sync: ${content.standbys.join(', ') || 'nobody'}${content.quorum > 0 ? `, quorum ${content.quorum}` : ''}`;
+      : `setting the standbys in /sync to ${content.standbys.join(', ') || 'none'}${content.quorum > 0 ? `, quorum ${content.quorum}` : ''}`;
   const modRevision = cluster.sync?.modRevision ?? 0;
   return { why: `${text}: ${why}`, step: { do: 'writeSync', content, modRevision } };
 }
@@ -341,7 +345,7 @@ function guarantee(promised: Promised, { cluster }: Situation): Wanted {
   const went = without(before, promised.voters);
   const say = (verb: string, list: readonly string[]): readonly string[] =>
     list.length === 0 ? [] : [`${list.join(', ')} ${verb}`];
-  const why = [...say('can confirm', came), ...say('no longer', went)].join(', ');
+  const why = [...say('can confirm commits', came), ...say('no longer selected', went)].join(', ');
   return { promised, required: requirementOf(promised), why: why || 'as configured' };
 }
 
@@ -351,8 +355,8 @@ function withNobody(s: Situation, sql: SqlFacts): Wanted {
   const kept = { voters: cluster.sync?.standbys ?? [], quorum: cluster.sync?.quorum ?? 0 };
   const soon = comingBack(s).map(({ name }) => name);
   const why = strict
-    ? 'no standby can confirm, and synchronous_mode_strict is on'
-    : `no standby can confirm${soon.length > 0 ? `, ${soon.join(', ')} may come back` : ''}`;
+    ? 'no standby can confirm commits, and synchronous_mode_strict is on'
+    : `no standby can confirm commits${soon.length > 0 ? `, ${soon.join(', ')} may come back` : ''}`;
   if (kept.voters.length > 0 && (strict || soon.length > 0))
     return { promised: kept, required: stillRequired(sql, kept, soon), why };
   if (strict) return { promised: NO_PROMISE, required: NOBODY, why };
@@ -392,11 +396,14 @@ function endSender(s: Situation, sql: SqlFacts): Decision | null {
           ? found[0]
           : undefined;
     if (one === undefined) continue;
-    const what = found.length > 1 ? 'there are two of this name' : 'it confirms nothing';
+    const what =
+      found.length > 1
+        ? 'another one has the same application_name'
+        : 'the standby has stopped confirming commits';
     return decision(
       seen,
       'sync.end-sender',
-      `ending the connection of ${name} (process ${one.pid}): ${what}`,
+      `terminating the walsender of ${name} (process ${one.pid}): ${what}`,
       [{ do: 'endSender', pid: one.pid, startedAt: one.startedAt }],
       SOON_MS,
     );

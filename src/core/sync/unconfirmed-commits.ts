@@ -110,6 +110,6 @@ export function fateOf(
   at: string,
 ): string {
   const what = `${count} ${count === 1 ? 'commit' : 'commits'} visible on ${leader} up to ${at} on timeline ${timeline} had not been confirmed by standbys (their wait was cancelled)`;
-  if (switchLsn === null) return `${what}; what became of them is not known`;
-  return switchLsn >= lsn ? `${what}; they were kept` : `${what}; they are lost, or some of them`;
+  if (switchLsn === null) return `${what}; it is unknown whether they survived the failover`;
+  return switchLsn >= lsn ? `${what}; they were kept` : `${what}; some or all of them are lost`;
 }

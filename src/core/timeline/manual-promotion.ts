@@ -1,6 +1,6 @@
 /**
- * A standby that was promoted by hand beside its leader (rule S6; field D44). The next winner may reserve the same number,
- * or a higher one, and fall: to the others that timeline is then an elected one, and the latest. Only this member knows better.
+ * Detects a standby that was promoted manually, whose timeline other members could mistake for an elected one
+ * (rule S6; field D44).
  */
 
 import { mayLead } from '../election/candidacy.ts';
@@ -30,7 +30,7 @@ export function promotedByHand({
   const known = [recordedTimeline(cluster.value) ?? timeline, record.timeline ?? 0];
   if (timeline <= Math.max(...known, ...knownElections(memory))) return null;
   if (!isOurs(postgres, cluster.value)) return null;
-  const why = `this server was promoted to timeline ${timeline} without an election, while ${leader.name} led`;
+  const why = `this server was promoted to timeline ${timeline} without an election, while ${leader.name} was the leader`;
   return { timeline, why, stray: true };
 }
 

@@ -1,7 +1,6 @@
 /**
- * Who was elected for the timeline that this standby's data are on. A store that was restored or emptied forgets
- * claims, and the number is taken a second time: by number, position and history the two timelines are one, and a
- * standby of the first would stream other rows from the second without a word (rule S6; simulator, n11-0-13852).
+ * Remembers who was elected for the local timeline, to detect that its number was reused after an etcd reset
+ * (rule S6; simulator, n11-0-13852).
  */
 import type { ClusterView, TimelineClaims } from '../model/cluster.ts';
 import type { TimelineOwner } from '../model/dcs-records.ts';

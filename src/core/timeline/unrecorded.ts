@@ -1,4 +1,4 @@
-/** Timelines in the race that the store does not know of (contract 5.9; rule S6). */
+/** How the leader race treats timelines that etcd has no record of (contract 5.9; rule S6). */
 import { type Candidacy, type CandidateSituation, mayLead, no } from '../election/candidacy.ts';
 import { clusterTimeline } from '../model/history.ts';
 import type { Memory } from '../model/memory.ts';
@@ -21,7 +21,9 @@ export function unrecordedTimeline({
   if (activeSync({ settings, cluster }) !== null) return null;
   const recorded = recordedTimeline(cluster);
   if (recorded === null) {
-    return settings.checkTimeline && position.timeline === 0 ? no('own timeline is unknown') : null;
+    return settings.checkTimeline && position.timeline === 0
+      ? no('the local timeline is unknown')
+      : null;
   }
   // A store that was restored from a backup has forgotten it; this node has not (simulator, n5-0-883).
   if (position.timeline > recorded && promotedHere.includes(position.timeline)) return null;
@@ -31,13 +33,15 @@ export function unrecordedTimeline({
     );
     if (follower === undefined) return null;
     return no(
-      `own timeline ${position.timeline} was never recorded (the cluster is on ${recorded}), and ${follower.name} is on the recorded one`,
+      `the local timeline ${position.timeline} was never recorded (the cluster is on ${recorded}), and ${follower.name} is on the recorded one`,
     );
   }
   // By /history alone: a claim whose winner died before promoting binds nobody.
   const promoted = clusterTimeline(cluster.history);
   if (settings.checkTimeline && promoted !== null && position.timeline < promoted) {
-    return no(`own timeline ${position.timeline} is older than the cluster's timeline ${promoted}`);
+    return no(
+      `the local timeline ${position.timeline} is older than the cluster's timeline ${promoted}`,
+    );
   }
   return null;
 }

@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { decide } from '../../../src/core/decide.ts';
 import type { ClusterView, Observation, PostgresFacts } from '../../../src/core/model/model.ts';
-import { type Case, itDecides } from '../decisions.ts';
+import { type Case, itDecides, promotesTo, startsStandbyOf } from '../decisions.ts';
 import * as given from '../observations.ts';
 
 const RUNNING = given.running(given.standbySql());
@@ -94,14 +94,14 @@ const cases: readonly Case[] = [
     given: 'a stopped standby whose standby.signal was taken away',
     observation: onStrangeStore(given.stopped('shut down in recovery', { standbySignal: false })),
     rule: 'campaign.start-standby',
-    steps: ['startJob'],
+    steps: [startsStandbyOf(null)],
     because: 'somebody has said that it is none any more',
   },
   {
     given: 'a primary that was stopped',
     observation: onStrangeStore(given.stopped('shut down')),
     rule: 'campaign.start-standby',
-    steps: ['startJob'],
+    steps: [startsStandbyOf(null)],
     because: 'it is the cluster, and takes part in the race',
   },
   {
@@ -123,7 +123,7 @@ const cases: readonly Case[] = [
       { memory: given.memory({ ...REPLACED, leaderlessSince: given.NOW - 600_000 }) },
     ),
     rule: 'campaign.start-standby',
-    steps: ['startJob'],
+    steps: [startsStandbyOf(null)],
     because: 'it has led again, and is the cluster',
   },
   {
@@ -187,7 +187,7 @@ const cases: readonly Case[] = [
       { initialize: given.leaderless().initialize },
     ),
     rule: 'campaign.race',
-    steps: ['campaign', 'startJob'],
+    steps: [{ do: 'campaign', claim: 12 }, promotesTo(12)],
     because: 'nobody is ahead',
   },
   {
@@ -217,21 +217,21 @@ const cases: readonly Case[] = [
     given: 'the same when it does not come up',
     observation: allStarted([given.silent('n3')], 30_000),
     rule: 'campaign.race',
-    steps: ['campaign', 'startJob'],
+    steps: [{ do: 'campaign', claim: 12 }, promotesTo(12)],
     because: 'a cluster without a primary serves nobody',
   },
   {
     given: 'the same for a member that an operator names',
     observation: allStarted([given.silent('n3')], 29_000, { failover: asked }),
     rule: 'campaign.race',
-    steps: ['campaign', 'startJob'],
+    steps: [{ do: 'campaign', claim: 12 }, promotesTo(12)],
     because: 'he takes the loss upon himself',
   },
   {
     given: 'a standby that has never seen a leader there, once the store knows the cluster again',
     observation: onStrangeStore(RUNNING, {}, { initialize: given.leaderless().initialize }),
     rule: 'campaign.race',
-    steps: ['campaign', 'startJob'],
+    steps: [{ do: 'campaign', claim: 12 }, promotesTo(12)],
     because: 'the store is no stranger any more',
   },
 ];
@@ -241,7 +241,7 @@ describe('a store that knows nothing of the cluster', () => {
 
   it('says what to do', () => {
     const { why } = decide(onStrangeStore(RUNNING));
-    expect(why).toMatch(/start the daemon there first/i);
+    expect(why).toMatch(/start Tenure on the primary first/i);
   });
 });
 

@@ -4,7 +4,7 @@ import { FIRST_STORE, type StoreMemory } from '../../../src/core/dcs-reset/detec
 import { decide } from '../../../src/core/decide.ts';
 import type { Memory } from '../../../src/core/model/memory.ts';
 import type { LeaderKey, Observation } from '../../../src/core/model/model.ts';
-import { type Case, itDecides } from '../decisions.ts';
+import { type Case, itDecides, promotesTo, startsStandbyOf, stops } from '../decisions.ts';
 import * as given from '../observations.ts';
 
 const BACKUP_KEY: LeaderKey = {
@@ -197,7 +197,7 @@ const cases: readonly Case[] = [
       memory: restored({ past: [BACKUP_KEY] }),
     }),
     rule: 'follow.demote',
-    steps: ['startJob'],
+    steps: [stops('immediate')],
     because: 'no lease, no writes (S1)',
   },
   {
@@ -226,7 +226,7 @@ const cases: readonly Case[] = [
       peers: [given.peer('n1', 5000), given.peer('n3', 5000)],
     }),
     rule: 'campaign.race',
-    steps: ['campaign', 'startJob'],
+    steps: [{ do: 'campaign', claim: 2 }, promotesTo(2)],
     because: 'there is nobody left to wait for',
   },
   {
@@ -236,7 +236,7 @@ const cases: readonly Case[] = [
       memory: restored(),
     }),
     rule: 'campaign.start-standby',
-    steps: ['startJob'],
+    steps: [startsStandbyOf(null)],
     because: 'it may have what nobody else has, and says so once it is up (simulator, n5-0-883)',
   },
   {
@@ -246,7 +246,7 @@ const cases: readonly Case[] = [
       lease: given.ownLease('n2', { leaseId: null }),
     }),
     rule: 'campaign.start-standby',
-    steps: ['startJob'],
+    steps: [startsStandbyOf(null)],
     because: 'the others count on its word meanwhile (simulator, n1-1-2766)',
   },
   {
@@ -302,7 +302,7 @@ const cases: readonly Case[] = [
       memory: given.memory({ lastRole: 'replica', leaderlessSince: given.NOW - 5001 }),
     }),
     rule: 'campaign.race',
-    steps: ['campaign', 'startJob'],
+    steps: [{ do: 'campaign', claim: 3 }, promotesTo(3)],
     because: 'a server that does not come back keeps nobody from leading',
   },
   {
@@ -324,7 +324,7 @@ const cases: readonly Case[] = [
       }),
     }),
     rule: 'campaign.race',
-    steps: ['campaign', 'startJob'],
+    steps: [{ do: 'campaign', claim: 3 }, promotesTo(3)],
     because: 'nobody else promoted it by hand',
   },
   {
@@ -346,7 +346,7 @@ const cases: readonly Case[] = [
     given: 'a member that only the later one names',
     observation: synchronous(['n3'], ['n2']),
     rule: 'campaign.race',
-    steps: ['campaign', 'setSynchronousNames', 'startJob'],
+    steps: [{ do: 'campaign', claim: 2 }, 'setSynchronousNames', promotesTo(2)],
     because: 'it has all of it',
   },
 ];

@@ -25,7 +25,7 @@ describe('nobody may lead by /sync, and the reason says', () => {
     const { rule, why } = decide(contender('quorum', sync, [silent]));
     expect(rule).toBe('campaign.race');
     expect(why).toContain('0 of 1 votes');
-    expect(why).toContain('n1 is not there; n3 does not answer: certificate has expired');
+    expect(why).toContain('n1 has no member key; n3 does not answer: certificate has expired');
     expect(why).toContain(OVERRIDE);
   });
 
@@ -42,7 +42,7 @@ it('in pause a server that has ended is not started, and the reason says so', ()
   const postgres = given.stopped('in production');
   const { rule, why, steps } = decide(given.contender({ settings, postgres }));
   expect({ rule, steps }).toEqual({ rule: 'paused.wait', steps: [] });
-  expect(why).toContain('nothing starts it before the pause ends');
+  expect(why).toContain('not started automatically until the cluster is resumed');
 });
 
 it('in pause a standby without a leader says that nobody takes over, and what to look at first', () => {
@@ -52,7 +52,7 @@ it('in pause a standby without a leader says that nobody takes over, and what to
     given.contender({ settings: given.settings({ paused: true }), memory }),
   );
   expect(rule).toBe('paused.wait');
-  expect(why).toContain('nobody takes over before the pause ends or a manual failover names');
+  expect(why).toContain('none is elected until the cluster is resumed or a manual failover names');
   expect(why).toContain('make sure first that PostgreSQL of n1 is stopped');
 });
 
@@ -65,6 +65,6 @@ it('a standby that nothing comes to does not say that all is well', () => {
   };
   expect(told(2000)).toMatch(/^no action.* following a leader \(n1\)$/);
   expect(told(20_000)).toContain(
-    'following a leader (n1), and nothing streams from there: password authentication failed',
+    'following a leader (n1), but not streaming: password authentication failed',
   );
 });

@@ -1,10 +1,10 @@
 /** A switchover from a Patroni: it leaves no marker, only the request (contract 5.9a, 5.9c, 5.11). */
 import { describe } from 'vitest';
 import type { Observation } from '../../../src/core/model/model.ts';
-import { itDecides } from '../decisions.ts';
+import { type Case, itDecides, promotesTo } from '../decisions.ts';
 import * as given from '../observations.ts';
 
-const race = ['campaign', 'startJob'];
+const race: Case['steps'] = [{ do: 'campaign', claim: 2 }, promotesTo(2)];
 
 /** n1, a Patroni unless that says otherwise, has gone for it; n2 and n3 are as far on. */
 function switchedOver(
@@ -42,14 +42,14 @@ describe('after a switchover from a Patroni', () => {
       given: 'the same after a ttl',
       observation: switchedOver('n3', { leaderlessMs: 30_001 }),
       rule: 'campaign.race',
-      steps: race,
+      steps: [{ do: 'campaign', claim: 3 }, promotesTo(3)],
       because: 'it has not come for the key',
     },
     {
       given: 'this member, which was named and has the lower priority',
       observation: switchedOver('n2', { priority: 2 }),
       rule: 'campaign.race',
-      steps: race,
+      steps: [{ do: 'campaign', claim: 3 }, promotesTo(3)],
       because: 'the other one waits for it',
     },
     {
@@ -63,7 +63,7 @@ describe('after a switchover from a Patroni', () => {
       given: 'in pause, this member, which was named',
       observation: switchedOver('n2', { paused: true }),
       rule: 'paused.candidate',
-      steps: race,
+      steps: [{ do: 'campaign', claim: 3 }, promotesTo(3)],
       because: 'nobody else may lead',
     },
     {

@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { decide } from '../../../src/core/decide.ts';
 import type { Observation, SqlFacts } from '../../../src/core/model/model.ts';
-import { type Case, itDecides } from '../decisions.ts';
+import { type Case, itDecides, promotesTo } from '../decisions.ts';
 import * as given from '../observations.ts';
 
 const promise = { leader: 'n1', until: given.NOW + 5000, slots: { n3: 4500 } };
@@ -46,7 +46,7 @@ const cases: readonly Case[] = [
     given: 'a promise whose time is over',
     observation: given.contender({ promise: { ...promise, until: given.NOW } }),
     rule: 'campaign.race',
-    steps: ['campaign', 'startJob'],
+    steps: [{ do: 'campaign', claim: 2 }, promotesTo(2)],
     because: 'nobody relies on it any more',
   },
   {
@@ -56,7 +56,7 @@ const cases: readonly Case[] = [
       cluster: given.known(given.leaderless({ handover: marker })),
     }),
     rule: 'campaign.race',
-    steps: ['campaign', 'startJob'],
+    steps: [{ do: 'campaign', claim: 2 }, promotesTo(2)],
     because: 'it has stopped by itself',
   },
   {
@@ -95,7 +95,7 @@ const cases: readonly Case[] = [
       cluster: given.known(given.leaderless({ failsafe, failover: failoverTo('n2') })),
     }),
     rule: 'campaign.race',
-    steps: ['campaign', 'startJob'],
+    steps: [{ do: 'campaign', claim: 2 }, promotesTo(2)],
     because: 'only he can know that nobody goes on without the store',
   },
   {
@@ -107,7 +107,7 @@ const cases: readonly Case[] = [
       ),
     }),
     rule: 'campaign.race',
-    steps: ['campaign', 'startJob'],
+    steps: [{ do: 'campaign', claim: 2 }, promotesTo(2)],
     because: 'it has stopped by itself',
   },
   {
@@ -122,7 +122,7 @@ const cases: readonly Case[] = [
       ),
     }),
     rule: 'campaign.race',
-    steps: ['campaign', 'startJob'],
+    steps: [{ do: 'campaign', claim: 2 }, promotesTo(2)],
     because: 'it cannot win: to wait for it would be for ever',
   },
   {
@@ -135,28 +135,28 @@ const cases: readonly Case[] = [
       peers: [given.peer('n3', 6000)],
     }),
     rule: 'campaign.race',
-    steps: ['campaign', 'startJob'],
+    steps: [{ do: 'campaign', claim: 2 }, promotesTo(2)],
     because: 'it cannot win: to wait for it would be for ever (simulator, test-1117)',
   },
   {
     given: 'a member of that list which is ahead, and has had no key in the store for a ttl',
     observation: cutOff(30_001),
     rule: 'campaign.race',
-    steps: ['campaign', 'startJob'],
+    steps: [{ do: 'campaign', claim: 2 }, promotesTo(2)],
     because: 'it cannot reach the store, and waiting for it would be waiting for ever',
   },
   {
     given: 'the same for less than that',
     observation: cutOff(20_000),
     rule: 'campaign.stand-still',
-    steps: ['follow'],
+    steps: [{ do: 'follow', upstream: null }],
     because: 'after an outage of the store members come back one after the other',
   },
   {
     given: 'such a list of a time when failsafe mode was on',
     observation: given.contender({ cluster: given.known(given.leaderless({ failsafe })) }),
     rule: 'campaign.race',
-    steps: ['campaign', 'startJob'],
+    steps: [{ do: 'campaign', claim: 2 }, promotesTo(2)],
     because: 'nobody goes by it',
   },
   {
@@ -168,7 +168,7 @@ const cases: readonly Case[] = [
       ),
     }),
     rule: 'campaign.race',
-    steps: ['campaign', 'startJob'],
+    steps: [{ do: 'campaign', claim: 2 }, promotesTo(2)],
     because: 'it would have been asked',
   },
 ];
@@ -179,7 +179,7 @@ describe('failsafe mode', () => {
   it('says to whoever may not lead for it what an operator can do', () => {
     const cluster = given.known(given.leaderless({ failsafe, failover: failoverTo('n2') }));
     const { why } = decide(given.contender({ settings: failsafeMode, cluster }));
-    expect(why).toContain('if PostgreSQL is stopped there for good, set failsafe_mode to false');
+    expect(why).toContain('if PostgreSQL is permanently stopped there, set failsafe_mode to false');
   });
 
   it('moves the slots of a standby along while the store is away', () => {

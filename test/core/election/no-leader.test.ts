@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { decide } from '../../../src/core/decide.ts';
 import type { Memory } from '../../../src/core/model/memory.ts';
 import type { ClusterView, Member, Observation } from '../../../src/core/model/model.ts';
-import { type Case, itDecides } from '../decisions.ts';
+import { type Case, itDecides, startsStandbyOf, stops } from '../decisions.ts';
 import * as given from '../observations.ts';
 
 /** n3 without data, on a store without anything but keys of members. */
@@ -79,7 +79,7 @@ const cases: readonly Case[] = [
       vanishedLeaseMs: given.known(4000),
     }),
     rule: 'campaign.start-standby',
-    steps: ['startJob'],
+    steps: [startsStandbyOf(null)],
     because: 'it may be the one that has everything, and must say so before anybody is elected',
   },
   {
@@ -126,7 +126,7 @@ const cases: readonly Case[] = [
       lease: given.ownLease('n1', { deadline: given.NOW + 5000 }),
     }),
     rule: 'campaign.keep',
-    steps: ['campaign'],
+    steps: [{ do: 'campaign', claim: null }],
     because: 'it is the cluster',
   },
   {
@@ -160,7 +160,7 @@ const cases: readonly Case[] = [
       modRevision: 0,
     }),
     rule: 'join.bootstrap',
-    steps: ['raceInitialize', 'startJob'],
+    steps: ['raceInitialize', { do: 'startJob', job: { kind: 'bootstrap' } }],
     because: 'nobody has any data',
   },
   {
@@ -171,7 +171,7 @@ const cases: readonly Case[] = [
       lease: given.ownLease('n1', { deadline: given.NOW + 20_000 }),
     }),
     rule: 'campaign.keep',
-    steps: ['campaign'],
+    steps: [{ do: 'campaign', claim: null }],
     because: 'the tag is about becoming primary, and the others may have it too (C-5.9a.4)',
   },
   {
@@ -183,21 +183,21 @@ const cases: readonly Case[] = [
       lease: given.ownLease('n1'),
     }),
     rule: 'campaign.start-standby',
-    steps: ['startJob'],
+    steps: [startsStandbyOf(null)],
     because: 'without the lease it is started as a standby only',
   },
   {
     given: 'an old primary that comes back before the elected one has recorded its promotion',
     observation: replaced([]),
     rule: 'campaign.stale-primary',
-    steps: ['startJob'],
+    steps: [stops('immediate')],
     because: 'n2 may have taken writes on the timeline that it was elected for',
   },
   {
     given: 'D13: an old primary that was started by the boot, behind the cluster',
     observation: replaced([{ timeline: 1, switchLsn: 4000, reason: 'x' }]),
     rule: 'campaign.stale-primary',
-    steps: ['startJob'],
+    steps: [stops('immediate')],
     because: 'others have gone on without it',
   },
   ...[
@@ -206,7 +206,11 @@ const cases: readonly Case[] = [
       steps: [],
       because: 'it is compared with the next leader first',
     },
-    { leaderlessSince: given.NOW - 3000, steps: ['startJob'], because: 'nobody else took the key' },
+    {
+      leaderlessSince: given.NOW - 3000,
+      steps: [startsStandbyOf(null)],
+      because: 'nobody else took the key',
+    },
   ].map(({ leaderlessSince, ...then }) => ({
     given: `a primary that crashed and gave its key away, ${given.NOW - leaderlessSince} ms later`,
     observation: given.replica({

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { newMemory, remember } from '../../../src/core/memory/memory.ts';
 import type { Memory } from '../../../src/core/model/memory.ts';
 import type { JobState, Observation } from '../../../src/core/model/model.ts';
-import { type Case, itDecides } from '../decisions.ts';
+import { type Case, itDecides, promotesTo } from '../decisions.ts';
 import * as given from '../observations.ts';
 
 const refused = (agoMs: number): Partial<Observation> => ({
@@ -60,7 +60,7 @@ const cases: readonly Case[] = [
     given: 'one that has won again after ttl',
     observation: winner(refused(30_001)),
     rule: 'lead.promote',
-    steps: ['claim', 'startJob'],
+    steps: [{ do: 'claim', claim: 2 }, promotesTo(2)],
     because: 'the script is asked anew',
   },
   {
@@ -74,7 +74,7 @@ const cases: readonly Case[] = [
     given: 'a free key, ttl after the refusal',
     observation: free(refused(30_001)),
     rule: 'campaign.race',
-    steps: ['campaign', 'startJob'],
+    steps: [{ do: 'campaign', claim: 2 }, promotesTo(2)],
     because: 'it may be the last one left',
   },
   {

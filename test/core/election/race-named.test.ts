@@ -2,10 +2,10 @@
 import { describe } from 'vitest';
 import { NO_MEMBERS } from '../../../src/core/memory/former-members.ts';
 import type { Handover, Observation } from '../../../src/core/model/model.ts';
-import { type Case, itDecides } from '../decisions.ts';
+import { type Case, itDecides, promotesTo } from '../decisions.ts';
 import * as given from '../observations.ts';
 
-const race = ['campaign', 'startJob'];
+const race: Case['steps'] = [{ do: 'campaign', claim: 2 }, promotesTo(2)];
 const toOther = { leader: 'n1', floorLsn: 5000, timeline: 1, candidate: 'n3', modRevision: 50 };
 
 /** n3 was named and answers, and takes no key; n2 holds the end too, or lacks a little. */
@@ -66,7 +66,7 @@ const cases: readonly Case[] = [
     given: 'a member that has more, and was seen without a key for a ttl',
     observation: keyless(ttlMs + 1, {}),
     rule: 'campaign.race',
-    steps: ['campaign', 'startJob'],
+    steps: [{ do: 'campaign', claim: 2 }, promotesTo(2)],
     because: 'it cannot take the leader key either',
   },
   {
@@ -87,7 +87,7 @@ const cases: readonly Case[] = [
     given: 'the same after twice ttl',
     observation: keyless(2 * ttlMs + 1, { keptUntil: given.NOW + 1000 }),
     rule: 'campaign.race',
-    steps: ['campaign', 'startJob'],
+    steps: [{ do: 'campaign', claim: 2 }, promotesTo(2)],
     because: 'a node whose every look is slow must not wait for ever',
   },
   {

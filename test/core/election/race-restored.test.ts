@@ -2,10 +2,8 @@
 import { describe, expect, it } from 'vitest';
 import { decide } from '../../../src/core/decide.ts';
 import type { ClusterView, PeerFacts } from '../../../src/core/model/model.ts';
-import { type Case, itDecides } from '../decisions.ts';
+import { type Case, itDecides, promotesTo } from '../decisions.ts';
 import * as given from '../observations.ts';
-
-const race = ['campaign', 'startJob'];
 
 /** n2 on timeline 1, which `/sync` names beside n1. */
 const named = (n3: PeerFacts) =>
@@ -46,14 +44,14 @@ const cases: readonly Case[] = [
     given: 'one on the same timeline',
     observation: named(given.peer('n3', 6000)),
     rule: 'campaign.race',
-    steps: ['campaign', 'setSynchronousNames', 'startJob'],
+    steps: [{ do: 'campaign', claim: 2 }, 'setSynchronousNames', promotesTo(2)],
     because: 'what it has more was not acknowledged',
   },
   {
     given: 'the published position is that of a member on an older timeline',
     observation: behind(9_000_000, { replaced: 1 }),
     rule: 'campaign.race',
-    steps: race,
+    steps: [{ do: 'campaign', claim: 3 }, promotesTo(3)],
     because: 'that one waits for this one, and nobody ever led (simulator, sm2-1350)',
   },
   {
@@ -74,7 +72,7 @@ const cases: readonly Case[] = [
     given: 'the same, where this member was that leader',
     observation: behind(9_000_000, { timelines: { claims: [[2, 'n2']], modRevision: 7 } }),
     rule: 'campaign.race',
-    steps: race,
+    steps: [{ do: 'campaign', claim: 3 }, promotesTo(3)],
     because: 'it fell before it had published, and each waited for the other (simulator, x25-3633)',
   },
   {

@@ -1,10 +1,10 @@
 /** The race after a leader gave the lease away: what its marker says binds everybody (rules F4, S6). */
 import { describe } from 'vitest';
 import type { Observation } from '../../../src/core/model/model.ts';
-import { type Case, itDecides } from '../decisions.ts';
+import { type Case, itDecides, promotesTo } from '../decisions.ts';
 import * as given from '../observations.ts';
 
-const race = ['campaign', 'startJob'];
+const race: Case['steps'] = [{ do: 'campaign', claim: 2 }, promotesTo(2)];
 const toOther = { leader: 'n1', floorLsn: 5000, timeline: 1, candidate: 'n3', modRevision: 50 };
 
 /** n2 lacks the end of n1, which named n3: both of these say nothing, and published less than they have. */
@@ -104,7 +104,7 @@ const cases: readonly Case[] = [
       settings: given.settings({ synchronousMode: 'on' }),
     },
     rule: 'campaign.race',
-    steps: ['campaign', 'setSynchronousNames', 'startJob'],
+    steps: [{ do: 'campaign', claim: 2 }, 'setSynchronousNames', promotesTo(2)],
     because: 'everything that was acknowledged is here',
   },
   {
@@ -122,7 +122,7 @@ const cases: readonly Case[] = [
       memory: given.memory({ lastRole: 'replica', leaderlessSince: given.NOW - 600_000 }),
     }),
     rule: 'campaign.race',
-    steps: race,
+    steps: [{ do: 'campaign', claim: 3 }, promotesTo(3)],
     because: 'it holds something else there, and waits for this one: nobody would ever lead (S6)',
   },
   {

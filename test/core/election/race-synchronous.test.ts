@@ -8,10 +8,10 @@ import type {
   SyncContent,
 } from '../../../src/core/model/model.ts';
 import type { Settings } from '../../../src/core/model/settings.ts';
-import { type Case, itDecides } from '../decisions.ts';
+import { type Case, itDecides, promotesTo } from '../decisions.ts';
 import * as given from '../observations.ts';
 
-const race = ['campaign', 'setSynchronousNames', 'startJob'];
+const race: Case['steps'] = [{ do: 'campaign', claim: 2 }, 'setSynchronousNames', promotesTo(2)];
 
 const key = (change: Partial<SyncContent> = {}): ClusterView['sync'] => ({
   leader: 'n1',
@@ -112,7 +112,7 @@ const priority: readonly Case[] = [
       peers: [],
     }),
     rule: 'campaign.race',
-    steps: race,
+    steps: [{ do: 'campaign', claim: 3 }, 'setSynchronousNames', promotesTo(3)],
     because: 'had a commit been acknowledged on the later one, /sync would not name it',
   },
   {
@@ -139,7 +139,7 @@ const priority: readonly Case[] = [
       peers: [given.peer('n3', 5001)],
     }),
     rule: 'campaign.stand-still',
-    steps: ['follow'],
+    steps: [{ do: 'follow', upstream: null }],
     because: 'both hold everything, and what was read there stays readable',
   },
 ];
@@ -149,7 +149,7 @@ const byVotes: readonly Case[] = [
     given: 'nobody leads, and this standby still receives',
     observation: quorum({ receiving: true }),
     rule: 'campaign.promise',
-    steps: ['follow'],
+    steps: [{ do: 'follow', upstream: null }],
     because:
       'a vote is a promise: what it has is all it will ever acknowledge to the former leader',
   },
@@ -201,7 +201,7 @@ const byVotes: readonly Case[] = [
     given: 'the leader of /sync itself, which comes back as a standby',
     observation: quorum({ sync: key({ ...both, leader: 'n2' }), peers: [] }),
     rule: 'campaign.race',
-    steps: ['campaign', 'setSynchronousNames', 'startJob'],
+    steps: [{ do: 'campaign', claim: 2 }, 'setSynchronousNames', promotesTo(2)],
     because: 'nothing was acknowledged without it',
   },
   {

@@ -1,7 +1,7 @@
 /** Quorum mode where `/sync` names one standby: it counts no votes, so nobody gives any (simulator, syD-198). */
 import { describe } from 'vitest';
 import type { Observation, PeerFacts } from '../../../src/core/model/model.ts';
-import { type Case, itDecides } from '../decisions.ts';
+import { type Case, itDecides, promotesTo } from '../decisions.ts';
 import * as given from '../observations.ts';
 
 /** n2, which `/sync` names; n3 may lead with one vote. */
@@ -24,14 +24,14 @@ const cases: readonly Case[] = [
       given.peer('n3', 5000, { tags: { ...given.plainTags, failoverPriority: 2 } }),
     ),
     rule: 'campaign.race',
-    steps: ['campaign', 'setSynchronousNames', 'startJob'],
+    steps: [{ do: 'campaign', claim: 2 }, 'setSynchronousNames', promotesTo(2)],
     because: 'that one never gets its vote, and both would wait for ever',
   },
   {
     given: 'another member on a later timeline',
     observation: beside(given.peer('n3', 5000, { timeline: 2 }), 2),
     rule: 'campaign.stand-still',
-    steps: ['follow'],
+    steps: [{ do: 'follow', upstream: null }],
     because: 'it holds more, and can lead with the vote of this member',
   },
 ];

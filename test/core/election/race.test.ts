@@ -1,9 +1,9 @@
 /** Who may take the free leader key, and who waits (contract 5.9, rules F4, S6). */
 import { describe } from 'vitest';
-import { type Case, itDecides } from '../decisions.ts';
+import { type Case, itDecides, promotesTo } from '../decisions.ts';
 import * as given from '../observations.ts';
 
-const race = ['campaign', 'startJob'];
+const race: Case['steps'] = [{ do: 'campaign', claim: 2 }, promotesTo(2)];
 /** Receives nothing more. */
 const cut = given.running(given.standbySql('n1', { walReceiver: null, follows: false }));
 
@@ -29,14 +29,14 @@ const cases: readonly Case[] = [
       peers: [given.peer('n3', 5001)],
     }),
     rule: 'campaign.stand-still',
-    steps: ['follow'],
+    steps: [{ do: 'follow', upstream: null }],
     because: 'it sends again when it goes on, after positions were compared (simulator, hg2-515)',
   },
   {
     given: 'D26, moving: a peer has more WAL, and the former leader still sends',
     observation: given.contender({ peers: [given.peer('n3', 5001)] }),
     rule: 'campaign.stand-still',
-    steps: ['follow'],
+    steps: [{ do: 'follow', upstream: null }],
     because: 'while positions move each finds the other one ahead, and nobody ever leads',
   },
   {
@@ -122,7 +122,7 @@ const cases: readonly Case[] = [
       peers: [given.peer('n3', 5001)],
     }),
     rule: 'campaign.race',
-    steps: ['campaign', 'setSynchronousNames', 'startJob'],
+    steps: [{ do: 'campaign', claim: 2 }, 'setSynchronousNames', promotesTo(2)],
     because: 'the one that is ahead may not lead, so nobody waits for it',
   },
   {
@@ -156,7 +156,7 @@ const cases: readonly Case[] = [
     given: 'D44: a peer with a higher timeline number that nobody recorded',
     observation: given.contender({ peers: [given.peer('n3', 100, { timeline: 7 })] }),
     rule: 'campaign.race',
-    steps: race,
+    steps: [{ do: 'campaign', claim: 8 }, promotesTo(8)],
     because: 'numbers are no ancestry: its promotion never went through the store',
   },
   {
@@ -205,7 +205,7 @@ const cases: readonly Case[] = [
       ),
     }),
     rule: 'campaign.race',
-    steps: race,
+    steps: [{ do: 'campaign', claim: 3 }, promotesTo(3)],
     because: 'nobody is on timeline 2',
   },
   {
@@ -316,7 +316,7 @@ const cases: readonly Case[] = [
       memory: given.memory({ lastRole: 'replica', leaderlessSince: given.NOW - 6000 }),
     }),
     rule: 'campaign.race',
-    steps: race,
+    steps: [{ do: 'campaign', claim: 3 }, promotesTo(3)],
     because: 'absent members get a moment, not the cluster',
   },
   {
@@ -362,7 +362,7 @@ const cases: readonly Case[] = [
       }),
     }),
     rule: 'campaign.race',
-    steps: race,
+    steps: [{ do: 'campaign', claim: 3 }, promotesTo(3)],
     because: 'its releases carry no marker, so a living lease says nothing',
   },
   {

@@ -1,7 +1,7 @@
 /** The lease of a living leader was revoked by mistake, and its own deadline ends its server now (simulator, s2-0-284). */
 import { describe } from 'vitest';
 import type { Handover, PeerFacts } from '../../../src/core/model/model.ts';
-import { type Case, itDecides } from '../decisions.ts';
+import { type Case, itDecides, promotesTo } from '../decisions.ts';
 import * as given from '../observations.ts';
 
 const ending = (name: string): PeerFacts => ({ ...given.silent(name), told: { mayWrite: true } });
@@ -29,7 +29,7 @@ function seen(
   return given.contender({ cluster, memory, peers: [given.peer('n3', 5000), peer] });
 }
 
-const race = ['campaign', 'startJob'];
+const race: Case['steps'] = [{ do: 'campaign', claim: 2 }, promotesTo(2)];
 const cases: readonly Case[] = [
   {
     given: 'the last leader may still take writes',

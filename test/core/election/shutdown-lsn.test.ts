@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { rememberUnmetFloor } from '../../../src/core/election/shutdown-lsn.ts';
 import type { Memory } from '../../../src/core/model/memory.ts';
 import type { ClusterView, Handover, Observation } from '../../../src/core/model/model.ts';
-import { itDecides } from '../decisions.ts';
+import { type Case, itDecides, promotesTo } from '../decisions.ts';
 import * as given from '../observations.ts';
 
 /** n2 is at 5000. */
@@ -38,7 +38,7 @@ const leftOut = {
   ...after({ failsafe: { n2: 'http://n2', n3: 'http://n3' } }),
   settings: given.settings({ failsafeMode: true }),
 };
-const race = ['campaign', 'startJob'];
+const race: Case['steps'] = [{ do: 'campaign', claim: 2 }, promotesTo(2)];
 
 const cases: readonly (readonly [string, Observation, readonly string[], string])[] = [
   ['a member that lacks the end', after(), [], 'the former leader may come back with it'],

@@ -38,5 +38,5 @@ it('who waits for the lease behind a void marker says so', () => {
     }),
   );
   expect(rule).toBe('campaign.vanished-lease');
-  expect(why).toContain('the hand-over by n1 may be outdated');
+  expect(why).toContain('the record that n1 released the leader key may be outdated');
 });

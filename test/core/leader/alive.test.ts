@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { remember } from '../../../src/core/memory/memory.ts';
 import type { PostgresFacts } from '../../../src/core/model/model.ts';
-import { itDecides } from '../decisions.ts';
+import { itDecides, startsPrimary } from '../decisions.ts';
 import * as given from '../observations.ts';
 
 const unasked = (why: string, change: Partial<PostgresFacts>): PostgresFacts =>
@@ -65,7 +65,7 @@ describe('a primary that holds the lease', () => {
         memory: downFor(40_000),
       }),
       rule: 'lead.restart-in-place',
-      steps: ['startJob'],
+      steps: [startsPrimary],
       because: 'it has rows that nobody else has (F4)',
     },
     {

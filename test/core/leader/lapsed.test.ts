@@ -1,5 +1,5 @@
 /** A leader whose time was over before it could renew, and whose key is there all the same (rule S1). */
-import { itDecides } from '../decisions.ts';
+import { itDecides, startsPrimary } from '../decisions.ts';
 import * as given from '../observations.ts';
 
 itDecides([
@@ -23,7 +23,7 @@ itDecides([
       memory: given.memory({ lapsed: true }),
     }),
     rule: 'lead.restart-in-place',
-    steps: ['startJob'],
+    steps: [startsPrimary],
     because: 'etcd was away, and nothing has changed',
   },
   {

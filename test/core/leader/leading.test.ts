@@ -1,19 +1,21 @@
 import { describe, expect, it } from 'vitest';
 import { decide } from '../../../src/core/decide.ts';
 import type { Observation } from '../../../src/core/model/model.ts';
+import {
+  type Case,
+  itDecides,
+  promotesTo,
+  startsPrimary,
+  stops,
+  switchesOverTo,
+} from '../decisions.ts';
 import * as given from '../observations.ts';
 
 /** A primary that another daemon, or Patroni, has looked after until a moment ago. */
 const inherited = (change: Partial<Observation>): Observation =>
   given.leader({ lease: given.ownLease('new', { deadline: given.NOW - 5000 }), ...change });
 
-const cases: readonly {
-  given: string;
-  observation: Observation;
-  rule: string;
-  steps: readonly string[];
-  because: string;
-}[] = [
+const cases: readonly Case[] = [
   {
     given: 'a healthy leader',
     observation: given.leader(),
@@ -58,7 +60,7 @@ const cases: readonly {
     given: 'a dead postmaster and a proven lease',
     observation: given.leader({ postgres: given.stopped('in production') }),
     rule: 'lead.restart-in-place',
-    steps: ['startJob'],
+    steps: [startsPrimary],
     because: 'nobody else can have written, so the same timeline goes on',
   },
   {
@@ -107,7 +109,7 @@ const cases: readonly {
       }),
     }),
     rule: 'lead.restart-in-place',
-    steps: ['startJob'],
+    steps: [startsPrimary],
     because: 'there is nobody to give the lease to',
   },
   {
@@ -150,7 +152,7 @@ const cases: readonly {
       memory: given.memory({ lastRole: 'primary', primaryDownSince: given.NOW - 10_000 }),
     }),
     rule: 'lead.restart-in-place',
-    steps: ['startJob'],
+    steps: [startsPrimary],
     because: 'a planned stop that ended in nothing loses nothing (F4)',
   },
   {
@@ -167,7 +169,7 @@ const cases: readonly {
       memory: given.memory({ lastRole: 'primary', primaryDownSince: given.NOW - 60_000 }),
     }),
     rule: 'lead.wait-for-server',
-    steps: ['startJob'],
+    steps: [stops('immediate')],
     because: 'nothing else would end it',
   },
   {
@@ -178,7 +180,7 @@ const cases: readonly {
       job: given.ended('handover', false, '', 'nobody caught up'),
     }),
     rule: 'leave.stopped',
-    steps: ['exit'],
+    steps: [{ do: 'exit', code: 0 }],
     because: 'the lease is left to run out, so that this node can come back first (F4)',
   },
   {
@@ -208,7 +210,7 @@ const cases: readonly {
       ),
     }),
     rule: 'lead.promote',
-    steps: ['startJob'],
+    steps: [promotesTo(2)],
     because: 'it reserved timeline 2 with the key',
   },
   {
@@ -228,7 +230,7 @@ const cases: readonly {
       ),
     }),
     rule: 'lead.promote',
-    steps: ['claim', 'startJob'],
+    steps: [{ do: 'claim', claim: 4 }, promotesTo(4)],
     because: 'a timeline is never used twice (S6)',
   },
   {
@@ -262,7 +264,7 @@ const cases: readonly {
     given: 'D3: the same, while somebody renews it',
     observation: inherited({ vanishedLeaseMs: given.known(11_000) }),
     rule: 'lead.foreign-lease',
-    steps: ['startJob'],
+    steps: [stops('immediate')],
     because: 'the time to prove leadership is over, and a twin may lead',
   },
   {
@@ -288,7 +290,7 @@ const cases: readonly {
       }),
     }),
     rule: 'lead.restart-in-place',
-    steps: ['startJob'],
+    steps: [startsPrimary],
     because: 'that is no loop',
   },
   {
@@ -302,7 +304,7 @@ const cases: readonly {
       }),
     }),
     rule: 'lead.restart-in-place',
-    steps: ['startJob'],
+    steps: [startsPrimary],
     because: 'there is nobody to give the lease to',
   },
   {
@@ -320,7 +322,7 @@ const cases: readonly {
       }),
     }),
     rule: 'lead.give-up',
-    steps: ['startJob'],
+    steps: [stops('immediate')],
     because: 'its timeout is the start timeout of C-5.6; it is stopped, then the lease released',
   },
   {
@@ -334,14 +336,14 @@ const cases: readonly {
     given: 'SIGTERM',
     observation: given.leader({ stopping: true }),
     rule: 'leave.hand-over',
-    steps: ['startJob'],
+    steps: [switchesOverTo(['n2', 'n3'])],
     because: 'the lease is handed over, not left to run out',
   },
   {
     given: 'SIGTERM in pause',
     observation: given.leader({ stopping: true, settings: given.settings({ paused: true }) }),
     rule: 'leave.paused',
-    steps: ['exit'],
+    steps: [{ do: 'exit', code: 0 }],
     because: 'PostgreSQL and the key stay as they are',
   },
   {
@@ -358,7 +360,7 @@ const cases: readonly {
       lease: given.leaderLease({ deadline: given.NOW - 1 }),
     }),
     rule: 'blind.demote',
-    steps: ['startJob'],
+    steps: [stops('immediate')],
     because: "the lease may be another's by now",
   },
   {
@@ -371,11 +373,7 @@ const cases: readonly {
 ];
 
 describe('the leader', () => {
-  it.each(cases)('$given: $rule, because $because', ({ observation, rule, steps }) => {
-    const decision = decide(observation);
-    expect(decision.rule, decision.why).toBe(rule);
-    expect(decision.steps.map((step) => step.do)).toEqual(steps);
-  });
+  itDecides(cases);
 
   it('stops at once when another member holds the lease', () => {
     const observation = given.leader({

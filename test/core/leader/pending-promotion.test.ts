@@ -7,7 +7,7 @@ import {
 } from '../../../src/core/leader/pending-promotion.ts';
 import type { Memory } from '../../../src/core/model/memory.ts';
 import type { Observation } from '../../../src/core/model/model.ts';
-import { type Case, itDecides } from '../decisions.ts';
+import { type Case, itDecides, stops } from '../decisions.ts';
 import * as given from '../observations.ts';
 
 const ASKED = { pid: 100, startTicks: 1 };
@@ -74,7 +74,7 @@ const cases: readonly Case[] = [
     given: 'a watchdog that is required and fails',
     observation: winner({ memory: memory(), watchdogFailure: 'EIO' }),
     rule: 'lead.watchdog',
-    steps: ['startJob'],
+    steps: [stops('immediate')],
     because: 'a standby that may be promoted yet is stopped first, as a primary is',
   },
   {
@@ -88,14 +88,14 @@ const cases: readonly Case[] = [
     given: 'a daemon that is told to stop in pause',
     observation: winner({ memory: memory(), settings: PAUSED, stopping: true }),
     rule: 'leave.stop',
-    steps: ['startJob'],
+    steps: [stops('immediate')],
     because: 'the key would run out beside a promotion that is pending',
   },
   {
     given: 'a daemon that is told to stop',
     observation: winner({ memory: memory(), stopping: true }),
     rule: 'leave.stop',
-    steps: ['startJob'],
+    steps: [stops('immediate')],
     because: 'PostgreSQL is stopped before the key goes',
   },
   {
@@ -109,21 +109,21 @@ const cases: readonly Case[] = [
     given: 'another leader after the promotion has failed, or a restart of the daemon',
     observation: loser(),
     rule: 'promotion.over',
-    steps: ['killEverything', 'startJob'],
+    steps: ['killEverything', stops('immediate')],
     because: 'in recovery is no proof that it stays there',
   },
   {
     given: 'the same in pause',
     observation: loser({ settings: PAUSED }),
     rule: 'promotion.over',
-    steps: ['killEverything', 'startJob'],
+    steps: ['killEverything', stops('immediate')],
     because: 'two primaries are no maintenance',
   },
   {
     given: 'the same while the daemon is being stopped',
     observation: loser({ stopping: true }),
     rule: 'promotion.over',
-    steps: ['killEverything', 'startJob'],
+    steps: ['killEverything', stops('immediate')],
     because: 'a fast stop waits for a postmaster that is frozen',
   },
   {
@@ -132,7 +132,7 @@ const cases: readonly Case[] = [
       memory: memory({ leaderlessSince: given.NOW - 100 }),
     }),
     rule: 'promotion.over',
-    steps: ['killEverything', 'startJob'],
+    steps: ['killEverything', stops('immediate')],
     because: 'any other member may win it',
   },
   {
@@ -149,7 +149,7 @@ const cases: readonly Case[] = [
     given: 'a server that says nothing, beside another leader',
     observation: loser({ postgres: silent }),
     rule: 'promotion.over',
-    steps: ['killEverything', 'startJob'],
+    steps: ['killEverything', stops('immediate')],
     because: 'it is frozen, or has been promoted: neither may go on',
   },
   {
@@ -163,7 +163,7 @@ const cases: readonly Case[] = [
     given: 'one in pause, and a daemon that is told to stop',
     observation: winner({ postgres: silent, memory: memory(), settings: PAUSED, stopping: true }),
     rule: 'leave.paused',
-    steps: ['exit'],
+    steps: [{ do: 'exit', code: 0 }],
     because: 'it may have been the primary for long, and only be busy',
   },
   {
@@ -195,7 +195,7 @@ const cases: readonly Case[] = [
       memory: memory(),
     }),
     rule: 'promotion.over',
-    steps: ['killEverything', 'startJob'],
+    steps: ['killEverything', stops('immediate')],
     because: 'another daemon of this name leads',
   },
 ];

@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { decide } from '../../../src/core/decide.ts';
 import { watchdogSeconds, watchdogUnfit } from '../../../src/core/model/watchdog.ts';
-import { type Case, itDecides } from '../decisions.ts';
+import { type Case, itDecides, stops } from '../decisions.ts';
 import * as given from '../observations.ts';
 
 const watchdogFailure = 'the watchdog /dev/watchdog cannot be used: EIO';
@@ -13,14 +13,14 @@ const cases: readonly Case[] = [
     given: 'a leader whose watchdog fails',
     observation: given.leader({ watchdogFailure }),
     rule: 'lead.watchdog',
-    steps: ['startJob'],
+    steps: [stops('immediate')],
     because: 'the operator wants no primary without it',
   },
   {
     given: 'one that may be a primary',
     observation: given.leader({ watchdogFailure, postgres: noSigns }),
     rule: 'lead.watchdog',
-    steps: ['startJob'],
+    steps: [stops('immediate')],
     because: 'the key is kept until nothing takes writes (S1)',
   },
   {
@@ -62,7 +62,7 @@ const cases: readonly Case[] = [
       lease: given.ownLease('n1'),
     }),
     rule: 'campaign.keep',
-    steps: ['startJob'],
+    steps: [stops('fast')],
     because: 'it may not take it back',
   },
 ];

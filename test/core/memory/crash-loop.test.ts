@@ -5,7 +5,7 @@ import type { Look } from '../../../src/core/memory/cycle.ts';
 import { newMemory, remember } from '../../../src/core/memory/memory.ts';
 import type { Memory } from '../../../src/core/model/memory.ts';
 import type { JobState, Observation, PostgresFacts } from '../../../src/core/model/model.ts';
-import { type Case, itDecides } from '../decisions.ts';
+import { type Case, itDecides, startsStandbyOf } from '../decisions.ts';
 import * as given from '../observations.ts';
 
 const down = given.stopped('in archive recovery', { standbySignal: true });
@@ -85,7 +85,7 @@ const cases: readonly Case[] = [
     given: 'one end',
     observation: ended(1, 0),
     rule: 'follow.restart-standby',
-    steps: ['startJob'],
+    steps: [startsStandbyOf('n1')],
     because: 'any server may crash once',
   },
   {
@@ -99,14 +99,14 @@ const cases: readonly Case[] = [
     given: 'the fifth in a row, 8 s ago',
     observation: ended(5, 8000),
     rule: 'follow.restart-standby',
-    steps: ['startJob'],
+    steps: [startsStandbyOf('n1')],
     because: 'what was wrong may be over',
   },
   {
     given: 'the hundredth, a minute ago',
     observation: ended(100, 60_000),
     rule: 'follow.restart-standby',
-    steps: ['startJob'],
+    steps: [startsStandbyOf('n1')],
     because: 'no pause is longer',
   },
   {
@@ -120,7 +120,7 @@ const cases: readonly Case[] = [
     given: 'nobody leads, and the twentieth end was 5 s ago',
     observation: ended(20, 0, { ...leaderless, now: given.NOW + 1000 }),
     rule: 'campaign.start-standby',
-    steps: ['startJob'],
+    steps: [startsStandbyOf(null)],
     because: 'it may be the one to lead',
   },
 ];
@@ -130,7 +130,7 @@ describe('a standby that has ended', () => {
 
   it('says how often, and when it is started again', () => {
     expect(decide(ended(5, 1000)).why).toBe(
-      'PostgreSQL has ended 5 times in a row right after its start, and its log says why; starting it again in 7 s',
+      'PostgreSQL exited 5 times in a row shortly after starting (see the PostgreSQL log); starting it again in 7 s',
     );
   });
 });

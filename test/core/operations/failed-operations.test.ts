@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { decide } from '../../../src/core/decide.ts';
 import { newMemory, remember } from '../../../src/core/memory/memory.ts';
 import type { ClusterView, JobState, Observation } from '../../../src/core/model/model.ts';
-import { itDecides } from '../decisions.ts';
+import { itDecides, promotesTo, startsPrimary, stops, switchesOverTo } from '../decisions.ts';
 import * as given from '../observations.ts';
 
 const PAUSED = given.settings({ paused: true });
@@ -63,7 +63,7 @@ describe('a stop that failed', () => {
         memory: primary,
       }),
       rule: 'lead.wait-for-server',
-      steps: ['startJob'],
+      steps: [stops('immediate')],
       because: 'nothing else would end it',
     },
     {
@@ -97,7 +97,7 @@ describe('a stop that failed', () => {
         memory: given.memory({ lastRole: 'primary', primaryDownSince: given.NOW - 300_001 }),
       }),
       rule: 'lead.restart-in-place',
-      steps: ['startJob'],
+      steps: [startsPrimary],
       because: 'a standby that was away lacks its end (simulator, wb-64175)',
     },
     {
@@ -108,21 +108,21 @@ describe('a stop that failed', () => {
         memory: given.memory({ lastRole: 'primary', primaryDownSince: given.NOW - 10 }),
       }),
       rule: 'lead.give-up',
-      steps: ['killEverything', 'markStandby', 'resign'],
+      steps: ['killEverything', 'markStandby', { do: 'resign', floorLsn: 4000, timeline: 1 }],
       because: 'the operator wants a failover at once (contract 5.8)',
     },
     {
       given: 'SIGTERM long after a switchover that failed before PostgreSQL was stopped',
       observation: given.leader({ stopping: true, job: failed({ request: 8 }), memory: since }),
       rule: 'leave.hand-over',
-      steps: ['startJob'],
+      steps: [switchesOverTo(['n2', 'n3'])],
       because: 'clients would wait for the end of the lease',
     },
     {
       given: 'SIGTERM, and its own hand-over has failed',
       observation: given.leader({ stopping: true, job: failed(), memory: since }),
       rule: 'leave.stop',
-      steps: ['startJob'],
+      steps: [stops('fast')],
       because: 'it would fail again and again',
     },
   ]);
@@ -187,7 +187,7 @@ describe('in pause', () => {
         memory: primary,
       }),
       rule: 'paused.finish',
-      steps: ['startJob'],
+      steps: [startsPrimary],
       because: 'nobody else would serve before the end of the pause',
     },
     {
@@ -207,7 +207,7 @@ describe('in pause', () => {
       given: 'a primary that was stopped by hand after a switchover that failed',
       observation: given.leader({ settings: PAUSED, postgres: down, job: failed(), memory: since }),
       rule: 'paused.release',
-      steps: ['resign'],
+      steps: [{ do: 'resign', floorLsn: 4000, timeline: 1, candidate: 'n1' }],
       because: 'whoever stopped it had a reason (5.3.12)',
     },
     {
@@ -215,7 +215,7 @@ describe('in pause', () => {
         'the candidate of a switchover that has the key, and was not promoted in the same tick',
       observation: elected(),
       rule: 'paused.finish',
-      steps: ['startJob'],
+      steps: [promotesTo(2)],
       because: 'the former leader has stopped for it, and nobody else may lead',
     },
     {
@@ -316,7 +316,7 @@ describe('standby_cluster in /config', () => {
       given: 'SIGTERM',
       observation: given.leader({ settings, stopping: true }),
       rule: 'leave.stop',
-      steps: ['startJob'],
+      steps: [stops('fast')],
       because: 'the key is kept for its next life, the only one that may have it',
     },
     {
@@ -327,7 +327,7 @@ describe('standby_cluster in /config', () => {
         memory: { ...primary, crashes: [1, 2, 3].map((ago) => given.NOW - ago * 1000) },
       }),
       rule: 'lead.restart-in-place',
-      steps: ['startJob'],
+      steps: [startsPrimary],
       because: 'nobody else can lead',
     },
   ]);

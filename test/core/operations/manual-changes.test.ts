@@ -4,7 +4,7 @@ import { decide } from '../../../src/core/decide.ts';
 import type { Memory } from '../../../src/core/model/memory.ts';
 import type { Observation, UpstreamFacts } from '../../../src/core/model/model.ts';
 import { PLACEHOLDER } from '../../../src/core/sync/quorum.ts';
-import { itDecides } from '../decisions.ts';
+import { itDecides, startsStandbyOf } from '../decisions.ts';
 import * as given from '../observations.ts';
 import { done, leading, named, strict } from '../sync/synchronous-scenes.ts';
 
@@ -69,7 +69,11 @@ describe('a standby that is started without its standby.signal', () => {
     {
       given: 'it was stopped, and may be cloned',
       observation: given.replica({ ...after(), settings: mayClone }),
-      ...{ rule, steps: ['startJob'], because: 'nothing else makes it whole' },
+      ...{
+        rule,
+        steps: [{ do: 'startJob', job: { kind: 'clone', from: { name: 'n1' } } }],
+        because: 'nothing else makes it whole',
+      },
     },
     {
       given: 'it was stopped, and may not be cloned',
@@ -88,7 +92,7 @@ describe('a standby that is started without its standby.signal', () => {
     {
       given: 'an operator has put a copy of the leader in its place',
       observation: given.replica(after({ sameWal: true })),
-      ...{ rule, steps: ['startJob'], because: 'these are other data' },
+      ...{ rule, steps: [startsStandbyOf('n1')], because: 'these are other data' },
     },
     {
       given: 'the WAL could not be compared',
@@ -96,7 +100,11 @@ describe('a standby that is started without its standby.signal', () => {
         ...after(),
         upstream: given.known(given.upstream({ lsn: 5200 })),
       }),
-      ...{ rule, steps: ['startJob'], because: 'most standbys are what their timeline says' },
+      ...{
+        rule,
+        steps: [startsStandbyOf('n1')],
+        because: 'most standbys are what their timeline says',
+      },
     },
   ]);
 });
@@ -131,7 +139,7 @@ describe('a former leader that was renamed', () => {
 
   it('is not told to allow pg_rewind, which would find nothing to do', () => {
     const { why } = decide(renamed({ 2: 'n2' }));
-    expect(why).toContain('allow remove_data_directory_on_diverged_timelines, or reinitialize');
+    expect(why).toContain('enable remove_data_directory_on_diverged_timelines, or reinitialize');
     expect(why).not.toContain('use_pg_rewind');
   });
 });

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { decide } from '../../../src/core/decide.ts';
 import { newMemory, remember } from '../../../src/core/memory/memory.ts';
 import type { Observation } from '../../../src/core/model/model.ts';
-import { type Case, itDecides } from '../decisions.ts';
+import { type Case, itDecides, promotesTo } from '../decisions.ts';
 import * as given from '../observations.ts';
 
 const PAUSED = given.settings({ paused: true });
@@ -58,7 +58,7 @@ const cases: readonly Case[] = [
       lease: given.ownLease('n1'),
     }),
     rule: 'paused.keep',
-    steps: ['campaign'],
+    steps: [{ do: 'campaign', claim: null }],
     because: 'its cluster is its own (5.9a.4)',
   },
   {
@@ -111,7 +111,7 @@ const cases: readonly Case[] = [
     given: 'a leader whose PostgreSQL was stopped by hand',
     observation: leader({ postgres: given.stopped('shut down') }),
     rule: 'paused.release',
-    steps: ['resign'],
+    steps: [{ do: 'resign', floorLsn: 4000, timeline: 1, candidate: 'n1' }],
     because: 'nobody can be served by this key (5.3.12)',
   },
   {
@@ -192,7 +192,7 @@ const cases: readonly Case[] = [
       ),
     }),
     rule: 'paused.candidate',
-    steps: ['campaign', 'startJob'],
+    steps: [{ do: 'campaign', claim: 2 }, promotesTo(2)],
     because: 'what an operator asks for is done (5.9a.2, 5.9c)',
   },
   {
@@ -219,7 +219,7 @@ const cases: readonly Case[] = [
     given: 'a replica whose leader is another now',
     observation: replica({ postgres: given.running(given.standbySql('n3')) }),
     rule: 'paused.follow',
-    steps: ['follow'],
+    steps: [{ do: 'follow', upstream: { name: 'n1' } }],
     because: 'following by a reload interrupts nothing (5.10.3)',
   },
   {
@@ -285,7 +285,7 @@ const cases: readonly Case[] = [
     given: 'a leader that is told to end',
     observation: leader({ stopping: true }),
     rule: 'leave.paused',
-    steps: ['exit'],
+    steps: [{ do: 'exit', code: 0 }],
     because: 'PostgreSQL and leader key stay (5.13)',
   },
 ];
@@ -333,7 +333,7 @@ describe('after a pause', () => {
       given: 'a leader that has heard of the end',
       observation: resumed(false),
       rule: 'campaign.race',
-      steps: ['campaign', 'startJob'],
+      steps: [{ do: 'campaign', claim: 2 }, promotesTo(2)],
       because: 'its fence is armed again',
     },
     {
@@ -346,7 +346,7 @@ describe('after a pause', () => {
         }),
       }),
       rule: 'campaign.race',
-      steps: ['campaign', 'startJob'],
+      steps: [{ do: 'campaign', claim: 2 }, promotesTo(2)],
       because: 'somebody has to lead',
     },
   ]);

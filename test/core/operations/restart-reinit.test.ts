@@ -301,7 +301,7 @@ describe('a restart in pause', () => {
     const following = given.running(given.standbySql());
     const decided = decide(given.contender({ ...asked, postgres: following }));
     expect(decided.steps).toEqual([answer('restart failed')]);
-    expect(decided.why).toContain('would not follow its primary again');
+    expect(decided.why).toContain('would not reconnect');
   });
 
   it('starts the synchronous one at once: commits wait for it', () => {

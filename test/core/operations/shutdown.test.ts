@@ -4,7 +4,7 @@ import { decide } from '../../../src/core/decide.ts';
 import { remember } from '../../../src/core/memory/memory.ts';
 import type { JobState, Observation } from '../../../src/core/model/model.ts';
 import { AS_STANDBY } from '../../../src/core/replica/identity.ts';
-import { type Case, itDecides } from '../decisions.ts';
+import { type Case, itDecides, stops, switchesOverTo } from '../decisions.ts';
 import * as given from '../observations.ts';
 
 const cases: readonly Case[] = [
@@ -12,7 +12,7 @@ const cases: readonly Case[] = [
     given: 'a leader that is told to stop',
     observation: given.leader({ stopping: true }),
     rule: 'leave.hand-over',
-    steps: ['startJob'],
+    steps: [switchesOverTo(['n2', 'n3'])],
     because: 'somebody else can go on',
   },
   {
@@ -27,14 +27,14 @@ const cases: readonly Case[] = [
       lease: given.ownLease('n1'),
     }),
     rule: 'leave.replaced',
-    steps: ['startJob'],
+    steps: [stops('immediate')],
     because: 'a fast stop would go on acknowledging (simulator, 2026-3716)',
   },
   {
     given: 'a replica',
     observation: given.replica({ stopping: true }),
     rule: 'leave.stop',
-    steps: ['startJob'],
+    steps: [stops('fast')],
     because: 'it is stopped with its daemon',
   },
 ];
@@ -96,7 +96,7 @@ const promotions: readonly Case[] = [
       job: given.ended('promote', false, '', 'PostgreSQL ended while it was promoted'),
     },
     rule: 'leave.stopped',
-    steps: ['exit'],
+    steps: [{ do: 'exit', code: 0 }],
     because: 'its lease is left to run out',
   },
   {
@@ -107,7 +107,7 @@ const promotions: readonly Case[] = [
       memory: given.memory({ lastRole: null }),
     }),
     rule: 'leave.stopped',
-    steps: ['exit'],
+    steps: [{ do: 'exit', code: 0 }],
     because: 'this node alone may have its last writes (simulator, b4-3-159)',
   },
   {
@@ -119,7 +119,7 @@ const promotions: readonly Case[] = [
       memory: given.memory({ lastRole: 'replica' }),
     }),
     rule: 'leave.stopped',
-    steps: ['exit'],
+    steps: [{ do: 'exit', code: 0 }],
     because: 'it has taken writes while the daemon stood still (simulator, test-751988)',
   },
   ...AS_STANDBY.map(
@@ -152,21 +152,21 @@ const blind: readonly Case[] = [
     given: 'a primary, and the store cannot be read',
     observation: given.leader({ stopping: true, cluster: BLIND }),
     rule: 'leave.stop',
-    steps: ['startJob'],
+    steps: [stops('fast')],
     because: 'nobody would hold its lease any more',
   },
   {
     given: 'a primary in pause, and the store cannot be read',
     observation: given.leader({ stopping: true, cluster: BLIND, settings: PAUSED }),
     rule: 'leave.paused',
-    steps: ['exit'],
+    steps: [{ do: 'exit', code: 0 }],
     because: 'a daemon that goes in pause leaves PostgreSQL as it is, store or not',
   },
   {
     given: 'a replica in pause, and the store cannot be read',
     observation: given.replica({ stopping: true, cluster: BLIND, settings: PAUSED }),
     rule: 'leave.paused',
-    steps: ['exit'],
+    steps: [{ do: 'exit', code: 0 }],
     because: 'it is left running as well',
   },
   {
@@ -178,7 +178,7 @@ const blind: readonly Case[] = [
       memory: given.memory({ promotionAsked: { pid: 100, startTicks: 1 } }),
     }),
     rule: 'leave.stop',
-    steps: ['startJob'],
+    steps: [stops('immediate')],
     because: 'the key would run out beside a promotion that is pending',
   },
 ];

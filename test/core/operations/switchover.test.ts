@@ -2,6 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { decide } from '../../../src/core/decide.ts';
 import type { ClusterView, FailoverRequest, Observation } from '../../../src/core/model/model.ts';
+import { type Case, itDecides, startsPrimary, switchesOverTo } from '../decisions.ts';
 import * as given from '../observations.ts';
 
 const request = (change: Partial<FailoverRequest> = {}): FailoverRequest => ({
@@ -29,18 +30,12 @@ const at = (iso: string): FailoverRequest => request({ scheduledAt: iso });
 const synchronous = given.settings({ synchronousMode: 'on' });
 const sync = { leader: 'n1', standbys: ['n2'], quorum: 0, modRevision: 6 };
 
-const cases: readonly {
-  given: string;
-  observation: Observation;
-  rule: string;
-  steps: readonly string[];
-  because: string;
-}[] = [
+const cases: readonly Case[] = [
   {
     given: 'a healthy named candidate',
     observation: asked(request()),
     rule: 'hand-over.requested',
-    steps: ['startJob'],
+    steps: [switchesOverTo(['n3'], 'n3')],
     because: 'the key keeps the request until it is settled',
   },
   {
@@ -58,14 +53,14 @@ const cases: readonly {
     because: 'it could not take over',
   },
   {
-    given: 'a candidate that is too far behind',
+    given: 'a candidate within maximum_lag_on_failover',
     observation: asked(
       request(),
       { peers: [given.peer('n3', 5000)] },
       { status: { optime: 5000, slots: {}, retainSlots: [] } },
     ),
     rule: 'hand-over.requested',
-    steps: ['startJob'],
+    steps: [switchesOverTo(['n3'], 'n3')],
     because: 'a lag within maximum_lag_on_failover is made up for while the old primary stops',
   },
   {
@@ -104,7 +99,7 @@ const cases: readonly {
     given: 'D35: a switchover to anybody in synchronous mode',
     observation: asked(request({ candidate: null }), { settings: synchronous }, { sync }),
     rule: 'hand-over.requested',
-    steps: ['startJob'],
+    steps: [switchesOverTo(['n2'])],
     because: 'one member is synchronous, and only that one is a candidate',
   },
   {
@@ -142,7 +137,7 @@ const cases: readonly {
       }),
     }),
     rule: 'hand-over.requested',
-    steps: ['startJob'],
+    steps: [switchesOverTo(['n3'], 'n3')],
     because: 'somebody asks anew',
   },
   {
@@ -169,7 +164,7 @@ const cases: readonly {
     given: 'a dead server under the request',
     observation: asked(request(), { postgres: given.stopped('shut down') }),
     rule: 'lead.restart-in-place',
-    steps: ['startJob'],
+    steps: [startsPrimary],
     because: 'D28: after a hand-over that failed the lease is kept and PostgreSQL comes back',
   },
   {
@@ -190,14 +185,14 @@ const cases: readonly {
     given: 'a switchover whose time has come',
     observation: asked(at('2026-12-01T04:00:00+01:00')),
     rule: 'hand-over.requested',
-    steps: ['startJob'],
+    steps: [switchesOverTo(['n3'], 'n3')],
     because: 'it is due',
   },
   {
     given: 'a switchover whose time has just gone by',
     observation: asked(at('2026-12-01T02:59:46Z')),
     rule: 'hand-over.requested',
-    steps: ['startJob'],
+    steps: [switchesOverTo(['n3'], 'n3')],
     because: 'that is within 1.5 loop_wait',
   },
   {
@@ -225,7 +220,7 @@ const cases: readonly {
     given: 'a named candidate in pause',
     observation: asked(request(), { settings: PAUSED }),
     rule: 'hand-over.requested',
-    steps: ['startJob'],
+    steps: [switchesOverTo(['n3'], 'n3')],
     because: 'an operator decides in pause',
   },
   {
@@ -238,11 +233,7 @@ const cases: readonly {
 ];
 
 describe('a leader with a request', () => {
-  it.each(cases)('$given: $rule, because $because', ({ observation, rule, steps }) => {
-    const decision = decide(observation);
-    expect(decision.rule, decision.why).toBe(rule);
-    expect(decision.steps.map((step) => step.do)).toEqual(steps);
-  });
+  itDecides(cases);
 
   const candidates = (observation: Observation): unknown => {
     const [step] = decide(observation).steps;

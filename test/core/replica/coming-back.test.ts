@@ -112,7 +112,9 @@ describe('a standby whose WAL is gone at the leader', () => {
   it('says so, and goes on serving', () => {
     expect(decide(stuck(false))).toMatchObject({
       rule: 'follow.wal-gone',
-      why: expect.stringMatching(/stuck at .* gone at n1; reinitialize it, or allow remove_data/),
+      why: expect.stringMatching(
+        /stuck at .* n1 has removed .*; reinitialize it, or enable remove_data/,
+      ),
     });
     expect(jobOf(stuck(false))).toBeNull();
   });
@@ -120,7 +122,10 @@ describe('a standby whose WAL is gone at the leader', () => {
   it('is cloned again where that is allowed', () => {
     expect(jobOf(stuck(false, { settings: leave }))).toMatchObject({ kind: 'stop' });
     const stopped = stuck(false, { settings: leave, postgres: halted, job: stop });
-    expect(jobOf(stopped)).toMatchObject({ kind: 'clone', why: expect.stringContaining('gone') });
+    expect(jobOf(stopped)).toMatchObject({
+      kind: 'clone',
+      why: expect.stringContaining('has removed the WAL'),
+    });
   });
 
   it('may still get it from an archive at first', () => {

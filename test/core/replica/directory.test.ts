@@ -25,7 +25,7 @@ describe('a data directory', () => {
     });
     const { rule, why } = decide(seen);
     expect(rule).toBe('join.wait-for-leader');
-    expect(why).toMatch(/system identifier \d+, .*start one that does.*tenurectl remove/);
+    expect(why).toMatch(/system identifier \d+, .*start a member that does.*tenurectl remove/);
     const there = decide({ ...seen, cluster: given.known(given.leaderless({})) });
     expect(there.why, 'somebody has the data').toBe('waiting for leader to bootstrap');
   });

@@ -27,7 +27,7 @@ const FOUND = rememberParted(beside({ sameWal: false }));
 test('data that part from the leader’s on its own timeline are remembered, until they are the same or made anew', () => {
   expect(FOUND).toEqual({
     timeline: 1,
-    why: 'this server took writes on timeline 1 beside its leader: the WAL of n1 is another one',
+    why: 'this server accepted writes on timeline 1 as a second primary: its WAL differs from that of n1',
   });
   // Nobody answers, the leader is a standby yet, or has removed that WAL.
   for (const change of [null, { inRecovery: true }, {}])
@@ -57,7 +57,9 @@ test('a copy or a backup that an operator has put in their place is not barred b
 
 test('they follow nobody, also when the WAL that told has been removed', () => {
   const { why } = decide(beside({}, FOUND));
-  expect(why).toMatch(/^not starting PostgreSQL: this server took writes on timeline 1 beside/);
+  expect(why).toMatch(
+    /^not starting PostgreSQL: this server accepted writes on timeline 1 as a second/,
+  );
   expect(decide(beside({}))).toMatchObject({ steps: [{ do: 'startJob' }] });
 });
 
@@ -76,7 +78,7 @@ test('a former primary waits until the next one can say whether both have the sa
     ...beside({ inRecovery: true, ...(sameWal !== undefined && { sameWal }) }),
     cluster: given.known(given.cluster(change)),
   });
-  expect(decide(looks({})).why).toMatch(/^n1 is not promoted yet/);
+  expect(decide(looks({})).why).toMatch(/^waiting for the promotion of n1/);
   expect(decide(looks({}, true)).steps).toMatchObject([{ do: 'startJob' }]);
   const handover = { leader: 'n2', floorLsn: 5, timeline: 1, candidate: 'n1', modRevision: 9 };
   expect(decide(looks({ handover })).steps).toMatchObject([{ do: 'startJob' }]);
@@ -105,7 +107,9 @@ test('they take no part in a race, unless an operator names that member', () => 
     cluster: given.known(given.leaderless({ failover })),
   });
   const { why, steps } = decide(vacant(null));
-  expect(why).toMatch(/^not starting PostgreSQL while nobody leads: this server took writes/);
+  expect(why).toMatch(
+    /^not starting PostgreSQL while there is no leader: this server accepted writes/,
+  );
   expect(steps).toEqual([]);
   const named = { leader: null, candidate: 'n2', scheduledAt: null, modRevision: 9 };
   expect(decide(vacant(named)).steps).toMatchObject([{ do: 'startJob' }]);
@@ -126,7 +130,9 @@ test('a primary on the timeline of its leader has parted, though that one never 
       memory: given.memory({ formerLeaseIds: ['earlier'], ...known }),
     });
   };
-  expect(finds({})?.why).toMatch(/^this server took writes on timeline 1 beside its leader/);
+  expect(finds({})?.why).toMatch(
+    /^this server accepted writes on timeline 1 while n\d was the primary/,
+  );
   expect(finds({ state: 'stopped', timeline: null }, {}, 1)).toEqual(finds({}));
   // A former leader beside its successor, before and after the promotion.
   expect([finds({ role: 'replica' }), finds({ timeline: 2 })]).toEqual([null, null]);

@@ -386,6 +386,15 @@ describe('another member leads', () => {
     expect(decide(exPrimary(4600)).why).toContain('100 bytes');
   });
 
+  it('warns of discarded writes at the first rewind, and not at each retry', () => {
+    const first = decide(exPrimary(4600));
+    const retry = decide(exPrimary(4600, { memory: rewindFailed({ notBegun: true }, 2) }));
+    expect(first.why).toMatch(/if this succeeds, .* discarded/);
+    expect(retry.why).not.toContain('discarded');
+    for (const { steps } of [first, retry])
+      expect(steps).toMatchObject([{ job: { kind: 'rewind', from: { name: 'n1' } } }]);
+  });
+
   it('points a standby of the former leader at the new one', () => {
     const observation = given.replica({
       name: 'n3',

@@ -98,7 +98,7 @@ describe('a standby that has lost its way', () => {
   });
 
   it('is not started on other WAL than that of its leader, again and again (simulator, u-1-622)', () => {
-    expect(decide(stopped(false)).why).toMatch(/the WAL of n1 is another one/);
+    expect(decide(stopped(false)).why).toMatch(/its WAL differs from that of n1/);
   });
 });
 

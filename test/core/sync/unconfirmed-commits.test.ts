@@ -141,7 +141,7 @@ describe('the next leader', () => {
     });
 
   it.each([
-    [5001, 'they are lost'],
+    [5001, 'some or all of them are lost'],
     [5000, 'they were kept'],
   ])('D38: says what became of commits up to %i', (lsn, fate) => {
     const decision = decide(after(lsn));

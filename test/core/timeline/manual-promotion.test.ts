@@ -27,7 +27,7 @@ function finds(
 const STRAY = finds();
 
 test('is remembered', () => {
-  const why = 'this server was promoted to timeline 2 without an election, while n1 led';
+  const why = 'this server was promoted to timeline 2 without an election, while n1 was the leader';
   expect(STRAY).toEqual({ timeline: 2, why, stray: true });
 });
 

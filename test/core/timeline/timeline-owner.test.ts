@@ -8,7 +8,7 @@ import {
   rememberClaim,
   rememberOwner,
 } from '../../../src/core/timeline/timeline-owner.ts';
-import { itDecides } from '../decisions.ts';
+import { itDecides, stops } from '../decisions.ts';
 import * as given from '../observations.ts';
 
 const claimed = (...claims: [number, string][]): { timelines: TimelineClaims } => ({
@@ -112,13 +112,13 @@ itDecides([
   {
     given: 'a standby on a timeline 2 that began elsewhere than the timeline 2 of its leader',
     observation: promotedFrom(3000),
-    ...{ rule: 'follow.diverged', steps: ['startJob'] },
+    ...{ rule: 'follow.diverged', steps: [stops('fast')] },
     because: 'somebody promoted it by hand, and the numbers agree by chance',
   },
   {
     given: 'a standby on the timeline 2 of its leader by its beginning as well',
     observation: promotedFrom(4000),
-    ...{ rule: 'follow.steady', steps: ['follow'] },
+    ...{ rule: 'follow.steady', steps: [{ do: 'follow', upstream: { name: 'n1' } }] },
     because: 'there are other reasons for not streaming',
   },
   {
@@ -128,7 +128,7 @@ itDecides([
       postgres: onTwo(false),
       memory: followed('n3'),
     }),
-    ...{ rule: 'follow.steady', steps: ['follow'] },
+    ...{ rule: 'follow.steady', steps: [{ do: 'follow', upstream: null }] },
     because: 'it is cut off at once: each byte from there would damage it',
   },
   {
@@ -140,7 +140,7 @@ itDecides([
       upstream: given.known(given.upstream({ timeline: 2 })),
       memory: followed('n3', { notStreamingSince: given.NOW - 5000 }),
     }),
-    ...{ rule: 'follow.diverged', steps: ['startJob'] },
+    ...{ rule: 'follow.diverged', steps: [stops('fast')] },
     because: 'only a new copy brings it back',
   },
   {
