@@ -37,7 +37,7 @@ async function rows(node: Node): Promise<number> {
 }
 
 const told = (node: Node): number =>
-  readFileSync(node.log, 'utf8').split('clients are kept out').length - 1;
+  readFileSync(node.log, 'utf8').split('rejecting client connections: commits').length - 1;
 
 /** PostgreSQL runs behind the door, and the daemon has said so `times` times. */
 async function behindDoor(node: Node, times: number): Promise<void> {

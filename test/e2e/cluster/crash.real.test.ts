@@ -245,7 +245,9 @@ describe('a cluster of three', () => {
         seen(JSON.stringify(rows));
         return rows.length === 1 && rows[0]?.who === 'leader' && rows[0]?.n === 1000;
       });
-      expect(readFileSync(stray.log, 'utf8')).toMatch(/cloning from n\d: this server took writes/);
+      expect(readFileSync(stray.log, 'utf8')).toMatch(
+        /cloning from n\d: this server accepted writes/,
+      );
     },
   );
 
@@ -268,7 +270,7 @@ describe('a cluster of three', () => {
       { who: 'leader', n: 1000 },
     ]);
     expect(readFileSync(stray.log, 'utf8')).toMatch(
-      /cloning from n\d: timeline \d+ of these data began/,
+      /cloning from n\d: the local timeline \d+ began/,
     );
   });
 });

@@ -236,7 +236,7 @@ describe('the guard', { timeout: TEST_MS }, () => {
     // Gone as it stands: there is nothing left that could wake up.
     await waitFor('the end of the frozen server', DEADLINE_MS, () => !isAlive(frozen));
     // The rule, or the fence where the looks at a frozen server take too long.
-    const reason = /was told to promote and has not|stopping PostgreSQL before the lease expires/;
+    const reason = /while a promotion was pending|stopping PostgreSQL before the lease expires/;
     await logged(candidate, mark, reason, DEADLINE_MS);
     await old.start();
     expect((await cluster.healthy(DEADLINE_MS)).name).toBe(next.name);

@@ -52,12 +52,12 @@ describe('a primary that hangs', () => {
     [
       'with every process of it',
       'all',
-      /PostgreSQL hangs: no sign of life for \d+ s \(it does not answer queries\)/,
+      /PostgreSQL hangs: no response for \d+ s \(it does not answer queries\)/,
     ],
     [
       'with its postmaster alone: sessions go on',
       'postmaster',
-      /PostgreSQL hangs: no sign of life for \d+ s \(it does not accept connections\)/,
+      /PostgreSQL hangs: no response for \d+ s \(it does not accept connections\)/,
     ],
   ])(
     '%s: another leads, nothing is lost, and the old one follows',
@@ -112,7 +112,7 @@ describe('a primary that hangs', () => {
     await cluster.waitForPrimary({ not: old.name, deadlineMs: DEADLINE_MS });
     await waitFor('its end', DEADLINE_MS, () => !existsSync(`/proc/${before.pid}`));
     expect(readFileSync(old.log, 'utf8')).toMatch(
-      /the data directory is empty, so PostgreSQL is ended/,
+      /the data directory is empty; killing PostgreSQL/,
     );
     await cluster.healthy(DEADLINE_MS);
     rmSync(away, { recursive: true });

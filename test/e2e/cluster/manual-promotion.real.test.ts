@@ -24,19 +24,19 @@ it('leaves the race to the other one, also in the next life of its daemon', asyn
   // Its daemon would stop it before it has answered.
   stray.pause();
   await stray.query('SELECT pg_promote()').finally(() => stray.resume());
-  await logged(stray, promoted, /not starting PostgreSQL: timeline 2 is no ancestor/);
+  await logged(stray, promoted, /not starting PostgreSQL: timeline 2 is not an ancestor/);
   await replicates(leader, heir);
   await stray.stop();
   const again = logMark(stray);
   await stray.start();
-  await logged(stray, again, /not starting PostgreSQL: timeline 2 is no ancestor/);
+  await logged(stray, again, /not starting PostgreSQL: timeline 2 is not an ancestor/);
   heir.pause();
   try {
     await leader.stop(DEADLINE_MS);
     await logged(
       stray,
       again,
-      /while nobody leads: this server was promoted to timeline 2 without/,
+      /while there is no leader: this server was promoted to timeline 2 without/,
     );
   } finally {
     heir.resume();

@@ -1,4 +1,4 @@
-/** docs/operations.md, "Other data for the same cluster": what pg_upgrade leaves has another system identifier. */
+/** docs/guide/operations.md, "Major upgrade or point-in-time restore": what pg_upgrade leaves has another system identifier. */
 import { chmodSync, copyFileSync, cpSync, renameSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, expect, it } from 'vitest';
@@ -27,7 +27,9 @@ it('one node begins anew with other data, and the others copy them', {
   chmodSync(primary.dataDir, 0o700);
   const settings = 'patroni.dynamic.json';
   copyFileSync(join(`${primary.dataDir}.old`, settings), join(primary.dataDir, settings));
-  await expectRefusal(primary, [/belongs to another cluster.*Other data for the same cluster/]);
+  await expectRefusal(primary, [
+    /belongs to another cluster.*Major upgrade or point-in-time restore/,
+  ]);
 
   // As `tenurectl remove` does.
   const base = `/service/${cluster.scope}/`;

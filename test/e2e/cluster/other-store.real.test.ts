@@ -22,7 +22,7 @@ it('a former leader that is started with another namespace does not lead there',
   primary.configure({ namespace: '/slip/' });
   const mark = logMark(primary);
   await primary.start();
-  await logged(primary, mark, new RegExp(`${replica.name} has led since this member did`));
+  await logged(primary, mark, new RegExp(`${replica.name} replaced this member as the leader`));
   await sleep(LED_BY_THEN_MS);
   expect(await cluster.primaries()).toEqual([replica.name]);
   await primary.stop();

@@ -39,7 +39,7 @@ afterAll(() => lab.close());
 
 test('starts a standby that has crashed', async () => {
   await standby.killPostgres();
-  await says(standby, 'nothing starts it');
+  await says(standby, 'not started automatically');
   expect((await restart()).text).toBe('restarted successfully');
   await streams();
 });
@@ -47,7 +47,7 @@ test('starts a standby that has crashed', async () => {
 test('leaves a standby with the primary whose daemon and key are gone', async () => {
   await primary.stop(DEADLINE_MS);
   await cluster.etcd.delete('/service/demo/leader');
-  await says(standby, 'nobody leads');
-  expect((await restart()).text).toContain('would not follow its primary again');
+  await says(standby, 'there is no leader');
+  expect((await restart()).text).toContain('would not reconnect');
   await streams();
 });

@@ -78,5 +78,5 @@ it('a member with a comma in its name is never made synchronous', async () => {
   expect(JSON.parse(sync.value)).toMatchObject({ sync_standby: 'n2' });
   await replicates(primary, cluster.node('n3'));
   expect(saidBy(primary)).toMatch(/WARNING: .*"db,3" .*synchronous standby: a comma/);
-  expect(saidBy(primary)).not.toContain('somebody else has set');
+  expect(saidBy(primary)).not.toContain('was set outside Tenure');
 }, 180_000);

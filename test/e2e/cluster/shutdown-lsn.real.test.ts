@@ -31,9 +31,11 @@ it('the former leader is waited for, and nothing is lost', async () => {
     );
     rmSync(`${heir.folder}/hold`);
     const word = await waitFor('the word of the member that is behind', DEADLINE_MS, () =>
-      /has a ttl to come back|taking the lease with/.exec(readFileSync(behind.log, 'utf8'))?.at(0),
+      /no member has been promoted since|acquiring the leader key for/
+        .exec(readFileSync(behind.log, 'utf8'))
+        ?.at(0),
     );
-    expect(word).toBe('has a ttl to come back');
+    expect(word).toBe('no member has been promoted since');
     await old.start();
     expect((await cluster.waitForPrimary({ deadlineMs: DEADLINE_MS })).name).toBe(old.name);
     expect(await old.query('SELECT n FROM kept')).toEqual([{ n: 1 }]);

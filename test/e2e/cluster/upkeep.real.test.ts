@@ -206,7 +206,7 @@ it('what an interrupted rewind left is cloned, whatever it looks like', async ()
   writeFileSync(join(`${replica.dataDir}.tenure`, 'work.json'), JSON.stringify(marker));
   const mark = logMark(replica);
   await replica.start();
-  await logged(replica, mark, /a rewind was begun here and never finished/, DEADLINE_MS);
+  await logged(replica, mark, /a rewind was interrupted, so/, DEADLINE_MS);
   await logged(replica, mark, /replica has been created from/, DEADLINE_MS);
   await cluster.healthy(DEADLINE_MS);
   await replicates(primary, replica);

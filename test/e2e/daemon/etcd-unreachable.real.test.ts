@@ -38,7 +38,7 @@ test('a primary, and etcd comes back in time: proven, without an outage', async 
     return true;
   });
   etcd.resume();
-  await logged(primary, mark, /moving it to the new lease|I am \(n\d\), the leader with the lock/);
+  await logged(primary, mark, /taking over the leader key|I am \(n\d\), the leader with the lock/);
   await cluster.healthy();
   await replicates(primary, replica);
   expect(primary.postmaster()).toEqual(postmaster);
@@ -77,9 +77,9 @@ test('both, and etcd stays away: the replica is readable, the primary stops in t
     seen(`in recovery: ${row?.standby}`);
     return row?.standby;
   });
-  await logged(primary, marks.primary, /the store cannot be read/);
+  await logged(primary, marks.primary, /etcd.*\[blind\./);
 
-  await logged(replica, marks.replica, /the store cannot be read: .*left as it is/);
+  await logged(replica, marks.replica, /cannot read from etcd: .*left as it is/);
   expect(replica.postmaster(), 'the replica was touched').toEqual(standby);
   expect(await replica.query(STARTED)).toMatchObject([{ standby: true }]);
   expect((await replica.rest('/liveness')).status).toBe(200);
@@ -104,7 +104,7 @@ test('a primary in pause, and etcd is away: a daemon that is told to stop leaves
   await pause(true);
   const mark = logMark(primary);
   await cluster.etcd.member(0).stop();
-  await logged(primary, mark, /the store cannot be read/);
+  await logged(primary, mark, /etcd.*\[blind\./);
   expect(await primary.stop()).toMatchObject({ code: 0 });
   expect(mark.since()).toMatch(/\[leave\.paused\]/);
   expect(primary.postmaster(), 'PostgreSQL was stopped').toEqual(postmaster);
