@@ -275,7 +275,12 @@ export class LocalPostgres implements Postgres {
 
   async history(timeline: number): ReturnType<Postgres['history']> {
     const { clock, places } = this.#parts;
-    return await within(clock, FILE_MS, 'a history', readHistory(places.wal, timeline));
+    return await within(
+      clock,
+      FILE_MS,
+      'reading the timeline history',
+      readHistory(places.wal, timeline),
+    );
   }
 
   killEverything(): { readonly signalled: number } {
@@ -340,7 +345,9 @@ export class LocalPostgres implements Postgres {
     const beside = marker !== null && marker.folder !== null && !marker.swapping;
     const kind = beside ? marker.replaces : (marker?.kind ?? null);
     if (marker === null || kind === null) return;
-    throw new PostgresError(`a ${kind} was begun at ${marker.startedAt} and never finished`);
+    throw new PostgresError(
+      `cannot use the data directory: a ${kind} started at ${marker.startedAt} and never finished`,
+    );
   }
 
   /** Once, and after each clone: finishes or clears away what is left of one beside the data directory. */
@@ -349,7 +356,11 @@ export class LocalPostgres implements Postgres {
     this.#tidied ??= this.#clearAway().catch((error: unknown) => {
       this.#tidied = null;
       const why = messageOf(error);
-      if (why !== this.#waiting) this.#parts.log('error', `leftovers of an earlier clone: ${why}`);
+      if (why !== this.#waiting)
+        this.#parts.log(
+          'error',
+          `cannot clean up after interrupted work on the data directory: ${why}`,
+        );
       this.#waiting = why;
     });
     await this.#tidied;
@@ -372,12 +383,12 @@ export class LocalPostgres implements Postgres {
     const marker = (await markers.read()) ?? (await this.#lostMarker());
     if (marker !== null) {
       const ended = await endStrayTools(this.#parts, STRAY_MS);
-      if (ended > 0) log('info', `ended ${ended} processes of an unfinished ${marker.kind}`);
+      if (ended > 0) log('info', `killed ${ended} processes of an unfinished ${marker.kind}`);
     }
     if (marker !== null && (await isAnother(this.#parts, marker))) {
       log(
         'warning',
-        `${places.dataDir} holds another cluster than the bootstrap of ${marker.startedAt} made: kept`,
+        `keeping ${places.dataDir}: it holds a different cluster from the one created by the unfinished bootstrap of ${marker.startedAt}`,
       );
       await markers.end();
     }
@@ -387,15 +398,18 @@ export class LocalPostgres implements Postgres {
         // Somebody may have started the old directory: it is not taken from under a server.
         const found = await postmaster.look();
         if (found.kind !== 'none') {
-          const why = found.kind === 'alive' ? `PostgreSQL runs as ${found.pid}` : found.why;
-          throw new PostgresError(`the one of ${marker.startedAt} is not put in place: ${why}`);
+          const why =
+            found.kind === 'alive' ? `PostgreSQL is running (pid ${found.pid})` : found.why;
+          throw new PostgresError(
+            `cannot move the clone of ${marker.startedAt} into place: ${why}`,
+          );
         }
-        log('info', `putting the finished clone of ${marker.startedAt} in place`);
+        log('info', `moving the finished clone of ${marker.startedAt} into place`);
         await finishSwap(places, markers, marker);
       } else {
         log(
           'info',
-          `a clone begun at ${marker.startedAt} was not finished; the data directory is as it was`,
+          `discarding the unfinished clone of ${marker.startedAt}; the data directory is unchanged`,
         );
         await emptyUnused(marker.elsewhere ?? [], places.dataDir);
         await markers.abandon(marker);

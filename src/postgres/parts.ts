@@ -77,10 +77,7 @@ export async function wrongVersion(parts: Parts, version: number): Promise<strin
   const { stdout } = await run({ file, args: ['--version'], clock, timeoutMs: VERSION_MS });
   const ours = parseVersion(stdout);
   if (ours === null || ours === version) return null;
-  return (
-    `${places.dataDir} was made by PostgreSQL ${version}, and ${file} is PostgreSQL ${ours} (postgresql.bin_dir): ` +
-    `allowed are programs of version ${version}, or a data directory that pg_upgrade made for ${ours}`
-  );
+  return `${places.dataDir} was initialized by PostgreSQL ${version}, but ${file} is PostgreSQL ${ours}; set postgresql.bin_dir to the programs of version ${version}, or upgrade the data directory to ${ours} with pg_upgrade`;
 }
 
 /**

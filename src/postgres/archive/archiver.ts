@@ -49,7 +49,7 @@ export async function archiveThroughServer(
     if (watch.expired() !== null) {
       await changeMark(places.wal, name, 'ready', 'done');
       wakeArchiver(parts);
-      throw new PostgresError("archive_library did not take the file; see PostgreSQL's log");
+      throw new PostgresError("archive_library did not archive the file; see PostgreSQL's log");
     }
     await clock.wait(POLL_MS);
   }

@@ -146,7 +146,7 @@ export class ArchiveKeeper {
     if (left.length > 0)
       log(
         'warning',
-        `${left.length} WAL files in ${spool.folder} are not archived yet; the daemon goes on with them at its next start`,
+        `${left.length} WAL files in ${spool.folder} are not archived yet; archiving resumes when the daemon next starts`,
       );
   }
 

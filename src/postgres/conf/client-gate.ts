@@ -64,7 +64,9 @@ export async function makeDoor({ places, options }: Parts, own: string): Promise
   if (lines === null) throw new PostgresError(`${own} cannot be read`);
   // PostgreSQL does not start without any line, nor is it of use when the daemon cannot ask it.
   if (!lines.some((line) => line.includes(quoteUser(superuser.username))))
-    throw new PostgresError(`no line of ${own} lets in ${superuser.username} by its name or all`);
+    throw new PostgresError(
+      `no line of ${own} matches user ${superuser.username} by name or with "all"`,
+    );
   const shut = join(places.stateDir, SHUT);
   const link = join(places.stateDir, DOOR_LINK);
   await makePrivateFolder(places.stateDir);
@@ -84,7 +86,7 @@ export async function removeDoor({ places, log }: Parts): Promise<void> {
     await rm(join(places.stateDir, DOOR_LINK), { force: true });
     await rm(join(places.stateDir, SHUT), { recursive: true, force: true });
   } catch (error) {
-    log('info', `an earlier door was not removed: ${messageOf(error)}`);
+    log('info', `could not remove the files of a previous client gate: ${messageOf(error)}`);
   }
 }
 
@@ -104,7 +106,11 @@ export async function behindDoor(conf: string): Promise<boolean> {
  * @throws PostgresError the user's file is not one that PostgreSQL reads, or that cannot be asked
  */
 export async function openDoor(parts: Parts): Promise<void> {
-  await parts.configuration.row.take('letting clients in', OPEN_MS, async () => await open(parts));
+  await parts.configuration.row.take(
+    'opening the client gate',
+    OPEN_MS,
+    async () => await open(parts),
+  );
 }
 
 async function open(parts: Parts): Promise<void> {
@@ -120,7 +126,7 @@ async function open(parts: Parts): Promise<void> {
 
 function tellServer({ postmaster }: Parts): void {
   const running = postmaster.current();
-  if (running === null) throw new PostgresError('PostgreSQL does not run');
+  if (running === null) throw new PostgresError('PostgreSQL is not running');
   signalProcess(running, 'SIGHUP');
 }
 
@@ -133,7 +139,7 @@ async function refuseWrong({ session }: Parts, path: string): Promise<void> {
     );
     if (wrong !== undefined)
       throw new PostgresError(
-        `${path}, line ${wrong.line_number}: ${wrong.error}; clients stay out until it is right`,
+        `${path}, line ${wrong.line_number}: ${wrong.error}; clients are rejected until this line is corrected`,
       );
   } catch (error) {
     // Not for this user to ask: then nobody can tell.
@@ -152,9 +158,9 @@ export async function giveDoorUp(parts: Parts, why: string): Promise<string> {
     await point(dirname(door), await readlink(join(shutFolder(door), OWN)));
     tellServer(parts);
     await rm(shutFolder(door), { recursive: true, force: true });
-    return `the daemon itself does not get in behind the door (${why}): clients are let in at once`;
+    return `opened the client gate early because PostgreSQL rejects the daemon's login (${why}); clients may see commits that no standby has confirmed`;
   } catch (error) {
-    return `${why}; the door cannot be opened: ${messageOf(error)}`;
+    return `${why}; cannot open the client gate: ${messageOf(error)}`;
   }
 }
 

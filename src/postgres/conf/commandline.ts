@@ -164,7 +164,7 @@ function expectation(rule: Rule): string {
     case 'boolean':
       return rule.onlyOn ? 'is not on' : 'is neither on nor off';
     case 'word':
-      return `is none of ${rule.words.join(', ')}`;
+      return `is not one of ${rule.words.join(', ')}`;
   }
 }
 

@@ -137,7 +137,7 @@ export class Configuration {
     const wrong = Object.keys(values).filter((name) => !isSettingName(name));
     for (const name of wrong)
       this.#warnings.warn(
-        `${JSON.stringify(name)} is left out: it cannot be set in postgresql.conf`,
+        `${JSON.stringify(name)} is ignored: it cannot be set in postgresql.conf`,
       );
     return Object.fromEntries(Object.entries(values).filter(([name]) => !wrong.includes(name)));
   }
@@ -339,10 +339,10 @@ export class Configuration {
       if (other === null || other === value) continue;
       // A command may have the key of an archive in it.
       const [there, here] = /command/.test(name)
-        ? ['the value', 'that of the configuration']
+        ? ['the value', 'the configured value']
         : [`'${other}'`, `'${value}'`];
       this.#warnings.warn(
-        `${name}: ${there} of postgresql.auto.conf stands above ${here} (ALTER SYSTEM RESET ${name} takes it back)`,
+        `${name}: ${there} in postgresql.auto.conf overrides ${here}; remove it with ALTER SYSTEM RESET ${name}`,
       );
     }
   }

@@ -33,10 +33,10 @@ export class Row {
    */
   async take<T>(what: string, ms: number, work: () => Promise<T>): Promise<T> {
     if (this.#late !== null)
-      throw new PostgresError(`${what}: ${this.#late} has not come to its end yet`);
+      throw new PostgresError(`${what}: an earlier operation (${this.#late}) has not finished yet`);
     const piece = { runs: false, givenUp: false };
     const turn = this.next(async () => {
-      if (piece.givenUp) throw new PostgresError(`${what}: given up`);
+      if (piece.givenUp) throw new PostgresError(`${what}: timed out in the queue`);
       piece.runs = true;
       try {
         return await work();

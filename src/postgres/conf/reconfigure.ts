@@ -16,7 +16,7 @@ export async function applySettings(parts: Parts): Promise<void> {
   const deadline = clock.now() + CHANGE_MS;
   const left = (): number => Math.max(1, deadline - clock.now());
   const write = async (): Promise<boolean> =>
-    await configuration.row.take('new settings', left(), async () => await rewrite(parts));
+    await configuration.row.take('applying new settings', left(), async () => await rewrite(parts));
   if (!(await write()) || !configuration.unjudged) return;
   await configuration.lookThrough(left());
   await write();
@@ -38,7 +38,7 @@ async function rewrite(parts: Parts): Promise<boolean> {
 /** @returns whether anything changed @throws PostgresError, TimeoutError */
 export async function followUpstream(parts: Parts, upstream: Upstream | null): Promise<boolean> {
   const { row } = parts.configuration;
-  const what = `following ${upstream?.name ?? 'nobody'}`;
+  const what = `setting the upstream to ${upstream?.name ?? 'none'}`;
   const changed = await row.take(what, CHANGE_MS, async () => await pointAt(parts, upstream));
   if (upstream === null) await endReceiver(parts);
   // Asked for again: by now it would be there.
@@ -50,7 +50,8 @@ async function pointAt(parts: Parts, upstream: Upstream | null): Promise<boolean
   const { configuration, postmaster, places } = parts;
   await postmaster.look();
   const running = postmaster.current();
-  if (running === null) throw new PostgresError('follow: PostgreSQL does not run');
+  if (running === null)
+    throw new PostgresError('cannot change the upstream: PostgreSQL is not running');
   const before = await configuration.current();
   const old = before.role === 'standby' ? before.upstream : null;
   const moved = upstream?.host !== old?.host || upstream?.port !== old?.port;

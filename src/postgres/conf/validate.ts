@@ -87,7 +87,7 @@ export class Judgement {
    * @throws TimeoutError; PostgresError it still goes on
    */
   async settle(ms: number): Promise<void> {
-    await this.#runs.take('looking through new settings', ms, async () => {
+    await this.#runs.take('validating new settings', ms, async () => {
       for (const key of [...this.#open.keys()]) await this.#ask(key);
     });
   }
@@ -130,7 +130,7 @@ export class Judgement {
     for (const [name, { why, kept }] of unfit)
       this.#asked.warn(
         kept === null
-          ? `${name} is left out, as PostgreSQL would not start with it: ${why}`
+          ? `${name} is ignored because PostgreSQL would not start with it: ${why}`
           : `${name} keeps its previous value, as PostgreSQL rejects the new one: ${why}`,
       );
     return withKept(conf, unfit);
@@ -178,7 +178,7 @@ export class Judgement {
         unfit.set(name, { why: rejected.get(name) ?? why, kept: null });
       return unfit;
     } catch (error) {
-      warn(`not looked through: ${messageOf(error)}`);
+      warn(`could not validate the settings: ${messageOf(error)}`);
       return null;
     }
   }

@@ -66,7 +66,7 @@ export class Callbacks {
     const { clock, log } = this.#options;
     const wait = { what: 'callback on_stop', stallMs: LAST_MS, measure: () => this.#activeAt };
     await whileProgressing(clock, wait, this.#life.work).catch((error: unknown) =>
-      log('warning', `${String(error)}: the daemon ends without it`),
+      log('warning', `${String(error)}; the daemon exits without waiting for the callback`),
     );
   }
 

@@ -281,8 +281,8 @@ export function failureOf(result: RunResult, timeoutMs: number = result.duration
 function howItEnded(result: RunResult, timeoutMs: number): string {
   if (result.cancelled) return 'was cancelled';
   if (result.stalledMs !== undefined) return `made no progress for ${result.stalledMs / 1000} s`;
-  if (result.timedOut) return `did not end in ${Math.round(timeoutMs)} ms`;
-  if (result.signal !== null) return `was ended by ${result.signal}`;
+  if (result.timedOut) return `timed out after ${Math.round(timeoutMs)} ms`;
+  if (result.signal !== null) return `was terminated by ${result.signal}`;
   return `failed with exit code ${result.exitCode}`;
 }
 

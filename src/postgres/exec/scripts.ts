@@ -3,6 +3,7 @@
  * the configuration; no shell reads them, and nothing else is put among them.
  */
 import type { Clock } from '../../base/clock.ts';
+import { messageOf } from '../../base/errors.ts';
 import type { Log } from '../../base/log/log.ts';
 import { PostgresError, type Timeouts } from '../postgres.ts';
 import { failureOf, type RunResult, run } from './run.ts';
@@ -74,7 +75,7 @@ export function localScripts(
     },
     beforeStop: async () => {
       const failure = await of('before_stop', commands().beforeStop).catch(String);
-      if (failure !== null) log('warning', `${failure}; stopping all the same`);
+      if (failure !== null) log('warning', `${failure}; stopping PostgreSQL anyway`);
     },
   };
 }
@@ -88,6 +89,6 @@ function wordsOf(what: string, command: string): readonly string[] {
   try {
     return shellWords(command);
   } catch (error) {
-    throw new PostgresError(`${what} cannot be read: ${String(error)}`, { cause: error });
+    throw new PostgresError(`cannot parse ${what}: ${messageOf(error)}`, { cause: error });
   }
 }

@@ -64,7 +64,7 @@ export function toolArguments(
   const add = (name: string, value: unknown): void => {
     const bare = name.trim().replace(/^--?/, '');
     if (!/^[A-Za-z][\w-]*$/.test(bare)) {
-      throw new PostgresError(`${where}: ${JSON.stringify(name)} is no option`);
+      throw new PostgresError(`${where}: ${JSON.stringify(name)} is not a valid option`);
     }
     if (isReserved(bare.toLowerCase(), value, forbidden)) {
       throw new PostgresError(`${where}: option ${bare} is set by Tenure and cannot be given`);
@@ -73,7 +73,7 @@ export function toolArguments(
     if (value === true || value === null || value === undefined) found.push(`--${bare}`);
     else if (typeof value === 'string' || typeof value === 'number')
       found.push(`--${bare}=${value}`);
-    else throw new PostgresError(`${where}: option ${bare} has no plain value`);
+    else throw new PostgresError(`${where}: option ${bare} must be a string, number or boolean`);
   };
   const list: readonly unknown[] = isList(options)
     ? options
@@ -86,7 +86,7 @@ export function toolArguments(
     } else if (typeof option === 'object' && option !== null) {
       for (const [name, value] of Object.entries(option)) add(name, value);
     } else {
-      throw new PostgresError(`${where}: ${JSON.stringify(option)} is no option`);
+      throw new PostgresError(`${where}: ${JSON.stringify(option)} is not a valid option`);
     }
   }
   return found;
@@ -109,7 +109,7 @@ export function shellWords(text: string): string[] {
   while (pattern.lastIndex < text.length) {
     const match = pattern.exec(text);
     if (match === null)
-      throw new PostgresError('not a command: a quote or a backslash is left open');
+      throw new PostgresError('invalid command: unclosed quote or trailing backslash');
     const [all, single, double, escaped, plain] = match;
     const part = single ?? double?.replace(/\\(["\\$`])/g, '$1') ?? escaped ?? plain;
     if (part !== undefined) word = (word ?? '') + part;

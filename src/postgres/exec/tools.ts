@@ -41,7 +41,7 @@ export class Tools {
       const path = join(folder, name);
       if (executable(path)) return path;
     }
-    throw new PostgresError(`${name} is not in ${folders.join(', ')} (postgresql.bin_dir)`);
+    throw new PostgresError(`${name} was not found in ${folders.join(', ')} (postgresql.bin_dir)`);
   }
 
   /** What {@link find} says about those that are nowhere, one line each. */

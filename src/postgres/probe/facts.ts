@@ -135,7 +135,7 @@ export interface ServerFacts {
 
 /** @throws PostgresError the answer is not the query's */
 export function parseFacts(text: string | null | undefined): ServerFacts {
-  if (!text) throw new PostgresError('PostgreSQL gave an empty answer');
+  if (!text) throw new PostgresError('PostgreSQL returned an empty result for the status query');
   const document = JSON.parse(text) as Document;
   const { checkpoint, minimum } = document;
   const control: ControlFile = {

@@ -51,17 +51,20 @@ export async function takeInventory(clock: Clock, dsn: string | undefined): Prom
       await client.connect();
       const [asker] = await ask(client, clock, ASKER, ASK_MS);
       if (asker?.super !== 'on')
-        throw new PostgresError(`${asker?.who} is no superuser: nobody else sees every setting`);
+        throw new PostgresError(
+          `${asker?.who} is not a superuser; only a superuser can read all settings`,
+        );
       const [who] = await ask(client, clock, WHO, ASK_MS);
       const rows = await ask(client, clock, SETTINGS, ASK_MS);
       return await described({ ...asker, ...who }, rows);
     };
-    return await within(clock, ASK_MS, 'asking PostgreSQL', questions());
+    return await within(clock, ASK_MS, 'querying PostgreSQL', questions());
   } catch (error) {
     if (error instanceof PostgresError) throw error;
-    const elsewhere = dsn === undefined ? " (--dsn 'host=… port=… user=…' says where it is)" : '';
+    const elsewhere =
+      dsn === undefined ? " (specify the server with --dsn 'host=… port=… user=…')" : '';
     const why = `${messageOf(error)}${elsewhere}`;
-    throw new PostgresError(`PostgreSQL cannot be asked: ${why}`, { cause: error });
+    throw new PostgresError(`cannot query PostgreSQL: ${why}`, { cause: error });
   } finally {
     abandon(client);
   }

@@ -51,7 +51,7 @@ const LIST_EVERY = { ms: 1000, times: 50 };
 
 /** Why {@link PostmasterProcess} is unknown although the server answers. */
 const UNSEEN =
-  'a server answers for this data directory, but none of the processes here is its postmaster';
+  'a server answers for this data directory, but its postmaster is not visible to the daemon';
 
 export function unknown<T>(why: string): Known<T> {
   return { known: false, why };
@@ -144,7 +144,7 @@ export class Looker {
       walEnd:
         searchWalEnd && stopped
           ? await this.#walEnd(disk)
-          : unknown(stopped ? 'not looked for' : 'PostgreSQL is not stopped'),
+          : unknown(stopped ? 'not requested' : 'PostgreSQL is not stopped'),
     };
   }
 
@@ -189,9 +189,12 @@ export class Looker {
   async #behindDoor({ postmasterStartTime }: SqlFacts): Promise<boolean> {
     if (this.#open === postmasterStartTime) return false;
     const { clock, places } = this.#parts;
-    const shut = await within(clock, DISK_MS, 'the door', behindDoor(places.conf)).catch(
-      () => true,
-    );
+    const shut = await within(
+      clock,
+      DISK_MS,
+      'checking the client gate',
+      behindDoor(places.conf),
+    ).catch(() => true);
     if (!shut) this.#open = postmasterStartTime;
     return shut;
   }
@@ -250,7 +253,7 @@ export class Looker {
     try {
       const facts = await within(clock, SQL_MS, 'PostgreSQL', this.#question(deadline));
       this.#walWrites.reset();
-      const silent = (await knocked) === 'silent' ? 'it takes no connections' : null;
+      const silent = (await knocked) === 'silent' ? 'it does not accept connections' : null;
       return { ready: 'accepting', facts: { known: true, value: facts }, silent };
     } catch (error) {
       const answer: Answer = {
@@ -262,7 +265,7 @@ export class Looker {
       // The daemon's own trouble, with TLS for example, says nothing about a server that commits.
       if (!isSilence(error)) return this.#recentlyActive() ? { ...answer, slow: true } : answer;
       const slow = (await knocked) !== 'silent' && this.#showsLife(error);
-      return slow ? { ...answer, slow } : { ...answer, silent: 'it answers nothing' };
+      return slow ? { ...answer, slow } : { ...answer, silent: 'it does not answer queries' };
     }
   }
 
@@ -450,21 +453,27 @@ export async function lookAtDirectory(path: string): Promise<DataDirectory> {
     const own = process.geteuid?.() ?? owner;
     // PostgreSQL would refuse it as well, but only after a clone was made for it.
     if (owner !== own) {
-      return { kind: 'unreadable', why: `${path} belongs to user ${owner}, this is user ${own}` };
+      return {
+        kind: 'unreadable',
+        why: `${path} is owned by uid ${owner}, but the daemon runs as uid ${own}`,
+      };
     }
     if (names.includes('PG_VERSION') && names.includes('global')) {
       const text = await readFile(`${path}/PG_VERSION`, 'utf8');
       const majorVersion = Number.parseInt(text, 10);
       const unused = names.includes('backup_label') && { unused: true as const };
       if (Number.isInteger(majorVersion)) return { kind: 'cluster', majorVersion, ...unused };
-      return { kind: 'foreign', why: `${path}/PG_VERSION holds ${JSON.stringify(text.trim())}` };
+      return {
+        kind: 'foreign',
+        why: `${path}/PG_VERSION contains ${JSON.stringify(text.trim())}, which is not a version`,
+      };
     }
     // A fresh file system has `lost+found`, and nothing else.
     if (names.every(isAside)) return { kind: 'empty' };
     return { kind: 'foreign', why: `${path} is not empty and has no PG_VERSION` };
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return { kind: 'absent' };
-    if (isMissing(error)) return { kind: 'foreign', why: `${path} is not a folder` };
+    if (isMissing(error)) return { kind: 'foreign', why: `${path} is not a directory` };
     return { kind: 'unreadable', why: messageOf(error) };
   }
 }

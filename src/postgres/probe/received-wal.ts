@@ -30,7 +30,7 @@ export class HeldWal {
     if (!sql.inRecovery || sql.follows || sql.receiveLsn !== null) return sql;
     const { postmasterStartTime: by, replayLsn } = sql;
     if (this.#found?.by !== by) this.#found = { by, end: this.#search() };
-    const what = 'the end of the WAL that this standby holds';
+    const what = "finding the end of this standby's WAL";
     const end = await within(this.#parts.clock, LOOK_MS, what, this.#found.end).catch(
       (error: unknown) => {
         throw new PostgresError(messageOf(error), { cause: error });
@@ -50,7 +50,10 @@ export class HeldWal {
       const waldump = await toolFor(this.#parts, 'pg_waldump');
       return await findWalEnd({ places, control, waldump, clock, timeoutMs: stallMs });
     } catch (error) {
-      log('warning', `only what is replayed counts for this standby: ${messageOf(error)}`);
+      log(
+        'warning',
+        `cannot find the end of this standby's WAL; using its replay LSN instead: ${messageOf(error)}`,
+      );
       return null;
     }
   }

@@ -49,7 +49,7 @@ export async function explainExit(
     timeoutMs: DRY_RUN_MS,
   });
   if (dry.exitCode !== 0 && dry.stderr !== '') return lastLines(dry.stderr);
-  return said === '' ? ': see its own log' : lastLines(said);
+  return said === '' ? ": see PostgreSQL's log" : lastLines(said);
 }
 
 async function collectedLogs(places: Places): Promise<string[]> {

@@ -109,14 +109,16 @@ export async function promoteServer(
       await postmaster.look();
       const asked = postmaster.current();
       // Whom nobody can name, nobody could end.
-      if (asked === null) throw new PostgresError('no postmaster is to be seen: not promoting it');
+      if (asked === null) throw new PostgresError('cannot promote: no postmaster was found');
       await permission(asked);
       told = { server: asked, at: parts.clock.now(), claim };
       if (postmaster.current()?.startTicks !== asked.startTicks)
-        throw new PostgresError('PostgreSQL ended, or was restarted, before it could be promoted');
+        throw new PostgresError('PostgreSQL exited or was restarted before it could be promoted');
       const [answer] = await session.query(promotion(claim), ASK_MS);
       if (answer?.signalled === null)
-        throw new PostgresError(`not promoted: timeline ${claim} is another member's by now`);
+        throw new PostgresError(
+          `cannot promote: another member has already used timeline ${claim}`,
+        );
       if (answer?.signalled !== 't') throw new PostgresError('PostgreSQL refused to be promoted');
     }
     const writable = untilWritable(parts, timeoutMs, logs, told).then((timeline) => {
@@ -126,7 +128,7 @@ export async function promoteServer(
     });
     const [timeline] = await Promise.all([writable, writeConfiguration(parts)]);
     if (claim !== null && told !== null && timeline !== claim) {
-      parts.log('warning', `promoted to timeline ${timeline}, where ${claim} was reserved`);
+      parts.log('warning', `promoted to timeline ${timeline}, but timeline ${claim} was reserved`);
     }
     return timeline;
   };
@@ -148,13 +150,13 @@ async function writeConfiguration({ configuration, clock, postmaster, log }: Par
       if (running !== null) signalProcess(running, 'SIGHUP');
     },
     (error: unknown) =>
-      log('warning', `the configuration of a primary could not be written: ${messageOf(error)}`),
+      log('warning', `could not write the primary's configuration: ${messageOf(error)}`),
   );
   try {
-    await within(clock, CHANGE_MS, 'the configuration of a primary', written);
+    await within(clock, CHANGE_MS, "writing the primary's configuration", written);
   } catch (error) {
     late = true;
-    log('warning', `${messageOf(error)}; it is written when the disk answers`);
+    log('warning', `${messageOf(error)}; the write continues in the background`);
   }
 }
 
@@ -165,10 +167,16 @@ async function reserve(
   timeline: number | null,
 ): Promise<void> {
   if (timeline === null || replayed === null) {
-    throw new PostgresError(`cannot reserve timeline ${claim}: the standby's own is not known`);
+    throw new PostgresError(
+      `cannot reserve timeline ${claim}: this standby's timeline or replay LSN is unknown`,
+    );
   }
   const written = await writeStubs(places, timeline, replayed, claim);
-  if (written.length > 0) log('info', `wrote ${written.map(historyName).join(', ')}`);
+  if (written.length > 0)
+    log(
+      'info',
+      `wrote timeline history files for the promotion: ${written.map(historyName).join(', ')}`,
+    );
 }
 
 async function untilWritable(
@@ -206,13 +214,15 @@ async function untilWritable(
         postmaster.current() === null
       ) {
         const said = await explainExit(parts, await toolFor(parts, 'postgres'), await logs);
-        throw new PostgresError(`PostgreSQL ended while it was promoted${said}`);
+        throw new PostgresError(`PostgreSQL exited during promotion${said}`);
       }
     }
     if (stalled(replayed)) {
-      const where = replayed === null ? '' : `, replay stands still at ${replayed}`;
+      const where = replayed === null ? '' : `; replay is stalled at ${replayed}`;
       const why = await leaveArchive(parts);
-      throw new PostgresError(`not promoted after ${Math.round(timeoutMs)} ms${where}${why}`);
+      throw new PostgresError(
+        `promotion made no progress for ${Math.round(timeoutMs)} ms${where}${why}`,
+      );
     }
     await clock.wait(clock.now() - begunAt < USUAL_MS ? LOOK_MS : PATIENT_LOOK_MS);
   }
@@ -258,5 +268,8 @@ async function endConflicts({ session, log }: Parts): Promise<void> {
   const [row] = await session.query(END_CONFLICTS, ASK_MS);
   const ended = Number(row?.ended ?? 0);
   if (ended > 0)
-    log('warning', `ended ${ended} sessions: queries kept the promotion from its replay`);
+    log(
+      'warning',
+      `terminated ${ended} sessions: queries were blocking WAL replay during promotion`,
+    );
 }

@@ -37,9 +37,9 @@ export interface ReadyRequest {
 function late({ timeoutMs }: ReadyRequest, turnedAway: boolean, answer: string): PostgresError {
   const after = `after ${Math.round(timeoutMs)} ms`;
   return turnedAway
-    ? new PostgresError(`PostgreSQL still turns the daemon away ${after}: ${answer}`)
+    ? new PostgresError(`PostgreSQL still rejects the daemon's login ${after}: ${answer}`)
     : new StillStarting(
-        `PostgreSQL does not accept connections ${after}; it goes on starting: ${answer}`,
+        `PostgreSQL does not accept connections ${after} and is still starting: ${answer}`,
       );
 }
 

@@ -23,7 +23,7 @@ function serviceOf(pid: number): string | null {
 /** What to do about a service, as a sentence's end. */
 function advice(service: string): string {
   const [version, cluster] = service.replace('postgresql@', '').split('-', 2);
-  return `keep it from starting again: systemctl disable --now ${service}, and "manual" in /etc/postgresql/${version}/${cluster}/start.conf`;
+  return `disable the service: run systemctl disable --now ${service}, and set "manual" in /etc/postgresql/${version}/${cluster}/start.conf`;
 }
 
 /** Of a PostgreSQL that was found running; null: Debian's service has not started it. */
@@ -75,6 +75,6 @@ export function aboutAdopted(
   const moved =
     port === null || port === configured
       ? null
-      : `PostgreSQL listens on port ${port} until it is restarted, not on ${configured}: until then no standby reaches it`;
+      : `PostgreSQL listens on port ${port}, not on the configured port ${configured}; standbys cannot connect until it is restarted`;
   return [service, moved].filter((warning) => warning !== null);
 }

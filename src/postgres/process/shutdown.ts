@@ -51,13 +51,13 @@ export function teller(parts: Parts, onShutDown: (end: WalPoint) => void): Tell 
       );
       if (control.state !== glance.state)
         throw new PostgresError(
-          `pg_control says "${control.state}" where a first look said "${glance.state}"`,
+          `the state in pg_control changed from "${glance.state}" to "${control.state}" between two reads`,
         );
       const lsn = shutdownCheckpointEnd(control.checkpointLsn, control.walSegmentSize);
       onShutDown({ timeline: control.timeline, lsn });
       return true;
     } catch (error) {
-      parts.log('warning', `the end of the shutdown checkpoint is not known: ${messageOf(error)}`);
+      parts.log('warning', `cannot determine the shutdown LSN: ${messageOf(error)}`);
       return false;
     }
   };

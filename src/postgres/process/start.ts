@@ -62,11 +62,11 @@ async function refuseRunning({ postmaster }: Parts): Promise<void> {
   const found = await postmaster.look();
   if (found.kind === 'alive') throw alreadyRuns(found.pid);
   if (found.kind === 'unknown')
-    throw new PostgresError(`cannot tell whether it runs: ${found.why}`);
+    throw new PostgresError(`cannot determine whether PostgreSQL is running: ${found.why}`);
 }
 
 function alreadyRuns(pid: number): NotBegun {
-  return new NotBegun(`PostgreSQL already runs as ${pid}`);
+  return new NotBegun(`PostgreSQL is already running (pid ${pid})`);
 }
 
 async function start(parts: Parts, request: StartRequest, deadline: number): Promise<void> {
@@ -78,7 +78,9 @@ async function start(parts: Parts, request: StartRequest, deadline: number): Pro
   else if (request.as === 'standby') await prepareStandby(parts, request.upstream, write);
   else await preparePrimary(parts, request.door === true, write);
   const folders = makeServerFolders(parts.configuration.settings.parameters, places);
-  await within(clock, FOLDERS_MS, 'folders of the server', folders).catch(() => undefined);
+  await within(clock, FOLDERS_MS, 'creating the socket and statistics directories', folders).catch(
+    () => undefined,
+  );
   const logs = await noteLogs(places);
   // Nothing is waited for between this and the start: a lease may be given away at any other moment (S1).
   if (request.signal.aborted) throw new PostgresError('the start was cancelled');
@@ -98,7 +100,7 @@ async function start(parts: Parts, request: StartRequest, deadline: number): Pro
   parts.configuration.doubt();
   const taken = otherOnPort(parts.instance, places.dataDir, parts.listen.port);
   const said = (await explainExit(parts, file, logs)) + taken;
-  throw new PostgresError(`PostgreSQL ended while starting${describeExit(ending)}${said}`);
+  throw new PostgresError(`PostgreSQL exited during startup${describeExit(ending)}${said}`);
 }
 
 /**
@@ -113,7 +115,7 @@ function writeInTime(
   return async (...how) => {
     let wanted = true;
     const written = configuration.row.next(async () => {
-      if (!wanted) throw new PostgresError('given up');
+      if (!wanted) throw new PostgresError('the start was cancelled or timed out');
       return await configuration.writeNow(...how);
     });
     const cancelled = new Promise<never>((_resolve, reject) => {
@@ -142,13 +144,13 @@ export async function refuseUnseen({ session, instance, places, listen }: Parts)
     (error: unknown) => {
       const inBetween = sqlState(error)?.startsWith('57P') === true;
       const others = inBetween && otherOnPort(instance, places.dataDir, listen.port) !== '';
-      return inBetween && !others ? 'a server that starts or stops' : null;
+      return inBetween && !others ? 'a server that is starting or stopping' : null;
     },
   );
   session.reset();
   if (found === null) return;
   throw new PostgresError(
-    `${found} answers where that of this data directory would, but its postmaster is not among the processes here`,
+    `${found} answers at this member's address, but its postmaster is not visible to the daemon; check for a PostgreSQL in another container`,
   );
 }
 
@@ -161,7 +163,7 @@ async function prepareStandby(
   const target = await awaitedTarget(places);
   if (target !== null)
     throw new PostgresError(
-      `this is a backup to be recovered to ${target}, and as a standby it would go on beyond that: let PostgreSQL finish it first (docs/operations.md, "Other data for the same cluster"), or remove recovery.signal`,
+      `not starting as a standby: the data directory is a backup to be recovered to ${target}, and a standby would replay past that target; let PostgreSQL finish the recovery first (see docs/guide/operations.md), or remove recovery.signal`,
     );
   // A program to run and a server to ask, at the same time: clients may be waiting for this node.
   const [control, leader] = await Promise.all([
@@ -171,7 +173,8 @@ async function prepareStandby(
   ]);
   const own = recoveryTimeline(control);
   const stubs = await removeStubs(places.wal, own);
-  if (stubs.length > 0) parts.log('info', `removed reserved timelines ${stubs.join(', ')}`);
+  if (stubs.length > 0)
+    parts.log('info', `removed the placeholder history files of timelines ${stubs.join(', ')}`);
   if (leader === null) await dropPassedHistories(parts, own, control);
   else {
     await dropForeignHistories(parts, leader, own);
@@ -191,7 +194,10 @@ async function askLeader(parts: Parts, upstream: Upstream): Promise<UpstreamFact
     const facts = await parts.upstreams.ask(upstream, ASK_MS, { keepMs: BRIEFLY_MS });
     return facts.inRecovery ? null : facts;
   } catch (error) {
-    parts.log('info', `histories were not compared with ${upstream.name}: ${messageOf(error)}`);
+    parts.log(
+      'info',
+      `could not compare timeline histories with ${upstream.name}: ${messageOf(error)}`,
+    );
     return null;
   }
 }
@@ -213,7 +219,7 @@ async function dropForeignHistories(
   if (dropped.length > 0)
     log(
       'info',
-      `removed histories that ${leader.name} does not descend from: ${dropped.join(', ')}`,
+      `removed the history files of timelines that ${leader.name} does not descend from: ${dropped.join(', ')}`,
     );
 }
 
@@ -237,7 +243,10 @@ async function dropPassedHistories(
   const passed = above.filter((_timeline, index) => (left[index] ?? 0) < reached);
   if (passed.length === 0) return;
   await removeHistories(places.wal, (timeline) => passed.includes(timeline));
-  log('info', `removed histories that these data are no part of: ${passed.join(', ')}`);
+  log(
+    'info',
+    `removed the history files of timelines that this standby cannot follow: ${passed.join(', ')}`,
+  );
 }
 
 async function dropBranch(
@@ -258,10 +267,16 @@ async function dropBranch(
   const branch = { timeline, switchLsn: left.switchLsn, segmentSize: control.walSegmentSize };
   try {
     if (await clearBranch(places.wal, branch, end))
-      log('info', `cleared an unfinished record where ${name} left timeline ${timeline}`);
+      log(
+        'info',
+        `cleared unused WAL bytes after the point where ${name} left timeline ${timeline}; this is harmless, as they held no complete record`,
+      );
   } catch (error) {
     // Then it may ask the leader for the rest of that record, which the loop sees (follow.lost-way).
-    log('warning', `WAL behind the end of timeline ${timeline}: ${messageOf(error)}`);
+    log(
+      'warning',
+      `could not clear unused WAL bytes after the end of timeline ${timeline}: ${messageOf(error)}`,
+    );
   }
 }
 
@@ -282,7 +297,10 @@ async function prepareDoor(parts: Parts, write: Write): Promise<void> {
   const { configuration, log } = parts;
   await write({ role: 'primary' });
   const door = await makeDoor(parts, configuration.hba).catch((error: unknown) => {
-    log('warning', `commits that no standby has confirmed are shown at once: ${messageOf(error)}`);
+    log(
+      'warning',
+      `starting without the client gate, so clients may see commits that no standby has confirmed: ${messageOf(error)}`,
+    );
     return null;
   });
   await write({ role: 'primary', door }, { look: false });
@@ -295,7 +313,7 @@ export async function ensureOwnSlot(parts: Parts, upstream: Upstream): Promise<v
   try {
     await parts.upstreams.createSlot(upstream, slot, SLOT_TIMEOUT_MS);
   } catch (error) {
-    parts.log('info', `slot ${slot} was not created on its upstream: ${messageOf(error)}`);
+    parts.log('info', `could not create slot ${slot} on ${upstream.name}: ${messageOf(error)}`);
   }
 }
 
@@ -314,7 +332,7 @@ export async function removeStalePid(parts: Parts): Promise<void> {
   const taken = pid === null ? null : readProcess(pid);
   log(
     'info',
-    `removing postmaster.pid of process ${pid}${taken === null ? ', which is gone' : ', which is another program now'}`,
+    `removing stale postmaster.pid: process ${pid} ${taken === null ? 'has exited' : 'is now another program'}`,
   );
   const lines = text.split('\n');
   const socket = lines[4]?.trim();

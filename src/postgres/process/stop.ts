@@ -68,7 +68,10 @@ export async function leaveStandby(parts: Parts): Promise<void> {
     await markStandby(parts);
     await within(clock, SIGNAL_FILE_MS, 'the disk', removeIfThere(join(places.dataDir, 'promote')));
   } catch (error) {
-    log('error', `whoever starts the data directory may get a primary: ${messageOf(error)}`);
+    log(
+      'error',
+      `could not mark the data directory as a standby, so a manual start may bring up a primary: ${messageOf(error)}`,
+    );
   }
 }
 
@@ -84,7 +87,8 @@ export async function leaveNoStubs({ clock, places, postmaster, log }: Parts): P
   };
   // Without a data directory there are none.
   const removed = await within(clock, FIND_MS, 'pg_wal', remove()).catch(() => []);
-  if (removed.length > 0) log('info', `removed reserved timelines ${removed.join(', ')}`);
+  if (removed.length > 0)
+    log('info', `removed the placeholder history files of timelines ${removed.join(', ')}`);
 }
 
 async function stopFast(parts: Parts, request: StopRequest): Promise<void> {
@@ -95,7 +99,8 @@ async function stopFast(parts: Parts, request: StopRequest): Promise<void> {
   // A server that could not be kept from coming back as a primary is not stopped for it (S8).
   if (request.becomeStandby) await markStandby(parts, signalFileMs);
   const found = await find(parts);
-  if (found.kind === 'unknown') throw new NotBegun(`cannot tell whether it runs: ${found.why}`);
+  if (found.kind === 'unknown')
+    throw new NotBegun(`cannot determine whether PostgreSQL is running: ${found.why}`);
   if (found.kind === 'none') return;
   parts.instance.processes(found);
   const heirs = await sendersTo(request.heirs ?? [], parts);
@@ -124,7 +129,10 @@ async function stopImmediately(parts: Parts, request: StopRequest): Promise<void
     instance.processes(found);
   } else if (found.kind === 'unknown') {
     const signalled = instance.kill(null);
-    log('warning', `cannot tell whether it runs (${found.why}): killed ${signalled} processes`);
+    log(
+      'warning',
+      `killed ${signalled} processes: cannot determine whether PostgreSQL is running (${found.why})`,
+    );
   }
   const marked = request.becomeStandby
     ? markStandby(parts).catch((error: unknown) => log('error', messageOf(error)))
@@ -163,12 +171,14 @@ async function endRest(parts: Parts): Promise<void> {
     await within(clock, limit, 'the data directory', endOrphans(parts, LEFTOVERS_MS));
   } catch (error) {
     if (!(error instanceof TimeoutError)) throw error;
-    parts.log('warning', `looking for processes without a postmaster: ${messageOf(error)}`);
+    parts.log('warning', `could not search for orphaned PostgreSQL processes: ${messageOf(error)}`);
     const left = instance.processes(null);
     instance.kill(null);
     if (await waitUntilGone(clock, left, LEFTOVERS_MS)) return;
     const pids = left.filter(isAlive).map(({ pid }) => pid);
-    throw new PostgresError(`processes ${pids.join(', ')} do not end, not even by SIGKILL`);
+    throw new PostgresError(
+      `PostgreSQL processes ${pids.join(', ')} have not exited after SIGKILL`,
+    );
   }
 }
 
@@ -182,7 +192,7 @@ async function insist({ clock, instance, log }: Parts, postmaster: ProcessIdenti
     if (await waitUntilGone(clock, [postmaster], MEASURE_MS)) return;
     watch.note(activityOf([postmaster]));
   }
-  throw new PostgresError(`postmaster ${postmaster.pid} does not end, not even by SIGKILL`);
+  throw new PostgresError(`postmaster ${postmaster.pid} has not exited after SIGKILL`);
 }
 
 interface Shutdown {
@@ -321,7 +331,10 @@ class HoldUp {
     this.#told = this.#parts.instance.walSenders(this.#postmaster);
     for (const sender of this.#told) signalProcess(sender, 'SIGTERM');
     if (this.#told.length > 0) {
-      this.#parts.log('info', `ending ${this.#told.length} walsenders that hold up the stop`);
+      this.#parts.log(
+        'info',
+        `terminating ${this.#told.length} walsenders that delay the shutdown`,
+      );
     }
   }
 
@@ -335,7 +348,10 @@ class HoldUp {
   async #quitPostmaster(): Promise<void> {
     if (!isShutDown(await lookAtControl(this.#parts))) return;
     this.#over = true;
-    this.#parts.log('warning', 'PostgreSQL is shut down and does not end: sending SIGQUIT');
+    this.#parts.log(
+      'warning',
+      'sending SIGQUIT: PostgreSQL has shut down, but the postmaster has not exited',
+    );
     signalProcess(this.#postmaster, 'SIGQUIT');
   }
 }

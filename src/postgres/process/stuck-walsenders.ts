@@ -78,7 +78,7 @@ export class StuckSenders {
     for (const { pid } of senders) this.#reported.add(pid);
     log(
       'warning',
-      `ending ${senders.length} walsenders that hold up the stop: their clients read too slowly, or not at all`,
+      `terminating ${senders.length} walsenders that delay the shutdown: their clients read too slowly, or not at all`,
     );
   }
 

@@ -63,7 +63,7 @@ export async function endStrayTools(parts: Parts, timeoutMs: number): Promise<nu
   const stray = [...found];
   for (const process of stray) signalProcess(process, 'SIGKILL');
   if (await waitUntilGone(clock, stray, timeoutMs)) return stray.length;
-  throw new PostgresError('tools of an earlier agent do not end');
+  throw new PostgresError('programs started by the previous daemon have not exited after SIGKILL');
 }
 
 /**
@@ -87,7 +87,9 @@ export async function endOrphans(parts: Parts, timeoutMs: number): Promise<numbe
     }
     if (!(await waitUntilGone(clock, orphans, deadline - clock.now()))) {
       const pids = orphans.map((orphan) => orphan.pid).join(', ');
-      throw new PostgresError(`processes ${pids} without a postmaster do not end`);
+      throw new PostgresError(
+        `orphaned PostgreSQL processes ${pids} have not exited after SIGKILL`,
+      );
     }
   }
 }

@@ -45,7 +45,7 @@ export async function copyFiles(
       throw new PostgresError(failure + NOT_EMPTY_HINT);
     if (result.timedOut) throw new PostgresError(failure + limitHint(result, 'clone_timeout'));
     if (attempt === TRIES) throw new PostgresError(failure);
-    parts.log('warning', `trying again: ${failure}`);
+    parts.log('warning', `retrying the clone: ${failure}`);
   }
   throw new PostgresError('the clone was cancelled');
 }

@@ -236,7 +236,7 @@ async function giveUp(parts: Parts): Promise<void> {
     await parts.markers.end();
   } catch (error) {
     // The marker stays, and with it the knowledge that this directory is nothing.
-    parts.log('error', `cannot set the failed bootstrap aside: ${messageOf(error)}`);
+    parts.log('error', `cannot clean up after the failed bootstrap: ${messageOf(error)}`);
   }
 }
 

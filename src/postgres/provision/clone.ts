@@ -118,7 +118,7 @@ async function markerFor(
   const tablespaces = await source
     .wait((ms) => parts.upstreams.tablespaces(from, ms))
     .catch((error: unknown) => {
-      parts.log('info', `the tablespaces of ${from.name} are not known: ${messageOf(error)}`);
+      parts.log('info', `could not list the tablespaces of ${from.name}: ${messageOf(error)}`);
       return [];
     });
   if (signal.aborted) throw new PostgresError('the clone was cancelled');
@@ -151,7 +151,7 @@ async function withBasebackup(request: CopyRequest, chosen: readonly string[]): 
   const other = await othersInWal(chosen);
   if (other !== null)
     throw new PostgresError(
-      `clone: ${other} is no WAL, and a copy needs that folder for itself (postgresql.basebackup: waldir): name another folder, or move it away`,
+      `clone: ${other} is not a WAL file, and pg_basebackup needs an empty WAL directory; move it away, or change waldir in postgresql.basebackup`,
     );
   const copy = { ...request, file: parts.tools.find('pg_basebackup', null), chosen };
   const marker = await markerFor(
@@ -224,7 +224,7 @@ async function refuseOtherFuture({ parts, from, source }: CopyRequest): Promise<
   const { timeline, checkpointLsn } = await readControl(parts, dataDir, ctlTimeout(parts.options));
   if (checkpointLsn <= (sharedUntil(timeline, facts) ?? 0)) return;
   throw new PostgresError(
-    `the backup is at ${formatLsn(checkpointLsn)} on timeline ${timeline}, which ${from.name} has left before that: take a new one`,
+    `the backup is at ${formatLsn(checkpointLsn)} on timeline ${timeline}, which is not in the history of ${from.name}; take a new backup`,
   );
 }
 
@@ -246,7 +246,10 @@ async function beside(
     await clearBeside(places, folder, marker);
     await markers.abandon(marker);
     if (!copy.signal.aborted && /No space left on device/.test(messageOf(error))) {
-      log('warning', 'no room for a copy beside the data directory: cloning in its place');
+      log(
+        'warning',
+        'not enough free space for a copy beside the data directory; deleting its contents and cloning in place',
+      );
       return 'no space';
     }
     throw error;
@@ -318,7 +321,7 @@ async function makeStandby({ parts, facts, progress }: CopyRequest, folder: stri
 /** @throws PostgresError a server runs in the data directory, or may do so */
 async function refuseRunning({ postmaster }: Parts): Promise<void> {
   if ((await postmaster.look()).kind === 'none') return;
-  throw new PostgresError('clone: PostgreSQL runs in the data directory');
+  throw new PostgresError('clone: PostgreSQL is running in the data directory');
 }
 
 /** Work that left the data directory in pieces. A marker that cannot be read vouches for nothing. */
@@ -335,7 +338,7 @@ async function refuseIrreplaceable(parts: Parts): Promise<void> {
   const other = await othersData(parts.places.dataDir);
   if (other === null) return;
   throw new PostgresError(
-    `clone: ${other} is of another version of PostgreSQL, and a copy needs that folder for itself: remove it if nobody needs it any more`,
+    `clone: ${other} belongs to another version of PostgreSQL, and the clone needs an empty tablespace directory; remove it if it is no longer needed`,
   );
 }
 

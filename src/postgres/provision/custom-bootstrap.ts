@@ -53,7 +53,9 @@ export async function runBootstrapMethod(
     () => false,
   );
   if (!there)
-    throw new PostgresError(`${program.name} ended well and left no cluster in ${places.dataDir}`);
+    throw new PostgresError(
+      `${program.name} exited with code 0 but left no cluster in ${places.dataDir}`,
+    );
 }
 
 /**
@@ -184,7 +186,7 @@ async function recover(
     if (parts.postmaster.current() === null) {
       // Whatever it was: as a standby of nobody it does no harm until it is set aside.
       await writeStandbySignal(places);
-      throw new PostgresError('PostgreSQL ended while it recovered');
+      throw new PostgresError('PostgreSQL exited during recovery; see its log');
     }
     await clock.wait(LOOK_MS, signal);
   }

@@ -90,11 +90,13 @@ export class Markers {
     try {
       value = JSON.parse(text) as typeof value;
     } catch {
-      throw new PostgresError(`${this.#marker} is no JSON`);
+      throw new PostgresError(`${this.#marker} is not valid JSON`);
     }
     const { kind } = value;
     if (!isWork(kind)) {
-      throw new PostgresError(`${this.#marker} names no work that is known`);
+      throw new PostgresError(
+        `${this.#marker} is invalid: "kind" must be bootstrap, clone or rewind`,
+      );
     }
     const textOf = (field: keyof WorkMarker): string | null => {
       const found = value[field];

@@ -29,7 +29,7 @@ export async function endReceiver(
     if (found !== null && found.parent === postmaster.current()?.pid)
       signalProcess(found, 'SIGTERM');
   } catch (error) {
-    log('warning', `ending the walreceiver: ${messageOf(error)}`);
+    log('warning', `could not terminate the walreceiver: ${messageOf(error)}`);
   }
 }
 

@@ -42,13 +42,13 @@ export async function setSynchronousNames(
   const deadline = clock.now() + timeoutMs;
   try {
     const running = postmaster.current();
-    if (running === null) throw new PostgresError('PostgreSQL does not run');
+    if (running === null) throw new PostgresError('PostgreSQL is not running');
     const wanted = names ?? configuration.settings.parameters.synchronous_standby_names ?? '';
     // Beside the writing: commits wait for both. The server reads the file when it is told to.
     const reader = new NamesReader(parts, running, deadline);
     const looking = reader.read();
     looking.catch(() => undefined); // awaited below
-    const changed = await configuration.row.take('the names', CHANGE_MS, async () => {
+    const changed = await configuration.row.take('writing postgresql.conf', CHANGE_MS, async () => {
       configuration.synchronousNames = names;
       // What counts now is what is in force.
       const as = await configuration.current();
@@ -56,7 +56,7 @@ export async function setSynchronousNames(
     });
     const before = await looking;
     if (changed || before.names !== wanted) signalProcess(running, 'SIGHUP');
-    const onDisk = 'postgresql.conf on the disk';
+    const onDisk = 'syncing postgresql.conf to disk';
     const settled = configuration.row.take(onDisk, CHANGE_MS, () => configuration.settle());
     settled.catch(() => undefined); // awaited below
     // The file says it already: what else is in force stands above it, and is the user's too.
@@ -80,7 +80,12 @@ export async function setSynchronousNames(
     const first = configuration.firstNames;
     if (first === null) return inForce;
     first.checkpoint ??= throughCheckpointer(parts, first);
-    await within(clock, left(), 'a checkpoint, from which on commits wait', first.checkpoint);
+    await within(
+      clock,
+      left(),
+      'the checkpoint that activates synchronous replication',
+      first.checkpoint,
+    );
     return await reader.read();
   } catch (error) {
     throw new PostgresError(`synchronous_standby_names: ${messageOf(error)}`, { cause: error });
@@ -182,7 +187,10 @@ async function nudge(parts: Parts, reader: NamesReader): Promise<void> {
   try {
     await reader.query("SELECT pg_logical_emit_message(true, 'tenure', '')");
   } catch (error) {
-    parts.log('info', `no WAL was written after the names had changed: ${messageOf(error)}`);
+    parts.log(
+      'info',
+      `could not write a WAL record to wake waiting commits after synchronous_standby_names changed: ${messageOf(error)}`,
+    );
   }
 }
 
@@ -212,6 +220,8 @@ export async function endSender({ session }: Parts, pid: number, startedAt: stri
       ASK_MS,
     );
   } catch (error) {
-    throw new PostgresError(`ending walsender ${pid}: ${messageOf(error)}`, { cause: error });
+    throw new PostgresError(`could not terminate walsender ${pid}: ${messageOf(error)}`, {
+      cause: error,
+    });
   }
 }

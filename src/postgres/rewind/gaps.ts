@@ -10,7 +10,7 @@ import { beforeHeader } from '../wal/wal-math.ts';
 /** The marker of the rewind stays, so that a clone follows (rule S7). */
 export class NotWhole extends PostgresError {
   constructor(why: string) {
-    super(`rewind: ${why}: the data cannot be relied on, and need a new copy`);
+    super(`rewind: ${why}; the data directory may be inconsistent and must be cloned again`);
   }
 }
 
@@ -24,7 +24,7 @@ export class NotWhole extends PostgresError {
 export function refuseUnreplayed(found: ControlData, commonLsn: number): void {
   if (found.state !== 'shut down in recovery' || commonLsn <= found.checkpointLsn) return;
   throw new NotWhole(
-    `it began at the checkpoint at ${formatLsn(commonLsn)}, but this standby was stopped before it had replayed that one (its last is at ${formatLsn(found.checkpointLsn)})`,
+    `pg_rewind started from the checkpoint at ${formatLsn(commonLsn)}, but this standby was stopped before it had replayed that checkpoint (its last is at ${formatLsn(found.checkpointLsn)})`,
   );
 }
 

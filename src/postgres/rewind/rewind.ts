@@ -41,7 +41,7 @@ export async function rewindServer(
   const { places, markers, options, clock, configuration } = parts;
   await toolFor(parts, 'pg_rewind');
   if ((await parts.postmaster.look()).kind !== 'none') {
-    throw new PostgresError('rewind: PostgreSQL runs in the data directory');
+    throw new PostgresError('rewind: PostgreSQL is running in the data directory');
   }
   await endOrphans(parts, ctlTimeout(options));
   await refuseUnseen(parts);

@@ -1,7 +1,7 @@
 /**
  * Before version 16 pg_rewind takes the timeline of the data from their last checkpoint. Of a standby that has followed a
  * promotion and seen no checkpoint since, it reads the former timeline beyond its end and fails, or finds nothing to do,
- * every time. So pg_control names the later timeline while it runs: the one that version 16 goes by (docs/decisions.md).
+ * every time. So pg_control names the later timeline while it runs: the one that version 16 goes by (docs/design/decisions.md).
  */
 import { readFile, writeFile } from 'node:fs/promises';
 import type { Source } from '../exec/tool-progress.ts';

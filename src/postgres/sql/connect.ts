@@ -93,7 +93,7 @@ export async function welcomeLocal(client: Client, places: Places): Promise<void
   const resolved = async (path: string): Promise<string> => await realpath(path).catch(() => path);
   if ((await resolved(theirs)) !== (await resolved(places.dataDir))) {
     throw new PostgresError(
-      `the server on our port has data directory ${theirs}, not ${places.dataDir}`,
+      `the server on this member's port has data directory ${theirs}, not ${places.dataDir}`,
     );
   }
 }
@@ -103,7 +103,7 @@ export async function dataVersion(places: Places): Promise<number> {
   const text = await readFile(`${places.dataDir}/PG_VERSION`, 'utf8').catch(() => '');
   const version = Number.parseInt(text, 10);
   if (!Number.isInteger(version)) {
-    throw new PostgresError(`${places.dataDir} is no PostgreSQL data directory`);
+    throw new PostgresError(`${places.dataDir} is not a PostgreSQL data directory`);
   }
   return version;
 }

@@ -38,7 +38,8 @@ export function parseConninfo(text: string): Map<string, string> {
   while (text.slice(at).trim() !== '') {
     pattern.lastIndex = at;
     const match = pattern.exec(text);
-    if (match === null) throw new PostgresError('a connection string cannot be read');
+    if (match === null)
+      throw new PostgresError('invalid connection string: expected key=value pairs');
     found.set(match[1] as string, (match[2] ?? match[3] ?? '').replace(/\\([\s\S])/g, '$1'));
     at = pattern.lastIndex;
   }
@@ -102,7 +103,9 @@ export async function toolLogin(
   const { sslpassword } = user;
   if (sslpassword === undefined) return { dsn, env };
   if (/[\r\n\0]|\s$/.test(sslpassword)) {
-    throw new PostgresError(`sslpassword of ${user.username} ends with a blank or breaks a line`);
+    throw new PostgresError(
+      `sslpassword of ${user.username} ends with whitespace or contains a line break`,
+    );
   }
   const file = `${pgpassPath}.service`;
   const text = `[${SERVICE}]\nsslpassword=${sslpassword}\n`;

@@ -52,7 +52,7 @@ export function readEncryption(section: string, user: Credentials): void {
 function read(section: string, user: Credentials): Material {
   const ca = fileOf(user.sslrootcert, 'root.crt');
   if (verifies(user) && ca === undefined) {
-    const what = `is not set, and ${atHome('root.crt')} is not there: sslmode is ${user.sslmode}`;
+    const what = `is not set, and ${atHome('root.crt')} does not exist; sslmode ${user.sslmode} needs a root certificate`;
     throw new CertificateError(`${section}.sslrootcert`, what);
   }
   const authority = ca !== undefined && ca !== SYSTEM && needed(user, ca) ? ca : undefined;
@@ -78,7 +78,7 @@ function ownOf(section: string, user: Credentials, certificate: string): Materia
   const { mode, uid } = statSync(key);
   // libpq refuses such a key; better to hear it now than when a standby has to stream.
   if ((mode & (uid === 0 ? 0o037 : 0o077)) !== 0) {
-    const what = `${key} can be read by others (mode ${(mode & 0o777).toString(8)}), which PostgreSQL refuses: 600 is right`;
+    const what = `${key} has group or world access (mode ${(mode & 0o777).toString(8)}), which libpq refuses; run chmod 600 on it`;
     throw new CertificateError(`${section}.sslkey`, what);
   }
   return { ...own, ...(passphrase === undefined ? {} : { passphrase }) };

@@ -97,7 +97,7 @@ export class Dial {
     const second = { ...first, ssl: otherwise, sslnegotiation: 'postgres' as const };
     const plain = otherwise === false ? await this.#withoutTls(first) : null;
     if (plain !== null) return await this.#try({ ...second, stream: () => plain });
-    if (this.#givenUp) throw new Error('given up');
+    if (this.#givenUp) throw new Error('the connection attempt was cancelled');
     const key = `${config.user} ${config.host}:${config.port}`;
     const [one, other] =
       first.ssl === false && insistent.has(key) ? [second, first] : [first, second];
@@ -172,7 +172,7 @@ export function refusalOf(config: Destination, error: unknown): string {
   return `${host}:${port}: ${why}`;
 }
 
-const NOT_BOUND = 'channel_binding is require, and the server does not bind the password to TLS';
+const NOT_BOUND = 'channel_binding is require, but the server did not offer channel binding';
 
 /**
  * pg binds where the server offers it; that it does is for us to see to, before it hears the password.

@@ -47,13 +47,16 @@ export function parseControlData(text: string): ControlData {
   }
   const field = (name: string): string => {
     const value = fields.get(name);
-    if (value === undefined) throw new PostgresError(`pg_controldata says nothing of "${name}"`);
+    if (value === undefined)
+      throw new PostgresError(`the output of pg_controldata lacks "${name}"`);
     return value;
   };
   const number = (name: string): number => {
     const value = Number(field(name));
     if (!Number.isInteger(value)) {
-      throw new PostgresError(`pg_controldata: ${name} is ${JSON.stringify(field(name))}`);
+      throw new PostgresError(
+        `pg_controldata: ${name} is ${JSON.stringify(field(name))}, which is not an integer`,
+      );
     }
     return value;
   };

@@ -30,7 +30,8 @@ export function parseHistory(text: string): HistoryEntry[] {
     const content = line.trim();
     if (content === '' || content.startsWith('#')) continue;
     const match = /^(\d+)\s+([0-9A-Fa-f]+\/[0-9A-Fa-f]+)\s*(.*)$/.exec(content);
-    if (match === null) throw new PostgresError(`not a line of a timeline history: ${content}`);
+    if (match === null)
+      throw new PostgresError(`invalid line in a timeline history file: ${content}`);
     const timeline = Number(match[1]);
     const last = entries.at(-1);
     if (last !== undefined && timeline <= last.timeline) {
@@ -108,7 +109,7 @@ export async function writeStubs(
   const above = [...taken].filter((number) => number >= claim);
   if (above.length > 0) {
     throw new PostgresError(
-      `cannot promote to timeline ${claim}: ${historyName(above[0] as number)} exists here`,
+      `cannot promote to timeline ${claim}: ${historyName(above[0] as number)} already exists in pg_wal`,
     );
   }
   const missing = missingNumbers(taken, timeline, claim);
@@ -142,7 +143,7 @@ function missingNumbers(taken: ReadonlySet<number>, timeline: number, claim: num
     if (taken.has(number)) continue;
     if (missing.length === most) {
       throw new PostgresError(
-        `cannot promote to timeline ${claim} from ${timeline}: more than ${MOST_STUBS} numbers between them are not taken`,
+        `cannot promote to timeline ${claim} from ${timeline}: that would skip more than ${MOST_STUBS} timelines`,
       );
     }
     missing.push(number);

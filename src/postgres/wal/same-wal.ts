@@ -44,7 +44,7 @@ export async function askAndCompare(
     (error: unknown) => {
       // Without the comparison, diverged data could be started under this leader.
       if (error instanceof Error && error.cause instanceof LoginPending) throw error;
-      parts.log('debug', `WAL not compared with that of ${upstream.name}: ${messageOf(error)}`);
+      parts.log('debug', `could not compare WAL with ${upstream.name}: ${messageOf(error)}`);
       return null;
     },
   );

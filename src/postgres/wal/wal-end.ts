@@ -121,7 +121,9 @@ async function endOn(search: WalSearch, timeline: number, start: number): Promis
     last === undefined ? await ask(from, [end]) : await ask(parseLsn(last), ['--limit=1']);
   const record = lastRecord(shown.stdout);
   if (record === null) {
-    throw new PostgresError(`no end of WAL found: ${failureOf(shown, search.timeoutMs)}`);
+    throw new PostgresError(
+      `cannot find the end of the WAL: ${failureOf(shown, search.timeoutMs)}`,
+    );
   }
   return { timeline, lsn: recordEnd(record.lsn, record.length, search.control.walSegmentSize) };
 }

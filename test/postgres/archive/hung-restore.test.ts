@@ -58,6 +58,6 @@ it.each([
 
 it('waits on where the archive only has much to give', async () => {
   const { end, isGivenUp } = await start(null, (at) => Math.floor(at / 20_000));
-  expect(end).toMatch(/it goes on starting/);
+  expect(end).toMatch(/is still starting/);
   expect(isGivenUp).toBe(0);
 });

@@ -135,7 +135,7 @@ test('a file that PostgreSQL cannot read leaves the door shut, until it is right
   await restart(true);
   const text = readFileSync(own, 'utf8');
   writeFileSync(own, `${text}nonsense\n`);
-  await expect(node.postgres.openDoor()).rejects.toThrow(/rules, line 3: .*stay out/);
+  await expect(node.postgres.openDoor()).rejects.toThrow(/rules, line 3: .*clients are rejected/);
   expect(await shut()).toBe(true);
   writeFileSync(own, text);
   await node.postgres.openDoor();
@@ -154,13 +154,15 @@ test('where the rules behind the door would keep the daemon out, there is none, 
   await restart(true);
   expect(await app()).toBeNull();
   expect(await shut()).toBe(false);
-  expect(node.said.at(-1)).toMatch(/shown at once: no line of .*pg_hba.conf lets in boss/);
+  expect(node.said.at(-1)).toMatch(
+    /without the client gate.*: no line of .*pg_hba.conf matches user boss/,
+  );
 
   const elsewhere = ['host all boss 10.1.2.3/32 trust', ...among];
   await node.postgres.configure(settings({ pgHba: elsewhere }));
   await restart(true);
   await until('the client gets in', async () => (await app()) === null);
   expect(await shut()).toBe(false);
-  expect(node.said.at(-1)).toContain('the daemon itself does not get in behind the door');
+  expect(node.said.at(-1)).toContain('opened the client gate early');
   expect(existsSync(join(stateDir(), 'tenure-hba.shut'))).toBe(false);
 }, 60_000);

@@ -225,7 +225,7 @@ it('a start ends in its time also where the disk hangs once PostgreSQL runs', as
   parts.postmaster.start = started;
   const start = startInAMinute(parts);
   await vi.waitFor(() => expect(started).toHaveBeenCalled(), 20_000);
-  await expect(inTime(clock, start)).rejects.toThrow('it goes on starting');
+  await expect(inTime(clock, start)).rejects.toThrow('is still starting');
 });
 
 it('a start that the daemon is turned away from says by what', async () => {
@@ -237,7 +237,7 @@ it('a start that the daemon is turned away from says by what', async () => {
   const start = startInAMinute(parts);
   await vi.waitFor(() => expect(started).toHaveBeenCalled(), 20_000);
   await expect(inTime(clock, start)).rejects.toThrow(
-    `PostgreSQL still turns the daemon away after 60000 ms: ${why}`,
+    `PostgreSQL still rejects the daemon's login after 60000 ms: ${why}`,
   );
 });
 
@@ -297,8 +297,8 @@ describe('a setting that the file has already', () => {
         progress: () => undefined,
         signal: new AbortController().signal,
       });
-    await expect(start()).rejects.toThrow('PostgreSQL ended while starting');
-    await expect(start()).rejects.toThrow('PostgreSQL ended while starting');
+    await expect(start()).rejects.toThrow('PostgreSQL exited during startup');
+    await expect(start()).rejects.toThrow('PostgreSQL exited during startup');
     expect([conf('work_mem'), conf('log_min_messages')]).toEqual([null, 'info']);
   });
 });
@@ -359,9 +359,9 @@ it('what ALTER SYSTEM has set is said, but no command, which may have a key in i
   const parameters = { work_mem: '5MB', archive_command: archive('new') };
   configuration.settings = settings({ parameters });
   await configuration.write({ role: 'primary' });
-  expect(said.filter((text) => text.includes('stands above'))).toEqual([
-    expect.stringContaining("work_mem: '9MB' of postgresql.auto.conf stands above '5MB'"),
-    expect.stringContaining('archive_command: the value of postgresql.auto.conf stands above'),
+  expect(said.filter((text) => text.includes('overrides'))).toEqual([
+    expect.stringContaining("work_mem: '9MB' in postgresql.auto.conf overrides '5MB'"),
+    expect.stringContaining('archive_command: the value in postgresql.auto.conf overrides'),
   ]);
   expect(said.join()).not.toContain('AWS_SECRET_ACCESS_KEY');
 });
@@ -381,7 +381,7 @@ it('S7: beside a server that starts or stops where no process of it is to be see
     progress: () => undefined,
     signal: new AbortController().signal,
   });
-  await expect(start).rejects.toThrow('not among the processes here');
+  await expect(start).rejects.toThrow('not visible to the daemon');
   expect([existsSync(places.postmasterPid), started.mock.calls.length]).toEqual([true, 0]);
 });
 

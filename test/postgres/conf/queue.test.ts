@@ -44,7 +44,7 @@ it('behind a write that is late nobody waits, and nothing is begun', async () =>
   clock.advance(5001);
   await expect(first).rejects.toThrow();
   await expect(row.take('settings', 5000, write('settings'))).rejects.toThrow(
-    'settings: following n2 has not come to its end yet',
+    'settings: an earlier operation (following n2) has not finished yet',
   );
   expect([...ends.keys()]).toEqual(['n2']);
   end('n2');

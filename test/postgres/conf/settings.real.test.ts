@@ -53,11 +53,11 @@ test('what it does not know or take is left out with a warning, and everything e
     (await lab.ask(node, `SHOW ${name}`))[0]?.[name];
   const conf = (): string => readFileSync(join(node.dataDir, 'postgresql.conf'), 'utf8');
   await configure(node, settings({ parameters: WRONG, recoveryConf: { restore_command: 'true' } }));
-  expect(node.said.filter((line) => line.includes('is left out')).sort()).toEqual([
-    expect.stringMatching(/^warning: .*deadlock_timeout is left out.*valid range/),
-    expect.stringMatching(/^warning: .*no_such_setting is left out.*unrecognized/),
-    expect.stringMatching(/^warning: .*wal_sync_method is left out/),
-    expect.stringMatching(/^warning: .*work_mem is left out/),
+  expect(node.said.filter((line) => line.includes('is ignored')).sort()).toEqual([
+    expect.stringMatching(/^warning: .*deadlock_timeout is ignored.*valid range/),
+    expect.stringMatching(/^warning: .*no_such_setting is ignored.*unrecognized/),
+    expect.stringMatching(/^warning: .*wal_sync_method is ignored/),
+    expect.stringMatching(/^warning: .*work_mem is ignored/),
   ]);
   expect(conf()).not.toMatch(/no_such_setting|'lots'|by_hand/);
   expect(conf()).toContain("my.own = 'kept'");
@@ -92,7 +92,7 @@ test('ALTER SYSTEM changes nothing that members have to agree on, nor whom a sta
     memory: '9MB',
   });
   expect(node.said.filter((line) => line.includes('postgresql.auto.conf'))).toEqual([
-    expect.stringMatching(/^warning: .*work_mem.*9MB.*stands above/),
+    expect.stringMatching(/^warning: .*work_mem.*9MB.*overrides/),
   ]);
 });
 
@@ -108,8 +108,8 @@ test('what only a primary has is looked through while the server is a standby: a
     replica: { parameters: {}, pgHba: null, pgIdent: null },
   };
   await configure(b, settings({ byRole }));
-  expect(b.said.filter((line) => line.includes('is left out'))).toEqual([
-    expect.stringMatching(/work_mem is left out/),
+  expect(b.said.filter((line) => line.includes('is ignored'))).toEqual([
+    expect.stringMatching(/work_mem is ignored/),
   ]);
   await a.postgres.stop('immediate', { becomeStandby: false, timeoutMs: 20_000 });
   await b.postgres.promote(null, 20_000, granted);
@@ -134,12 +134,12 @@ test('settings that could not be looked through when they were written are looke
   const node = await lab.node('e', { binNames: { postgres }, clock: later });
   await node.postgres.configure(settings());
   await node.postgres.bootstrap(noProgress, never);
-  const left = (): number => node.said.filter((line) => line.includes('is left out')).length;
+  const left = (): number => node.said.filter((line) => line.includes('is ignored')).length;
   const conf = (): string => readFileSync(join(node.dataDir, 'postgresql.conf'), 'utf8');
   const wrong = settings({ parameters: { work_mem: 'lots' } });
   writeFileSync(dumb, '');
   await node.postgres.configure(wrong);
-  expect(node.said.join('\n')).toContain('not looked through');
+  expect(node.said.join('\n')).toContain('could not validate the settings');
   expect(conf()).toContain("'lots'");
   rmSync(dumb);
   // Not at once: a tick waits for the answer.

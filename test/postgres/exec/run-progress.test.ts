@@ -19,6 +19,6 @@ describe('a tool whose progress is watched', () => {
 
   it('is ended at timeoutMs although it works', async () => {
     const result = await shell('while sleep 0.05; do :; done', { stallMs: 60_000, timeoutMs: 200 });
-    expect(failureOf(result, 200)).toMatch(/^sh did not end in 200 ms/);
+    expect(failureOf(result, 200)).toMatch(/^sh timed out after 200 ms/);
   });
 });

@@ -200,8 +200,8 @@ describe('options of tools', () => {
   );
 
   test('what is no option is refused', () => {
-    expect(() => toolArguments('x', ['; rm -rf'], forbidden)).toThrow('is no option');
-    expect(() => toolArguments('x', [{ a: [1] }], forbidden)).toThrow('no plain value');
+    expect(() => toolArguments('x', ['; rm -rf'], forbidden)).toThrow('is not a valid option');
+    expect(() => toolArguments('x', [{ a: [1] }], forbidden)).toThrow('must be a string');
   });
 
   test('shell words', () => {
@@ -213,6 +213,6 @@ describe('options of tools', () => {
       '',
     ]);
     expect(shellWords('  ')).toEqual([]);
-    expect(() => shellWords("a 'b")).toThrow('not a command');
+    expect(() => shellWords("a 'b")).toThrow('unclosed quote');
   });
 });

@@ -34,9 +34,9 @@ it('allow a promotion with exit code 0, and where there is none', async () => {
 
 it.each([
   ['exit code 1', 'false', /pre_promote: false failed with exit code 1/],
-  ['a signal', "sh -c 'kill -9 $$'", /was ended by SIGKILL/],
+  ['a signal', "sh -c 'kill -9 $$'", /was terminated by SIGKILL/],
   ['not being there', '/nowhere/fence', /could not be started/],
-  ['quotes that do not match', "fence 'other", /cannot be read/],
+  ['quotes that do not match', "fence 'other", /cannot parse pre_promote/],
 ])('refuse a promotion with %s', async (_how, prePromote, why) => {
   const refusal = scripts({ prePromote }).prePromote();
   await expect(refusal).rejects.toBeInstanceOf(PromotionRefused);
@@ -58,7 +58,7 @@ it('refuse a promotion by not ending in time', async () => {
     clock.advance(10_000);
     await new Promise((resolve) => setImmediate(resolve));
   }
-  expect(String(await settled)).toMatch(/did not end in 60000 ms/);
+  expect(String(await settled)).toMatch(/timed out after 60000 ms/);
 });
 
 it('get their words as they are configured: no shell reads them', async () => {
@@ -72,5 +72,5 @@ it('get their words as they are configured: no shell reads them', async () => {
 it('do not keep PostgreSQL from being stopped', async () => {
   const { beforeStop, said } = scripts({ beforeStop: 'false' });
   await beforeStop();
-  expect(said.at(-1)).toMatch(/^warning before_stop: .*exit code 1.*; stopping all the same$/);
+  expect(said.at(-1)).toMatch(/^warning before_stop: .*exit code 1.*; stopping PostgreSQL anyway$/);
 });

@@ -28,7 +28,7 @@ test('a promotion ends the queries that its replay waits for', async () => {
   });
 
   expect(await b.postgres.promote(2, 20_000, granted)).toBe(2);
-  expect(b.said).toContainEqual(expect.stringContaining('kept the promotion'));
+  expect(b.said).toContainEqual(expect.stringContaining('blocking WAL replay'));
   await expect(report.query('SELECT 1')).rejects.toThrow();
   await idle.query('SELECT 1');
 });

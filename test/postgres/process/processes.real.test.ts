@@ -124,7 +124,9 @@ test('a promotion that a frozen server was told of ends with it, and what is lef
   const pid = postmasterPid(follower);
   const [asked, signal] = ['promote', 'standby.signal'].map((name) => join(follower.dataDir, name));
   process.kill(pid, 'SIGSTOP');
-  await expect(follower.postgres.promote(2, 500, granted)).rejects.toThrow('not promoted');
+  await expect(follower.postgres.promote(2, 500, granted)).rejects.toThrow(
+    'promotion made no progress',
+  );
   expect(existsSync(asked as string)).toBe(true);
   // As by a promotion that had got further.
   rmSync(signal as string);
@@ -154,7 +156,7 @@ test('a server that was started before its port was changed is found where it li
   const moved = lab.agent(options, port, []);
   await look(moved);
   expect((await look(moved)).sql.known).toBe(true);
-  expect(node.said.join()).toContain(`listens on port ${node.port} until it is restarted`);
+  expect(node.said.join()).toContain(`listens on port ${node.port}, not on the configured port`);
 });
 
 test('what initdb runs is not taken for a server on another port', async () => {

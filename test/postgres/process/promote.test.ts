@@ -73,7 +73,7 @@ it('fails when replay stands still', async () => {
   const replay: Replay = (ms) =>
     ms < 100_000 ? `1/${Math.floor(ms / 30_000).toString(16)}` : '1/FF';
   await expect(promote(replay)).rejects.toThrow(
-    'not promoted after 60000 ms, replay stands still at 1/FF',
+    'promotion made no progress for 60000 ms; replay is stalled at 1/FF',
   );
 });
 

@@ -14,7 +14,7 @@ describe('Debian’s service', () => {
 
   it('is named with what to do about it', () => {
     expect(startedByService(7, 'postgresql@15-main')).toBe(
-      'PostgreSQL, process 7, was started by the service postgresql@15-main, which may stop it or start it at any time; keep it from starting again: systemctl disable --now postgresql@15-main, and "manual" in /etc/postgresql/15/main/start.conf',
+      'PostgreSQL, process 7, was started by the service postgresql@15-main, which may stop it or start it at any time; disable the service: run systemctl disable --now postgresql@15-main, and set "manual" in /etc/postgresql/15/main/start.conf',
     );
     expect(startedByService(process.pid, null)).toBeNull();
   });

@@ -59,7 +59,7 @@ test('a reader that stalls unnoticed is disconnected during the stop, and the ca
     },
     holdSenders: () => true,
   });
-  expect(node.said.join()).toContain('warning: ending 1 walsenders that hold up the stop');
+  expect(node.said.join()).toContain('warning: terminating 1 walsenders that delay the shutdown');
   const [row] = await lab.ask(candidate, "SELECT pg_last_wal_receive_lsn() - '0/0' AS lsn");
   expect(Number(row?.lsn)).toBe(endLsn);
 });

@@ -248,7 +248,7 @@ test.each([
     const killed: string[] = [];
     await stop({ look, killed }, { mode: 'immediate' });
     expect(killed.length).toBeGreaterThan(0);
-    await expect(stop({ look, killed: [] }, { mode: 'fast' })).rejects.toThrow('cannot tell');
+    await expect(stop({ look, killed: [] }, { mode: 'fast' })).rejects.toThrow('cannot determine');
   },
 );
 
@@ -256,7 +256,7 @@ test('immediate: what does not even end by SIGKILL is an error, after it was sen
   const postmaster = await stubborn('QUIT');
   const killed: string[] = [];
   const stopping = stop({ look: alive(postmaster), killed }, { mode: 'immediate', timeoutMs: 500 });
-  await expect(stopping).rejects.toThrow('not even by SIGKILL');
+  await expect(stopping).rejects.toThrow('not exited after SIGKILL');
   expect(killed).toEqual(['all']);
 });
 

@@ -107,7 +107,7 @@ test('where people keep something in the folder for the WAL, nothing is touched'
   const making = { replicaMethods, basebackup: [{ waldir: foreign }], rewind: [] };
   await node.postgres.configure(settings({ making }));
   const cloning = node.postgres.clone(FROM, noProgress, never);
-  await expect(cloning).rejects.toThrow(`clone: ${foreign}/archive is no WAL`);
+  await expect(cloning).rejects.toThrow(`clone: ${foreign}/archive is not a WAL file`);
   expect(readdirSync(node.dataDir)).toEqual(['PG_VERSION', 'pg_wal']);
   expect(readdirSync(foreign)).toEqual([SEGMENT, 'archive']);
 });
@@ -161,7 +161,9 @@ test('a tablespace’s folder in which another version has data too is not empti
   mkdirSync(join(node.dataDir, 'pg_tblspc'), { recursive: true });
   writeFileSync(join(node.dataDir, 'PG_VERSION'), '15\n');
   symlinkSync(space, join(node.dataDir, 'pg_tblspc', '16385'));
-  expect(await clone('basebackup')).toContain(`${join(space, 'PG_14_202107181')} is of another`);
+  expect(await clone('basebackup')).toContain(
+    `${join(space, 'PG_14_202107181')} belongs to another`,
+  );
   expect(await clone(program('own', 'exit 1'))).toContain('another version');
   expect(readdirSync(space)).toHaveLength(2);
   expect(readdirSync(node.dataDir)).toContain('PG_VERSION');
@@ -186,7 +188,9 @@ test('a disk without room for two copies is not filled to find that out', async 
   const copies = `echo "$1" >> ${asked}; [ "$1" = --pgdata=${node.dataDir} ] && exit 3`;
   program('pg_basebackup', `${copies}\necho "  7/${total} kB (0%), 0/1 tablespace" >&2\nsleep 60`);
   expect(await clone('basebackup')).toContain('exit code 3');
-  expect(node.said.join('\n')).toContain('no room for a copy beside the data directory');
+  expect(node.said.join('\n')).toContain(
+    'not enough free space for a copy beside the data directory',
+  );
   const places = readFileSync(asked, 'utf8').trim().split('\n');
   expect(places.map((place) => place.includes('/clone.'))).toEqual([true, false, false]);
 });

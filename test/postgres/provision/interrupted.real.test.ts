@@ -125,7 +125,7 @@ test('an agent killed while it clones in place: the directory is known to be in 
   expect(toolsAtWork(b)).toBe(0);
   await next.postgres.configure(settings());
   const start = next.postgres.start('standby', a.upstream, 20_000, noProgress, never);
-  await expect(start).rejects.toThrow(/clone was begun at .* and never finished/);
+  await expect(start).rejects.toThrow(/clone started at .* and never finished/);
   await next.postgres.clone(a.upstream, noProgress, never);
   expect((await look(next)).interrupted).toBeNull();
   await next.postgres.start('standby', a.upstream, 20_000, noProgress, never);
@@ -194,7 +194,7 @@ test('a copy that fails is tried again at once', async () => {
     never,
   );
   expect(killed).toBe(true);
-  expect(b.said.some((line) => line.includes('trying again'))).toBe(true);
+  expect(b.said.some((line) => line.includes('retrying the clone'))).toBe(true);
   expect(existsSync(join(b.dataDir, 'standby.signal'))).toBe(true);
 });
 
@@ -246,7 +246,7 @@ test('a clone replaces the directory as a whole, and is another life', async () 
   const b = await standby(lab, 'h', a);
   const before = await look(b);
   await expect(b.postgres.clone(a.upstream, noProgress, never)).rejects.toThrow(
-    'runs in the data directory',
+    'is running in the data directory',
   );
   await b.postgres.stop('fast', { becomeStandby: true, timeoutMs: 20_000 });
   await b.postgres.clone(a.upstream, noProgress, never);

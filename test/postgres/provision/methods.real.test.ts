@@ -113,7 +113,7 @@ test('what the server says of itself is enough for a configuration', async () =>
   const asReplicator = dsn
     .replace('postgres password', 'replicator password')
     .replace('super secret', "rep\\'l:\\\\secret");
-  await expect(takeInventory(new RealClock(), asReplicator)).rejects.toThrow('is no superuser');
+  await expect(takeInventory(new RealClock(), asReplicator)).rejects.toThrow('is not a superuser');
 });
 
 test('a program that leaves a copy of another cluster makes no replica', async () => {
@@ -203,7 +203,7 @@ test('a backup of what a restore has undone makes no replica: the next method ha
   await replica.postgres.configure(settings({ making: making([newest, 'basebackup']) }));
   await replica.postgres.clone(restored.upstream, noProgress, never);
   expect(replica.said.join('\n')).toMatch(
-    /trying the next method: the backup is at \S+ on timeline 1, which r has left before that/,
+    /trying the next method: the backup is at \S+ on timeline 1, which is not in the history of r/,
   );
   await replica.postgres.start('standby', restored.upstream, 20_000, noProgress, never);
   await streaming(replica);
@@ -235,7 +235,7 @@ test('a program that fails leaves nothing that counts as a cluster', async () =>
   });
   await node.postgres.configure(settings());
   await expect(node.postgres.bootstrap(noProgress, never)).rejects.toThrow(
-    'empty ended well and left no cluster',
+    'empty exited with code 0 but left no cluster',
   );
   expect((await node.postgres.observe({ searchWalEnd: false })).interrupted).toBeNull();
 });

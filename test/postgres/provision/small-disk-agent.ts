@@ -95,7 +95,7 @@ async function story(): Promise<unknown> {
   const one = await node('small', { dataDir: join(disk, 'data') });
   await stop(one);
   await one.postgres.clone(upstream, noProgress, never);
-  const inPlace = one.said.filter((line) => /no room for a copy/.test(line)).length;
+  const inPlace = one.said.filter((line) => /not enough free space for a copy/.test(line)).length;
   await startAndStream(one);
   await stop(one);
 

@@ -250,7 +250,7 @@ test('a swap of a former agent waits while it is not certain that nothing runs t
   const look = async () => await postgres.observe({ searchWalEnd: false });
   await look();
   await look();
-  expect(said.filter((text) => text.includes('not put in place'))).toHaveLength(1);
+  expect(said.filter((text) => text.includes('cannot move the clone'))).toHaveLength(1);
   expect(content()).toBe('old');
   expect(existsSync(copy)).toBe(true);
   expect(await markers.read()).toMatchObject({ swapping: true });
@@ -289,7 +289,9 @@ test.each([
     const said: string[] = [];
     const postgres = agent(said);
     expect(await postgres.observe({ searchWalEnd: false })).toMatchObject({ interrupted });
-    expect(said.some((text) => text.includes('holds another cluster'))).toBe(interrupted === null);
+    expect(said.some((text) => text.includes('holds a different cluster'))).toBe(
+      interrupted === null,
+    );
     await postgres.close();
   },
 );
@@ -306,9 +308,9 @@ test('a marker that cannot be read is no missing marker (S4)', async () => {
   await markers.begin(MARKER);
   expect(await markers.read()).toEqual(MARKER);
   writeFileSync(join(places.stateDir, 'work.json'), '{');
-  await expect(markers.read()).rejects.toThrow('no JSON');
+  await expect(markers.read()).rejects.toThrow('not valid JSON');
   writeFileSync(join(places.stateDir, 'work.json'), '{"kind":"else"}');
-  await expect(markers.read()).rejects.toThrow('no work');
+  await expect(markers.read()).rejects.toThrow('"kind" must be');
   await markers.end();
   expect(existsSync(join(places.stateDir, 'work.json'))).toBe(false);
 });

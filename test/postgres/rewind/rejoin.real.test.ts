@@ -254,9 +254,9 @@ describe('a clone', () => {
     };
     await node.postgres.configure({ ...settings({ making }), timeouts: { cloneMs: 1000 } });
     await expect(node.postgres.clone(leader.upstream, noProgress, never)).rejects.toThrow(
-      /pg_basebackup did not end in 1000 ms.*tenure.clone_timeout/,
+      /pg_basebackup timed out after 1000 ms.*tenure.clone_timeout/,
     );
-    expect(node.said.join()).toContain('own: sh did not end in 1000 ms');
+    expect(node.said.join()).toContain('own: sh timed out after 1000 ms');
   });
 
   test('can be compressed by the server', async () => {

@@ -175,7 +175,7 @@ test('of one that was stopped on its way back from a crash is not taken for good
   await last.postgres.start('standby', null, 20_000, noProgress, never);
   await last.postgres.promote(2, 10_000, granted);
   await last.postgres.checkpoint(5000);
-  await expect(ahead.postgres.rewind(last.upstream, noProgress)).rejects.toThrow('a new copy');
+  await expect(ahead.postgres.rewind(last.upstream, noProgress)).rejects.toThrow('cloned again');
   expect(await interrupted(ahead)).toBe('rewind');
 });
 
@@ -240,7 +240,7 @@ test('of one that was just rewound, and has not all the WAL for that, asks for a
   const nobody = { ...last.upstream, port: await freePort() };
   await expect(ahead.postgres.rewind(nobody, noProgress)).rejects.toThrow(NotBegun);
   expect(await interrupted(ahead)).toBeNull();
-  await expect(ahead.postgres.rewind(last.upstream, noProgress)).rejects.toThrow('a new copy');
+  await expect(ahead.postgres.rewind(last.upstream, noProgress)).rejects.toThrow('cloned again');
   expect(await interrupted(ahead)).toBe('rewind');
 });
 

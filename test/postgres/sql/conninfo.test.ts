@@ -71,7 +71,9 @@ test('tools get no secret on their command line', async () => {
     { ...user, sslpassword: 'a\nb' },
     { host: 'h', port: 1 },
   );
-  await expect(lines).rejects.toThrow('sslpassword of rep ends with a blank or breaks a line');
+  await expect(lines).rejects.toThrow(
+    'sslpassword of rep ends with whitespace or contains a line break',
+  );
 });
 
 test('any values come back from a connection string', () => {

@@ -63,7 +63,7 @@ test('a server with slow logins is unresponsive only once its postmaster is froz
   const { postmaster } = await observe(node);
   if (postmaster.kind !== 'alive') throw new Error('no postmaster');
   freeze(postmaster.pid);
-  await observeUntil(node, ({ silent }) => silent === 'it takes no connections');
+  await observeUntil(node, ({ silent }) => silent === 'it does not accept connections');
   process.kill(postmaster.pid, 'SIGCONT');
   await observeUntil(node, ({ silent }) => silent === undefined);
 });
@@ -73,7 +73,7 @@ test('a server whose logins exceed stall_timeout is alive while it commits', asy
   const node = lab.restarted(a);
   const slow = settings({ parameters: { pre_auth_delay: '30' } });
   await node.postgres.configure({ ...slow, timeouts: { stallMs: 1500 } });
-  await observeUntil(node, ({ silent }) => silent === 'it answers nothing');
+  await observeUntil(node, ({ silent }) => silent === 'it does not answer queries');
   await observeUntil(node, async ({ silent, sql }) => {
     await admin.query('INSERT INTO t VALUES (1)');
     return silent === undefined && !sql.known;
@@ -98,7 +98,7 @@ test('a session survives a late answer, and needs no new login', async () => {
     "SELECT pid FROM pg_stat_activity WHERE application_name = 'Tenure' ORDER BY backend_start DESC",
   );
   freeze(rows[0].pid);
-  await observeUntil(node, ({ silent }) => silent === 'it answers nothing');
+  await observeUntil(node, ({ silent }) => silent === 'it does not answer queries');
   process.kill(rows[0].pid, 'SIGCONT');
   await observeUntil(node, ({ sql }) => sql.known);
 });

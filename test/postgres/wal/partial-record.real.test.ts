@@ -42,5 +42,5 @@ test('the old primary follows the new one, though it has the beginning of a reco
   await streaming(a);
   await lab.ask(b, 'CREATE TABLE t AS SELECT 1 AS x');
   await caughtUp(a, b);
-  expect(a.said.join('\n')).toContain('cleared an unfinished record');
+  expect(a.said.join('\n')).toContain('cleared unused WAL bytes');
 });

@@ -348,7 +348,7 @@ test('a standby that was led on to another timeline a moment ago is not promoted
     await until('it follows b', () => existsSync(history), 20_000);
   };
   await expect(c.postgres.promote(2, 10_000, led)).rejects.toThrow(
-    "not promoted: timeline 2 is another member's by now",
+    'cannot promote: another member has already used timeline 2',
   );
   expect((await look(c)).sql).toMatchObject({ known: true, value: { inRecovery: true } });
 });

@@ -96,7 +96,7 @@ describe('histories', () => {
   });
 
   test('that make no sense are refused', () => {
-    expect(() => parseHistory('one\t0/0\tx')).toThrow('not a line');
+    expect(() => parseHistory('one\t0/0\tx')).toThrow('invalid line');
     expect(() => parseHistory('2\t0/1\tx\n1\t0/2\ty')).toThrow('goes back');
   });
 
@@ -223,7 +223,7 @@ Data page checksum version:           0
   expect(parseControlData(text.replace('shut down in recovery', 'asleep')).state).toBe(
     'unrecognized',
   );
-  expect(() => parseControlData('')).toThrow('says nothing of');
+  expect(() => parseControlData('')).toThrow('pg_controldata lacks');
 });
 
 describe('the end of the WAL after a crash', () => {
@@ -314,7 +314,7 @@ esac
       timeoutMs: 20_000,
     };
     mkdirSync(search.places.wal, { recursive: true });
-    await expect(findWalEnd(search)).rejects.toThrow('no end of WAL found');
+    await expect(findWalEnd(search)).rejects.toThrow('cannot find the end of the WAL');
     writeFileSync(join(copy, 'backup_label'), '');
     expect(await findWalEnd(search)).toEqual({ timeline: 1, lsn: search.control.checkpointLsn });
   });
