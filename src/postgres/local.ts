@@ -7,7 +7,7 @@ import type { PostgresFacts, Upstream, UpstreamFacts } from '../core/model/model
 import { archiverFacts } from './archive/at-shutdown.ts';
 import { saveOrphanedWal } from './archive/collect.ts';
 import { ArchiveKeeper } from './archive/keeper.ts';
-import { openDoor } from './conf/client-gate.ts';
+import { openGate } from './conf/client-gate.ts';
 import { Configuration } from './conf/configuration.ts';
 import { applySettings, followUpstream } from './conf/reconfigure.ts';
 import { toolSessions } from './exec/run.ts';
@@ -24,7 +24,7 @@ import {
   type ServerSettings,
   type StopPreparation,
 } from './postgres.ts';
-import { Looker } from './probe/probe.ts';
+import { ServerProbe } from './probe/probe.ts';
 import { checkpointServer } from './process/checkpoint.ts';
 import { Instance } from './process/instance.ts';
 import { Postmaster } from './process/postmaster.ts';
@@ -61,7 +61,7 @@ const STRAY_MS = 5000;
 export class LocalPostgres implements Postgres {
   readonly archive: ArchiveKeeper;
   readonly #parts: Parts;
-  readonly #looker: Looker;
+  readonly #probe: ServerProbe;
   readonly #listeners: ((why: string) => void)[] = [];
   #tidied: Promise<void> | null = null;
   #searched: Promise<WorkMarker | null> | null = null;
@@ -124,7 +124,7 @@ export class LocalPostgres implements Postgres {
         database: databaseOf(options),
       }),
     };
-    this.#looker = new Looker(this.#parts);
+    this.#probe = new ServerProbe(this.#parts);
     this.archive = new ArchiveKeeper(this.#parts);
   }
 
@@ -140,7 +140,7 @@ export class LocalPostgres implements Postgres {
 
   async observe(ask: { readonly searchWalEnd: boolean }): Promise<PostgresFacts> {
     await this.#tidy();
-    const facts = await this.#looker.look(ask.searchWalEnd);
+    const facts = await this.#probe.look(ask.searchWalEnd);
     const archive = this.archive.observe(facts, this.#working);
     return { ...facts, ...(archive && { archive }), ...(this.#working && { interrupted: null }) };
   }
@@ -200,7 +200,7 @@ export class LocalPostgres implements Postgres {
   }
 
   async openDoor(): Promise<void> {
-    await openDoor(this.#parts);
+    await openGate(this.#parts);
   }
 
   async stop(mode: 'fast' | 'immediate', options: Omit<StopRequest, 'mode'>): Promise<void> {
@@ -222,7 +222,7 @@ export class LocalPostgres implements Postgres {
   async promote(...how: Parameters<Postgres['promote']>): Promise<number> {
     const timeline = await promoteServer(
       this.#parts,
-      async (replayed) => await this.#looker.timeline(replayed),
+      async (replayed) => await this.#probe.timeline(replayed),
       ...how,
     );
     const running = this.#parts.postmaster.current();
@@ -312,7 +312,7 @@ export class LocalPostgres implements Postgres {
     await this.archive.close();
     this.#parts.session.close();
     this.#parts.upstreams.close();
-    this.#looker.close();
+    this.#probe.close();
     await leaveNoStubs(this.#parts);
   }
 

@@ -1,16 +1,4 @@
-/**
- * The door before a primary that is started in place (field D39): who else than the daemon and the
- * standbys is let in is not said by the user's pg_hba.conf, which is never touched, but by a file of
- * the state directory that the server reads through a link.
- *
- *     <state>/tenure-hba          a link, in hba_file of the generated postgresql.conf: to one of
- *     <state>/tenure-hba.shut/rules   the rules behind the door, in a file with the name of the user's
- *     (the folder of the user's own file)
- *
- * Exchanged as one link, names of other files in the user's lines mean what they always do. The folder
- * with the rules goes last, after the server was told to read the user's: as long as it is there the
- * door may be shut, and is opened again. A start that needs no door does without any of it.
- */
+/** The client gate: temporary pg_hba rules that let only the daemon and standbys connect to a restarted primary. */
 import { access, mkdir, readdir, readFile, readlink, rename, rm, symlink } from 'node:fs/promises';
 import { basename, dirname, join, resolve } from 'node:path';
 import { messageOf } from '../../base/errors.ts';
@@ -19,10 +7,15 @@ import { signalProcess } from '../../base/proc.ts';
 import type { Parts } from '../parts.ts';
 import { PostgresError } from '../postgres.ts';
 import { sqlState } from '../sql/session.ts';
-import { DOOR_LINK, doorIn } from './conffile.ts';
+import { GATE_LINK, gateFileIn } from './conffile.ts';
 import { readSetting } from './conftext.ts';
-import { doorLines, type HbaFiles, quoteUser } from './hba.ts';
+import { gateLines, type HbaFiles, quoteUser } from './hba.ts';
 
+/**
+ * hba_file leads through the link <state>/tenure-hba: to <state>/tenure-hba.shut/rules while the gate is closed,
+ * then to the directory of the user's file, so that relative names in that file still resolve.
+ * This directory is removed last, after the reload: while it exists, the gate may still be closed.
+ */
 const SHUT = 'tenure-hba.shut';
 const RULES = 'rules';
 /** Within {@link SHUT}: a link to the folder of the user's file. */
@@ -44,23 +37,23 @@ const files: HbaFiles = {
   resolve: (from, name) => resolve(dirname(from), name),
 };
 
-function shutFolder(door: string): string {
-  return join(dirname(dirname(door)), SHUT);
+function shutFolder(gate: string): string {
+  return join(dirname(dirname(gate)), SHUT);
 }
 
 /**
- * Puts a shut door there, for the next start.
+ * Puts a shut gate there, for the next start.
  * @param own the user's file
  * @returns what the server is to read instead
  * @throws PostgresError there can be none, and why
  */
-export async function makeDoor({ places, options }: Parts, own: string): Promise<string> {
+export async function createGate({ places, options }: Parts, own: string): Promise<string> {
   const auto = await readIfThere(join(places.dataDir, 'postgresql.auto.conf'));
   if (readSetting(auto ?? '', 'hba_file') !== null)
     throw new PostgresError('hba_file is set by ALTER SYSTEM');
   const { superuser, rewind } = options;
   const accounts = [superuser.username, ...(rewind === undefined ? [] : [rewind.username])];
-  const lines = await doorLines(own, [...new Set(accounts)], files);
+  const lines = await gateLines(own, [...new Set(accounts)], files);
   if (lines === null) throw new PostgresError(`${own} cannot be read`);
   // PostgreSQL does not start without any line, nor is it of use when the daemon cannot ask it.
   if (!lines.some((line) => line.includes(quoteUser(superuser.username))))
@@ -68,7 +61,7 @@ export async function makeDoor({ places, options }: Parts, own: string): Promise
       `no line of ${own} matches user ${superuser.username} by name or with "all"`,
     );
   const shut = join(places.stateDir, SHUT);
-  const link = join(places.stateDir, DOOR_LINK);
+  const link = join(places.stateDir, GATE_LINK);
   await makePrivateFolder(places.stateDir);
   // Nothing runs that reads what an earlier start has left.
   await rm(shut, { recursive: true, force: true });
@@ -80,10 +73,10 @@ export async function makeDoor({ places, options }: Parts, own: string): Promise
   return join(link, basename(own));
 }
 
-/** Of a start without a door. What stays is in nobody's way: no server reads it. */
-export async function removeDoor({ places, log }: Parts): Promise<void> {
+/** Of a start without a gate. What stays is in nobody's way: no server reads it. */
+export async function removeGate({ places, log }: Parts): Promise<void> {
   try {
-    await rm(join(places.stateDir, DOOR_LINK), { force: true });
+    await rm(join(places.stateDir, GATE_LINK), { force: true });
     await rm(join(places.stateDir, SHUT), { recursive: true, force: true });
   } catch (error) {
     log('info', `could not remove the files of a previous client gate: ${messageOf(error)}`);
@@ -91,11 +84,11 @@ export async function removeDoor({ places, log }: Parts): Promise<void> {
 }
 
 /** A running primary whose generated postgresql.conf this is is not known to read the user's own rules. */
-export async function behindDoor(conf: string): Promise<boolean> {
-  const door = doorIn((await readIfThere(conf)) ?? '');
-  if (door === null) return false;
-  if (await exists(shutFolder(door))) return true;
-  return await access(door).then(
+export async function isGateClosed(conf: string): Promise<boolean> {
+  const gate = gateFileIn((await readIfThere(conf)) ?? '');
+  if (gate === null) return false;
+  if (await exists(shutFolder(gate))) return true;
+  return await access(gate).then(
     () => false,
     () => true,
   );
@@ -105,8 +98,8 @@ export async function behindDoor(conf: string): Promise<boolean> {
  * Lets everybody in whom the user's file lets in. May be called again after it was cut short.
  * @throws PostgresError the user's file is not one that PostgreSQL reads, or that cannot be asked
  */
-export async function openDoor(parts: Parts): Promise<void> {
-  await parts.configuration.row.take(
+export async function openGate(parts: Parts): Promise<void> {
+  await parts.configuration.queue.take(
     'opening the client gate',
     OPEN_MS,
     async () => await open(parts),
@@ -115,13 +108,13 @@ export async function openDoor(parts: Parts): Promise<void> {
 
 async function open(parts: Parts): Promise<void> {
   const { places, configuration } = parts;
-  const door = doorIn((await readIfThere(places.conf)) ?? '');
-  if (door === null) return;
-  const own = await readlink(join(shutFolder(door), OWN)).catch(() => dirname(configuration.hba));
-  await point(dirname(door), own);
+  const gate = gateFileIn((await readIfThere(places.conf)) ?? '');
+  if (gate === null) return;
+  const own = await readlink(join(shutFolder(gate), OWN)).catch(() => dirname(configuration.hba));
+  await point(dirname(gate), own);
   tellServer(parts);
-  await refuseWrong(parts, join(own, basename(door)));
-  await rm(shutFolder(door), { recursive: true, force: true });
+  await refuseWrong(parts, join(own, basename(gate)));
+  await rm(shutFolder(gate), { recursive: true, force: true });
 }
 
 function tellServer({ postmaster }: Parts): void {
@@ -130,7 +123,7 @@ function tellServer({ postmaster }: Parts): void {
   signalProcess(running, 'SIGHUP');
 }
 
-/** A server that cannot read the file goes on with the rules that it has: the door's. */
+/** A server that cannot read the file goes on with the rules that it has: the gate's. */
 async function refuseWrong({ session }: Parts, path: string): Promise<void> {
   try {
     const [wrong] = await session.query(
@@ -148,16 +141,16 @@ async function refuseWrong({ session }: Parts, path: string): Promise<void> {
 }
 
 /**
- * The daemon itself is turned away, so that nobody would ever open the door.
+ * The daemon itself is turned away, so that nobody would ever open the gate.
  * @returns what was done about it
  */
-export async function giveDoorUp(parts: Parts, why: string): Promise<string> {
+export async function abandonGate(parts: Parts, why: string): Promise<string> {
   try {
-    const door = doorIn((await readIfThere(parts.places.conf)) ?? '');
-    if (door === null) return why;
-    await point(dirname(door), await readlink(join(shutFolder(door), OWN)));
+    const gate = gateFileIn((await readIfThere(parts.places.conf)) ?? '');
+    if (gate === null) return why;
+    await point(dirname(gate), await readlink(join(shutFolder(gate), OWN)));
     tellServer(parts);
-    await rm(shutFolder(door), { recursive: true, force: true });
+    await rm(shutFolder(gate), { recursive: true, force: true });
     return `opened the client gate early because PostgreSQL rejects the daemon's login (${why}); clients may see commits that no standby has confirmed`;
   } catch (error) {
     return `${why}; cannot open the client gate: ${messageOf(error)}`;

@@ -90,7 +90,7 @@ export interface ConfFile {
   readonly controlled: Controlled;
   readonly hbaFile: string;
   readonly identFile: string;
-  /** Read instead of the hba file, however that is set: see door.ts. Null or absent: none. */
+  /** Read instead of the hba file, however that is set: see client-gate.ts. Null or absent: none. */
   readonly door?: string | null;
   readonly recovery: RecoverySection | null;
 }
@@ -144,12 +144,12 @@ export function hasRecovery(text: string): boolean {
 }
 
 /** The link, in a state directory, through which a server behind the door reads its rules. */
-export const DOOR_LINK = 'tenure-hba';
+export const GATE_LINK = 'tenure-hba';
 
 /** The door that a generated file names as its hba_file; null: none. */
-export function doorIn(text: string): string | null {
+export function gateFileIn(text: string): string | null {
   const path = readSetting(text, 'hba_file');
-  return path !== null && basename(dirname(path)) === DOOR_LINK ? path : null;
+  return path !== null && basename(dirname(path)) === GATE_LINK ? path : null;
 }
 
 /**

@@ -21,8 +21,8 @@ import {
   postmasterArguments,
 } from './commandline.ts';
 import {
-  doorIn,
   followedBy,
+  gateFileIn,
   hasRecovery,
   keptAfterPromotion,
   ownDefaults,
@@ -38,8 +38,8 @@ import {
   withFilePlaces,
   writeFiles,
 } from './files.ts';
-import { CHANGE_MS, Row } from './queue.ts';
-import { Judgement } from './validate.ts';
+import { CHANGE_MS, SerialQueue } from './queue.ts';
+import { SettingsValidator } from './validate.ts';
 
 const DEFAULTS: ServerSettings = {
   parameters: {},
@@ -59,7 +59,7 @@ const WITHOUT_ARCHIVE_MS = 10 * 60_000;
 
 /** What the server runs, or is to run, as. */
 export type RunsAs =
-  /** `door`: the rules that it reads instead of the user's (door.ts); null: none, absent: as it is. */
+  /** `door`: the rules that it reads instead of the user's (client-gate.ts); null: none, absent: as it is. */
   | { readonly role: 'primary'; readonly door?: string | null }
   | {
       readonly role: 'standby';
@@ -74,7 +74,7 @@ export type RunsAs =
 export interface Haste {
   /**
    * Looks through settings that were not seen before, for those that PostgreSQL would not start with; default true.
-   * Without it they are left as they are in the file, until `lookThrough` and another write.
+   * Without it they are left as they are in the file, until `validate` and another write.
    */
   readonly look?: boolean;
   /** Waits for the disk; default true. Without it the main file may be empty after a power cut, until `settle`. */
@@ -89,10 +89,10 @@ export class Configuration {
     this.#options.log('warning', `postgresql.parameters: ${text}`),
   );
   /** Everything that writes the files takes its turn in it. */
-  readonly row: Row;
+  readonly queue: SerialQueue;
   /** The password file may be on another disk: if that one hangs, a primary's files are written all the same. */
-  readonly #passwords: Row;
-  readonly #judgement: Judgement;
+  readonly #passwords: SerialQueue;
+  readonly #validator: SettingsValidator;
   #settings = DEFAULTS;
   #required: RequiredSettings | null = null;
   /** See {@link controlledSettings}. */
@@ -109,9 +109,9 @@ export class Configuration {
     this.#options = options;
     this.#places = places;
     this.#listen = listen;
-    this.row = new Row(options.clock);
-    this.#passwords = new Row(options.clock);
-    this.#judgement = new Judgement({
+    this.queue = new SerialQueue(options.clock);
+    this.#passwords = new SerialQueue(options.clock);
+    this.#validator = new SettingsValidator({
       clock: options.clock,
       places,
       tools,
@@ -128,7 +128,7 @@ export class Configuration {
     const placed = changedValues(settings, (values) =>
       withFilePlaces(this.#withoutWrongNames(values), this.#places),
     );
-    if (!isDeepStrictEqual(placed, this.#settings)) this.#judgement.forget();
+    if (!isDeepStrictEqual(placed, this.#settings)) this.#validator.forget();
     this.#settings = placed;
   }
 
@@ -142,14 +142,14 @@ export class Configuration {
     return Object.fromEntries(Object.entries(values).filter(([name]) => !wrong.includes(name)));
   }
 
-  /** Settings were not looked through, and it is time to do so: by `lookThrough` and a write. */
+  /** Settings were not looked through, and it is time to do so: by `validate` and a write. */
   get unjudged(): boolean {
-    return this.#judgement.due;
+    return this.#validator.due;
   }
 
-  /** Not in the row: it takes a program for each wrong one, and names that commits wait for may be next in it. */
-  async lookThrough(ms: number): Promise<void> {
-    await this.#judgement.settle(ms);
+  /** Not in the queue: it takes a program for each wrong one, and names that commits wait for may be next in it. */
+  async validate(ms: number): Promise<void> {
+    await this.#validator.settle(ms);
   }
 
   /** synchronous_standby_names as the leader set it; null: the user's own again. */
@@ -204,10 +204,10 @@ export class Configuration {
    * another than before.
    */
   async write(as: RunsAs, haste: Haste = {}): Promise<boolean> {
-    return await this.row.next(async () => await this.writeNow(as, haste));
+    return await this.queue.next(async () => await this.writeNow(as, haste));
   }
 
-  /** The same for work that has its turn in the row. */
+  /** The same for work that has its turn in the queue. */
   async writeNow(as: RunsAs, { look = true, durable = true }: Haste = {}): Promise<boolean> {
     const recovery = await this.#section(as);
     const found = await readIfThere(this.#places.conf);
@@ -222,13 +222,13 @@ export class Configuration {
     await this.#sayOverridden(settings.parameters);
     const confirms = as.role === 'standby' && as.takesWrites !== true ? 'standby' : 'primary';
     const wanted = { ...this.#names.parameters(settings, confirms, found), ...directory };
-    const kept = as.role === 'primary' && as.door === undefined ? doorIn(before) : null;
+    const kept = as.role === 'primary' && as.door === undefined ? gateFileIn(before) : null;
     const door = as.role === 'primary' ? (as.door ?? kept) : null;
     const conf = { defaults, parameters: wanted, controlled: this.controlled(), recovery, door };
     if (as.role === 'standby') await this.#lookAhead(conf, settings.parameters, look);
     const tried = look && this.#doubted ? '' : before;
     const changed = await writeFiles(this.#places, {
-      conf: await this.#judgement.fit(conf, settings.parameters, tried, look),
+      conf: await this.#validator.fit(conf, settings.parameters, tried, look),
       customConf: this.#options.customConf ?? null,
       pgHba: settings.pgHba,
       pgIdent: settings.pgIdent,
@@ -270,7 +270,7 @@ export class Configuration {
     if (JSON.stringify(parameters) === JSON.stringify(now)) return;
     const directory = await directorySetting(this.#places, this.#options.customConf ?? null);
     const asPrimary = { ...conf, parameters: { ...parameters, ...directory }, recovery: null };
-    await this.#judgement.fit(asPrimary, parameters, '', look);
+    await this.#validator.fit(asPrimary, parameters, '', look);
   }
 
   /** What the files that are there say: a former agent's, when this one has just begun. */
@@ -285,7 +285,7 @@ export class Configuration {
 
   /** Forgets what PostgreSQL has said of settings: those that the file has stay in it, others are asked about. */
   askAgain(): void {
-    this.#judgement.forgetAnswers();
+    this.#validator.forgetAnswers();
   }
 
   /**

@@ -1,8 +1,4 @@
-/**
- * The rules of pg_hba.conf for a server that lets in the daemon's own accounts and standbys alone
- * (field D39). The user's own lines are kept, with their order, addresses and methods; only who may
- * come by them is changed.
- */
+/** Restricts the user's pg_hba.conf rules to the daemon's accounts and replication, for the client gate. */
 
 /** What the lines refer to. Null: it is not there, or cannot be read. */
 export interface HbaFiles {
@@ -36,7 +32,7 @@ const TYPES = ['local', 'host', 'hostssl', 'hostnossl', 'hostgssenc', 'hostnogss
  * others come are left out, and so are roles by group (`+group`) or pattern.
  * @returns null when there is no such file
  */
-export async function doorLines(
+export async function gateLines(
   path: string,
   accounts: readonly string[],
   files: HbaFiles,
@@ -59,12 +55,12 @@ async function linesOf(
   const lines: string[] = [];
   for (const line of text.replace(/\\\r?\n/g, '').split(/\r?\n/)) {
     const fields = fieldsOf(line);
-    if (fields.length > 0) lines.push(...(await doorLine(line, fields, path, context, depth)));
+    if (fields.length > 0) lines.push(...(await gateLine(line, fields, path, context, depth)));
   }
   return lines;
 }
 
-async function doorLine(
+async function gateLine(
   line: string,
   fields: readonly Field[],
   path: string,

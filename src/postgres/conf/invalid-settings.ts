@@ -1,7 +1,4 @@
-/**
- * Settings that this version of PostgreSQL does not know, or not with this value (C-6.5): the server
- * would not start with them. PostgreSQL itself is asked, by a dry run that reads the file and ends.
- */
+/** Finds the settings that PostgreSQL rejects, by dry runs of `postgres -C`. */
 import { rm, writeFile } from 'node:fs/promises';
 import type { Clock } from '../../base/clock.ts';
 import { failureOf, run } from '../exec/run.ts';

@@ -1,15 +1,11 @@
-/**
- * Work on the files of the configuration, one piece after the other. The agent's loop waits for its own
- * pieces, but not for a disk that hangs: it is let go in time, and what it has begun comes to its end
- * before anything that is begun later. So nothing old ever lies over what is newer.
- */
+/** Runs writes of the configuration files in order, so that one that timed out never overwrites a later one. */
 import { type Clock, within } from '../../base/clock.ts';
 import { PostgresError } from '../postgres.ts';
 
 /** For one change of the configuration, ms: together with a look it stays below what ends a silence (core/memory/unresponsive.ts). */
 export const CHANGE_MS = 5000;
 
-export class Row {
+export class SerialQueue {
   readonly #clock: Clock;
   #last: Promise<unknown> = Promise.resolve();
   /** What goes on although nobody waits for it any more; null: nothing does. */

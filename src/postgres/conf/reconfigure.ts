@@ -1,4 +1,4 @@
-/** New configuration for a server that runs: files and a reload, in their turn and with a deadline (row.ts). */
+/** New configuration for a server that runs: files and a reload, in their turn and with a deadline (queue.ts). */
 
 import { signalProcess } from '../../base/proc.ts';
 import type { Upstream } from '../../core/model/model.ts';
@@ -16,9 +16,13 @@ export async function applySettings(parts: Parts): Promise<void> {
   const deadline = clock.now() + CHANGE_MS;
   const left = (): number => Math.max(1, deadline - clock.now());
   const write = async (): Promise<boolean> =>
-    await configuration.row.take('applying new settings', left(), async () => await rewrite(parts));
+    await configuration.queue.take(
+      'applying new settings',
+      left(),
+      async () => await rewrite(parts),
+    );
   if (!(await write()) || !configuration.unjudged) return;
-  await configuration.lookThrough(left());
+  await configuration.validate(left());
   await write();
 }
 
@@ -37,9 +41,9 @@ async function rewrite(parts: Parts): Promise<boolean> {
 
 /** @returns whether anything changed @throws PostgresError, TimeoutError */
 export async function followUpstream(parts: Parts, upstream: Upstream | null): Promise<boolean> {
-  const { row } = parts.configuration;
+  const { queue } = parts.configuration;
   const what = `setting the upstream to ${upstream?.name ?? 'none'}`;
-  const changed = await row.take(what, CHANGE_MS, async () => await pointAt(parts, upstream));
+  const changed = await queue.take(what, CHANGE_MS, async () => await pointAt(parts, upstream));
   if (upstream === null) await endReceiver(parts);
   // Asked for again: by now it would be there.
   else if (!changed) await endFormerReceiver(parts, upstream);

@@ -1,9 +1,4 @@
-/**
- * Settings that PostgreSQL would not start with keep their previous value, or are left out (C-6.5).
- * It is asked once for each set of them,
- * by dry runs, and not for those that the file has already: a daemon that comes back to its server has no time for
- * that. Nor has a write that clients wait for: then what nobody has looked through yet comes later.
- */
+/** Validates each new set of settings once, and keeps the previous value of any that PostgreSQL rejects. */
 import type { Clock } from '../../base/clock.ts';
 import { messageOf } from '../../base/errors.ts';
 import { readIfThere } from '../../base/files.ts';
@@ -15,7 +10,7 @@ import { isControlled } from './commandline.ts';
 import { parseSettingLine, unquoteSetting } from './conftext.ts';
 import type { FilesToWrite } from './files.ts';
 import { unfitSettings } from './invalid-settings.ts';
-import { Row } from './queue.ts';
+import { SerialQueue } from './queue.ts';
 
 /** Sets of settings whose judgement is remembered: one for each role, and a few changes. */
 const JUDGED = 8;
@@ -38,7 +33,7 @@ interface Question {
   readonly at: number;
 }
 
-export interface Asked {
+export interface ValidatorOptions {
   readonly clock: Clock;
   readonly places: Places;
   readonly tools: Tools;
@@ -47,18 +42,18 @@ export interface Asked {
   readonly warn: (text: string) => void;
 }
 
-export class Judgement {
-  readonly #asked: Asked;
+export class SettingsValidator {
+  readonly #options: ValidatorOptions;
   /** One dry run at a time: all have the same file. */
-  readonly #runs: Row;
+  readonly #runs: SerialQueue;
   /** What PostgreSQL said about sets of settings, the latest last. */
   readonly #judged = new Map<string, Unfit>();
   /** Sets among the present settings that it was not asked about yet, or gave no answer about. */
   readonly #open = new Map<string, Question>();
 
-  constructor(asked: Asked) {
-    this.#asked = asked;
-    this.#runs = new Row(asked.clock);
+  constructor(options: ValidatorOptions) {
+    this.#options = options;
+    this.#runs = new SerialQueue(options.clock);
   }
 
   /** There are other settings: nobody asks about the former ones any more. */
@@ -79,7 +74,7 @@ export class Judgement {
   }
 
   #isDue(key: string): boolean {
-    return this.#asked.clock.now() >= (this.#open.get(key)?.at ?? Number.POSITIVE_INFINITY);
+    return this.#options.clock.now() >= (this.#open.get(key)?.at ?? Number.POSITIVE_INFINITY);
   }
 
   /**
@@ -105,7 +100,7 @@ export class Judgement {
     if (!this.#judged.has(key)) {
       const due = this.#isDue(key);
       const kept = asBefore(conf, namesOf(parameters, more), before);
-      const asItWas = this.#asked.text(kept) === this.#asked.text(conf);
+      const asItWas = this.#options.text(kept) === this.#options.text(conf);
       // A former primary that comes back as a standby has the user's settings as they were.
       if (asItWas && !(look && due)) return conf;
       const question = {
@@ -113,7 +108,7 @@ export class Judgement {
         parameters,
         more,
         before: this.#open.get(key)?.before ?? before,
-        at: this.#asked.clock.now(),
+        at: this.#options.clock.now(),
       };
       if (!look) {
         // It gave no answer a moment ago: they are in force as they were given.
@@ -128,7 +123,7 @@ export class Judgement {
     if (unfit === undefined) return conf;
     this.#remember(key, unfit);
     for (const [name, { why, kept }] of unfit)
-      this.#asked.warn(
+      this.#options.warn(
         kept === null
           ? `${name} is ignored because PostgreSQL would not start with it: ${why}`
           : `${name} keeps its previous value, as PostgreSQL rejects the new one: ${why}`,
@@ -148,7 +143,7 @@ export class Judgement {
       this.#remember(keyOf(parameters, {}), unfit);
       this.#remember(key, unfit);
     } else if (this.#open.has(key))
-      this.#open.set(key, { ...question, at: this.#asked.clock.now() + ASK_AGAIN_MS });
+      this.#open.set(key, { ...question, at: this.#options.clock.now() + ASK_AGAIN_MS });
   }
 
   #remember(key: string, unfit: Unfit): void {
@@ -160,7 +155,7 @@ export class Judgement {
 
   /** Null: it gave no answer. */
   async #run(conf: Conf, names: ReadonlySet<string>, before: string): Promise<Unfit | null> {
-    const { clock, places, tools, text, warn } = this.#asked;
+    const { clock, places, tools, text, warn } = this.#options;
     try {
       const postgres = tools.find('postgres', await dataVersion(places));
       const dry = { clock, postgres, dataDir: places.dataDir, path: `${places.conf}.check` };

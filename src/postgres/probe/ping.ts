@@ -1,17 +1,13 @@
-/**
- * Whether a server still takes connections: a session that is kept is served by a process of its
- * own, and goes on answering beside a postmaster that hangs. The question is the one for encryption,
- * which is answered before anything else and leaves nothing in the server's log.
- */
+/** Checks that the postmaster accepts connections, which an already open session cannot show. */
 import { createConnection, isIP } from 'node:net';
 import type { Clock } from '../../base/clock.ts';
 import type { LocalTarget } from '../sql/connect.ts';
 
-/** Protocol: length 8, code 80877104. */
+/** Protocol: length 8, code 80877104. It is answered before authentication, and is not logged. */
 const ENCRYPTION_REQUEST = Buffer.from([0, 0, 0, 8, 4, 210, 22, 48]);
 
 /** `unknown`: not asked, or failed for a reason that says nothing about the server. */
-export type Knock = 'answered' | 'silent' | 'unknown';
+export type PingResult = 'answered' | 'silent' | 'unknown';
 
 /** Between two calls of `accepted`, ms. */
 const CHECK_MS = 100;
@@ -21,19 +17,19 @@ const CHECK_MS = 100;
  * @param accepted whether the postmaster has taken the connection. That counts as an answer: the new
  * backend may spend seconds on a reverse lookup before it reads anything.
  */
-export function knock(
+export function ping(
   { host, port }: LocalTarget,
   clock: Clock,
   timeoutMs: number,
   accepted: () => boolean = () => false,
-): Promise<Knock> {
+): Promise<PingResult> {
   const socketFolder = host.startsWith('/');
   // A name would be resolved first, and that may take long without the server's doing.
   if (!socketFolder && isIP(host) === 0) return Promise.resolve('unknown');
   return new Promise((resolve) => {
     const where = socketFolder ? { path: `${host}/.s.PGSQL.${port}` } : { host, port };
     const socket = createConnection(where, () => socket.write(ENCRYPTION_REQUEST));
-    const end = (heard: Knock): void => {
+    const end = (heard: PingResult): void => {
       cancel();
       socket.destroy();
       resolve(heard);

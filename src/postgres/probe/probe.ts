@@ -1,4 +1,4 @@
-/** Everything that can be seen of the local server, in one bounded round (S4). */
+/** Collects the state of the local server for one HA cycle, in bounded time. */
 import { readdir, readFile, stat } from 'node:fs/promises';
 import { TimeoutError, within } from '../../base/clock.ts';
 import { messageOf } from '../../base/errors.ts';
@@ -13,7 +13,7 @@ import type {
   SqlFacts,
   WalPoint,
 } from '../../core/model/model.ts';
-import { behindDoor } from '../conf/client-gate.ts';
+import { isGateClosed } from '../conf/client-gate.ts';
 import { type Parts, readControl, timeoutsOf } from '../parts.ts';
 import { isAside } from '../provision/swap.ts';
 import { localReplicationSession, presentTarget } from '../sql/local-session.ts';
@@ -26,9 +26,9 @@ import { findWalEnd } from '../wal/wal-end.ts';
 import { DiskProbe, touchDisk } from './disk-probe.ts';
 import { FACTS_SQL, parseFacts, type ServerFacts } from './facts.ts';
 import { isFrozen, WalWrites, watchForks } from './liveness.ts';
-import { type Knock, knock } from './ping.ts';
-import { HeldWal } from './received-wal.ts';
-import { replayNeeds } from './required-settings.ts';
+import { type PingResult, ping } from './ping.ts';
+import { ReceivedWal } from './received-wal.ts';
+import { settingsBlockingReplay } from './required-settings.ts';
 
 /** For the disk, the server, and pg_controldata, ms. Disk and server are asked at the same time. */
 const DISK_MS = 1500;
@@ -44,8 +44,8 @@ const SIGN_OF_LIFE_MS = 4000;
 const DISK_SUSPECT_MS = 5000;
 const IDENTIFY_MS = 500;
 /** For a server to take a connection, ms; and how often it is tried while it does, ms. */
-const KNOCK_MS = 2000;
-const KNOCK_EVERY_MS = 4000;
+const PING_MS = 2000;
+const PING_EVERY_MS = 4000;
 /** From one look through all processes of the machine to the next while the postmaster lives: ms, and times what it took. */
 const LIST_EVERY = { ms: 1000, times: 50 };
 
@@ -75,19 +75,19 @@ interface Answer {
 }
 
 /** Looks at one server; remembers what saves the next look some work. */
-export class Looker {
+export class ServerProbe {
   readonly #parts: Parts;
   #disk: Promise<DiskFacts> | null = null;
   #diskSince: number | null = null;
   readonly #probe: DiskProbe;
-  readonly #held: HeldWal;
+  readonly #receivedWal: ReceivedWal;
   readonly #walWrites: WalWrites;
   readonly #sessions: SessionPool;
   #controlMs = CONTROL_MS;
   /** A search whose result no look has used yet, and the pg_control that it began with. */
   #walSearch: { readonly control: string; readonly end: Promise<Known<WalPoint>> } | null = null;
-  #knocking: Promise<Knock> | null = null;
-  #knockedAt = Number.NEGATIVE_INFINITY;
+  #pinging: Promise<PingResult> | null = null;
+  #pingedAt = Number.NEGATIVE_INFINITY;
   /** Start of the postmaster whose door was last seen open: a door is never shut on a running server. */
   #open: string | null = null;
   #replay: { readonly at: string; readonly timeline: number } | null = null;
@@ -99,7 +99,7 @@ export class Looker {
 
   constructor(parts: Parts) {
     this.#parts = parts;
-    this.#held = new HeldWal(parts);
+    this.#receivedWal = new ReceivedWal(parts);
     this.#probe = new DiskProbe(parts.clock, (advanced) => touchDisk(parts.places, advanced));
     this.#walWrites = new WalWrites(parts.clock, parts.places.wal);
     this.#sessions = new SessionPool(parts.clock);
@@ -121,8 +121,10 @@ export class Looker {
     const silent = postmaster.kind === 'alive' ? answer.silent : null;
     const primary = answer.facts.known && !answer.facts.value.sql.inRecovery;
     const pending = this.#pending();
-    const needs = answer.facts.known ? await replayNeeds(this.#parts, answer.facts.value) : null;
-    const shut = primary && (await this.#behindDoor(answer.facts.value.sql));
+    const needs = answer.facts.known
+      ? await settingsBlockingReplay(this.#parts, answer.facts.value)
+      : null;
+    const shut = primary && (await this.#isGateClosed(answer.facts.value.sql));
     const inProduction = control.known && control.value.state === 'in production';
     const slowPrimary = answer.slow === true && postmaster.kind === 'alive' && inProduction;
     if (postmaster.kind === 'alive' && (primary || slowPrimary)) this.#probe.look();
@@ -186,14 +188,14 @@ export class Looker {
   }
 
   /** Not known to be open is shut: it is opened again then. */
-  async #behindDoor({ postmasterStartTime }: SqlFacts): Promise<boolean> {
+  async #isGateClosed({ postmasterStartTime }: SqlFacts): Promise<boolean> {
     if (this.#open === postmasterStartTime) return false;
     const { clock, places } = this.#parts;
     const shut = await within(
       clock,
       DISK_MS,
       'checking the client gate',
-      behindDoor(places.conf),
+      isGateClosed(places.conf),
     ).catch(() => true);
     if (!shut) this.#open = postmasterStartTime;
     return shut;
@@ -246,14 +248,14 @@ export class Looker {
   async #askServer(): Promise<Answer> {
     const { clock } = this.#parts;
     const deadline = clock.now() + SQL_MS;
-    this.#knocking ??= this.#knock().finally(() => {
-      this.#knocking = null;
+    this.#pinging ??= this.#ping().finally(() => {
+      this.#pinging = null;
     });
-    const knocked = this.#knocking;
+    const pinged = this.#pinging;
     try {
       const facts = await within(clock, SQL_MS, 'PostgreSQL', this.#question(deadline));
       this.#walWrites.reset();
-      const silent = (await knocked) === 'silent' ? 'it does not accept connections' : null;
+      const silent = (await pinged) === 'silent' ? 'it does not accept connections' : null;
       return { ready: 'accepting', facts: { known: true, value: facts }, silent };
     } catch (error) {
       const answer: Answer = {
@@ -264,7 +266,7 @@ export class Looker {
       if (sqlState(error) !== null) return answer;
       // The daemon's own trouble, with TLS for example, says nothing about a server that commits.
       if (!isSilence(error)) return this.#recentlyActive() ? { ...answer, slow: true } : answer;
-      const slow = (await knocked) !== 'silent' && this.#showsLife(error);
+      const slow = (await pinged) !== 'silent' && this.#showsLife(error);
       return slow ? { ...answer, slow } : { ...answer, silent: 'it does not answer queries' };
     }
   }
@@ -287,23 +289,20 @@ export class Looker {
   }
 
   /** Not more often than it may change anything: a connection costs the server a process. */
-  async #knock(): Promise<Knock> {
+  async #ping(): Promise<PingResult> {
     const { clock, session, postmaster } = this.#parts;
     // Otherwise this look begins a login, which tests the same.
     const needed = session.connected || session.loggingIn;
-    if (!needed || clock.now() - this.#knockedAt < KNOCK_EVERY_MS) return 'unknown';
-    this.#knockedAt = clock.now();
+    if (!needed || clock.now() - this.#pingedAt < PING_EVERY_MS) return 'unknown';
+    this.#pingedAt = clock.now();
     // The server's socket is named by a file, and a disk that hangs says nothing about the server.
-    const target = await within(
-      clock,
-      KNOCK_MS,
-      'postmaster.pid',
-      presentTarget(this.#parts),
-    ).catch(() => null);
+    const target = await within(clock, PING_MS, 'postmaster.pid', presentTarget(this.#parts)).catch(
+      () => null,
+    );
     const running = postmaster.current();
     const accepted = running === null ? undefined : watchForks(running);
-    const heard = target === null ? 'unknown' : await knock(target, clock, KNOCK_MS, accepted);
-    if (heard === 'silent') this.#knockedAt = Number.NEGATIVE_INFINITY;
+    const heard = target === null ? 'unknown' : await ping(target, clock, PING_MS, accepted);
+    if (heard === 'silent') this.#pingedAt = Number.NEGATIVE_INFINITY;
     return heard;
   }
 
@@ -331,7 +330,7 @@ export class Looker {
     if (!sql.inRecovery || received) return facts;
     const timeline = await this.#replayTimeline(sql);
     const known = timeline === null ? sql : { ...sql, timeline };
-    return { ...facts, sql: await this.#held.added(known) };
+    return { ...facts, sql: await this.#receivedWal.added(known) };
   }
 
   /**

@@ -1,7 +1,4 @@
-/**
- * A standby that has been started again shows what it has replayed. It holds, and has confirmed, up to minutes of WAL more,
- * and where replay is delayed hours. While nobody leads that decides who may (S5), so its disk is asked.
- */
+/** Finds on disk how much WAL a restarted standby has received, since PostgreSQL reports only what it has replayed. */
 import { within } from '../../base/clock.ts';
 import { messageOf } from '../../base/errors.ts';
 import type { SqlFacts, WalPoint } from '../../core/model/model.ts';
@@ -12,7 +9,7 @@ import { findWalEnd } from '../wal/wal-end.ts';
 /** How long one look waits for the search, ms. */
 const LOOK_MS = 1000;
 
-export class HeldWal {
+export class ReceivedWal {
   readonly #parts: Parts;
   /** Of the server that was started then: until a walreceiver brings more, nothing is written there. */
   #found: { readonly by: string; readonly end: Promise<WalPoint | null> } | null = null;

@@ -1,4 +1,4 @@
-/** What keeps a standby from its replay, by its own pg_control (contract 6.4). */
+/** Finds the settings that pause a standby's replay because they are lower than the primary's. */
 
 import { type Parts, readControl } from '../parts.ts';
 import type { RequiredSettings } from '../wal/controlfile.ts';
@@ -12,7 +12,7 @@ const CONTROL_MS = 1000;
  * person has paused looks the same otherwise.
  * @returns the settings that it has less of than it needs; null: none, replay goes on, or it is not known
  */
-export async function replayNeeds(
+export async function settingsBlockingReplay(
   parts: Parts,
   { has }: Pick<ServerFacts, 'has'>,
 ): Promise<RequiredSettings | null> {

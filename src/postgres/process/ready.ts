@@ -7,7 +7,7 @@ import { isAlive } from '../../base/proc.ts';
 import { ProgressWatch } from '../../base/progress.ts';
 import type { Upstream } from '../../core/model/model.ts';
 import { archiveWatch, leaveArchive } from '../archive/hung-restore.ts';
-import { giveDoorUp } from '../conf/client-gate.ts';
+import { abandonGate } from '../conf/client-gate.ts';
 import type { Parts } from '../parts.ts';
 import { PostgresError, type Progress, StillStarting } from '../postgres.ts';
 import { type LoginWait, sqlState } from '../sql/session.ts';
@@ -22,7 +22,7 @@ const MEASURE_MS = 1000;
 
 export interface ReadyRequest {
   readonly as: 'primary' | 'standby';
-  /** Nobody but the daemon's own accounts and standbys is let in (door.ts); default false. */
+  /** Nobody but the daemon's own accounts and standbys is let in (client-gate.ts); default false. */
   readonly door?: boolean;
   readonly upstream: Upstream | null;
   readonly timeoutMs: number;
@@ -131,7 +131,7 @@ export async function untilReady(
         throw late(request, turnedAway, answer ?? last);
       if (turnedAway && shut) {
         shut = false;
-        parts.log('error', await giveDoorUp(parts, answer ?? ''));
+        parts.log('error', await abandonGate(parts, answer ?? ''));
       }
       if (answer !== undefined && answer !== last) request.progress(`waiting: ${answer}`);
       last = answer ?? last;

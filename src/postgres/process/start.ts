@@ -7,7 +7,7 @@ import { messageOf } from '../../base/errors.ts';
 import { readIfThere } from '../../base/files.ts';
 import { readProcess } from '../../base/proc.ts';
 import type { Upstream, UpstreamFacts } from '../../core/model/model.ts';
-import { makeDoor, removeDoor } from '../conf/client-gate.ts';
+import { createGate, removeGate } from '../conf/client-gate.ts';
 import type { Configuration } from '../conf/configuration.ts';
 import {
   awaitedTarget,
@@ -21,7 +21,7 @@ import { namingFullDisk } from '../probe/full-disk.ts';
 import { sqlState } from '../sql/session.ts';
 import { type ControlData, recoveryTimeline } from '../wal/controlfile.ts';
 import { localTimelines, readHistory, removeHistories, removeStubs } from '../wal/history.ts';
-import { clearBranch } from '../wal/partial-record.ts';
+import { clearPartialRecord } from '../wal/partial-record.ts';
 import { findWalEnd } from '../wal/wal-end.ts';
 import { explainExit, noteLogs } from './early-exit.ts';
 import { describeExit, pidOf } from './postmaster.ts';
@@ -114,7 +114,7 @@ function writeInTime(
 ): Write {
   return async (...how) => {
     let wanted = true;
-    const written = configuration.row.next(async () => {
+    const written = configuration.queue.next(async () => {
       if (!wanted) throw new PostgresError('the start was cancelled or timed out');
       return await configuration.writeNow(...how);
     });
@@ -178,12 +178,12 @@ async function prepareStandby(
   if (leader === null) await dropPassedHistories(parts, own, control);
   else {
     await dropForeignHistories(parts, leader, own);
-    await dropBranch(parts, leader, own, control);
+    await dropPartialRecord(parts, leader, own, control);
   }
   configuration.required = control.required;
   configuration.startsAsStandby();
   await write({ role: 'standby', upstream });
-  await removeDoor(parts);
+  await removeGate(parts);
 }
 
 /** Null: nothing to compare histories with. */
@@ -249,7 +249,7 @@ async function dropPassedHistories(
   );
 }
 
-async function dropBranch(
+async function dropPartialRecord(
   parts: Parts,
   { name, history }: UpstreamFacts,
   timeline: number,
@@ -266,7 +266,7 @@ async function dropBranch(
   };
   const branch = { timeline, switchLsn: left.switchLsn, segmentSize: control.walSegmentSize };
   try {
-    if (await clearBranch(places.wal, branch, end))
+    if (await clearPartialRecord(places.wal, branch, end))
       log(
         'info',
         `cleared unused WAL bytes after the point where ${name} left timeline ${timeline}; this is harmless, as they held no complete record`,
@@ -283,20 +283,20 @@ async function dropBranch(
 async function preparePrimary(parts: Parts, door: boolean, write: Write): Promise<void> {
   const { configuration } = parts;
   configuration.required = null;
-  if (door) await prepareDoor(parts, write);
+  if (door) await prepareGate(parts, write);
   else {
     await write({ role: 'primary', door: null });
-    await removeDoor(parts);
+    await removeGate(parts);
   }
   // Last: with the signal still there the directory starts as a standby, which does no harm.
   await removeSignals(parts.places);
 }
 
 /** Its rules are made of the user's, which are written first. */
-async function prepareDoor(parts: Parts, write: Write): Promise<void> {
+async function prepareGate(parts: Parts, write: Write): Promise<void> {
   const { configuration, log } = parts;
   await write({ role: 'primary' });
-  const door = await makeDoor(parts, configuration.hba).catch((error: unknown) => {
+  const door = await createGate(parts, configuration.hba).catch((error: unknown) => {
     log(
       'warning',
       `starting without the client gate, so clients may see commits that no standby has confirmed: ${messageOf(error)}`,

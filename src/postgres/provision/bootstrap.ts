@@ -17,7 +17,7 @@ import { toolLogin } from '../sql/conninfo.ts';
 import { withOwnSession } from '../sql/local-session.ts';
 import { createRoles, setSuperuser } from '../sql/roles.ts';
 import { glanceAtControl } from '../wal/controlfile.ts';
-import { rememberDoor, runBootstrapMethod, startRestored } from './custom-bootstrap.ts';
+import { runBootstrapMethod, saveAccessRules, startRestored } from './custom-bootstrap.ts';
 import { newIncarnation, type WorkMarker } from './markers.ts';
 import { realDataDir } from './swap.ts';
 import { maySyncWhole, syncWhole } from './syncfs.ts';
@@ -50,7 +50,7 @@ export async function bootstrapServer(
     ...(method !== undefined && { program: true }),
   };
   await markers.begin(marker);
-  const closed = await rememberDoor(parts);
+  const closed = await saveAccessRules(parts);
   try {
     if (method !== undefined) await runBootstrapMethod(parts, method, progress, signal);
     else {

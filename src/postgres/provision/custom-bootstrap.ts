@@ -76,7 +76,7 @@ export async function startRestored(
   // Settings of a role may have rules of their own, and a file of the user's would be kept.
   const { hba_file: _own, ...parameters } = settings.parameters;
   const { byRole: _rules, ...rest } = settings;
-  configuration.settings = { ...rest, parameters, pgHba: await ownDoor(parts) };
+  configuration.settings = { ...rest, parameters, pgHba: await superuserOnlyRules(parts) };
   const recovery = await recoverySettings(parts, method);
   if (recovery !== null) {
     await recover(parts, recovery, progress, signal);
@@ -110,7 +110,10 @@ export async function startRestored(
  * Before a bootstrap. Returns what puts the settings and rules back when it has failed: a door that was
  * made for the daemon alone must not stay.
  */
-export async function rememberDoor({ configuration, places }: Parts): Promise<() => Promise<void>> {
+export async function saveAccessRules({
+  configuration,
+  places,
+}: Parts): Promise<() => Promise<void>> {
   const { settings } = configuration;
   const outside = places.configDir === places.dataDir ? null : await readIfThere(places.hba);
   return async () => {
@@ -120,7 +123,7 @@ export async function rememberDoor({ configuration, places }: Parts): Promise<()
   };
 }
 
-async function ownDoor({ options, places, listen }: Parts): Promise<readonly string[]> {
+async function superuserOnlyRules({ options, places, listen }: Parts): Promise<readonly string[]> {
   const user = `"${options.superuser.username.replaceAll('"', '""')}"`;
   const target = await localTarget(places, listen, options.useUnixSocket ?? false, undefined);
   // A name may lead to any address of this machine: `localhost` mostly to ::1.

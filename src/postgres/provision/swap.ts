@@ -49,7 +49,7 @@ export async function realDataDir(places: Places): Promise<string> {
 export async function folderForCopy(places: Places, incarnation: string): Promise<string | null> {
   await makePrivateFolder(places.stateDir);
   const dataDir = await realDataDir(places);
-  if (await hasPartsElsewhere(dataDir)) return null;
+  if (await hasExternalDirectories(dataDir)) return null;
   const name = `${COPY}${incarnation}`;
   if (await canBeRenamed(dataDir, places.stateDir)) return join(places.stateDir, name);
   return (await holdsCluster(dataDir)) ? join(dataDir, name) : null;
@@ -88,7 +88,7 @@ export async function refuseMounts(places: Places): Promise<void> {
 }
 
 /** Tablespaces and a linked pg_wal would be written by the copy while the old ones are still there. */
-export async function hasPartsElsewhere(dataDir: string): Promise<boolean> {
+export async function hasExternalDirectories(dataDir: string): Promise<boolean> {
   const wal = await lstat(join(dataDir, 'pg_wal')).catch(() => null);
   if (wal?.isSymbolicLink()) return true;
   return (await readdir(join(dataDir, 'pg_tblspc')).catch(() => [])).length > 0;

@@ -1,8 +1,4 @@
-/**
- * Parts of a data directory that lie elsewhere: a linked pg_wal and tablespaces. An interrupted copy
- * leaves them filled, and pg_basebackup refuses folders that are not empty; so a clone writes down
- * which ones it is about to fill (S7, S8).
- */
+/** Finds and clears the tablespace and WAL directories outside the data directory, which pg_basebackup needs empty. */
 import { readdir, readlink, realpath, rm, stat } from 'node:fs/promises';
 import { isAbsolute, join, resolve } from 'node:path';
 import { isMissing, readIfThere } from '../../base/files.ts';

@@ -48,16 +48,20 @@ export async function setSynchronousNames(
     const reader = new NamesReader(parts, running, deadline);
     const looking = reader.read();
     looking.catch(() => undefined); // awaited below
-    const changed = await configuration.row.take('writing postgresql.conf', CHANGE_MS, async () => {
-      configuration.synchronousNames = names;
-      // What counts now is what is in force.
-      const as = await configuration.current();
-      return await configuration.writeNow(as, { look: false, durable: false });
-    });
+    const changed = await configuration.queue.take(
+      'writing postgresql.conf',
+      CHANGE_MS,
+      async () => {
+        configuration.synchronousNames = names;
+        // What counts now is what is in force.
+        const as = await configuration.current();
+        return await configuration.writeNow(as, { look: false, durable: false });
+      },
+    );
     const before = await looking;
     if (changed || before.names !== wanted) signalProcess(running, 'SIGHUP');
     const onDisk = 'syncing postgresql.conf to disk';
-    const settled = configuration.row.take(onDisk, CHANGE_MS, () => configuration.settle());
+    const settled = configuration.queue.take(onDisk, CHANGE_MS, () => configuration.settle());
     settled.catch(() => undefined); // awaited below
     // The file says it already: what else is in force stands above it, and is the user's too.
     if (names === null && !changed) {

@@ -4,7 +4,12 @@ import { dirname, join } from 'node:path';
 import { syncFolder } from '../../base/files.ts';
 import type { Parts } from '../parts.ts';
 import { PostgresError } from '../postgres.ts';
-import { canBeRenamed, hasPartsElsewhere, realDataDir, refuseMounts } from '../provision/swap.ts';
+import {
+  canBeRenamed,
+  hasExternalDirectories,
+  realDataDir,
+  refuseMounts,
+} from '../provision/swap.ts';
 
 /** Free space needed, as a multiple of the kept directory: the new replica must also be able to grow. */
 const ROOM_FACTOR = 1.5;
@@ -33,7 +38,7 @@ export async function moveAside({ places, markers, clock, log }: Parts): Promise
 }
 
 async function obstacleTo(dataDir: string, stateDir: string): Promise<string | null> {
-  if (await hasPartsElsewhere(dataDir))
+  if (await hasExternalDirectories(dataDir))
     return 'the copy would overwrite its tablespaces or its WAL directory';
   if (!(await canBeRenamed(dataDir, stateDir)))
     return `it cannot be renamed into ${stateDir} (tenure.state_dir)`;

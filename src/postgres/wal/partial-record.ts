@@ -1,15 +1,11 @@
-/**
- * WAL of a timeline behind the point where the leader left it. A crash in the middle of a record, as on a
- * full disk, leaves its beginning there. Recovery would ask the leader for the rest, and for ever: what the
- * leader has at that position is something else.
- */
+/** Clears a partial WAL record after a timeline switch point, whose rest recovery would wait for indefinitely. */
 import { type FileHandle, open } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isMissing } from '../../base/files.ts';
 import { segmentName } from './wal-math.ts';
 
 /** Positions and sizes in bytes. */
-export interface Branch {
+export interface SwitchPoint {
   readonly timeline: number;
   readonly switchLsn: number;
   readonly segmentSize: number;
@@ -20,9 +16,9 @@ export interface Branch {
  * clear. PostgreSQL must not run.
  * @param end of the complete records of this timeline; asked for only when there is anything behind them
  */
-export async function clearBranch(
+export async function clearPartialRecord(
   wal: string,
-  branch: Branch,
+  branch: SwitchPoint,
   end: () => Promise<number | null>,
 ): Promise<boolean> {
   const { timeline, switchLsn, segmentSize } = branch;

@@ -181,7 +181,7 @@ it("a password file on a disk that hangs keeps no primary's files from being wri
 it('a start ends in its time, or when it is cancelled, also behind a write that never ends', async () => {
   const { clock, places, configuration, parts } = scene();
   writeFileSync(places.standbySignal, '');
-  void configuration.row.next(() => new Promise(() => undefined));
+  void configuration.queue.next(() => new Promise(() => undefined));
   const start = (signal: AbortSignal): Promise<void> =>
     startServer(parts, {
       ...{ as: 'primary', upstream: null, timeoutMs: 300_000 },

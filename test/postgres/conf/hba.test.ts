@@ -1,8 +1,8 @@
 /** Rules of a primary that serves nobody yet, made of the user's (field D39). */
 import { posix } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { doorIn } from '../../../src/postgres/conf/conffile.ts';
-import { doorLines } from '../../../src/postgres/conf/hba.ts';
+import { gateFileIn } from '../../../src/postgres/conf/conffile.ts';
+import { gateLines } from '../../../src/postgres/conf/hba.ts';
 
 const ACCOUNTS = ['postgres', 'rewind_user'];
 const BOTH = '"postgres","rewind_user"';
@@ -13,7 +13,7 @@ async function lines(
   accounts: readonly string[] = ACCOUNTS,
 ): Promise<readonly string[] | null> {
   const found: Readonly<Record<string, string>> = { '/etc/pg_hba.conf': text, ...others };
-  return await doorLines('/etc/pg_hba.conf', accounts, {
+  return await gateLines('/etc/pg_hba.conf', accounts, {
     text: async (path) => found[path] ?? null,
     names: async (folder) => Object.keys(found).filter((path) => posix.dirname(path) === folder),
     resolve: (from, name) => posix.resolve(posix.dirname(from), name),
@@ -121,14 +121,14 @@ describe('lines of pg_hba.conf behind the door', () => {
 
   it('is nothing where there is no file', async () => {
     const none = { text: async () => null, names: async () => [], resolve: () => '' };
-    expect(await doorLines('/etc/none', ACCOUNTS, none)).toBeNull();
+    expect(await gateLines('/etc/none', ACCOUNTS, none)).toBeNull();
   });
 });
 
 it('knows a door in a generated file, whatever the state directory is', () => {
-  expect(doorIn("hba_file = '/x.tenure/tenure-hba/pg_hba.conf'\n")).toBe(
+  expect(gateFileIn("hba_file = '/x.tenure/tenure-hba/pg_hba.conf'\n")).toBe(
     '/x.tenure/tenure-hba/pg_hba.conf',
   );
-  expect(doorIn("hba_file = '/x/pg_hba.conf'\n")).toBeNull();
-  expect(doorIn('')).toBeNull();
+  expect(gateFileIn("hba_file = '/x/pg_hba.conf'\n")).toBeNull();
+  expect(gateFileIn('')).toBeNull();
 });

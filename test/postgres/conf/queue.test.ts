@@ -1,13 +1,13 @@
 /** Writes of the configuration on a disk that hangs: the loop goes on, and the last word stays the last. */
 import { expect, it } from 'vitest';
-import { Row } from '../../../src/postgres/conf/queue.ts';
+import { SerialQueue } from '../../../src/postgres/conf/queue.ts';
 import { ManualClock } from '../../store/manual-clock.ts';
 
 const settled = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
 function scene() {
   const clock = new ManualClock();
-  const row = new Row(clock);
+  const queue = new SerialQueue(clock);
   const written: string[] = [];
   const ends = new Map<string, () => void>();
   /** A write that reaches the disk when it is told to. */
@@ -18,16 +18,16 @@ function scene() {
         resolve(what);
       });
     });
-  return { clock, row, written, write, end: (what: string) => ends.get(what)?.(), ends };
+  return { clock, queue, written, write, end: (what: string) => ends.get(what)?.(), ends };
 }
 
 it('the loop is let go in time, and a later write comes after the one that it has left', async () => {
-  const { clock, row, written, write, end, ends } = scene();
-  const first = row.take('following n2', 5000, write('n2'));
+  const { clock, queue, written, write, end, ends } = scene();
+  const first = queue.take('following n2', 5000, write('n2'));
   await settled();
   clock.advance(5001);
   await expect(first).rejects.toThrow('following n2: no answer in 5000 ms');
-  const job = row.next(write('n3'));
+  const job = queue.next(write('n3'));
   await settled();
   expect([...ends.keys()], 'a job begins when the late one has ended').toEqual(['n2']);
   end('n2');
@@ -38,27 +38,27 @@ it('the loop is let go in time, and a later write comes after the one that it ha
 });
 
 it('behind a write that is late nobody waits, and nothing is begun', async () => {
-  const { clock, row, write, end, ends } = scene();
-  const first = row.take('following n2', 5000, write('n2'));
+  const { clock, queue, write, end, ends } = scene();
+  const first = queue.take('following n2', 5000, write('n2'));
   await settled();
   clock.advance(5001);
   await expect(first).rejects.toThrow();
-  await expect(row.take('settings', 5000, write('settings'))).rejects.toThrow(
+  await expect(queue.take('settings', 5000, write('settings'))).rejects.toThrow(
     'settings: an earlier operation (following n2) has not finished yet',
   );
   expect([...ends.keys()]).toEqual(['n2']);
   end('n2');
   await settled();
-  const next = row.take('settings', 5000, write('settings'));
+  const next = queue.take('settings', 5000, write('settings'));
   await settled();
   end('settings');
   expect(await next).toBe('settings');
 });
 
 it('what had to wait for its turn until it was given up never begins', async () => {
-  const { clock, row, write, end, ends } = scene();
-  const job = row.next(write('a start'));
-  const given = row.take('following n2', 5000, write('n2'));
+  const { clock, queue, write, end, ends } = scene();
+  const job = queue.next(write('a start'));
+  const given = queue.take('following n2', 5000, write('n2'));
   await settled();
   clock.advance(5001);
   await expect(given).rejects.toThrow('no answer');
@@ -66,18 +66,18 @@ it('what had to wait for its turn until it was given up never begins', async () 
   await job;
   await settled();
   expect([...ends.keys()]).toEqual(['a start']);
-  const next = row.take('following n3', 5000, write('n3'));
+  const next = queue.take('following n3', 5000, write('n3'));
   await settled();
   end('n3');
   expect(await next).toBe('n3');
 });
 
-it('a write that fails is told to whoever waits, and does not end the row', async () => {
-  const { row } = scene();
+it('a write that fails is told to whoever waits, and does not end the queue', async () => {
+  const { queue } = scene();
   const fail = async (): Promise<never> => {
     throw new Error('no space left on device');
   };
-  await expect(row.take('settings', 5000, fail)).rejects.toThrow('no space left');
-  await expect(row.next(fail)).rejects.toThrow('no space left');
-  expect(await row.take('settings', 5000, async () => 'written')).toBe('written');
+  await expect(queue.take('settings', 5000, fail)).rejects.toThrow('no space left');
+  await expect(queue.next(fail)).rejects.toThrow('no space left');
+  expect(await queue.take('settings', 5000, async () => 'written')).toBe('written');
 });

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, expect, it } from 'vitest';
 import { RealClock } from '../../../src/base/clock.ts';
-import { knock } from '../../../src/postgres/probe/ping.ts';
+import { ping } from '../../../src/postgres/probe/ping.ts';
 
 const clock = new RealClock();
 const LONG_MS = 20_000;
@@ -31,7 +31,7 @@ async function listening(at: string | number, greet: (socket: Socket) => void): 
 }
 
 const local = (port: number, timeoutMs = LONG_MS) =>
-  knock({ host: '127.0.0.1', port }, clock, timeoutMs);
+  ping({ host: '127.0.0.1', port }, clock, timeoutMs);
 
 it('is answered by a server that says whether it encrypts', async () => {
   let asked = '';
@@ -46,12 +46,12 @@ it('is answered by a server that says whether it encrypts', async () => {
 });
 
 it('is answered through the socket folder', async () => {
-  const folder = await mkdtemp(join(tmpdir(), 'tenure-knock.'));
+  const folder = await mkdtemp(join(tmpdir(), 'tenure-ping.'));
   try {
     await listening(join(folder, '.s.PGSQL.5432'), (socket) => socket.write('S'));
-    expect(await knock({ host: folder, port: 5432 }, clock, LONG_MS)).toBe('answered');
+    expect(await ping({ host: folder, port: 5432 }, clock, LONG_MS)).toBe('answered');
     // Somebody tidied /tmp up: the server still serves whoever comes by TCP.
-    expect(await knock({ host: folder, port: 5433 }, clock, LONG_MS)).toBe('unknown');
+    expect(await ping({ host: folder, port: 5433 }, clock, LONG_MS)).toBe('unknown');
   } finally {
     await rm(folder, { recursive: true });
   }
@@ -71,5 +71,5 @@ it('is not answered where nobody listens', async () => {
 it('says nothing when it was closed without a word, or would need a name resolved', async () => {
   const port = await listening(0, (socket) => socket.end());
   expect(await local(port)).toBe('unknown');
-  expect(await knock({ host: 'localhost', port }, clock, LONG_MS)).toBe('unknown');
+  expect(await ping({ host: 'localhost', port }, clock, LONG_MS)).toBe('unknown');
 });

@@ -3,7 +3,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeEach, expect, it } from 'vitest';
-import { clearBranch } from '../../../src/postgres/wal/partial-record.ts';
+import { clearPartialRecord } from '../../../src/postgres/wal/partial-record.ts';
 
 const wal = mkdtempSync(join(tmpdir(), 'tenure-branch-'));
 afterAll(() => rmSync(wal, { recursive: true }));
@@ -19,7 +19,7 @@ const cleared = (): boolean =>
     .every((byte) => byte === 0);
 
 it('clears what is behind it, and nothing before', async () => {
-  expect(await clearBranch(wal, branch, async () => branch.switchLsn)).toBe(true);
+  expect(await clearPartialRecord(wal, branch, async () => branch.switchLsn)).toBe(true);
   expect(cleared()).toBe(true);
   expect(
     readFileSync(path)
@@ -27,25 +27,25 @@ it('clears what is behind it, and nothing before', async () => {
       .every((byte) => byte === 7),
   ).toBe(true);
   const asked = (): Promise<number> => Promise.reject(new Error('asked without need'));
-  expect(await clearBranch(wal, branch, asked)).toBe(false);
+  expect(await clearPartialRecord(wal, branch, asked)).toBe(false);
 });
 
 it.each([
   ['complete records', branch.switchLsn + 8],
   ['it is not known what', null],
 ])('leaves %s', async (_what, end) => {
-  expect(await clearBranch(wal, branch, async () => end)).toBe(false);
+  expect(await clearPartialRecord(wal, branch, async () => end)).toBe(false);
   expect(cleared()).toBe(false);
 });
 
 it('does without a segment that is not there', async () => {
-  expect(await clearBranch(wal, { ...branch, timeline: 2 }, async () => 0)).toBe(false);
+  expect(await clearPartialRecord(wal, { ...branch, timeline: 2 }, async () => 0)).toBe(false);
 });
 
 it('finds what is far behind it', async () => {
   const far = Buffer.alloc(SEGMENT);
   far[SEGMENT - 1] = 7;
   writeFileSync(path, far);
-  expect(await clearBranch(wal, branch, async () => branch.switchLsn)).toBe(true);
+  expect(await clearPartialRecord(wal, branch, async () => branch.switchLsn)).toBe(true);
   expect(cleared()).toBe(true);
 });
