@@ -172,7 +172,7 @@ export function refusalOf(config: Destination, error: unknown): string {
   return `${host}:${port}: ${why}`;
 }
 
-const NOT_BOUND = 'channel_binding is require, but the server did not offer channel binding';
+const NOT_BOUND = 'channel_binding is require, but the server did not offer TLS channel binding';
 
 /**
  * pg binds where the server offers it; that it does is for us to see to, before it hears the password.

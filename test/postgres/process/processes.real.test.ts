@@ -220,7 +220,7 @@ test('a server that ends at once fails the start at once, with what it said (D61
     settings({ parameters: { shared_preload_libraries: 'no_such_library' } }),
   );
   await expect(start(node)).rejects.toThrow(
-    /ended while starting with exit code 1.*no_such_library/s,
+    /exited during startup with exit code 1.*no_such_library/s,
   );
   await node.postgres.configure(settings());
 });
@@ -229,7 +229,7 @@ test('a port that is taken fails the start at once', async () => {
   await node.postgres.stop('fast', { becomeStandby: false, timeoutMs: 20_000 });
   const squatter = createServer((socket) => socket.destroy());
   await new Promise<void>((resolve) => squatter.listen(node.port, '127.0.0.1', resolve));
-  await expect(start(node)).rejects.toThrow('ended while starting with exit code 1');
+  await expect(start(node)).rejects.toThrow('exited during startup with exit code 1');
   await new Promise<void>((resolve) => squatter.close(() => resolve()));
 });
 

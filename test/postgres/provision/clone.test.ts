@@ -236,6 +236,6 @@ test('a copy that is killed leaves nothing in a tablespace’s folder that this 
     'pg_basebackup',
     `mkdir -p ${space}; ${wantsItEmpty}; mkdir ${space}/PG_15_1; kill -9 $$`,
   );
-  expect(await clone('basebackup')).toContain('ended by SIGKILL');
+  expect(await clone('basebackup')).toContain('terminated by SIGKILL');
   expect([readdirSync(space), readdirSync(foreign)]).toEqual([[], [SEGMENT]]);
 });

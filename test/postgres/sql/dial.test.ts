@@ -146,7 +146,7 @@ describe('a server without TLS', () => {
 
 describe('channel_binding: require', () => {
   const words = { sslmode: 'disable', channel_binding: 'require' };
-  const text = 'channel_binding is require, but the server did not offer channel binding';
+  const text = 'channel_binding is require, but the server did not offer TLS channel binding';
 
   test.each([
     ['a password in clear text', message('R', 3)],

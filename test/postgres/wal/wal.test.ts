@@ -154,7 +154,7 @@ describe('histories', () => {
 
   test('a claim that is far away is refused before anything is written, whatever it is', async () => {
     const far = writeStubs(places, 1, 0x5000, 2_000_000_000);
-    await expect(far).rejects.toThrow('more than 1000 numbers');
+    await expect(far).rejects.toThrow('more than 1000 timelines');
     await expect(writeStubs(places, 1, 0x5000, 1003)).rejects.toThrow('more than 1000');
     expect(names()).toEqual([]);
     expect(await writeStubs(places, 1, 0x5000, 1002)).toHaveLength(1000);
