@@ -1,5 +1,6 @@
 /** Runs pg_basebackup: its options, its progress and its retry. */
 
+import { PHASE_COPYING } from '../../core/model/job-texts.ts';
 import { failureOf, type RunResult, run } from '../exec/run.ts';
 import { BASEBACKUP_OWN, toolArguments } from '../exec/tool-options.ts';
 import { KEEPALIVES, limitHint, localToolLimits, type Source } from '../exec/tool-progress.ts';
@@ -58,7 +59,7 @@ async function runOnce(
 ): Promise<RunResult> {
   const { pgpassPath, replication } = parts.options;
   let stage: 'checkpoint' | 'transfer' | 'other' = 'other';
-  let phase = 'copying';
+  let phase = PHASE_COPYING;
   let lines = 0;
   progress(phase);
   const login = await toolLogin(pgpassPath, 'postgres', replication, source.upstream, KEEPALIVES);
@@ -86,7 +87,7 @@ async function runOnce(
       else if (line.includes('write-ahead log end point')) stage = 'other';
       const [, total, percent] = /^\s*\d+\/(\d+) kB \((\d+)%\)/.exec(line) ?? [];
       if (total !== undefined) room.needed(Number(total) * 1024);
-      if (percent !== undefined) phase = `copying: ${percent} %`;
+      if (percent !== undefined) phase = `${PHASE_COPYING}: ${percent} %`;
       else if (line.includes(': syncing data to disk')) phase = 'syncing the copy';
       progress(phase);
     },

@@ -1,5 +1,6 @@
 /** Runs pg_rewind and follows its output, to know whether it has changed the data directory. */
 import { resolve } from 'node:path';
+import { PHASE_REWINDING } from '../../core/model/job-texts.ts';
 import { parseLsn } from '../../core/model/lsn.ts';
 import { commandEnvironment, type RunResult, run } from '../exec/run.ts';
 import { REWIND_OWN, toolArguments } from '../exec/tool-options.ts';
@@ -40,10 +41,9 @@ export class RewindOutput {
     return this.stage === 'copying' || this.stage === 'syncing';
   }
 
-  /** core/operations/running-job.ts takes phases that start with `pg_rewind` to need the source. */
   get phase(): string {
     if (this.stage === 'syncing') return 'syncing the data directory';
-    return this.stage === 'copying' ? 'pg_rewind: copying' : 'pg_rewind';
+    return this.stage === 'copying' ? `${PHASE_REWINDING}: copying` : PHASE_REWINDING;
   }
 }
 
