@@ -14,7 +14,7 @@ import { toolSessions } from './exec/run.ts';
 import { type ToolName, Tools } from './exec/tools.ts';
 import { type LocalPostgresOptions, parseListen, placesOf } from './options.ts';
 import { databaseOf, type Parts, timeoutsOf, wrongVersion } from './parts.ts';
-import type { ArchiverFacts } from './postgres.ts';
+import type { ArchiverFacts, HintListener } from './postgres.ts';
 import {
   type Asking,
   type BootstrapOutcome,
@@ -62,7 +62,7 @@ export class LocalPostgres implements Postgres {
   readonly archive: ArchiveKeeper;
   readonly #parts: Parts;
   readonly #probe: ServerProbe;
-  readonly #listeners: ((why: string) => void)[] = [];
+  readonly #listeners: HintListener[] = [];
   #tidied: Promise<void> | null = null;
   #searched: Promise<WorkMarker | null> | null = null;
   /** Why a former agent's swap is still not finished, as it was logged. */
@@ -82,10 +82,11 @@ export class LocalPostgres implements Postgres {
     const { clock, log } = options;
     const tools = new Tools(options.binDir, options.binNames);
     const instance = new Instance(commandsOf(tools), toolSessions);
-    const hint = (why: string): void => {
-      for (const listener of this.#listeners) listener(why);
+    const hint: HintListener = (why, code) => {
+      for (const listener of this.#listeners) listener(why, code);
     };
-    const postmaster = new Postmaster(places, instance, hint, (pid) => {
+    const onExit = (why: string): void => hint(why, 'postmaster-exit');
+    const postmaster = new Postmaster(places, instance, onExit, (pid) => {
       for (const warning of aboutAdopted(pid, postmaster.port, listen.port))
         log('warning', warning);
     });
@@ -161,7 +162,7 @@ export class LocalPostgres implements Postgres {
     return await askAndCompare(this.#parts, upstream, timeoutMs, how);
   }
 
-  onHint(listener: (why: string) => void): void {
+  onHint(listener: HintListener): void {
     this.#listeners.push(listener);
   }
 

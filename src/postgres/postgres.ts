@@ -123,7 +123,7 @@ export interface Postgres {
    * Called at once when something happened to the server: its postmaster ended, the kept session
    * closed. A hint to look; never proof.
    */
-  onHint(listener: (why: string) => void): void;
+  onHint(listener: HintListener): void;
 
   /**
    * PostgreSQL was not asked yet whether it would start with the settings in force, or gave no answer, and it is
@@ -314,3 +314,6 @@ export class NotBegun extends PostgresError {
 export class StillStarting extends PostgresError {
   override readonly name = 'StillStarting';
 }
+
+/** With 'postmaster-exit', `why` gives the postmaster's exit status. */
+export type HintListener = (why: string, code?: 'postmaster-exit') => void;
