@@ -7,7 +7,14 @@ import { messageOf } from '../../base/errors.ts';
 import { readIfThere } from '../../base/files.ts';
 import { PostgresError } from '../postgres.ts';
 import { parseConninfo } from '../sql/conninfo.ts';
-import { abandon, ask, DEFAULT_LOGIN_MS, newClient, type Row } from '../sql/session.ts';
+import {
+  abandon,
+  ask,
+  connectClient,
+  DEFAULT_LOGIN_MS,
+  newClient,
+  type Row,
+} from '../sql/session.ts';
 
 export interface Inventory {
   readonly version: string;
@@ -48,7 +55,7 @@ export async function takeInventory(clock: Clock, dsn: string | undefined): Prom
   const client = newClient(targetOf(dsn), ASK_MS, () => undefined);
   try {
     const questions = async (): Promise<Inventory> => {
-      await client.connect();
+      await connectClient(client);
       const [asker] = await ask(client, clock, ASKER, ASK_MS);
       if (asker?.super !== 'on')
         throw new PostgresError(

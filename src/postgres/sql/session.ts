@@ -145,7 +145,7 @@ export class Dial {
     this.#last = client;
     const isBound = bound ? insistOnBinding(client) : null;
     try {
-      await client.connect();
+      await connectClient(client);
       if (isBound?.() === false) throw new Error(NOT_BOUND);
     } catch (error) {
       abandon(client);
@@ -220,6 +220,19 @@ export function newClient(
   client.on('error', onEnd);
   client.on('end', onEnd);
   return client;
+}
+
+/** Connects, and replaces the driver's SASL error for a missing password with one that names the user. */
+export async function connectClient(client: Client): Promise<void> {
+  try {
+    await client.connect();
+  } catch (error) {
+    if (!messageOf(error).includes('client password must be a')) throw error;
+    throw new Error(
+      `no password is configured for user "${client.user}", but PostgreSQL requires one (in YAML, quote a password that starts with #)`,
+      { cause: error },
+    );
+  }
 }
 
 /** Gives a client up without waiting for the server, which may be hung. */

@@ -1,5 +1,6 @@
 /** The superuser's password is changed in two places: whichever comes first, the daemon gets in. */
 import { afterAll, expect, test } from 'vitest';
+import { takeInventory } from '../../../src/postgres/probe/inventory.ts';
 import { Lab, never, noProgress, primary, settings } from '../lab.ts';
 
 const lab = new Lab();
@@ -32,4 +33,18 @@ test('a new password that comes into the file first is used once the server know
   await postgres.changeUsers({ superuser: FORMER, replication });
   await start();
   expect(await look()).toMatchObject({ known: true });
+});
+
+test('a missing or empty password is reported with the name of its user', async () => {
+  const { postgres, options, port } = await primary(lab, 'b');
+  await postgres.configure(settings({ pgHba: ['host all all 127.0.0.1/32 scram-sha-256'] }));
+  const { replication, clock } = options;
+  const message = 'no password is configured for user "postgres"';
+  await expect
+    .poll(() => takeInventory(clock, `host=127.0.0.1 port=${port}`).catch(String), {
+      timeout: 20_000,
+    })
+    .toContain(message);
+  for (const superuser of [{ username: 'postgres' }, { username: 'postgres', password: '' }])
+    await expect(postgres.changeUsers({ superuser, replication })).rejects.toThrow(message);
 });
