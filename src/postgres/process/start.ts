@@ -163,7 +163,7 @@ async function prepareStandby(
   const target = await awaitedTarget(places);
   if (target !== null)
     throw new PostgresError(
-      `not starting as a standby: the data directory is a backup to be recovered to ${target}, and a standby would replay past that target; let PostgreSQL finish the recovery first (see docs/guide/operations.md), or remove recovery.signal`,
+      `not starting as a standby: the data directory is a backup to be recovered to ${target}, and a standby would replay past that target; let PostgreSQL finish the recovery first (docs/guide/operations.md, "Major upgrade or point-in-time restore"), or remove recovery.signal`,
     );
   // A program to run and a server to ask, at the same time: clients may be waiting for this node.
   const [control, leader] = await Promise.all([
