@@ -25,7 +25,9 @@ it('names are in force after one checkpoint, however often they were given up', 
   const configuration = {
     settings: { parameters: {} },
     firstNames: null,
-    queue: { take: async (_what: string, _ms: number, work: () => Promise<unknown>) => await work() },
+    queue: {
+      take: async (_what: string, _ms: number, work: () => Promise<unknown>) => await work(),
+    },
     current: async () => ({ role: 'primary' }),
     writeNow: async () => {
       const changed = server.names === '';

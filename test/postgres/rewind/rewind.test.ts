@@ -1,5 +1,13 @@
 /** What is known of a data directory after a pg_rewind that failed. Shell scripts play the programs; no server runs. */
-import { chmodSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  chmodSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
@@ -67,9 +75,15 @@ test('D52: after a crash, where pg_rewind cannot find the configuration: before 
 test('pg_ctl_timeout: 0 leaves time to read a file', async () => {
   program('postgres', 'exit 0');
   program('pg_controldata', `sleep 0.1; cat <<'END'\n${CONTROL}\nEND`);
-  program('pg_rewind', 'exit 0');
+  program('pg_rewind', 'echo Done! >&2');
   const node = await lab.node('n2', { binDir: folder, ctlTimeoutMs: 0 });
   mkdirSync(join(node.dataDir, 'global'), { recursive: true });
   writeFileSync(join(node.dataDir, 'PG_VERSION'), '15\n');
   await node.postgres.rewind({ name: 'n1', host: '127.0.0.1', port: 1 }, noProgress);
+  expect(node.said).toContain('info: pg_rewind: Done!');
+  expect(existsSync(join(node.dataDir, 'standby.signal'))).toBe(true);
+  expect(readFileSync(join(node.dataDir, 'postgresql.conf'), 'utf8')).toMatch(
+    /^primary_conninfo = .*host=127\.0\.0\.1 port=1 /m,
+  );
+  expect((await node.postgres.observe({ searchWalEnd: false })).interrupted).toBeNull();
 });
