@@ -49,3 +49,5 @@ export class SerialQueue {
     }
   }
 }
+
+export { SerialQueue as Row };
