@@ -6,7 +6,7 @@ import { RecordFile } from '../base/record-file.ts';
 import type { KeptSync, WrittenSync } from '../store/reset/restored.ts';
 
 /** An election writes `/sync`, and its promotion waits for the same disk, ms. */
-export const SAVE_DELAY_MS = 200;
+export const KEPT_AFTER_MS = 200;
 
 const schema = z.object({
   timeline: z.number().int().nonnegative(),
@@ -55,7 +55,7 @@ export class SyncRecordFile implements KeptSync {
     if (this.#isSaving || isDeepStrictEqual(written, this.#saved)) return;
     if (this.#cancel !== null && !atOnce) return;
     this.#cancel?.();
-    this.#cancel = this.#clock.after(atOnce ? 0 : SAVE_DELAY_MS, () => void this.#save());
+    this.#cancel = this.#clock.after(atOnce ? 0 : KEPT_AFTER_MS, () => void this.#save());
   }
 
   async #save(): Promise<void> {

@@ -14,7 +14,7 @@ import { type Clock, RealClock } from '../../src/base/clock.ts';
 import { RecordDamaged, RecordFile } from '../../src/base/record-file.ts';
 import { newMemory } from '../../src/core/memory/memory.ts';
 import { NodeStateFile } from '../../src/state/node-state.ts';
-import { SAVE_DELAY_MS } from '../../src/state/sync.ts';
+import { KEPT_AFTER_MS } from '../../src/state/sync.ts';
 import type { WrittenSync } from '../../src/store/reset/restored.ts';
 import { fc } from '../e2e/fuzz/draws.ts';
 import { ManualClock } from '../store/manual-clock.ts';
@@ -236,7 +236,7 @@ describe('what was last written to /sync', () => {
     first.sync.keep(of('n2'));
     first.sync.keep(of('n3'));
     expect(first.sync.last).toEqual(of('n3'));
-    clock.advance(SAVE_DELAY_MS);
+    clock.advance(KEPT_AFTER_MS);
     const next = journal();
     await vi.waitFor(async () => {
       await next.load();

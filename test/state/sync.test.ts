@@ -15,7 +15,7 @@ beforeEach(() => {
 const syncOf = (...standbys: readonly string[]) => ({ leader: 'n1', standbys, quorum: 0 });
 
 /** In memory, from life to life. */
-function disk(): SyncRecordFile {
+function disk(): KeptSync {
   let last: WrittenSync | null = null;
   return {
     get last() {
@@ -29,7 +29,7 @@ function disk(): SyncRecordFile {
 
 describe('what a leader wrote to /sync before its daemon ended', () => {
   /** Led, with n2 and then n3 synchronous; the backup is from between. */
-  async function led(): Promise<{ kept: SyncRecordFile; backup: ReturnType<MemoryStore['save']> }> {
+  async function led(): Promise<{ kept: KeptSync; backup: ReturnType<MemoryStore['save']> }> {
     const kept = disk();
     const store = faulty.over(faulty.client, kept);
     await store.read();
@@ -41,7 +41,7 @@ describe('what a leader wrote to /sync before its daemon ended', () => {
     await store.writeSync(leadership, syncOf('n3'), sync?.modRevision ?? 0);
     return { kept, backup };
   }
-  const next = (kept: SyncRecordFile): ClusterStore => faulty.over(faulty.memory.client(), kept);
+  const next = (kept: KeptSync): ClusterStore => faulty.over(faulty.memory.client(), kept);
 
   it('counts where the store was restored meanwhile (simulator, foc-synchronouson-610)', async () => {
     const { kept, backup } = await led();
@@ -57,7 +57,7 @@ describe('what a leader wrote to /sync before its daemon ended', () => {
   it('is replaced at once by the first word in a store that was restored (simulator, b7-1-805)', async () => {
     const { kept, backup } = await led();
     const noted: [string | undefined, boolean | undefined][] = [];
-    const keep: SyncRecordFile['keep'] = (written, atOnce) => {
+    const keep: KeptSync['keep'] = (written, atOnce) => {
       noted.push([written?.standbys[0], atOnce]);
       kept.keep(written);
     };
@@ -248,11 +248,11 @@ describe('what a leader wrote to /sync before its daemon ended', () => {
 });
 
 describe('what a member saw in /sync before its daemon ended (simulator, d-1-2-61)', () => {
-  const restart = (kept: SyncRecordFile): ClusterStore => faulty.over(faulty.memory.client(), kept);
+  const restart = (kept: KeptSync): ClusterStore => faulty.over(faulty.memory.client(), kept);
 
   /** n1 leads with n2 synchronous, then with n3: the backup is from between, and n3 has seen both. */
   async function followed(): Promise<{
-    kept: SyncRecordFile;
+    kept: KeptSync;
     backup: ReturnType<MemoryStore['save']>;
   }> {
     const leader = faulty.over(faulty.client, disk());
@@ -302,8 +302,7 @@ it.each([
   ['a member that began after the refusal', 'running'],
 ])('S5: a backup of a claim that was given back does not count for %s, %s', async (who, how) => {
   const [kept, ofWinner] = [disk(), disk()];
-  const start = (record: SyncRecordFile): ClusterStore =>
-    faulty.over(faulty.memory.client(), record);
+  const start = (record: KeptSync): ClusterStore => faulty.over(faulty.memory.client(), record);
   const win = async (store: ClusterStore, leader: string, claim: number) => {
     const { timelines, sync } = await store.read();
     const write = { content: { ...syncOf('n4'), leader }, modRevision: sync?.modRevision ?? 0 };
