@@ -40,7 +40,7 @@ const leftOut = {
 };
 const race: Case['steps'] = [{ do: 'campaign', claim: 2 }, promotesTo(2)];
 
-const cases: readonly (readonly [string, Observation, readonly string[], string])[] = [
+const cases: readonly (readonly [string, Observation, Case['steps'], string])[] = [
   ['a member that lacks the end', after(), [], 'the former leader may come back with it'],
   [
     'one on an older timeline',
