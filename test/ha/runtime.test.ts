@@ -142,7 +142,7 @@ it('a slot that keeps WAL for nobody is named once, before the disk is full', as
   const { pass, warnings } = await scene({ sql });
   await pass(20_000);
   const said = warnings.filter((text) => text.includes('replication slot barman'));
-  expect(said).toEqual([expect.stringContaining('keeps all WAL from 0/5000 on')]);
+  expect(said).toEqual([expect.stringContaining('of WAL (from 0/5000)')]);
 });
 
 it('C-3.2: in pause a primary stays one for balancers when its daemon is started while etcd is away', async () => {
