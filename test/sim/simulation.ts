@@ -369,10 +369,9 @@ function furthest(nodes: readonly Node[]): string {
 function needsCopy(decision: Decision | undefined, beside: boolean): boolean {
   const { rule = '', why = '' } = decision ?? {};
   if (rule === 'follow.wal-gone' || why.includes('reinitialize this')) return true;
-  return beside && why.includes('nothing streams from there');
+  return beside && /a secondary, .* but not streaming/.test(why);
 }
 
-/** See "Members lost for good in failsafe mode" there. */
 function isLeftOut(decision: Decision | undefined): boolean {
   return decision?.why.includes('/failsafe does not name') === true;
 }

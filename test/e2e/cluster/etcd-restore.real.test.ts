@@ -1,11 +1,10 @@
 /** Follows docs/guide/restoring-etcd.md step by step, on one synchronous cluster under a writer. */
 import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, test } from 'vitest';
 import { Cluster, Lab, type Node, SteadyWriter, waitFor } from '../../support/lab/index.ts';
 import { CHECKOUT } from '../../support/lab/lab.ts';
 import { run } from '../../support/lab/run.ts';
-import { tellOnFailure } from '../daemon/watching.ts';
 import { everyRow } from './rows.ts';
 
 const DEADLINE_MS = 90_000;
@@ -136,7 +135,6 @@ beforeAll(async () => {
   await writer.acknowledges(5, DEADLINE_MS);
   for (const node of cluster.nodes) writeFileSync(marker(node), '');
 }, TEST.timeout);
-beforeEach(() => tellOnFailure(cluster.nodes));
 afterAll(async () => {
   await writer?.stop();
   await lab.close();

@@ -274,7 +274,7 @@ export function describeFidelity(name: string, build: () => Rig): void {
       });
       expect(seen).toEqual(STANDBY);
       await stop(a, 'fast');
-      await expect(start(a, 'standby', b)).rejects.toThrow('ended while starting');
+      await expect(start(a, 'standby', b)).rejects.toThrow('exited during startup');
     });
 
     test('that has diverged is cloned over, too', async () => {
@@ -363,7 +363,7 @@ export function describeFidelity(name: string, build: () => Rig): void {
     test('refuses work that needs it stopped while it runs, and the other way round', async () => {
       const a = await primary('a');
       const b = await standby('b', a);
-      await expect(start(b, 'standby', a)).rejects.toThrow('already runs');
+      await expect(start(b, 'standby', a)).rejects.toThrow('already running');
       await expect(b.postgres.clone(a.upstream, quiet, never)).rejects.toThrow();
       await expect(b.postgres.rewind(a.upstream, quiet)).rejects.toThrow();
       await expect(b.postgres.history(7)).rejects.toThrow('not in pg_wal');

@@ -5,7 +5,7 @@
 
 import type { Clock } from '../../../src/base/clock.ts';
 import type { PostgresFacts, Upstream, UpstreamFacts } from '../../../src/core/model/model.ts';
-import { CHANGE_MS, Row } from '../../../src/postgres/conf/queue.ts';
+import { CHANGE_MS, SerialQueue } from '../../../src/postgres/conf/queue.ts';
 import {
   type Asking,
   type BootstrapOutcome,
@@ -38,7 +38,7 @@ export class SimPostgres implements Postgres {
   readonly #chance: Random;
   readonly #looker: SimLooker;
   readonly #listeners: ((why: string) => void)[] = [];
-  readonly #row: Row;
+  readonly #queue: SerialQueue;
   #working = false;
   #tidied = false;
 
@@ -57,7 +57,7 @@ export class SimPostgres implements Postgres {
     this.#machine = machine;
     this.#process = process;
     this.#clock = clock;
-    this.#row = new Row(clock);
+    this.#queue = new SerialQueue(clock);
     this.#chance = world.random(`hands ${machine.name}`);
     this.#looker = new SimLooker(machine, clock, this.#chance);
     machine.server.onEnd = (why) => {
@@ -101,7 +101,7 @@ export class SimPostgres implements Postgres {
   async configure(settings: ServerSettings): Promise<void> {
     this.#settings = settings;
     await this.#clock.wait(1);
-    await this.#row.take('new settings', CHANGE_MS, async () => {
+    await this.#queue.take('new settings', CHANGE_MS, async () => {
       await this.#looker.written();
       if (this.#machine.disk.kind === 'cluster' && this.#write()) this.#reload();
     });
@@ -147,12 +147,12 @@ export class SimPostgres implements Postgres {
     this.#refuseUnfinished();
     const { server, disk } = this.#machine;
     const deadline = this.#clock.now() + timeoutMs;
-    if (server.alive) throw new PostgresError('PostgreSQL already runs');
+    if (server.alive) throw new PostgresError('PostgreSQL is already running');
     if (disk.kind === 'empty') throw new PostgresError('there is no data directory');
     progress('ending processes without a postmaster');
     await this.killOrphans(LEFTOVERS_MS);
     await this.#clock.wait(this.#chance.between(2, 20));
-    await this.#row.next(() => this.#looker.written());
+    await this.#queue.next(() => this.#looker.written());
     if (as === 'standby') {
       disk.standbySignal = true;
       disk.upstream = upstream?.name ?? null;
@@ -169,7 +169,7 @@ export class SimPostgres implements Postgres {
     this.#world.trap('permitted', this.#machine);
     await this.#clock.wait(this.#chance.between(2, 8));
     if (signal.aborted) throw new PostgresError('the start was cancelled');
-    if (server.alive) throw new PostgresError('PostgreSQL already runs');
+    if (server.alive) throw new PostgresError('PostgreSQL is already running');
     const slow = this.#chance.chance(0.1);
     server.start(as, slow ? this.#chance.between(1000, 8000) : this.#chance.between(50, 500));
     server.doorShut = door;
@@ -183,7 +183,7 @@ export class SimPostgres implements Postgres {
       throw new PostgresError('the start was cancelled');
     }
     if (server.generation !== generation)
-      throw new PostgresError('PostgreSQL ended while starting');
+      throw new PostgresError('PostgreSQL exited during startup');
   }
 
   /** SIGHUP; in force a little later, whatever becomes of the daemon. */
@@ -258,7 +258,7 @@ export class SimPostgres implements Postgres {
   async follow(upstream: Upstream | null): Promise<boolean> {
     const { server, disk } = this.#machine;
     await this.#clock.wait(this.#chance.between(1, 5));
-    return await this.#row.take('following', CHANGE_MS, async () => {
+    return await this.#queue.take('following', CHANGE_MS, async () => {
       if (!server.alive) throw new PostgresError('follow: PostgreSQL does not run');
       await this.#looker.written();
       if (disk.upstream === (upstream?.name ?? null)) return false;
@@ -294,7 +294,7 @@ export class SimPostgres implements Postgres {
     const deadline = this.#clock.now() + timeoutMs;
     await this.#clock.wait(this.#chance.between(1, 5));
     if (!server.alive) throw new PostgresError('synchronous_standby_names: not running');
-    await this.#row.take('the names', CHANGE_MS, async () => {
+    await this.#queue.take('the names', CHANGE_MS, async () => {
       this.#names.set(names);
       await this.#looker.written();
       this.#write();
