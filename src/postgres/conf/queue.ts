@@ -49,5 +49,3 @@ export class SerialQueue {
     }
   }
 }
-
-export { SerialQueue as Row };
