@@ -5,7 +5,7 @@
 import { TOO_DEEP } from '../core/model/input-limits.ts';
 import type { Answer } from './answer.ts';
 
-const PROBLEMS = {
+export const PROBLEMS = {
   bad_request: { status: 400, message: 'The request cannot be understood.' },
   too_deep: { status: 400, message: `The request body is ${TOO_DEEP}.` },
   length_required: { status: 411, message: 'The request needs a body and its Content-Length.' },

@@ -8,7 +8,7 @@ import type { Clock } from '../../base/clock.ts';
 import type { StatusSource } from '../../status/status.ts';
 import { comesBack, maySoonLead } from '../facts.ts';
 import { asksForPrimary } from '../health.ts';
-import { ENDPOINTS, healthCheck } from '../routes.ts';
+import { healthCheck, ROUTES } from '../routes.ts';
 import { Answers, type Written } from './serialize.ts';
 
 /**
@@ -24,6 +24,11 @@ const MOST_BALANCERS = 1000;
 
 /** What needs nobody to decode it, nor a bound on its length. */
 const PLAIN = /^\/([a-z_-]{0,40})(?:\?[\w=&.-]{0,80})?$/;
+
+/** Paths that have their own GET handler, without the leading slash. */
+const ROUTED: ReadonlySet<string> = new Set(
+  ROUTES.filter(({ kind }) => kind === 'view' || kind === 'read').map(({ path }) => path.slice(1)),
+);
 
 export interface ChecksOptions {
   readonly status: StatusSource;
@@ -138,7 +143,7 @@ export class HealthChecks {
 function pathOf(method: string, url: string): string | null {
   if (method !== 'GET' && method !== 'OPTIONS' && method !== 'HEAD') return null;
   const segment = PLAIN.exec(url)?.[1];
-  return segment === undefined || Object.hasOwn(ENDPOINTS, segment) ? null : `/${segment}`;
+  return segment === undefined || ROUTED.has(segment) ? null : `/${segment}`;
 }
 
 /** HAProxy (`http-check send-state`) still sends clients here, and needs `fall` prompt refusals to stop. */

@@ -8,7 +8,7 @@ import fastify, {
   type FastifyInstance,
   type FastifyReply,
   type FastifyRequest,
-  type onRequestHookHandler,
+  type RouteOptions,
 } from 'fastify';
 import { RealClock, TimeoutError, within } from '../../base/clock.ts';
 import { PATIENCE_HEADER } from '../../base/net/http.ts';
@@ -17,8 +17,9 @@ import type { View } from '../answer.ts';
 import { ApiListenError, problem, problemOf } from '../errors.ts';
 import { lookTime, withoutAnswers } from '../facts.ts';
 import type { Operator } from '../operator.ts';
-import { ENDPOINTS, FRESH_ENDPOINTS, healthCheck, unsupported } from '../routes.ts';
-import { answerUnsafe, type Gate, refusalOf, send, unsafeEndpoint } from '../write/dispatch.ts';
+import type { Fields, ReadRoute, ViewRoute, WriteRoute } from '../route.ts';
+import { healthCheck, ROUTES, unsupported } from '../routes.ts';
+import { answerWrite, type Gate, matchesLiterally, refusalOf, send } from '../write/dispatch.ts';
 import { type ChecksOptions, HealthChecks } from './checks.ts';
 import {
   boundConnections,
@@ -144,21 +145,11 @@ function buildApi(options: ApiOptions): FastifyInstance {
       done();
     });
   }
-  app.addHook('onRequest', admitting(options, gate));
   app.addHttpMethod('OPTIONS', { hasBody: false, overrideExisting: true });
   // Bodies are JSON texts without a content type in Patroni's own requests (C-3.8).
   app.removeAllContentTypeParsers();
   app.addContentTypeParser('*', { parseAs: 'string' }, (_request, body, done) => done(null, body));
-  for (const [segment, view] of Object.entries(ENDPOINTS)) {
-    for (const url of [`/${segment}`, `/${segment}/*`]) {
-      const fresh = FRESH_ENDPOINTS.has(segment);
-      const handler = fresh ? answeringFresh(options, view) : answering(status, view);
-      app.route({ method: SAFE_METHODS, url, handler });
-    }
-  }
-  app.route({ method: SAFE_METHODS, url: '*', handler: answering(status, healthCheck) });
-  // Every other method, whatever the path.
-  app.setNotFoundHandler(changing(options));
+  addRoutes(app, options, gate);
   return app;
 }
 
@@ -198,29 +189,54 @@ function shorten(app: FastifyInstance, options: ChecksOptions): void {
 
 type RequestAndResponse = [request: IncomingMessage, response: ServerResponse];
 
-/**
- * Whoever may not change anything hears it before its body is read: a stranger's is not worth any memory.
- * What the table of unsafe endpoints does not name is not supported.
- */
-function admitting({ status, operator }: ApiOptions, gate: Gate): onRequestHookHandler {
-  const otherwise = answering(status, unsupported);
-  return (request, reply, done) => {
-    if (SAFE_METHODS.includes(request.method)) return done();
-    const found = unsafeEndpoint(request.method, request.raw.url ?? '/');
-    if (operator === undefined || found === null) return void otherwise(request, reply);
-    const refusal = refusalOf(operator, found, request, gate);
-    if (refusal === null) done();
-    else send(reply, refusal);
+function addRoutes(app: FastifyInstance, options: ApiOptions, gate: Gate): void {
+  const notSupported = answering(options.status, unsupported);
+  // A hook, because a not-found handler would run only after the body has been read.
+  app.addHook('onRequest', (request, reply, done) => {
+    if (request.is404) void notSupported(request, reply);
+    else done();
+  });
+  for (const route of ROUTES) {
+    if (route.kind === 'health') continue;
+    const handling =
+      route.kind === 'write'
+        ? writeRoute(route, options, gate, notSupported)
+        : { method: SAFE_METHODS, handler: readHandler(route, options) };
+    if (handling === null) continue;
+    app.route({ ...handling, url: route.path });
+    if (route.subpaths) app.route({ ...handling, url: `${route.path}/*` });
+  }
+  app.route({ method: SAFE_METHODS, url: '*', handler: answering(options.status, healthCheck) });
+}
+
+function readHandler(route: ViewRoute | ReadRoute, options: ApiOptions): Handler {
+  if (route.kind === 'view')
+    return route.fresh
+      ? answeringFresh(options, route.view)
+      : answering(options.status, route.view);
+  return async (request, reply) => {
+    const answer = await route.handle(options, request.query as Fields);
+    return request.method === 'GET' ? send(reply, answer) : reply.code(answer.status).send();
   };
 }
 
-/** For those that were admitted. */
-function changing({ status, operator }: ApiOptions): Handler {
-  const otherwise = answering(status, unsupported);
-  return async (request, reply) => {
-    const found = unsafeEndpoint(request.method, request.raw.url ?? '/');
-    if (operator === undefined || found === null) return otherwise(request, reply);
-    return send(reply, await answerUnsafe(operator, found.endpoint, request));
+/** Null on a read-only API. Access is checked before the body is read, so a refused body takes no memory. */
+function writeRoute(
+  route: WriteRoute,
+  { operator }: ApiOptions,
+  gate: Gate,
+  notSupported: Handler,
+): Omit<RouteOptions, 'url'> | null {
+  if (operator === undefined) return null;
+  return {
+    method: route.method,
+    onRequest: (request, reply, done): void => {
+      if (!matchesLiterally(route, request.url)) return void notSupported(request, reply);
+      const refusal = refusalOf(operator, route, request, gate);
+      if (refusal === null) done();
+      else send(reply, refusal);
+    },
+    handler: async (request, reply) => send(reply, await answerWrite(operator, route, request)),
   };
 }
 

@@ -1,15 +1,27 @@
 /** `PATCH /config`, `PUT /config` (C-3.6, 6.3): checked, and by compare-and-set only. */
 
+import { z } from 'zod';
 import { messageOf } from '../../base/errors.ts';
 import { isObject } from '../../base/objects.ts';
 import type { ClusterView } from '../../core/model/model.ts';
 import { merge } from '../../protocol/merge-patch.ts';
 import { problem } from '../errors.ts';
 import { type Operator, type Reply, reply } from '../operator.ts';
+import { type Fields, withSchema } from '../route.ts';
 
-type Fields = Readonly<Record<string, unknown>>;
+/** Passed on unchanged: values are validated after the merge, against the state of the cluster. */
+const ConfigBody = z
+  .custom<Fields>(isObject)
+  .meta({
+    type: 'object',
+    minProperties: 1,
+    description: 'Dynamic configuration; see docs/reference/configuration.md.',
+  });
 
-export async function patchConfig(operator: Operator, patch: Fields): Promise<Reply> {
+export const patchConfig = withSchema(ConfigBody, applyPatch);
+export const putConfig = withSchema(ConfigBody, replace);
+
+async function applyPatch(operator: Operator, patch: Fields): Promise<Reply> {
   const cluster = await operator.store.read();
   const { config } = cluster;
   // All members go by it still: a pause ends in no other way where etcd came back empty and nobody leads.
@@ -21,7 +33,7 @@ export async function patchConfig(operator: Operator, patch: Fields): Promise<Re
 }
 
 /** Replaces all of it. */
-export async function putConfig(operator: Operator, values: Fields): Promise<Reply> {
+async function replace(operator: Operator, values: Fields): Promise<Reply> {
   const cluster = await operator.store.read();
   const { config } = cluster;
   const before = config.kind === 'valid' ? config.values : {};

@@ -1,7 +1,4 @@
-/**
- * Requests that change something (C-3.6): who may, what the body has to be, and who answers. The
- * first segment of the path and the method name the handler.
- */
+/** What all write routes share: the rate limit, access control and decoding of the JSON body. */
 
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { isObject } from '../../base/objects.ts';
@@ -12,19 +9,8 @@ import { networkOf, type RateLimit, type Refusals, WRONG_PASSWORD_COST } from '.
 import { isCertified } from '../http/tls.ts';
 import { jsonText } from '../json.ts';
 import type { Operator, Reply } from '../operator.ts';
-import { patchConfig, putConfig } from './config.ts';
-import { agree } from './failsafe.ts';
-import { deleteRestart, reinitialize, reload, restart } from './restart.ts';
-import { deleteSwitchover, handOver } from './switchover.ts';
-
-type Fields = Readonly<Record<string, unknown>>;
-
-interface Endpoint {
-  readonly body: 'required' | 'optional' | 'ignored';
-  /** Members are not let in for being members: who they are may be known no more (C-3.6). */
-  readonly listedOnly?: boolean;
-  readonly handle: (operator: Operator, fields: Fields) => Reply | Promise<Reply>;
-}
+import type { Fields, WriteRoute } from '../route.ts';
+import { ROUTES } from '../routes.ts';
 
 /** What a caller has to get past before it is looked at. */
 export interface Gate {
@@ -32,44 +18,29 @@ export interface Gate {
   readonly refusals: Refusals;
 }
 
-export const UNSAFE_ENDPOINTS: Readonly<Record<string, Endpoint>> = {
-  'POST switchover': { body: 'required', handle: (o, f) => handOver(o, 'switchover', f) },
-  'POST failover': { body: 'required', handle: (o, f) => handOver(o, 'failover', f) },
-  'DELETE switchover': { body: 'ignored', handle: deleteSwitchover },
-  'POST restart': { body: 'optional', handle: restart },
-  'DELETE restart': { body: 'ignored', handle: deleteRestart },
-  'POST reload': { body: 'ignored', handle: reload },
-  'POST reinitialize': { body: 'optional', handle: reinitialize },
-  'POST failsafe': { body: 'required', handle: agree, listedOnly: true },
-  'PATCH config': { body: 'required', handle: patchConfig },
-  'PUT config': { body: 'required', handle: putConfig },
-};
+export const UNSAFE_ENDPOINTS = Object.fromEntries(
+  ROUTES.flatMap((route) =>
+    route.kind === 'write' ? [[`${route.method} ${route.path.slice(1)}`, route]] : [],
+  ),
+);
 
-interface Found {
-  readonly name: string;
-  readonly endpoint: Endpoint;
-}
-
-/** The endpoint that is meant, with its name; null: none that can change anything. */
-export function unsafeEndpoint(method: string, url: string): Found | null {
-  const path = url.split('?')[0] ?? '';
-  const name = `${method} ${path.split('/')[1] ?? ''}`;
-  const endpoint = Object.hasOwn(UNSAFE_ENDPOINTS, name) ? UNSAFE_ENDPOINTS[name] : undefined;
-  return endpoint === undefined ? null : { name, endpoint };
+/** The router also matches percent-encoded paths, which could get a write past a proxy's path filter. */
+export function matchesLiterally({ path }: WriteRoute, url: string): boolean {
+  return url === path || url.startsWith(`${path}/`) || url.startsWith(`${path}?`);
 }
 
 /** To a caller that {@link refusalOf} has let in. @throws what no caller can do anything about */
-export async function answerUnsafe(
+export async function answerWrite(
   operator: Operator,
-  endpoint: Endpoint,
+  { handle, optionalBody }: WriteRoute,
   request: FastifyRequest,
 ): Promise<Reply> {
-  const fields = endpoint.body === 'ignored' ? {} : fieldsOf(request, endpoint.body === 'optional');
+  const fields = handle.schema === undefined ? {} : fieldsOf(request, optionalBody === true);
   if (typeof fields === 'string') return problemReply(fields);
   // The caller is told how it ended: that may take longer than a socket may be idle.
   request.raw.socket.setTimeout(0);
   try {
-    return await endpoint.handle(operator, fields);
+    return await handle(operator, fields);
   } catch (error) {
     if (error instanceof Error && /^Store/.test(error.name)) return problemReply('no_store');
     throw error;
@@ -82,18 +53,19 @@ export async function answerUnsafe(
  */
 export function refusalOf(
   operator: Operator,
-  { name, endpoint }: Found,
+  route: WriteRoute,
   request: FastifyRequest,
   { rate, refusals }: Gate,
 ): Reply | null {
+  const name = `${route.method} ${route.path.slice(1)}`;
   const { ip: address } = request;
   // A leader that asks to go on shares no account with the operators on its machine.
-  const account = endpoint.listedOnly ? `${address} ${name}` : networkOf(address);
+  const account = route.listedOnly ? `${address} ${name}` : networkOf(address);
   if (!rate.admits(account)) {
     refusals.add(address, `${name} was refused: too many requests`);
     return { ...problemReply('too_many_requests'), headers: { 'retry-after': '1' } };
   }
-  const access = endpoint.listedOnly ? listedOnly(operator.access()) : operator.access();
+  const access = route.listedOnly ? listedOnly(operator.access()) : operator.access();
   const { authorization } = request.headers;
   const caller = { address, authorization, certified: isCertified(request.raw.socket) };
   const refusal = denied(access, caller, operator.snapshot().cluster);
@@ -126,9 +98,8 @@ function problemReply(name: ProblemName): Reply {
 }
 
 export function send(reply: FastifyReply, { status, body, headers }: Reply): FastifyReply {
-  reply.code(status);
+  const isText = typeof body === 'string';
+  reply.code(status).type(isText ? 'text/plain; charset=utf-8' : 'application/json');
   if (headers !== undefined) reply.headers(headers);
-  return typeof body === 'string'
-    ? reply.type('text/plain; charset=utf-8').send(body)
-    : reply.type('application/json').send(jsonText(body));
+  return reply.send(isText ? body : jsonText(body));
 }

@@ -1,42 +1,46 @@
 /** POST /failsafe: a leader that cannot reach the store asks to go on (C-3.6, C-5.4). */
+import { z } from 'zod';
+import { isObject } from '../../base/objects.ts';
 import { servingPostgres } from '../facts.ts';
-import { type Operator, type Reply, reply } from '../operator.ts';
+import type { Operator, Reply } from '../operator.ts';
+import { withSchema } from '../route.ts';
 
-type Fields = Readonly<Record<string, unknown>>;
+const NO_NAME = 'name: the member that leads, found none';
 
-export async function agree(
+/** Only the name is essential. Other invalid fields are ignored, because a refusal demotes the leader. */
+const FailsafeBody = z.object({
+  name: z.string(NO_NAME).min(1, NO_NAME).describe('The leader.'),
+  slots: z
+    .unknown()
+    .meta({ type: 'object', description: 'The LSN of each replication slot, in bytes.' })
+    .transform(positionsOf)
+    .optional(),
+  tenure: z
+    .object({ ttl_ms: z.number().positive().max(86_400_000) })
+    .nullable()
+    .catch(null)
+    .optional()
+    .describe("The leader's ttl. Patroni does not send it."),
+});
+
+export const agree = withSchema(FailsafeBody, answerLeader);
+
+async function answerLeader(
   operator: Pick<Operator, 'agree' | 'snapshot'>,
-  fields: Fields,
+  { name, slots = {}, tenure }: z.output<typeof FailsafeBody>,
 ): Promise<Reply> {
-  const { name, slots, tenure } = fields;
-  if (typeof name !== 'string' || name === '')
-    return reply(400, 'name: the member that leads, found none');
-  const refusal = await operator.agree({
-    leader: name,
-    ttlMs: ttlOf(tenure),
-    slots: positionsOf(slots),
-  });
+  const refusal = await operator.agree({ leader: name, ttlMs: tenure?.ttl_ms ?? null, slots });
   if (refusal !== null) return { status: refusal.status, body: refusal.text };
   const sql = servingPostgres(operator.snapshot());
   const position = sql === null ? 0 : Math.max(sql.receiveLsn ?? 0, sql.replayLsn ?? 0);
   return { status: 200, body: 'Accepted', headers: position === 0 ? {} : { lsn: `${position}` } };
 }
 
-/** Ours say what they count with; Patroni's leaders do not. */
-function ttlOf(tenure: unknown): number | null {
-  const ttlMs = isFields(tenure) ? tenure.ttl_ms : undefined;
-  return typeof ttlMs === 'number' && ttlMs > 0 && ttlMs <= 86_400_000 ? ttlMs : null;
-}
-
 /** What is no position is left out: slots are moved only to where somebody has been. */
 function positionsOf(slots: unknown): Readonly<Record<string, number>> {
-  if (!isFields(slots)) return {};
+  if (!isObject(slots)) return {};
   const positions = Object.entries(slots).filter((entry): entry is [string, number] =>
     Number.isSafeInteger(entry[1]),
   );
   return Object.fromEntries(positions);
-}
-
-function isFields(value: unknown): value is Fields {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
 }

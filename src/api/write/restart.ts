@@ -1,12 +1,12 @@
 /** `POST /restart`, `DELETE /restart`, `POST /reinitialize`, `POST /reload` (C-3.6): for this node alone. */
+import { z } from 'zod';
 import { within } from '../../base/clock.ts';
 import { unfinished } from '../../core/model/member-state.ts';
 import type { RestartFilter } from '../../core/model/model.ts';
 import { textOf } from '../../core/model/text.ts';
 import { type Operator, type Reply, reply, settingsNow, withReason } from '../operator.ts';
-import { parseSchedule } from './schedule.ts';
-
-type Fields = Readonly<Record<string, unknown>>;
+import { type Fields, firstIssue, withSchema } from '../route.ts';
+import { checkSchedule, instantOf, Timestamp } from './schedule.ts';
 
 /** For the loop to decide about a request: cancelled work has to end first, ms. */
 const DECISION_MS = 60_000;
@@ -14,20 +14,61 @@ const DECISION_MS = 60_000;
 const STORE_MS = 1000;
 const ROLES = ['primary', 'standby_leader', 'replica'] as const;
 
-interface Wish {
-  readonly filter: RestartFilter;
-  readonly timeoutMs: number | null;
-  readonly at: string | null;
-}
+const RestartBody = z
+  .strictObject({
+    schedule: Timestamp.transform(instantOf),
+    role: z
+      .enum(ROLES, 'PostgreSQL role should be either primary, standby_leader, or replica')
+      .describe('Restart only if the node has this role.'),
+    postgres_version: z
+      .unknown()
+      .meta({ type: 'string', description: 'Restart only if PostgreSQL is older, such as 15.4.' })
+      .transform((value, context) => {
+        const version = parseVersion(textOf(value));
+        if (typeof version === 'number') return version;
+        context.addIssue(version);
+        return z.NEVER;
+      }),
+    timeout: z
+      .unknown()
+      .meta({ type: ['number', 'string'], description: 'Seconds, or a time such as 2min.' })
+      .transform(parseSeconds)
+      .pipe(
+        z.custom<number>((ms) => ms !== null, 'Timeout should be a positive number of seconds'),
+      ),
+    restart_pending: z
+      .unknown()
+      .describe('If present, with any value: restart only if a setting requires it.'),
+  })
+  .partial();
 
-export async function restart(operator: Operator, fields: Fields): Promise<Reply> {
-  const wish = parseWish(fields, operator.clock.wall().getTime());
-  if ('schedule' in fields && (await isPausedNow(operator)))
-    return reply(500, "Can't schedule restart in the paused state");
+const Flag = z.unknown().meta({ type: 'boolean' }).transform(isYes).optional();
+
+const ReinitializeBody = z.object({
+  force: Flag.describe('Cancel the job in progress.'),
+  from_leader: Flag.describe('Clone from the leader, even if a member has the clonefrom tag.'),
+});
+
+const PAUSED = reply(500, "Can't schedule restart in the paused state");
+
+export const restart = withSchema(RestartBody, restartOrSchedule, refuseRestart);
+
+async function restartOrSchedule(
+  operator: Operator,
+  body: z.output<typeof RestartBody>,
+): Promise<Reply> {
+  const {
+    schedule,
+    role = null,
+    postgres_version: olderThan = null,
+    timeout: timeoutMs = null,
+  } = body;
+  const filter: RestartFilter = { role, olderThan, pendingOnly: 'restart_pending' in body };
+  if (schedule === undefined) return submit(operator, { do: 'restart', filter, timeoutMs });
+  const at = checkSchedule(schedule, 'restart', operator.clock.wall().getTime());
+  if (await isPausedNow(operator)) return PAUSED;
+  if (typeof at !== 'string') return at;
   const { postgres } = operator.snapshot();
-  if ('status' in wish) return wish;
-  const { filter, timeoutMs, at } = wish;
-  if (at === null) return submit(operator, { do: 'restart', filter, timeoutMs });
   const sql = postgres?.sql.known === true ? postgres.sql.value : null;
   const postmasterStartTime = sql?.postmasterStartTime ?? null;
   const accepted = operator.requests.schedule({ filter, timeoutMs, at, postmasterStartTime });
@@ -66,45 +107,24 @@ async function submit(
   }
 }
 
-/** In the order of the body, as Patroni reads it. */
-function parseWish(fields: Fields, wallNow: number): Wish | Reply {
-  let filter: RestartFilter = { role: null, olderThan: null, pendingOnly: false };
-  let timeoutMs: number | null = null;
-  let at: string | null = null;
+/** As Patroni does, reports a pause first, then the first bad field in the order of the body. */
+async function refuseRestart(
+  operator: Operator,
+  fields: Fields,
+  error: z.ZodError,
+): Promise<Reply> {
+  const wallNow = operator.clock.wall().getTime();
+  if ('schedule' in fields && (await isPausedNow(operator))) return PAUSED;
   for (const [key, value] of Object.entries(fields)) {
-    switch (key) {
-      case 'schedule': {
-        const parsed = parseSchedule(value, 'restart', wallNow);
-        if (typeof parsed !== 'string') return parsed;
-        at = parsed;
-        break;
-      }
-      case 'role': {
-        const role = ROLES.find((known) => known === value);
-        if (role === undefined)
-          return reply(400, 'PostgreSQL role should be either primary, standby_leader, or replica');
-        filter = { ...filter, role };
-        break;
-      }
-      case 'postgres_version': {
-        const version = parseVersion(textOf(value));
-        if (typeof version === 'string') return reply(400, version);
-        filter = { ...filter, olderThan: version };
-        break;
-      }
-      case 'timeout': {
-        timeoutMs = parseSeconds(value);
-        if (timeoutMs === null) return reply(400, 'Timeout should be a positive number of seconds');
-        break;
-      }
-      case 'restart_pending':
-        filter = { ...filter, pendingOnly: true };
-        break;
-      default:
-        return reply(400, `Unknown filter for the scheduled restart: ${key}`);
-    }
+    if (!Object.hasOwn(RestartBody.shape, key))
+      return reply(400, `Unknown filter for the scheduled restart: ${key}`);
+    const issue = error.issues.find(({ path }) => path[0] === key);
+    if (issue !== undefined) return reply(400, issue.message);
+    if (key !== 'schedule') continue;
+    const at = checkSchedule(instantOf(value), 'restart', wallNow);
+    if (typeof at !== 'string') return at;
   }
-  return { filter, timeoutMs, at };
+  return firstIssue(error);
 }
 
 /** `15.4` or `9.6.3` as server_version_num; a text: what is wrong. */
@@ -141,14 +161,11 @@ export function deleteRestart({ requests }: Operator): Reply {
     : reply(404, 'no restarts are scheduled');
 }
 
-export function reinitialize(operator: Operator, fields: Fields): Promise<Reply> {
-  const ask = {
-    do: 'reinitialize',
-    force: isYes(fields.force),
-    fromLeader: isYes(fields.from_leader),
-  } as const;
-  return submit(operator, ask);
-}
+export const reinitialize = withSchema(
+  ReinitializeBody,
+  (operator: Operator, { force = false, from_leader: fromLeader = false }) =>
+    submit(operator, { do: 'reinitialize', force, fromLeader }),
+);
 
 function isYes(value: unknown): boolean {
   return ['true', 'on', 'yes', '1'].includes(textOf(value).toLowerCase());

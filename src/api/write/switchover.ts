@@ -3,6 +3,7 @@
  * and words, then the failover key. The leader does the work; any node may be asked.
  */
 
+import { z } from 'zod';
 import { messageOf } from '../../base/errors.ts';
 import { whyLeftOut } from '../../core/election/failsafe-exclusion.ts';
 import { primaryWithoutDaemon } from '../../core/election/live-primary.ts';
@@ -12,10 +13,33 @@ import type { Settings } from '../../core/model/settings.ts';
 import { candidateProblem } from '../../core/operations/switchover.ts';
 import { isSynchronous } from '../../core/sync/eligibility.ts';
 import { type Operator, type Reply, reply, settingsNow, withReason } from '../operator.ts';
+import { withSchema } from '../route.ts';
 import { type Action, awaitLeader } from './await-leader.ts';
-import { parseSchedule } from './schedule.ts';
+import { checkSchedule, instantOf, Timestamp } from './schedule.ts';
 
-type Fields = Readonly<Record<string, unknown>>;
+const MemberName = z
+  .unknown()
+  .meta({ type: ['string', 'null'] })
+  .transform(textOf)
+  .optional();
+
+/** Missing fields are reported by {@link validated}, whose order of checks depends on the state of the cluster. */
+const LeaderChangeBody = z.object({
+  leader: MemberName.describe('The current leader. Required for a switchover.'),
+  candidate: MemberName.describe('The member to promote. Required for a failover, and in pause.'),
+  member: MemberName.describe('An alias of candidate.'),
+  scheduled_at: Timestamp.transform((at) =>
+    at === null || at === '' ? undefined : instantOf(at),
+  ).optional(),
+});
+type LeaderChangeBody = z.output<typeof LeaderChangeBody>;
+
+export const postSwitchover = withSchema(LeaderChangeBody, (operator: Operator, body) =>
+  changeLeader(operator, 'switchover', body),
+);
+export const postFailover = withSchema(LeaderChangeBody, (operator: Operator, body) =>
+  changeLeader(operator, 'failover', body),
+);
 
 interface Wish {
   readonly action: Action;
@@ -27,14 +51,14 @@ interface Wish {
 /** Patroni gives a peer this long, ms (C-3.8). */
 const PEER_MS = 2000;
 
-export async function handOver(
+async function changeLeader(
   operator: Operator,
   requested: Action,
-  fields: Fields,
+  body: LeaderChangeBody,
 ): Promise<Reply> {
   const cluster = await operator.store.read();
   const settings = settingsNow(operator, cluster);
-  const wish = validated(operator, settings, requested, fields);
+  const wish = validated(operator, settings, requested, body);
   if ('status' in wish) return wish;
   if (wish.scheduledAt === null) {
     const refusal = await refusedNow(operator, cluster, settings, wish);
@@ -76,20 +100,19 @@ function validated(
   operator: Operator,
   { paused }: Settings,
   requested: Action,
-  fields: Fields,
+  body: LeaderChangeBody,
 ): Wish | Reply {
-  const leader = textOf(fields.leader);
-  const candidate = textOf(fields.candidate) ?? textOf(fields.member);
-  const at = fields.scheduled_at;
+  const { leader = null, scheduled_at: at } = body;
+  const candidate = body.candidate ?? body.member ?? null;
   if (requested === 'failover' && candidate === null)
     return reply(400, 'Failover could be performed only to a specific candidate');
   if (requested === 'switchover' && leader === null)
     return reply(400, 'Switchover could be performed only from a specific leader');
   let scheduledAt: string | null = null;
-  if (at !== undefined && at !== null && at !== '') {
+  if (at !== undefined) {
     if (requested === 'failover') return reply(400, "Failover can't be scheduled");
     if (paused) return reply(400, "Can't schedule switchover in the paused state");
-    const parsed = parseSchedule(at, requested, operator.clock.wall().getTime());
+    const parsed = checkSchedule(at, requested, operator.clock.wall().getTime());
     if (typeof parsed !== 'string') return parsed;
     scheduledAt = parsed;
   }

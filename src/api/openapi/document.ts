@@ -1,0 +1,125 @@
+/** Generates the OpenAPI 3.1 document from the route table. */
+import { z } from 'zod';
+import { TENURE_VERSION } from '../../base/version.ts';
+import { PROBLEMS, type ProblemName } from '../errors.ts';
+import type { Fields, LazySchema, ResponseDoc, Route } from '../route.ts';
+import { nodeStatus, problem } from './schemas.ts';
+
+/** Schemas that many operations refer to. */
+const COMPONENTS: ReadonlyMap<LazySchema, string> = new Map([
+  [nodeStatus, 'NodeStatus'],
+  [problem, 'Problem'],
+]);
+
+const WRITE_PROBLEMS: readonly ProblemName[] = [
+  'bad_request',
+  'length_required',
+  'payload_too_large',
+  'too_many_requests',
+  'internal',
+  'no_store',
+];
+
+type StatusDoc = readonly [status: number | string, doc: ResponseDoc];
+
+export function openApiDocument(routes: readonly Route[]): Fields {
+  const paths: Record<string, Fields> = {};
+  for (const route of routes) {
+    const method = route.kind === 'write' ? route.method.toLowerCase() : 'get';
+    paths[route.path] = { ...paths[route.path], [method]: operation(method, route) };
+  }
+  return {
+    openapi: '3.1.0',
+    info: {
+      title: 'Tenure REST API',
+      version: TENURE_VERSION,
+      description:
+        'Compatible with Patroni. Every GET route also answers HEAD and OPTIONS, without a body. Authentication applies only where it is configured.',
+    },
+    paths,
+    components: {
+      schemas: Object.fromEntries(
+        [...COMPONENTS].map(([make, name]) => [name, jsonSchema(make())]),
+      ),
+      securitySchemes: {
+        basic: { type: 'http', scheme: 'basic', description: 'See restapi.authentication.' },
+        certificate: { type: 'mutualTLS', description: 'See restapi.verify_client.' },
+      },
+    },
+  };
+}
+
+function operation(method: string, route: Route): Fields {
+  const common = {
+    operationId: method + (route.path === '/' ? '_root' : route.path.replaceAll(/\W/g, '_')),
+    summary: route.summary,
+    tags: [route.kind === 'view' ? 'read' : route.kind],
+  };
+  const own = Object.entries(route.responses);
+  if (route.kind !== 'write') {
+    const query = route.kind === 'read' ? route.handle.schema : route.query?.();
+    return {
+      ...common,
+      ...(query && { parameters: parameters(query) }),
+      responses: responses(own),
+      security: [],
+    };
+  }
+  const { schema } = route.handle;
+  const content = schema && { 'application/json': { schema: jsonSchema(schema) } };
+  return {
+    ...common,
+    ...(content && { requestBody: { required: !route.optionalBody, content } }),
+    responses: responses([
+      ...own,
+      [401, 'The user name or password is missing or wrong.'],
+      [403, 'The address is not in the allowlist, or a client certificate is required.'],
+      ...WRITE_PROBLEMS.map(
+        (name): StatusDoc => [PROBLEMS[name].status, [PROBLEMS[name].message, problem]],
+      ),
+    ]),
+    security: [{ basic: [] }, { certificate: [] }, { basic: [], certificate: [] }, {}],
+  };
+}
+
+function parameters(query: z.ZodType): Fields[] {
+  const { properties = {}, required = [] } = jsonSchema(query);
+  return Object.entries(properties).map(([name, schema]) => ({
+    name,
+    in: 'query',
+    required: required.includes(name),
+    schema,
+  }));
+}
+
+/** One status can have several causes, some answered in plain text and some in JSON. */
+function responses(docs: readonly StatusDoc[]): Fields {
+  const merged: Record<string, { description: string; content: Fields }> = {};
+  for (const [status, doc] of docs) {
+    const before = merged[status];
+    const text = typeof doc === 'string' ? doc : doc[0];
+    merged[status] = {
+      description: before ? `${before.description} Or: ${text}` : text,
+      content: { ...before?.content, ...contentOf(doc) },
+    };
+  }
+  return merged;
+}
+
+function contentOf(doc: ResponseDoc): Fields {
+  if (typeof doc === 'string') return { 'text/plain': { schema: { type: 'string' } } };
+  const [, make] = doc;
+  if (make === null) return {};
+  const name = COMPONENTS.get(make);
+  const schema = name ? { $ref: `#/components/schemas/${name}` } : jsonSchema(make());
+  return { 'application/json': { schema } };
+}
+
+/** The input side is what a caller sends, and leaves response objects open to further fields. */
+function jsonSchema(schema: z.ZodType): z.core.JSONSchema.JSONSchema {
+  const { $schema: _dialect, ...rest } = z.toJSONSchema(schema, {
+    io: 'input',
+    unrepresentable: 'any',
+  });
+  return rest;
+}

@@ -1,0 +1,83 @@
+/** The kinds of entry in the route table, and how a handler declares its input. */
+import type { z } from 'zod';
+import type { StatusSource } from '../status/status.ts';
+import type { View } from './answer.ts';
+import { type Operator, type Reply, reply } from './operator.ts';
+
+/** A JSON body or a query string, not yet validated. */
+export type Fields = Readonly<Record<string, unknown>>;
+
+export interface Handler<Context> {
+  (context: Context, fields: Fields): Reply | Promise<Reply>;
+  /** Set by {@link withSchema}. A handler without a schema takes no input. */
+  readonly schema?: z.ZodType;
+}
+
+/**
+ * A handler that parses its input with `schema` first. The OpenAPI document shows the same schema.
+ * @param refuse answers invalid input; the default is 400 with the message of the first issue
+ */
+export function withSchema<Context, Input>(
+  schema: z.ZodType<Input>,
+  handle: (context: Context, input: Input) => Promise<Reply>,
+  refuse?: (context: Context, fields: Fields, error: z.ZodError) => Promise<Reply>,
+): ((context: Context, fields: Fields) => Promise<Reply>) & { readonly schema: z.ZodType } {
+  const handler = (context: Context, fields: Fields): Promise<Reply> => {
+    const parsed = schema.safeParse(fields);
+    if (parsed.success) return handle(context, parsed.data);
+    return refuse?.(context, fields, parsed.error) ?? Promise.resolve(firstIssue(parsed.error));
+  };
+  return Object.assign(handler, { schema });
+}
+
+export function firstIssue({ issues, message }: z.ZodError): Reply {
+  return reply(400, issues[0]?.message ?? message);
+}
+
+/** A schema that only the OpenAPI document needs, so an idle daemon never builds it. */
+export type LazySchema = () => z.ZodType;
+
+/** The meaning of a status. A bare string has a plain-text body; otherwise the body is JSON, or absent (null). */
+export type ResponseDoc = string | readonly [description: string, json: LazySchema | null];
+
+interface BaseRoute {
+  readonly path: `/${string}`;
+  /** Also matches every path below `path`. Patroni selects its endpoints by the first segment alone. */
+  readonly subpaths?: true;
+  readonly summary: string;
+  readonly responses: Readonly<Record<number, ResponseDoc>>;
+}
+
+/** A well-known health check. It needs no handler: every path without another route is a health check. */
+export interface HealthRoute extends BaseRoute {
+  readonly kind: 'health';
+  readonly query?: LazySchema;
+}
+
+/** GET, HEAD and OPTIONS, answered from the latest snapshot. */
+export interface ViewRoute extends BaseRoute {
+  readonly kind: 'view';
+  readonly view: View;
+  readonly query?: LazySchema;
+  /** GET queries PostgreSQL first. */
+  readonly fresh?: true;
+}
+
+/** GET, HEAD and OPTIONS, answered by a handler that may wait. Its input is the query string. */
+export interface ReadRoute extends BaseRoute {
+  readonly kind: 'read';
+  readonly handle: Handler<{ readonly status: StatusSource; readonly operator?: Operator }>;
+}
+
+/** Rate-limited and authenticated. The handler's input is the JSON body. */
+export interface WriteRoute extends BaseRoute {
+  readonly kind: 'write';
+  readonly method: 'POST' | 'PUT' | 'PATCH' | 'DELETE';
+  readonly handle: Handler<Operator>;
+  /** The body may be absent or `{}`. */
+  readonly optionalBody?: true;
+  /** Ignores `allowlist_include_members`: without etcd, the members may be unknown. */
+  readonly listedOnly?: true;
+}
+
+export type Route = HealthRoute | ViewRoute | ReadRoute | WriteRoute;
