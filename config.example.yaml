@@ -1,34 +1,34 @@
-# A complete configuration of Tenure. The keys are Patroni's; docs/reference/configuration.md has all of them.
-# Change names, addresses, folders and passwords; what is commented out is an example.
+# Example Tenure configuration. The keys are Patroni's; docs/reference/configuration.md lists them all.
+# Change the names, addresses, directories and passwords. Commented-out keys are optional.
 
-# The cluster's name, the same on every member, and the folder in etcd that clusters live in.
+# Cluster name (the same on every member) and the key prefix in etcd.
 scope: demo
 namespace: /service
-# This member's name: unique in the cluster, and best left alone once it has been used.
+# Member name. It must be unique in the cluster; avoid changing it later.
 name: db1
 
 log:
-  # plain: one line of text each; json: one object each.
+  # plain or json.
   type: plain
   level: INFO
 
 restapi:
-  # Where load balancers and the other members ask how this member is.
+  # Serves health checks, tenurectl and the other members.
   listen: 0.0.0.0:8008
-  # The same, as the others reach it.
+  # Address at which the other members reach this API.
   connect_address: 10.0.0.11:8008
-  # With a certificate the API speaks https only; SIGHUP reads it again.
+  # With a certificate the API accepts only HTTPS. SIGHUP reloads the files.
   # certfile: /etc/tenure/rest.pem
   # keyfile: /etc/tenure/rest-key.pem
   # cafile: /etc/tenure/ca.pem
-  # optional: whoever changes something has to show a certificate of cafile; required: everybody has to.
+  # Require a client certificate signed by cafile for write requests (optional) or all requests (required).
   # verify_client: optional
-  # What requests that change something have to show; with ctl.authentication members show another one.
+  # Credentials required for write requests. Members send these unless ctl.authentication is set.
   # authentication:
   #   username: admin
   #   password: change-me
 
-# How this member asks the others. Their certificates are verified, by restapi.cafile if nothing is said here.
+# How the daemon and tenurectl connect to members. Certificates are verified with cacert, or else restapi.cafile.
 ctl:
   insecure: false
   # cacert: /etc/tenure/ca.pem
@@ -36,7 +36,7 @@ ctl:
   # keyfile: /etc/tenure/client-key.pem
 
 etcd3:
-  # All members of etcd: the daemon goes to another one when one fails.
+  # List every etcd member, so that the daemon can switch when one fails.
   hosts:
     - 10.0.0.21:2379
     - 10.0.0.22:2379
@@ -48,26 +48,26 @@ etcd3:
   # username: tenure
   # password: change-me
 
-# How a new cluster is made. Of no effect once it exists. A member without this section never makes one.
+# Used only to create a new cluster. A member without this section never creates one.
 bootstrap:
-  # Becomes the dynamic configuration, which all members share and which is kept in etcd.
+  # Initial dynamic configuration, stored in etcd for all members. Change it later with tenurectl edit-config.
   dcs:
-    # Seconds until a leader that nobody hears from is replaced. Shorter is faster and less patient.
+    # Seconds until an unreachable leader is replaced. A lower value fails over sooner but tolerates shorter outages.
     ttl: 30
-    # Longest time between two looks at everything; events do not wait for it.
+    # Maximum seconds between HA cycles. Events start a cycle immediately.
     loop_wait: 10
-    # How long a round of requests to etcd may take. loop_wait + 2 * retry_timeout must fit into ttl.
+    # Timeout for an etcd operation. loop_wait + 2 * retry_timeout must not exceed ttl.
     retry_timeout: 10
-    # A replica that lacks more bytes than this does not become primary.
+    # Automatic failover skips replicas that lag by more than this many bytes.
     maximum_lag_on_failover: 1048576
-    # How long a crashed primary may take to come back where it is before another one takes over.
+    # Seconds allowed for a crashed primary to restart before failover.
     primary_start_timeout: 300
-    # on: a commit is acknowledged when a second node has it; quorum: when enough of them have (docs/reliability.md).
+    # With on or quorum, commits wait for a standby. See docs/design/guarantees.md.
     synchronous_mode: off
     postgresql:
-      # Let a former primary rejoin by undoing what it alone has, instead of copying everything.
+      # Rejoin a former primary with pg_rewind instead of a full clone.
       use_pg_rewind: true
-      # Keep the WAL that a replica still needs.
+      # Use replication slots to retain the WAL that replicas still need.
       use_slots: true
       parameters:
         max_connections: 100
@@ -79,55 +79,56 @@ bootstrap:
   initdb:
     - encoding: UTF8
     - data-checksums
-  # A command run once on the new primary; a connection string is added to it.
+  # Runs once on the new primary, with a connection string as its last argument.
   # post_bootstrap: /etc/tenure/create-databases.sh
 
 postgresql:
   listen: 0.0.0.0:5432
   connect_address: 10.0.0.11:5432
   data_dir: /var/lib/postgresql/demo
-  # Not set: PATH is searched, then the place where Debian keeps each version.
+  # By default PATH is searched, then /usr/lib/postgresql.
   # bin_dir: /usr/lib/postgresql/17/bin
-  # The password file that is written for replication; not shared with anything else.
+  # Password file that the daemon overwrites. Do not share it with other programs.
   # pgpass: /var/lib/postgresql/pgpass
-  # Seconds for PostgreSQL to start.
+  # Seconds to wait for PostgreSQL to start.
   pg_ctl_timeout: 60
   authentication:
-    # Made at bootstrap, with these names and passwords.
+    # These roles are created at bootstrap.
     superuser:
       username: postgres
       password: change-me-1
     replication:
       username: replicator
       password: change-me-2
-    # What pg_rewind connects as: a role without further rights.
+    # This role gets only the privileges that pg_rewind needs.
     rewind:
       username: rewinder
       password: change-me-3
-  # Who may connect. Without this section pg_hba.conf stays as initdb or you have written it.
+  # Replaces pg_hba.conf. Omit this key to manage the file yourself.
   pg_hba:
     - local all all peer
-    # The daemon itself connects from here.
+    # The daemon connects from this address.
     - host all all 127.0.0.1/32 scram-sha-256
     - host all all 10.0.0.0/24 scram-sha-256
     - host replication replicator 10.0.0.0/24 scram-sha-256
-  # Settings for this member alone; those of all members are better kept in the dynamic configuration.
+  # Parameters for this member only. Put shared ones in the dynamic configuration.
   parameters:
     unix_socket_directories: /var/run/postgresql
   basebackup:
     - checkpoint: fast
 
-# What this member is for; tags of your own are published too.
+# Custom tags are allowed too.
 tags:
-  # true: never becomes primary.
+  # If true, this member is never promoted.
   nofailover: false
-  # true: GET /replica says no, so that load balancers leave it alone.
+  # If true, GET /replica returns 503, so load balancers skip this member.
   noloadbalance: false
-  # true: new members copy from here rather than from the primary.
+  # If true, new replicas clone from this member instead of the primary.
   clonefrom: false
 
-# The only section that Patroni does not have.
+# Settings specific to Tenure.
 tenure:
-  # Where the daemon remembers unfinished work and its decisions. Never inside data_dir.
+  # State files and decision log of the daemon. Must be outside data_dir.
   state_dir: /var/lib/postgresql/demo.tenure
+  # The fencing process kills the primary before the leader key expires if the daemon dies or hangs.
   guard: required

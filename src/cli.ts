@@ -67,7 +67,9 @@ async function open(globals: Globals, clusters: readonly string[]): Promise<read
   const members = new HttpMemberApi(config);
   return scopes.map((scope) => {
     if (scope === null)
-      throw new CtlError('no cluster is named: give its name, or scope in the configuration');
+      throw new CtlError(
+        'no cluster name given; pass it as an argument or set scope in the configuration',
+      );
     const options = { namespace: config.namespace, scope, clock, retryTimeoutMs: STORE_MS };
     return { clock, scope, members, terminal, store: new ClusterStore(etcd, options) };
   });

@@ -31,6 +31,11 @@ const READ_AT_START: readonly (readonly string[])[] = [
   ['tenure', 'guard'],
 ];
 
+/** Whether a change of this key, given as a dotted path, needs a restart of the daemon. */
+export function needsRestart(key: string): boolean {
+  return [...READ_AT_START, ...IDENTITY].some((path) => `${key}.`.startsWith(`${pathText(path)}.`));
+}
+
 /** Names of those that differ. */
 export function changedAtStartOnly(before: Config, after: Config): readonly string[] {
   return READ_AT_START.filter(
@@ -45,11 +50,10 @@ export function changedAtStartOnly(before: Config, after: Config): readonly stri
  */
 export function notInForce(start: Config, former: Config, now: Config): readonly string[] {
   const later = changedAtStartOnly(start, now);
-  const lines =
-    later.length > 0 ? [`in force from the next start of the daemon on: ${later.join(', ')}`] : [];
+  const lines = later.length > 0 ? [`restart the daemon to apply: ${later.join(', ')}`] : [];
   if (!isDeepStrictEqual(former.bootstrapDynamic, now.bootstrapDynamic))
     lines.push(
-      'bootstrap.dcs has changed, and only a new cluster begins with it: for this one use PATCH /config or patronictl edit-config',
+      'bootstrap.dcs has changed, but applies only to a new cluster; use tenurectl edit-config or PATCH /config',
     );
   return lines;
 }
@@ -63,9 +67,11 @@ const IDENTITY: readonly (readonly string[])[] = [['scope'], ['name'], ['postgre
 export function refuseAnotherNode(before: Config, after: Config): void {
   const faults = IDENTITY.flatMap((path) => {
     const [old, now] = [String(valueAt(before, path)), String(valueAt(after, path))];
-    return old === now ? [] : [`${pathText(path)}: found ${now}, in force until a restart: ${old}`];
+    return old === now
+      ? []
+      : [`${pathText(path)}: cannot change from ${old} to ${now} without a restart of the daemon`];
   });
-  if (faults.length > 0) throw new ConfigError('it is for another node', faults);
+  if (faults.length > 0) throw new ConfigError('the file is for another node', faults);
 }
 
 /**
@@ -75,5 +81,5 @@ export function refuseAnotherNode(before: Config, after: Config): void {
 export function refuseNewFaults(before: Config, after: Config): void {
   const known = new Set(before.tolerated);
   const faults = (after.tolerated ?? []).filter((line) => !known.has(line));
-  if (faults.length > 0) throw new ConfigError('it has new values that cannot be used', faults);
+  if (faults.length > 0) throw new ConfigError('the file has new invalid values', faults);
 }

@@ -70,7 +70,7 @@ function valueFaults(before: Tree, after: Tree, patroni: readonly string[]): str
         fault(
           ['postgresql', 'authentication'],
           authentication,
-          'nothing: everybody may read /config',
+          'not set (/config is readable without a password; use the local file)',
         ),
       );
     faults.push(...faultsOf(dynamicPostgresqlSchema.shape, old, section, ['postgresql']));
@@ -78,7 +78,7 @@ function valueFaults(before: Tree, after: Tree, patroni: readonly string[]): str
   const { standby_cluster: asked } = after;
   if (isObject(asked) && Object.keys(asked).length > 0 && !same(asked, before.standby_cluster))
     faults.push(
-      fault(['standby_cluster'], asked, 'nothing: standby clusters are not supported yet'),
+      fault(['standby_cluster'], asked, 'not set (standby clusters are not supported yet)'),
     );
   if (faults.length > 0) return faults;
   return [...unitFaults(before, after, patroni), ...floorFaults(before, after, patroni)];

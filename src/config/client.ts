@@ -78,15 +78,15 @@ function sourceOf(
     if (path !== undefined || !(error instanceof ConfigError)) throw error;
     if (storeUrl !== undefined) return { name: 'environment', tree: {} };
     if (!error.message.startsWith('configuration:')) throw error;
-    const allowed = '-c FILE, or -d etcd3://host:port for the address of etcd';
-    throw new ConfigError('configuration', [`found none, allowed: ${allowed}`], { cause: error });
+    const allowed = 'use -c FILE, or -d etcd3://host:port for the address of etcd';
+    throw new ConfigError('configuration', [`no file found; ${allowed}`], { cause: error });
   }
 }
 
 function withoutStore(tree: Tree): string {
   const other = OTHERS.find((key) => tree[key] !== undefined);
-  const found = other === undefined ? 'nothing' : `only ${other}`;
-  return `etcd3: found ${found}, allowed: a map with hosts (host:port), or -d etcd3://host:port`;
+  const found = other === undefined ? 'it is not set' : `only ${other} is configured`;
+  return `etcd3 is required, but ${found}; set etcd3.hosts or use -d etcd3://host:port`;
 }
 
 /** Certificates and login stay what the file says; where to go is what the URL says. */

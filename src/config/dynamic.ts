@@ -29,8 +29,10 @@ function postgresqlWarnings(tree: Tree, known: Readonly<Record<string, unknown>>
   return Object.keys(tree).flatMap((key) => {
     if (key in known || (Array.isArray(methods) && methods.includes(key))) return [];
     if (LOCAL_ONLY_POSTGRESQL.has(key))
-      return [`/config postgresql.${key} is ignored: it belongs to one member`];
-    return [`/config postgresql.${key} is without effect: set it in the file of each member`];
+      return [
+        `/config postgresql.${key} is ignored: it is specific to a member; set it in the local file`,
+      ];
+    return [`/config postgresql.${key} has no effect: set it in the local file of each member`];
   });
 }
 
@@ -57,7 +59,7 @@ export function readDynamic(tree: Tree): Dynamic {
   const below = isObject(section) ? renamedPostgresql(section) : {};
   if (section !== undefined && !isObject(section)) {
     warnings.push(
-      `/config postgresql: found ${describeFound(section, false)}, allowed: a map: nothing is used`,
+      `/config postgresql: found ${describeFound(section, false)}, allowed: a map; the section is ignored`,
     );
   }
   const postgresql = {
@@ -93,7 +95,7 @@ function readEach<S extends z.ZodRawShape>(
       const allowed = parsed.error.issues[0]?.message ?? 'something else';
       const found = describeFound(value, isSecretPath(path));
       warnings.push(
-        `/config ${path.join('.')}: found ${found}, allowed: ${allowed}: the default is used`,
+        `/config ${path.join('.')}: found ${found}, allowed: ${allowed}; the default is used`,
       );
     }
   }
@@ -121,7 +123,9 @@ function withoutFaulty(
   for (const [name, allowed] of faulty) {
     const path = [...at, String(name)];
     const found = describeFound(value[String(name)], isSecretPath(path));
-    warnings.push(`/config ${path.join('.')}: found ${found}, allowed: ${allowed}: it is left out`);
+    warnings.push(
+      `/config ${path.join('.')}: found ${found}, allowed: ${allowed}; the value is ignored`,
+    );
   }
   return parsed;
 }

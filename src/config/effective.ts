@@ -126,7 +126,7 @@ function notMasked({ emptyPostgresqlKeys = [] }: Config, { postgresql }: Dynamic
     .filter((key) => key !== 'parameters' && key !== 'use_slots' && Boolean(postgresql[key]))
     .map(
       (key) =>
-        `/config postgresql.${key} is in force, although Patroni ignores it when the local file leaves that key empty; remove one of the two`,
+        `/config postgresql.${key} applies, although Patroni ignores it when the local file leaves that key empty; remove one of the two`,
     );
 }
 

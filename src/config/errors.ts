@@ -63,8 +63,10 @@ export function valueAt(root: unknown, path: readonly PropertyKey[]): unknown {
   return value;
 }
 
-/** `path: found X, allowed: Y`. */
+/** `path: found X, allowed: Y`, or `path: required but not set, allowed: Y`. */
 export function faultLine(root: unknown, path: readonly PropertyKey[], allowed: string): string {
-  const found = describeFound(valueAt(root, path), mayHoldSecret(path));
+  const value = valueAt(root, path);
+  if (value === undefined) return `${pathText(path)}: required but not set, allowed: ${allowed}`;
+  const found = describeFound(value, mayHoldSecret(path));
   return `${pathText(path)}: found ${found}, allowed: ${allowed}`;
 }

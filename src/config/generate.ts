@@ -69,14 +69,14 @@ export function configOf(server: Inventory): string {
       parameters: Object.fromEntries(own),
     },
   };
-  const head = `# Made from the PostgreSQL ${server.version} in ${server.dataDir}.
-# Fill in the members of etcd and the passwords, and look at everything else once.
-# scope is the same on every node of the cluster, name on none. Start the daemon of the primary first.
-# Roles are made for a new cluster alone. Here, once, on the primary, with the passwords below:
+  const head = `# Generated from PostgreSQL ${server.version} in ${server.dataDir}.
+# Fill in the etcd hosts and the passwords, and review the other settings.
+# Use the same scope and a different name on each node. Start the daemon on the primary first.
+# Tenure creates roles only in a new cluster. Run this once on the primary, with the passwords below:
 #   CREATE ROLE replicator LOGIN REPLICATION PASSWORD '…';
 #   CREATE ROLE rewinder LOGIN PASSWORD '…';
 #   GRANT EXECUTE ON FUNCTION ${REWIND_FUNCTIONS.join(', ')} TO rewinder;
-# And pg_hba has to let both in from every node: replicator to replication, rewinder to postgres.
+# pg_hba must allow both roles to connect from every node: replicator to replication, rewinder to postgres.
 `;
   return `${head}${stringify(tree, { version: '1.1', lineWidth: 0 })}`;
 }

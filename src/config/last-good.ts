@@ -55,7 +55,7 @@ export function lastGood(
   const kept = found.stateDir === null ? null : readKept(join(found.stateDir, FILE));
   if (kept === null || kept.source !== sourceOf(path)) return null;
   try {
-    const name = `${path ?? 'environment'} (the last good one)`;
+    const name = `${path ?? 'environment'} (last good configuration)`;
     const loaded = loadTree(
       { name, layers: [], ...withoutMisreadPassword(kept.tree, path) },
       environment,

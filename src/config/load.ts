@@ -45,7 +45,8 @@ export function loadTree(source: Source, environment: Environment): Loaded {
     // What is missing may be there under a name that was mistyped, or in a form that YAML reads differently.
     const slips = found.warnings.filter((warning) => warning.includes('did you mean'));
     const misread = source.warnings.filter((warning) => warning.includes('no value'));
-    throw new ConfigError(source.name, [...faults, ...slips, ...misread]);
+    const empty = Object.keys(source.tree).length === 0 ? ['the configuration is empty'] : [];
+    throw new ConfigError(source.name, [...empty, ...faults, ...slips, ...misread]);
   }
   const complete = completed(parsed.data, parsed.tree, environment, faults);
   if (complete === null || faults.length > 0) throw new ConfigError(source.name, faults);
@@ -59,7 +60,7 @@ export function loadTree(source: Source, environment: Environment): Loaded {
   const warnings = [
     ...source.warnings,
     ...found.warnings,
-    ...parsed.warnings.map((warning) => warning.join(': ')),
+    ...parsed.warnings.map((warning) => warning.join('; ')),
     ...remarks(config),
   ];
   return { config: withAllowedOptions(config, warnings), tree: source.tree, warnings };
@@ -95,7 +96,7 @@ function completed(
       faultLine(
         tree,
         ['tenure', 'state_dir'],
-        'a folder outside postgresql.data_dir, which clones and pg_rewind clear',
+        'a directory outside postgresql.data_dir, because a clone or pg_rewind would delete it there',
       ),
     );
   }

@@ -11,7 +11,7 @@ export function allowedOptions(
 ): readonly ToolOption[] {
   return options.filter((option) => {
     if (!isReserved(option.name, option.value, own)) return true;
-    warnings.push(`${path}: ${option.name} is ignored: the daemon decides it`);
+    warnings.push(`${path}: ${option.name} is ignored: the daemon controls this option`);
     return false;
   });
 }

@@ -31,7 +31,7 @@ export function isSharedByAll(name: string): boolean {
 
 function sourceOf(name: string): string {
   if (name === 'listen_addresses' || name === 'port') return 'it comes from postgresql.listen';
-  return 'it is the same on every member and comes from /config';
+  return 'it must be the same on every member; set it in /config with tenurectl edit-config';
 }
 
 /** Recovery settings that the daemon writes itself. */
@@ -64,7 +64,7 @@ export function effectiveRecovery(dynamic: Layer, local: Layer, warnings: string
       local.recovery_conf?.[name] ?? dynamic.parameters?.[name] ?? local.parameters?.[name];
     if (local.recovery_conf === undefined || own !== undefined || OWN_RECOVERY.test(name)) continue;
     warnings.push(
-      `/config postgresql.recovery_conf.${name} is in force, although Patroni ignores it when the local file has a recovery_conf; copy it there, or remove it from /config`,
+      `/config postgresql.recovery_conf.${name} applies, although Patroni ignores it when the local file has a recovery_conf; copy it there, or remove it from /config`,
     );
   }
   const ignored = Object.keys(all).filter((name) => OWN_RECOVERY.test(name));

@@ -25,12 +25,12 @@ export function refusals(tree: Tree): string[] {
   if (!isOff(at('bootstrap', 'dcs', 'standby_cluster'))) {
     refuse(
       ['bootstrap', 'dcs', 'standby_cluster'],
-      'not set (standby clusters are not supported yet: a second primary would be made)',
+      'not set (standby clusters are not supported yet; ignoring it would create a second primary)',
     );
   }
   const rest = at('restapi', 'listen');
   if (typeof rest === 'string' && rest.includes(','))
-    refuse(['restapi', 'listen'], 'host:port, one host: the REST API listens in one place');
+    refuse(['restapi', 'listen'], 'host:port with a single host');
   for (const [section, name] of methodSections(tree)) {
     for (const [key, allowed] of methodFaults(at(section, name), section === 'bootstrap'))
       refuse(key === '' ? [section, name] : [section, name, key], allowed);
@@ -56,7 +56,7 @@ export function storeFaults(tree: Tree): string[] {
   );
   if (tree.etcd3 !== undefined && !named && url === undefined) {
     faults.push(
-      faultLine(tree, ['etcd3', 'hosts'], 'host:port, a comma-separated text or a list of them'),
+      faultLine(tree, ['etcd3', 'hosts'], 'host:port, or several as a list or separated by commas'),
     );
   }
   if (typeof url === 'string' && !/^https?:\/\/[^/@\s]+\/?$/.test(url)) {
@@ -86,7 +86,7 @@ export function remarks(config: Config): string[] {
     );
   if (valueAt(config.bootstrapDynamic, ['postgresql', 'authentication']) !== undefined)
     warnings.push(
-      'bootstrap.dcs.postgresql.authentication has no effect and is left out of /config, which everybody may read',
+      'bootstrap.dcs.postgresql.authentication has no effect and is not copied to /config, which is readable without a password; use postgresql.authentication',
     );
   return warnings;
 }
@@ -105,12 +105,12 @@ function tlsRemarks(config: Config): string[] {
   for (const [role, user] of Object.entries(config.postgresql.authentication)) {
     if ((user as { readonly gssencmode?: unknown } | undefined)?.gssencmode === 'require')
       warnings.push(
-        `postgresql.authentication.${role}.gssencmode is require: PostgreSQL’s own programs keep to it, the daemon’s sessions do not use GSSAPI`,
+        `postgresql.authentication.${role}.gssencmode is require, which applies only to PostgreSQL programs: connections of the daemon do not use GSSAPI`,
       );
   }
   if (config.postgresql.authentication.replication.sslpassword !== undefined)
     warnings.push(
-      'postgresql.authentication.replication.sslpassword: PostgreSQL shows it in its own log when primary_conninfo changes; a key without a password that only its owner can read is safer',
+      'postgresql.authentication.replication.sslpassword: PostgreSQL logs this password when primary_conninfo changes; use an unencrypted key that only its owner can read',
     );
   if (ctl.certfile === undefined)
     warnings.push(...without('ctl', ctl, own, 'ctl.certfile is not set'));
@@ -122,9 +122,9 @@ function tlsRemarks(config: Config): string[] {
     return warnings;
   }
   if (restapi.verify_client !== 'none' && ctl.certfile === undefined) {
-    const what = restapi.verify_client === 'required' ? 'anything' : 'to go on in failsafe mode';
+    const what = restapi.verify_client === 'required' ? 'all requests' : 'failsafe requests';
     warnings.push(
-      `restapi.verify_client is ${restapi.verify_client} and ctl.certfile is not set: members that are configured like this one cannot ask each other ${what}`,
+      `restapi.verify_client is ${restapi.verify_client} and ctl.certfile is not set: members with this configuration reject ${what} from each other; set ctl.certfile`,
     );
   }
   if (ctl.insecure)

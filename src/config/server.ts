@@ -51,7 +51,7 @@ function roleSettings(
   for (const [setting, value] of Object.entries({ ...dynamic[name], ...local[name] })) {
     if (isSharedByAll(setting))
       warnings.push(
-        `postgresql.${name}.${setting} is ignored: it is the same in every role and comes from parameters`,
+        `postgresql.${name}.${setting} is ignored: it cannot differ by role; set it in postgresql.parameters`,
       );
     else parameters[setting] = value;
   }
@@ -71,7 +71,7 @@ function makingSettings([local, dynamic]: Layers, warnings: string[]): MakingSet
   for (const name of names) {
     if (name !== 'basebackup' && needsNoLeader(sections[name]))
       warnings.push(
-        `postgresql.${name}.no_leader is not supported yet: a replica is made when there is a leader`,
+        `postgresql.${name}.no_leader is not supported yet: replicas are created only while there is a leader`,
       );
   }
   const options = (key: 'basebackup' | 'rewind', own: ReadonlySet<string>) =>

@@ -11,7 +11,7 @@ const NAME = /^[a-z0-9_]{1,63}$/;
 
 /** `{name: {type: physical}}`, or a name with anything that is no map. */
 export function slotMap() {
-  const allowed = 'a map from slot name ([a-z0-9_], at most 63) to {type: physical}';
+  const allowed = 'a map from slot name ([a-z0-9_], at most 63 characters) to {type: physical}';
   return z
     .record(z.string().regex(NAME, { error: allowed }), z.unknown(), { error: allowed })
     .meta({ allowed });
@@ -41,7 +41,7 @@ export function permanentSlots(values: Maps, warnings: string[]): readonly strin
     if (said.cluster_type === 'standby') return [];
     if (type === 'physical') return [name];
     warnings.push(
-      `/config ${key}.${name} is not supported yet: logical slots are neither made nor carried over to a new leader, and a copy that Patroni left on a replica holds WAL there until it is dropped`,
+      `/config ${key}.${name} is not supported yet: logical slots are not created or failed over; drop any copy that Patroni left on a replica, because it retains WAL`,
     );
     return [];
   });

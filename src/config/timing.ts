@@ -45,7 +45,7 @@ export function effectiveTiming(
     if (timing[key] > seconds) {
       const where = allMembersRunTenure ? '' : ' while a member runs Patroni';
       warnings.push(
-        `${name}: ${seconds / 1000} is too low, at least ${floors[key] / 1000}${where}: ${timing[key] / 1000} is used`,
+        `${name}: ${seconds / 1000} is below the minimum${where}; using ${timing[key] / 1000}`,
       );
     }
   }
@@ -60,10 +60,10 @@ function fitted(timing: Timing, warnings: string[]): Timing {
     room >= 1000 ? timing.retryTimeoutMs : Math.floor((timing.ttlMs / 1000 - 1) / 2) * 1000;
   const used =
     room >= 1000
-      ? `loop_wait ${loopWaitMs / 1000} is used`
-      : `loop_wait ${loopWaitMs / 1000} and retry_timeout ${retryTimeoutMs / 1000} are used`;
+      ? `using loop_wait ${loopWaitMs / 1000}`
+      : `using loop_wait ${loopWaitMs / 1000} and retry_timeout ${retryTimeoutMs / 1000}`;
   warnings.push(
-    `loop_wait + 2 * retry_timeout must not be above ttl (${timing.ttlMs / 1000}): ${used}`,
+    `loop_wait + 2 * retry_timeout must not exceed ttl (${timing.ttlMs / 1000}); ${used}`,
   );
   return { ttlMs: timing.ttlMs, loopWaitMs, retryTimeoutMs };
 }

@@ -63,7 +63,7 @@ export function keepUsable(previous: Tree | null, next: Tree, warnings: string[]
     if (old === undefined || old === null || value === null) return value;
     const problem = problemAt(path, value);
     if (problem !== null && problemAt(path, old) === null) {
-      warnings.push(`/config ${path.join('.')}: ${problem}; the previous value stays in force`);
+      warnings.push(`/config ${path.join('.')}: ${problem}; keeping the previous value`);
       return old;
     }
     if (problem !== null || !isObject(value)) return value;

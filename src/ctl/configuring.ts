@@ -50,10 +50,10 @@ export async function showConfig({ store, terminal }: Session): Promise<void> {
 function valuesOf({ config, initialize, members }: ClusterView): Fields {
   // A name with a slip in it: what is written there, nobody would ever read.
   if (config.kind === 'absent' && initialize.kind === 'absent' && members.length === 0)
-    throw new CtlError('etcd knows nothing of a cluster with this name');
+    throw new CtlError('cluster not found in etcd; check the cluster name and namespace');
   if (config.kind === 'garbage')
     throw new CtlError(
-      'the config key holds no JSON object: edit-config --replace FILE writes it anew',
+      'the config key is not a JSON object; overwrite it with edit-config --replace FILE',
     );
   return config.kind === 'valid' ? config.values : {};
 }
@@ -74,7 +74,7 @@ export async function editConfig(
   } catch (error) {
     if (typed.trim() === '') throw error;
     const file = tools.keep(typed, session.scope);
-    throw new CtlError(`${messageOf(error)}\nyour text is in ${file}`, { cause: error });
+    throw new CtlError(`${messageOf(error)}\nyour edits are saved in ${file}`, { cause: error });
   }
 }
 
@@ -138,7 +138,7 @@ async function changed(
   const parsed = (text: string, source: string): Fields => {
     const values = tools.parse(text, source);
     if (Object.keys(values).length > 0) return values;
-    throw new CtlError(`${source} is empty: nothing is changed`);
+    throw new CtlError(`${source} is empty; the configuration was not changed`);
   };
   const read = async (file: string): Promise<Fields> =>
     parsed(file === '-' ? await terminal.input() : await contents(file), file);
@@ -185,7 +185,7 @@ function replacement(values: Fields): Fields {
 
 async function contents(file: string): Promise<string> {
   try {
-    return await limitedText(createReadStream(file), 'it');
+    return await limitedText(createReadStream(file), 'the file');
   } catch (error) {
     throw new CtlError(`${file} cannot be read: ${messageOf(error)}`);
   }

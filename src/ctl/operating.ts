@@ -66,8 +66,10 @@ export async function restart(
     const others = ordered.slice(index + 1).map(({ name }) => name);
     if (outcome !== 'down' || others.length === 0) continue;
     // A setting that PostgreSQL does not start with would end one member after the other, the leader last.
-    const hint = 'name them to restart them all the same';
-    terminal.say(`Not restarted: ${others.join(', ')}, as ${member.name} may be down now; ${hint}`);
+    const hint = 'to restart them anyway, repeat the command with their names';
+    terminal.say(
+      `Not restarted: ${others.join(', ')}, because ${member.name} may be down; ${hint}`,
+    );
     return false;
   }
   return done;
@@ -279,7 +281,9 @@ async function flushSwitchover(session: Session, view: ClusterView): Promise<Don
   }
   terminal.say(`Could not find any accessible member of cluster ${scope}, falling back to DCS`);
   if (await store.deleteFailover(view.failover.modRevision)) return true;
-  throw new CtlError('the scheduled switchover has changed meanwhile');
+  throw new CtlError(
+    'the scheduled switchover was changed concurrently; check tenurectl list and try again',
+  );
 }
 
 type Method = 'GET' | 'POST' | 'DELETE';

@@ -35,19 +35,19 @@ export interface Wiring {
   readonly open: (globals: Globals, clusters: readonly string[]) => Promise<readonly Session[]>;
 }
 
-const FORCE = ['--force', 'ask nothing', false] as const;
+const FORCE = ['--force', 'do not prompt for input or confirmation', false] as const;
 const CLUSTER = '[cluster]';
 
 /** @returns the exit code. @throws CommanderError for help and wrong usage; else what the command throws */
 export async function run(args: readonly string[], wiring: Wiring): Promise<number> {
   const program = new Command('tenurectl')
-    .description('Looks after the clusters of Tenure and Patroni.')
-    .option('-c, --config-file <file>', 'configuration of a member, or one with scope and etcd3')
+    .description('Manage Tenure and Patroni clusters.')
+    .option('-c, --config-file <file>', 'configuration file with at least scope and etcd3')
     .option('-d, --dcs-url <url>', 'address of etcd: etcd3://host:port/namespace')
     .addOption(new Option('--dcs <url>').hideHelp())
-    .option('-k, --insecure', "members' certificates are not verified")
-    .option('--strict', 'exit code 1 also when a member refuses what it is asked for')
-    .version(`tenurectl version ${TENURE_VERSION}`, '--version', 'version of this program')
+    .option('-k, --insecure', 'do not verify REST API certificates')
+    .option('--strict', 'exit with 1 if a member refuses the request')
+    .version(`tenurectl version ${TENURE_VERSION}`, '--version', 'show the tenurectl version')
     .exitOverride()
     .configureOutput({
       writeOut: (text) => wiring.terminal.say(text.trimEnd()),
@@ -77,7 +77,7 @@ class Commands {
   async sessions(clusters: readonly string[]): Promise<readonly Session[]> {
     // As from a variable that is not set. Its keys would be those of every cluster.
     const nameless = clusters.find((name) => /^[\s/]*$/.test(name));
-    if (nameless !== undefined) throw new CtlError(`"${nameless}" is not the name of a cluster`);
+    if (nameless !== undefined) throw new CtlError(`"${nameless}" is not a valid cluster name`);
     const { dcs, ...globals } = this.#program.opts<Globals & { readonly dcs?: string }>();
     const dcsUrl = globals.dcsUrl ?? dcs;
     return await this.wiring.open(
@@ -94,7 +94,7 @@ class Commands {
 }
 
 function formatOption(): Option {
-  return new Option('-f, --format <format>', 'layout').choices(FORMATS).default('pretty');
+  return new Option('-f, --format <format>', 'output format').choices(FORMATS).default('pretty');
 }
 
 function roleOption(fallback?: Role): Option {
@@ -105,32 +105,32 @@ function roleOption(fallback?: Role): Option {
 function seconds(text: string): number {
   const value = Number(text);
   if (text.trim() === '' || !(value > 0))
-    throw new InvalidArgumentError('allowed: seconds, above 0');
+    throw new InvalidArgumentError('Expected a positive number of seconds.');
   return value;
 }
 
 function watched(command: Command): Command {
   return command
-    .option('-W', 'again every 2 seconds')
-    .option('-w, --watch <seconds>', 'again so many seconds later', seconds);
+    .option('-W', 'refresh every 2 seconds')
+    .option('-w, --watch <seconds>', 'refresh at this interval', seconds);
 }
 
 function addViews(program: Command, commands: Commands): void {
-  watched(program.command('list').description('the members').argument('[clusters...]'))
-    .option('-e, --extended', 'every column')
-    .option('-t, --timestamp', 'with the time')
+  watched(program.command('list').description('list the members').argument('[clusters...]'))
+    .option('-e, --extended', 'show all columns')
+    .option('-t, --timestamp', 'print the current time')
     .addOption(formatOption())
     .action(async (clusters: string[], options: ListOptions) =>
       list(await commands.sessions(clusters), options),
     );
-  watched(program.command('topology').description('who replicates from whom'))
+  watched(program.command('topology').description('show the replication tree'))
     .argument('[clusters...]')
     .action(async (clusters: string[], options: object) =>
       list(await commands.sessions(clusters), { ...options, format: 'topology' }),
     );
   program
     .command('why')
-    .description('what each daemon decided last, and its reason')
+    .description('show the latest decision of each daemon and its reason')
     .argument('[members...]')
     .addOption(formatOption())
     .action((members: string[], { format }: { format: Format }) =>
@@ -138,7 +138,7 @@ function addViews(program: Command, commands: Commands): void {
     );
   program
     .command('history')
-    .description('past failovers and switchovers')
+    .description('show past failovers and switchovers')
     .argument(CLUSTER)
     .addOption(formatOption())
     .action((cluster: string | undefined, { format }: { format: Format }) =>
@@ -146,16 +146,16 @@ function addViews(program: Command, commands: Commands): void {
     );
   program
     .command('dsn')
-    .description('where a member of a role is, the leader unless told otherwise')
+    .description('print the host and port of a member (default: the leader)')
     .argument(CLUSTER)
     .addOption(roleOption())
-    .option('-m, --member <name>', 'this member')
+    .option('-m, --member <name>', 'select a member by name')
     .action((cluster: string | undefined, options: { role?: Role; member?: string }) =>
       commands.on(cluster, (session) => dsn(session, options)),
     );
   program
     .command('version')
-    .description('of this program, and of the members of a cluster')
+    .description('show the version of tenurectl and of the members')
     .argument(CLUSTER)
     .argument('[members...]')
     .action(async (cluster: string | undefined, members: string[]) => {
@@ -177,10 +177,10 @@ function handoverCommand(program: Command, name: string, description: string): C
     .command(name)
     .description(description)
     .argument(CLUSTER)
-    .option('--leader <name>', 'who leads now')
+    .option('--leader <name>', 'name of the current leader')
     .addOption(new Option('--primary <name>').hideHelp())
     .addOption(new Option('--master <name>').hideHelp())
-    .option('--candidate <name>', 'who is to lead')
+    .option('--candidate <name>', 'member to promote')
     .option(...FORCE);
 }
 
@@ -197,11 +197,11 @@ function addHandovers(program: Command, commands: Commands): void {
     const named = leader === undefined ? {} : { leader };
     return commands.on(cluster, (session) => handOver(session, { ...options, ...named, action }));
   };
-  handoverCommand(program, 'switchover', 'lets another member lead')
-    .option('--scheduled <time>', 'at this time (ISO 8601)')
+  handoverCommand(program, 'switchover', 'move the leader role to a replica')
+    .option('--scheduled <time>', 'schedule for this time (ISO 8601)')
     .action((cluster: string | undefined, options: Given) => begin('switchover', cluster, options));
-  handoverCommand(program, 'failover', 'lets a member lead, also when nobody does')
-    .option('--scheduled <time>', 'at this time (ISO 8601), with --leader')
+  handoverCommand(program, 'failover', 'promote a replica, even if there is no leader')
+    .option('--scheduled <time>', 'schedule for this time (ISO 8601); requires --leader')
     .action((cluster: string | undefined, options: Given) => begin('failover', cluster, options));
 }
 
@@ -215,71 +215,73 @@ function memberCommand(program: Command, name: string, description: string): Com
 }
 
 function addMemberCommands(program: Command, commands: Commands): void {
-  memberCommand(program, 'restart', 'restarts PostgreSQL, the leader last')
+  memberCommand(program, 'restart', 'restart PostgreSQL, replicas first')
     .addOption(roleOption('any'))
-    .option('--any', 'one member only')
-    .option('--scheduled <time>', 'at this time (ISO 8601)')
-    .option('--pg-version <version>', 'only where PostgreSQL is older than this')
-    .option('--pending', 'only where a restart is pending')
-    .option('--timeout <time>', 'the leader hands over when it takes longer')
+    .option('--any', 'restart one member, chosen at random')
+    .option('--scheduled <time>', 'schedule for this time (ISO 8601)')
+    .option('--pg-version <version>', 'only members with an older PostgreSQL version')
+    .option('--pending', 'only members with a pending restart')
+    .option('--timeout <time>', 'fail over if the primary takes longer to restart')
     .action((cluster: string, members: string[], options: RestartOptions) =>
       commands.on(cluster, (session) => restart(session, members, options)),
     );
-  memberCommand(program, 'reload', 'lets daemons read their configuration again')
+  memberCommand(program, 'reload', 'reload the configuration file of members')
     .addOption(roleOption('any'))
     .action((cluster: string, members: string[], options: MemberOptions) =>
       commands.on(cluster, (session) => reload(session, members, options)),
     );
-  memberCommand(program, 'reinit', 'makes replicas anew, from a copy')
-    .option('--from-leader', 'copied from the leader')
-    .option('--wait', 'until PostgreSQL runs on the copy')
+  memberCommand(program, 'reinit', 'replace the data directory of replicas with a new clone')
+    .option('--from-leader', 'clone from the leader')
+    .option('--wait', 'wait until PostgreSQL is running again')
     .action((cluster: string, members: string[], options: ReinitOptions) =>
       commands.on(cluster, (session) => reinit(session, members, options)),
     );
   program
     .command('flush')
-    .description('withdraws what is scheduled: flush CLUSTER [MEMBERS...] restart|switchover')
+    .description('cancel a scheduled operation: flush CLUSTER [MEMBERS...] restart|switchover')
     .argument('<cluster>')
-    .argument('<members-and-what...>')
+    .argument('<members-and-target...>')
     .addOption(roleOption('any'))
     .option(...FORCE)
     .action((cluster: string, words: string[], options: MemberOptions, command: Command) => {
       const target = words.at(-1);
       if (target !== 'restart' && target !== 'switchover')
-        return command.error(`error: found ${target}, allowed last: restart or switchover`);
+        return command.error(
+          `error: the last argument must be restart or switchover, not ${target}`,
+        );
       return commands.on(cluster, (session) => flush(session, words.slice(0, -1), target, options));
     });
 }
 
 function addConfiguration(program: Command, commands: Commands): void {
   for (const [name, description, paused] of [
-    ['pause', 'nobody fails over until it is resumed', true],
-    ['resume', 'ends the pause', false],
+    ['pause', 'disable automatic failover (maintenance mode)', true],
+    ['resume', 'enable automatic failover again', false],
   ] as const) {
     program
       .command(name)
       .description(description)
       .argument(CLUSTER)
-      .option('--wait', 'until every member knows')
+      .option('--wait', 'wait until every member has applied the change')
       .action((cluster: string | undefined, { wait }: { wait?: boolean }) =>
         commands.on(cluster, (session) => setPause(session, paused, wait === true)),
       );
   }
   program
     .command('show-config')
-    .description('the dynamic configuration')
+    .description('show the dynamic configuration')
     .argument(CLUSTER)
     .action((cluster: string | undefined) => commands.on(cluster, showConfig));
   const several = (pair: string, others: readonly string[]): string[] => [...others, pair];
   program
     .command('edit-config')
-    .description('changes the dynamic configuration, in an editor unless told otherwise')
+    .description('change the dynamic configuration (default: in an editor)')
     .argument(CLUSTER)
-    .option('-q, --quiet', 'without the difference')
-    .option('-s, --set <key=value>', 'one value; may be given several times', several, [])
-    .option('-p, --pg <key=value>', 'the same for a parameter of PostgreSQL', several, [])
-    .option('--apply <file>', 'laid over what there is; - for standard input')
-    .option('--replace <file>', 'takes the place of what there is; - for standard input')
+    .option('-q, --quiet', 'do not show the diff')
+    .option('-s, --set <key=value>', 'set a key; can be repeated', several, [])
+    .option('-p, --pg <key=value>', 'set a PostgreSQL parameter; can be repeated', several, [])
+    .option('--apply <file>', 'merge a YAML file into the configuration; - for standard input')
+    .option('--replace <file>', 'replace the configuration with a YAML file; - for standard input')
     .option(...FORCE)
     .action((cluster: string | undefined, options: Parameters<typeof editConfig>[2]) =>
       commands.on(cluster, async (session) =>
@@ -288,7 +290,7 @@ function addConfiguration(program: Command, commands: Commands): void {
     );
   program
     .command('remove')
-    .description('deletes everything that etcd has of a cluster')
+    .description('delete all keys of a cluster from etcd')
     .argument('<cluster>')
     .addOption(formatOption())
     .action((cluster: string, { format }: { format: Format }) =>

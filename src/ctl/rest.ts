@@ -20,7 +20,7 @@ export class HttpMemberApi implements MemberApi {
   async send(...[member, method, path, timeoutMs, body]: Parameters<MemberApi['send']>) {
     const { apiUrl, name } = member;
     if (apiUrl === null || !URL.canParse(apiUrl))
-      throw new Error(`${name} publishes no address of its REST API`);
+      throw new Error(`${name} has no valid api_url in etcd`);
     const content = body === undefined ? '' : JSON.stringify(body);
     const sent = { method, body: content, credentials: this.#access.credentials };
     const url = new URL(`/${path}`, apiUrl);

@@ -55,16 +55,17 @@ export async function select(
     throw new CtlError(`No ${role} among provided members`);
   // Nobody has asked for a role here: who is left out has to be said.
   const left = names.find((name) => named && !known.includes(name));
-  if (left !== undefined) throw new CtlError(`${left} is no ${role}`);
+  if (left !== undefined) throw new CtlError(`${left} is not a ${role}`);
   if (names.length === 0) {
     if (!named) wanted = known;
-    else if (force) throw new CtlError(`name the members to ${action}, of ${known.join(', ')}`);
+    else if (force)
+      throw new CtlError(`specify the members to ${action}; choose from ${known.join(', ')}`);
     else
       wanted = [await terminal.ask(`Which member do you want to ${action} [${known.join(', ')}]?`)];
   }
   const stranger = wanted.find((name) => !known.includes(name));
   if (stranger !== undefined)
-    throw new CtlError(`${stranger} is not a member of cluster ${scope}, or no ${role}`);
+    throw new CtlError(`${stranger} is not a member of cluster ${scope}, or not a ${role}`);
   return candidates.filter(({ name }) => wanted.includes(name));
 }
 

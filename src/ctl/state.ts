@@ -33,8 +33,8 @@ export async function stateOf({ members }: Session, member: Member): Promise<Sta
   try {
     const { text } = await members.send(member, 'GET', 'patroni', ANSWER_MS);
     const said: unknown = JSON.parse(text);
-    return typeof said === 'object' && said !== null ? said : 'the answer is no JSON object';
+    return typeof said === 'object' && said !== null ? said : 'the response is not a JSON object';
   } catch (error) {
-    return error instanceof SyntaxError ? 'the answer is not JSON' : messageOf(error);
+    return error instanceof SyntaxError ? 'the response is not JSON' : messageOf(error);
   }
 }

@@ -49,7 +49,7 @@ async function showAgain(session: Session): Promise<void> {
   try {
     printMembers(session, await session.store.read());
   } catch (error) {
-    session.terminal.warn(`The cluster cannot be shown: ${messageOf(error)}`);
+    session.terminal.warn(`Could not read the cluster state from etcd: ${messageOf(error)}`);
   }
 }
 
@@ -65,9 +65,7 @@ async function wishOf(
   if (!switching) {
     // Silence would be a failover at once, in the middle of the day.
     if (parseWhen(given.scheduled ?? 'now') !== null)
-      throw new CtlError(
-        "Failover can't be scheduled; with --leader it is a switchover, which can",
-      );
+      throw new CtlError("Failover can't be scheduled; add --leader to schedule a switchover");
     return { action, leader, candidate, scheduledAt: null };
   }
   const question = `When should the switchover take place (e.g. ${nextHour(clock.wall())} ) `;
@@ -171,7 +169,7 @@ async function carryOut(session: Session, view: ClusterView, wish: Wish): Promis
 }
 
 function nobody(name: string | null): Pick<Member, 'name' | 'apiUrl'> {
-  return { name: name ?? 'nobody', apiUrl: null };
+  return { name: name ?? 'the leader', apiUrl: null };
 }
 
 function patienceMs({ config }: ClusterView): number {
@@ -198,17 +196,21 @@ async function throughStore(
   const leads = now.leader?.name;
   if (leads && leads !== before.leader?.name) {
     const promoted = takesWrites(now.members.find(({ name }) => name === leads));
-    terminal.say(`${timestamp(clock.wall())} ${leads} leads now, though no answer came: ${why}`);
+    terminal.say(
+      `${timestamp(clock.wall())} ${leads} is now the leader, although the request got no response: ${why}`,
+    );
     if (!promoted) terminal.say(`${leads} is not promoted yet; check with tenurectl list`);
     if (scheduledAt === null)
       return promoted && [null, leads].includes(candidate) ? 'done' : 'otherwise';
-    terminal.say(`${titled(action)} failed, details: nothing is scheduled`);
+    terminal.say(
+      `${titled(action)} failed, details: not scheduled, because the leader has changed`,
+    );
     return 'refused';
   }
   if (hasArrived(wish, before, now)) {
     const state = scheduledAt === null ? 'in progress' : 'scheduled';
     terminal.say(
-      `${timestamp(clock.wall())} ${titled(action)} is ${state}, though no answer came: ${why}`,
+      `${timestamp(clock.wall())} ${titled(action)} is ${state}, although the request got no response: ${why}`,
     );
     return scheduledAt === null ? 'otherwise' : 'done';
   }
@@ -217,7 +219,9 @@ async function throughStore(
   terminal.say(`${timestamp(clock.wall())} ${text}`);
   if (await store.writeFailover({ leader, candidate, scheduledAt }))
     return scheduledAt === null ? 'otherwise' : 'done';
-  terminal.say(`${titled(action)} failed, details: another one is already in progress`);
+  terminal.say(
+    `${titled(action)} failed, details: another switchover or failover is already in progress`,
+  );
   return 'refused';
 }
 

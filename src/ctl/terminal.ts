@@ -85,7 +85,8 @@ export class StreamTerminal implements Terminal {
 
   async #line(prompt: string): Promise<string> {
     this.#write(prompt);
-    if ((await this.lost()) !== null) throw new CtlError('Aborted: nobody can see the question');
+    if ((await this.lost()) !== null)
+      throw new CtlError('Aborted: cannot write the prompt to standard output');
     if (this.#answers === null) {
       const reader = createInterface({ input: this.#streams.input });
       this.#answers = { reader, lines: reader[Symbol.asyncIterator]() };
@@ -93,7 +94,7 @@ export class StreamTerminal implements Terminal {
     const { done, value } = await this.#answers.lines.next();
     if (!done) return value.trim();
     this.say('');
-    throw new CtlError('Aborted: nobody answers (--force, where a command has it, asks nothing)');
+    throw new CtlError('Aborted: end of input at a prompt; use --force if the command has it');
   }
 }
 

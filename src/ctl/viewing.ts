@@ -7,7 +7,7 @@ import { type Format, printRows } from './formats.ts';
 import { type ListFormat, printMembers } from './members.ts';
 import { membersOf, type Role } from './selecting.ts';
 import { CtlError, type Done, type Session, type Terminal } from './session.ts';
-import { type Job, stateOf } from './state.ts';
+import { type State, stateOf } from './state.ts';
 import type { Column } from './table.ts';
 
 const DEFAULT_WATCH_SECONDS = 2;
@@ -41,7 +41,7 @@ export async function list(sessions: readonly Session[], options: ListOptions): 
 }
 
 function missing(): never {
-  throw new CtlError('no cluster is named');
+  throw new CtlError('no cluster name given');
 }
 
 /** Local time, as patronictl writes it. */
@@ -94,16 +94,16 @@ export async function version(
   if (session === null) return true;
   terminal.say('');
   const members = chosen(await session.store.read(), names);
-  const asked = members.map(async (member) => {
-    const said = await stateOf(session, member);
+  const answers = await Promise.all(members.map((member) => stateOf(session, member)));
+  const lines = members.map((member, index) => {
+    const said = answers[index] ?? '';
     if (typeof said === 'string') return `${member.name}: failed to get version: ${said}`;
     const { tenure, patroni, server_version: server } = said;
     const daemon = tenure ? `Tenure ${tenure.version}` : `Patroni ${patroni?.version}`;
     return `${member.name}: ${daemon}${server ? ` PostgreSQL ${serverVersion(server)}` : ''}`;
   });
-  const lines = await Promise.all(asked);
   for (const line of lines) terminal.say(line);
-  return !lines.some((line) => line.includes(': failed to get version: '));
+  return !answers.some((answer) => typeof answer === 'string');
 }
 
 /** `server_version` as people write it. */
@@ -131,20 +131,24 @@ export async function why(
   const answers = await Promise.all(members.map((member) => stateOf(session, member)));
   const rows = members.map(({ name, role, state }, index) => {
     const said = answers[index] ?? '';
-    if (typeof said === 'string') return [name, role, state, '', `it gives no answer: ${said}`];
+    if (typeof said === 'string') return [name, role, state, '', `no answer: ${said}`];
     const { tenure } = said;
-    const reason = tenure ? withJob(tenure.why ?? '', tenure.job) : 'it runs Patroni';
+    const reason = tenure ? withJob(tenure) : 'not available: this member runs Patroni';
     return [name, said.role, said.state, tenure?.rule ?? '', reason];
   });
   printRows(session.terminal, format, WHY, rows);
   return !answers.some((answer) => typeof answer === 'string');
 }
 
-/** A reason that says it already is left as it is. */
-function withJob(why: string, job: Job | null | undefined): string {
+/** Rules whose reason is the progress of the running job. */
+const PROGRESS_RULES: readonly string[] = ['busy.wait', 'blind.busy'];
+
+/** Appends a running or failed job to the reason, unless that would repeat it. */
+function withJob({ rule, why: reason, job }: NonNullable<State['tenure']>): string {
+  const why = reason ?? '';
   if (!job || job.outcome?.ok) return why;
   const { kind, phase, outcome } = job;
-  if (why.includes(outcome?.why ?? `in progress: ${phase}`)) return why;
+  if (outcome ? why.includes(outcome.why) : PROGRESS_RULES.includes(rule ?? '')) return why;
   return `${why} (${outcome ? `the last ${kind} failed: ${outcome.why}` : `${kind} in progress: ${phase}`})`;
 }
 

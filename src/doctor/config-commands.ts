@@ -75,7 +75,7 @@ async function machineWarnings(config: Config, ignorePorts: boolean): Promise<re
   ];
   for (const [key, host, port] of addresses) {
     const why = await whyNotFree(host === '*' ? '' : host, port);
-    if (why !== null) warnings.push(`${key}: ${host}:${port}: ${why} (-i leaves this out)`);
+    if (why !== null) warnings.push(`${key}: ${host}:${port}: ${why} (-i skips this check)`);
   }
   return warnings;
 }
@@ -112,6 +112,6 @@ function hand(text: string, path: string | undefined): number {
     return 0;
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw error;
-    throw new Error(`${path} is there already, and stays as it is: name another file`);
+    throw new Error(`${path} already exists; choose another file name`);
   }
 }

@@ -37,7 +37,7 @@ export async function ownCertificateWarnings(
     return [];
   } catch (error) {
     return [
-      `restapi.certfile: members that are configured like this one cannot ask it over REST, as for a switchover: ${connectionProblem(error, names)} (another certificate, ctl.cacert or, for the time being, ctl.insecure: true)`,
+      `restapi.certfile: members with this configuration cannot connect to this REST API, which a switchover needs: ${connectionProblem(error, names)}; replace the certificate, correct ctl.cacert, or temporarily set ctl.insecure: true`,
     ];
   } finally {
     client.destroy();

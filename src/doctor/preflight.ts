@@ -51,13 +51,12 @@ async function sharedSettings(config: Config): Promise<{
   const path = join(config.postgresql.data_dir, CACHE_FILE);
   try {
     const dynamic: unknown = parseJson(await readFile(path, 'utf8'));
-    if (typeof dynamic !== 'object' || dynamic === null)
-      throw new TypeError('it holds no JSON object');
+    if (typeof dynamic !== 'object' || dynamic === null) throw new TypeError('not a JSON object');
     return { dynamic: dynamic as Record<string, unknown>, name: '/config ', problem: [] };
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException;
     const problem =
-      code === 'ENOENT' ? [] : [`what all members share was not looked at: ${path}: ${message}`];
+      code === 'ENOENT' ? [] : [`the dynamic configuration was not checked: ${path}: ${message}`];
     return { dynamic: initialDynamicConfiguration(config), name: 'bootstrap.dcs.', problem };
   }
 }
@@ -80,7 +79,7 @@ export async function folderWarnings({ postgresql, tenure }: Config): Promise<re
       : mayWrite(await stat(place), owner);
   if (allowed) return [];
   return [
-    `tenure.state_dir: ${folder} cannot be written: ${place} is another user's, and the daemon will not start (as root: install -d -m 700 -o postgres ${folder}; or set another one)`,
+    `tenure.state_dir: ${folder} cannot be written, so the daemon will not start: no write permission on ${place}; choose another directory, or run as root: install -d -m 700 -o postgres ${folder}`,
   ];
 }
 
@@ -113,7 +112,7 @@ async function scriptWarnings(scripts: Effective['scripts']): Promise<readonly s
       const text = await scriptText(path);
       if (/\bmaster\b/.test(text) && !/\bprimary\b/.test(text))
         warnings.push(
-          `${key}: ${path} knows the role master, and is told primary, as by Patroni from 4.0 on`,
+          `${key}: ${path} mentions only the role master, but callbacks receive primary, as in Patroni 4; update the script`,
         );
     }
   }

@@ -18,7 +18,7 @@ describe('a new /config', () => {
     [{ postgresql: { use_slots: 2 } }, 'postgresql.use_slots: found 2, allowed: on, off'],
     [{ ttl: 2 }, 'ttl: found 2, allowed: at least 3'],
     [{ loop_wait: 0.5 }, 'loop_wait: found 0.5, allowed: seconds'],
-    [{ standby_cluster: { host: 'x' } }, 'standby_cluster: found a map, allowed: nothing'],
+    [{ standby_cluster: { host: 'x' } }, 'standby_cluster: found a map, allowed: not set'],
   ])('%j is refused', (change, line) => {
     const faults = dynamicFaults(DEFAULTS, { ...DEFAULTS, ...change }, []);
     expect(faults).toHaveLength(1);

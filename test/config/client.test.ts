@@ -72,11 +72,11 @@ ctl: {insecure: on, authentication: {username: x, password: y}}`;
   });
 
   it.each([
-    [null, undefined, /found none, allowed: -c FILE, or -d etcd3:/],
-    ['scope: x', undefined, /etcd3: found nothing, allowed: a map with hosts/],
-    ['etcd: {host: a}', undefined, /etcd3: found only etcd, allowed/],
+    [null, undefined, /no file found; use -c FILE, or -d etcd3:/],
+    ['scope: x', undefined, /etcd3 is required, but it is not set/],
+    ['etcd: {host: a}', undefined, /etcd3 is required, but only etcd, allowed/],
     ['etcd3: {hosts: http}\nscope: [1]', undefined, /scope: found a list, allowed: text/],
-    ['etcd3: {username: u}', undefined, /etcd3.hosts: found nothing, allowed: host:port/],
+    ['etcd3: {username: u}', undefined, /etcd3.hosts: required but not set, allowed: host:port/],
     [null, 'consul://a:1', /-d\/--dcs-url:\s+found "consul:\/\/a:1", allowed: etcd3:/],
     [null, 'etcd3://u:p@a:1', /found "etcd3:\/\/\*\*\*@a:1", allowed/],
   ])('%j with -d %s is refused with what is allowed', (text, storeUrl, why) => {

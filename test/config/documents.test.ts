@@ -19,7 +19,7 @@ describe('docs/reference/configuration.md', () => {
   });
 
   it('has a description of every key that can be set', () => {
-    const empty = configurationMarkdown().match(/^\|[^|]*\|[^|]*\| +\|$/gm);
+    const empty = configurationMarkdown().match(/^\|.*\| +\|$/gm);
     expect(empty).toBeNull();
   });
 });

@@ -76,7 +76,7 @@ describe('what applies', () => {
       bogus: { kept: true },
       postgresql: { use_slots: false, use_pg_rewind: true },
     });
-    expect(warnings).toEqual(['/config bogus is not known: kept, without effect']);
+    expect(warnings).toEqual(['/config bogus is unknown and has no effect']);
     expect(settings).toMatchObject({
       ttlMs: 60_000,
       loopWaitMs: 5000,
@@ -147,9 +147,9 @@ describe('what applies', () => {
       },
     });
     expect(warnings).toEqual([
-      '/config postgresql.listen is ignored: it belongs to one member',
-      '/config postgresql.authentication is ignored: it belongs to one member',
-      '/config postgresql.pg_ctl_timeout is without effect: set it in the file of each member',
+      '/config postgresql.listen is ignored: it is specific to a member; set it in the local file',
+      '/config postgresql.authentication is ignored: it is specific to a member; set it in the local file',
+      '/config postgresql.pg_ctl_timeout has no effect: set it in the local file of each member',
     ]);
   });
 
@@ -218,7 +218,7 @@ describe('garbage in /config', () => {
     expect(server.pgHba).toBeNull();
     expect(warnings).toHaveLength(7);
     expect(warnings).toContain(
-      '/config ttl: found "soon", allowed: seconds, or a number with ms, s, min, h or d, at least 1: the default is used',
+      '/config ttl: found "soon", allowed: seconds, or a number with ms, s, min, h or d, at least 1; the default is used',
     );
   });
 
@@ -311,7 +311,7 @@ describe('what /config asks for in vain', () => {
 
   it('is said', () => {
     expect(effective({ slots: { a: { type: 'logical' } } }).warnings).toEqual([
-      '/config slots.a is not supported yet: logical slots are neither made nor carried over to a new leader, and a copy that Patroni left on a replica holds WAL there until it is dropped',
+      '/config slots.a is not supported yet: logical slots are not created or failed over; drop any copy that Patroni left on a replica, because it retains WAL',
     ]);
   });
 });

@@ -118,15 +118,15 @@ describe('variables', () => {
       }
     })();
     expect(message).toContain(
-      'TENURE_SUPERUSER_PASSWORD_FILE: /nowhere/secret cannot be read (ENOENT), allowed: a file with the value',
+      'TENURE_SUPERUSER_PASSWORD_FILE: /nowhere/secret cannot be read (ENOENT)',
     );
     expect(message).toMatch(/PATRONI_ETCD3_PASSWORD_FILE: \S+ is empty/);
-    expect(message).toContain('TENURE_NAME and TENURE_NAME_FILE are both set, allowed: one');
+    expect(message).toContain('TENURE_NAME and TENURE_NAME_FILE are both set; unset one');
   });
 
   it('that nobody knows are named, without their value', () => {
     expect(load({ PATRONI_BOGUS: 'geheim', TENURE_NODE: '/usr/bin/node' }).warnings).toEqual([
-      'PATRONI_BOGUS is not known: ignored',
+      'PATRONI_BOGUS is unknown and has no effect',
     ]);
   });
 

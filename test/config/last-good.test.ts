@@ -101,9 +101,9 @@ it('a reload may not be for another cluster, member or data directory', () => {
   const changed = MINIMAL.replace('scope: bench', 'scope: other')
     .replace('name: n1', 'name: n2')
     .replace('/srv/n1/data', '/srv/n2/data');
-  expect(() => refuseAnotherNode(now, load(changed))).toThrow(`it is for another node:
-  scope: found other, in force until a restart: bench
-  name: found n2, in force until a restart: n1
-  postgresql.data_dir: found /srv/n2/data, in force until a restart: /srv/n1/data`);
+  expect(() => refuseAnotherNode(now, load(changed))).toThrow(`the file is for another node:
+  scope: cannot change from bench to other without a restart of the daemon
+  name: cannot change from n1 to n2 without a restart of the daemon
+  postgresql.data_dir: cannot change from /srv/n1/data to /srv/n2/data without a restart of the daemon`);
   refuseAnotherNode(now, load(`${MINIMAL}tags: {clonefrom: true}\n`));
 });

@@ -117,14 +117,14 @@ tags: {nofailover: maybe}
     const lines = faults(text);
     expect(lines).toEqual(
       expect.arrayContaining([
-        'scope: found nothing, allowed: text (quote on, off, yes, no, true and false)',
-        'name: found "a/b", allowed: text without / and blanks',
+        'scope: required but not set, allowed: text (quote on, off, yes, no, true and false)',
+        'name: found "a/b", allowed: text without slashes or spaces',
         'restapi: found 3, allowed: a map',
-        'etcd3.hosts: found a list, allowed: host:port, a comma-separated text or a list of them',
-        'etcd3.username: found nothing, allowed: text, because etcd3.password is set',
+        'etcd3.hosts: found a list, allowed: host:port, or several as a list or separated by commas',
+        'etcd3.username: required but not set, allowed: text, because etcd3.password is set',
         'bootstrap.dcs.ttl: found "abc", allowed: seconds, or a number with ms, s, min, h or d, at least 1',
         'postgresql.listen: found "127.0.0.1:999999", allowed: host:port or host,host:port (port 5432 if none is given)',
-        'postgresql.data_dir: found nothing, allowed: a folder',
+        'postgresql.data_dir: required but not set, allowed: a directory',
         'postgresql.pg_hba: found "host all", allowed: a list of lines',
         'postgresql.parameters.work_mem: found a list, allowed: text, a number or on/off',
         'postgresql.authentication.replication.password: found a list, allowed: text (quote on, off, yes, no, true and false)',
@@ -159,7 +159,9 @@ tags: {nofailover: maybe}
   });
 
   it('says of another store that a running cluster has no keys in etcd3', () => {
-    expect(faults(withPath('etcd.host', 'localhost'))[0]).toMatch(/no keys yet.*operations\.md/);
+    expect(faults(withPath('etcd.host', 'localhost'))[0]).toMatch(
+      /new cluster.*running one.*migrating-from-patroni\.md/,
+    );
   });
 
   it('is refused in the form of a variable too', () => {
@@ -188,21 +190,21 @@ tags: {nofailover: maybe}
 
   it.each([
     ['nothing at all', undefined, 'no configuration file is given'],
-    ['a file that is not there', '/nowhere/node.yml', 'no such file or folder'],
+    ['a file that is not there', '/nowhere/node.yml', 'no such file or directory'],
   ])('says so about %s', (_what, path, expected) => {
     expect(() => loadConfig(path, {})).toThrow(expected);
   });
 
   it('is a key that is missing because it was mistyped', () => {
     expect(faults(MINIMAL.replace('  listen:', '  lisen:'))).toEqual([
-      'restapi.listen: found nothing, allowed: host:port or host,host:port',
-      'restapi.lisen is not known: kept, without effect (did you mean listen?)',
+      'restapi.listen: required but not set, allowed: host:port or host,host:port',
+      'restapi.lisen is unknown and has no effect (did you mean listen?)',
     ]);
   });
 
   it('is an address that nobody could reach', () => {
     expect(faults(withPath('restapi.listen', '0.0.0.0:8008'))).toEqual([
-      'restapi.connect_address: found nothing, allowed: host:port, because listen does not name one reachable host',
+      'restapi.connect_address: required but not set, allowed: host:port, because listen does not name one reachable host',
     ]);
     expect(faults(withPath('postgresql.connect_address', '0.0.0.0:5432'))).toHaveLength(1);
   });
@@ -213,23 +215,23 @@ describe('what is not acted on', () => {
     [
       'postgresql.use_slots',
       true,
-      'postgresql.use_slots is not supported yet: it is a setting of the whole cluster',
+      'postgresql.use_slots is not supported yet: it is a cluster-wide setting',
     ],
     [
       'postgresql.pg_hbaa',
       ['x'],
-      'postgresql.pg_hbaa is not known: kept, without effect (did you mean pg_hba?)',
+      'postgresql.pg_hbaa is unknown and has no effect (did you mean pg_hba?)',
     ],
-    ['bogus', 1, 'bogus is not known: kept, without effect'],
+    ['bogus', 1, 'bogus is unknown and has no effect'],
     [
       'bootstrap.initdb',
       [{ pwfile: 'x' }],
-      'bootstrap.initdb: pwfile is ignored: the daemon decides it',
+      'bootstrap.initdb: pwfile is ignored: the daemon controls this option',
     ],
     [
       'bootstrap.initdb',
       ['no-sync-data-files'], // of PostgreSQL 18: a power cut would leave a cluster in pieces
-      'bootstrap.initdb: no-sync-data-files is ignored: the daemon decides it',
+      'bootstrap.initdb: no-sync-data-files is ignored: the daemon controls this option',
     ],
   ])('%s gives one warning', (path, value, expected) => {
     const { warnings } = load(withPath(path, value));
@@ -291,7 +293,7 @@ bootstrap:
   });
 });
 
-describe('the dynamic configuration of a new cluster', () => {
+describe('show the dynamic configuration of a new cluster', () => {
   it('is what Patroni writes for the same file', () => {
     const fixtures = join(import.meta.dirname, 'fixtures');
     const { config } = loadConfig(join(fixtures, 'node.yml'), {});
@@ -311,5 +313,22 @@ describe('the dynamic configuration of a new cluster', () => {
       maximum_lag_on_failover: 1_048_576,
       bogus: { a: [1] },
     });
+  });
+});
+
+describe('common mistakes', () => {
+  it.each([
+    ['', 'the configuration is empty'],
+    [`${MINIMAL}bootstrap:\n  initdb:\n    - data-checksums:\n`, '"data-checksums" has no value'],
+    [`${MINIMAL}bootstrap:\n  initdb: [data-checksums, 7]\n`, 'entry 2 is neither'],
+  ])('the error names the cause (%#)', (text, cause) => {
+    expect(() => loadConfig(file(text), {})).toThrow(cause);
+  });
+
+  it('a section that is indented too far gets a warning that says where it belongs', () => {
+    const text = MINIMAL.replace('postgresql:\n', 'postgresql:\n  watchdog: {mode: required}\n');
+    expect(loadConfig(file(text), {}).warnings).toEqual([
+      'postgresql.watchdog has no effect here: move the watchdog section to the top level',
+    ]);
   });
 });

@@ -38,7 +38,7 @@ it('lists everything that is wrong, and ends with 1', () => {
   expect(code).toBe(1);
   expect(out).toBe('');
   expect(error.trimEnd().split('\n').slice(1)).toEqual([
-    '  scope: found nothing, allowed: text (quote on, off, yes, no, true and false)',
+    '  scope: required but not set, allowed: text (quote on, off, yes, no, true and false)',
     '  log.level: found "loud", allowed: DEBUG, INFO, WARNING, WARN, ERROR, CRITICAL or FATAL',
     '  log.mode: found "rw", allowed: a mode such as 0640, at most 0777',
     '  restapi.listen: found "nowhere", allowed: host:port or host,host:port',
@@ -53,7 +53,7 @@ it('writes a sample that it takes itself, and writes over nothing', () => {
   const again = tenure('--generate-sample-config', path);
   expect(again).toMatchObject({
     code: 1,
-    error: `tenure: ${path} is there already, and stays as it is: name another file\n`,
+    error: `tenure: ${path} already exists; choose another file name\n`,
   });
   expect(readFileSync(path, 'utf8')).toBe(before);
   const checked = tenure('--validate-config', '-i', '-p', path);
@@ -75,7 +75,7 @@ it('says what is different in the settings that all members share', () => {
   );
   expect(warned()).toMatch(/warning: \/config slots\.other is not supported yet/);
   writeFileSync(join(data, 'patroni.dynamic.json'), '{');
-  expect(warned()).toContain('what all members share was not looked at');
+  expect(warned()).toContain('show the dynamic configuration was not checked');
 });
 
 it('finds that the daemon may not make its own folder', async () => {
@@ -88,7 +88,9 @@ it('finds that the daemon may not make its own folder', async () => {
   if (process.geteuid?.() === 0) chownSync(data, 65_534, 65_534);
   chmodSync(above, 0o555);
   expect(await folderWarnings(config)).toEqual([
-    expect.stringContaining(`${data}.tenure cannot be written: ${above} is another user's`),
+    expect.stringContaining(
+      `${data}.tenure cannot be written, so the daemon will not start: no write permission on ${above}`,
+    ),
   ]);
   chmodSync(above, 0o755);
 });
@@ -109,7 +111,9 @@ it('finds callbacks that would do nothing', () => {
   );
   const { code, error } = tenure('--validate-config', '-i', file(own));
   expect(code).toBe(0);
-  expect(error).toContain(`on_role_change: ${script} knows the role master, and is told primary`);
+  expect(error).toContain(
+    `on_role_change: ${script} mentions only the role master, but callbacks receive primary`,
+  );
   expect(error).toMatch(/callbacks\.on_stop cannot be run: ENOENT.*gone/);
   expect(error).toMatch(/callbacks\.on_start cannot be run: .* quote/);
 });

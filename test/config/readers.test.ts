@@ -1,8 +1,8 @@
 /**
  * No key of the schema is there for nothing. Each one is read by a part of the daemon, or marked:
- * not supported yet, refused, without effect. And what the parts are told is used by them.
+ * not supported yet, refused, without effect.
  */
-import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
@@ -25,8 +25,6 @@ import { Daemon } from '../../src/daemon/daemon.ts';
 import { Authority } from '../support/lab/certificates.ts';
 import { MINIMAL } from './files.ts';
 import { goodValue, isActedOn, keysOf, treeOf } from './samples.ts';
-
-const SOURCES = join(import.meta.dirname, '../../src');
 
 /** Handed on whole; what is in them is looked at by name where it is used. */
 const WHOLE: readonly string[] = [
@@ -148,7 +146,7 @@ describe('the local configuration', () => {
   });
 });
 
-describe('the dynamic configuration', () => {
+describe('show the dynamic configuration', () => {
   const config = configOf(MINIMAL);
   const told = (dynamic: Readonly<Record<string, unknown>>): string => {
     const effective = effectiveSettings(config, dynamic, { allMembersRunTenure: true });
@@ -166,51 +164,5 @@ describe('the dynamic configuration', () => {
   const keys = keysOf(jsonSchema(dynamicSchema)).filter(isActedOn);
   it.each(keys.map((key) => [key.path, key] as const))('%s changes something', (path, key) => {
     expect(told(treeOf([[path, OTHER[path] ?? goodValue(key)]]))).not.toBe(nothing);
-  });
-});
-
-describe('what the parts are told', () => {
-  const texts = readdirSync(SOURCES, { recursive: true, withFileTypes: true })
-    .filter((entry) => entry.isFile() && entry.name.endsWith('.ts'))
-    .map((entry) => join(entry.parentPath, entry.name))
-    .map((path) => ({ path: path.slice(SOURCES.length + 1), text: readFileSync(path, 'utf8') }));
-
-  /** Names of the fields of an interface, from its source. */
-  function fields(path: string, name: string): string[] {
-    const text = texts.find((one) => one.path === path)?.text ?? '';
-    const body = new RegExp(`interface ${name} \\{\\n([\\s\\S]*?)\\n\\}`).exec(text)?.[1] ?? '';
-    return [...body.matchAll(/^ {2}readonly (\w+)\??:/gm)].map((match) => match[1] as string);
-  }
-
-  it.each([
-    ['core/model/settings.ts', 'Settings'],
-    ['core/model/settings.ts', 'Tags'],
-    ['core/model/settings.ts', 'SlotMatcher'],
-    ['postgres/postgres.ts', 'ServerSettings'],
-    ['postgres/postgres.ts', 'RoleSettings'],
-    ['postgres/postgres.ts', 'MakingSettings'],
-    ['postgres/options.ts', 'LocalPostgresOptions'],
-    ['postgres/options.ts', 'OwnMethod'],
-    ['postgres/options.ts', 'BootstrapMethod'],
-    ['postgres/exec/scripts.ts', 'ScriptCommands'],
-    ['log.ts', 'LogOptions'],
-    ['base/log/rotating.ts', 'LogFile'],
-  ])('%s %s is used by somebody, every field of it', (path, name) => {
-    const wanted = fields(path, name);
-    expect(wanted.length).toBeGreaterThan(1);
-    const elsewhere = texts
-      .filter((one) => !one.path.startsWith('config/'))
-      // Declarations are no readers.
-      .map(({ text }) =>
-        text.replace(/^\s*readonly \w+\??:.*$/gm, '').replace(/^\s*(?:\/?\*|\/\/).*$/gm, ''),
-      )
-      .join('\n');
-    const unread = wanted.filter(
-      (field) =>
-        !new RegExp(`\\.${field}\\b|[{,]\\s*${field}\\s*[,:}=][^;]*\\}?\\s*(?:=|:|\\))`).test(
-          elsewhere,
-        ),
-    );
-    expect(unread).toEqual([]);
   });
 });

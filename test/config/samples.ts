@@ -49,7 +49,7 @@ const KINDS: readonly Kind[] = [
     bad: ['text', 3, ['a'], [{ name: [] }]],
   },
   {
-    says: /^a list of names and of maps/,
+    says: /^a list of options/,
     good: [{ 'max-rate': '1M' }, 'verbose'],
     bad: [3, 'text', [3], [[1]]],
   },
@@ -68,7 +68,11 @@ const KINDS: readonly Kind[] = [
     good: '127.0.0.1:7001',
     bad: ['a b', '127.0.0.1:99999', 'http://a:1', true, ...LISTS],
   },
-  { says: /^host:port, a comma/, good: 'a:1,b:2', bad: ['http://a:1', 3, true, ...LISTS, 'a:b'] },
+  {
+    says: /^host:port, or several/,
+    good: 'a:1,b:2',
+    bad: ['http://a:1', 3, true, ...LISTS, 'a:b'],
+  },
   {
     says: /^host:port/,
     good: '127.0.0.1:7002',
@@ -76,7 +80,7 @@ const KINDS: readonly Kind[] = [
   },
   { says: /^http:\/\//, good: 'http://a:2379', bad: ['a:2379', 'ftp://a:1', true, ...LISTS] },
   { says: /^text without/, good: 'n7', bad: ['a b', 'a/b', '', true, ...LISTS] },
-  { says: /^a (?:folder|file)$/, good: '/srv/somewhere', bad: [true, ...LISTS] },
+  { says: /^a (?:directory|file)$/, good: '/srv/somewhere', bad: [true, ...LISTS] },
   { says: /^a device/, good: '/dev/watchdog', bad: ['', true, ...LISTS] },
   { says: /^a list of ciphers/, good: 'HIGH', bad: [true, ...LISTS] },
   {

@@ -18,7 +18,7 @@ it('/config: not from bootstrap.dcs, and not from a request', () => {
   expect(initialDynamicConfiguration(config).postgresql).toEqual({ use_slots: true });
   const after = { postgresql: { authentication } };
   expect(dynamicFaults({}, after, [])).toEqual([
-    'postgresql.authentication: found a map, allowed: nothing: everybody may read /config',
+    'postgresql.authentication: found a map, allowed: not set (/config is readable without a password; use the local file)',
   ]);
   // What is there already does not keep other changes from being made.
   expect(dynamicFaults(after, { ...after, ttl: 31 }, [])).toEqual([]);

@@ -48,8 +48,8 @@ describe('settings by role', () => {
       },
     });
     expect(warnings).toEqual([
-      'postgresql.parameters_replica.max_connections is ignored: it is the same in every role and comes from parameters',
-      'postgresql.parameters_replica.synchronous_standby_names is ignored: it is the same in every role and comes from parameters',
+      'postgresql.parameters_replica.max_connections is ignored: it cannot differ by role; set it in postgresql.parameters',
+      'postgresql.parameters_replica.synchronous_standby_names is ignored: it cannot differ by role; set it in postgresql.parameters',
     ]);
   });
 
@@ -67,7 +67,7 @@ describe('settings by role', () => {
   it('of a standby leader are said to be without effect', () => {
     const dynamic = { postgresql: { parameters_standby_leader: { work_mem: '1MB' } } };
     expect(effective('', dynamic).warnings).toEqual([
-      '/config postgresql.parameters_standby_leader is not supported yet: standby clusters are not supported yet',
+      '/config postgresql.parameters_standby_leader is not supported yet: it applies only to standby clusters',
     ]);
   });
 });
@@ -99,7 +99,9 @@ describe('methods', () => {
       basebackup: [{ 'max-rate': '100M' }],
       rewind: ['restore-target-wal'],
     });
-    expect(warnings).toEqual(['postgresql.basebackup: pgdata is ignored: the daemon decides it']);
+    expect(warnings).toEqual([
+      'postgresql.basebackup: pgdata is ignored: the daemon controls this option',
+    ]);
     expect(loadConfig(file(`${MINIMAL}${METHODS}`), {}).warnings).toEqual([]);
   });
 
@@ -113,18 +115,18 @@ describe('methods', () => {
   it('that need no leader are not waited for in vain without a word', () => {
     const { warnings } = effective('  create_replica_methods: [wal_e]\n  wal_e: {no_leader: 1}\n');
     expect(warnings).toEqual([
-      'postgresql.wal_e.no_leader is not supported yet: a replica is made when there is a leader',
+      'postgresql.wal_e.no_leader is not supported yet: replicas are created only while there is a leader',
     ]);
   });
 
   it('that make the cluster have to say how', () => {
     expect(faults('bootstrap: {method: restore}\n')).toEqual([
-      'bootstrap.restore: found nothing, allowed: a map with a command',
+      'bootstrap.restore: required but not set, allowed: a map with a command',
     ]);
     expect(
       faults('bootstrap: {method: restore, restore: {no_params: 3, recovery_conf: x}}\n'),
     ).toEqual([
-      'bootstrap.restore.command: found nothing, allowed: a command line',
+      'bootstrap.restore.command: required but not set, allowed: a command line',
       'bootstrap.restore.no_params: found 3, allowed: on, off, true, false, yes, no, 1 or 0',
       'bootstrap.restore.recovery_conf: found "x", allowed: a map of settings',
     ]);
@@ -166,14 +168,14 @@ describe('permanent slots', () => {
       { name: null, type: null, logicalOnly: true },
     ]);
     expect(warnings).toEqual([
-      '/config slots.c is not supported yet: logical slots are neither made nor carried over to a new leader, and a copy that Patroni left on a replica holds WAL there until it is dropped',
+      '/config slots.c is not supported yet: logical slots are not created or failed over; drop any copy that Patroni left on a replica, because it retains WAL',
     ]);
   });
 
   it('have names that PostgreSQL takes', () => {
     const path = file(`${MINIMAL}bootstrap: {dcs: {slots: {My-Slot: 1}}}\n`);
     expect(loadConfig(path, {}).warnings).toEqual([
-      'bootstrap.dcs.slots.My-Slot: found 1, allowed: a map from slot name ([a-z0-9_], at most 63) to {type: physical}: it is left out',
+      'bootstrap.dcs.slots.My-Slot: found 1, allowed: a map from slot name ([a-z0-9_], at most 63 characters) to {type: physical}; the value is ignored',
     ]);
   });
 });
@@ -183,7 +185,7 @@ it('costs one entry of a map, not all that a running server is set to', () => {
   const { server, warnings } = effective('', { postgresql: { parameters } });
   expect(server.parameters).toEqual({ archive_command: 'a %p', work_mem: '1MB' });
   expect(warnings).toEqual([
-    '/config postgresql.parameters.pg_stat_statements: found a map, allowed: text, a number or on/off: it is left out',
+    '/config postgresql.parameters.pg_stat_statements: found a map, allowed: text, a number or on/off; the value is ignored',
   ]);
   // One refusal less would let somebody in.
   const rules = ['host all x all reject', {}, 'host all all all md5'];

@@ -187,7 +187,7 @@ describe('what is set', () => {
     const { warnings } = load({ postgresql: { authentication: { replication } } });
     expect(warnings).toEqual([
       expect.stringContaining('authentication.replication.gssencmode is require'),
-      expect.stringContaining('PostgreSQL shows it in its own log'),
+      expect.stringContaining('PostgreSQL logs this password'),
     ]);
     expect(warnings.join()).not.toContain('tell-nobody');
   });

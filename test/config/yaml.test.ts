@@ -47,9 +47,9 @@ describe('what is not YAML', () => {
     ['a broken list', 'a: [1\nb: 2\n', /line 2, column 1: /],
     ['a tab', 'a:\n\tb: 1\n', /line 2, column 1: .*[Tt]ab/],
     ['a tab far into the line', 'a:\n  b: 1\n \tc: 2\n', /line 3: found a tab/],
-    ['a space of a web page', 'a: 1\nb:\u00a01\n', /line 2: found a special space/],
+    ['a space of a web page', 'a: 1\nb:\u00a01\n', /line 2: found a non-ASCII space/],
     ['UTF-16', 'a\0:\0 \x001\0', /line 1: found a zero byte/],
-    ['a list at the top', '- a\n', /allowed: a map of sections/],
+    ['a list at the top', '- a\n', /must be a map/],
     ['an alias to nothing', 'a: *gone\n', /gone/],
     ['a merge of something else', 'a:\n  <<: 3\n', /[Mm]erge/],
   ])('%s is one readable error', (_what, text, expected) => {

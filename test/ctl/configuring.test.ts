@@ -103,7 +103,7 @@ describe('edit-config', () => {
     const typed = 'ttl: [30';
     scene.edited = () => typed;
     await expect(scene.run('edit-config', '--force')).rejects.toThrow(
-      /\nyour text is in \/kept\/1$/,
+      /\nyour edits are saved in \/kept\/1$/,
     );
     expect(scene.kept).toEqual([typed]);
     expect(await scene.value('config')).toBe(before);
@@ -120,7 +120,7 @@ describe('edit-config', () => {
 
   it('writes nothing for a cluster that is not there', async () => {
     const scene = new Scene();
-    const why = 'etcd knows nothing of a cluster with this name';
+    const why = 'cluster not found in etcd; check the cluster name and namespace';
     await expect(scene.run('edit-config', '--force', '-s', 'ttl=20')).rejects.toThrow(why);
     await expect(scene.run('show-config')).rejects.toThrow(why);
     expect(await scene.value('config')).toBeUndefined();

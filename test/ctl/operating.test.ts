@@ -87,7 +87,7 @@ describe('restart', () => {
     scene.reply = (member, request) => (`${member} ${request}` === 'n2 POST restart' ? failed : {});
     expect(await scene.run('--strict', 'restart', 'bench', '--force')).toBe(1);
     expect(scene.requests).toEqual(['n2 POST restart {}']);
-    expect(scene.person.output).toContain('Not restarted: n3, n1, as n2 may be down now');
+    expect(scene.person.output).toContain('Not restarted: n3, n1, because n2 may be down');
   });
 
   it('goes on after a member that has refused it, and stands as it did', async () => {
@@ -114,9 +114,9 @@ describe('reload, reinit and flush', () => {
   it('reinit never takes all for none, and cancels what is in progress only when told to', async () => {
     const scene = await Scene.of();
     const nobody = scene.run('reinit', 'bench', '--force');
-    await expect(nobody).rejects.toThrow('name the members to reinitialize, of n2, n3');
+    await expect(nobody).rejects.toThrow('specify the members to reinitialize; choose from n2, n3');
     const leader = scene.run('reinit', 'bench', 'n1', 'n2', '--force');
-    await expect(leader).rejects.toThrow('n1 is no replica');
+    await expect(leader).rejects.toThrow('n1 is not a replica');
     expect(scene.requests).toEqual([]);
     scene.reply = () => ({ status: 503, text: 'restart already in progress' });
     scene.person.answers = ['n2', 'y', 'y'];
@@ -184,7 +184,7 @@ describe('reload, reinit and flush', () => {
 });
 
 describe('pause', () => {
-  it('is asked of the leader first, and waits until every member knows', async () => {
+  it('is asked of the leader first, and waits wait until every member has applied the change', async () => {
     const scene = await Scene.of('etcd-after-switchover.txt');
     scene.reply = async (member) => {
       if (member === 'n3') return new Error('gone');
@@ -246,6 +246,6 @@ describe('remove', () => {
   it.each(['', '/'])('of "%s" would be of every cluster', async (name) => {
     const scene = await Scene.of();
     scene.person.answers = [name, 'Yes I am aware', 'n1'];
-    await expect(scene.run('remove', name)).rejects.toThrow('is not the name of a cluster');
+    await expect(scene.run('remove', name)).rejects.toThrow('is not a valid cluster name');
   });
 });

@@ -179,8 +179,8 @@ describe('why', () => {
     };
     expect((await scene.said('why', '-f', 'tsv')).split('\n').slice(1, -1)).toEqual([
       'n1\tprimary\trunning\tlead.steady\tit leads',
-      'n2\treplica\trunning\t\tit gives no answer: no answer in 5000 ms',
-      'n3\tprimary\trunning\t\tit runs Patroni',
+      'n2\treplica\trunning\t\tno answer: no answer in 5000 ms',
+      'n3\tprimary\trunning\t\tnot available: this member runs Patroni',
     ]);
     await expect(scene.run('why', 'n9')).rejects.toThrow('n9 is not a member');
   });
@@ -202,11 +202,17 @@ describe('why', () => {
 describe('why, while there is work on PostgreSQL', () => {
   const clone = { kind: 'clone', phase: 'copying', outcome: null };
   it.each([
-    ['it follows', clone, 'it follows (clone in progress: copying)'],
-    ['clone from n1 in progress: copying', clone, 'clone from n1 in progress: copying'],
-  ])('%s, %j', async (why, job, expected) => {
+    ['follow.steady', 'it follows', clone, 'it follows (clone in progress: copying)'],
+    ['blind.busy', 'cloning without etcd', clone, 'cloning without etcd'],
+    [
+      'busy.wait',
+      'clone from n1 in progress: copying',
+      clone,
+      'clone from n1 in progress: copying',
+    ],
+  ])('%s: %s', async (rule, why, job, expected) => {
     const scene = await Scene.of();
-    const tenure = { rule: 'busy.wait', why, job };
+    const tenure = { rule, why, job };
     scene.reply = () => ({ text: JSON.stringify({ state: 'stopped', role: 'replica', tenure }) });
     const said = await scene.said('why', 'n2', '-f', 'tsv');
     expect(said.trimEnd().split('\t').at(-1)).toBe(expected);
@@ -228,7 +234,9 @@ describe('list -w', () => {
     expect(read).toHaveBeenCalledTimes(3);
     expect(scene.person.warnings).toEqual(['Error: no etcd']);
     expect(scene.person.output.match(/\+ Cluster: bench/g)).toHaveLength(1);
-    await expect(scene.run('list', '-w', 'often')).rejects.toThrow('allowed: seconds, above 0');
+    await expect(scene.run('list', '-w', 'often')).rejects.toThrow(
+      'Expected a positive number of seconds.',
+    );
   });
 
   it('ends when nobody reads any more', async () => {

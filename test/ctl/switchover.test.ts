@@ -135,7 +135,9 @@ describe('a switchover', () => {
     };
     const args = ['--strict', 'switchover', '--force', '--scheduled', '2027-01-01T03:00Z'];
     expect(await scene.run(...args)).toBe(1);
-    expect(scene.person.output).toContain('Switchover failed, details: nothing is scheduled');
+    expect(scene.person.output).toContain(
+      'Switchover failed, details: not scheduled, because the leader has changed',
+    );
   });
 
   it('whose request has arrived is in progress, whatever became of the answer', async () => {
@@ -147,10 +149,12 @@ describe('a switchover', () => {
     const args = ['--strict', 'switchover', '--force', '--candidate', 'n2'];
     scene.reply = asked({ leader: 'n1', member: 'n2' });
     expect(await scene.run(...args)).toBe(1);
-    expect(scene.person.output).toContain(' Switchover is in progress, though no answer came: ');
+    expect(scene.person.output).toContain(
+      ' Switchover is in progress, although the request got no response: ',
+    );
     scene.reply = asked({ leader: 'n1', member: 'n3' });
     expect(await scene.run(...args)).toBe(1);
-    expect(scene.person.output).toContain('another one is already in progress');
+    expect(scene.person.output).toContain('another switchover or failover is already in progress');
   });
 
   it('that is done stays done when the cluster cannot be shown afterwards', async () => {
@@ -161,7 +165,7 @@ describe('a switchover', () => {
       return {};
     };
     expect(await scene.run('--strict', 'switchover', '--force')).toBe(0);
-    expect(scene.person.warnings).toEqual(['The cluster cannot be shown: no etcd']);
+    expect(scene.person.warnings).toEqual(['Could not read the cluster state from etcd: no etcd']);
   });
 
   it('is not begun at once because the variable with its time was empty', async () => {

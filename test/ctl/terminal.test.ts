@@ -22,7 +22,7 @@ it('asks again until there is an answer, and takes the one in brackets for none'
 });
 
 it('ends when nobody answers', async () => {
-  await expect(scene('').terminal.confirm('Sure?')).rejects.toThrow('Aborted: nobody answers');
+  await expect(scene('').terminal.confirm('Sure?')).rejects.toThrow('Aborted: end of input');
 });
 
 it('goes on when nobody reads any more, but asks nothing that nobody can see', async () => {
@@ -37,7 +37,7 @@ it('goes on when nobody reads any more, but asks nothing that nobody can see', a
     await new Promise(setImmediate);
   }
   expect(await terminal.lost()).toBe(broken);
-  await expect(terminal.confirm('Sure?')).rejects.toThrow('nobody can see the question');
+  await expect(terminal.confirm('Sure?')).rejects.toThrow('cannot write the prompt');
   expect(await scene('').terminal.lost()).toBeNull();
 });
 

@@ -58,5 +58,5 @@ it('one for another address is named by --validate-config', () => {
   const words = [agent, '--validate-config', '-i', path(other, `  cafile: ${ours.file}\n`)];
   const { status, stderr } = spawnSync(process.execPath, words, { encoding: 'utf8' });
   expect(status).toBe(0);
-  expect(stderr).toMatch(/cannot ask it over REST.*127\.0\.0\.1 is not in the cert's list/);
+  expect(stderr).toMatch(/cannot connect to this REST API.*127\.0\.0\.1 is not in the cert's list/);
 }, 60_000);

@@ -168,7 +168,7 @@ function readOne(name: string, environment: Environment, warnings: string[]): Tr
   const target = TARGETS.get(name) ?? otherStore(name);
   if (!target) {
     // Other variables of ours and of images (TENURE_NODE, PATRONI_VERSION) are no settings.
-    if (!NOT_SETTINGS.has(name)) warnings.push(`${variable} is not known: ignored`);
+    if (!NOT_SETTINGS.has(name)) warnings.push(`${variable} is unknown and has no effect`);
     return null;
   }
   if (ours && theirs)

@@ -25,10 +25,10 @@ export function withFileVariables(
     const [, target = '', name = ''] = BY_FILE.exec(variable) ?? [];
     if (!path || !isSetting(name) || isSetting(`${name}_FILE`)) continue;
     delete result[variable];
-    if (environment[target]) faults.push(`${target} and ${variable} are both set, allowed: one`);
+    if (environment[target]) faults.push(`${target} and ${variable} are both set; unset one`);
     const value = contents(path);
     if (typeof value === 'string') result[target] = value;
-    else faults.push(`${variable}: ${path} ${value.fault}, allowed: a file with the value`);
+    else faults.push(`${variable}: ${path} ${value.fault}`);
   }
   if (faults.length > 0) throw new ConfigError('environment', faults);
   return result;

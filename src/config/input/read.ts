@@ -42,8 +42,8 @@ export function readSource(path: string | undefined, environment: Environment): 
   if (Object.keys(read.values).length === 0) {
     throw new ConfigError(path ?? 'configuration', [
       path === undefined
-        ? 'no configuration file is given (--generate-sample-config makes one to begin with)'
-        : 'no such file or folder',
+        ? 'no configuration file is given; create one with --generate-sample-config'
+        : 'no such file or directory',
     ]);
   }
   return {
@@ -67,7 +67,7 @@ function sourceOf(name: string, texts: readonly Text[], variables: EnvironmentRe
       // A heading whose entries are all commented out is null too.
       if (typeof value === 'object' && value !== null)
         warnings.push(
-          `${file}: ${path} has no value, which removes all that earlier files set in it`,
+          `${file}: ${path} has no value, which removes the settings that earlier files made in it`,
         );
     });
   }
@@ -98,7 +98,8 @@ function readPath(path: string): readonly Text[] {
       .filter((name) => /\.ya?ml$/.test(name))
       .map((name) => join(path, name))
       .filter((file) => statSync(file).isFile());
-    if (files.length === 0) throw new ConfigError(path, ['no *.yml file in this folder']);
+    if (files.length === 0)
+      throw new ConfigError(path, ['no *.yml or *.yaml file in this directory']);
     let bytes = 0;
     return files.sort().map((file) => {
       const content = readLimited(file);

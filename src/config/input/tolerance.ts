@@ -22,7 +22,7 @@ interface Repair {
 
 const UNSET: Repair = {};
 const DEFAULT: Repair = { effect: 'the default is used' };
-const LEFT_OUT: Repair = { effect: 'it is left out' };
+const LEFT_OUT: Repair = { effect: 'the value is ignored' };
 const instead = (value: unknown): Repair => ({ value, effect: `${String(value)} is used` });
 
 /** Python's levels 10 to 50. */
@@ -50,7 +50,7 @@ function usableHeaders(value: unknown): Repair | null {
   if (!isObject(value)) return null;
   const usable = Object.entries(value).filter(([name]) => !/^(connection|keep-alive)$/i.test(name));
   if (usable.length === Object.keys(value).length) return null;
-  return { value: Object.fromEntries(usable), effect: 'Connection and Keep-Alive are left out' };
+  return { value: Object.fromEntries(usable), effect: 'Connection and Keep-Alive are ignored' };
 }
 
 function usableOptions(value: unknown): Repair {
@@ -60,7 +60,7 @@ function usableOptions(value: unknown): Repair {
       typeof entry === 'string' ||
       (isObject(entry) && Object.values(entry).every((inner) => typeof inner !== 'object')),
   );
-  return { value: usable, effect: 'other entries are left out' };
+  return { value: usable, effect: 'invalid entries are ignored' };
 }
 
 /** By the path of the rejected value. Null: it stays an error. */
@@ -107,7 +107,7 @@ function repairOf(path: Path, value: unknown, allowed: string): Repair | null {
     // As in /config a list is taken whole or not at all: the order of pg_hba decides who gets in.
     const index = path.findIndex((part) => typeof part === 'number');
     if (index < 0) return LEFT_OUT;
-    return { path: path.slice(0, index), effect: 'the whole list is left out' };
+    return { path: path.slice(0, index), effect: 'the whole list is ignored' };
   }
   return REPAIRS.find(([pattern]) => pattern.test(name))?.[1](value) ?? null;
 }
@@ -157,7 +157,7 @@ export function parseTolerantly<T>(schema: z.ZodType<T>, written: Tree): Tolerat
   for (const { path, message } of second.error?.issues ?? [])
     if (typeof path.at(-1) !== 'number') faults.add(faultLine(written, path, message));
   if (opened)
-    faults.add('restapi.allowlist has no usable entry, and an empty list would admit everybody');
+    faults.add('restapi.allowlist has no usable entry, and an empty list would allow every client');
   return { data: null, tree, faults: [...faults], warnings: [] };
 }
 

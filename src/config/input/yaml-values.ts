@@ -109,7 +109,7 @@ export class YamlValues {
       if (pair.value === null && isSecretPath([previous, key]))
         this.#warn(
           at,
-          `${pathText(path)} has an entry without a value; write a blank after each colon, and put a password with a comma in quotes`,
+          `${pathText(path)} has an entry without a value; put a space after each colon, and quote a password that contains a comma`,
         );
       if (own.has(key)) this.#repeated(at, [...path, key], isDeepStrictEqual(own.get(key), value));
       own.set(key, value);

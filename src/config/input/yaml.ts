@@ -48,8 +48,8 @@ function dialect(tags: Tags): Tags {
 /** What an editor does not show, and the parser complains about elsewhere or in its own terms. */
 const UNSEEN: readonly (readonly [RegExp, string])[] = [
   [/\0/, 'a zero byte; save the file as UTF-8'],
-  [/^ *\t+[^\s#]/m, 'a tab in the indentation, where YAML takes spaces'],
-  [/[\u00a0\u2000-\u200b\u202f\u3000]/, 'a special space, where YAML takes ordinary ones'],
+  [/^ *\t+[^\s#]/m, 'a tab in the indentation; use spaces'],
+  [/[\u00a0\u2000-\u200b\u202f\u3000]/, 'a non-ASCII space; replace it with an ordinary space'],
 ];
 
 /** The first of these, with its line. */
@@ -93,7 +93,7 @@ export function parseYaml(
   if (isObject(value)) return value;
   throw new ConfigError(source, [
     ...unseen(content),
-    'line 1: found no map, allowed: a map of sections',
+    'line 1: the document must be a map of keys and values',
   ]);
 }
 
@@ -155,7 +155,7 @@ const UNEXPECTED = `unexpected text; check the indentation, and ${QUOTE_IT}`;
 /** In place of the library's messages that name no remedy, or that quote the text, which may be a password. */
 const REASONS: Readonly<Partial<Record<ErrorCode, string>>> = {
   BAD_DIRECTIVE: 'a line that begins with % is not a valid YAML directive',
-  BAD_DQ_ESCAPE: 'a backslash in double quotes begins no known escape; use single quotes',
+  BAD_DQ_ESCAPE: 'invalid backslash escape in double quotes; use single quotes',
   BAD_SCALAR_START: `the value begins with a character that YAML reserves; ${QUOTE_IT}`,
   BLOCK_AS_IMPLICIT_KEY: `a value is followed by a colon; check the indentation, and ${QUOTE_IT}`,
   TAG_RESOLVE_FAILED: UNKNOWN_TAG,

@@ -12,92 +12,106 @@ export const dynamicPostgresqlSchema = z
       ...sharedPostgresql,
       use_slots: boolean()
         .optional()
-        .meta({ description: 'Replicas stream through their own replication slots. Default: on.' }),
+        .meta({ description: 'Use a replication slot for each replica. Default: on.' }),
     },
     { error: 'a map' },
   )
-  .meta({ description: 'Settings of PostgreSQL that all members share.' });
+  .meta({ description: 'PostgreSQL settings shared by all members.' });
 
 export const dynamicSchema = z.looseObject(
   {
     ttl: duration(1).optional().meta({
       description:
-        'Life of the leader lease, seconds. Default: 30; at least 3 (20 in a mixed cluster).',
+        'Lifetime of the leader key. If the leader stops renewing it, failover starts after this time. Minimum 3 s, or 20 s while a member runs Patroni. Default: 30.',
     }),
     loop_wait: duration(1)
       .optional()
-      .meta({ description: 'Longest time between two looks, seconds. Default: 10; at least 1.' }),
+      .meta({
+        description:
+          'Maximum time between HA cycles. Events start a cycle immediately. Default: 10.',
+      }),
     retry_timeout: duration(1).optional().meta({
       description:
-        'Time for one round of requests to etcd, seconds. Default: 10; at least 1 (3 in a mixed cluster).',
+        'Timeout for an etcd operation, including retries. Minimum 1 s, or 3 s while a member runs Patroni. Default: 10.',
     }),
     maximum_lag_on_failover: bytes(0).optional().meta({
-      description: 'A replica further behind than this does not become primary. Default: 1048576.',
+      description:
+        'Maximum lag at which a replica can still be promoted by automatic failover. Default: 1048576.',
     }),
     check_timeline: boolean().optional().meta({
-      description: 'Only replicas on the latest known timeline become primary. Default: off.',
+      description: 'Promote only replicas that are on the latest known timeline. Default: off.',
     }),
     max_timelines_history: integer(0)
       .optional()
-      .meta({ description: 'Entries kept in the history key; 0: all. Default: 0.' }),
+      .meta({
+        description: 'Number of entries kept in the /history key; 0 keeps all. Default: 0.',
+      }),
     primary_start_timeout: duration(0).optional().meta({
       description:
-        'Time a crashed primary has to come back in place, seconds; 0: fail over at once. Default: 300.',
+        'Time allowed for a crashed primary to restart before failover; 0 fails over immediately. Default: 300.',
     }),
     master_start_timeout: duration(0)
       .optional()
-      .meta({ description: 'Old name of primary_start_timeout, which wins.' }),
+      .meta({ description: 'Old name of primary_start_timeout. The new name takes precedence.' }),
     member_slots_ttl: duration(0).optional().meta({
       description:
-        'How long the slot of a member that is gone is kept; 0: not at all. Default: 30min.',
+        'How long to keep the replication slot of an absent member; 0 drops it immediately. Default: 30min.',
     }),
-    pause: boolean().optional().meta({ description: 'Watch, and change nothing. Default: off.' }),
+    pause: boolean()
+      .optional()
+      .meta({
+        description:
+          'Maintenance mode: disables automatic failover and automatic management of PostgreSQL. Default: off.',
+      }),
     failsafe_mode: boolean().optional().meta({
       description:
-        'A primary goes on without etcd for as long as all other members agree. Default: off.',
+        'Keep the primary running while etcd is unreachable, as long as all other members confirm it over REST. Default: off.',
     }),
     postgresql: dynamicPostgresqlSchema.optional(),
     synchronous_mode: oneOf('off', 'on', 'quorum', 'false', 'true', 'no', 'yes', '0', '1')
       .optional()
       .meta({
         description:
-          'on: a commit is acknowledged when every standby named in /sync has it; quorum: when synchronous_node_count of them have. Default: off.',
+          'With on, a commit waits for every standby listed in /sync. With quorum, it waits for any synchronous_node_count of them. Default: off.',
       }),
     synchronous_mode_strict: boolean().optional().meta({
-      description: 'Without a standby that confirms nothing is acknowledged. Default: off.',
+      description: 'Block commits while no synchronous standby is available. Default: off.',
     }),
     synchronous_node_count: integer(1)
       .optional()
-      .meta({ description: 'Standbys that have to confirm, where so many are there. Default: 1.' }),
+      .meta({
+        description:
+          'Number of standbys that must confirm a commit, if that many are available. Default: 1.',
+      }),
     maximum_lag_on_syncnode: bytes(-1).optional().meta({
       description:
-        'A standby further behind than this does not become synchronous; 0 or less: no bound. Default: -1.',
+        'Maximum lag at which a standby can become synchronous; 0 or less means no limit. Default: -1.',
     }),
     standby_cluster: z
       .unknown()
       .optional()
-      .meta({ description: 'Not supported yet. In bootstrap.dcs it is refused.' }),
+      .meta({ description: 'Not supported yet. Setting it in bootstrap.dcs is an error.' }),
     primary_stop_timeout: duration(0).optional().meta({
       description:
-        'In synchronous modes: time for a fast stop of a primary, seconds, then it is stopped at once; 0: it is awaited while it makes progress, as without synchronous mode. Default: 0.',
+        'In synchronous mode, time allowed for a fast shutdown of the primary before an immediate shutdown. With 0, or without synchronous mode, the daemon waits while the shutdown makes progress. Default: 0.',
     }),
     master_stop_timeout: duration(0)
       .optional()
-      .meta({ description: 'Old name of primary_stop_timeout, which wins.' }),
-    primary_race_backoff: unsupported('the race is not delayed'),
+      .meta({ description: 'Old name of primary_stop_timeout. The new name takes precedence.' }),
+    primary_race_backoff: unsupported('the leader race is not delayed'),
     slots: slotMap().optional().meta({
       description:
-        'Physical slots that every member which may lead keeps, on replicas at the position of the leader’s. A name without a value is a physical slot. A slot that is removed from here is dropped on every member once it is inactive. Logical slots are not supported yet (warning).',
+        'Permanent physical slots, kept on every member that can be promoted. Replicas advance them to their position on the leader. A name without a value is a physical slot. A slot removed from this map is dropped on every member once it is inactive. Logical slots are not supported yet and cause a warning.',
     }),
     permanent_slots: slotMap()
       .optional()
-      .meta({ description: 'Other name of slots, which it takes the place of.' }),
+      .meta({ description: 'Alias of slots. Takes precedence over it.' }),
     permanent_replication_slots: slotMap()
       .optional()
-      .meta({ description: 'Other name of slots, which it takes the place of.' }),
+      .meta({ description: 'Alias of slots. Takes precedence over it.' }),
     ignore_slots: slotMatchers().optional().meta({
       description:
-        'Slots that are never dropped. Only slots of members that are gone for member_slots_ttl are; all others are left alone anyway.',
+        'Slots that are never dropped. Tenure drops only the slots of members and removed permanent slots, so other slots need no entry.',
     }),
   },
   { error: 'a map' },

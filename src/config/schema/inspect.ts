@@ -4,7 +4,7 @@
  */
 import * as z from 'zod';
 import { isObject } from '../../base/objects.ts';
-import { faultLine, pathText } from '../errors.ts';
+import { pathText } from '../errors.ts';
 import type { Tree } from '../merge.ts';
 import { dynamicSchema } from './dynamic.ts';
 import type { Marks } from './marks.ts';
@@ -27,8 +27,16 @@ export interface Findings {
   readonly faults: readonly string[];
 }
 
-/** @param at path of `tree` in the whole configuration, for messages */
-export function inspect(node: SchemaNode, tree: Tree, at: readonly string[] = []): Findings {
+/**
+ * @param at path of `tree` in the whole configuration, for messages
+ * @param root schema of the top level, to recognise a section that is indented too far
+ */
+export function inspect(
+  node: SchemaNode,
+  tree: Tree,
+  at: readonly string[] = [],
+  root: SchemaNode = at.length === 0 ? node : {},
+): Findings {
   const warnings: string[] = [];
   const faults: string[] = [];
   const known = node.properties ?? {};
@@ -37,15 +45,14 @@ export function inspect(node: SchemaNode, tree: Tree, at: readonly string[] = []
     const below = known[key];
     if (below === undefined) {
       if (node.open === true) warnings.push(...misspelledTag(path, Object.keys(known)));
-      else if (node.properties) warnings.push(unknownKey(path, Object.keys(known)));
+      else if (node.properties) warnings.push(unknownKey(path, Object.keys(known), root));
     } else if (below.refused !== undefined) {
-      if (!isOff(value))
-        faults.push(faultLine(nest(path, value), path, `not set (${below.refused})`));
+      if (!isOff(value)) faults.push(`${pathText(path)}: ${below.refused}`);
     } else if (below.unsupported !== undefined) {
       if (!isOff(value))
         warnings.push(`${pathText(path)} is not supported yet: ${below.unsupported}`);
     } else if (isObject(value)) {
-      const found = inspect(below, value, path);
+      const found = inspect(below, value, path, root);
       warnings.push(...found.warnings);
       faults.push(...found.faults);
     }
@@ -61,15 +68,14 @@ export function isOff(value: unknown): boolean {
   return isObject(value) && Object.keys(value).length === 0;
 }
 
-function nest(path: readonly string[], value: unknown): unknown {
-  return path.reduceRight<unknown>((inner, key) => ({ [key]: inner }), value);
-}
-
-function unknownKey(path: readonly string[], known: readonly string[]): string {
+function unknownKey(path: readonly string[], known: readonly string[], root: SchemaNode): string {
   if (path.length === 1 && Object.hasOwn(dynamicSchema.shape, path[0] ?? ''))
-    return `${pathText(path)} is without effect here: all members share it, in /config (PATCH /config), which a new cluster begins with as bootstrap.dcs`;
-  const near = nearest(path.at(-1) ?? '', known);
-  return `${pathText(path)} is not known: kept, without effect${near ? ` (did you mean ${near}?)` : ''}`;
+    return `${pathText(path)} has no effect here: it is a cluster-wide setting; set it in /config with tenurectl edit-config, or in bootstrap.dcs for a new cluster`;
+  const key = path.at(-1) ?? '';
+  if (root.properties?.[key]?.properties !== undefined)
+    return `${pathText(path)} has no effect here: move the ${key} section to the top level`;
+  const near = nearest(key, known);
+  return `${pathText(path)} is unknown and has no effect${near ? ` (did you mean ${near}?)` : ''}`;
 }
 
 /** Any tag is allowed, so only a very close name is suspicious: `upstream` is not a slip for `nostream`. */
@@ -77,7 +83,9 @@ function misspelledTag(path: readonly string[], known: readonly string[]): strin
   const key = (path.at(-1) ?? '').toLowerCase();
   const near = known.find((name) => edits(key, name, 2) <= (key.length >= 9 ? 2 : 1));
   if (near === undefined) return [];
-  return [`${pathText(path)} is published as a custom tag, without effect (did you mean ${near}?)`];
+  return [
+    `${pathText(path)} is published as a custom tag and has no effect (did you mean ${near}?)`,
+  ];
 }
 
 /** The known key within two edits (one for short keys), null when there is none. */

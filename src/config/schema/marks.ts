@@ -37,5 +37,5 @@ export function withoutEffect(why: string) {
   return z
     .unknown()
     .optional()
-    .meta({ description: `No effect: ${why}`, noEffect: true });
+    .meta({ description: `No effect: ${why}.`, noEffect: true });
 }

@@ -49,42 +49,52 @@ function isHeader(name: string, value: string): boolean {
 export const restapiSchema = z
   .looseObject(
     {
-      listen: listenAddress().meta({ description: 'Where the REST API listens.' }),
+      listen: listenAddress().meta({
+        description: 'Address on which the REST API listens. Only one host is allowed.',
+      }),
       connect_address: connectAddress().optional().meta({
         description:
-          'Where other members reach it. Default: listen, if that names one reachable host.',
+          'Address at which other members reach the REST API. Default: listen, unless that is a wildcard.',
       }),
-      certfile: file('Certificate (PEM, with its chain). With it the API speaks https only.'),
-      keyfile: file('Its key (PEM). Default: the key is in certfile.'),
-      keyfile_password: secret().optional().meta({ description: 'Password of the key.' }),
-      cafile: file('Certificate authority of clients and, without ctl.cacert, of members (PEM).'),
-      ciphers: optionalText('a list of ciphers as OpenSSL has it').meta({
-        description: 'Ciphers up to TLS 1.2, and of TLS 1.3 by their full names.',
+      certfile: file('Server certificate and chain (PEM). If set, the API accepts only HTTPS.'),
+      keyfile: file('Private key for certfile (PEM). Default: read from certfile.'),
+      keyfile_password: secret().optional().meta({ description: 'Password of the private key.' }),
+      cafile: file(
+        'CA certificates (PEM) for verifying clients, and other members if ctl.cacert is not set.',
+      ),
+      ciphers: optionalText('a list of ciphers in OpenSSL format').meta({
+        description: 'Allowed TLS ciphers. Give TLS 1.3 cipher suites by their full names.',
       }),
       verify_client: oneOf('none', 'optional', 'required').default('none').meta({
         description:
-          'Clients have to show a certificate of cafile: for no request, for what changes something, for everything. Default: none.',
+          'Which requests need a client certificate signed by cafile: none, write requests (optional) or all requests (required). Default: none.',
       }),
-      http_extra_headers: headers().optional().meta({ description: 'Added to every answer.' }),
+      http_extra_headers: headers()
+        .optional()
+        .meta({ description: 'Headers added to every response.' }),
       https_extra_headers: headers()
         .optional()
-        .meta({ description: 'Added to every answer over https; win over http_extra_headers.' }),
+        .meta({
+          description: 'Headers added to every HTTPS response. They override http_extra_headers.',
+        }),
       authentication: basic().optional().meta({
-        description: 'What requests that change something have to show (HTTP Basic).',
+        description: 'HTTP Basic credentials required for write requests.',
       }),
       allowlist: allowlist().optional().meta({
         description:
-          'From where requests that change something may come. Host names are resolved again every 10 s. Default: anywhere.',
+          'Clients that may send write requests. Host names are resolved every 10 s. Default: all clients.',
       }),
       allowlist_include_members: boolean()
         .default(false)
-        .meta({ description: 'The members’ own addresses are allowed too. Default: off.' }),
+        .meta({
+          description: 'Add the addresses of the cluster members to the allowlist. Default: off.',
+        }),
       server_tokens: oneOf('original', 'productonly', 'minimal').default('original').meta({
         description:
-          'Server header: none, “Patroni”, or that with its protocol version. Default: original (none).',
+          'Server response header: omitted (original), Patroni (productonly), or Patroni with the protocol version (minimal). Default: original.',
       }),
-      request_queue_size: withoutEffect('the system decides'),
-      thread_pool_size: withoutEffect('there are no threads'),
+      request_queue_size: withoutEffect('the listen backlog is not configurable'),
+      thread_pool_size: withoutEffect('requests are not served by a thread pool'),
     },
     { error: 'a map' },
   )
@@ -94,27 +104,27 @@ export const ctlSchema = z
   .looseObject(
     {
       insecure: boolean().default(false).meta({
-        description: 'Certificates of other members are not verified. Default: off.',
+        description: 'Skip verification of the certificates of other members. Default: off.',
       }),
       cacert: file(
-        'Certificate authority of the members’ REST APIs (PEM). Default: restapi.cafile, else the authorities that Node.js trusts.',
+        'CA certificates (PEM) for verifying other members. Default: restapi.cafile, or else the CAs that Node.js trusts.',
       ),
-      certfile: file('Certificate that is shown to other members (PEM).'),
-      keyfile: file('Its key (PEM). Default: the key is in certfile.'),
-      keyfile_password: secret().optional().meta({ description: 'Password of the key.' }),
+      certfile: file('Client certificate presented to other members (PEM).'),
+      keyfile: file('Private key for certfile (PEM). Default: read from certfile.'),
+      keyfile_password: secret().optional().meta({ description: 'Password of the private key.' }),
       authentication: basic().optional().meta({
         description:
-          'User and password that are shown to other members. Default: restapi.authentication.',
+          'HTTP Basic credentials sent to other members. Default: restapi.authentication.',
       }),
     },
     { error: 'a map' },
   )
   .prefault({})
-  .meta({ description: 'How this daemon asks the REST APIs of the other members.' });
+  .meta({ description: 'How the daemon and tenurectl connect to the REST API of a member.' });
 
 /** `a:1, b:2` or a list of the same; each `host:port`. */
 function hosts() {
-  const allowed = 'host:port, a comma-separated text or a list of them';
+  const allowed = 'host:port, or several as a list or separated by commas';
   return z
     .union([z.string(), z.array(z.string())], { error: allowed })
     .transform((value, context): readonly string[] => {
@@ -130,31 +140,37 @@ function hosts() {
 export const etcd3Schema = z
   .looseObject(
     {
-      hosts: hosts().optional().meta({ description: 'Members of etcd.' }),
+      hosts: hosts()
+        .optional()
+        .meta({ description: 'Addresses of the etcd members. Takes precedence over host.' }),
       host: hosts()
         .optional()
-        .meta({ description: 'One member of etcd, which is asked for the others.' }),
+        .meta({ description: 'Address of one etcd member. The others are discovered from it.' }),
       url: optionalText('http://host:port or https://host:port').meta({
-        description: 'One member of etcd, with its protocol.',
+        description: 'URL of one etcd member. Takes precedence over hosts, host and protocol.',
       }),
       port: integer(1, 65_535)
         .default(2379)
-        .meta({ description: 'Port where none is given. Default: 2379.' }),
-      protocol: oneOf('http', 'https').optional().meta({ description: 'Default: http.' }),
-      username: optionalText().meta({ description: 'User of etcd.' }),
-      password: secret().optional().meta({ description: 'Its password.' }),
+        .meta({ description: 'Port for addresses that have none. Default: 2379.' }),
+      protocol: oneOf('http', 'https')
+        .optional()
+        .meta({ description: 'Protocol for hosts and host. Default: http.' }),
+      username: optionalText().meta({ description: 'User name for etcd authentication.' }),
+      password: secret().optional().meta({ description: 'Password for etcd authentication.' }),
       cacert: file(
-        'Certificate authority of etcd (PEM). Default: the authorities that Node.js trusts.',
+        'CA certificates (PEM) for verifying etcd. Default: the CAs that Node.js trusts.',
       ),
       cert: file('Client certificate (PEM).'),
-      key: file('Its key (PEM, not encrypted). Default: the key is in cert.'),
-      srv: refused('etcd is not looked up by DNS yet: name its members in etcd3.hosts'),
-      srv_suffix: refused('etcd is not looked up by DNS yet: name its members in etcd3.hosts'),
-      proxy: refused('proxies of etcd are not supported yet: name its members in etcd3.hosts'),
+      key: file('Unencrypted private key for cert (PEM). Default: read from cert.'),
+      srv: refused('DNS SRV discovery is not supported yet; list the etcd members in etcd3.hosts'),
+      srv_suffix: refused(
+        'DNS SRV discovery is not supported yet; list the etcd members in etcd3.hosts',
+      ),
+      proxy: refused('etcd proxies are not supported yet; list the etcd members in etcd3.hosts'),
       use_proxies: refused(
-        'proxies of etcd are not supported yet: name its members in etcd3.hosts',
+        'etcd proxies are not supported yet; list the etcd members in etcd3.hosts',
       ),
     },
     { error: 'a map' },
   )
-  .meta({ description: 'How to reach etcd. One of hosts, host and url is required.' });
+  .meta({ description: 'Connection to etcd. Set one of hosts, host or url.' });

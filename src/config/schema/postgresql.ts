@@ -9,25 +9,27 @@ function user<T extends z.ZodType>(what: string, username: T) {
   return z.looseObject(
     {
       username: username.meta({ description: `Name of the ${what} role.` }),
-      password: secret().optional().meta({ description: 'Its password.' }),
+      password: secret().optional().meta({ description: 'Password of the role.' }),
       sslmode: oneOf('disable', 'allow', 'prefer', 'require', 'verify-ca', 'verify-full')
         .optional()
-        .meta({ description: 'As libpq has it.' }),
-      sslcert: optionalText().meta({ description: 'As libpq has it.' }),
-      sslkey: optionalText().meta({ description: 'As libpq has it.' }),
-      sslpassword: secret().optional().meta({ description: 'As libpq has it.' }),
-      sslrootcert: optionalText().meta({ description: 'As libpq has it.' }),
-      sslcrl: optionalText().meta({ description: 'As libpq has it.' }),
-      sslcrldir: optionalText().meta({ description: 'As libpq has it.' }),
+        .meta({ description: 'TLS mode, as in libpq.' }),
+      sslcert: optionalText().meta({ description: 'Client certificate file, as in libpq.' }),
+      sslkey: optionalText().meta({ description: 'Private key file, as in libpq.' }),
+      sslpassword: secret().optional().meta({ description: 'Password of sslkey, as in libpq.' }),
+      sslrootcert: optionalText().meta({ description: 'CA certificate file, as in libpq.' }),
+      sslcrl: optionalText().meta({ description: 'Certificate revocation list, as in libpq.' }),
+      sslcrldir: optionalText().meta({
+        description: 'Directory of revocation lists, as in libpq.',
+      }),
       gssencmode: oneOf('disable', 'prefer', 'require')
         .optional()
-        .meta({ description: 'As libpq has it.' }),
+        .meta({ description: 'GSSAPI encryption, for PostgreSQL programs only.' }),
       channel_binding: oneOf('disable', 'prefer', 'require')
         .optional()
-        .meta({ description: 'As libpq has it.' }),
+        .meta({ description: 'SCRAM channel binding, as in libpq.' }),
       sslnegotiation: oneOf('postgres', 'direct')
         .optional()
-        .meta({ description: 'As libpq has it.' }),
+        .meta({ description: 'TLS negotiation method, as in libpq.' }),
     },
     { error: 'a map' },
   );
@@ -38,23 +40,23 @@ const authenticationSchema = z
     {
       superuser: user('superuser', text().default('postgres'))
         .prefault({})
-        .meta({ description: 'The superuser. Default name: postgres.' }),
+        .meta({ description: 'The superuser, named postgres unless username is set.' }),
       replication: user('replication', text()).meta({
-        description: 'The role that replicas stream and clone with.',
+        description: 'Role for streaming replication and pg_basebackup.',
       }),
       rewind: user('rewind', text())
         .optional()
-        .meta({ description: 'The role that pg_rewind connects with. Not set: the superuser.' }),
+        .meta({ description: 'Role for pg_rewind. Default: the superuser.' }),
     },
     { error: 'a map' },
   )
-  .meta({ description: 'Roles that the daemon makes at bootstrap and connects with.' });
+  .meta({ description: 'Roles that the daemon creates at bootstrap and connects as.' });
 
 const binaryNames = z
   .looseObject(
     {
       pg_ctl: withoutEffect('PostgreSQL is started and stopped without pg_ctl'),
-      pg_isready: withoutEffect('PostgreSQL is asked without pg_isready'),
+      pg_isready: withoutEffect('the daemon checks PostgreSQL without pg_isready'),
       ...Object.fromEntries(
         ['initdb', 'pg_controldata', 'pg_basebackup', 'postgres', 'pg_rewind', 'pg_waldump'].map(
           (name) => [name, optionalText().meta({ description: `Name of ${name} in bin_dir.` })],
@@ -64,26 +66,28 @@ const binaryNames = z
     { error: 'a map' },
   )
   .prefault({})
-  .meta({ description: 'Names of the programs where they differ.' });
+  .meta({ description: 'Alternative file names of the PostgreSQL programs.' });
 
 /** Files, addresses and programs: things of this machine. */
 const placement = {
   listen: listenAddress(5432).meta({
-    description: 'Where PostgreSQL listens; several hosts separated by commas.',
+    description: 'Addresses and port on which PostgreSQL listens.',
   }),
   connect_address: connectAddress(5432).optional().meta({
-    description: 'Where others reach it. Default: listen, if that names one reachable host.',
+    description:
+      'Address at which other members and clients reach PostgreSQL. Default: the first host in listen that is not a wildcard.',
   }),
   proxy_address: connectAddress(5432).optional().meta({
     description:
-      'A connection pool or proxy in front of this PostgreSQL: published as proxy_url of the member.',
+      'Address of a connection pooler or proxy for this server. Published as proxy_url in the member key.',
   }),
-  data_dir: text('a folder').meta({ description: 'The data directory.' }),
-  config_dir: optionalText('a folder').meta({
-    description: 'Folder of the configuration files. Default: data_dir.',
+  data_dir: text('a directory').meta({ description: 'The data directory.' }),
+  config_dir: optionalText('a directory').meta({
+    description: 'Directory of the PostgreSQL configuration files. Default: data_dir.',
   }),
-  bin_dir: optionalText('a folder').meta({
-    description: 'Folder of the programs. Default: PATH is searched, then /usr/lib/postgresql.',
+  bin_dir: optionalText('a directory').meta({
+    description:
+      'Directory of the PostgreSQL programs. Default: search PATH, then /usr/lib/postgresql.',
   }),
   bin_name: binaryNames,
   custom_conf: optionalText('a file').meta({
@@ -93,28 +97,28 @@ const placement = {
     .default('postgresql')
     .meta({ description: 'Name of the configuration file without .conf. Default: postgresql.' }),
   use_unix_socket: boolean().default(false).meta({
-    description: 'The daemon connects to its PostgreSQL through the socket folder. Default: off.',
+    description: 'Connect to the local server through its Unix socket. Default: off.',
   }),
   database: text()
     .default('postgres')
-    .meta({ description: 'Database to connect to. Default: postgres.' }),
+    .meta({ description: 'Database that the daemon connects to. Default: postgres.' }),
   pgpass: optionalText('a file').meta({
-    description: 'Password file that is generated. Default: ~/pgpass.',
+    description: 'Password file that the daemon writes. Default: ~/pgpass.',
   }),
   pg_ctl_timeout: duration(0)
     .default(60_000)
-    .meta({ description: 'Time for PostgreSQL to start, seconds. Default: 60.' }),
+    .meta({ description: 'Time to wait for PostgreSQL to start. Default: 60.' }),
   authentication: authenticationSchema,
 };
 
 const missing = {
-  use_slots: unsupported('it is a setting of the whole cluster: set it in /config'),
+  use_slots: unsupported('it is a cluster-wide setting; set it in /config'),
   use_unix_socket_repl: withoutEffect(
     'the daemon makes no replication connection to its own server',
   ),
-  krbsrvname: unsupported('the daemon itself cannot log in by Kerberos'),
+  krbsrvname: unsupported('the daemon cannot authenticate with Kerberos'),
 };
 
 export const postgresqlSchema = z
   .looseObject({ ...placement, ...sharedPostgresql, ...missing }, { error: 'a map' })
-  .meta({ description: 'The PostgreSQL beside this daemon.' });
+  .meta({ description: 'The PostgreSQL server that this daemon manages.' });

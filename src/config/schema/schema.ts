@@ -17,7 +17,7 @@ import { memberName, text } from './values.ts';
 
 /** Whoever just renames the section points the daemon at an etcd that knows nothing of the running cluster. */
 const otherStore =
-  'only etcd3 is supported, where a cluster that runs has no keys yet: let Patroni itself change to etcd3 first, see docs/operations.md';
+  'only etcd3 is supported; for a new cluster, replace this section with etcd3; for a running one, move Patroni to etcd3 first, see docs/guide/migrating-from-patroni.md';
 
 export const localSchema = z
   .looseObject(
@@ -25,9 +25,9 @@ export const localSchema = z
       scope: text().meta({ description: 'Name of the cluster.' }),
       namespace: text()
         .default('/service')
-        .meta({ description: 'Where the cluster lies in etcd. Default: /service.' }),
+        .meta({ description: 'Prefix of the cluster keys in etcd. Default: /service.' }),
       name: memberName().meta({
-        description: 'Name of this member; one of a kind in the cluster.',
+        description: 'Name of this member. Must be unique in the cluster.',
       }),
       log: logSchema,
       restapi: restapiSchema,
@@ -38,9 +38,9 @@ export const localSchema = z
       watchdog: watchdogSchema,
       tags: tagsSchema,
       tenure: tenureSchema,
-      thread_pool_size: withoutEffect('there are no threads'),
-      thread_stack_size: withoutEffect('there are no threads'),
-      citus: refused('each Citus group is a cluster under its own key, which is not supported yet'),
+      thread_pool_size: withoutEffect('this setting tunes Python threads'),
+      thread_stack_size: withoutEffect('this setting tunes Python threads'),
+      citus: refused('Citus is not supported yet'),
       etcd: refused(otherStore),
       consul: refused(otherStore),
       zookeeper: refused(otherStore),
@@ -50,6 +50,6 @@ export const localSchema = z
     },
     { error: 'a map' },
   )
-  .meta({ title: 'Configuration of Tenure' });
+  .meta({ title: 'Tenure configuration' });
 
 export type LocalConfig = z.output<typeof localSchema>;

@@ -11,26 +11,24 @@ const callbacksSchema = z
       on_start: callback('when PostgreSQL has started'),
       on_stop: callback('when PostgreSQL has stopped'),
       on_restart: callback('when PostgreSQL was restarted'),
-      on_role_change: callback(
-        'when it is promoted or demoted; then neither on_start nor on_restart is run',
-      ),
+      on_role_change: callback('after a promotion or demotion, instead of on_start or on_restart'),
       on_reload: callback('when new settings have been applied'),
     },
     { error: 'a map' },
   )
   .meta({
     description:
-      'Programs that are told what happens: COMMAND ACTION ROLE SCOPE, without a shell. Nothing waits for them, but the end of the daemon for on_stop; the next one ends the one that runs.',
+      'Programs run on state changes as COMMAND ACTION ROLE SCOPE, without a shell. They run in the background, except that an exiting daemon waits for on_stop. A new callback kills the previous one if it is still running.',
   });
 
 export const scripts = {
   pre_promote: optionalText('a command line').meta({
     description:
-      'Program that is run before a promotion, without a shell: anything but exit code 0 within tenure.script_timeout, and this member gives the leader key back and does not race for ttl (with a ttl below 8 s up to 3 s longer).',
+      'Program run before promotion, without a shell. Unless it exits with 0 within tenure.script_timeout, the member releases the leader key and stays out of the leader race for ttl (up to 3 s longer if ttl is below 8 s).',
   }),
   before_stop: optionalText('a command line').meta({
     description:
-      'Program that is run before a fast stop, without a shell. It is ended after tenure.script_timeout; the stop follows whatever it says.',
+      'Program run before a fast shutdown, without a shell. It is killed after tenure.script_timeout. The shutdown proceeds regardless of its exit code.',
   }),
   callbacks: callbacksSchema.optional(),
 };

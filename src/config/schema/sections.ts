@@ -21,76 +21,82 @@ export const logSchema = z
     {
       type: oneOf('plain', 'json')
         .default('plain')
-        .meta({ description: 'One line of text, or one JSON object, each. Default: plain.' }),
+        .meta({
+          description: 'Write each record as a line of text or as a JSON object. Default: plain.',
+        }),
       level: oneOf('DEBUG', 'INFO', 'WARNING', 'WARN', 'ERROR', 'CRITICAL', 'FATAL')
         .default('INFO')
         .meta({
           description:
-            'Lowest level that is written; NOTSET and Python’s numbers are accepted too. Default: INFO.',
+            'Minimum level to log. NOTSET and numeric Python levels are also accepted. Default: INFO.',
         }),
       format: z.unknown().optional().meta({
         description:
-          'Layout of plain lines, such as %(asctime)s %(levelname)s: %(message)s; for type json a list of fields, such as [message, {levelname: level}].',
+          'For plain logs, a format such as %(asctime)s %(levelname)s: %(message)s. For JSON logs, a list of fields such as [message, {levelname: level}].',
         allowed: 'text or a list',
       }),
       dateformat: optionalText().meta({
-        description: 'strftime layout of asctime. Default: 2026-07-01 12:00:00,123.',
+        description:
+          'strftime format of asctime. If not set, times look like 2026-07-01 12:00:00,123.',
       }),
       static_fields: z
         .record(z.string(), z.unknown(), { error: 'a map' })
         .default({})
         .meta({ description: 'Fields added to each JSON object.', allowed: 'a map' }),
       max_queue_size: withoutEffect(
-        'at most 1 MiB of lines waits for a slow reader; what is dropped is counted',
+        'the log buffer is fixed at 1 MiB, and dropped lines are counted',
       ),
-      traceback_level: withoutEffect('errors are always written with their cause'),
-      deduplicate_heartbeat_logs: withoutEffect('only changes are written anyway'),
-      dir: optionalText('a folder').meta({
+      traceback_level: withoutEffect('errors are always logged with their cause'),
+      deduplicate_heartbeat_logs: withoutEffect('unchanged decisions are not logged again'),
+      dir: optionalText('a directory').meta({
         description:
-          'Folder of the log: patroni.log, and full ones as patroni.log.1 and so on. Not set: lines go to standard output.',
+          'Directory for patroni.log and its rotated files (patroni.log.1 and so on). Default: log to standard output.',
       }),
       file_size: bytes(1024).optional().meta({
-        description: 'Size from which on the next file is begun; 0: never. Default: 25000000.',
+        description:
+          'Size at which the log file is rotated; 0 disables rotation. Default: 25000000.',
       }),
       file_num: integer(0, 1000).optional().meta({
-        description: 'Full files that are kept; 0: one file that grows for ever. Default: 4.',
+        description: 'Number of rotated files to keep; 0 disables rotation. Default: 4.',
       }),
       mode: fileMode()
         .optional()
-        .meta({ description: 'Mode of the files, whatever the umask is. Default: 0600.' }),
-      loggers: unsupported('it names parts of a Python program; log.level is for everything here'),
+        .meta({ description: 'Permissions of the log files, regardless of umask. Default: 0600.' }),
+      loggers: unsupported('Tenure has no per-module log levels; use log.level'),
     },
     { error: 'a map' },
   )
   .prefault({})
-  .meta({ description: 'The log, on standard output unless log.dir is set.' });
+  .meta({ description: 'Logging of the daemon.' });
 
 export const bootstrapSchema = z
   .looseObject(
     {
       dcs: dynamicSchema.prefault({}).meta({
-        description: 'What /config begins with when the cluster is created. Of no effect later.',
+        description:
+          'Initial dynamic configuration, copied to /config when the cluster is created. Later edits here have no effect; use tenurectl edit-config.',
       }),
       method: text().default('initdb').meta({
         description:
-          'initdb, or the name of a section with command, no_params, recovery_conf, keep_existing_recovery_conf and options for the command: a program that fills data_dir. Default: initdb.',
+          'How to create the first data directory: initdb, or the name of a section under bootstrap. That section holds command, no_params, recovery_conf, keep_existing_recovery_conf and options for the command. Default: initdb.',
       }),
       initdb: toolOptions().default([]).meta({ description: 'Options for initdb.' }),
       pg_hba: lines().optional().meta({
         description: 'Lines added to pg_hba.conf at bootstrap, if postgresql.pg_hba is not set.',
       }),
       post_bootstrap: optionalText('a command').meta({
-        description: 'Command run once, on the new primary, with a connection string.',
+        description:
+          'Command run once on the new primary. It receives a connection string as its last argument.',
       }),
       post_init: optionalText('a command').meta({
-        description: 'Old name of post_bootstrap, which wins.',
+        description: 'Old name of post_bootstrap. The new name takes precedence.',
       }),
-      users: unsupported('roles are made by bootstrap.post_bootstrap'),
+      users: unsupported('create roles in a bootstrap.post_bootstrap script'),
     },
     { error: 'a map' },
   )
   .meta({
-    description: 'How the cluster is created. Without this section this member never creates one.',
+    description: 'How a new cluster is created. A member without this section never creates one.',
   });
 
 export const watchdogSchema = z
@@ -98,17 +104,19 @@ export const watchdogSchema = z
     {
       mode: oneOf('off', 'automatic', 'required').default('automatic').meta({
         description:
-          'automatic: used while this member leads, if it can be; required: without it this member does not lead. Default: automatic.',
+          'With automatic, the leader uses the watchdog if it is available. With required, a member without a working watchdog cannot be the leader. Default: automatic.',
       }),
       device: text('a device').default('/dev/watchdog').meta({
-        description: 'The daemon has to be allowed to write to it. Default: /dev/watchdog.',
+        description:
+          'Watchdog device. The daemon needs write access to it. Default: /dev/watchdog.',
       }),
       safety_margin: safetyMargin().default(5000).meta({
         description:
-          'The watchdog resets the machine so long before the lease could end, seconds; -1: after half of ttl. PostgreSQL is stopped half a second before that. Default: 5.',
+          'How long before the leader key can expire the watchdog resets the machine; -1 means half of ttl. PostgreSQL is stopped half a second before the reset. Default: 5.',
       }),
       driver: oneOf('default', 'testing').default('default').meta({
-        description: 'testing: the device is a FIFO, which is told what the kernel would be.',
+        description:
+          'With testing, device is a FIFO that receives the commands instead of the kernel. Default: default.',
       }),
     },
     { error: 'a map' },
@@ -116,72 +124,91 @@ export const watchdogSchema = z
   .prefault({})
   .meta({
     description:
-      'The hardware watchdog, which resets the machine when nothing else stops PostgreSQL. Needs perl, and a device that waits in whole seconds.',
+      'The hardware watchdog resets the machine if nothing else can stop PostgreSQL. It needs perl and a device with a timeout in whole seconds.',
   });
 
 export const tagsSchema = z
   .looseObject(
     {
-      nofailover: boolean().optional().meta({ description: 'This member never becomes primary.' }),
+      nofailover: boolean()
+        .optional()
+        .meta({ description: 'Never promote this member. Default: off.' }),
       failover_priority: integer(-1_000_000)
         .optional()
-        .meta({ description: 'Among equals the highest wins; 0: never primary. Default: 1.' }),
-      noloadbalance: boolean().optional().meta({ description: 'GET /replica answers 503.' }),
+        .meta({
+          description:
+            'Among candidates with the same WAL position, the highest priority wins; 0 means never promote. Default: 1.',
+        }),
+      noloadbalance: boolean()
+        .optional()
+        .meta({
+          description:
+            'Return 503 for GET /replica, so that load balancers skip this member. Default: off.',
+        }),
       clonefrom: boolean()
         .optional()
-        .meta({ description: 'Others prefer to clone from this member.' }),
-      nostream: boolean().optional().meta({ description: 'Replicates from the archive only.' }),
+        .meta({ description: 'Prefer this member as the source for new replicas. Default: off.' }),
+      nostream: boolean()
+        .optional()
+        .meta({
+          description: 'Replay WAL from the archive only, without streaming. Default: off.',
+        }),
       replicatefrom: optionalText().meta({
         description: 'Member to stream from instead of the primary.',
       }),
-      nosync: boolean().optional().meta({ description: 'Never a synchronous standby.' }),
+      nosync: boolean()
+        .optional()
+        .meta({ description: 'Never use this member as a synchronous standby. Default: off.' }),
       sync_priority: integer(-1_000_000)
         .optional()
-        .meta({ description: 'Preference as synchronous standby; 0: never. Default: 1.' }),
+        .meta({
+          description:
+            'Members with a higher priority are preferred as synchronous standbys; 0 means never. Default: 1.',
+        }),
     },
     { error: 'a map' },
   )
   .prefault({})
   .meta({
-    description: 'Tags of this member; others than these are published as they are.',
+    description: 'Tags of this member. Custom tags are allowed and are published unchanged.',
     open: true,
   });
 
 export const tenureSchema = z
   .looseObject(
     {
-      state_dir: optionalText('a folder').meta({
+      state_dir: optionalText('a directory').meta({
         description:
-          'Where the daemon remembers unfinished work; never inside data_dir. Default: data_dir with .tenure appended.',
+          'Directory for the state files of the daemon. Must be outside data_dir. Default: data_dir with .tenure appended.',
       }),
       failsafe_timeout: duration(0.1).optional().meta({
         description:
-          'Time that the other members have to agree in failsafe mode, seconds; never more than a quarter of ttl. Default: 2.',
+          'Timeout for replies from other members in failsafe mode. Capped at a quarter of ttl. Default: 2.',
       }),
       stall_timeout: duration(1).optional().meta({
         description:
-          'Long work (checkpoint, shutdown, promotion, archiving, pg_rewind, pg_basebackup) is given up after this time without progress, seconds. Default: 60.',
+          'Give up on a checkpoint, shutdown, promotion, archiving, pg_rewind or pg_basebackup after this time without progress. Default: 60.',
       }),
       stop_timeout: duration(1).optional().meta({
         description:
-          'Limit for a fast shutdown even while it makes progress, seconds; an immediate shutdown follows. The CHECKPOINT that precedes it has the same limit. Default: none.',
+          'Maximum duration of a fast shutdown, even if it makes progress; an immediate shutdown follows. The preceding CHECKPOINT has the same limit. Default: no limit.',
       }),
       script_timeout: duration(1).optional().meta({
-        description: 'Limit for each run of pre_promote and before_stop, seconds. Default: 60.',
+        description: 'Maximum duration of each run of pre_promote and before_stop. Default: 60.',
       }),
       rewind_timeout: duration(1).optional().meta({
-        description: 'Limit for pg_rewind even while it makes progress, seconds. Default: none.',
+        description: 'Maximum duration of pg_rewind, even if it makes progress. Default: no limit.',
       }),
       clone_timeout: duration(1).optional().meta({
         description:
-          'Limit for each method of creating a replica even while it makes progress, seconds. Default: none.',
+          'Maximum duration of each replica creation method, even if it makes progress. Default: no limit.',
       }),
       guard: oneOf('required', 'off').default('required').meta({
         description:
-          'The process that kills PostgreSQL before the lease ends while the daemon is dead or stopped. Default: required.',
+          'Run the fencing process, which kills the primary before the leader key expires if the daemon has died or hangs. Default: required.',
       }),
     },
     { error: 'a map' },
   )
   .prefault({})
-  .meta({ description: 'Settings that only Tenure has.' });
+  .meta({ description: 'Settings specific to Tenure.' });

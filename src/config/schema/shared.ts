@@ -4,52 +4,49 @@ import { unsupported } from './marks.ts';
 import { scripts } from './scripts.ts';
 import { boolean, lines, postgresSettings, text, toolOptions } from './values.ts';
 
-const standbyClusters = 'standby clusters are not supported yet';
+const standbyClusters = 'it applies only to standby clusters';
 
 export const sharedPostgresql = {
   ...scripts,
   parameters: postgresSettings().optional().meta({
     description:
-      'Settings of PostgreSQL. What is fixed on the command line can only come from /config; what this version of PostgreSQL does not know is left out, with a warning.',
+      'PostgreSQL parameters. Those that must match on all members, such as max_connections, are read only from /config. Parameters unknown to the installed PostgreSQL are skipped with a warning.',
   }),
   parameters_primary: postgresSettings()
     .optional()
-    .meta({ description: 'Laid over parameters while this member is the primary.' }),
+    .meta({ description: 'Overrides entries of parameters on the primary.' }),
   parameters_replica: postgresSettings()
     .optional()
-    .meta({ description: 'Laid over parameters while this member is a replica.' }),
+    .meta({ description: 'Overrides entries of parameters on a replica.' }),
   parameters_standby_leader: unsupported(standbyClusters),
   pg_hba: lines()
     .optional()
-    .meta({ description: 'Lines of pg_hba.conf. Not set or empty: the file stays as it is.' }),
-  pg_hba_primary: lines()
-    .optional()
-    .meta({ description: 'Takes the place of pg_hba while this member is the primary.' }),
-  pg_hba_replica: lines()
-    .optional()
-    .meta({ description: 'Takes the place of pg_hba while this member is a replica.' }),
+    .meta({ description: 'Lines of pg_hba.conf. If unset or empty, the existing file is kept.' }),
+  pg_hba_primary: lines().optional().meta({ description: 'Replaces pg_hba on the primary.' }),
+  pg_hba_replica: lines().optional().meta({ description: 'Replaces pg_hba on a replica.' }),
   pg_hba_standby_leader: unsupported(standbyClusters),
   pg_ident: lines()
     .optional()
-    .meta({ description: 'Lines of pg_ident.conf. Not set or empty: the file stays as it is.' }),
-  pg_ident_primary: lines()
-    .optional()
-    .meta({ description: 'Takes the place of pg_ident while this member is the primary.' }),
-  pg_ident_replica: lines()
-    .optional()
-    .meta({ description: 'Takes the place of pg_ident while this member is a replica.' }),
+    .meta({ description: 'Lines of pg_ident.conf. If unset or empty, the existing file is kept.' }),
+  pg_ident_primary: lines().optional().meta({ description: 'Replaces pg_ident on the primary.' }),
+  pg_ident_replica: lines().optional().meta({ description: 'Replaces pg_ident on a replica.' }),
   pg_ident_standby_leader: unsupported(standbyClusters),
   recovery_conf: postgresSettings()
     .optional()
     .meta({ description: 'Recovery settings, such as restore_command.' }),
   use_pg_rewind: boolean()
     .optional()
-    .meta({ description: 'Rejoin with pg_rewind where possible. Default: off.' }),
+    .meta({
+      description: 'Use pg_rewind to rejoin a member whose timeline has diverged. Default: off.',
+    }),
   remove_data_directory_on_rewind_failure: boolean()
     .optional()
-    .meta({ description: 'Clone again when pg_rewind fails. Default: off.' }),
+    .meta({
+      description: 'Replace the data directory with a new clone if pg_rewind fails. Default: off.',
+    }),
   remove_data_directory_on_diverged_timelines: boolean().optional().meta({
-    description: 'Clone again when timelines diverged and pg_rewind is off. Default: off.',
+    description:
+      'Replace the data directory with a new clone if timelines have diverged and pg_rewind is off. Default: off.',
   }),
   basebackup: toolOptions().optional().meta({ description: 'Options for pg_basebackup.' }),
   rewind: toolOptions().optional().meta({ description: 'Options for pg_rewind.' }),
@@ -59,7 +56,7 @@ export const sharedPostgresql = {
     .optional()
     .meta({
       description:
-        'How replicas are made, in the order of trying: basebackup, or the name of a section with command, no_params, keep_data and options for the command. Programs work in the data directory itself. Default: basebackup.',
+        'Methods for creating a replica, tried in order. Each is basebackup or the name of a section under postgresql with command, no_params, keep_data and options for the command. Custom commands write directly to the data directory. Default: basebackup.',
       allowed: 'a list of names',
     }),
 };

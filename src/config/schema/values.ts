@@ -1,6 +1,8 @@
 /** The kinds of value that people write into a configuration, read as generously as Patroni reads them. */
 import * as z from 'zod';
+import { isObject } from '../../base/objects.ts';
 import { textOf } from '../../core/model/text.ts';
+import { describeFound } from '../errors.ts';
 
 /** Bytes of each unit. */
 const BYTES: Readonly<Record<string, number>> = {
@@ -147,7 +149,7 @@ export function memberName() {
     const read = asText(value);
     return read !== undefined && /^[^\s/]+$/.test(read) ? read : undefined;
   };
-  return scalar('text without / and blanks', parse, { ...NO_BOOLEAN, pattern: '^[^\\s/]+$' });
+  return scalar('text without slashes or spaces', parse, { ...NO_BOOLEAN, pattern: '^[^\\s/]+$' });
 }
 
 /** Text that may hold anything, blanks and emptiness included; numbers as written. */
@@ -279,18 +281,30 @@ export interface ToolOption {
 
 /** `[{ encoding: UTF8 }, data-checksums]`, or a plain map of the same. */
 export function toolOptions() {
-  const allowed = 'a list of names and of maps from name to value';
+  const allowed = 'a list of options, each a name or name: value';
   const value = z.union([z.string(), z.number(), z.boolean()], {
     error: 'text, a number or on/off',
   });
   const map = z.record(z.string(), value, { error: allowed });
   const entry = z.union([z.string(), map], { error: 'a name, or a map from name to value' });
   return z
-    .union([z.array(entry), map], { error: allowed })
+    .union([z.array(entry), map], { error: ({ input }) => allowed + invalidOption(input, entry) })
     .transform((options): readonly ToolOption[] =>
       (Array.isArray(options) ? options : [options]).flatMap(optionsOf),
     )
     .meta({ allowed });
+}
+
+/** Names the first invalid entry, because a failed union reports only the whole list. */
+function invalidOption(options: unknown, entry: z.ZodType): string {
+  if (!Array.isArray(options)) return '';
+  const index = options.findIndex((option) => !entry.safeParse(option).success);
+  const option: unknown = options[index];
+  const name = isObject(option)
+    ? Object.keys(option).find((key) => option[key] === null)
+    : undefined;
+  if (name === undefined) return ` (entry ${index + 1} is neither)`;
+  return ` (${describeFound(name, false)} has no value; add one or remove the colon)`;
 }
 
 /** As the tools' own part takes them. */
