@@ -74,7 +74,7 @@ ctl: {insecure: on, authentication: {username: x, password: y}}`;
   it.each([
     [null, undefined, /no file found; use -c FILE, or -d etcd3:/],
     ['scope: x', undefined, /etcd3 is required, but it is not set/],
-    ['etcd: {host: a}', undefined, /etcd3 is required, but only etcd, allowed/],
+    ['etcd: {host: a}', undefined, /etcd3 is required, but only etcd is configured/],
     ['etcd3: {hosts: http}\nscope: [1]', undefined, /scope: found a list, allowed: text/],
     ['etcd3: {username: u}', undefined, /etcd3.hosts: required but not set, allowed: host:port/],
     [null, 'consul://a:1', /-d\/--dcs-url:\s+found "consul:\/\/a:1", allowed: etcd3:/],

@@ -293,7 +293,7 @@ bootstrap:
   });
 });
 
-describe('show the dynamic configuration of a new cluster', () => {
+describe('the dynamic configuration of a new cluster', () => {
   it('is what Patroni writes for the same file', () => {
     const fixtures = join(import.meta.dirname, 'fixtures');
     const { config } = loadConfig(join(fixtures, 'node.yml'), {});

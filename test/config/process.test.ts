@@ -75,7 +75,7 @@ it('says what is different in the settings that all members share', () => {
   );
   expect(warned()).toMatch(/warning: \/config slots\.other is not supported yet/);
   writeFileSync(join(data, 'patroni.dynamic.json'), '{');
-  expect(warned()).toContain('show the dynamic configuration was not checked');
+  expect(warned()).toContain('the dynamic configuration was not checked');
 });
 
 it('finds that the daemon may not make its own folder', async () => {
@@ -121,7 +121,7 @@ it('finds callbacks that would do nothing', () => {
 it('says who cannot be asked for a configuration', () => {
   const { code, error } = tenure('--generate-config', '--dsn', 'host=127.0.0.1 port=1');
   expect(code).toBe(1);
-  expect(error).toMatch(/^tenure: PostgreSQL cannot be asked: .*ECONNREFUSED/);
+  expect(error).toMatch(/^tenure: cannot query PostgreSQL: .*ECONNREFUSED/);
 });
 
 it.runIf(process.geteuid?.() === 0)('serves nobody as root, and leaves nothing behind', () => {
@@ -130,7 +130,7 @@ it.runIf(process.geteuid?.() === 0)('serves nobody as root, and leaves nothing b
   expect(tenure(path)).toMatchObject({
     code: 1,
     out: '',
-    error: expect.stringContaining('does not run as root') as string,
+    error: expect.stringContaining('cannot run as root') as string,
   });
   expect(readdirSync(inside)).toEqual([]);
 });

@@ -146,7 +146,7 @@ describe('the local configuration', () => {
   });
 });
 
-describe('show the dynamic configuration', () => {
+describe('the dynamic configuration', () => {
   const config = configOf(MINIMAL);
   const told = (dynamic: Readonly<Record<string, unknown>>): string => {
     const effective = effectiveSettings(config, dynamic, { allMembersRunTenure: true });

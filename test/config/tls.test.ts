@@ -110,10 +110,10 @@ describe('what cannot be used', () => {
       'restapi.certfile:\n  /own.pem holds no private key in PEM, and restapi.keyfile is not set',
     );
     expect(faultOf(rest({ certfile, keyfile: foreign.keyfile }))).toBe(
-      'restapi.keyfile:\n  the key in /foreign.key is not that of the certificate in /own.pem',
+      'restapi.keyfile:\n  the key in /foreign.key does not match the certificate in /own.pem',
     );
     expect(faultOf(rest({ certfile, keyfile, ciphers: 'NONE-OF-THESE' }))).toBe(
-      'restapi.ciphers:\n  no cipher of this list is known',
+      'restapi.ciphers:\n  the list contains no supported cipher',
     );
     expect(faultOf({ ctl: { cacert: at('garbage.pem') } })).toBe(
       'ctl.cacert:\n  /garbage.pem holds no certificate in PEM',
@@ -132,18 +132,18 @@ describe('what cannot be used', () => {
       'restapi.keyfile_password:\n  is not the password of the key in /locked.key',
     );
     expect(faultOf({ etcd3: { cert: certfile, key: keyfile } })).toBe(
-      'etcd3.key:\n  the key in /locked.key is encrypted: it has to be without a password',
+      'etcd3.key:\n  the key in /locked.key is encrypted: use an unencrypted key',
     );
   });
 
   it.each([
-    [{ verify_client: 'required' }, 'nothing'],
-    [{ verify_client: 'Required' }, 'nothing'],
-    [{ verify_client: 'required', cafile: '' }, '""'],
-    [{ verify_client: 'required', cafile: ' ' }, '" "'],
+    [{ verify_client: 'required' }, 'required but not set'],
+    [{ verify_client: 'Required' }, 'required but not set'],
+    [{ verify_client: 'required', cafile: '' }, 'found ""'],
+    [{ verify_client: 'required', cafile: ' ' }, 'found " "'],
   ])('is a demand for certificates of clients that anybody could get: %j', (demand, found) => {
     expect(() => load(rest({ certfile: own.certfile, keyfile: own.keyfile, ...demand }))).toThrow(
-      `restapi.cafile: found ${found}, allowed: a file, because verify_client is required`,
+      `restapi.cafile: ${found}, allowed: a file, because verify_client is required`,
     );
   });
 

@@ -123,7 +123,7 @@ describe('a switchover', () => {
       await scene.put('leader', 'n3');
       return new Error('the connection ended without an answer');
     };
-    expect(await scene.said('switchover', '--force')).toContain('n3 leads now');
+    expect(await scene.said('switchover', '--force')).toContain('n3 is now the leader');
     expect(await scene.value('failover')).toBeUndefined();
   });
 
