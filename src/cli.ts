@@ -30,8 +30,8 @@ const wiring: Wiring = {
   editTools: async () => {
     const [{ parseYaml }, { dynamicFaults, dynamicWarnings }, { plainly }] = await Promise.all([
       import('./config/input/yaml.ts'),
-      import('./config/check.ts'),
-      import('./config/plain.ts'),
+      import('./config/dynamic-validation.ts'),
+      import('./config/unit-conversion.ts'),
     ]);
     const { edit, keep } = await import('./ctl/editor.ts');
     const { EDITOR: editor } = env;

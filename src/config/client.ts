@@ -6,13 +6,13 @@
 import * as z from 'zod';
 import { isObject } from '../base/objects.ts';
 import { textOf } from '../core/model/text.ts';
+import { peerCredentials } from './component-options.ts';
 import { ConfigError, describeFound } from './errors.ts';
 import type { Environment } from './input/file-variables.ts';
 import { readSource, type Source } from './input/read.ts';
 import { parseTolerantly } from './input/tolerance.ts';
+import { storeFaults } from './local-validation.ts';
 import type { Tree } from './merge.ts';
-import { peerCredentials } from './parts.ts';
-import { storeFaults } from './rules.ts';
 import { addressText, parseAddress } from './schema/address.ts';
 import { ctlSchema, etcd3Schema, restapiSchema } from './schema/network.ts';
 import { text } from './schema/values.ts';

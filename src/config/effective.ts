@@ -11,11 +11,11 @@ import type { ServerSettings } from '../postgres/postgres.ts';
 import type { Config } from './config.ts';
 import { type Dynamic, readDynamic } from './dynamic.ts';
 import type { Tree } from './merge.ts';
-import { plainly } from './plain.ts';
-import { serverSettings } from './server.ts';
+import { serverSettings } from './server-settings.ts';
 import { ignoredSlots, permanentSlots } from './slots.ts';
 import { effectiveTags } from './tags.ts';
 import { DEFAULT_TIMING, effectiveTiming, wantedTiming } from './timing.ts';
+import { plainly } from './unit-conversion.ts';
 
 const DEFAULT_MAXIMUM_LAG = 1_048_576;
 const DEFAULT_PRIMARY_START_TIMEOUT_MS = 300_000;

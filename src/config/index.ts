@@ -1,12 +1,5 @@
 /** What the rest of the daemon may use of the configuration. */
-export { changedAtStartOnly, notInForce, refuseAnotherNode, refuseNewFaults } from './at-start.ts';
-export { dynamicFaults, dynamicWarnings } from './check.ts';
-export type { Config } from './config.ts';
-export { type Effective, effectiveSettings, initialDynamicConfiguration } from './effective.ts';
-export { ConfigError } from './errors.ts';
-export { configOf, sampleConfig } from './generate.ts';
-export { keepLastGood, lastGood } from './last-good.ts';
-export { type Loaded, loadConfig } from './load.ts';
+
 export {
   apiUrl,
   peerCredentials,
@@ -17,8 +10,16 @@ export {
   type StoreOptions,
   secretsOf,
   watchdogOptions,
-} from './parts.ts';
-export { plainly } from './plain.ts';
-export { printConfig } from './printing.ts';
+} from './component-options.ts';
+export type { Config } from './config.ts';
+export { dynamicFaults, dynamicWarnings } from './dynamic-validation.ts';
+export { type Effective, effectiveSettings, initialDynamicConfiguration } from './effective.ts';
+export { ConfigError } from './errors.ts';
+export { configOf, sampleConfig } from './generate.ts';
+export { keepLastGood, lastGood } from './last-good.ts';
+export { type Loaded, loadConfig } from './load.ts';
+export { printConfig } from './print-config.ts';
+export { changedAtStartOnly, notInForce, refuseAnotherNode, refuseNewFaults } from './reload.ts';
 export { expiring, type PeerTls, type RestTls, readTls, type TlsInForce } from './tls.ts';
+export { plainly } from './unit-conversion.ts';
 export { keepUsable, parametersOf, parameterWarnings } from './unusable-parameters.ts';

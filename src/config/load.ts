@@ -5,17 +5,17 @@ import { isAbsolute, join, relative, resolve } from 'node:path';
 import { isObject } from '../base/objects.ts';
 import { INITDB_OWN } from '../postgres/exec/tool-options.ts';
 import type { Config } from './config.ts';
+import { methodSections } from './custom-methods.ts';
 import { ConfigError, faultLine } from './errors.ts';
 import type { Environment } from './input/file-variables.ts';
 import { readSource, type Source } from './input/read.ts';
 import { parseTolerantly } from './input/tolerance.ts';
+import { refusals, remarks } from './local-validation.ts';
 import type { Tree } from './merge.ts';
-import { methodSections } from './methods.ts';
-import { allowedOptions } from './options.ts';
-import { refusals, remarks } from './rules.ts';
 import { type Address, isWildcard, type ListenAddress } from './schema/address.ts';
 import { inspect, jsonSchema, type SchemaNode } from './schema/inspect.ts';
 import { type LocalConfig, localSchema } from './schema/schema.ts';
+import { allowedOptions } from './tool-options.ts';
 
 export interface Loaded {
   readonly config: Config;

@@ -8,9 +8,9 @@ import {
   validity,
 } from '../base/net/certificates.ts';
 import { type TlsNames, tlsName } from '../base/net/tls.ts';
+import { type StoreOptions, storeAddress } from './component-options.ts';
 import type { Config } from './config.ts';
 import { ConfigError } from './errors.ts';
-import { type StoreOptions, storeAddress } from './parts.ts';
 
 /** What the REST API shows and asks for. */
 export interface RestTls extends OwnCertificate {

@@ -1,7 +1,7 @@
 /** Commands, arguments and options of `tenurectl`, as patronictl has them (C-7). */
 import { Command, InvalidArgumentError, Option } from 'commander';
 import { TENURE_VERSION } from '../base/version.ts';
-import { type EditTools, editConfig, showConfig } from './configuring.ts';
+import { type EditTools, editConfig, showConfig } from './config-commands.ts';
 import { FORMATS, type Format } from './formats.ts';
 import {
   flush,
@@ -11,13 +11,13 @@ import {
   reinit,
   reload,
   restart,
-} from './operating.ts';
-import { setPause } from './pausing.ts';
-import { remove } from './removing.ts';
-import { ROLES, type Role } from './selecting.ts';
+} from './member-commands.ts';
+import { ROLES, type Role } from './member-selection.ts';
+import { setPause } from './pause.ts';
+import { remove } from './remove.ts';
 import { CtlError, type Done, type Session, type Terminal } from './session.ts';
+import { dsn, history, type ListOptions, list, version, why } from './status-commands.ts';
 import { type HandoverOptions, handOver } from './switchover.ts';
-import { dsn, history, type ListOptions, list, version, why } from './viewing.ts';
 
 /** Options of every command. */
 export interface Globals {

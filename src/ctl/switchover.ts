@@ -4,12 +4,12 @@ import { messageOf } from '../base/errors.ts';
 import { isPaused } from '../core/model/cluster.ts';
 import type { ClusterView, Member } from '../core/model/model.ts';
 import { takesWrites } from '../core/operations/switchover-result.ts';
-import { printMembers } from './members.ts';
+import { postAndWait } from './long-request.ts';
+import { ANSWER_MS } from './member-status.ts';
+import { printMembers } from './member-table.ts';
+import { nextHour, parseWhen } from './scheduled-time.ts';
 import { type Answer, CtlError, type Done, type Session } from './session.ts';
-import { ANSWER_MS } from './state.ts';
-import { nextHour, parseWhen } from './times.ts';
-import { timestamp } from './viewing.ts';
-import { postAndWait } from './waiting.ts';
+import { timestamp } from './status-commands.ts';
 
 export interface HandoverOptions {
   readonly action: 'switchover' | 'failover';

@@ -2,6 +2,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { parseDocument } from 'yaml';
+import { storeAddress } from '../../src/config/component-options.ts';
 import {
   apiUrl,
   type Config,
@@ -12,7 +13,6 @@ import {
   restOptions,
   secretsOf,
 } from '../../src/config/index.ts';
-import { storeAddress } from '../../src/config/parts.ts';
 import { file, folder, MINIMAL } from './files.ts';
 
 const load = (text: string, environment: Record<string, string> = {}) =>

@@ -18,7 +18,7 @@ import {
   restOptions,
   secretsOf,
 } from '../../src/config/index.ts';
-import { remarks } from '../../src/config/rules.ts';
+import { remarks } from '../../src/config/local-validation.ts';
 import { dynamicSchema } from '../../src/config/schema/dynamic.ts';
 import { jsonSchema } from '../../src/config/schema/inspect.ts';
 import { Daemon } from '../../src/daemon/daemon.ts';

@@ -1,9 +1,9 @@
 /** The commands of `tenurectl` over a store in memory, members that answer as told, and a person who types. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { dynamicFaults } from '../../src/config/check.ts';
+import { dynamicFaults } from '../../src/config/dynamic-validation.ts';
 import { parseYaml } from '../../src/config/input/yaml.ts';
-import { plainly } from '../../src/config/plain.ts';
+import { plainly } from '../../src/config/unit-conversion.ts';
 import { run } from '../../src/ctl/program.ts';
 import { type Answer, CtlError, type Session, type Terminal } from '../../src/ctl/session.ts';
 import { ClusterStore } from '../../src/store/cluster.ts';

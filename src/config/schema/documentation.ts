@@ -1,7 +1,7 @@
 /** docs/reference/configuration.md and the JSON Schema, out of the zod schema. */
 import * as z from 'zod';
-import { needsRestart } from '../at-start.ts';
 import { environmentVariables } from '../input/environment.ts';
+import { needsRestart } from '../reload.ts';
 import { jsonSchema, type SchemaNode } from './inspect.ts';
 import { localSchema } from './schema.ts';
 

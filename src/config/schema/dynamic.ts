@@ -1,8 +1,8 @@
 /** The dynamic configuration: what `/config` holds and `bootstrap.dcs` begins it with. */
 import * as z from 'zod';
 import { slotMap, slotMatchers } from '../slots.ts';
-import { unsupported } from './marks.ts';
-import { sharedPostgresql } from './shared.ts';
+import { sharedPostgresql } from './shared-postgresql.ts';
+import { unsupported } from './unsupported-keys.ts';
 import { boolean, bytes, duration, integer, oneOf } from './values.ts';
 
 /** `postgresql` of the dynamic configuration: what may be set there and is acted on. */
@@ -24,12 +24,9 @@ export const dynamicSchema = z.looseObject(
       description:
         'Lifetime of the leader key. If the leader stops renewing it, failover starts after this time. Minimum 3 s, or 20 s while a member runs Patroni. Default: 30.',
     }),
-    loop_wait: duration(1)
-      .optional()
-      .meta({
-        description:
-          'Maximum time between HA cycles. Events start a cycle immediately. Default: 10.',
-      }),
+    loop_wait: duration(1).optional().meta({
+      description: 'Maximum time between HA cycles. Events start a cycle immediately. Default: 10.',
+    }),
     retry_timeout: duration(1).optional().meta({
       description:
         'Timeout for an etcd operation, including retries. Minimum 1 s, or 3 s while a member runs Patroni. Default: 10.',
@@ -41,11 +38,9 @@ export const dynamicSchema = z.looseObject(
     check_timeline: boolean().optional().meta({
       description: 'Promote only replicas that are on the latest known timeline. Default: off.',
     }),
-    max_timelines_history: integer(0)
-      .optional()
-      .meta({
-        description: 'Number of entries kept in the /history key; 0 keeps all. Default: 0.',
-      }),
+    max_timelines_history: integer(0).optional().meta({
+      description: 'Number of entries kept in the /history key; 0 keeps all. Default: 0.',
+    }),
     primary_start_timeout: duration(0).optional().meta({
       description:
         'Time allowed for a crashed primary to restart before failover; 0 fails over immediately. Default: 300.',
@@ -57,12 +52,10 @@ export const dynamicSchema = z.looseObject(
       description:
         'How long to keep the replication slot of an absent member; 0 drops it immediately. Default: 30min.',
     }),
-    pause: boolean()
-      .optional()
-      .meta({
-        description:
-          'Maintenance mode: disables automatic failover and automatic management of PostgreSQL. Default: off.',
-      }),
+    pause: boolean().optional().meta({
+      description:
+        'Maintenance mode: disables automatic failover and automatic management of PostgreSQL. Default: off.',
+    }),
     failsafe_mode: boolean().optional().meta({
       description:
         'Keep the primary running while etcd is unreachable, as long as all other members confirm it over REST. Default: off.',
@@ -77,12 +70,10 @@ export const dynamicSchema = z.looseObject(
     synchronous_mode_strict: boolean().optional().meta({
       description: 'Block commits while no synchronous standby is available. Default: off.',
     }),
-    synchronous_node_count: integer(1)
-      .optional()
-      .meta({
-        description:
-          'Number of standbys that must confirm a commit, if that many are available. Default: 1.',
-      }),
+    synchronous_node_count: integer(1).optional().meta({
+      description:
+        'Number of standbys that must confirm a commit, if that many are available. Default: 1.',
+    }),
     maximum_lag_on_syncnode: bytes(-1).optional().meta({
       description:
         'Maximum lag at which a standby can become synchronous; 0 or less means no limit. Default: -1.',

@@ -7,7 +7,7 @@ import { isObject } from '../../base/objects.ts';
 import { pathText } from '../errors.ts';
 import type { Tree } from '../merge.ts';
 import { dynamicSchema } from './dynamic.ts';
-import type { Marks } from './marks.ts';
+import type { Marks } from './unsupported-keys.ts';
 
 /** A node of the JSON Schema, with our marks. */
 export interface SchemaNode extends Marks {

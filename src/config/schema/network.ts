@@ -4,7 +4,7 @@ import { validateHeaderName, validateHeaderValue } from 'node:http';
 import * as z from 'zod';
 import { connectAddress, listenAddress, parseAddress } from './address.ts';
 import { allowlist } from './allowlist.ts';
-import { refused, withoutEffect } from './marks.ts';
+import { refused, withoutEffect } from './unsupported-keys.ts';
 import { boolean, integer, oneOf, optionalText, secret, text } from './values.ts';
 
 function file(description: string) {
@@ -72,11 +72,9 @@ export const restapiSchema = z
       http_extra_headers: headers()
         .optional()
         .meta({ description: 'Headers added to every response.' }),
-      https_extra_headers: headers()
-        .optional()
-        .meta({
-          description: 'Headers added to every HTTPS response. They override http_extra_headers.',
-        }),
+      https_extra_headers: headers().optional().meta({
+        description: 'Headers added to every HTTPS response. They override http_extra_headers.',
+      }),
       authentication: basic().optional().meta({
         description: 'HTTP Basic credentials required for write requests.',
       }),
@@ -84,11 +82,9 @@ export const restapiSchema = z
         description:
           'Clients that may send write requests. Host names are resolved every 10 s. Default: all clients.',
       }),
-      allowlist_include_members: boolean()
-        .default(false)
-        .meta({
-          description: 'Add the addresses of the cluster members to the allowlist. Default: off.',
-        }),
+      allowlist_include_members: boolean().default(false).meta({
+        description: 'Add the addresses of the cluster members to the allowlist. Default: off.',
+      }),
       server_tokens: oneOf('original', 'productonly', 'minimal').default('original').meta({
         description:
           'Server response header: omitted (original), Patroni (productonly), or Patroni with the protocol version (minimal). Default: original.',

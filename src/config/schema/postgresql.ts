@@ -1,8 +1,8 @@
 /** The local `postgresql` section. */
 import * as z from 'zod';
 import { connectAddress, listenAddress } from './address.ts';
-import { unsupported, withoutEffect } from './marks.ts';
-import { sharedPostgresql } from './shared.ts';
+import { sharedPostgresql } from './shared-postgresql.ts';
+import { unsupported, withoutEffect } from './unsupported-keys.ts';
 import { boolean, duration, oneOf, optionalText, secret, text } from './values.ts';
 
 function user<T extends z.ZodType>(what: string, username: T) {

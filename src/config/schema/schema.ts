@@ -3,7 +3,6 @@
  * Keys are those of Patroni's YAML.
  */
 import * as z from 'zod';
-import { refused, withoutEffect } from './marks.ts';
 import { ctlSchema, etcd3Schema, restapiSchema } from './network.ts';
 import { postgresqlSchema } from './postgresql.ts';
 import {
@@ -13,6 +12,7 @@ import {
   tenureSchema,
   watchdogSchema,
 } from './sections.ts';
+import { refused, withoutEffect } from './unsupported-keys.ts';
 import { memberName, text } from './values.ts';
 
 /** Whoever just renames the section points the daemon at an etcd that knows nothing of the running cluster. */

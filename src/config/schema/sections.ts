@@ -1,7 +1,7 @@
 /** Local sections other than `postgresql`. */
 import * as z from 'zod';
 import { dynamicSchema } from './dynamic.ts';
-import { unsupported, withoutEffect } from './marks.ts';
+import { unsupported, withoutEffect } from './unsupported-keys.ts';
 import {
   boolean,
   bytes,
@@ -19,11 +19,9 @@ import {
 export const logSchema = z
   .looseObject(
     {
-      type: oneOf('plain', 'json')
-        .default('plain')
-        .meta({
-          description: 'Write each record as a line of text or as a JSON object. Default: plain.',
-        }),
+      type: oneOf('plain', 'json').default('plain').meta({
+        description: 'Write each record as a line of text or as a JSON object. Default: plain.',
+      }),
       level: oneOf('DEBUG', 'INFO', 'WARNING', 'WARN', 'ERROR', 'CRITICAL', 'FATAL')
         .default('INFO')
         .meta({
@@ -133,38 +131,30 @@ export const tagsSchema = z
       nofailover: boolean()
         .optional()
         .meta({ description: 'Never promote this member. Default: off.' }),
-      failover_priority: integer(-1_000_000)
-        .optional()
-        .meta({
-          description:
-            'Among candidates with the same WAL position, the highest priority wins; 0 means never promote. Default: 1.',
-        }),
-      noloadbalance: boolean()
-        .optional()
-        .meta({
-          description:
-            'Return 503 for GET /replica, so that load balancers skip this member. Default: off.',
-        }),
+      failover_priority: integer(-1_000_000).optional().meta({
+        description:
+          'Among candidates with the same WAL position, the highest priority wins; 0 means never promote. Default: 1.',
+      }),
+      noloadbalance: boolean().optional().meta({
+        description:
+          'Return 503 for GET /replica, so that load balancers skip this member. Default: off.',
+      }),
       clonefrom: boolean()
         .optional()
         .meta({ description: 'Prefer this member as the source for new replicas. Default: off.' }),
-      nostream: boolean()
-        .optional()
-        .meta({
-          description: 'Replay WAL from the archive only, without streaming. Default: off.',
-        }),
+      nostream: boolean().optional().meta({
+        description: 'Replay WAL from the archive only, without streaming. Default: off.',
+      }),
       replicatefrom: optionalText().meta({
         description: 'Member to stream from instead of the primary.',
       }),
       nosync: boolean()
         .optional()
         .meta({ description: 'Never use this member as a synchronous standby. Default: off.' }),
-      sync_priority: integer(-1_000_000)
-        .optional()
-        .meta({
-          description:
-            'Members with a higher priority are preferred as synchronous standbys; 0 means never. Default: 1.',
-        }),
+      sync_priority: integer(-1_000_000).optional().meta({
+        description:
+          'Members with a higher priority are preferred as synchronous standbys; 0 means never. Default: 1.',
+      }),
     },
     { error: 'a map' },
   )

@@ -1,4 +1,4 @@
-/** What a member says of itself. */
+/** Fetches the status of a member from `GET /patroni`. */
 
 import { messageOf } from '../base/errors.ts';
 import type { Member } from '../core/model/model.ts';

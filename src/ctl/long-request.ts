@@ -1,9 +1,9 @@
-/** Waiting for a restart or switchover, which answers only when it is over (rule S11). */
+/** Sends a request, such as a restart or switchover, that responds only when the work is done. */
 
 import { whileProgressing } from '../base/progress.ts';
 import type { Member } from '../core/model/model.ts';
+import { ANSWER_MS } from './member-status.ts';
 import type { Answer, Session } from './session.ts';
-import { ANSWER_MS } from './state.ts';
 
 /** The longest time that a timer can count, ms. */
 const UNLIMITED_MS = 2 ** 31 - 1;

@@ -1,6 +1,6 @@
 /**
- * `/config` in the words that every Patroni reads. One `1MB` or `1min` where it expects a number, and it leaves
- * out all of `/config`, `postgresql.parameters` included (seen with 3.0.2; for the three times later ones too).
+ * Converts values such as `1MB` and `1min` in `/config` to plain numbers. Patroni 3.0.2 ignores all of `/config`
+ * if it finds a unit where it expects a number; later versions do so for ttl, loop_wait and retry_timeout.
  */
 import type { Tree } from './merge.ts';
 import { parseBoolean, parseBytes, parseDuration } from './schema/values.ts';

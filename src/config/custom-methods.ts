@@ -1,4 +1,4 @@
-/** Programs of the operator that make a cluster or a replica (C-6.7): a name, and a section of that name. */
+/** Custom bootstrap and replica creation methods, each configured in a section of its name. */
 
 import { isObject } from '../base/objects.ts';
 import type { OwnMethod } from '../postgres/options.ts';

@@ -1,7 +1,7 @@
-/** Keys of `postgresql` that may stand in the file of a member and in `/config`; the file wins. */
+/** Keys of `postgresql` allowed in both the local file and `/config`. The local file takes precedence. */
 import * as z from 'zod';
-import { unsupported } from './marks.ts';
 import { scripts } from './scripts.ts';
+import { unsupported } from './unsupported-keys.ts';
 import { boolean, lines, postgresSettings, text, toolOptions } from './values.ts';
 
 const standbyClusters = 'it applies only to standby clusters';
@@ -34,16 +34,12 @@ export const sharedPostgresql = {
   recovery_conf: postgresSettings()
     .optional()
     .meta({ description: 'Recovery settings, such as restore_command.' }),
-  use_pg_rewind: boolean()
-    .optional()
-    .meta({
-      description: 'Use pg_rewind to rejoin a member whose timeline has diverged. Default: off.',
-    }),
-  remove_data_directory_on_rewind_failure: boolean()
-    .optional()
-    .meta({
-      description: 'Replace the data directory with a new clone if pg_rewind fails. Default: off.',
-    }),
+  use_pg_rewind: boolean().optional().meta({
+    description: 'Use pg_rewind to rejoin a member whose timeline has diverged. Default: off.',
+  }),
+  remove_data_directory_on_rewind_failure: boolean().optional().meta({
+    description: 'Replace the data directory with a new clone if pg_rewind fails. Default: off.',
+  }),
   remove_data_directory_on_diverged_timelines: boolean().optional().meta({
     description:
       'Replace the data directory with a new clone if timelines have diverged and pg_rewind is off. Default: off.',

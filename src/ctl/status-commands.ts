@@ -1,13 +1,13 @@
-/** Commands that change nothing: list, topology, history, dsn, version, why. */
+/** The read-only commands: list, topology, history, dsn, version and why. */
 
 import { TENURE_VERSION } from '../base/version.ts';
 import type { ClusterView, Member } from '../core/model/model.ts';
 import { upstreamOf } from '../core/situation.ts';
 import { type Format, printRows } from './formats.ts';
-import { type ListFormat, printMembers } from './members.ts';
-import { membersOf, type Role } from './selecting.ts';
+import { membersOf, type Role } from './member-selection.ts';
+import { type State, stateOf } from './member-status.ts';
+import { type ListFormat, printMembers } from './member-table.ts';
 import { CtlError, type Done, type Session, type Terminal } from './session.ts';
-import { type State, stateOf } from './state.ts';
 import type { Column } from './table.ts';
 
 const DEFAULT_WATCH_SECONDS = 2;

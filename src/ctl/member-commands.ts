@@ -1,13 +1,13 @@
-/** What is asked of single members: restart, reload, reinit, flush (C-7). */
+/** The commands sent to individual members: restart, reload, reinit and flush. */
 
 import { messageOf } from '../base/errors.ts';
 import { isPaused } from '../core/model/cluster.ts';
 import type { ClusterView, Member } from '../core/model/model.ts';
-import { confirmAction, leaderFirst, type Role, select } from './selecting.ts';
+import { postAndWait } from './long-request.ts';
+import { confirmAction, leaderFirst, type Role, select } from './member-selection.ts';
+import { ANSWER_MS, type State, stateOf } from './member-status.ts';
+import { nextHour, parseWhen } from './scheduled-time.ts';
 import { type Answer, CtlError, type Done, type Session } from './session.ts';
-import { ANSWER_MS, type State, stateOf } from './state.ts';
-import { nextHour, parseWhen } from './times.ts';
-import { postAndWait } from './waiting.ts';
 
 export interface MemberOptions {
   readonly role: Role;

@@ -1,11 +1,11 @@
-/** What depends on a value or on several keys, and so cannot stand in the schema. */
+/** Checks of the local file that the schema cannot express, such as dependencies between keys. */
 
 import { syncNameProblem } from '../core/model/names.ts';
 import { textOf } from '../core/model/text.ts';
 import type { Config } from './config.ts';
+import { methodFaults, methodSections } from './custom-methods.ts';
 import { faultLine, valueAt } from './errors.ts';
 import type { Tree } from './merge.ts';
-import { methodFaults, methodSections } from './methods.ts';
 import { isOff } from './schema/inspect.ts';
 import { tagConflicts } from './tags.ts';
 

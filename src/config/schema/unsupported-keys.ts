@@ -1,4 +1,4 @@
-/** What the schema says about keys that are more than a value: shown in warnings and in the documentation. */
+/** Schema metadata for Patroni keys that Tenure warns about, refuses or ignores. */
 import * as z from 'zod';
 
 /**

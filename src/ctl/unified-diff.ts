@@ -1,4 +1,4 @@
-/** The difference between two texts of a few hundred lines, as `diff -u` writes it. */
+/** The unified diff that `edit-config` shows, for texts of a few hundred lines. */
 
 const CONTEXT = 3;
 

@@ -1,6 +1,6 @@
-/** Which members a command is about: by name, by role, and after a question (C-7). */
+/** Selects the members that a command applies to: by name, by role or by prompt. */
 import type { ClusterView, Member } from '../core/model/model.ts';
-import { printMembers } from './members.ts';
+import { printMembers } from './member-table.ts';
 import { CtlError, type Session } from './session.ts';
 
 export const ROLES = [

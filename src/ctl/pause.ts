@@ -1,7 +1,7 @@
-/** `pause` and `resume` (C-7), over REST, so that the daemon's own checks apply. */
+/** `pause` and `resume`. They use the REST API so that the daemon's checks apply. */
 import { isPaused } from '../core/model/cluster.ts';
 import type { ClusterView } from '../core/model/model.ts';
-import { leaderFirst } from './selecting.ts';
+import { leaderFirst } from './member-selection.ts';
 import { CtlError, type Done, type Session } from './session.ts';
 
 const DEFAULT_LOOP_WAIT_S = 10;

@@ -1,4 +1,4 @@
-/** Keys that are read once: a reload cannot change them, and says so. */
+/** Checks a reloaded file: which changes need a restart of the daemon, and which are refused. */
 import { isDeepStrictEqual } from 'node:util';
 import type { Config } from './config.ts';
 import { ConfigError, pathText, valueAt } from './errors.ts';

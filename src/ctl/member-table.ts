@@ -1,4 +1,4 @@
-/** The members as `list` and `topology` show them (C-7.1). */
+/** The member table printed by `list` and `topology`. */
 
 import { isPaused } from '../core/model/cluster.ts';
 import type { ClusterView } from '../core/model/model.ts';

@@ -1,4 +1,4 @@
-/** `show-config` and `edit-config` (C-7): the dynamic configuration, replaced only as it was seen. */
+/** `show-config` and `edit-config`. An edit is written only if `/config` has not changed since it was read. */
 
 import { createReadStream } from 'node:fs';
 import { messageOf } from '../base/errors.ts';
@@ -7,10 +7,10 @@ import { isTooDeep, MAX_DEPTH, TOO_DEEP } from '../core/model/input-limits.ts';
 import type { ClusterView } from '../core/model/model.ts';
 import { SLOT_KEYS } from '../core/model/settings.ts';
 import { merge } from '../protocol/merge-patch.ts';
-import { difference } from './difference.ts';
 import { yamlText } from './formats.ts';
 import { CtlError, type Done, type Session } from './session.ts';
 import { limitedText } from './terminal.ts';
+import { difference } from './unified-diff.ts';
 
 type Fields = Readonly<Record<string, unknown>>;
 

@@ -1,4 +1,4 @@
-/** The configuration cut for each part of the daemon, in the part's own words. */
+/** Derives the options for etcd, PostgreSQL, the REST API and the watchdog from the configuration. */
 
 import type { TlsNames } from '../base/net/tls.ts';
 import { isObject } from '../base/objects.ts';
@@ -6,8 +6,8 @@ import { PATRONI_PROTOCOL_VERSION } from '../base/version.ts';
 import type { WatchdogPolicy } from '../core/model/watchdog.ts';
 import type { BootstrapMethod } from '../postgres/options.ts';
 import type { Config } from './config.ts';
+import { methodOf } from './custom-methods.ts';
 import type { Tree } from './merge.ts';
-import { methodOf } from './methods.ts';
 import { type Address, addressText, type ListenAddress, parseAddress } from './schema/address.ts';
 import { parseBoolean, settingText, toolOptionList } from './schema/values.ts';
 

@@ -1,14 +1,14 @@
-/** What the local PostgreSQL is to run with, and how replicas are made, out of file and `/config`. */
+/** Merges the local file and `/config` into the settings for PostgreSQL and replica creation. */
 
 import { BASEBACKUP_OWN, REWIND_OWN } from '../postgres/exec/tool-options.ts';
 import type { OwnMethod } from '../postgres/options.ts';
 import type { MakingSettings, RoleSettings, ServerSettings } from '../postgres/postgres.ts';
 import type { Config } from './config.ts';
+import { methodOf, needsNoLeader } from './custom-methods.ts';
 import type { Dynamic } from './dynamic.ts';
-import { methodOf, needsNoLeader } from './methods.ts';
-import { allowedOptions } from './options.ts';
 import { effectiveParameters, effectiveRecovery, isSharedByAll } from './parameters.ts';
 import { toolOptionList } from './schema/values.ts';
+import { allowedOptions } from './tool-options.ts';
 
 type Layers = readonly [local: Config['postgresql'], dynamic: Dynamic['postgresql']];
 

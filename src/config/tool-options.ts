@@ -1,4 +1,4 @@
-/** Options for PostgreSQL's tools, as far as the daemon leaves them to the user (C-6.7). */
+/** Filters out the options of initdb, pg_basebackup and pg_rewind that the daemon controls. */
 import { isReserved } from '../postgres/exec/tool-options.ts';
 import type { ToolOption } from './schema/values.ts';
 

@@ -1,6 +1,6 @@
-/** `remove` (C-7): everything that the store knows of a cluster, after three questions. */
+/** `remove`: deletes all keys of a cluster from etcd, after confirmation. */
 import type { Format } from './formats.ts';
-import { printMembers } from './members.ts';
+import { printMembers } from './member-table.ts';
 import { CtlError, type Session } from './session.ts';
 
 const AWARE = 'Yes I am aware';

@@ -1,4 +1,4 @@
-/** When something is to happen, as people write it. */
+/** Parses the time of a scheduled restart or switchover. */
 import { parseInstant } from '../core/model/schedule.ts';
 import { CtlError } from './session.ts';
 

@@ -1,4 +1,4 @@
-/** What may not be written into `/config`: checked where it is asked for, so that it can be said (C-6.3). */
+/** Validates a change to `/config` before it is written, so that the caller gets the errors. */
 
 import * as z from 'zod';
 import { isObject } from '../base/objects.ts';
@@ -8,11 +8,11 @@ import { readDynamic } from './dynamic.ts';
 import { describeFound, mayHoldSecret, pathText } from './errors.ts';
 import { withoutBlankEntries } from './input/tolerance.ts';
 import { type Tree, withoutNulls } from './merge.ts';
-import { plainly } from './plain.ts';
 import { dynamicPostgresqlSchema, dynamicSchema } from './schema/dynamic.ts';
 import { parseDuration } from './schema/values.ts';
 import { permanentSlots } from './slots.ts';
 import { effectiveTiming, OUR_FLOORS, PATRONI_FLOORS, wantedTiming } from './timing.ts';
+import { plainly } from './unit-conversion.ts';
 import { parametersOf, parameterWarnings } from './unusable-parameters.ts';
 
 const TIMES = [
