@@ -6,8 +6,10 @@ import {
   configurationMarkdown,
   configurationSchemaText,
 } from '../../src/config/schema/documentation.ts';
+import { rulesMarkdown } from '../../src/core/documentation.ts';
 
 const DOCUMENTS = {
+  'docs/reference/rules.md': rulesMarkdown,
   'docs/reference/configuration.md': configurationMarkdown,
   'docs/configuration.schema.json': configurationSchemaText,
   'docs/reference/metrics.md': metricsMarkdown,
