@@ -52,12 +52,12 @@ test('wrong types, missing required keys and refused values: all at once', async
     postgresql: { data_dir: undefined, use_unix_socket: 'perhaps', parameters: ['a list'] },
   });
   const said = await refusesWith([
-    /name: found nothing, allowed: /,
+    /name: required but not set, allowed: /,
     /restapi\.listen: found "127\.0\.0\.1:many", allowed: /,
     /bootstrap\.dcs\.ttl: found "soon", allowed: /,
     /bootstrap\.dcs\.synchronous_mode: found "perhaps", allowed: off, on, quorum/,
     /bootstrap\.dcs\.standby_cluster: found .*, allowed: not set/,
-    /postgresql\.data_dir: found nothing, allowed: a folder/,
+    /postgresql\.data_dir: required but not set, allowed: a directory/,
     /postgresql\.use_unix_socket: found "perhaps", allowed: /,
     /postgresql\.parameters: found a list, allowed: /,
   ]);

@@ -121,7 +121,7 @@ test('a bad file at SIGHUP changes nothing', async () => {
     [`${good}\nx: [${'1,'.repeat(500_000)}]`, /limit of 150000 YAML tokens/],
     [
       JSON.stringify({ ...node.config, tags: { failover_priority: 'low' } }),
-      /new values that cannot be used/,
+      /new invalid values/,
     ],
   ] as const;
   for (const [text, message] of bad) {
