@@ -1,0 +1,160 @@
+/**
+ * The cluster-wide status model, served at `GET /api/db/status`. The dashboard, the monitoring
+ * routes, the metrics and `tenurectl` are views of it.
+ *
+ * Null means unknown unless a field says otherwise. Times are ISO 8601, and LSNs are `X/Y`.
+ */
+import type { FailoverRecord } from './failover-record.ts';
+
+export type ClusterState =
+  | 'healthy'
+  | 'degraded'
+  | 'failover_in_progress'
+  | 'failover_complete'
+  | 'recovery_in_progress'
+  | 'unknown';
+
+export interface ClusterStatus {
+  readonly scope: string;
+  /** The member that collected this. */
+  readonly source: string;
+  readonly collectedAt: string;
+  readonly state: ClusterState;
+  /** One sentence for each thing that is wrong, stale or unknown. */
+  readonly problems: readonly string[];
+  /** While etcd is unreachable, the leader and the member list date from `lastReadAt`. */
+  readonly etcd: { readonly reachable: boolean; readonly lastReadAt: string | null };
+  /** Null: nobody held the leader key at the last read. */
+  readonly leader: { readonly name: string; readonly leaseLeftMs: number | null } | null;
+  readonly ttlMs: number;
+  readonly paused: boolean;
+  readonly synchronousMode: 'off' | 'on' | 'quorum';
+  /** The standby that would win a failover now. Null: none could. */
+  readonly failoverCandidate: string | null;
+  /** Sorted by name. A member whose key has expired stays listed for a while. */
+  readonly members: readonly MemberStatus[];
+  /** Newest first, switchovers included. */
+  readonly failovers: readonly FailoverRecord[];
+  readonly totals: {
+    /** Unplanned changes of the primary. */
+    readonly failovers: number;
+    readonly switchovers: number;
+    /** Members that `source` saw become healthy again, since its start. */
+    readonly recoveries: number;
+    /** Failed checks by `source`, since its start. */
+    readonly healthCheckFailures: number;
+  };
+}
+
+export interface MemberStatus {
+  readonly name: string;
+  readonly host: string | null;
+  readonly port: number | null;
+  readonly apiUrl: string | null;
+  readonly tags: Readonly<Record<string, unknown>>;
+  /** Patroni's word for the last known role. */
+  readonly role: string;
+  /** As `tenurectl list` shows it, or `unknown` when the member does not answer. */
+  readonly state: string;
+  readonly timeline: number | null;
+  /** Why this member's values are old or incomplete. Null: they are current. */
+  readonly stale: string | null;
+  /** When the values were observed. */
+  readonly observedAt: string | null;
+  readonly pendingRestart: boolean;
+  readonly health: MemberHealth;
+  readonly server: ServerStatus | null;
+  /** Null for the primary. */
+  readonly replication: ReplicationStatus | null;
+  /** Null for the leader. */
+  readonly promotion: Promotion | null;
+  /** Null: no job is known to be running. */
+  readonly job: JobProgress | null;
+  /** Newest first; the first is in force. */
+  readonly decisions: readonly DecisionSummary[];
+}
+
+/** A check succeeds when the member's daemon and its PostgreSQL both answer. */
+export interface MemberHealth {
+  /** False after three failed checks in a row. */
+  readonly healthy: boolean;
+  readonly lastHealthCheck: string | null;
+  /** Failed checks in a row. */
+  readonly failureCount: number;
+  /** Of the last check, ms. Null: it failed. */
+  readonly responseTime: number | null;
+  /** The first of the failed checks. Null while the member is healthy. */
+  readonly downSince: string | null;
+}
+
+export interface ServerStatus {
+  readonly inRecovery: boolean;
+  /** PostgreSQL's own clock. */
+  readonly time: string | null;
+  readonly version: number | null;
+  /** The current LSN of a primary, the replay LSN of a standby. */
+  readonly lsn: string | null;
+  readonly connections: Connections | null;
+  readonly slots: readonly SlotStatus[] | null;
+  readonly archive: ArchiveStatus | null;
+  /** The file system that holds pg_wal. */
+  readonly walDisk: { readonly freeBytes: number; readonly totalBytes: number } | null;
+}
+
+export interface Connections {
+  readonly used: number;
+  readonly max: number;
+  /** By the `state` of pg_stat_activity. */
+  readonly byState: Readonly<Record<string, number>>;
+}
+
+export interface SlotStatus {
+  readonly name: string;
+  readonly type: 'physical' | 'logical';
+  readonly active: boolean;
+  readonly retainedBytes: number | null;
+  readonly lost: boolean;
+}
+
+export interface ArchiveStatus {
+  readonly state: 'off' | 'ok' | 'failing';
+  readonly pendingFiles: number | null;
+  readonly lastArchivedWal: string | null;
+  readonly lastArchivedAt: string | null;
+  readonly lastFailedWal: string | null;
+}
+
+export interface ReplicationStatus {
+  /** The member that this standby streams from. Null: it is not known to stream. */
+  readonly upstream: string | null;
+  /** The `sync_state` of pg_stat_replication. */
+  readonly syncState: string | null;
+  readonly sentLsn: string | null;
+  readonly writeLsn: string | null;
+  readonly flushLsn: string | null;
+  readonly replayLsn: string | null;
+  /** How far replay is behind the primary. Both are 0 when everything is replayed. */
+  readonly lagBytes: number | null;
+  readonly lagSeconds: number | null;
+}
+
+export interface Promotion {
+  readonly eligible: boolean;
+  /** Why the member is not eligible, or why another one would win. Null for the winner. */
+  readonly reason: string | null;
+}
+
+export interface JobProgress {
+  readonly kind: string;
+  readonly phase: string;
+  readonly startedAt: string;
+  /** Null when the tool reports none. */
+  readonly percent: number | null;
+}
+
+export interface DecisionSummary {
+  readonly at: string | null;
+  readonly rule: string;
+  readonly why: string;
+  readonly level: 'info' | 'warning' | 'error';
+}

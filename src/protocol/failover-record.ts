@@ -1,0 +1,18 @@
+/** One change of the primary, as the new primary measured it. Null means unknown. */
+export interface FailoverRecord {
+  /** The timeline that the promotion began. */
+  readonly timeline: number;
+  /** `unknown`: Patroni or an older Tenure promoted, so only `/history` has it. */
+  readonly kind: 'failover' | 'switchover' | 'unknown';
+  readonly from: string | null;
+  readonly to: string | null;
+  readonly cause: string | null;
+  /** When the new primary began to accept writes, ISO 8601. */
+  readonly at: string | null;
+  /** Consecutive; the last one ends at `at`. */
+  readonly phases: readonly { readonly name: string; readonly ms: number }[];
+  /** WAL of the old primary that the new one lacks. */
+  readonly bytesLost: number | null;
+  /** False: `bytesLost` is a lower bound, from the old primary's last published LSN. */
+  readonly bytesLostExact: boolean;
+}
