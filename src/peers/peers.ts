@@ -3,6 +3,7 @@
  * twice. What cannot be understood is an unknown fact, never a position of zero (rule S4).
  */
 import type { IncomingMessage } from 'node:http';
+import { handleWhen, retry } from 'cockatiel';
 import { z } from 'zod';
 import { messageOf } from '../base/errors.ts';
 import { bodyOf, type Credentials, exchange, type PeerTls, type Sent } from '../base/net/http.ts';
@@ -137,12 +138,17 @@ async function askToGoOn(
       Math.max(1, until - performance.now()),
       (response) => readAcceptance(name, response),
     );
-  const reason = (error: unknown): string => messageOf(error);
-  return attempt().catch((first: unknown) =>
-    performance.now() < until
-      ? attempt().catch(() => refused(reason(first)))
-      : refused(reason(first)),
+  // cockatiel's maxAttempts counts the retries.
+  const policy = retry(
+    handleWhen(() => performance.now() < until),
+    { maxAttempts: 1 },
   );
+  // The first error names the cause; the second may only be the deadline.
+  let first: unknown;
+  policy.onRetry((failure) => {
+    if ('error' in failure) first = failure.error;
+  });
+  return policy.execute(attempt).catch((last: unknown) => refused(messageOf(first ?? last)));
 }
 
 async function readAcceptance(name: string, response: IncomingMessage): Promise<FailsafeAnswer> {

@@ -16,6 +16,7 @@ import {
   StoreUnavailable,
 } from './keyvalue.ts';
 import { FORGET_AFTER_MS } from './reset/histories.ts';
+import { NO_RESULT, retry } from './retry.ts';
 
 /** Only a store that serves the past on purpose needs more. */
 const MOST_READS = 5;
@@ -176,7 +177,9 @@ export class Calls {
    * @throws StoreUnavailable, StoreRefused
    */
   async range(budget: Budget): Promise<Range> {
-    for (let round = 1; ; round += 1) {
+    let why = '';
+    const hasTime = (): boolean => budget.leftMs > 0;
+    const range = await retry({ on: NO_RESULT, attempts: MOST_READS, hasTime }, async () => {
       const atStart = this.#lastSeen;
       const answer = await this.store.range(this.keys.prefix, this.options(budget));
       const needed = Math.max(
@@ -190,11 +193,11 @@ export class Calls {
         this.#lastRange = answer;
         return answer;
       }
-      if (round === MOST_READS || budget.leftMs === 0) {
-        const why = `revision ${answer.revision} is older than ${needed}, which is known`;
-        throw new StoreUnavailable(`read: ${why}`, false);
-      }
-    }
+      why = `revision ${answer.revision} is older than ${needed}, which is known`;
+      return null;
+    });
+    if (range === null) throw new StoreUnavailable(`read: ${why}`, false);
+    return range;
   }
 
   /** For longer than leases live it has answered neither reads nor transactions, or not since an election. */

@@ -3,6 +3,7 @@ import { randomBytes } from 'node:crypto';
 import type { Calls } from './calls.ts';
 import { StoreUnavailable } from './keyvalue.ts';
 import { sameTerm } from './lease-renewal.ts';
+import { retry, UNKNOWN_OUTCOME } from './retry.ts';
 import type { LeaseLife } from './store.ts';
 
 const MOST_GRANTS = 5;
@@ -19,17 +20,17 @@ export async function grantLease(
   const budget = calls.budget();
   const ambiguous: string[] = [];
   try {
-    for (;;) {
+    const hasTime = (): boolean => budget.leftMs > 0;
+    return await retry({ on: UNKNOWN_OUTCOME, attempts: MOST_GRANTS, hasTime }, async () => {
       const leaseId = randomLeaseId();
       try {
         const answer = await calls.store.grant(leaseId, ttlSeconds, calls.options(budget));
         return { leaseId, ttlSeconds: answer.ttlSeconds };
       } catch (error) {
-        if (!(error instanceof StoreUnavailable && error.mayHaveHappened)) throw error;
-        ambiguous.push(leaseId);
-        if (budget.leftMs === 0 || ambiguous.length === MOST_GRANTS) throw error;
+        if (error instanceof StoreUnavailable && error.mayHaveHappened) ambiguous.push(leaseId);
+        throw error;
       }
-    }
+    });
   } finally {
     for (const leaseId of ambiguous) void revokeUnused(calls, leaseId);
   }

@@ -7,6 +7,7 @@
 import { isIP } from 'node:net';
 import { getCACertificates } from 'node:tls';
 import { logVerbosity, setLogVerbosity } from '@grpc/grpc-js';
+import { noop } from 'cockatiel';
 import { Etcd3, type IOptions } from 'etcd3';
 import { type Clock, within } from '../../base/clock.ts';
 import { connectionProblem, type TlsNames } from '../../base/net/tls.ts';
@@ -66,13 +67,8 @@ const LONGEST_PROBE_MS = 2000;
 /** A probe that was given up is listened to for this long, ms: a late answer lengthens the next limit. */
 const LATE_PROBE_MS = 10_000;
 
-type Policy = NonNullable<NonNullable<IOptions['faultHandling']>['global']>;
-
 /** The library's own policies repeat writes and refuse calls for 5 s: this one does nothing. */
-const passThrough = {
-  execute: async (run: (context: { signal: AbortSignal }) => unknown): Promise<unknown> =>
-    run({ signal: new AbortController().signal }),
-} as Policy;
+const FAULT_HANDLING: NonNullable<IOptions['faultHandling']> = { host: () => noop, global: noop };
 
 export class Endpoint {
   readonly url: string;
@@ -211,7 +207,7 @@ export class Endpoint {
     return {
       hosts: [this.url],
       grpcOptions: this.#isSecure ? SECURE_CHANNEL : CHANNEL,
-      faultHandling: { host: () => passThrough, global: passThrough },
+      faultHandling: FAULT_HANDLING,
       ...(this.#isSecure
         ? {
             credentials: {

@@ -3,6 +3,7 @@
  * its own, the rest of the time for the others. What is tried again and what is not is decided here
  * and nowhere else.
  */
+import { handleType } from 'cockatiel';
 import type { Etcd3, IResponseHeader } from 'etcd3';
 import { type Clock, within } from '../../base/clock.ts';
 import {
@@ -14,6 +15,7 @@ import {
   StoreUnavailable,
 } from '../keyvalue.ts';
 import { Histories } from '../reset/histories.ts';
+import { doubling, NO_RESULT, retry } from '../retry.ts';
 import { Endpoint, type Login, PROBE_MS, type Tls } from './endpoint.ts';
 import { type Failure, failureOf, isTimeout, OtherStore, StaleAnswer } from './failures.ts';
 import { withinLimit } from './latency.ts';
@@ -55,11 +57,15 @@ const GRACE_MS = 30;
 const LEAST_ATTEMPT_MS = 5;
 /** For calls on connections that have been replaced. */
 const RETIRE_MS = 5_000;
-const PAUSE_MS = { first: 50, last: 400 };
+const ROUND_BACKOFF = doubling(50, 400);
 /** Of other certificates or another login: longer than a call, as a busy etcd takes its time for both. */
 const TRIAL = { ms: 15_000, patience: 4 };
 /** For an endpoint that is not known to be slower. */
 const ATTEMPT_MS = { least: 250, most: 1000 };
+
+/** etcd rejected the token, and the endpoint is set up to log in again. */
+class LoginRenewed extends Error {}
+const LOGIN_RENEWED = handleType(LoginRenewed);
 
 export class Endpoints {
   readonly #clock: Clock;
@@ -135,25 +141,43 @@ export class Endpoints {
     const attemptMs = options.attemptMs ?? this.#attemptMs(options.timeoutMs);
     const call = { what, kind, options, attempt, attemptMs, end };
     const failures = new Map<Endpoint, string>();
-    for (let round = 0; !this.#closing.signal.aborted; round += 1) {
-      for (const endpoint of this.#order()) {
-        const left = end - this.#clock.now();
-        if (left < LEAST_ATTEMPT_MS) break;
-        const outcome = await this.#attempt(endpoint, call);
-        if ('answer' in outcome) return outcome.answer;
-        this.#histories.failed(this.#endpoints.indexOf(endpoint), kind, options);
-        const unknown = kind === 'write' && outcome.failed.mayHaveHappened;
-        // What was cut short by the end of the call says less than what there was time to find out.
-        if (left >= attemptMs || unknown || !failures.has(endpoint))
-          failures.set(endpoint, `${endpoint.url}: ${outcome.failed.message}`);
-        if (unknown) throw this.#unavailable(what, failures, true);
-      }
+    const { signal } = this.#closing;
+    const leftMs = (): number => end - this.#clock.now();
+    const answer = await retry(
+      {
+        on: NO_RESULT,
+        hasTime: () => !signal.aborted && leftMs() >= LEAST_ATTEMPT_MS,
+        pause: {
+          backoff: ROUND_BACKOFF,
+          wait: (ms) => this.#clock.wait(Math.min(ms, leftMs()), signal),
+        },
+      },
+      () => this.#round(call, failures),
+    );
+    if (answer === null) throw this.#unavailable(what, failures, false);
+    return answer;
+  }
+
+  /** Tries each endpoint once. Null: none responded, and `failures` has the reasons. */
+  async #round<T extends { readonly header: IResponseHeader }>(
+    call: Call<T>,
+    failures: Map<Endpoint, string>,
+  ): Promise<T | null> {
+    const { what, kind, options, attemptMs, end } = call;
+    if (this.#closing.signal.aborted) return null;
+    for (const endpoint of this.#order()) {
       const left = end - this.#clock.now();
       if (left < LEAST_ATTEMPT_MS) break;
-      const pause = Math.min(PAUSE_MS.first * 2 ** round, PAUSE_MS.last, left);
-      await this.#clock.wait(pause, this.#closing.signal);
+      const outcome = await this.#attempt(endpoint, call);
+      if ('answer' in outcome) return outcome.answer;
+      this.#histories.failed(this.#endpoints.indexOf(endpoint), kind, options);
+      const unknown = kind === 'write' && outcome.failed.mayHaveHappened;
+      // What was cut short by the end of the call says less than what there was time to find out.
+      if (left >= attemptMs || unknown || !failures.has(endpoint))
+        failures.set(endpoint, `${endpoint.url}: ${outcome.failed.message}`);
+      if (unknown) throw this.#unavailable(what, failures, true);
     }
-    throw this.#unavailable(what, failures, false);
+    return null;
   }
 
   /** Why nobody is asked now: our name and password have just been turned away. Null: somebody is. */
@@ -262,12 +286,12 @@ export class Endpoints {
     return [...all.filter(({ suspect }) => !suspect), ...all.filter(({ suspect }) => suspect)];
   }
 
-  async #attempt<T extends { readonly header: IResponseHeader }>(
+  #attempt<T extends { readonly header: IResponseHeader }>(
     endpoint: Endpoint,
     call: Call<T>,
   ): Promise<{ answer: T } | { failed: Failure & { kind: 'elsewhere' } }> {
     const { what, attemptMs, end } = call;
-    for (let logins = 0; ; logins += 1) {
+    return retry({ on: LOGIN_RENEWED }, async (logins) => {
       let client: Etcd3 | null = null;
       try {
         const left = Math.max(1, end - this.#clock.now());
@@ -291,8 +315,9 @@ export class Endpoints {
           throw this.#final(what, failure, error);
         }
         endpoint.renewLogin(client, failure.kind === 'login');
+        throw new LoginRenewed();
       }
-    }
+    });
   }
 
   /** Waits for as long as this endpoint has lately needed, within the time of the call. */

@@ -5,16 +5,17 @@
  */
 import type { Clock } from '../../base/clock.ts';
 import { StoreRefused } from '../keyvalue.ts';
+import { type Backoff, doubling } from '../retry.ts';
 import type { Failure } from './failures.ts';
 
 /** Until a name and password that were turned away are tried again, ms: each time twice as long. */
-const AGAIN_MS = { first: 500, last: 8000 };
+const BACKOFF = doubling(500, 8000);
 /** For so long after a new login was denied it as well, a permission is not a matter of logins, ms. */
 const DENIED_MS = 60_000;
 
 export class Logins {
   readonly #clock: Clock;
-  #turnedAway: { readonly why: string; readonly until: number; readonly pauseMs: number } | null =
+  #turnedAway: { readonly why: string; readonly until: number; readonly backoff: Backoff } | null =
     null;
   #deniedAt = Number.NEGATIVE_INFINITY;
 
@@ -53,8 +54,8 @@ export class Logins {
   /** A call came to nothing for this reason. */
   failed(failure: Failure): void {
     if (!('code' in failure) || failure.code !== 'UNAUTHENTICATED') return;
-    const pauseMs = Math.min(2 * (this.#turnedAway?.pauseMs ?? AGAIN_MS.first / 2), AGAIN_MS.last);
-    const until = this.#clock.now() + pauseMs;
-    this.#turnedAway = { why: failure.message, until, pauseMs };
+    const backoff = (this.#turnedAway?.backoff ?? BACKOFF).next();
+    const until = this.#clock.now() + backoff.duration;
+    this.#turnedAway = { why: failure.message, until, backoff };
   }
 }

@@ -6,12 +6,13 @@
 import type { Etcd3, IWatchResponse } from 'etcd3';
 import { type Clock, within } from '../../base/clock.ts';
 import type { Change } from '../keyvalue.ts';
+import { doubling } from '../retry.ts';
 import type { Endpoint } from './endpoint.ts';
 import type { Endpoints } from './endpoints.ts';
 import { failureOf, StreamEnded } from './failures.ts';
 
 const CREATION_MS = 1000;
-const BACK_OFF_MS = { first: 100, last: 2000 };
+const BACKOFF = doubling(100, 2000);
 
 type Stream = Awaited<ReturnType<Etcd3['watchClient']['watch']>>;
 
@@ -45,16 +46,16 @@ export class EtcdWatch {
   /** Never rejects: every failure ends in a back-off. */
   async #run(): Promise<void> {
     const { signal } = this.#stopping;
-    let backOffMs = BACK_OFF_MS.first;
+    let delay = BACKOFF.next();
     while (!signal.aborted) {
       const lived = await this.#live();
       if (signal.aborted) return;
       if (lived.created) {
         this.#onGap(lived.why);
-        backOffMs = BACK_OFF_MS.first;
+        delay = BACKOFF.next();
       }
-      await this.#clock.wait(backOffMs, signal);
-      backOffMs = Math.min(backOffMs * 2, BACK_OFF_MS.last);
+      await this.#clock.wait(delay.duration, signal);
+      delay = delay.next();
     }
   }
 
