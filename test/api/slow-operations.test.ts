@@ -106,7 +106,7 @@ it('a script may run for script_timeout, whether it is active or not', async () 
       () => ({ stallMs: 1000, scriptMs }),
     );
   const retrying = scripts("sh -c 'for i in $(seq 50); do echo $i; sleep 0.1; done'", 500);
-  const ended = /did not end in 500 ms.*tenure.script_timeout/s;
+  const ended = /timed out after 500 ms.*tenure.script_timeout/s;
   await expect(retrying.prePromote()).rejects.toThrow(ended);
   await retrying.beforeStop();
   expect(warnings).toEqual([expect.stringMatching(ended)]);

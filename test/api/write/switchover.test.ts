@@ -110,7 +110,7 @@ describe('switchover and failover', () => {
     ['is on timeline 3', () => (scene.answers = [given.peer('n2', 67508992, { timeline: 3 })])],
     ['runs as a primary', () => (scene.answers = [given.peer('n2', 1, { inRecovery: false })])],
     [
-      'cannot use the watchdog',
+      'cannot use its required watchdog',
       () => (scene.answers = [given.peer('n2', 67508992, { watchdogFailed: true })]),
     ],
     [
@@ -201,7 +201,7 @@ describe('switchover and failover', () => {
     scene.change({ leader: null, handover: null, failsafe: { n1: 'http://n1/patroni' } });
     const [status, text] = said(await ask('POST', '/failover', { candidate: 'n2' }));
     expect(status).toBe(412);
-    expect(text).toContain('one of n1 may lead without etcd');
+    expect(text).toContain('one of n1 may still be the primary without etcd');
     expect(text).toContain('set failsafe_mode to false');
     expect(scene.written).toEqual([]);
   });
