@@ -67,8 +67,8 @@ const LONGEST_PROBE_MS = 2000;
 /** A probe that was given up is listened to for this long, ms: a late answer lengthens the next limit. */
 const LATE_PROBE_MS = 10_000;
 
-/** The library's own policies repeat writes and refuse calls for 5 s: this one does nothing. */
-const FAULT_HANDLING: NonNullable<IOptions['faultHandling']> = { host: () => noop, global: noop };
+/** etcd3's default policies repeat writes and refuse calls for 5 s. The cast bridges its older cockatiel types. */
+const FAULT_HANDLING = { host: () => noop, global: noop } as NonNullable<IOptions['faultHandling']>;
 
 export class Endpoint {
   readonly url: string;
@@ -178,7 +178,9 @@ export class Endpoint {
     this.#patience = 1;
     if (this.#closed || tls !== this.#tls || login !== this.#login) {
       client.close();
-      throw new ProbeFailed(this.#closed ? 'closed' : 'certificates or login were changed');
+      throw new ProbeFailed(
+        this.#closed ? 'closed' : 'the certificates or credentials changed while connecting',
+      );
     }
     this.#client = client;
     return client;
@@ -301,7 +303,7 @@ function loginAsItself(client: Etcd3): void {
   pool.authenticator.getCredentialsFromHost = (_address, name, password, options) =>
     new Promise((resolve, reject) => {
       host.getServiceClient('Auth').authenticate({ name, password }, options, (error, response) => {
-        if (response === undefined) reject(error ?? new Error('the login got no answer'));
+        if (response === undefined) reject(error ?? new Error('etcd did not respond to the login'));
         else resolve(response.token);
       });
     });
