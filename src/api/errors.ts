@@ -6,24 +6,35 @@ import { TOO_DEEP } from '../core/model/input-limits.ts';
 import type { Answer } from './answer.ts';
 
 export const PROBLEMS = {
-  bad_request: { status: 400, message: 'The request cannot be understood.' },
+  bad_request: {
+    status: 400,
+    message:
+      'The request is malformed. Check the URL, and send the body as a non-empty JSON object.',
+  },
   too_deep: { status: 400, message: `The request body is ${TOO_DEEP}.` },
-  length_required: { status: 411, message: 'The request needs a body and its Content-Length.' },
+  length_required: {
+    status: 411,
+    message:
+      'The request needs a body with a Content-Length header; chunked encoding is not supported.',
+  },
   config_changed: {
     status: 409,
-    message: 'The configuration was changed by somebody else meanwhile.',
+    message: 'Another client changed the configuration at the same time; try again.',
   },
   payload_too_large: { status: 413, message: 'The request body is too large.' },
   too_many_requests: { status: 429, message: 'Too many requests from this address.' },
   too_many_fields: { status: 431, message: 'A request may have at most 100 header fields.' },
   internal: { status: 500, message: 'Internal error; see the log of this node.' },
-  not_supported: { status: 501, message: 'Not supported yet by this version of Tenure.' },
+  not_supported: { status: 501, message: 'Tenure does not support this method on this path.' },
   no_config: { status: 502, message: 'The cluster has no valid dynamic configuration.' },
-  config_not_written: { status: 502, message: 'The configuration could not be written.' },
+  config_not_written: { status: 502, message: 'The configuration could not be written to etcd.' },
   no_config_to_patch: { status: 503, message: 'The cluster has no valid dynamic configuration.' },
-  no_store: { status: 503, message: 'The store cannot be read or written now.' },
+  no_store: { status: 503, message: 'This node cannot read from or write to etcd; see its log.' },
   no_failsafe: { status: 502, message: 'Failsafe mode is not active.' },
-  no_view: { status: 503, message: 'This node has not been able to read the store yet.' },
+  no_view: {
+    status: 503,
+    message: 'This node has not been able to read the cluster state from etcd yet.',
+  },
 } as const;
 
 export type ProblemName = keyof typeof PROBLEMS;

@@ -130,7 +130,7 @@ async function askToGoOn(
   tls: PeerTls,
 ): Promise<FailsafeAnswer> {
   const refused = (why: string): FailsafeAnswer => ({ name, accepted: false, why, position: null });
-  if (apiUrl === null || !URL.canParse(apiUrl)) return refused('its api_url cannot be used');
+  if (apiUrl === null || !URL.canParse(apiUrl)) return refused('its api_url is missing or invalid');
   const until = performance.now() + timeoutMs;
   const attempt = (): Promise<FailsafeAnswer> =>
     exchange(
@@ -220,7 +220,7 @@ export function peerFacts(name: string, text: string): PeerFacts {
   try {
     json = cutToDepth(JSON.parse(text));
   } catch {
-    return { name, answer: unknown('the answer is not JSON') };
+    return { name, answer: unknown('the response is not JSON') };
   }
   const answer = answerOf(name, json);
   try {
@@ -255,7 +255,7 @@ function answerOf(name: string, json: unknown): Answer {
   const parsed = Body.safeParse(json);
   if (!parsed.success) {
     const issue = parsed.error.issues[0];
-    return unknown(`the answer has a bad ${issue?.path.join('.') || 'shape'}: ${issue?.message}`);
+    return unknown(`the response has a bad ${issue?.path.join('.') || 'shape'}: ${issue?.message}`);
   }
   const { role, timeline, tags, watchdog_failed, replication_state, patroni, tenure } = parsed.data;
   // A reused address must not lend one member's position to another.
@@ -268,7 +268,7 @@ function answerOf(name: string, json: unknown): Answer {
   const position = inRecovery
     ? furthest(xlog.received_location, xlog.replayed_location)
     : (xlog.location ?? 0); // That it is a primary matters more than where it stands (C-3.3).
-  if (position === null) return unknown('the answer has no position');
+  if (position === null) return unknown('the response has no position in the WAL');
   return {
     known: true,
     value: {

@@ -62,7 +62,7 @@ export async function campaign(
 /** A backup may meet every compare, and has forgotten who was elected since the look (simulator, test-917688). */
 const ANOTHER_STORE: CampaignResult = {
   won: false,
-  why: 'the store was restored or replaced since it was read',
+  why: 'etcd was restored or replaced since the last read',
 };
 
 function replaceSync(key: string, content: SyncWrite['content']): Operation {
@@ -183,11 +183,11 @@ async function reserve(
   budget: Budget,
 ): Promise<{ readonly value: string } | { readonly why: string }> {
   const claims = await claimsAt(calls, seen, budget);
-  if (claims === null) return { why: 'somebody claimed a timeline meanwhile' };
+  if (claims === null) return { why: 'the timeline reservations changed since the last read' };
   if (claim === null) return { value: encodeClaims(claims) };
   const highest = Math.max(0, ...claims.map(([claimed]) => claimed));
   if (claim <= highest)
-    return { why: `timeline ${claim} is not above ${highest}, already claimed` };
+    return { why: `timeline ${claim} is not above ${highest}, which is already reserved` };
   return { value: encodeClaims([...claims, [claim, name]]) };
 }
 
@@ -259,6 +259,6 @@ function lost(answer: Transaction): CampaignResult {
     won: false,
     why: leader
       ? `the leader key is held by ${leader.value}`
-      : 'the leader key is free, but what the transaction relied on has changed',
+      : 'the leader key is free, but the cluster state in etcd changed since the last read',
   };
 }

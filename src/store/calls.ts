@@ -44,7 +44,7 @@ export class Budget {
 
 /** A cluster that is restored or set up anew never has an id again that it had. */
 const TWO_CLUSTERS =
-  'the endpoints of the store belong to more than one cluster of it, each with keys of its own: members may lead there at the same time; give all of them the endpoints of one';
+  'the etcd endpoints belong to more than one etcd cluster, and each could elect its own primary; set etcd3.hosts to the same etcd cluster on all members';
 
 /**
  * More revisions than etcd makes by writes: at once, and in each second. Its manual has a restore add 1,000,000,000; the
@@ -104,7 +104,7 @@ export class Calls {
 
   /** Applies from the next operation on. @throws RangeError unless positive */
   set retryTimeoutMs(ms: number) {
-    if (!(ms > 0)) throw new RangeError(`retry timeout: ${ms} ms`);
+    if (!(ms > 0)) throw new RangeError(`retry timeout must be positive, found ${ms} ms`);
     this.#retryTimeoutMs = ms;
   }
 
@@ -119,7 +119,8 @@ export class Calls {
 
   /** See {@link CallOptions.forgetAfterMs}. @throws RangeError unless positive */
   set forgetAfterMs(ms: number) {
-    if (!(ms > 0)) throw new RangeError(`time to forget a wiped store: ${ms} ms`);
+    if (!(ms > 0))
+      throw new RangeError(`time to accept a wiped etcd must be positive, found ${ms} ms`);
     this.#forgetAfterMs = ms;
   }
 
@@ -189,11 +190,11 @@ export class Calls {
       if (answer.revision >= needed) {
         this.saw(answer);
         if (isAnotherPast(this.#lastRange, answer) || this.#isFromBefore(answer))
-          this.isAnother('the store shows keys as they were before: it was restored');
+          this.isAnother('etcd returned older versions of the keys: it was restored from a backup');
         this.#lastRange = answer;
         return answer;
       }
-      why = `revision ${answer.revision} is older than ${needed}, which is known`;
+      why = `stale etcd response: revision ${answer.revision} is older than ${needed}`;
       return null;
     });
     if (range === null) throw new StoreUnavailable(`read: ${why}`, false);
@@ -221,14 +222,14 @@ export class Calls {
       const mostWrites = Math.min(LEAP + LEAP_PER_SECOND * silentSeconds, CERTAIN_LEAP);
       if (header.revision - last.revision > mostWrites)
         this.isAnother(
-          `the store leapt from revision ${last.revision} to ${header.revision}: it was restored`,
+          `etcd jumped from revision ${last.revision} to ${header.revision}: it was restored`,
         );
       return;
     }
     const changed =
       header.revision < last.revision
-        ? `the store went back from revision ${last.revision} to ${header.revision}: it was restored or wiped`
-        : `the store is not the one it was at revision ${last.revision}: it was restored, wiped or replaced`;
+        ? `etcd went back from revision ${last.revision} to ${header.revision}: it was restored or wiped`
+        : `the identity of the etcd cluster changed after revision ${last.revision}: it was restored, wiped or replaced`;
     this.isAnother(this.#formerClusters.has(header.clusterId) ? TWO_CLUSTERS : changed);
     this.#formerClusters.add(last.clusterId);
   }

@@ -23,8 +23,8 @@ import { guard, refresh, renew } from './lease-renewal.ts';
 import { grantLease, leaseRemaining } from './leases.ts';
 import * as operators from './operators.ts';
 import { settled } from './repeatable-txn.ts';
-import { FormerClaims, recordClaims } from './reset/former-reservations.ts';
-import { HeardElection } from './reset/last-election.ts';
+import { FormerReservations, recordClaims } from './reset/former-reservations.ts';
+import { LastElection } from './reset/last-election.ts';
 import { dropLeaderKey, FormerSync, type KeptSync } from './reset/restored.ts';
 import type {
   CampaignResult,
@@ -35,7 +35,7 @@ import type {
   Store,
 } from './store.ts';
 import { writeSync } from './sync.ts';
-import { Written, writeOnce } from './write-cache.ts';
+import { WriteCache, writeOnce } from './write-cache.ts';
 
 export interface ClusterStoreOptions {
   /** Contract 2.1; default in Patroni: `service`. */
@@ -54,18 +54,18 @@ export interface ClusterStoreOptions {
 export class ClusterStore implements Store {
   readonly #store: KeyValueStore;
   readonly #calls: Calls;
-  readonly #written = new Written();
+  readonly #written = new WriteCache();
   readonly #before: KnownBefore;
-  readonly #claims = new FormerClaims();
+  readonly #claims = new FormerReservations();
   readonly #sync: FormerSync;
-  readonly #heard: HeardElection;
+  readonly #heard: LastElection;
   readonly #apiUrl: string | null;
 
   constructor(store: KeyValueStore, options: ClusterStoreOptions) {
     const keys = keysOf(options.namespace, options.scope);
     this.#store = store;
     this.#apiUrl = options.apiUrl ?? null;
-    this.#heard = new HeardElection(keys.elected);
+    this.#heard = new LastElection(keys.elected);
     this.#before = options.before ?? new KnownBefore();
     this.#sync = new FormerSync(options.written);
     this.#calls = new Calls(store, keys, options.clock, options.retryTimeoutMs, () => {
@@ -98,7 +98,9 @@ export class ClusterStore implements Store {
     const found = this.#heard.among(kvs);
     const view = decodeView(this.#calls.keys, revision, found, this.#calls.wentBack, this.#before);
     if (this.#sync.recall(view))
-      this.#calls.isAnother('the store lacks what this member wrote: it was restored or wiped');
+      this.#calls.isAnother(
+        'etcd is missing data that this member wrote: it was restored or wiped',
+      );
     const { replaced, wentBack, full } = this.#calls;
     const timelines = this.#claims.of(view);
     const sync = this.#sync.of(view, wentBack === null, timelines);

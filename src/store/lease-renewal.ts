@@ -44,14 +44,14 @@ export async function renew(
       return { ttlSeconds, proven: false, lost: true, why, movedTo };
     }
     if (ttlSeconds <= 0) {
-      const why = 'the lease is gone, the leader key is about to follow';
+      const why = 'the lease has expired, and etcd is about to delete the leader key';
       return { ttlSeconds: 0, proven: false, lost: false, why };
     }
     if (sameTerm(alive, proof)) {
       return { ttlSeconds, proven: true, lost: false, why: 'proven in the same raft term' };
     }
     if (round === MOST_ROUNDS || budget.leftMs === 0) {
-      const why = `the keep-alive was answered in raft term ${alive.raftTerm}, the read in ${proof.raftTerm}`;
+      const why = `the etcd leader changed during the renewal: the keep-alive was answered in raft term ${alive.raftTerm}, the read in ${proof.raftTerm}`;
       return { ttlSeconds, proven: false, lost: false, why };
     }
   }
@@ -72,7 +72,7 @@ export async function refresh(
     const read = await calls.get([calls.keys.leader], budget);
     if (sameTerm(alive, read)) return { ttlSeconds: alive.ttlSeconds };
     if (round === MOST_ROUNDS || budget.leftMs === 0)
-      throw new StoreUnavailable('keep-alive: the store changed its leader meanwhile', false);
+      throw new StoreUnavailable('keep-alive: the etcd leader changed during the request', false);
   }
 }
 
@@ -92,7 +92,9 @@ async function proveLeaderKey(
   const get = [{ get: leader }];
   const answer = await calls.transact(compare, get, get, budget);
   const found = answer.reads[0];
-  const holder = found ? `held by ${found.value} with another lease or revision` : 'not there';
+  const holder = found
+    ? `held by ${found.value} with another lease or revision`
+    : 'missing (expired or deleted)';
   const why = `the leader key is ${holder}`;
   const { leaseId = null, modRevision = 0 } = found?.value === name ? found : {};
   const movedTo = leaseId === null ? undefined : { leaseId, modRevision };

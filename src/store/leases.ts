@@ -49,7 +49,10 @@ export async function leaseRemaining(calls: Calls, leaseId: string): Promise<Lea
     return { leftMs: remainingSeconds * 1000, ttlMs: grantedSeconds * 1000 };
   const read = await calls.get([calls.keys.leader], budget);
   if (sameTerm(answer, read)) return { leftMs: 0, ttlMs: 0 };
-  throw new StoreUnavailable('lease time to live: the store changed its leader meanwhile', false);
+  throw new StoreUnavailable(
+    'lease time to live: the etcd leader changed during the request',
+    false,
+  );
 }
 
 /** Never rejects. What cannot be revoked ends by itself: nobody keeps it alive. */

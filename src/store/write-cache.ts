@@ -1,6 +1,6 @@
 /**
- * What this agent last wrote, by key: unchanged values are not written again (an etcd that nobody
- * compacts keeps every revision; F3), and its own changes are told from those of others.
+ * The last value that this daemon wrote to each key. It avoids rewriting unchanged values, as etcd keeps every revision
+ * until compaction (rule F3), and identifies the watch events that this daemon caused.
  */
 import type { Calls } from './calls.ts';
 import type { Compare, KeyValue } from './keyvalue.ts';
@@ -12,7 +12,7 @@ interface Entry {
   readonly revision: number | null;
 }
 
-export class Written {
+export class WriteCache {
   readonly #entries = new Map<string, Entry>();
 
   isUnchanged(key: string, value: string, leaseId: string | null): boolean {
@@ -62,7 +62,7 @@ export class Written {
  */
 export async function writeOnce(
   calls: Calls,
-  written: Written,
+  written: WriteCache,
   guards: readonly Compare[],
   { key, value, leaseId }: Pick<KeyValue, 'key' | 'value' | 'leaseId'>,
 ): Promise<boolean> {

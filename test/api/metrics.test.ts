@@ -198,8 +198,8 @@ describe('what is exposed', () => {
       ]);
   });
 
-  test('is what docs/metrics.md says (node scripts/build/generate-docs.ts writes it)', () => {
-    const path = join(import.meta.dirname, '../../docs/metrics.md');
+  test('is what docs/reference/metrics.md says (node scripts/build/generate-docs.ts writes it)', () => {
+    const path = join(import.meta.dirname, '../../docs/reference/metrics.md');
     expect(readFileSync(path, 'utf8')).toBe(metricsMarkdown());
   });
 

@@ -185,7 +185,7 @@ export function describeCluster(name: string, subject: () => Subject, clock: () 
       await current().remove('leader');
       const renewal = await one.renew('n1', leadership);
       expect(renewal).toMatchObject({ proven: false, lost: true, ttlSeconds: 30 });
-      expect(renewal.why).toContain('not there');
+      expect(renewal.why).toContain('is missing');
     });
 
     test('resigning frees the key and leaves the marker, once', async () => {

@@ -140,7 +140,7 @@ describe('a store that was wiped and kept its cluster id (D20)', () => {
     const view = await store.read();
     expect(view).toMatchObject({ leader: null, revision: 1 });
     expect(view.problems).toEqual([
-      'the store went back from revision 3 to 1: it was restored or wiped',
+      'etcd went back from revision 3 to 1: it was restored or wiped',
     ]);
     expect(await store.renew('n1', leadership)).toMatchObject({ proven: false, lost: true });
     faulty.clock.advance(FORGET_MS);
@@ -154,7 +154,7 @@ describe('a store that was wiped and kept its cluster id (D20)', () => {
     };
     expect(await problems('1')).toBe('');
     expect(await problems('2')).toMatch(/it was restored, wiped or replaced$/);
-    expect(await problems('1')).toMatch(/^the endpoints of the store belong to more than one/);
+    expect(await problems('1')).toMatch(/^the etcd endpoints belong to more than one/);
   });
 
   test('what was written to the old one is written again', async () => {
@@ -258,7 +258,7 @@ describe('other failures', () => {
     const hints: string[] = [];
     store.watch((why) => void hints.push(why));
     memory.breakWatches('compacted');
-    expect(hints.slice(0, 2)).toEqual(['compacted', 'watch: begins']);
+    expect(hints.slice(0, 2)).toEqual(['compacted', 'watch: started']);
   });
 
   test('the time for operations can be changed', () => {

@@ -148,7 +148,7 @@ export class MemoryStore {
   breakWatches(why: string): void {
     for (const watcher of [...this.#watchers]) {
       watcher.onGap(why);
-      watcher.onGap('watch: begins');
+      watcher.onGap('watch: started');
     }
   }
 
@@ -216,7 +216,7 @@ export class MemoryStore {
   watch(watcher: Watcher): { stop(): void } {
     this.#watchers.add(watcher);
     queueMicrotask(() => {
-      if (this.#watchers.has(watcher)) watcher.onGap('watch: begins');
+      if (this.#watchers.has(watcher)) watcher.onGap('watch: started');
     });
     return { stop: () => void this.#watchers.delete(watcher) };
   }

@@ -1,11 +1,11 @@
-/** Answers to the same question within one millisecond are looked up and written out once (rule F6). */
+/** Caches responses, so that identical requests within one millisecond are computed and serialized once (rule F6). */
 import type { Snapshot } from '../../status/status.ts';
 
 /** Whoever asks for more is answered without. */
 const MOST_KEPT = 64;
 
 /** Values by key, as long as nothing but the time has changed, and that by less than a millisecond. */
-export class Remembered<T> {
+export class AnswerCache<T> {
   readonly #kept = new Map<string, T>();
   #of: Snapshot | null = null;
 
@@ -39,3 +39,5 @@ function isEqual<F extends object>(one: F, other: F): boolean {
   for (const name in other) if (other[name] !== one[name as keyof F]) return false;
   return true;
 }
+
+export { AnswerCache as Remembered };

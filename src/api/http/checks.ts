@@ -9,7 +9,7 @@ import type { StatusSource } from '../../status/status.ts';
 import { comesBack, maySoonLead } from '../facts.ts';
 import { asksForPrimary } from '../health.ts';
 import { healthCheck, ROUTES } from '../routes.ts';
-import { Answers, type Written } from './serialize.ts';
+import { Answers, type SerializedAnswer } from './serialize.ts';
 
 /**
  * Longest time that an answer is held, ms: less than the second that many a check waits for, ours in
@@ -53,7 +53,7 @@ export class HealthChecks {
   }
 
   /** The answer that can be sent at once. Null: it is no plain check, or one to be held. */
-  now(method: string, url: string, socket: Socket): Written | null {
+  now(method: string, url: string, socket: Socket): SerializedAnswer | null {
     const path = pathOf(method, url);
     if (path === null) return null;
     try {
@@ -75,7 +75,7 @@ export class HealthChecks {
     return true;
   }
 
-  #unlessHeld(method: string, url: string, path: string, socket: Socket): Written | null {
+  #unlessHeld(method: string, url: string, path: string, socket: Socket): SerializedAnswer | null {
     const answer = this.#answers.to(method, url);
     const mayWait = answer.status !== 200 && this.#held.size < MOST_HELD;
     const held = mayWait && this.#isForLater(path, socket);
@@ -130,7 +130,7 @@ export class HealthChecks {
     response.once('close', end);
   }
 
-  #send(response: ServerResponse, { status, type, text }: Written): void {
+  #send(response: ServerResponse, { status, type, text }: SerializedAnswer): void {
     const own = this.#options.headers();
     for (const name in own) response.setHeader(name, own[name] as string);
     response.statusCode = status;

@@ -161,7 +161,7 @@ export class Refusals {
       before.more += 1;
       return;
     }
-    const more = before?.more ? ` (and ${before.more} times more since it was last said)` : '';
+    const more = before?.more ? ` (and ${before.more} more since the last message)` : '';
     this.#said.delete(key);
     this.#said.set(key, { at: now, more: 0 });
     dropOldest(this.#said);

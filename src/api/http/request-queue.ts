@@ -1,12 +1,12 @@
 /**
- * One request in each turn of the event loop. Node.js would answer all that have come before it looks at anything
- * else, and a renewal of the lease needs several turns: a few hundred callers of `/metrics` could make it late.
+ * Serves one request per event loop iteration. Node.js would otherwise answer all pending requests first, and a few
+ * hundred callers of `/metrics` could delay a lease renewal, which needs several iterations.
  */
 import type { Socket } from 'node:net';
 import { networkOf } from './limits.ts';
 
 /** Bounded as connections are: each has one request at a time (`isCutOff`). */
-export class Turns {
+export class RequestQueue {
   /** By {@link networkOf}, which take turns too: a member's question is not behind all those of a stranger. */
   readonly #waiting = new Map<string, Set<() => void>>();
   #taken = false;

@@ -2,13 +2,13 @@
 import type { Snapshot, StatusSource } from '../../status/status.ts';
 import type { View } from '../answer.ts';
 import { jsonText } from '../json.ts';
-import { Remembered } from './answer-cache.ts';
+import { AnswerCache } from './answer-cache.ts';
 
 const JSON_TEXT = 'application/json; charset=utf-8';
 /** With the version of Prometheus's text format, which `/metrics` has (C-3.1, C-4). */
 const PLAIN_TEXT = 'text/plain; version=0.0.4; charset=utf-8';
 
-export interface Written {
+export interface SerializedAnswer {
   readonly status: number;
   /** Null where there is none. */
   readonly type: string | null;
@@ -18,7 +18,7 @@ export interface Written {
 export class Answers {
   readonly #source: StatusSource;
   readonly #view: View;
-  readonly #kept = new Remembered<Written>();
+  readonly #kept = new AnswerCache<SerializedAnswer>();
 
   constructor(source: StatusSource, view: View) {
     this.#source = source;
@@ -26,7 +26,7 @@ export class Answers {
   }
 
   /** @param url path and query as they came */
-  to(method: string | undefined, url: string): Written {
+  to(method: string | undefined, url: string): SerializedAnswer {
     const wordless = method === 'HEAD' || method === 'OPTIONS';
     const snapshot = this.#source.snapshot();
     return this.#kept.get(snapshot, wordless ? `- ${url}` : url, () =>
@@ -35,7 +35,7 @@ export class Answers {
   }
 }
 
-function written(view: View, snapshot: Snapshot, url: string, wordless: boolean): Written {
+function written(view: View, snapshot: Snapshot, url: string, wordless: boolean): SerializedAnswer {
   const mark = url.indexOf('?');
   const { status, body } = view(snapshot, {
     path: mark < 0 ? url : url.slice(0, mark),

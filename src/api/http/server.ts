@@ -29,7 +29,7 @@ import {
   RateLimit,
   Refusals,
 } from './limits.ts';
-import { Turns } from './request-queue.ts';
+import { RequestQueue } from './request-queue.ts';
 import { Answers } from './serialize.ts';
 import { type ApiTls, renewSecure, secureOptions, watchHandshakes } from './tls.ts';
 import { Wire } from './wire.ts';
@@ -172,10 +172,10 @@ function shorten(app: FastifyInstance, options: ChecksOptions): void {
     }
     for (const other of others) other.apply(server, its);
   };
-  const turns = new Turns();
+  const queue = new RequestQueue();
   // Before anything is made of it: a query that is taken apart needs many times its size, and a refusal costs too.
   const first = (...its: RequestAndResponse): void => {
-    if (!isCutOff(...its)) turns.take(its[0].socket, () => serve(...its));
+    if (!isCutOff(...its)) queue.take(its[0].socket, () => serve(...its));
   };
   server.removeAllListeners('request').on('request', first);
   app.addHook('preClose', (done) => {
@@ -254,7 +254,7 @@ function answeringFresh({ status, freshen, onError }: ApiOptions, view: View): H
       await within(
         clock,
         lookTime(Number(request.headers[PATIENCE_HEADER])),
-        'looking at PostgreSQL',
+        'querying PostgreSQL',
         freshen(),
       );
     } catch (error) {

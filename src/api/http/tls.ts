@@ -82,5 +82,5 @@ function clientRules({ verifyClient }: ApiTls): {
 
 /** OpenSSL's own words, or its code for them. */
 function reasonOf(error: NodeJS.ErrnoException & { readonly reason?: string }): string {
-  return error.reason ?? error.code ?? 'no handshake';
+  return error.reason ?? error.code ?? 'TLS handshake failed';
 }

@@ -6,7 +6,7 @@
 import { type Server, STATUS_CODES } from 'node:http';
 import type { Socket } from 'node:net';
 import { Server as TlsServer } from 'node:tls';
-import type { Written } from './serialize.ts';
+import type { SerializedAnswer } from './serialize.ts';
 
 /** More than any balancer sends, bytes. */
 const LONGEST_REQUEST = 1024;
@@ -23,7 +23,7 @@ const KEEP_ALIVE = /^connection:.*\bkeep-alive\b/im;
 
 export interface WireOptions {
   /** Null: it is for the HTTP server. */
-  readonly answer: (method: string, url: string, socket: Socket) => Written | null;
+  readonly answer: (method: string, url: string, socket: Socket) => SerializedAnswer | null;
   /** Added to every answer; names in lower case. */
   readonly headers: () => Readonly<Record<string, string>>;
   /** How long a connection may be silent before its first request, and between two, ms. */
@@ -42,7 +42,7 @@ export class Wire {
   readonly #toServer: (socket: Socket) => void;
   /** Connections that the HTTP server knows nothing of. */
   readonly #sockets = new Set<Socket>();
-  #last: { answer: Written; question: Question; bytes: Buffer } | null = null;
+  #last: { answer: SerializedAnswer; question: Question; bytes: Buffer } | null = null;
   #closed = false;
 
   /** Takes the connections of `server`, on which nobody but Node's HTTP listens for them yet. */
@@ -102,7 +102,7 @@ export class Wire {
   }
 
   /** An answer is the same object for a millisecond at the most. */
-  #bytes(question: Question, answer: Written): Buffer {
+  #bytes(question: Question, answer: SerializedAnswer): Buffer {
     const last = this.#last;
     const { method, keepAlive } = last?.question ?? {};
     if (last?.answer === answer && method === question.method && keepAlive === question.keepAlive)
@@ -121,7 +121,7 @@ function questionOf(text: string): Question | null {
 
 function bytesOf(
   { method, keepAlive }: Question,
-  { status, type, text = '' }: Written,
+  { status, type, text = '' }: SerializedAnswer,
   { headers, keepAliveMs }: WireOptions,
 ): Buffer {
   const body = Buffer.from(text);

@@ -1,7 +1,7 @@
 /**
  * Prometheus's text format, version 0.0.4. Written here and not by a library: a value such as
  * `040104` and the comment that the contract asks for are beyond prom-client, which costs 16 MB and
- * holds up the event loop for 0.2 s when it is loaded (docs/decisions.md).
+ * holds up the event loop for 0.2 s when it is loaded (docs/design/decisions.md).
  */
 import type { Histogram } from '../../base/measures.ts';
 

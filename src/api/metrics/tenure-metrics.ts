@@ -11,63 +11,63 @@ export const OWN_METRICS: readonly Metric<Snapshot>[] = [
   {
     name: 'tenure_info',
     type: 'gauge',
-    help: 'Always 1; the label says the version of Tenure.',
+    help: 'Always 1; the label is the Tenure version.',
     samples: () => [{ labels: { version: TENURE_VERSION }, value: 1 }],
   },
   {
     name: 'tenure_lease_remaining_seconds',
     type: 'gauge',
-    help: 'Time for which leadership is still proven; only on the holder of the leader key.',
+    help: 'Time until the last confirmed lease renewal expires; only on the leader.',
     samples: ({ leaderDeadline, now }) =>
       number(leaderDeadline === null ? null : Math.max(0, leaderDeadline - now) / 1000),
   },
   {
     name: 'tenure_lease_renewal_seconds',
     type: 'histogram',
-    help: 'From sending a renewal of the leader key to its proof.',
+    help: 'Time to renew the leader lease and confirm the renewal.',
     samples: ({ measures }) => times(measures.renewals),
   },
   {
     name: 'tenure_lease_renewals_missed_total',
     type: 'counter',
-    help: 'Renewals of the leader key that failed or could not be proven.',
+    help: 'Leader lease renewals that failed or could not be confirmed.',
     samples: ({ measures }) => number(measures.renewalsMissed),
   },
   {
     name: 'tenure_tick_seconds',
     type: 'histogram',
-    help: 'One turn of the loop: look, decide, act, publish.',
+    help: 'Duration of an HA cycle.',
     samples: ({ measures }) => times(measures.ticks),
   },
   {
     name: 'tenure_tick_overdue_seconds',
     type: 'gauge',
-    help: 'How long the next turn of the loop has been due.',
+    help: 'Time by which the next HA cycle is overdue.',
     samples: ({ nextTickDue, now }) => number(Math.max(0, now - nextTickDue) / 1000),
   },
   {
     name: 'tenure_decision_seconds',
     type: 'histogram',
-    help: 'Deciding alone.',
+    help: 'Duration of the decision step of an HA cycle.',
     samples: ({ measures }) => times(measures.decisions),
   },
   {
     name: 'tenure_rule',
     type: 'gauge',
-    help: 'Always 1; the label names the rule of the latest decision.',
+    help: 'Always 1; the label is the rule behind the latest decision.',
     samples: ({ decision }) =>
       decision === null ? [] : [{ labels: { rule: decision.rule }, value: 1 }],
   },
   {
     name: 'tenure_failover_phase_seconds',
     type: 'histogram',
-    help: 'What failovers were made of, on the node that did it; see docs/metrics.md for the phases.',
+    help: 'Duration of the failover and switchover phases that ran on this node.',
     samples: ({ measures }) => PHASES.flatMap((phase) => times(measures.phases[phase], { phase })),
   },
   {
     name: 'tenure_jobs_total',
     type: 'counter',
-    help: 'Work on PostgreSQL that has ended, by kind and outcome.',
+    help: 'Finished PostgreSQL jobs, by kind and outcome.',
     samples: ({ measures }) =>
       [...measures.jobs].flatMap(([job, { ok, failed }]): Sample[] => [
         { labels: { job, outcome: 'ok' }, value: ok },
@@ -77,14 +77,14 @@ export const OWN_METRICS: readonly Metric<Snapshot>[] = [
   {
     name: 'tenure_guard_state',
     type: 'gauge',
-    help: '1 for the state that the guard process is in, 0 for the others.',
+    help: '1 for the current state of the fencing process (tenure-guard), 0 for the others.',
     samples: ({ guard }) =>
       GUARD_STATES.map((state) => ({ labels: { state }, value: guard.state === state ? 1 : 0 })),
   },
   {
     name: 'tenure_watchdog_state',
     type: 'gauge',
-    help: '1 for the state of the hardware watchdog, 0 for the others.',
+    help: '1 for the current state of the hardware watchdog, 0 for the others.',
     samples: ({ watchdog }) =>
       WATCHDOG_STATES.map((state) => ({
         labels: { state },
@@ -94,25 +94,25 @@ export const OWN_METRICS: readonly Metric<Snapshot>[] = [
   {
     name: 'tenure_unconfirmed_commits',
     type: 'gauge',
-    help: 'Commits that ceased to wait for standbys before one had confirmed them: a failover may lose them.',
+    help: 'Commits that stopped waiting before a synchronous standby confirmed them; a failover may lose them.',
     samples: ({ cluster }) => number(cluster === null ? null : (cluster.unconfirmed?.count ?? 0)),
   },
   {
     name: 'tenure_archive_pending_files',
     type: 'gauge',
-    help: 'WAL files that the daemon keeps aside until it has archived them, or that wait behind a failing archiver.',
+    help: 'WAL files that the daemon has saved for archiving, or that are queued behind a failing archiver.',
     samples: ({ measures }) => number(measures.archive()?.pending ?? null),
   },
   {
     name: 'tenure_archive_failed_files',
     type: 'gauge',
-    help: 'Pending WAL files that could not be archived: the archive may have a gap.',
+    help: 'Pending WAL files that could not be archived; the archive may have a gap.',
     samples: ({ measures }) => number(measures.archive()?.failed ?? null),
   },
   {
     name: 'tenure_etcd_requests_total',
     type: 'counter',
-    help: 'Requests to etcd, by kind (harmless: of leases) and outcome.',
+    help: 'etcd requests by kind and outcome; the kind harmless covers lease keep-alives and TTL queries.',
     samples: ({ measures }) =>
       REQUEST_KINDS.flatMap((kind) =>
         OUTCOMES.map((outcome) => ({
@@ -124,38 +124,38 @@ export const OWN_METRICS: readonly Metric<Snapshot>[] = [
   {
     name: 'tenure_etcd_request_seconds',
     type: 'histogram',
-    help: 'Requests to etcd, all endpoints that were tried together.',
+    help: 'Duration of etcd requests, including retries on other endpoints.',
     samples: ({ measures }) =>
       REQUEST_KINDS.flatMap((kind) => times(measures.requestTimes[kind], { kind })),
   },
   {
     name: 'tenure_event_loop_delay_seconds',
     type: 'histogram',
-    help: 'By how much timers of the daemon were late.',
+    help: 'Delay of timers in the daemon.',
     samples: ({ measures }) => times(measures.lateness),
   },
   {
     name: 'tenure_child_processes',
     type: 'gauge',
-    help: 'Tools and scripts that run now; neither PostgreSQL nor the guard.',
+    help: 'Running tools and scripts, excluding PostgreSQL and the fencing process.',
     samples: ({ measures }) => number(measures.children().running),
   },
   {
     name: 'tenure_child_processes_started_total',
     type: 'counter',
-    help: 'Tools and scripts that were started.',
+    help: 'Tools and scripts started.',
     samples: ({ measures }) => number(measures.children().started),
   },
   {
     name: 'process_resident_memory_bytes',
     type: 'gauge',
-    help: 'Memory of the daemon.',
+    help: 'Resident memory of the daemon.',
     samples: () => number(process.memoryUsage.rss()),
   },
   {
     name: 'process_cpu_seconds_total',
     type: 'counter',
-    help: 'Processor time of the daemon.',
+    help: 'User and system CPU time of the daemon.',
     samples: () => {
       const { user, system } = process.cpuUsage();
       return number((user + system) / 1e6);
@@ -164,7 +164,7 @@ export const OWN_METRICS: readonly Metric<Snapshot>[] = [
   {
     name: 'process_start_time_seconds',
     type: 'gauge',
-    help: 'When the daemon was started, seconds since the epoch.',
+    help: 'Start time of the daemon, in seconds since the epoch.',
     samples: () => number(Math.round(performance.timeOrigin) / 1000),
   },
 ];

@@ -90,8 +90,8 @@ function whyUnknown(operator: Operator, awaited: Awaited, { leader }: ClusterVie
 function reasonOf({ snapshot }: Operator, { candidate }: Awaited): string {
   const { name, decision } = snapshot();
   const own = candidate === name ? decision?.why : undefined;
-  const why = own ?? `GET /patroni of ${candidate ?? 'each member'} says why`;
-  return `nobody leads yet (${why}); the request stands until somebody does, or DELETE /switchover`;
+  const why = own ?? `see GET /patroni on ${candidate ?? 'each member'}`;
+  return `no leader yet (${why}); the request stays pending until a leader is elected; cancel it with DELETE /switchover`;
 }
 
 function verb({ action }: Awaited): string {

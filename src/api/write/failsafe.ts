@@ -5,7 +5,7 @@ import { servingPostgres } from '../facts.ts';
 import type { Operator, Reply } from '../operator.ts';
 import { withSchema } from '../route.ts';
 
-const NO_NAME = 'name: the member that leads, found none';
+const NO_NAME = 'name is required and must be the name of the leader';
 
 /** Only the name is essential. Other invalid fields are ignored, because a refusal demotes the leader. */
 const FailsafeBody = z.object({

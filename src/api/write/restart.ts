@@ -78,7 +78,7 @@ async function restartOrSchedule(
 }
 
 async function isPausedNow(operator: Operator): Promise<boolean> {
-  const read = within(operator.clock, STORE_MS, 'reading the store', operator.store.read());
+  const read = within(operator.clock, STORE_MS, 'reading from etcd', operator.store.read());
   return settingsNow(operator, await read.catch(() => null)).paused;
 }
 

@@ -76,7 +76,7 @@ async function changeLeader(
   }
   if (!written) return inProgress(title);
   const { action, candidate, scheduledAt } = wish;
-  operator.hint(`${action} was asked for`);
+  operator.hint(`${action} requested`);
   if (scheduledAt !== null) return reply(202, `${title} scheduled`);
   return awaitLeader(operator, { action, candidate, from: cluster.leader?.name ?? null });
 }
@@ -217,7 +217,8 @@ export async function deleteSwitchover(operator: Operator): Promise<Reply> {
   if (failover === null || (leader !== null && failover.scheduledAt === null))
     return reply(404, 'no switchover is scheduled');
   const withdrawn = await operator.store.deleteFailover(failover.modRevision);
-  if (!withdrawn) return reply(409, 'the failover key has changed meanwhile');
-  operator.hint('the request to hand over was withdrawn');
+  if (!withdrawn)
+    return reply(409, 'not cancelled: the failover key changed at the same time; try again');
+  operator.hint('switchover or failover cancelled');
   return reply(200, 'scheduled switchover deleted');
 }

@@ -1,4 +1,4 @@
-/** What keys meant when they were last read: what stands there as it stood is not read again. */
+/** Caches decoded values, so that a key is decoded again only when it has changed. */
 
 import type { KeyValue } from '../keyvalue.ts';
 import { deepFreeze } from './json.ts';
@@ -6,7 +6,7 @@ import type { Report } from './problems.ts';
 
 type Decode<T> = (kv: KeyValue, report: Report) => T;
 
-export class Unchanged<T> {
+export class DecodeCache<T> {
   #known = new Map<string, { readonly kv: KeyValue; readonly meaning: T }>();
 
   /** The same for a key that there is once, or not. */

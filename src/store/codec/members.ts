@@ -72,7 +72,7 @@ function decodeFields(fields: Fields, report: Report): MemberRecord {
   const text = (name: string): string | null => {
     const value = fields[name];
     if (typeof value === 'string') return value;
-    if (value !== undefined && value !== null) report(`${name} ${described(value)}`, 'a text');
+    if (value !== undefined && value !== null) report(`${name} ${described(value)}`, 'a string');
     return null;
   };
   const position = (name: string): number | null => {

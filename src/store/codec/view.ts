@@ -16,7 +16,7 @@ import {
   decodeStatus,
   decodeSync,
 } from './codecs.ts';
-import { sameKeys, Unchanged } from './decode-cache.ts';
+import { DecodeCache, sameKeys } from './decode-cache.ts';
 import { deepFreeze } from './json.ts';
 import { type Keys, memberName } from './keys.ts';
 import { decodeMember } from './members.ts';
@@ -25,12 +25,12 @@ import { decodeClaims, decodeElected, decodeHandover, decodeUnconfirmed } from '
 
 /** What is kept from one view to the next: most of it stands as it stood. */
 export class KnownBefore {
-  readonly members = new Unchanged<Member>();
-  readonly config = new Unchanged<ClusterView['config']>();
-  readonly status = new Unchanged<StatusKey>();
-  readonly history = new Unchanged<ClusterView['history']>();
-  readonly timelines = new Unchanged<ClusterView['timelines']>();
-  readonly floor = new Unchanged<ClusterView['floor']>();
+  readonly members = new DecodeCache<Member>();
+  readonly config = new DecodeCache<ClusterView['config']>();
+  readonly status = new DecodeCache<StatusKey>();
+  readonly history = new DecodeCache<ClusterView['history']>();
+  readonly timelines = new DecodeCache<ClusterView['timelines']>();
+  readonly floor = new DecodeCache<ClusterView['floor']>();
   view: { readonly of: readonly KeyValue[]; readonly decoded: ClusterView } | null = null;
 }
 
@@ -100,7 +100,7 @@ function standing(
 function decodeStatusOf(
   [status, reportStatus]: [KeyValue | undefined, Report],
   [optime, reportOptime]: [KeyValue | undefined, Report],
-  before: Unchanged<StatusKey>,
+  before: DecodeCache<StatusKey>,
 ): StatusKey {
   const decode = (kv: KeyValue | undefined, report: Report): StatusKey => ({
     ...decodeStatus(kv?.value, optime?.value, report, reportOptime),
@@ -126,7 +126,7 @@ function decodeMembers(
   keys: Keys,
   kvs: readonly KeyValue[],
   problems: Problems,
-  before: Unchanged<Member>,
+  before: DecodeCache<Member>,
 ): Member[] {
   const members = before.read(
     kvs.filter(({ key }) => memberName(keys, key) !== null),

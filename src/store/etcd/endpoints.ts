@@ -348,7 +348,7 @@ export class Endpoints {
   #check(endpoint: Endpoint, header: Header, { kind, options }: Call<unknown>): void {
     if (this.#histories.isStranger(this.#endpoints.indexOf(endpoint), header, options))
       throw new OtherStore(
-        'belongs to another cluster of etcd than before: not used while leases of that may be alive, unless most addresses do',
+        'belongs to a different etcd cluster; ignored until leases in the previous cluster have expired or most endpoints report the new one; check etcd3.hosts',
       );
     const refusal = this.#histories.refusal(header, kind, options);
     if (refusal !== null) throw new StaleAnswer(refusal);
@@ -367,7 +367,9 @@ export class Endpoints {
     mayHaveHappened: boolean,
   ): Error {
     const reasons = [...failures.values()].join('; ');
-    const why = this.#closing.signal.aborted ? 'closed' : reasons || 'no time left';
+    const why = this.#closing.signal.aborted
+      ? 'the client is closed'
+      : reasons || 'timed out before the request was sent';
     return new StoreUnavailable(`etcd: ${what}: ${why}`, mayHaveHappened);
   }
 }

@@ -115,7 +115,7 @@ export class EtcdWatch {
           );
         } else if (answer.created) {
           created = true;
-          this.#onGap('watch: begins');
+          this.#onGap('watch: started');
         } else {
           this.#report(answer);
         }

@@ -1,4 +1,4 @@
-/** Claims of timelines that a store which was restored or emptied has forgotten. */
+/** Timeline reservations that etcd lost when it was restored or wiped. */
 import type { ClusterView, TimelineClaims } from '../../core/model/model.ts';
 import type { Budget, Calls } from '../calls.ts';
 import { type Claim, encodeClaims } from '../codec/tenure-keys.ts';
@@ -7,7 +7,7 @@ import { type Claim, encodeClaims } from '../codec/tenure-keys.ts';
  * What was claimed in the store before is taken (rule S6): newer claims than this store has are added to its own, and
  * written down there. So are those of a key that was deleted by hand: one that is given back stays, with the others.
  */
-export class FormerClaims {
+export class FormerReservations {
   /** As last read. */
   #last: TimelineClaims | null = null;
   /** Won by this daemon since. */

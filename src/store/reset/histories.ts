@@ -116,10 +116,11 @@ export class Histories {
       this.#doubt = null;
       this.#goodAt = this.#clock.now();
     } else if (kind === 'read') this.#suspect(clusterId, options);
-    if (raftTerm < highest) return `answered in raft term ${raftTerm}, but ${highest} has begun`;
+    if (raftTerm < highest)
+      return `stale response in raft term ${raftTerm}; term ${highest} was already seen`;
     this.#terms.set(clusterId, raftTerm);
     if (kind !== 'read' || revision >= known) return null;
-    return `answered with revision ${revision}, but ${known} is known`;
+    return `stale response with revision ${revision}; revision ${known} was already seen`;
   }
 
   /**

@@ -1,11 +1,10 @@
 /**
- * The last election that the watch told of. Where all keys of the cluster are deleted by hand right after one, no look
- * has seen who won, nor `tenure/elected`, which says so: others would be elected while the winner still has its lease
- * (rule S1; simulator, n6-0-3245).
+ * The last election reported by the watch. If the cluster's keys are deleted right after an election, no HA cycle has
+ * read the winner, and a second leader could be elected while the first still holds its lease (rule S1).
  */
 import type { Change, KeyValue } from '../keyvalue.ts';
 
-export class HeardElection {
+export class LastElection {
   readonly #key: string;
   #last: KeyValue | null = null;
 

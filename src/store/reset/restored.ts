@@ -14,7 +14,7 @@ import { electedFor, isNewer, isOutdated, seenOf, sureOf } from '../../core/sync
 import type { Budget, Calls } from '../calls.ts';
 import { guard } from '../lease-renewal.ts';
 import type { Leadership } from '../store.ts';
-import { ReturnedClaims } from './returned-reservations.ts';
+import { ReturnedReservations } from './returned-reservations.ts';
 
 /** What this node wrote to `/sync` last, as leader, or saw there. */
 export interface WrittenSync extends SeenSync {
@@ -66,7 +66,7 @@ export class FormerSync {
   /** Of this store, and of the one before. */
   #newest: Newest = [0, null];
   #before: Newest = [0, null];
-  readonly #returned = new ReturnedClaims();
+  readonly #returned = new ReturnedReservations();
   #recalled = false;
   /** mod_revision of what an earlier life wrote last. */
   #own = 0;

@@ -1,6 +1,6 @@
 /**
- * Claims that were given back. A backup may hold one, and then looks like a store in which the number was won once
- * more (rule S5; simulator, p38on-268). Revisions of two stores have no order: only the very same one tells.
+ * Timeline reservations that were released. A restored backup may still hold one, which then looks like a new election
+ * (rule S5). Revisions from before and after a restore have no order, so only an exact match identifies it.
  */
 import type { TimelineClaims } from '../../core/model/cluster.ts';
 import type { Claim } from '../codec/tenure-keys.ts';
@@ -23,7 +23,7 @@ export function withoutNewest(timelines: TimelineClaims): readonly Claim[] {
 }
 
 /** Those that any store has told this daemon of. */
-export class ReturnedClaims {
+export class ReturnedReservations {
   #marks: readonly string[] = [];
   #last: TimelineClaims | null = null;
 

@@ -1,6 +1,6 @@
 /** Answers are made once as long as nothing but the time has changed, and that by less than a millisecond. */
 import { expect, it } from 'vitest';
-import { Remembered } from '../../../src/api/http/answer-cache.ts';
+import { AnswerCache } from '../../../src/api/http/answer-cache.ts';
 import type { Snapshot } from '../../../src/status/status.ts';
 import { raw, serve } from '../serving.ts';
 import * as snapshots from '../snapshots.ts';
@@ -23,7 +23,7 @@ it.each<{ change: Partial<Snapshot>; again: boolean }>([
   { change: { guard: { ...snapshots.primary().guard } }, again: false },
   { change: { guard: { ...snapshots.primary().guard, state: 'fired' } }, again: true },
 ])('after $change: made again: $again', ({ change, again }) => {
-  const values = new Remembered<number>();
+  const values = new AnswerCache<number>();
   const make = counted();
   const first = snapshots.primary();
   expect([values.get(first, 'a', make), values.get(first, 'b', make)]).toEqual([1, 2]);
@@ -31,7 +31,7 @@ it.each<{ change: Partial<Snapshot>; again: boolean }>([
 });
 
 it('keeps only so many', () => {
-  const values = new Remembered<number>();
+  const values = new AnswerCache<number>();
   const snapshot = snapshots.primary();
   for (let key = 0; key < 64; key += 1) values.get(snapshot, String(key), () => key);
   expect(values.get(snapshot, 'one more', () => 1)).toBe(1);

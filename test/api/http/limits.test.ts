@@ -62,7 +62,7 @@ test('a refusal is said once a minute for each address and reason, with how ofte
   expect(said).toEqual([
     'REST: it was refused from 10.0.0.1',
     'REST: it was refused from 10.0.0.2',
-    'REST: it was refused from 10.0.0.1 (and 3 times more since it was last said)',
+    'REST: it was refused from 10.0.0.1 (and 3 more since the last message)',
   ]);
 });
 

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { connect, Socket } from 'node:net';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, test, vi } from 'vitest';
-import { Turns } from '../../../src/api/http/request-queue.ts';
+import { RequestQueue } from '../../../src/api/http/request-queue.ts';
 import { opened, serve } from '../serving.ts';
 import { primary } from '../snapshots.ts';
 
@@ -39,21 +39,21 @@ test.each([
 });
 
 test('the first is served at once, and then one of each address in turn', async () => {
-  const turns = new Turns();
+  const queue = new RequestQueue();
   const served: string[] = [];
   for (const name of ['a1', 'a2', 'a3', 'a4', 'b1', 'b2'])
-    turns.take(from(name.startsWith('a') ? '10.0.0.1' : '10.0.0.2'), () => served.push(name));
+    queue.take(from(name.startsWith('a') ? '10.0.0.1' : '10.0.0.2'), () => served.push(name));
   expect(served).toEqual(['a1']);
   await vi.waitFor(() => expect(served).toEqual(['a1', 'a2', 'b1', 'a3', 'b2', 'a4']), 10_000);
 });
 
 test('nothing is kept for a caller who has gone, or has been served', async () => {
-  const turns = new Turns();
+  const queue = new RequestQueue();
   const served: string[] = [];
   const [gone, patient] = [from('10.0.0.1'), from('10.0.0.1')];
-  turns.take(from('10.0.0.1'), () => served.push('first'));
-  turns.take(gone, () => served.push('gone'));
-  turns.take(patient, () => served.push('patient'));
+  queue.take(from('10.0.0.1'), () => served.push('first'));
+  queue.take(gone, () => served.push('gone'));
+  queue.take(patient, () => served.push('patient'));
   gone.emit('close');
   await nextTurn();
   expect(served).toEqual(['first', 'patient']);

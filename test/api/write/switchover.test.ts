@@ -240,7 +240,7 @@ describe('switchover and failover', () => {
 
   test.each([
     ['n2', 'not taking the lease: n3 is ahead'],
-    ['n1', 'GET /patroni of n2 says why'],
+    ['n1', 'see GET /patroni on n2'],
   ])('nobody leads after it: %s says why, and that the request stands', async (name, why) => {
     const clock = new ManualClock();
     const decision = { rule: 'campaign.race', why: 'not taking the lease: n3 is ahead' };
@@ -255,7 +255,7 @@ describe('switchover and failover', () => {
     const { status, body } = await answer;
     expect(status).toBe(503);
     expect(body).toContain(
-      `Failover status unknown: nobody leads yet (${why}); the request stands`,
+      `Failover status unknown: no leader yet (${why}); the request stays pending`,
     );
   });
 

@@ -1,6 +1,6 @@
 /** What stands in the store as it stood is not read again; what cannot be understood is told again. */
 import { describe, expect, it } from 'vitest';
-import { Unchanged } from '../../../src/store/codec/decode-cache.ts';
+import { DecodeCache } from '../../../src/store/codec/decode-cache.ts';
 import type { KeyValue } from '../../../src/store/keyvalue.ts';
 
 const KEY: KeyValue = {
@@ -16,7 +16,7 @@ interface Meaning {
 }
 
 function reader(): { read(...kvs: KeyValue[]): readonly Meaning[]; decoded: number; told: number } {
-  const unchanged = new Unchanged<Meaning>();
+  const unchanged = new DecodeCache<Meaning>();
   const counts = { decoded: 0, told: 0 };
   const about = () => (): void => {
     counts.told += 1;

@@ -216,7 +216,7 @@ describe('three members', () => {
       (more) => void changes.push(...more),
       (why) => void gaps.push(why),
     );
-    await waitFor('the watch', 10_000, async () => gaps.includes('watch: begins') || undefined);
+    await waitFor('the watch', 10_000, async () => gaps.includes('watch: started') || undefined);
     const stillSeen = async (key: string): Promise<void> => {
       await waitFor(`a change (${key}) to be seen`, 20_000, async () => {
         await put(key).catch(() => undefined); // also tells which endpoint does not answer

@@ -174,7 +174,7 @@ it('an etcd with round trips of 600 ms is read, written and watched', async () =
   );
   onTestFinished(() => watch.stop());
   expect(await read(store)).toBe('value');
-  await waitFor('the watch', 20_000, () => heard.includes('watch: begins'));
+  await waitFor('the watch', 20_000, () => heard.includes('watch: started'));
   expect(await write(store)).toBe(true);
   await waitFor('the change', 20_000, () => heard.includes('change'));
 });

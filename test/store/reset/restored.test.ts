@@ -25,7 +25,9 @@ it.each([0, 1_000_000])(
     for (let index = 0; index < 5; index += 1) memory.transact([], [{ put: '/x', value: '' }], []);
     const view = await store.read();
     expect(view).toMatchObject({ replaced: 1, status: { optime: 5 } });
-    expect(view.problems).toEqual(['the store shows keys as they were before: it was restored']);
+    expect(view.problems).toEqual([
+      'etcd returned older versions of the keys: it was restored from a backup',
+    ]);
     expect((await store.read()).replaced).toBe(1);
   },
 );
@@ -281,7 +283,7 @@ it.each(['its answer', 'one before'])(
     if (shown === 'one before') await store.leaseRemaining('1');
     expect(await store.campaign('n1', leaseId, 2, 0)).toEqual({
       won: false,
-      why: 'the store was restored or replaced since it was read',
+      why: 'etcd was restored or replaced since the last read',
     });
     const { leader } = await store.read();
     expect(leader?.name).toBe(shown === 'its answer' ? 'n1' : undefined);

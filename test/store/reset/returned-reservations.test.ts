@@ -2,7 +2,10 @@
 import { expect, it } from 'vitest';
 import type { TimelineClaims } from '../../../src/core/model/cluster.ts';
 import type { Claim } from '../../../src/store/codec/tenure-keys.ts';
-import { ReturnedClaims, withoutNewest } from '../../../src/store/reset/returned-reservations.ts';
+import {
+  ReturnedReservations,
+  withoutNewest,
+} from '../../../src/store/reset/returned-reservations.ts';
 
 const at = (modRevision: number, ...claims: Claim[]): TimelineClaims => ({ claims, modRevision });
 const refused = at(800, [5, 'a'], [6, 'b']);
@@ -15,14 +18,14 @@ it.each([
   ['a claim that was used', at(700, [5, 'a']), false],
   ['one that was used at the second try', allowed, false],
 ])('S5: %s', (_what, found, expected) => {
-  const returned = new ReturnedClaims();
+  const returned = new ReturnedReservations();
   returned.saw(allowed);
   returned.saw(at(950, ...allowed.claims, [7, 'c']));
   expect(returned.has(found)).toBe(expected);
 });
 
 it('a night of refusals is remembered, and fills neither store nor disk', () => {
-  const returned = new ReturnedClaims();
+  const returned = new ReturnedReservations();
   let claims = withoutNewest(refused);
   for (let revision = 1000; revision < 2000; revision += 2) {
     returned.saw(at(revision - 1, ...claims));
