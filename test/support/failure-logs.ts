@@ -1,16 +1,15 @@
 /** Keeps the output of daemons and servers out of a test run, and prints its end when a test fails. */
-import { closeSync, existsSync, openSync, readFileSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { beforeEach, onTestFailed } from 'vitest';
 import { openLogs } from './lab/lab.ts';
+import { redirectStderr } from './stderr.ts';
 
 const LINES = 120;
 
-// A PostgreSQL that a test starts without a daemon inherits this worker's stderr. Node has no
-// dup2, but open() returns the lowest free descriptor.
+// A PostgreSQL that a test starts without a daemon inherits this worker's stderr.
 const inherited = join(process.env.TENURE_LAB_CACHE as string, `stderr-${process.pid}.log`);
-closeSync(2);
-openSync(inherited, 'a');
+redirectStderr(inherited);
 
 beforeEach(() => {
   onTestFailed(({ task }) => {

@@ -1,12 +1,13 @@
 /** The server's processes: orphans, adoption, stale pid files, early exits. */
 import { spawn } from 'node:child_process';
-import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, readlinkSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { Client } from 'pg';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { readProcess } from '../../../src/base/proc.ts';
 import { pidOf } from '../../../src/postgres/process/postmaster.ts';
+import { redirectStderr } from '../../support/stderr.ts';
 import {
   freePort,
   granted,
@@ -215,6 +216,10 @@ test('another server on our port is not taken for ours', async () => {
 });
 
 test('a server that ends at once fails the start at once, with what it said (D61)', async () => {
+  // As under systemd, where the daemon cannot read its own output back.
+  const previous = readlinkSync('/proc/self/fd/2');
+  redirectStderr('/dev/null');
+  onTestFinished(() => redirectStderr(previous));
   await node.postgres.stop('fast', { becomeStandby: false, timeoutMs: 20_000 });
   await node.postgres.configure(
     settings({ parameters: { shared_preload_libraries: 'no_such_library' } }),
