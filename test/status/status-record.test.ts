@@ -1,7 +1,7 @@
 /** What a member says of itself beside the facts: that it leaves `/sync`, and that a pause is not over for it. */
 import { expect, it } from 'vitest';
 import { takesWrites } from '../../src/api/facts.ts';
-import { Remembered } from '../../src/api/http/answer-cache.ts';
+import { AnswerCache } from '../../src/api/http/answer-cache.ts';
 import { RealClock } from '../../src/base/clock.ts';
 import { Measures } from '../../src/base/measures.ts';
 import type { LeaseFacts } from '../../src/core/model/model.ts';
@@ -100,7 +100,7 @@ it('shows nothing as changed that has not, so that an answer is written out once
   const status = made();
   const { cluster, memory } = given.leader();
   status.looked(cluster, memory);
-  const answers = new Remembered<object>();
+  const answers = new AnswerCache<object>();
   const answer = (): object => answers.get({ ...status.snapshot(), now: 0 }, '/', () => ({}));
   expect(answer()).toBe(answer());
 });

@@ -25,7 +25,7 @@ it('the former leader is waited for, and nothing is lost', async () => {
   try {
     await old.query('CREATE TABLE kept AS SELECT 1 AS n');
     expect((await old.stop(30_000)).code).toBe(0);
-    // Refused any sooner, the leaving daemon's word of this election is that of a store before a restore (docs/simulation.md, Open 14).
+    // Refused any sooner, the leaving daemon's word of this election is that of a store before a restore (docs/guide/known-limits.md, Open 14).
     await waitFor('the election to be known', DEADLINE_MS, () =>
       readFileSync(behind.log, 'utf8').includes(`following a leader (${heir.name})`),
     );

@@ -3,8 +3,7 @@ import { type Agent, Agent as HttpAgent, request as httpRequest } from 'node:htt
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { type ApiServer, startApi } from '../../../src/api/http/server.ts';
 import type { Operator } from '../../../src/api/operator.ts';
-import { ENDPOINTS } from '../../../src/api/routes.ts';
-import { UNSAFE_ENDPOINTS } from '../../../src/api/write/dispatch.ts';
+import { ENDPOINTS, ROUTES } from '../../../src/api/routes.ts';
 import { dynamicFaults, plainly } from '../../../src/config/index.ts';
 import { Scene } from '../../api/operating.ts';
 import { raw } from '../../api/serving.ts';
@@ -115,7 +114,7 @@ test('requests of every kind: a status of the table, JSON or a sentence, no erro
   );
   const all = [
     ...Object.keys(ENDPOINTS).map((name) => `GET ${name}`),
-    ...Object.keys(UNSAFE_ENDPOINTS),
+    ...ROUTES.flatMap((r) => (r.kind === 'write' ? [`${r.method} ${r.path.slice(1)}`] : [])),
   ];
   // Fewer, by TENURE_FUZZ, need not reach each.
   if (runs(6000) >= 6000) expect(all.filter((endpoint) => !asked.has(endpoint))).toEqual([]);
