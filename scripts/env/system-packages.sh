@@ -33,6 +33,8 @@ why() {
     python3-etcd) echo "what Patroni needs for etcd" ;;
     pgbackrest) echo "pgBackRest, with which WAL archiving is tested" ;;
     wrk) echo "wrk, with which the bench asks for health checks" ;;
+    chromium) echo "Chromium, in which the dashboard is tested" ;;
+    prometheus) echo "Prometheus, with which the alert rules are tested" ;;
     util-linux) echo "setpriv, with which root runs all this as an unprivileged user" ;;
   esac
 }
@@ -64,7 +66,7 @@ quiet_install() {
   fi
   rm -f "$output"
   command -v systemctl > /dev/null || return 0
-  for pair in postgresql-common:postgresql etcd-server:etcd haproxy:haproxy docker.io:docker patroni:patroni; do
+  for pair in postgresql-common:postgresql etcd-server:etcd haproxy:haproxy docker.io:docker patroni:patroni prometheus:prometheus; do
     package=${pair%:*}
     unit=${pair#*:}
     echo "$installed_before" | grep -qx "$package" && continue # a service of yours stays as it is
