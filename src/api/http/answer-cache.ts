@@ -39,5 +39,3 @@ function isEqual<F extends object>(one: F, other: F): boolean {
   for (const name in other) if (other[name] !== one[name as keyof F]) return false;
   return true;
 }
-
-export { AnswerCache as Remembered };

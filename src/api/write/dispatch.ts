@@ -10,19 +10,12 @@ import { isCertified } from '../http/tls.ts';
 import { jsonText } from '../json.ts';
 import type { Operator, Reply } from '../operator.ts';
 import type { Fields, WriteRoute } from '../route.ts';
-import { ROUTES } from '../routes.ts';
 
 /** What a caller has to get past before it is looked at. */
 export interface Gate {
   readonly rate: RateLimit;
   readonly refusals: Refusals;
 }
-
-export const UNSAFE_ENDPOINTS = Object.fromEntries(
-  ROUTES.flatMap((route) =>
-    route.kind === 'write' ? [[`${route.method} ${route.path.slice(1)}`, route]] : [],
-  ),
-);
 
 /** The router also matches percent-encoded paths, which could get a write past a proxy's path filter. */
 export function matchesLiterally({ path }: WriteRoute, url: string): boolean {
