@@ -1,5 +1,5 @@
 # Three images from Debian's packages: tenure (the daemon with PostgreSQL 17), etcd, haproxy.
-#   docker build --target tenure -t tenure .      docs/containers.md has the rest.
+#   docker build --target tenure -t tenure .      docs/guide/containers.md has the rest.
 # Works with the legacy builder too: no RUN --mount, COPY --chmod or heredocs.
 ARG DEBIAN=debian:trixie-slim
 ARG NODE=node:24-trixie-slim
@@ -36,13 +36,13 @@ WORKDIR /build
 COPY package.json package-lock.json .npmrc ./
 # What scripts/env/setup.sh would do: the image's own Node takes the place of the package's.
 RUN npm ci --ignore-scripts --loglevel=error \
- && ln -s /usr/local/bin/node node_modules/.bin/node \
- && cksum < package-lock.json > node_modules/.tenure-setup
+ && ln -sf /usr/local/bin/node node_modules/.bin/node
 COPY config.example.yaml ./
 COPY scripts scripts
 COPY bin bin
 COPY src src
-RUN sh scripts/build/build.sh
+# The code cache must be made by the Node that will load it.
+RUN TENURE_NODE=/usr/local/bin/node sh scripts/build/build.sh --no-setup
 
 FROM ${DEBIAN} AS tenure
 # Numbers that stay the same in every build: a volume belongs to them.

@@ -3,6 +3,7 @@
  * src/ and its libraries, as reading some hundred files is most of what a start takes. Names stay, so that a stack trace
  * says something.
  */
+import { notices } from './build.notices.mjs';
 
 /**
  * As it is handed to V8: a function, in ASCII. One character beyond that makes V8 keep all of it with two bytes for
@@ -24,7 +25,7 @@ const ready = {
 
 export default ['agent', 'cli'].map((program) => ({
   input: `src/${program}.ts`,
-  plugins: [ready],
+  plugins: [ready, notices],
   platform: 'node',
   output: {
     file: `${process.env.BUILD_FOLDER}/lib/${program}.cjs`,

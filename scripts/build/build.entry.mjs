@@ -10,7 +10,8 @@ import { constants, Script } from 'node:vm';
 
 const name = basename(import.meta.filename, '.js');
 const file = join(import.meta.dirname, 'FOLDER', 'lib', `${name}.cjs`);
-const compiled = `${file}.compiled`;
+// A tarball may be installed on another architecture, where this code cache is not safe to load.
+const compiled = `${file}.${process.arch}.compiled`;
 const making = process.env.BUILDING_TENURE !== undefined;
 
 function compiledBefore() {

@@ -2,9 +2,10 @@
 # npm run build: dist/, which is src/ and its libraries in one script for each program. bin/tenure takes it as long as
 # no source is newer. Each build has a folder of its own there. dist/agent.js and dist/cli.js, which name it, come last
 # and in one piece: a daemon always finds a whole build, and two builds at once do not disturb each other.
+#   --no-setup   use node_modules as it is
 set -eu
 cd "$(dirname "$0")/../.."
-sh scripts/env/setup.sh
+[ "${1:-}" = --no-setup ] || sh scripts/env/setup.sh
 mkdir -p dist
 folder=$(mktemp -d dist/build-XXXXXX)
 trap 'rm -rf "$folder"' EXIT
@@ -26,5 +27,8 @@ BUILDING_TENURE=$folder bin/tenurectl -d 127.0.0.1 dsn any --role any --member a
 for old in dist/build-*; do
   grep -qsF "'${old#dist/}'" dist/agent.js dist/cli.js || find "$old" -prune -mmin +60 -exec rm -rf {} + 2> /dev/null || true
 done
-mv -f "$folder/ready/agent.js" "$folder/ready/cli.js" dist/
+# npm packs this build only.
+printf '%s\n' '/packages' '/build-*' "!/${folder#dist/}" > "$folder/ready/.npmignore"
+mv -f "$folder/ready/.npmignore" "$folder"/ready/* dist/
 trap - EXIT
+rm -r "$folder/ready" "$folder/agent.js" "$folder/cli.js"

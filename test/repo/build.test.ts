@@ -12,7 +12,9 @@ const checkout = mkdtempSync(join(tmpdir(), 'tenure-build-'));
 /** A checkout whose daemon says only which of its files was started. */
 beforeAll(async () => {
   const files = ['bin/tenure', 'bin/tenurectl', 'package.json'];
-  const build = ['sh', 'config.mjs', 'entry.mjs'].map((end) => `scripts/build/build.${end}`);
+  const build = ['sh', 'config.mjs', 'entry.mjs', 'notices.mjs'].map(
+    (end) => `scripts/build/build.${end}`,
+  );
   for (const file of [...files, ...build]) await cp(join(ROOT, file), join(checkout, file));
   await symlink(join(ROOT, 'node_modules'), join(checkout, 'node_modules'));
   await mkdir(join(checkout, 'scripts/env'));

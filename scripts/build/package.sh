@@ -1,0 +1,50 @@
+#!/bin/sh
+# npm run package: writes the npm tarball, and a .deb for this machine's architecture, to dist/packages.
+# The .deb is the tarball's content plus Node.js. DEBFULLNAME and DEBEMAIL name its maintainer.
+set -eu
+cd "$(dirname "$0")/../.."
+command -v dpkg-deb > /dev/null || { echo "package: dpkg-deb is not installed; 'npm pack' builds the tarball alone" >&2; exit 1; }
+umask 022
+out=dist/packages
+mkdir -p "$out"
+tarball=$out/$(npm pack --ignore-scripts=false --loglevel=error --pack-destination "$out" | tail -n 1)
+[ -f "$tarball" ] || { echo "package: npm pack failed" >&2; exit 1; }
+
+# In Debian's ordering, a pre-release sorts before its release only with a tilde.
+version=$(node -p 'require("./package.json").version.replace("-", "~")')
+architecture=$(dpkg --print-architecture)
+runtime=node_modules/node-linux-$(node -p process.arch)
+[ -x "$runtime/bin/node" ] || { echo "package: $runtime is missing; the .deb needs amd64 or arm64 and npm's optional dependencies" >&2; exit 1; }
+
+root=$(mktemp -d)
+trap 'rm -rf "$root"' EXIT
+trap 'exit 130' INT TERM
+lib=$root/usr/lib/tenure
+doc=$root/usr/share/doc/tenure
+mkdir -p "$lib" "$doc/examples" "$root/usr/bin" "$root/etc/tenure" "$root/DEBIAN"
+tar -xzf "$tarball" -C "$lib" --strip-components=1 --touch --exclude=package/node_modules --exclude=package/scripts
+install -D "$runtime/bin/node" "$lib/node_modules/node/bin/node"
+ln -s ../lib/tenure/bin/tenure ../lib/tenure/bin/tenurectl "$root/usr/bin/"
+install -D -m 644 deploy/systemd/tenure@.service "$root/usr/lib/systemd/system/tenure@.service"
+mv "$lib/README.md" "$lib/CHANGELOG.md" "$lib/docs" "$lib/deploy" "$doc/"
+ln -s ../../../../lib/tenure/config.example.yaml "$doc/examples/"
+{
+  cat LICENSE
+  printf '\nThe licences of the bundled libraries are in /usr/lib/tenure/dist/*/lib/*.LICENSES.txt.\n\n'
+  cat "$runtime/LICENSE"
+} > "$doc/copyright"
+
+install deploy/debian/postinst deploy/debian/prerm deploy/debian/postrm "$root/DEBIAN/"
+{
+  cat deploy/debian/control
+  printf '%s: %s\n' Version "$version" Architecture "$architecture" \
+    Maintainer "${DEBFULLNAME:-Local build} <${DEBEMAIL:-root@localhost}>" \
+    Installed-Size "$(du -sk "$root/usr" | cut -f 1)"
+} > "$root/DEBIAN/control"
+(cd "$root" && find usr -type f -exec md5sum {} + > DEBIAN/md5sums)
+chmod -R u+w,go-w,a+rX "$root"
+
+deb=$out/tenure_${version}_$architecture.deb
+# Node.js is over 100 MB, which is slow to compress with the default, xz.
+dpkg-deb --root-owner-group -Zzstd -z3 --build "$root" "$deb" > /dev/null
+printf '%s\n' "$tarball" "$deb"
