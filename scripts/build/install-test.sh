@@ -1,0 +1,79 @@
+#!/bin/sh
+# npm run test:install [-- VITEST OPTIONS]: packages a clean copy of the working tree, installs it in every supported
+# way, and runs test/e2e/install on the results. Needs the npm registry.
+# As root, the .deb is installed and purged afterwards. Without root, or where Tenure is installed, it is only unpacked.
+set -eu
+cd "$(dirname "$0")/../.."
+sh scripts/env/setup.sh
+sh scripts/env/system-packages.sh
+umask 022
+work=$(mktemp -d "${TMPDIR:-/tmp}/tenure-install.XXXXXX")
+chmod 755 "$work"
+deb_root=$work/deb
+cleanup() {
+  wait
+  [ "$deb_root" != / ] || dpkg --purge tenure > /dev/null || purge_failed=1
+  rm -rf "$work"
+  [ -z "${purge_failed:-}" ] || exit 1
+}
+trap cleanup EXIT
+trap 'exit 130' INT TERM HUP
+
+# Users have the machine's own Node.js, not the one that `npm run` puts first in PATH.
+PATH=$(printf '%s\n' "$PATH" | tr : '\n' | grep -v '/node_modules/' | paste -sd :)
+export npm_config_prefer_offline=true npm_config_audit=false npm_config_fund=false
+echo "install test: Node $(node -v), npm $(npm -v)"
+
+# step FOLDER CMD...: runs CMD in $work/FOLDER, and shows its output only if it fails.
+step() (
+  folder=$work/$1
+  shift
+  echo "install test: $*"
+  mkdir -p "$folder"
+  cd "$folder"
+  "$@" > "$folder.log" 2>&1 || { cat "$folder.log" >&2; exit 1; }
+)
+install_globally() { step "$1" npm install --global --prefix "$work/$1" "$2" ${3:+"$3"}; }
+install_locally() {
+  mkdir "$work/$1"
+  echo '{"private": true}' > "$work/$1/package.json"
+  step "$1" npm install "$2" ${3:+"$3"}
+}
+tenure_is_installed() {
+  for path in /usr/lib/tenure /usr/bin/tenure /usr/bin/tenurectl /etc/tenure /usr/lib/systemd/system/tenure@.service; do
+    [ ! -e "$path" ] || return 0
+  done
+  dpkg-query --status tenure > /dev/null 2>&1
+}
+
+git init -q "$work/repository"
+snapshot() { git --git-dir="$work/repository/.git" --work-tree=. "$@"; }
+snapshot add --all
+snapshot -c user.name=test -c user.email=test@localhost -c commit.gpgsign=false commit -q -m 'Working tree'
+
+(
+  install_globally git-global "git+file://$work/repository"
+  install_locally git-local "git+file://$work/repository"
+) &
+from_git=$!
+
+git clone -q "$work/repository" "$work/clone"
+# An earlier build, which must stay out of the packages.
+install -D /dev/null "$work/clone/dist/build-stale/lib/agent.cjs"
+step clone npm run package
+mv "$work"/clone/dist/packages/*.tgz "$work/tenure.tgz"
+mv "$work"/clone/dist/packages/*.deb "$work/tenure.deb"
+rm -rf "$work/clone"
+install_globally tarball-global "$work/tenure.tgz"
+install_locally tarball-local "$work/tenure.tgz"
+install_locally tarball-no-scripts "$work/tenure.tgz" --ignore-scripts
+if [ "$(id -u)" = 0 ] && ! tenure_is_installed; then
+  deb_root=/
+  step deb dpkg --install "$work/tenure.deb"
+else
+  step deb dpkg-deb --extract "$work/tenure.deb" .
+fi
+wait "$from_git"
+
+TENURE_TEST_INSTALLS=$work TENURE_TEST_DEB_ROOT=$deb_root \
+  sh scripts/env/unprivileged.sh vitest run --configLoader native --project install test/e2e/install "$@"
