@@ -50,7 +50,7 @@ export function candidacy(situation: CandidateSituation): Candidacy {
 }
 
 /** What an operator can do who knows more than any member. */
-const OVERRIDE =
+export const OVERRIDE =
   'if the members with more WAL are permanently lost, a manual failover to a named member overrides this';
 
 /** Why nobody is made a primary. */

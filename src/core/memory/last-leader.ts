@@ -107,7 +107,10 @@ export function validHandover({
   seen,
   cluster,
 }: {
-  readonly seen: Pick<Observation, 'memory'> & Partial<Pick<Observation, 'peers'>>;
+  readonly seen: {
+    readonly memory: Pick<Memory, 'lastLeader'>;
+    readonly peers?: Observation['peers'];
+  };
   readonly cluster: ClusterView;
 }): Handover | null {
   const marker = cluster.handover;
