@@ -1,6 +1,7 @@
 /** Predicts the leader race that would follow the loss of the leader, by running each member's candidacy check. */
 
 import { rememberLeader, validHandover } from '../memory/last-leader.ts';
+import type { Memory } from '../model/memory.ts';
 import type { ClusterView, PeerFacts } from '../model/model.ts';
 import type { Settings } from '../model/settings.ts';
 import { awaitOthersMs } from '../model/timing.ts';
@@ -28,7 +29,8 @@ export interface MemberForecast {
 }
 
 type Answer = Extract<PeerFacts['answer'], { known: true }>['value'];
-type Vacancy = Pick<CandidateSituation, 'cluster' | 'settings' | 'peers' | 'lastLeader'>;
+type Vacancy = Pick<CandidateSituation, 'cluster' | 'settings' | 'peers'> &
+  Pick<Memory, 'lastLeader'>;
 
 /** WAL that a busy primary may write between the answers of two members. */
 const SAMPLING_BYTES = 1024 * 1024;
