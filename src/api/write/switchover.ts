@@ -49,7 +49,30 @@ interface Wish {
 }
 
 /** Patroni gives a peer this long, ms (C-3.8). */
-const PEER_MS = 2000;
+export const PEER_MS = 2000;
+
+/** Validation has no access to etcd, so a dry run can use it. */
+type Validator = Pick<Operator, 'clock' | 'peers' | 'snapshot'>;
+
+/** Every check that precedes the write of the failover key. A reply is a refusal. */
+export async function checkRequest(
+  operator: Validator,
+  cluster: ClusterView,
+  settings: Settings,
+  requested: Action,
+  body: LeaderChangeBody,
+): Promise<Wish | Reply> {
+  const wish = validated(operator, settings, requested, body);
+  if ('status' in wish) return wish;
+  if (wish.scheduledAt === null) {
+    const refusal = await refusedNow(operator, cluster, settings, wish);
+    if (refusal !== null) return refusal;
+  }
+  const pending = cluster.failover;
+  return pending !== null && isInProgress(pending, cluster)
+    ? inProgress(titled(wish.action))
+    : wish;
+}
 
 async function changeLeader(
   operator: Operator,
@@ -58,15 +81,9 @@ async function changeLeader(
 ): Promise<Reply> {
   const cluster = await operator.store.read();
   const settings = settingsNow(operator, cluster);
-  const wish = validated(operator, settings, requested, body);
+  const wish = await checkRequest(operator, cluster, settings, requested, body);
   if ('status' in wish) return wish;
-  if (wish.scheduledAt === null) {
-    const refusal = await refusedNow(operator, cluster, settings, wish);
-    if (refusal !== null) return refusal;
-  }
   const title = titled(wish.action);
-  const pending = cluster.failover;
-  if (pending !== null && isInProgress(pending, cluster)) return inProgress(title);
   const { action: _action, ...request } = wish;
   let written: boolean;
   try {
@@ -97,7 +114,7 @@ export function titled(action: Action): string {
 
 /** Steps 1 to 6 of C-3.7. */
 function validated(
-  operator: Operator,
+  operator: Validator,
   { paused }: Settings,
   requested: Action,
   body: LeaderChangeBody,
@@ -131,7 +148,7 @@ function textOf(value: unknown): string | null {
 
 /** Step 7: what can be said at once, then what the members themselves say. */
 async function refusedNow(
-  operator: Operator,
+  operator: Validator,
   cluster: ClusterView,
   settings: Settings,
   wish: Wish,
@@ -174,7 +191,11 @@ async function refusedNow(
 }
 
 /** Only the candidate itself knows; tenurectl and the documentation ask it. */
-function livingPrimary(operator: Operator, cluster: ClusterView, candidate: string): string | null {
+function livingPrimary(
+  operator: Validator,
+  cluster: ClusterView,
+  candidate: string,
+): string | null {
   const { name, postgres } = operator.snapshot();
   if (name !== candidate || !postgres?.sql.known) return null;
   return primaryWithoutDaemon(postgres.sql.value, cluster);
@@ -182,7 +203,7 @@ function livingPrimary(operator: Operator, cluster: ClusterView, candidate: stri
 
 /** The leader is asked as well: what it stands at now is what a candidate is held against (F3). */
 async function problemsOf(
-  operator: Operator,
+  operator: Validator,
   cluster: ClusterView,
   settings: Settings,
   members: readonly Member[],
@@ -199,7 +220,7 @@ async function problemsOf(
 }
 
 /** Without a leader nobody can be behind it: that is what a manual failover is for (C-3.7). */
-function positionOf(
+export function positionOf(
   cluster: ClusterView,
   answers: readonly PeerFacts[],
 ): { readonly position: number | null; readonly timeline: number | null } {

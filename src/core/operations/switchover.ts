@@ -68,22 +68,37 @@ function voided(s: Situation, { scheduledAt }: FailoverRequest): Decision | null
     : null;
 }
 
+/** What the leader knows when it considers a request. */
+export interface LeaderFacts {
+  readonly name: string;
+  readonly from: { readonly position: number | null; readonly timeline: number | null };
+  readonly cluster: ClusterView;
+  readonly settings: Settings;
+  readonly peers: readonly PeerFacts[];
+}
+
+function leaderFacts({ seen: { name, settings, peers }, cluster, sql }: Situation): LeaderFacts {
+  const from = { position: sql?.currentLsn ?? null, timeline: sql?.timeline ?? null };
+  return { name, from, cluster, settings, peers };
+}
+
 function refused(s: Situation, request: FailoverRequest): Decision | null {
-  const why = objection(s, request);
+  const failed = s.seen.memory.failedHandover;
+  const why =
+    failed?.request === request.modRevision ? failed.why : objection(leaderFacts(s), request);
   return why === null ? null : clear(s, 'hand-over.refused', `request refused: ${why}`);
 }
 
-function objection(s: Situation, request: FailoverRequest): string | null {
-  const { seen } = s;
-  const failed = seen.memory.failedHandover;
-  if (failed?.request === request.modRevision) return failed.why;
-  if (request.leader !== null && request.leader !== seen.name)
+/** Why the leader refuses the request. Null: it starts the switchover. */
+export function objection(leader: LeaderFacts, request: FailoverRequest): string | null {
+  const { name, settings } = leader;
+  if (request.leader !== null && request.leader !== name)
     return `${request.leader} is not the leader`;
-  if (request.candidate === seen.name) return 'the candidate is the leader already';
-  if (seen.settings.standbyCluster) return STANDBY_CLUSTER;
-  if (seen.settings.paused && request.candidate === null)
+  if (request.candidate === name) return 'the candidate is the leader already';
+  if (settings.standbyCluster) return STANDBY_CLUSTER;
+  if (settings.paused && request.candidate === null)
     return 'the cluster is paused, so only a named candidate can take over';
-  const { able, barred } = candidatesFor(s, request);
+  const { able, barred } = candidatesFor(leader, request);
   if (able.length > 0) return null;
   if (barred.length > 0) return `no member can take over: ${barred.join('; ')}`;
   return request.candidate === null
@@ -92,7 +107,7 @@ function objection(s: Situation, request: FailoverRequest): string | null {
 }
 
 function requested(s: Situation, request: FailoverRequest): Decision | null {
-  const { able: candidates } = candidatesFor(s, request);
+  const { able: candidates } = candidatesFor(leaderFacts(s), request);
   return decision(
     s.seen,
     'hand-over.requested',
@@ -113,21 +128,20 @@ function requested(s: Situation, request: FailoverRequest): Decision | null {
   );
 }
 
-function candidatesFor(
-  { seen, cluster, sql }: Situation,
+export function candidatesFor(
+  { name: leader, from, cluster, settings, peers }: LeaderFacts,
   request: FailoverRequest,
 ): { readonly able: readonly string[]; readonly barred: readonly string[] } {
-  const from = { position: sql?.currentLsn ?? null, timeline: sql?.timeline ?? null };
-  const manual = requestedFailover(cluster) !== null;
+  const manual = requestedFailover({ failover: request }) !== null;
   const named = request.candidate === null ? null : memberNamed(cluster, request.candidate);
   // Best first: among those that hold the end at the same time the first one asked wins.
-  const ordered = handoverCandidates(cluster, seen.name, seen.settings);
+  const ordered = handoverCandidates(cluster, leader, settings);
   const members = cluster.members.filter((member) =>
-    request.candidate === null ? member.name !== seen.name : member === named,
+    request.candidate === null ? member.name !== leader : member === named,
   );
   const found = members.map((member) => ({
     name: member.name,
-    problem: candidateProblem(member, seen.peers, from, cluster, seen.settings, manual),
+    problem: candidateProblem(member, peers, from, cluster, settings, manual),
   }));
   return {
     able: found
