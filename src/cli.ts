@@ -10,7 +10,7 @@ import { RealClock } from './base/clock.ts';
 import { messageOf } from './base/errors.ts';
 import { type Globals, run, type Wiring } from './ctl/program.ts';
 import { HttpMemberApi } from './ctl/rest.ts';
-import { CtlError, type Session } from './ctl/session.ts';
+import { CtlError, NoClusterName, type Session } from './ctl/session.ts';
 import { StreamTerminal } from './ctl/terminal.ts';
 
 /** For one operation on etcd, ms: a login to one that is busy takes seconds. */
@@ -66,12 +66,12 @@ async function open(globals: Globals, clusters: readonly string[]): Promise<read
   const etcd = new EtcdKeyValueStore(config.store, clock);
   const members = new HttpMemberApi(config);
   return scopes.map((scope) => {
-    if (scope === null)
-      throw new CtlError(
-        'no cluster name given; pass it as an argument or set scope in the configuration',
-      );
+    if (scope === null) throw new NoClusterName();
+    // With -d, a cluster of the same name may be a different one.
+    const localApiUrl =
+      scope === config.scope && storeUrl === undefined ? config.apiUrl : undefined;
     const options = { namespace: config.namespace, scope, clock, retryTimeoutMs: STORE_MS };
-    return { clock, scope, members, terminal, store: new ClusterStore(etcd, options) };
+    return { clock, scope, members, localApiUrl, terminal, store: new ClusterStore(etcd, options) };
   });
 }
 

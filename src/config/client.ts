@@ -13,7 +13,7 @@ import { readSource, type Source } from './input/read.ts';
 import { parseTolerantly } from './input/tolerance.ts';
 import { storeFaults } from './local-validation.ts';
 import type { Tree } from './merge.ts';
-import { addressText, parseAddress } from './schema/address.ts';
+import { addressText, isWildcard, parseAddress } from './schema/address.ts';
 import { ctlSchema, etcd3Schema, restapiSchema } from './schema/network.ts';
 import { text } from './schema/values.ts';
 import { readClientTls } from './tls.ts';
@@ -58,6 +58,7 @@ export function loadClient(options: ClientOptions, environment: Environment) {
     store,
     /** Of a member's own file, unchecked: it says where PostgreSQL is installed. */
     postgresql: tree.postgresql,
+    apiUrl: memberApiUrl(tree.restapi),
     credentials: peerCredentials(config),
     /** Read when a member is asked: who may not read its key can look at the cluster. @throws ConfigError */
     get tls() {
@@ -65,6 +66,14 @@ export function loadClient(options: ClientOptions, environment: Environment) {
       return { ...peers, insecure: peers.insecure || options.insecure };
     },
   };
+}
+
+/** The REST API of the member that the file belongs to. Only a fallback, so an invalid address is not an error. */
+function memberApiUrl(restapi: unknown): string | undefined {
+  if (!isObject(restapi)) return undefined;
+  const address = parseAddress(textOf(restapi.connect_address ?? restapi.listen));
+  if (address === undefined || isWildcard(address.host)) return undefined;
+  return `${restapi.certfile ? 'https' : 'http'}://${addressText(address)}/patroni`;
 }
 
 /** With an address of etcd nothing else has to be there. */

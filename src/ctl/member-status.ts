@@ -1,11 +1,15 @@
-/** Fetches the status of a member from `GET /patroni`. */
+/** Fetches what a member reports about itself and about the cluster. */
 
 import { messageOf } from '../base/errors.ts';
+import { isObject } from '../base/objects.ts';
 import type { Member } from '../core/model/model.ts';
+import type { ClusterStatus } from '../protocol/cluster-status.ts';
 import type { Session } from './session.ts';
 
 /** For an answer that a member has at hand, ms. */
 export const ANSWER_MS = 5000;
+
+export type MemberAddress = Pick<Member, 'name' | 'apiUrl'>;
 
 /** What is used of `GET /patroni` (C-3.3). */
 export interface State {
@@ -13,7 +17,7 @@ export interface State {
   readonly role?: string;
   readonly postmaster_start_time?: string;
   readonly server_version?: number;
-  readonly patroni?: { readonly version?: string };
+  readonly patroni?: { readonly version?: string; readonly name?: string; readonly scope?: string };
   readonly tenure?: {
     readonly version?: string;
     readonly rule?: string | null;
@@ -29,12 +33,35 @@ export interface Job {
 }
 
 /** What the member says of itself; a text: why it does not. */
-export async function stateOf({ members }: Session, member: Member): Promise<State | string> {
+export async function stateOf(
+  { members }: Session,
+  member: MemberAddress,
+): Promise<State | string> {
   try {
     const { text } = await members.send(member, 'GET', 'patroni', ANSWER_MS);
     const said: unknown = JSON.parse(text);
     return typeof said === 'object' && said !== null ? said : 'the response is not a JSON object';
   } catch (error) {
     return error instanceof SyntaxError ? 'the response is not JSON' : messageOf(error);
+  }
+}
+
+/** Null: no answer, or the health check with which Patroni and older daemons answer this path. */
+export async function clusterStatusOf(
+  { members, scope }: Session,
+  member: MemberAddress,
+): Promise<ClusterStatus | null> {
+  const answer = await members.send(member, 'GET', 'api/db/status', ANSWER_MS).catch(() => null);
+  const body = fieldsOf<ClusterStatus>(answer?.text ?? '');
+  return body.scope === scope && Array.isArray(body.members) ? (body as ClusterStatus) : null;
+}
+
+/** Empty unless the response is a JSON object. */
+export function fieldsOf<Body>(text: string): Partial<Body> {
+  try {
+    const body: unknown = JSON.parse(text);
+    return isObject(body) ? (body as Partial<Body>) : {};
+  } catch {
+    return {};
   }
 }

@@ -16,8 +16,10 @@ import { ROLES, type Role } from './member-selection.ts';
 import { setPause } from './pause.ts';
 import { remove } from './remove.ts';
 import { CtlError, type Done, type Session, type Terminal } from './session.ts';
-import { dsn, history, type ListOptions, list, version, why } from './status-commands.ts';
+import { dsn, history, type ListOptions, list, version } from './status-commands.ts';
 import { type HandoverOptions, handOver } from './switchover.ts';
+import { dryRun } from './switchover-plan.ts';
+import { why } from './why.ts';
 
 /** Options of every command. */
 export interface Globals {
@@ -130,12 +132,13 @@ function addViews(program: Command, commands: Commands): void {
     );
   program
     .command('why')
-    .description('show the latest decision of each daemon and its reason')
-    .argument('[members...]')
+    .description('show the latest decision of each daemon, and who would win a failover')
+    .usage('[options] [cluster] [members...]')
+    .argument('[names...]')
     .addOption(formatOption())
-    .action((members: string[], { format }: { format: Format }) =>
-      commands.on(undefined, (session) => why(session, members, format)),
-    );
+    .action(async (names: string[], { format }: { format: Format }) => {
+      commands.done = await why((clusters) => commands.sessions(clusters), names, format);
+    });
   program
     .command('history')
     .description('show past failovers and switchovers')
@@ -185,7 +188,8 @@ function handoverCommand(program: Command, name: string, description: string): C
 }
 
 function addHandovers(program: Command, commands: Commands): void {
-  type Given = LeaderNames & Omit<HandoverOptions, 'action' | 'leader'>;
+  type Given = LeaderNames &
+    Omit<HandoverOptions, 'action' | 'leader'> & { readonly dryRun?: true };
   const begin = (
     requested: HandoverOptions['action'],
     cluster: string | undefined,
@@ -195,10 +199,17 @@ function addHandovers(program: Command, commands: Commands): void {
     // Whoever names the leader wants it to hand over.
     const action = leader === undefined ? requested : 'switchover';
     const named = leader === undefined ? {} : { leader };
-    return commands.on(cluster, (session) => handOver(session, { ...options, ...named, action }));
+    const command = options.dryRun ? dryRun : handOver;
+    return commands.on(cluster, (session) => command(session, { ...options, ...named, action }));
   };
   handoverCommand(program, 'switchover', 'move the leader role to a replica')
     .option('--scheduled <time>', 'schedule for this time (ISO 8601)')
+    .addOption(
+      new Option(
+        '--dry-run',
+        'show what would happen now; exit with 1 if it would be refused',
+      ).conflicts('scheduled'),
+    )
     .action((cluster: string | undefined, options: Given) => begin('switchover', cluster, options));
   handoverCommand(program, 'failover', 'promote a replica, even if there is no leader')
     .option('--scheduled <time>', 'schedule for this time (ISO 8601); requires --leader')

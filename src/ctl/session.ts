@@ -9,9 +9,16 @@ export interface Session {
   readonly scope: string;
   readonly store: Pick<
     ClusterStore,
-    'read' | 'writeFailover' | 'deleteFailover' | 'replaceConfig' | 'removeCluster'
+    | 'read'
+    | 'writeFailover'
+    | 'deleteFailover'
+    | 'replaceConfig'
+    | 'removeCluster'
+    | 'leaseRemaining'
   >;
   readonly members: MemberApi;
+  /** The REST API in the configuration file, if that file belongs to this cluster. */
+  readonly localApiUrl?: string | undefined;
   readonly terminal: Terminal;
 }
 
@@ -60,6 +67,13 @@ export interface Terminal {
 /** Ends the command: said as `Error: …`, with exit code 1. */
 export class CtlError extends Error {
   override readonly name = 'CtlError';
+}
+
+/** Neither the arguments nor the configuration name a cluster. */
+export class NoClusterName extends CtlError {
+  constructor() {
+    super('no cluster name given; pass it as an argument or set scope in the configuration');
+  }
 }
 
 /** Everything that was asked for was done. */

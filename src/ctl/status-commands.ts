@@ -1,11 +1,11 @@
-/** The read-only commands: list, topology, history, dsn, version and why. */
+/** The read-only commands: list, topology, history, dsn and version. */
 
 import { TENURE_VERSION } from '../base/version.ts';
 import type { ClusterView, Member } from '../core/model/model.ts';
 import { upstreamOf } from '../core/situation.ts';
 import { type Format, printRows } from './formats.ts';
 import { membersOf, type Role } from './member-selection.ts';
-import { type State, stateOf } from './member-status.ts';
+import { stateOf } from './member-status.ts';
 import { type ListFormat, printMembers } from './member-table.ts';
 import { CtlError, type Done, type Session, type Terminal } from './session.ts';
 import type { Column } from './table.ts';
@@ -111,45 +111,6 @@ function serverVersion(number: number): string {
   const major = Math.floor(number / 10_000);
   if (major >= 10) return `${major}.${number % 10_000}`;
   return `${major}.${Math.floor(number / 100) % 100}.${number % 100}`;
-}
-
-const WHY: readonly Column[] = [
-  { title: 'Member' },
-  { title: 'Role' },
-  { title: 'State' },
-  { title: 'Rule' },
-  { title: 'Why' },
-];
-
-/** What each daemon decided last, and its reason. */
-export async function why(
-  session: Session,
-  names: readonly string[],
-  format: Format,
-): Promise<Done> {
-  const members = chosen(await session.store.read(), names);
-  const answers = await Promise.all(members.map((member) => stateOf(session, member)));
-  const rows = members.map(({ name, role, state }, index) => {
-    const said = answers[index] ?? '';
-    if (typeof said === 'string') return [name, role, state, '', `no answer: ${said}`];
-    const { tenure } = said;
-    const reason = tenure ? withJob(tenure) : 'not available: this member runs Patroni';
-    return [name, said.role, said.state, tenure?.rule ?? '', reason];
-  });
-  printRows(session.terminal, format, WHY, rows);
-  return !answers.some((answer) => typeof answer === 'string');
-}
-
-/** Rules whose reason is the progress of the running job. */
-const PROGRESS_RULES: readonly string[] = ['busy.wait', 'blind.busy'];
-
-/** Appends a running or failed job to the reason, unless that would repeat it. */
-function withJob({ rule, why: reason, job }: NonNullable<State['tenure']>): string {
-  const why = reason ?? '';
-  if (!job || job.outcome?.ok) return why;
-  const { kind, phase, outcome } = job;
-  if (outcome ? why.includes(outcome.why) : PROGRESS_RULES.includes(rule ?? '')) return why;
-  return `${why} (${outcome ? `the last ${kind} failed: ${outcome.why}` : `${kind} in progress: ${phase}`})`;
 }
 
 function chosen(view: ClusterView, names: readonly string[]): readonly Member[] {

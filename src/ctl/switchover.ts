@@ -53,7 +53,7 @@ async function showAgain(session: Session): Promise<void> {
   }
 }
 
-async function wishOf(
+export async function wishOf(
   session: Session,
   view: ClusterView,
   { action, force, ...given }: HandoverOptions,

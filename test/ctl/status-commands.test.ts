@@ -179,10 +179,10 @@ describe('why', () => {
     };
     expect((await scene.said('why', '-f', 'tsv')).split('\n').slice(1, -1)).toEqual([
       'n1\tprimary\trunning\tlead.steady\tit leads',
-      'n2\treplica\trunning\t\tno answer: no answer in 5000 ms',
+      'n2\treplica\tunknown\t\tno answer: no answer in 5000 ms',
       'n3\tprimary\trunning\t\tnot available: this member runs Patroni',
     ]);
-    await expect(scene.run('why', 'n9')).rejects.toThrow('n9 is not a member');
+    await expect(scene.run('why', 'bench', 'n9')).rejects.toThrow('n9 is not a member');
   });
 
   it('says of a job that failed what has not been said', async () => {

@@ -1,0 +1,174 @@
+/** `why`: each daemon's latest decision, the cluster's problems, and who would win a failover. */
+
+import { within } from '../base/clock.ts';
+import type { ClusterStatus, MemberStatus } from '../protocol/cluster-status.ts';
+import { type Format, printRows } from './formats.ts';
+import { ETCD_WAIT_MS, type ListedMember, listMembers, type MemberList } from './member-list.ts';
+import { clusterStatusOf, type State, stateOf } from './member-status.ts';
+import { CtlError, type Done, NoClusterName, type Session } from './session.ts';
+
+type Open = (clusters: readonly string[]) => Promise<readonly Session[]>;
+
+interface Target {
+  readonly session: Session;
+  readonly list: MemberList;
+  /** Empty: all members. */
+  readonly names: readonly string[];
+}
+
+const COLUMNS = ['Member', 'Role', 'State', 'Rule', 'Why'].map((title) => ({ title }));
+
+/** @param words member names, optionally after a cluster name */
+export async function why(open: Open, words: readonly string[], format: Format): Promise<Done> {
+  const { session, list, names } = await targetOf(open, words);
+  const { terminal, scope } = session;
+  const unknown = names.find((name) => !isListed(list, name));
+  if (unknown !== undefined) {
+    const caveat = list.caveat === null ? '' : ` (${list.caveat})`;
+    throw new CtlError(`${unknown} is not a member of cluster ${scope}${caveat}`);
+  }
+  const members = list.members.filter(({ name }) => names.length === 0 || names.includes(name));
+  const { answers, status } = await ask(session, list, members);
+  const rows = await Promise.all(
+    members.map(async (member, index) => {
+      const said = answers[index] ?? '';
+      if (typeof said !== 'string') return answeredRow(member, said);
+      const lease = member.name === list.leader?.name ? await leaseNote(session, list, status) : '';
+      return unansweredRow(member, `no answer: ${said}${lease}`, status);
+    }),
+  );
+  if (format === 'pretty' || format === 'tsv') printRows(terminal, format, COLUMNS, rows);
+  else {
+    const extended = rows.map((row) => [...row, failoverChance(reportOf(status, row[0]))]);
+    printRows(terminal, format, [...COLUMNS, { title: 'Failover' }], extended);
+  }
+  if (format === 'pretty') for (const line of summary(list, status)) terminal.say(line);
+  else if (list.caveat !== null) terminal.warn(`Warning: ${list.caveat}`);
+  return !answers.some((answer) => typeof answer === 'string');
+}
+
+/** The first word is a cluster name, unless the configured cluster has a member of that name. */
+async function targetOf(open: Open, words: readonly string[]): Promise<Target> {
+  const target = async (clusters: string[], names: readonly string[]): Promise<Target> => {
+    const [session] = await open(clusters);
+    if (session === undefined) throw new NoClusterName();
+    return { session, names, list: await listMembers(session) };
+  };
+  const [first, ...rest] = words;
+  if (first === undefined) return await target([], []);
+  const configured = await target([], words).catch((error: unknown) => {
+    if (error instanceof NoClusterName) return null;
+    throw error;
+  });
+  if (configured !== null && isListed(configured.list, first)) return configured;
+  if (configured?.session.scope === first) return { ...configured, names: rest };
+  const named = await target([first], rest);
+  if (named.list.members.length > 0) return named;
+  const asMember =
+    configured && `${first} is not a member of cluster ${configured.session.scope}, and `;
+  throw new CtlError(`${asMember ?? ''}etcd has no members for a cluster named ${first}`);
+}
+
+function isListed({ members }: MemberList, name: string): boolean {
+  return members.some((member) => member.name === name);
+}
+
+/**
+ * Decisions come from the members themselves, which works with every version. The cluster status comes from the first
+ * to answer that has one, so a hung member does not delay it.
+ */
+async function ask(
+  session: Session,
+  list: MemberList,
+  members: readonly ListedMember[],
+): Promise<{ answers: (State | string)[]; status: ClusterStatus | null }> {
+  let status: Promise<ClusterStatus | null> = Promise.resolve(null);
+  const improve = async (
+    found: ClusterStatus | null,
+    member: ListedMember,
+  ): Promise<ClusterStatus | null> => {
+    // While etcd works, a member that is cut off from it has the worst view.
+    if (found !== null && (found.etcd.reachable || list.caveat !== null)) return found;
+    return (await clusterStatusOf(session, member)) ?? found;
+  };
+  const answers = await Promise.all(
+    members.map(async (member) => {
+      const said = await stateOf(session, member);
+      if (typeof said !== 'string' && said.tenure)
+        status = status.then((found) => improve(found, member));
+      return said;
+    }),
+  );
+  return { answers, status: await status };
+}
+
+type Row = readonly [name: string, ...(string | undefined)[]];
+
+function answeredRow({ name }: ListedMember, { role, state, tenure }: State): Row {
+  const reason = tenure ? withJob(tenure) : 'not available: this member runs Patroni';
+  return [name, role, state, tenure?.rule ?? '', reason];
+}
+
+/** The state in a member key outlives its daemon, so it is not shown. */
+function unansweredRow(
+  { name, role }: ListedMember,
+  reason: string,
+  status: ClusterStatus | null,
+): Row {
+  const reached = reportOf(status, name)?.stale === null;
+  const hint = reached ? `; ${status?.source} reached it in its last check` : '';
+  return [name, role, 'unknown', '', `${reason}${hint}`];
+}
+
+async function leaseNote(
+  { clock, store }: Session,
+  { leader }: MemberList,
+  status: ClusterStatus | null,
+): Promise<string> {
+  const lease = leader?.leaseId
+    ? await within(clock, ETCD_WAIT_MS, 'etcd', store.leaseRemaining(leader.leaseId)).catch(
+        () => null,
+      )
+    : null;
+  const reported = status?.leader?.name === leader?.name ? status?.leader?.leaseLeftMs : null;
+  const leftMs = lease?.leftMs ?? reported ?? null;
+  if (leftMs === null) return '; the time left on its leader lease is unknown';
+  if (leftMs <= 0) return '; its leader lease has expired';
+  return `; its leader lease expires in ${Math.ceil(leftMs / 1000)} s unless it is renewed`;
+}
+
+function reportOf(status: ClusterStatus | null, name: string): MemberStatus | undefined {
+  return status?.members.find((member) => member.name === name);
+}
+
+function failoverChance(member: MemberStatus | undefined): string | undefined {
+  if (!member?.promotion) return undefined;
+  const { eligible, reason } = member.promotion;
+  if (!eligible) return `not eligible: ${reason}`;
+  return reason === null ? 'would win' : `eligible, but ${reason}`;
+}
+
+function summary({ caveat }: MemberList, status: ClusterStatus | null): string[] {
+  const problems = [...(caveat === null ? [] : [caveat]), ...(status?.problems ?? [])];
+  const warnings = problems.map((problem) => `Warning: ${problem}`);
+  if (status === null) return warnings;
+  const { members, failoverCandidate } = status;
+  const others = members.filter(({ name, promotion }) => promotion && name !== failoverCandidate);
+  return [
+    ...warnings,
+    `Failover candidate: ${failoverCandidate ?? 'none'}`,
+    ...others.map((member) => `  ${member.name} is ${failoverChance(member)}`),
+  ];
+}
+
+/** Rules whose reason is the progress of the running job. */
+const PROGRESS_RULES: readonly string[] = ['busy.wait', 'blind.busy'];
+
+/** Appends a running or failed job to the reason, unless that would repeat it. */
+function withJob({ rule, why: reason, job }: NonNullable<State['tenure']>): string {
+  const why = reason ?? '';
+  if (!job || job.outcome?.ok) return why;
+  const { kind, phase, outcome } = job;
+  if (outcome ? why.includes(outcome.why) : PROGRESS_RULES.includes(rule ?? '')) return why;
+  return `${why} (${outcome ? `the last ${kind} failed: ${outcome.why}` : `${kind} in progress: ${phase}`})`;
+}
