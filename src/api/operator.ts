@@ -8,6 +8,7 @@ import type {
   ScheduledRestart,
 } from '../core/model/model.ts';
 import type { Settings } from '../core/model/settings.ts';
+import type { ClusterStatus } from '../protocol/cluster-status.ts';
 import type { Snapshot } from '../status/status.ts';
 import type { Store } from '../store/store.ts';
 
@@ -38,7 +39,14 @@ export interface Access {
   readonly clientCertificates: boolean;
 }
 
+export interface StatusMonitor {
+  /** About a second old at most. With `fresh`, waits for a collection that starts after the call. */
+  clusterStatus(options?: { readonly fresh?: boolean }): Promise<ClusterStatus>;
+  nodeReport(): Promise<Readonly<Record<string, unknown>>>;
+}
+
 export interface Operator {
+  readonly monitor?: StatusMonitor;
   readonly clock: Clock;
   readonly store: Pick<Store, 'read' | 'writeFailover' | 'deleteFailover' | 'replaceConfig'>;
   readonly peers: {
