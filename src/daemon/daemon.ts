@@ -5,6 +5,7 @@ import { ApiListenError } from '../api/errors.ts';
 import { allowedNetworks } from '../api/http/access.ts';
 import { type ApiServer, startApi } from '../api/http/server.ts';
 import type { Operator } from '../api/operator.ts';
+import { patroniBody } from '../api/patroni.ts';
 import { type Clock, RealClock, within } from '../base/clock.ts';
 import type { Log } from '../base/log/log.ts';
 import { Measures } from '../base/measures.ts';
@@ -33,6 +34,7 @@ import { WatchdogKeeper } from '../fence/watchdog-keeper.ts';
 import { positionFields } from '../ha/log-fields.ts';
 import type { Exit } from '../ha/loop.ts';
 import { Runtime } from '../ha/runtime.ts';
+import { Monitor } from '../monitor/monitor.ts';
 import { HttpPeers } from '../peers/peers.ts';
 import { Callbacks } from '../postgres/exec/callbacks.ts';
 import { toolCounts } from '../postgres/exec/run.ts';
@@ -220,6 +222,7 @@ export class Daemon {
       this.#journal.slots.add(this.#policy.settings.permanentSlots);
     // A second daemon on this address must find that out before it touches anything.
     const { host, port } = restOptions(this.#config).listen;
+    const monitor = this.#monitor();
     let api: ApiServer;
     try {
       api = await startApi({
@@ -227,7 +230,7 @@ export class Daemon {
         host,
         port,
         freshen: () => this.#runtime.freshen(),
-        operator: this.#operator(),
+        operator: { ...this.#operator(), monitor },
         onError: (error) => this.#say('error', `REST API error: ${String(error)}`),
         onRefusal: (text) => this.#say('warning', text),
         tls: this.#credentials.tls.rest,
@@ -241,6 +244,7 @@ export class Daemon {
       return { code: 1, message: error.message };
     }
     const unwatch = this.#credentials.watch();
+    monitor.start();
     try {
       await this.#runtime.lookFirst();
       onStarted();
@@ -255,11 +259,24 @@ export class Daemon {
       return { code: 1, message: `unexpected error, please report it as a bug: ${String(error)}` };
     } finally {
       unwatch();
+      monitor.close();
       await api.close();
       await this.#postgres.close();
       this.#store.close();
       await this.#callbacks.stopped();
     }
+  }
+
+  #monitor(): Monitor {
+    return new Monitor({
+      clock: this.#clock,
+      status: this.#runtime.status,
+      statistics: () => this.#postgres.statistics.read(),
+      patroniBody,
+      activity: () => ({ job: null, decisions: [] }),
+      tls: () => this.#credentials.access.peers.tls,
+      onError: (error) => this.#say('error', `monitoring error: ${String(error)}`),
+    });
   }
 
   /** What requests over REST may do. */

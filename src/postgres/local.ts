@@ -25,6 +25,7 @@ import {
   type StopPreparation,
 } from './postgres.ts';
 import { ServerProbe } from './probe/probe.ts';
+import { StatisticsReader } from './probe/statistics.ts';
 import { checkpointServer } from './process/checkpoint.ts';
 import { Instance } from './process/instance.ts';
 import { Postmaster } from './process/postmaster.ts';
@@ -60,6 +61,7 @@ const STRAY_MS = 5000;
 
 export class LocalPostgres implements Postgres {
   readonly archive: ArchiveKeeper;
+  readonly statistics: StatisticsReader;
   readonly #parts: Parts;
   readonly #probe: ServerProbe;
   readonly #listeners: HintListener[] = [];
@@ -127,6 +129,7 @@ export class LocalPostgres implements Postgres {
     };
     this.#probe = new ServerProbe(this.#parts);
     this.archive = new ArchiveKeeper(this.#parts);
+    this.statistics = new StatisticsReader(this.#parts);
   }
 
   /** Names that a process of this server may have. */
@@ -310,6 +313,7 @@ export class LocalPostgres implements Postgres {
   }
 
   async close(): Promise<void> {
+    this.statistics.close();
     await this.archive.close();
     this.#parts.session.close();
     this.#parts.upstreams.close();

@@ -1,0 +1,120 @@
+/** Builds the cluster status from what was collected. Pure. */
+import { upstreamOf } from '../core/situation.ts';
+import type {
+  ClusterStatus,
+  MemberStatus,
+  Promotion,
+  ServerStatus,
+} from '../protocol/cluster-status.ts';
+import type { Snapshot } from '../status/status.ts';
+import { type Collected, type CollectedMember, sampledAt } from './collected.ts';
+import { forecastOf } from './promotions.ts';
+import { lsnText, replicationOf } from './replication.ts';
+import type { Report } from './report.ts';
+import { assess } from './state.ts';
+
+/** The HA loop reads etcd every loop_wait. A read this much overdue counts as failed. */
+const ETCD_OVERDUE_MS = 3000;
+/** An older report is left over from an earlier collection. */
+const CURRENT_MS = 3000;
+
+export function buildStatus(collected: Collected): ClusterStatus {
+  const { snapshot, totals } = collected;
+  const reachable = readsEtcd(snapshot);
+  const forecast = forecastOf(collected, reachable);
+  const promotions = new Map(forecast.members.map(({ name, ...promotion }) => [name, promotion]));
+  const status = {
+    scope: snapshot.scope,
+    source: snapshot.name,
+    collectedAt: new Date(collected.wallMs).toISOString(),
+    etcd: { reachable, lastReadAt: isoTime(collected, snapshot.clusterReadAt) },
+    leader: leaderOf(collected),
+    ttlMs: snapshot.settings.ttlMs,
+    paused: snapshot.paused,
+    synchronousMode: snapshot.settings.synchronousMode,
+    failoverCandidate: forecast.winner,
+    members: collected.members
+      .toSorted((a, b) => (a.name < b.name ? -1 : 1))
+      .map((member) => memberStatus(collected, member, promotions.get(member.name) ?? null)),
+    failovers: [],
+    totals: { failovers: 0, switchovers: 0, ...totals },
+  };
+  return { ...assess(collected, status), ...status };
+}
+
+function readsEtcd({ now, clusterReadAt, settings, decision }: Snapshot): boolean {
+  if (clusterReadAt === null || decision?.rule.startsWith('blind.')) return false;
+  return now - clusterReadAt < settings.loopWaitMs + ETCD_OVERDUE_MS;
+}
+
+function isoTime({ wallMs, snapshot }: Collected, at: number | null): string | null {
+  return at === null ? null : new Date(wallMs - (snapshot.now - at)).toISOString();
+}
+
+function leaderOf({ snapshot: { cluster, now }, members }: Collected): ClusterStatus['leader'] {
+  const name = cluster?.leader?.name;
+  if (name === undefined) return null;
+  const { report, reportedAt } = members.find((member) => member.name === name) ?? {};
+  const leftMs = report?.leaseLeftMs ?? null;
+  const elapsedMs = now - (reportedAt ?? now);
+  return { name, leaseLeftMs: leftMs && Math.max(0, Math.floor(leftMs - elapsedMs)) };
+}
+
+function memberStatus(
+  collected: Collected,
+  member: CollectedMember,
+  promotion: Promotion | null,
+): MemberStatus {
+  const { name, key, report, health } = member;
+  const address = key && upstreamOf(key);
+  const role = report?.role ?? roleByKey(collected.snapshot, member);
+  const isPrimary = report?.server ? !report.server.inRecovery : role === 'primary';
+  return {
+    name,
+    host: address?.host ?? null,
+    port: address?.port ?? null,
+    apiUrl: key?.apiUrl ?? null,
+    tags: key?.tags.raw ?? {},
+    role,
+    state: report?.state ?? 'unknown',
+    timeline: report?.timeline ?? key?.timeline ?? null,
+    stale: staleness(collected.snapshot.now, member),
+    observedAt: isoTime(collected, sampledAt(member)),
+    pendingRestart: (report ?? key)?.pendingRestart ?? false,
+    health,
+    server: report && serverStatus(report),
+    replication: isPrimary ? null : replicationOf(collected, member),
+    promotion,
+    job: report?.job ?? null,
+    decisions: report?.decisions ?? [],
+  };
+}
+
+/** The last key of a dead primary still says `primary` after another member has taken over. */
+function roleByKey({ cluster }: Snapshot, { name, key }: CollectedMember): string {
+  const replaced = key?.role === 'primary' && (cluster?.leader?.name ?? name) !== name;
+  return replaced ? 'demoted' : (key?.role ?? 'unknown');
+}
+
+function staleness(now: number, { failure, report, reportedAt }: CollectedMember): string | null {
+  if (failure !== null) return failure;
+  if (report === null || reportedAt === null) return 'its daemon has not answered yet';
+  const ageMs = now - reportedAt;
+  return ageMs > CURRENT_MS
+    ? `its last report is ${Math.round(ageMs / 1000)} s old`
+    : report.problem;
+}
+
+function serverStatus({ server, statistics }: Report): ServerStatus | null {
+  if (server === null) return null;
+  return {
+    inRecovery: server.inRecovery,
+    time: statistics?.time ?? null,
+    version: server.version,
+    lsn: lsnText(server.lsn),
+    connections: statistics?.connections ?? null,
+    slots: statistics?.slots ?? null,
+    archive: statistics?.archive ?? null,
+    walDisk: statistics?.walDisk ?? null,
+  };
+}

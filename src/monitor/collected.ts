@@ -1,0 +1,42 @@
+/** The input from which the cluster status is built. Times are monotonic ms. */
+import type { Member } from '../core/model/model.ts';
+import type { MemberStatus } from '../protocol/cluster-status.ts';
+import type { Snapshot } from '../status/status.ts';
+import type { CheckResults, CheckTotals } from './member-checks.ts';
+import type { WalTimes } from './wal-times.ts';
+
+export interface Collected {
+  readonly snapshot: Snapshot;
+  /** Epoch ms at `snapshot.now`. */
+  readonly wallMs: number;
+  readonly members: readonly CollectedMember[];
+  readonly totals: Readonly<CheckTotals>;
+  /** When this daemon last saw another member become the primary. */
+  readonly primaryChangedAt: number | null;
+  readonly walTimes: WalTimes;
+  readonly previous: { readonly at: number; readonly members: readonly MemberStatus[] } | null;
+}
+
+export interface CollectedMember extends CheckResults {
+  readonly name: string;
+  /** The last member key seen. Null: this daemon has not seen its own yet. */
+  readonly key: Member | null;
+  /** Since when the key is missing from etcd. */
+  readonly goneSince: number | null;
+}
+
+/** When the values in the member's report were read from its PostgreSQL. */
+export function sampledAt({ report, reportedAt }: CheckResults): number | null {
+  return reportedAt === null ? null : reportedAt - (report?.ageMs ?? 0);
+}
+
+/** The member that answers as a primary. Of several, the leader. */
+export function primaryOf({
+  members,
+  snapshot,
+}: Pick<Collected, 'members' | 'snapshot'>): CollectedMember | undefined {
+  const primaries = members.filter(({ report }) => report?.server?.inRecovery === false);
+  return primaries.length === 1
+    ? primaries[0]
+    : primaries.find(({ name }) => name === snapshot.cluster?.leader?.name);
+}

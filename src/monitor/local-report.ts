@@ -1,0 +1,94 @@
+/** Builds this member's report. All daemons that ask for it share one monitoring query. */
+import type { Clock } from '../base/clock.ts';
+import type { Known, SqlFacts } from '../core/model/model.ts';
+import type { StatisticsResult } from '../core/model/statistics.ts';
+import type { Snapshot } from '../status/status.ts';
+import { type MonitorFields, notRunning } from './report.ts';
+import { SharedRead } from './shared-read.ts';
+
+/** Shorter than the cache of the cluster status, so that each collection gets new values. */
+const CACHE_MS = 900;
+
+type Body = Readonly<Record<string, unknown>>;
+
+export interface LocalSources {
+  readonly clock: Clock;
+  readonly status: {
+    snapshot(): Snapshot;
+    onChange(listener: () => void): () => void;
+    /** When the HA loop last queried PostgreSQL, monotonic ms. */
+    readonly seenSince: number;
+  };
+  readonly statistics: () => Promise<StatisticsResult>;
+  readonly patroniBody: (snapshot: Snapshot) => Body;
+  readonly activity: () => Pick<MonitorFields, 'job' | 'decisions'>;
+}
+
+export class LocalReport {
+  readonly #sources: LocalSources;
+  readonly #query: SharedRead<{ readonly result: StatisticsResult; readonly at: number }>;
+
+  constructor(sources: LocalSources) {
+    const { clock, status, statistics } = sources;
+    this.#sources = sources;
+    this.#query = new SharedRead(
+      clock,
+      CACHE_MS,
+      async () => ({ result: await statistics(), at: clock.now() }),
+      () => status.snapshot().role,
+    );
+  }
+
+  /** Why the HA loop finds PostgreSQL unavailable; null: it is available. Sends no query. */
+  failure(): string | null {
+    const { state, postgres } = this.#sources.status.snapshot();
+    if (state !== 'running' || postgres === null) return notRunning(state);
+    return postgres.sql.known ? null : noAnswer(postgres.sql.why);
+  }
+
+  async body(): Promise<Body> {
+    const { status, clock } = this.#sources;
+    const { state } = status.snapshot();
+    // A server that is starting or stopping would log each refused login.
+    if (state !== 'running') return this.#withoutServer(notRunning(state));
+    const { result, at } = await this.#query.get();
+    if (!result.known && !result.serving) return this.#withoutServer(noAnswer(result.why));
+    const sql = status.snapshot().postgres?.sql ?? { known: false, why: notRunning(state) };
+    if (!result.known) {
+      if (!sql.known) return this.#withoutServer(noAnswer(result.why));
+      const problem = `the monitoring query failed (${result.why}); showing the values of the last HA cycle`;
+      return this.#compose(sql, {
+        ageMs: Math.round(clock.now() - status.seenSince),
+        statistics: null,
+        problem,
+      });
+    }
+    const fields = { ageMs: Math.round(clock.now() - at), statistics: result.value, problem: null };
+    if (!sql.known) return this.#compose(sql, fields);
+    // The failover forecast compares the LSNs of the /patroni body.
+    const { inRecovery, lsn, receiveLsn, receiver } = result.value;
+    const value = {
+      ...sql.value,
+      inRecovery,
+      ...(inRecovery ? { replayLsn: lsn, receiveLsn } : { currentLsn: lsn }),
+      ...(receiver === null && { walReceiver: null }),
+    };
+    return this.#compose({ known: true, value }, fields);
+  }
+
+  #withoutServer(why: string): Body {
+    return this.#compose({ known: false, why }, { ageMs: 0, statistics: null, problem: why });
+  }
+
+  #compose(sql: Known<SqlFacts>, fields: Omit<MonitorFields, 'job' | 'decisions'>): Body {
+    const { status, patroniBody, activity } = this.#sources;
+    const snapshot = status.snapshot();
+    const postgres = snapshot.postgres && { ...snapshot.postgres, sql };
+    const monitor: MonitorFields = { ...fields, ...activity() };
+    return { ...patroniBody({ ...snapshot, postgres }), monitor };
+  }
+}
+
+function noAnswer(why: string): string {
+  return `PostgreSQL does not answer (${why})`;
+}

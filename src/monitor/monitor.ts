@@ -1,0 +1,143 @@
+/** Collects the cluster status for all viewers of this daemon. It never calls etcd or the HA loop. */
+import type { PeerTls } from '../base/net/http.ts';
+import type { ClusterView } from '../core/model/model.ts';
+import type { ClusterStatus } from '../protocol/cluster-status.ts';
+import type { Snapshot } from '../status/status.ts';
+import { buildStatus } from './build.ts';
+import { type Collected, primaryOf, sampledAt } from './collected.ts';
+import { LocalReport, type LocalSources } from './local-report.ts';
+import { type CheckTotals, MemberChecks, type Probes } from './member-checks.ts';
+import { fetchFailure, fetchReport, type Peer } from './peer-report.ts';
+import { parseReport } from './report.ts';
+import { Roster } from './roster.ts';
+import { SharedRead } from './shared-read.ts';
+import { type WalTimes, withSample } from './wal-times.ts';
+
+/** Under a second, so that a viewer who polls every second gets new values each time. */
+const CACHE_MS = 950;
+
+export interface MonitorOptions extends LocalSources {
+  readonly tls: () => PeerTls;
+  readonly onError: (error: unknown) => void;
+}
+
+export class Monitor {
+  readonly #options: MonitorOptions;
+  readonly #local: LocalReport;
+  readonly #roster: Roster;
+  readonly #status: SharedRead<ClusterStatus>;
+  readonly #totals: CheckTotals = { recoveries: 0, healthCheckFailures: 0 };
+  readonly #closed = new AbortController();
+  #view: ClusterView | null | undefined;
+  #primary: string | null = null;
+  #primaryChangedAt: number | null = null;
+  #walTimes: WalTimes = [];
+  #previous: Collected['previous'] = null;
+
+  constructor(options: MonitorOptions) {
+    const { clock, status } = options;
+    this.#options = options;
+    this.#local = new LocalReport(options);
+    this.#roster = new Roster((name) => new MemberChecks(clock, this.#probes(name), this.#totals));
+    this.#status = new SharedRead(
+      clock,
+      CACHE_MS,
+      () => this.#collect(),
+      () => topologyOf(status.snapshot()),
+    );
+  }
+
+  /** Starts the background checks. */
+  start(): void {
+    const unsubscribe = this.#options.status.onChange(() => {
+      // The HA loop calls this listener and must not see its errors.
+      try {
+        this.#followEtcd();
+      } catch (error) {
+        this.#options.onError(error);
+      }
+    });
+    this.#closed.signal.addEventListener('abort', unsubscribe);
+  }
+
+  close(): void {
+    this.#closed.abort();
+    this.#roster.close();
+  }
+
+  clusterStatus({ fresh = false }: { readonly fresh?: boolean } = {}): Promise<ClusterStatus> {
+    return fresh ? this.#status.next() : this.#status.get();
+  }
+
+  nodeReport(): Promise<Readonly<Record<string, unknown>>> {
+    return this.#local.body();
+  }
+
+  #followEtcd(): void {
+    const snapshot = this.#options.status.snapshot();
+    const { cluster, now } = snapshot;
+    if (cluster === this.#view || this.#closed.signal.aborted) return;
+    const optime = cluster?.status.optime ?? null;
+    // Dates the WAL while nobody is looking. An unchanged value may be the former primary's.
+    if (optime !== this.#view?.status.optime)
+      this.#walTimes = withSample(this.#walTimes, optime, now);
+    this.#view = cluster;
+    this.#roster.update(snapshot);
+    const leader = cluster?.members.find(({ name }) => name === cluster.leader?.name);
+    if (leader?.role === 'primary') this.#notePrimary(leader.name, now);
+  }
+
+  #notePrimary(name: string, now: number): void {
+    if (this.#primary !== null && this.#primary !== name) {
+      this.#primaryChangedAt = now;
+      // The new timeline may reuse the last LSNs of the old one.
+      this.#walTimes = [];
+    }
+    this.#primary = name;
+  }
+
+  async #collect(): Promise<ClusterStatus> {
+    this.#followEtcd();
+    await this.#roster.refresh();
+    const snapshot = this.#options.status.snapshot();
+    const members = this.#roster.members();
+    const primary = primaryOf({ snapshot, members });
+    const at = (primary && sampledAt(primary)) ?? snapshot.now;
+    if (primary !== undefined && primary.name === snapshot.cluster?.leader?.name) {
+      this.#notePrimary(primary.name, snapshot.now);
+      this.#walTimes = withSample(this.#walTimes, primary.report?.server?.lsn ?? null, at);
+    }
+    const status = buildStatus({
+      snapshot,
+      wallMs: this.#options.clock.wall().getTime(),
+      members,
+      totals: this.#totals,
+      primaryChangedAt: this.#primaryChangedAt,
+      walTimes: this.#walTimes,
+      previous: this.#previous,
+    });
+    this.#previous = { at, members: status.members };
+    return status;
+  }
+
+  #probes(name: string): Probes {
+    const { scope, name: own } = this.#options.status.snapshot();
+    if (name === own) {
+      return {
+        report: async () => parseReport({ scope, name }, JSON.stringify(await this.#local.body())),
+        failure: async () => this.#local.failure(),
+      };
+    }
+    const peer = (): Peer => {
+      const { apiUrl = null, tenure = null } = this.#roster.keyOf(name) ?? {};
+      return { scope, name, apiUrl, tenure, tls: this.#options.tls() };
+    };
+    return { report: () => fetchReport(peer()), failure: () => fetchFailure(peer()) };
+  }
+}
+
+/** A new leader, its promotion and a pause are shown at once rather than when the cache expires. */
+function topologyOf({ cluster, paused }: Snapshot): string {
+  const leader = cluster?.members.find(({ name }) => name === cluster.leader?.name);
+  return JSON.stringify([leader?.name, leader?.role, paused]);
+}

@@ -1,0 +1,124 @@
+/** The cluster's state and the list of its problems. Pure. */
+import type { ClusterState, ClusterStatus, MemberStatus } from '../protocol/cluster-status.ts';
+import { type Collected, primaryOf } from './collected.ts';
+
+/** How long the state is `failover_complete`. */
+const COMPLETE_MS = 15_000;
+/** A burst of writes exceeds maximum_lag_on_failover for a moment; that is not a fault. */
+const TOLERATED_LAG_SECONDS = 30;
+
+const RECOVERY_JOBS: readonly string[] = [
+  'bootstrap',
+  'clone',
+  'rewind',
+  'start',
+  'restart',
+  'reinitialize',
+];
+/** Patroni and older daemons report a state but no job. */
+const RECOVERY_STATES: readonly string[] = [
+  'initializing new cluster',
+  'creating replica',
+  'starting',
+  'restarting',
+];
+
+type Built = Omit<ClusterStatus, 'state' | 'problems'>;
+
+/** A fault degrades the cluster, a recovery is a fault that is being repaired, and a note changes no state. */
+type Problem = readonly [kind: 'fault' | 'recovery' | 'note', text: string];
+
+export function assess(
+  collected: Collected,
+  status: Built,
+): Pick<ClusterStatus, 'state' | 'problems'> {
+  const problems = [
+    ...clusterProblems(collected, status),
+    ...status.members.flatMap((member) => [...memberProblems(collected, member)]),
+  ];
+  return {
+    state: stateOf(collected, status, problems),
+    problems: problems.map(([, text]) => text),
+  };
+}
+
+function stateOf(collected: Collected, status: Built, problems: readonly Problem[]): ClusterState {
+  const { snapshot, primaryChangedAt } = collected;
+  const primary = primaryOf(collected);
+  if (snapshot.cluster === null) return 'unknown';
+  if (!status.etcd.reachable) return primary === undefined ? 'unknown' : 'degraded';
+  if (isChangingLeader(status)) return 'failover_in_progress';
+  const recent = primaryChangedAt !== null && snapshot.now - primaryChangedAt < COMPLETE_MS;
+  if (recent && primary !== undefined && primary.name === status.leader?.name)
+    return 'failover_complete';
+  if (problems.some(([kind]) => kind === 'fault')) return 'degraded';
+  return problems.some(([kind]) => kind === 'recovery') ? 'recovery_in_progress' : 'healthy';
+}
+
+function isChangingLeader({ leader, members, paused }: Built): boolean {
+  if (members.some(({ job }) => job?.kind === 'handover' || job?.kind === 'promote')) return true;
+  if (paused) return false;
+  return members.some(({ name, server, promotion }) =>
+    leader === null ? promotion?.eligible : name === leader.name && server?.inRecovery,
+  );
+}
+
+function* clusterProblems({ snapshot }: Collected, status: Built): Generator<Problem> {
+  const { etcd, leader, members, source } = status;
+  if (etcd.lastReadAt === null)
+    yield ['fault', `${source} has not read etcd yet; the leader and the members are unknown`];
+  else if (!etcd.reachable)
+    yield [
+      'fault',
+      `${source} cannot read etcd; the leader and the member list date from ${etcd.lastReadAt}`,
+    ];
+  else if (leader === null) yield ['fault', 'no member holds the leader key'];
+  if (snapshot.cluster?.full) yield ['fault', 'etcd is over its quota; no failover is possible'];
+  if (status.paused) yield ['note', 'the cluster is paused; automatic failover is off'];
+  const primaries = members.filter(({ server }) => server?.inRecovery === false);
+  if (primaries.length > 1)
+    yield [
+      'fault',
+      `several members run as primary: ${primaries.map(({ name }) => name).join(', ')}`,
+    ];
+  if (leader === null) return;
+  const holder = members.find(({ name }) => name === leader.name);
+  if (holder === undefined) yield ['fault', `the leader ${leader.name} has no member key`];
+  else if (holder.server?.inRecovery) yield ['fault', `the leader ${leader.name} is in recovery`];
+  else if (holder.server && status.synchronousMode !== 'off' && !members.some(isSynchronous))
+    yield ['fault', 'synchronous_mode is on, but no standby is synchronous'];
+}
+
+function isSynchronous({ replication }: MemberStatus): boolean {
+  return replication?.syncState === 'sync' || replication?.syncState === 'quorum';
+}
+
+function* memberProblems(collected: Collected, member: MemberStatus): Generator<Problem> {
+  const { name, job, state, server, stale, replication } = member;
+  const {
+    key,
+    report,
+    goneSince = null,
+  } = collected.members.find((one) => one.name === name) ?? {};
+  if (job !== null && RECOVERY_JOBS.includes(job.kind))
+    return yield ['recovery', `${name}: ${job.kind} in progress`];
+  if (RECOVERY_STATES.includes(state)) return yield ['recovery', `${name}: ${state}`];
+  if (server === null) return yield ['fault', `${name}: ${stale}`];
+  if (stale !== null) yield ['note', `${name}: ${stale}`];
+  if (goneSince !== null) yield ['fault', `${name}: its member key is missing from etcd`];
+  if (server.archive?.state === 'failing') yield ['fault', `${name}: WAL archiving is failing`];
+  if (replication === null) return;
+  const streams = report?.server?.streaming || replication.upstream !== null;
+  // Without a primary, that is the problem to report.
+  if (!streams && !key?.tags.nostream && primaryOf(collected) !== undefined)
+    yield ['fault', `${name}: the standby is not streaming`];
+  if (report?.server?.replayPaused) yield ['note', `${name}: WAL replay is paused`];
+  const seconds = Math.round(replication.lagSeconds ?? 0);
+  const farBehind = (replication.lagBytes ?? 0) > collected.snapshot.settings.maximumLagOnFailover;
+  // A standby that is delayed on purpose has the nofailover tag.
+  if (farBehind && seconds > TOLERATED_LAG_SECONDS)
+    yield [
+      key?.tags.nofailover ? 'note' : 'fault',
+      `${name}: replay is ${seconds} s behind the primary`,
+    ];
+}

@@ -1,0 +1,120 @@
+/** The monitoring query. It has its own session, so that it cannot hold up the HA loop's. */
+import { statfs } from 'node:fs/promises';
+import { within } from '../../base/clock.ts';
+import { messageOf } from '../../base/errors.ts';
+import type { Statistics, StatisticsResult } from '../../core/model/statistics.ts';
+import type { Parts } from '../parts.ts';
+import { localSession } from '../sql/local-session.ts';
+import { ACTIVITY, SENDERS, SLOTS } from '../sql/lock-free-views.ts';
+import { LoginPending, readiness } from '../sql/session.ts';
+import { SessionPool } from '../sql/session-pool.ts';
+
+/** The wait for the login, and again for the query. A slower login continues and serves a later read. */
+const TIMEOUT_MS = 1000;
+/** The server gives up first: its error tells a slow query from a frozen server. */
+const SETTINGS = '-c statement_timeout=800 -c search_path=pg_catalog -c jit=off';
+/** Longer than the usual scrape interval of Prometheus. */
+const IDLE_MS = 20_000;
+const DISK_MS = 200;
+
+const iso = (time: string): string =>
+  `to_char(${time} AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.MS"Z"')`;
+
+const STATISTICS_SQL = `WITH
+  activity AS MATERIALIZED (
+    SELECT pid, state, backend_type, backend_start, application_name FROM ${ACTIVITY}),
+  server AS MATERIALIZED (SELECT recovery,
+    CASE WHEN recovery THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_flush_lsn() END AS lsn,
+    CASE WHEN recovery THEN pg_last_wal_receive_lsn() END AS received,
+    CASE current_setting('archive_mode') WHEN 'always' THEN true WHEN 'on' THEN NOT recovery
+      ELSE false END AS archives
+    FROM pg_is_in_recovery() recovery),
+  backlog AS MATERIALIZED (SELECT CASE WHEN archives THEN
+    (SELECT count(*) FROM pg_ls_dir('pg_wal/archive_status') f WHERE f LIKE '%.ready') END AS files
+    FROM server)
+SELECT json_build_object(
+  'inRecovery', recovery,
+  'time', ${iso('clock_timestamp()')},
+  'lsn', lsn - '0/0'::pg_lsn,
+  'receiveLsn', CASE WHEN received IS NOT NULL THEN greatest(received, lsn) - '0/0'::pg_lsn END,
+  'replayPaused', CASE WHEN recovery THEN pg_is_wal_replay_paused() ELSE false END,
+  'receiver', (SELECT json_build_object('host', sender_host, 'port', sender_port)
+    FROM pg_stat_wal_receiver WHERE status = 'streaming'),
+  'connections', (SELECT json_build_object('used', sum(n),
+      'max', current_setting('max_connections')::int, 'byState', json_object_agg(state, n))
+    FROM (SELECT coalesce(state, 'starting') AS state, count(*) AS n FROM activity
+      WHERE backend_type = 'client backend' GROUP BY 1) states),
+  'senders', (SELECT coalesce(json_agg(json_build_object('name', a.application_name,
+      'syncState', sync_state, 'sentLsn', sent_lsn - '0/0'::pg_lsn,
+      'writeLsn', write_lsn - '0/0'::pg_lsn, 'flushLsn', flush_lsn - '0/0'::pg_lsn,
+      'replayLsn', replay_lsn - '0/0'::pg_lsn, 'replayLagSeconds', extract(epoch FROM replay_lag))
+      ORDER BY a.backend_start DESC), '[]')
+    FROM ${SENDERS} s JOIN activity a USING (pid) WHERE s.state IN ('streaming', 'catchup')),
+  'slots', (SELECT coalesce(json_agg(json_build_object('name', slot_name, 'type', slot_type,
+      'active', active, 'retainedBytes', greatest(lsn, received, restart_lsn) - restart_lsn,
+      'lost', coalesce(wal_status = 'lost', false)) ORDER BY slot_name), '[]') FROM ${SLOTS}),
+  'archive', (SELECT json_build_object('state', CASE WHEN NOT archives THEN 'off'
+        WHEN files > 0 AND last_failed_time > coalesce(last_archived_time, '-infinity') THEN 'failing'
+        ELSE 'ok' END,
+      'pendingFiles', files, 'lastArchivedWal', last_archived_wal,
+      'lastArchivedAt', ${iso('last_archived_time')}, 'lastFailedWal', last_failed_wal)
+    FROM pg_stat_archiver)
+)::text AS tenure_statistics, current_setting('superuser_reserved_connections') AS reserved
+FROM server, backlog`.replace(/\s+/g, ' ');
+
+export class StatisticsReader {
+  readonly #parts: Parts;
+  readonly #pool: SessionPool;
+  #disk: Promise<Statistics['walDisk']> | null = null;
+  #closed = false;
+
+  constructor(parts: Parts) {
+    this.#parts = parts;
+    this.#pool = new SessionPool(parts.clock);
+  }
+
+  /** Takes about two seconds at most. Never rejects. */
+  async read(): Promise<StatisticsResult> {
+    if (this.#closed) return { known: false, why: 'the daemon is stopping', serving: false };
+    try {
+      const [[row], walDisk] = await Promise.all([
+        this.#pool.use(
+          'statistics',
+          () => localSession(this.#parts, () => undefined, SETTINGS),
+          TIMEOUT_MS,
+          { keepMs: IDLE_MS },
+          (query) => query(STATISTICS_SQL),
+        ),
+        this.#walDisk(),
+      ]);
+      const value: Statistics = { ...JSON.parse(row?.tenure_statistics ?? ''), walDisk };
+      const { used, max } = value.connections;
+      // A promotion, pg_rewind and the DBA need the reserved connections.
+      if (used > max - Number(row?.reserved)) this.#pool.close();
+      return { known: true, value };
+    } catch (error) {
+      const serving = error instanceof LoginPending || readiness(error) === 'accepting';
+      return { known: false, why: messageOf(error), serving };
+    }
+  }
+
+  close(): void {
+    this.#closed = true;
+    this.#pool.close();
+  }
+
+  /** One call at a time: on a hung disk, each would block another thread of libuv's pool. */
+  #walDisk(): Promise<Statistics['walDisk']> {
+    const { clock, places } = this.#parts;
+    if (this.#disk !== null) return Promise.resolve(null);
+    this.#disk = statfs(places.wal)
+      .then(({ bavail, blocks, bsize }) => ({
+        freeBytes: bavail * bsize,
+        totalBytes: blocks * bsize,
+      }))
+      .finally(() => {
+        this.#disk = null;
+      });
+    return within(clock, DISK_MS, places.wal, this.#disk).catch(() => null);
+  }
+}

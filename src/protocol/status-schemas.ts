@@ -1,0 +1,181 @@
+/** Schemas of the status model, for peers' reports and the OpenAPI document. An idle daemon builds none. */
+import { z } from 'zod';
+import type { Statistics } from '../core/model/statistics.ts';
+import type {
+  ArchiveStatus,
+  ClusterState,
+  ClusterStatus,
+  Connections,
+  DecisionSummary,
+  JobProgress,
+  MemberHealth,
+  MemberStatus,
+  ReplicationStatus,
+  ServerStatus,
+  SlotStatus,
+} from './cluster-status.ts';
+import type { FailoverRecord } from './failover-record.ts';
+
+const text = (): z.ZodType<string | null> => z.string().nullable();
+const number = (): z.ZodType<number | null> => z.number().nullable();
+export const lsnBytes = (): z.ZodType<number | null> => z.int().nonnegative().nullable();
+
+export const clusterState = (): z.ZodType<ClusterState> =>
+  z.enum([
+    'healthy',
+    'degraded',
+    'failover_in_progress',
+    'failover_complete',
+    'recovery_in_progress',
+    'unknown',
+  ]);
+
+export const connections = (): z.ZodType<Connections> =>
+  z.object({ used: z.number(), max: z.number(), byState: z.record(z.string(), z.number()) });
+
+const slot = (): z.ZodType<SlotStatus> =>
+  z.object({
+    name: z.string(),
+    type: z.enum(['physical', 'logical']),
+    active: z.boolean(),
+    retainedBytes: number(),
+    lost: z.boolean(),
+  });
+
+const archive = (): z.ZodType<ArchiveStatus> =>
+  z.object({
+    state: z.enum(['off', 'ok', 'failing']),
+    pendingFiles: number(),
+    lastArchivedWal: text(),
+    lastArchivedAt: text(),
+    lastFailedWal: text(),
+  });
+
+const walDisk = (): z.ZodType<ServerStatus['walDisk']> =>
+  z.object({ freeBytes: z.number(), totalBytes: z.number() }).nullable();
+
+export const jobProgress = (): z.ZodType<JobProgress> =>
+  z.object({ kind: z.string(), phase: z.string(), startedAt: z.string(), percent: number() });
+
+export const decisionSummary = (): z.ZodType<DecisionSummary> =>
+  z.object({
+    at: text(),
+    rule: z.string(),
+    why: z.string(),
+    level: z.enum(['info', 'warning', 'error']),
+  });
+
+export const statistics = (): z.ZodType<Statistics> =>
+  z.object({
+    inRecovery: z.boolean(),
+    time: z.string(),
+    lsn: lsnBytes(),
+    receiveLsn: lsnBytes(),
+    replayPaused: z.boolean(),
+    receiver: z.object({ host: text(), port: number() }).nullable(),
+    connections: connections(),
+    senders: z.array(
+      z.object({
+        name: z.string(),
+        syncState: text(),
+        sentLsn: lsnBytes(),
+        writeLsn: lsnBytes(),
+        flushLsn: lsnBytes(),
+        replayLsn: lsnBytes(),
+        replayLagSeconds: number(),
+      }),
+    ),
+    slots: z.array(slot()),
+    archive: archive(),
+    walDisk: walDisk(),
+  });
+
+export const memberHealth = (): z.ZodType<MemberHealth> =>
+  z.object({
+    healthy: z.boolean(),
+    lastHealthCheck: text(),
+    failureCount: z.number(),
+    responseTime: number(),
+    downSince: text(),
+  });
+
+const server = (): z.ZodType<ServerStatus> =>
+  z.object({
+    inRecovery: z.boolean(),
+    time: text(),
+    version: number(),
+    lsn: text(),
+    connections: connections().nullable(),
+    slots: z.array(slot()).nullable(),
+    archive: archive().nullable(),
+    walDisk: walDisk(),
+  });
+
+export const replication = (): z.ZodType<ReplicationStatus> =>
+  z.object({
+    upstream: text(),
+    syncState: text(),
+    sentLsn: text(),
+    writeLsn: text(),
+    flushLsn: text(),
+    replayLsn: text(),
+    lagBytes: number(),
+    lagSeconds: number(),
+  });
+
+const member = (): z.ZodType<MemberStatus> =>
+  z.object({
+    name: z.string(),
+    host: text(),
+    port: number(),
+    apiUrl: text(),
+    tags: z.looseObject({}),
+    role: z.string(),
+    state: z.string(),
+    timeline: number(),
+    stale: text(),
+    observedAt: text(),
+    pendingRestart: z.boolean(),
+    health: memberHealth(),
+    server: server().nullable(),
+    replication: replication().nullable(),
+    promotion: z.object({ eligible: z.boolean(), reason: text() }).nullable(),
+    job: jobProgress().nullable(),
+    decisions: z.array(decisionSummary()),
+  });
+
+export const failoverRecord = (): z.ZodType<FailoverRecord> =>
+  z.object({
+    timeline: z.number(),
+    kind: z.enum(['failover', 'switchover', 'unknown']),
+    from: text(),
+    to: text(),
+    cause: text(),
+    at: text(),
+    phases: z.array(z.object({ name: z.string(), ms: z.number() })),
+    bytesLost: number(),
+    bytesLostExact: z.boolean(),
+  });
+
+export const clusterStatus = (): z.ZodType<ClusterStatus> =>
+  z.object({
+    scope: z.string(),
+    source: z.string(),
+    collectedAt: z.string(),
+    state: clusterState(),
+    problems: z.array(z.string()),
+    etcd: z.object({ reachable: z.boolean(), lastReadAt: text() }),
+    leader: z.object({ name: z.string(), leaseLeftMs: number() }).nullable(),
+    ttlMs: z.number(),
+    paused: z.boolean(),
+    synchronousMode: z.enum(['off', 'on', 'quorum']),
+    failoverCandidate: text(),
+    members: z.array(member()),
+    failovers: z.array(failoverRecord()),
+    totals: z.object({
+      failovers: z.number(),
+      switchovers: z.number(),
+      recoveries: z.number(),
+      healthCheckFailures: z.number(),
+    }),
+  });
