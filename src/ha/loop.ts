@@ -53,6 +53,14 @@ const UPKEEP: readonly Step['do'][] = ['writeInitialize', 'writeConfig', 'writeH
 /** Between two looks while clients wait for a job, ms. */
 const HURRIED_MS = 250;
 
+/** Follows the HA loop without influencing it: each method returns at once and never throws. */
+export interface LoopObserver {
+  /** Before the decision is carried out. */
+  decided(seen: Observation, decision: Decision): void;
+  /** After its steps, so that the observer's own writes do not compete with them. */
+  cycleEnded(): void;
+}
+
 export interface LoopOptions {
   readonly sources: Sources;
   readonly clock: Clock;
@@ -72,6 +80,7 @@ export interface LoopOptions {
   readonly settings: () => Settings;
   /** Effective policy may have changed with what was read. A text: the daemon must not go on. */
   readonly onSeen: (seen: Seen) => Promise<string | null>;
+  readonly observer?: LoopObserver | undefined;
   readonly log: Log;
 }
 
@@ -247,6 +256,7 @@ export class Loop {
     this.#withdraw(decision);
     this.#incidents.observed(observation, decision);
     this.#tell(decision, observation);
+    this.#options.observer?.decided(observation, decision);
     status.decided(decision, sources.clock.now() + decision.wakeInMs);
     const done = await this.#act(decision, observation);
     const exit = done ? exitOf(decision) : null;
@@ -254,6 +264,7 @@ export class Loop {
     // What a promotion changes is published when it is over; until then it would only use the disk.
     if (!begins(decision, 'promote')) await this.#publish(observation, exit);
     this.#checkpoint.look(this.#memory);
+    this.#options.observer?.cycleEnded();
     return {
       exit,
       waitMs: done ? decision.wakeInMs : AFTER_FAILURE_MS,
@@ -336,6 +347,7 @@ export class Loop {
     this.#told = decision;
     const level = levelOf(decision);
     if (last !== null && sameReason(last, decision) && levelOf(last) === level) return;
+    this.#options.status.decisionChanged(decision, level);
     this.#options.log(
       level,
       `${decision.why} [${decision.rule}]`,

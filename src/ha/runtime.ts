@@ -37,6 +37,8 @@ import { Act } from './act/act.ts';
 import { Jobs } from './act/jobs.ts';
 import { CallbackTracker } from './callbacks.ts';
 import { checkDuplicateName } from './duplicate-name.ts';
+import { type FailoverHistory, failoverHistory } from './failovers/list.ts';
+import { FailoverRecorder, type FailoverStorage } from './failovers/recorder.ts';
 import { Failsafe } from './failsafe/failsafe.ts';
 import type { HintCode } from './incidents.ts';
 import { LeaseKeeper } from './lease/renewal.ts';
@@ -66,6 +68,10 @@ export interface RuntimeOptions {
   /** Told of what becomes of PostgreSQL; returns at once. Absent: nobody is told. */
   readonly tell?: (event: CallbackEvent) => void;
   readonly say: Log;
+  /** Removes secrets from texts that are shown outside the log. */
+  readonly mask?: ((text: string) => string) | undefined;
+  /** Where changes of the primary are recorded; absent: they are not. */
+  readonly failovers?: FailoverStorage;
   /** Where times and counts go; absent: into new ones. */
   readonly measures?: Measures;
   /** After every look that found this cluster's data directory. */
@@ -84,6 +90,7 @@ export class Runtime {
   readonly #lease: LeaseKeeper;
   readonly #fence: Fence;
   readonly #measures: Measures;
+  readonly #recorder: FailoverRecorder | undefined;
   #loop: Loop | null = null;
   readonly #fresh = new FreshProbe(() => this.#lookAtPostgres());
   #stopRequested = false;
@@ -170,8 +177,12 @@ export class Runtime {
       watchdog: () => this.#fence.watchdog,
       scheduledRestart: () => this.requests.scheduled,
       failsafe: this.failsafe,
+      mask: options.mask,
       measures: this.#measures,
     });
+    this.#recorder =
+      options.failovers &&
+      new FailoverRecorder({ ...options, ...options.failovers, name: identity.name, job });
     this.status.writesUnbounded = () => this.#pauseEnded && this.#mayTakeWrites();
   }
 
@@ -206,6 +217,7 @@ export class Runtime {
     const { store, postgres } = this.#options;
     const loop = this.#assemble();
     this.#loop = loop;
+    void this.#recorder?.load();
     postgres.onHint((why, code?: HintCode) => {
       this.status.serverGone(why);
       loop.hint(why, code);
@@ -223,6 +235,11 @@ export class Runtime {
       await this.#lease.end();
       this.#fence.close(this.status.snapshot().paused || !this.#mayTakeWrites());
     }
+  }
+
+  /** As last read from etcd, or from the local copy before that. */
+  failovers(): FailoverHistory {
+    return this.#recorder?.history() ?? failoverHistory(null, []);
   }
 
   /** Look again. */
@@ -323,6 +340,7 @@ export class Runtime {
       timeouts: () => policy.server.timeouts,
       onReleased: () => this.#fence.disarm(),
       onWritable: (timeline) => {
+        this.#recorder?.writable(timeline);
         if (this.status.promoted(timeline)) return;
         this.#lookAtPostgres().then(
           () => this.status.changed(),
@@ -347,6 +365,7 @@ export class Runtime {
         name: identity.name,
       }),
       decisions: this.#options.decisions,
+      observer: this.#recorder,
       memory: newMemory(clock.now(), journal.node, journal.boot),
       settings: () => policy.settings,
       onSeen: (seen) => this.#onSeen(seen),

@@ -77,7 +77,7 @@ export interface Asking {
 export const BRIEFLY_MS = 100;
 
 /** What the work reports while it runs; shown to people, never decided on. */
-export type Progress = (phase: string) => void;
+export type Progress = (phase: string, percent?: number) => void;
 
 /** A process for as long as it lives: its pid alone comes back. */
 export interface ProcessId {

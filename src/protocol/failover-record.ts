@@ -2,14 +2,17 @@
 export interface FailoverRecord {
   /** The timeline that the promotion began. */
   readonly timeline: number;
-  /** `unknown`: Patroni or an older Tenure promoted, so only `/history` has it. */
+  /** `unknown`: only `/history` has it, as when Patroni promoted or the primary stayed the same. */
   readonly kind: 'failover' | 'switchover' | 'unknown';
   readonly from: string | null;
   readonly to: string | null;
   readonly cause: string | null;
   /** When the new primary began to accept writes, ISO 8601. */
   readonly at: string | null;
-  /** Consecutive; the last one ends at `at`. */
+  /**
+   * Consecutive; the last one ends at `at`. One of `lease expiry`, `shutdown` and `primary down`, then
+   * `election` and `promotion`. Leading phases that nobody observed are left out.
+   */
   readonly phases: readonly { readonly name: string; readonly ms: number }[];
   /** WAL of the old primary that the new one lacks. */
   readonly bytesLost: number | null;

@@ -30,6 +30,7 @@ import type {
 import { pendingReasons, scheduledFields } from '../core/model/published.ts';
 import type { Settings } from '../core/model/settings.ts';
 import { knownElections } from '../core/timeline/timeline-owner.ts';
+import type { DecisionSummary, JobProgress } from '../protocol/cluster-status.ts';
 
 export interface Snapshot {
   /** Monotonic ms of now, from the agent's clock: deadlines below are compared with it. */
@@ -106,6 +107,7 @@ export interface Identity {
 }
 
 const NOTHING_PENDING: readonly PendingSetting[] = [];
+const KEPT_DECISIONS = 20;
 
 export class Status implements StatusSource {
   readonly #identity: Identity;
@@ -118,6 +120,9 @@ export class Status implements StatusSource {
   readonly #failsafe: FailsafeFacts;
   readonly #measures: Measures;
   readonly #listeners = new Set<() => void>();
+  readonly #mask: (text: string) => string;
+  #decisions: readonly DecisionSummary[] = [];
+  #clusterUnreadable = false;
   #settings: Settings;
   #cluster: ClusterView | null = null;
   #clusterReadAt: number | null = null;
@@ -150,6 +155,7 @@ export class Status implements StatusSource {
       readonly scheduledRestart: () => ScheduledRestart | null;
       readonly failsafe: FailsafeFacts;
       readonly measures: Measures;
+      readonly mask?: ((text: string) => string) | undefined;
     },
   ) {
     this.#identity = identity;
@@ -162,6 +168,7 @@ export class Status implements StatusSource {
     this.#scheduledRestart = sources.scheduledRestart;
     this.#failsafe = sources.failsafe;
     this.#measures = sources.measures;
+    this.#mask = sources.mask ?? ((text) => text);
     this.#nextTickDue = sources.clock.now();
   }
 
@@ -191,6 +198,7 @@ export class Status implements StatusSource {
       this.#clusterReadAt = this.#clock.now();
       this.#storeLastSeen = Math.floor(this.#clock.wall().getTime() / 1000);
     }
+    this.#clusterUnreadable = !cluster.known;
     this.#memory = memory;
     this.#elections = knownElections(memory);
     this.changed();
@@ -227,6 +235,11 @@ export class Status implements StatusSource {
     return true;
   }
 
+  /** The HA loop's last read from etcd failed. */
+  get clusterUnreadable(): boolean {
+    return this.#clusterUnreadable;
+  }
+
   get apiUrl(): string {
     return this.#identity.apiUrl;
   }
@@ -240,6 +253,33 @@ export class Status implements StatusSource {
     this.#decision = { rule: decision.rule, why: decision.why };
     this.#nextTickDue = nextTickDue;
     this.changed();
+  }
+
+  /** The decision differs from the previous one in more than its measurements. */
+  decisionChanged(
+    { rule, why }: Pick<Decision, 'rule' | 'why'>,
+    level: DecisionSummary['level'],
+  ): void {
+    const at = this.#clock.wall().toISOString();
+    this.#decisions = [{ at, rule, why, level }, ...this.#decisions].slice(0, KEPT_DECISIONS);
+  }
+
+  /** Newest first, with secrets masked. */
+  recentDecisions(): readonly DecisionSummary[] {
+    return this.#decisions.map((decision) => ({ ...decision, why: this.#mask(decision.why) }));
+  }
+
+  /** Null: no job is running. */
+  jobProgress(): JobProgress | null {
+    const job = this.#job();
+    if (job === null || job.outcome !== null) return null;
+    const elapsedMs = this.#clock.now() - job.startedAt;
+    return {
+      kind: job.kind,
+      phase: this.#mask(job.phase),
+      startedAt: new Date(this.#clock.wall().getTime() - elapsedMs).toISOString(),
+      percent: job.percent ?? null,
+    };
   }
 
   /** What was seen of the server is over; until it is looked at again nothing is known of it (field D7). */

@@ -17,6 +17,7 @@ import { keysOf, memberKey } from './codec/keys.ts';
 import { encodeMember, type PublishedMember } from './codec/members.ts';
 import { encodeHandover, encodeUnconfirmed } from './codec/tenure-keys.ts';
 import { decodeView, KnownBefore } from './codec/view.ts';
+import { FailoversKey } from './failovers-key.ts';
 import { Hints } from './hints.ts';
 import type { KeyValueStore } from './keyvalue.ts';
 import { guard, refresh, renew } from './lease-renewal.ts';
@@ -52,6 +53,7 @@ export interface ClusterStoreOptions {
 }
 
 export class ClusterStore implements Store {
+  readonly failovers: FailoversKey;
   readonly #store: KeyValueStore;
   readonly #calls: Calls;
   readonly #written = new WriteCache();
@@ -64,6 +66,7 @@ export class ClusterStore implements Store {
   constructor(store: KeyValueStore, options: ClusterStoreOptions) {
     const keys = keysOf(options.namespace, options.scope);
     this.#store = store;
+    this.failovers = new FailoversKey(store, keys, options.clock);
     this.#apiUrl = options.apiUrl ?? null;
     this.#heard = new LastElection(keys.elected);
     this.#before = options.before ?? new KnownBefore();
@@ -93,7 +96,9 @@ export class ClusterStore implements Store {
   }
 
   async read(): Promise<ClusterView> {
+    const onRead = this.failovers.beginRead();
     const { kvs, revision } = await this.#calls.range(this.#calls.budget());
+    onRead(kvs);
     this.#written.verify(kvs, revision);
     const found = this.#heard.among(kvs);
     const view = decodeView(this.#calls.keys, revision, found, this.#calls.wentBack, this.#before);
@@ -214,7 +219,7 @@ export class ClusterStore implements Store {
     status: StatusContent | null,
   ): Promise<boolean> {
     const { leader, handover, floor, status: statusKey } = this.#calls.keys;
-    const value = encodeHandover(marker);
+    const value = encodeHandover({ ...marker, note: this.failovers.releaseNote() });
     const statusValue = status && encodeStatus(status);
     const then = [
       { delete: leader },
@@ -367,6 +372,7 @@ export class ClusterStore implements Store {
       keys.prefix,
       (changes) => {
         this.#heard.hear(changes);
+        this.failovers.hear(changes);
         const why = hints.of(changes);
         if (why !== null) onHint(why);
       },

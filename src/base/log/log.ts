@@ -41,6 +41,8 @@ export interface RootLogger extends Logger {
   writes(level: Level): boolean;
   /** Values that are replaced by *** from now on. */
   hide(secrets: readonly string[]): void;
+  /** `text` without secrets, as the log would show it. */
+  mask(text: string): string;
   /** Lowest level that is written from now on. */
   setLevel(level: LogOptions['level']): void;
   /** Lets waiting lines out, at most `ms` (default 200); false: some were left behind. */
@@ -125,6 +127,7 @@ export function createLogger(options: LogOptions, fd = 1): RootLogger {
     critical: at('fatal'),
     writes: (level) => writer.isLevelEnabled(PINO_LEVEL[level]),
     hide: (secrets) => redactor.add(secrets),
+    mask: (text) => redactor.text(text),
     setLevel: (level) => {
       writer.level = PINO_LEVEL[level];
     },

@@ -147,7 +147,16 @@ export interface Handover {
   readonly floorLsn: number | null;
   readonly timeline: number | null;
   readonly candidate: string | null;
+  /** Absent: an older daemon released the key. */
+  readonly note?: ReleaseNote | undefined;
   readonly modRevision: number;
+}
+
+/** What only the old leader knows about its release of the key. For monitoring; no rule reads it. */
+export interface ReleaseNote {
+  readonly cause: string;
+  /** For how long its PostgreSQL had been stopping or down, ms. Null: unknown. */
+  readonly downMs: number | null;
 }
 
 /**

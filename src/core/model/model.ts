@@ -85,6 +85,8 @@ export interface JobState {
   } | null;
   /** For the log and for people: where it stands. */
   readonly phase: string;
+  /** How much pg_basebackup or pg_rewind has copied, while one of them runs. */
+  readonly percent?: number | undefined;
   /** When it last said how far it is: a copy does so as long as data comes. */
   readonly heardAt?: number;
   /** For start, restart: as what; for clone, rewind, reinitialize: from whom. */

@@ -74,7 +74,7 @@ export class Jobs {
     const startedAt = this.#clock.now();
     const asked = request === undefined ? {} : { request };
     this.#state = { kind, detail, startedAt, outcome: null, phase: FIRST_PHASE, ...asked };
-    const progress: Progress = (phase) => this.#progress(phase);
+    const progress: Progress = (phase, percent) => this.#progress(phase, percent);
     this.#current = work(progress, abort.signal).then(
       (why) => this.#end(true, why),
       (error: unknown) =>
@@ -101,12 +101,12 @@ export class Jobs {
     return this.#current;
   }
 
-  #progress(phase: string): void {
+  #progress(phase: string, percent: number | undefined): void {
     if (this.#state === null || this.#state.outcome !== null) return;
     const heardAt = this.#clock.now();
     const stops = phase === PHASE_STOPPING && this.#state.stoppingSince === undefined;
     const stopping = stops ? { stoppingSince: heardAt } : {};
-    this.#state = { ...this.#state, phase, heardAt, ...stopping };
+    this.#state = { ...this.#state, phase, percent, heardAt, ...stopping };
     // Whoever is shown this node's state learns at once that it refuses clients now (D7).
     if (stops) this.#onStopping();
   }

@@ -60,6 +60,7 @@ async function runOnce(
   const { pgpassPath, replication } = parts.options;
   let stage: 'checkpoint' | 'transfer' | 'other' = 'other';
   let phase = PHASE_COPYING;
+  let copied: number | undefined;
   let lines = 0;
   progress(phase);
   const login = await toolLogin(pgpassPath, 'postgres', replication, source.upstream, KEEPALIVES);
@@ -79,7 +80,7 @@ async function runOnce(
       );
       return `${lines} ${activityOf(watched)}`;
     },
-    onProgress: () => progress(phase),
+    onProgress: () => progress(phase, copied),
     onLine: (line) => {
       lines += 1;
       if (line.includes('waiting for checkpoint')) stage = 'checkpoint';
@@ -89,7 +90,8 @@ async function runOnce(
       if (total !== undefined) room.needed(Number(total) * 1024);
       if (percent !== undefined) phase = `${PHASE_COPYING}: ${percent} %`;
       else if (line.includes(': syncing data to disk')) phase = 'syncing the copy';
-      progress(phase);
+      if (percent !== undefined) copied = Number(percent);
+      progress(phase, copied);
     },
   });
 }

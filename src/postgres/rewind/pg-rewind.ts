@@ -15,6 +15,7 @@ import { toolLogin } from '../sql/conninfo.ts';
 /** With default_transaction_read_only, `target_session_attrs` would take a primary for a standby. */
 const SESSION_SETTINGS = '-c statement_timeout=0 -c default_transaction_read_only=off';
 const COMMON_CHECKPOINT = /rewinding from last common checkpoint at ([0-9A-F]+\/[0-9A-F]+)/;
+const COPIED = /^\s*\d+\/\d+ kB \((\d+)%\) copied/;
 
 /** In order, each with the `--progress` message that starts it. */
 const STAGES = [
@@ -28,8 +29,11 @@ const STAGES = [
 export class RewindOutput {
   stage: (typeof STAGES)[number][0] | null = null;
   commonCheckpointLsn: number | null = null;
+  percent: number | undefined;
 
   read(line: string): void {
+    const percent = COPIED.exec(line)?.[1];
+    if (percent !== undefined) this.percent = Number(percent);
     const lsn = COMMON_CHECKPOINT.exec(line)?.[1];
     if (lsn !== undefined) this.commonCheckpointLsn = parseLsn(lsn);
     this.stage = STAGES.find(([, message]) => line.includes(message))?.[0] ?? this.stage;
@@ -91,10 +95,10 @@ export async function runRewind(
     timeoutMs: rewindMs,
     measure: (processes) =>
       output.stage === 'listing' ? source.liveness() : activityOf(processes),
-    onProgress: () => progress(output.phase),
+    onProgress: () => progress(output.phase, output.percent),
     onLine: (line) => {
       output.read(line);
-      progress(output.phase);
+      progress(output.phase, output.percent);
     },
   });
 }

@@ -29,6 +29,8 @@ export interface Keys {
   readonly floor: string;
   /** Commits that no standby had confirmed when their wait was ended (field D38). */
   readonly unconfirmed: string;
+  /** The last changes of the primary, for monitoring only. */
+  readonly failovers: string;
   /** Name of the agent whose bootstrap `initialize` = "" stands for. */
   readonly bootstrap: string;
 }
@@ -54,6 +56,7 @@ export function keysOf(namespace: string, scope: string): Keys {
     handover: `${base}/tenure/handover`,
     floor: `${base}/tenure/floor`,
     unconfirmed: `${base}/tenure/unconfirmed`,
+    failovers: `${base}/tenure/failovers`,
     bootstrap: `${base}/tenure/bootstrap`,
   };
 }

@@ -4,7 +4,15 @@ import { isObject } from '../../base/objects.ts';
 import { parseJson } from '../../core/model/input-limits.ts';
 import type { Elected, Handover, TimelineClaims, Unconfirmed } from '../../core/model/model.ts';
 import type { KeyValue } from '../keyvalue.ts';
-import { compactJson, described, isPosition, isTimeline, POSITIONS, TIMELINES } from './json.ts';
+import {
+  compactJson,
+  described,
+  isPosition,
+  isTimeline,
+  isWhole,
+  POSITIONS,
+  TIMELINES,
+} from './json.ts';
 import type { Report } from './problems.ts';
 
 export type Claim = TimelineClaims['claims'][number];
@@ -63,6 +71,8 @@ export function encodeHandover(handover: Omit<Handover, 'modRevision'>): string 
     floor_lsn: handover.floorLsn ?? undefined,
     timeline: handover.timeline ?? undefined,
     candidate: handover.candidate ?? undefined,
+    cause: handover.note?.cause,
+    down_ms: handover.note?.downMs ?? undefined,
   });
 }
 
@@ -74,7 +84,7 @@ export function decodeHandover(kv: KeyValue | undefined, report: Report): Handov
   if (!kv) return null;
   const parsed = parseJson(kv.value);
   const fields = isObject(parsed) ? parsed : {};
-  const { leader, floor_lsn: floorLsn, timeline, candidate } = fields;
+  const { leader, floor_lsn: floorLsn, timeline, candidate, cause, down_ms: downMs } = fields;
   if (typeof leader !== 'string') {
     report(kv.value, '{"leader","floor_lsn","timeline","candidate"}');
   }
@@ -89,6 +99,9 @@ export function decodeHandover(kv: KeyValue | undefined, report: Report): Handov
     floorLsn: isPosition(floorLsn) ? floorLsn : null,
     timeline: isTimeline(timeline) ? timeline : null,
     candidate: typeof candidate === 'string' ? candidate : null,
+    ...(typeof cause === 'string' && {
+      note: { cause, downMs: isWhole(downMs) && downMs >= 0 ? downMs : null },
+    }),
     modRevision: kv.modRevision,
   };
 }

@@ -1,0 +1,146 @@
+/** Derives the kind, cause and phases of a change of the primary from a member's observations. Pure. */
+import { leaderLoss } from '../../core/election/outage.ts';
+import { validHandover } from '../../core/memory/last-leader.ts';
+import { clusterTimeline } from '../../core/model/history.ts';
+import type { ClusterView, Handover, Observation } from '../../core/model/model.ts';
+import { memberNamed } from '../../core/situation.ts';
+import type { FailoverRecord } from '../../protocol/failover-record.ts';
+import type { LeaderEvents } from '../../store/failovers-key.ts';
+
+export const MAX_CAUSE_LENGTH = 300;
+
+type Phase = FailoverRecord['phases'][number];
+
+/** The time from the end of a primary's leadership until there is a primary again. */
+export interface Vacancy {
+  readonly kind: 'failover' | 'switchover';
+  readonly from: string;
+  readonly cause: string;
+  /** The cluster's timeline by `/history` when it began. */
+  readonly timeline: number;
+  /** When the leader key was freed, monotonic ms. Null: this member was not watching. */
+  readonly since: number | null;
+  /** The phase that ended at `since`. */
+  readonly firstPhase: Phase | null;
+  /** How far the old primary's WAL reaches at least. */
+  readonly oldWal: { readonly lsn: number; readonly isEnd: boolean } | null;
+}
+
+export type Promotion = Omit<FailoverRecord, 'bytesLost' | 'bytesLostExact'> &
+  Pick<Vacancy, 'oldWal'>;
+
+export interface Witnessed extends LeaderEvents {
+  /** The previous HA cycle read etcd and found a leader. */
+  readonly wasHeld: boolean;
+}
+
+/** A winner that fails to promote does not end the vacancy: its time counts towards the election. */
+export function trackVacancy(
+  before: Vacancy | null,
+  seen: Observation,
+  events: Witnessed,
+): Vacancy | null {
+  if (!seen.cluster.known) return before;
+  const cluster = seen.cluster.value;
+  // A cycle can see the new primary before the promotion job does.
+  if (seen.job?.kind === 'promote' && seen.job.outcome === null) return before;
+  const timeline = clusterTimeline(cluster.history) ?? 1;
+  const open = before !== null && before.timeline >= timeline ? before : null;
+  if (cluster.leader === null) return open ?? newVacancy(seen, cluster, events, timeline);
+  const leader = memberNamed(cluster, cluster.leader.name);
+  return leader?.role === 'primary' && leader.state === 'running' ? null : open;
+}
+
+function newVacancy(
+  seen: Observation,
+  cluster: ClusterView,
+  { freed, wroteAt, wasHeld }: Witnessed,
+  timeline: number,
+): Vacancy | null {
+  const { lastLeader, leaderlessSince } = seen.memory;
+  const handover = validHandover({ seen, cluster });
+  const loss = leaderLoss(seen, cluster);
+  const from = loss?.leader ?? handover?.leader ?? lastLeader?.name;
+  if (from === undefined) return null;
+  const crashLoop =
+    memberNamed(cluster, from)?.tenure?.crashLoop === true && cluster.failover === null;
+  const watched = freed !== null && freed.revision > (lastLeader?.modRevision ?? 0);
+  const readAt = leaderlessSince ?? seen.now;
+  // A read can overtake the watch.
+  const since = watched ? Math.min(freed.at, readAt) : wasHeld ? readAt : null;
+  const cause = handover?.note
+    ? `${from}: ${handover.note.cause}`
+    : (loss?.cause ?? `${from} shut down and released the leader key`);
+  return {
+    kind: loss === null && !crashLoop ? 'switchover' : 'failover',
+    from,
+    cause: cause.slice(0, MAX_CAUSE_LENGTH),
+    timeline,
+    since,
+    firstPhase:
+      handover === null ? leaseExpiry(seen, cluster, since, wroteAt) : beforeRelease(handover),
+    oldWal: oldWal(seen, cluster, handover),
+  };
+}
+
+function beforeRelease({ note, floorLsn }: Handover): Phase | null {
+  const ms = note?.downMs ?? null;
+  return ms === null ? null : phase(floorLsn === null ? 'primary down' : 'shutdown', ms);
+}
+
+/**
+ * From the leader's last sign of life: its last write of `/status` or its last renewal, whichever is later.
+ * etcd reports no renewals, but a lease expires one ttl after the last.
+ */
+function leaseExpiry(
+  { memory: { lastLeader }, settings }: Observation,
+  { members }: ClusterView,
+  since: number | null,
+  wroteAt: number | null,
+): Phase | null {
+  if (since === null || lastLeader === null) return null;
+  // The key was deleted, and the lease lives on.
+  if (members.some(({ leaseId }) => leaseId === lastLeader.leaseId)) return null;
+  const renewedAt = since - (lastLeader.ttlMs ?? settings.ttlMs);
+  return phase('lease expiry', since - Math.max(renewedAt, wroteAt ?? renewedAt));
+}
+
+function oldWal(
+  { memory }: Observation,
+  { status }: ClusterView,
+  handover: Handover | null,
+): Vacancy['oldWal'] {
+  if (handover !== null && handover.floorLsn !== null)
+    return { lsn: handover.floorLsn, isEnd: true };
+  // An earlier leader's LSN may lie on an abandoned timeline.
+  const earlier =
+    (status.modRevision ?? Number.POSITIVE_INFINITY) < (memory.lastLeader?.modRevision ?? 0);
+  return status.optime === null || earlier ? null : { lsn: status.optime, isEnd: false };
+}
+
+export interface Promoted {
+  readonly name: string;
+  readonly timeline: number;
+  /** Monotonic ms. */
+  readonly startedAt: number;
+  readonly writableAt: number;
+  /** `writableAt` in ISO 8601. */
+  readonly at: string;
+}
+
+/** Null: the primary is the same member as before. */
+export function promotionOf(
+  { kind, from, cause, since, firstPhase, oldWal }: Vacancy,
+  { name, timeline, startedAt, writableAt, at }: Promoted,
+): Promotion | null {
+  if (from === name) return null;
+  const earlier = since === null ? [] : [firstPhase, phase('election', startedAt - since)];
+  const phases = [...earlier, phase('promotion', writableAt - startedAt)].filter(
+    (one) => one !== null,
+  );
+  return { timeline, kind, from, to: name, cause, at, phases, oldWal };
+}
+
+function phase(name: string, ms: number): Phase {
+  return { name, ms: Math.max(0, Math.round(ms)) };
+}
