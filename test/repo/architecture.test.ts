@@ -40,6 +40,7 @@ const LIBRARY: Record<string, string[]> = {
   config: [...SHARED, 'postgres'],
   state: [...SHARED, 'store types'],
   ha: [...SHARED, 'store', 'postgres', 'peers', 'fence', 'state', 'status'],
+  monitor: [...SHARED, 'peers', 'protocol', 'status'],
   api: [...SHARED, 'status', 'protocol', 'store types'],
   ctl: [...SHARED, 'protocol', 'store'],
   doctor: [...SHARED, 'config', 'postgres'],
