@@ -1,4 +1,5 @@
 /** What an endpoint says before HTTP: the seam between the pure views and the server. */
+import type { ClusterStatus } from '../protocol/cluster-status.ts';
 import type { Snapshot } from '../status/status.ts';
 
 export interface Answer {
@@ -16,5 +17,9 @@ export interface Question {
   readonly query: URLSearchParams;
 }
 
-/** Pure: everything it says comes from the snapshot (rule F6). Does not throw. */
-export type View = (snapshot: Snapshot, question: Question) => Answer;
+/** Pure: everything it says comes from its arguments (rule F6). Does not throw. */
+export type View = (
+  snapshot: Snapshot,
+  question: Question,
+  cluster?: ClusterStatus | null,
+) => Answer;

@@ -1,5 +1,6 @@
 /** What requests that change something need of the agent. The composition root gives it to the API. */
 import type { Clock } from '../base/clock.ts';
+import type { PeerTls } from '../base/net/http.ts';
 import type {
   ClusterView,
   LocalRequest,
@@ -55,6 +56,8 @@ export interface Operator {
       timeoutMs: number,
     ): Promise<PeerFacts[]>;
   };
+  /** For requests that are forwarded to another member. */
+  readonly peerTls?: () => PeerTls;
   readonly requests: RequestDesk;
   readonly snapshot: () => Snapshot;
   /** Calls back whenever the store or this node may have changed; the returned function ends that. */
@@ -111,6 +114,8 @@ export interface Reply {
   readonly body: string | Readonly<Record<string, unknown>>;
   /** What Patroni does not say stands beside its words, in headers. */
   readonly headers?: Readonly<Record<string, string>>;
+  /** The caller's reason for the request. It is logged, not sent. */
+  readonly auditReason?: string;
 }
 
 /**

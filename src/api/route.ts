@@ -2,6 +2,7 @@
 import type { z } from 'zod';
 import type { StatusSource } from '../status/status.ts';
 import type { View } from './answer.ts';
+import type { Caller } from './http/access.ts';
 import { type Operator, type Reply, reply } from './operator.ts';
 
 /** A JSON body or a query string, not yet validated. */
@@ -61,6 +62,8 @@ export interface ViewRoute extends BaseRoute {
   readonly query?: LazySchema;
   /** GET queries PostgreSQL first. */
   readonly fresh?: true;
+  /** GET also passes the cluster status to the view, if a recent one is available. */
+  readonly withClusterStatus?: true;
 }
 
 /** GET, HEAD and OPTIONS, answered by a handler that may wait. Its input is the query string. */
@@ -69,11 +72,21 @@ export interface ReadRoute extends BaseRoute {
   readonly handle: Handler<{ readonly status: StatusSource; readonly operator?: Operator }>;
 }
 
+export interface WriteContext extends Operator {
+  readonly caller: Caller;
+  /** The decoded values of the path's `:name` segments. */
+  readonly params: Readonly<Record<string, string>>;
+  /** Aborted when the caller disconnects. */
+  readonly signal: AbortSignal;
+}
+
 /** Rate-limited and authenticated. The handler's input is the JSON body. */
 export interface WriteRoute extends BaseRoute {
   readonly kind: 'write';
   readonly method: 'POST' | 'PUT' | 'PATCH' | 'DELETE';
-  readonly handle: Handler<Operator>;
+  readonly handle: Handler<WriteContext>;
+  /** Daemons send it every HA cycle, so the audit log omits repeats. */
+  readonly periodic?: true;
   /** The body may be absent or `{}`. */
   readonly optionalBody?: true;
   /** Ignores `allowlist_include_members`: without etcd, the members may be unknown. */

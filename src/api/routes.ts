@@ -9,6 +9,7 @@ import { clusterAnswer, configAnswer, failsafeAnswer, historyAnswer } from './cl
 import { PROBLEMS, type ProblemName, problem } from './errors.ts';
 import { check, liveness, readiness } from './health.ts';
 import { metricsAnswer } from './metrics/metrics.ts';
+import { MONITORING_ROUTES } from './monitoring/routes.ts';
 import { openApiDocument } from './openapi/document.ts';
 import * as schemas from './openapi/schemas.ts';
 import { type Reply, reply } from './operator.ts';
@@ -16,8 +17,10 @@ import { patroniBody } from './patroni.ts';
 import type { LazySchema, Route } from './route.ts';
 import { patchConfig, putConfig } from './write/config.ts';
 import { agree } from './write/failsafe.ts';
+import { MEMBER_ROUTES } from './write/forward.ts';
 import { deleteRestart, reinitialize, reload, restart } from './write/restart.ts';
 import { deleteSwitchover, postFailover, postSwitchover } from './write/switchover.ts';
+import { postTrigger } from './write/trigger.ts';
 
 type Responses = Route['responses'];
 
@@ -103,6 +106,7 @@ export const ROUTES: readonly Route[] = [
     path: '/metrics',
     subpaths: true,
     summary: 'Show the metrics',
+    withClusterStatus: true,
     view: metricsAnswer,
     responses: { 200: 'Prometheus text format 0.0.4.' },
   },
@@ -155,6 +159,17 @@ export const ROUTES: readonly Route[] = [
     handle: postFailover,
     responses: LEADER_CHANGE,
   },
+  {
+    kind: 'write',
+    method: 'POST',
+    path: '/failover/trigger',
+    summary: 'Switch over if the leader works, and fail over otherwise',
+    optionalBody: true,
+    handle: postTrigger,
+    responses: LEADER_CHANGE,
+  },
+  ...MONITORING_ROUTES,
+  ...MEMBER_ROUTES,
   {
     kind: 'write',
     method: 'DELETE',
@@ -221,6 +236,7 @@ export const ROUTES: readonly Route[] = [
     subpaths: true,
     summary: 'Allow a leader that cannot reach etcd to stay primary (sent by daemons)',
     listedOnly: true,
+    periodic: true,
     handle: agree,
     responses: {
       200: 'Accepted.',

@@ -1,12 +1,14 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
+import { CLUSTER_METRICS, SERVER_METRICS } from '../../src/api/metrics/cluster-metrics.ts';
 import { metricsMarkdown } from '../../src/api/metrics/documentation.ts';
 import { metricsText, PATRONI_METRICS } from '../../src/api/metrics/metrics.ts';
 import { OWN_METRICS } from '../../src/api/metrics/tenure-metrics.ts';
 import { RealClock } from '../../src/base/clock.ts';
 import { Measures } from '../../src/base/measures.ts';
 import { fixture } from './fixtures.ts';
+import { clusterStatus, down, leader, standby } from './monitoring/statuses.ts';
 import { serve } from './serving.ts';
 import {
   NOW,
@@ -181,12 +183,56 @@ test('timers that ran their time say how late they were; those cut short do not'
   expect(measures.lateness.count).toBe(1);
 });
 
+describe('metrics of the cluster status', () => {
+  const scraped = (changes: Parameters<typeof clusterStatus>[0]): Record<string, string> =>
+    Object.fromEntries(values(metricsText(primary(), clusterStatus(changes))));
+
+  test('describe the cluster, and the PostgreSQL of the scraped node', () => {
+    expect(scraped({ members: [leader(), standby('n2'), down(standby('n3'))] })).toMatchObject({
+      failover_state: '1',
+      failover_total: '2',
+      failover_recoveries_total: '3',
+      failover_health_check_failures_total: '9',
+      failover_primary_healthy: '1',
+      'failover_standby_healthy{standby="n2"}': '1',
+      'failover_standby_healthy{standby="n3"}': '0',
+      tenure_synchronous_standbys: '1',
+      tenure_failover_candidates: '1',
+      'tenure_slot_retained_bytes{slot="n2",type="physical"}': '4096',
+      tenure_wal_disk_free_bytes: '600',
+      tenure_archive_failing: '1',
+      'tenure_connections{state="idle"}': '5',
+    });
+    expect(scraped({ source: 'n2' })).toMatchObject({
+      tenure_replication_lag_bytes: '48',
+      tenure_replication_lag_seconds: '0.25',
+    });
+  });
+
+  test('tell a lost primary from a cluster that is all down', () => {
+    expect(scraped({ leader: null })).toMatchObject({
+      failover_state: '1',
+      failover_primary_healthy: '0',
+    });
+    expect(scraped({ members: clusterStatus().members.map(down) }).failover_state).toBe('0');
+  });
+
+  test('omit what is unknown or old', () => {
+    const found = scraped({ members: [{ ...down(leader()), server: leader().server }] });
+    expect(found).not.toHaveProperty('tenure_wal_disk_free_bytes');
+    expect(found).not.toHaveProperty('tenure_synchronous_standbys');
+    expect(scraped({ etcd: { reachable: false, lastReadAt: null } })).not.toHaveProperty(
+      'failover_total',
+    );
+  });
+});
+
 describe('what is exposed', () => {
-  const all = [...PATRONI_METRICS, ...OWN_METRICS];
+  const all = [...PATRONI_METRICS, ...OWN_METRICS, ...CLUSTER_METRICS, ...SERVER_METRICS];
 
   test('has names and labels that Prometheus takes, each name once', () => {
     expect(new Set(all.map(({ name }) => name)).size).toBe(all.length);
-    for (const line of metricsText(primary()).trimEnd().split('\n')) {
+    for (const line of metricsText(primary(), clusterStatus()).trimEnd().split('\n')) {
       expect(line).toMatch(
         /^(?:# (?:HELP|TYPE|Values:) .+|[a-z_]+\{[a-z]+="[^"]*"(?:,[a-z]+="[^"]*")*\} -?[\d.e+]+)$/,
       );

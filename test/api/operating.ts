@@ -3,6 +3,8 @@ import { expect } from 'vitest';
 import { type ApiOptions, startApi } from '../../src/api/http/server.ts';
 import type { Operator } from '../../src/api/operator.ts';
 import { RealClock } from '../../src/base/clock.ts';
+import type { PeerTls } from '../../src/base/net/http.ts';
+import { tlsName } from '../../src/base/net/tls.ts';
 import { plainly } from '../../src/config/index.ts';
 import type { ClusterView, PeerFacts, RequestAnswer } from '../../src/core/model/model.ts';
 import { synchronousModeOf } from '../../src/core/model/settings.ts';
@@ -10,6 +12,7 @@ import { Requests } from '../../src/ha/requests.ts';
 import type { Snapshot } from '../../src/status/status.ts';
 import type { NewFailover } from '../../src/store/store.ts';
 import * as given from '../core/observations.ts';
+import { clusterStatus } from './monitoring/statuses.ts';
 import { opened } from './serving.ts';
 import { primary, view } from './snapshots.ts';
 
@@ -22,6 +25,13 @@ export class Scene {
   view: ClusterView = view({ failover: null, sync: null, ...configured({}) });
   snapshot: Snapshot = primary({ settings: { ...primary().settings, synchronousMode: 'off' } });
   answers: PeerFacts[] = ['n2', 'n3'].map((name) => given.peer(name, 67508992));
+  status = clusterStatus();
+  /** How many collections were forced. */
+  freshChecks = 0;
+  peerTls: PeerTls = {
+    insecure: false,
+    names: { authority: tlsName('ctl.cacert', undefined), own: tlsName('ctl.certfile', undefined) },
+  };
   readonly written: NewFailover[] = [];
   readonly configs: Readonly<Record<string, unknown>>[] = [];
   /** What becomes of a request once it is written. */
@@ -91,6 +101,14 @@ export class Scene {
                 : given.silent(name)),
           ),
       },
+      peerTls: () => this.peerTls,
+      monitor: {
+        clusterStatus: async (options) => {
+          if (options?.fresh) this.freshChecks += 1;
+          return this.status;
+        },
+        nodeReport: async () => ({}),
+      },
       requests: this.requests,
       snapshot: () => this.snapshot,
       onChange: (listener) => {
@@ -149,7 +167,7 @@ export const said = ({ status, text }: Got): [number, string] => [status, text];
 /** The API over a scene. */
 export async function listen(
   scene: Scene,
-  options: Pick<ApiOptions, 'headers'> = {},
+  options: Pick<ApiOptions, 'headers' | 'auditLog' | 'tls'> = {},
 ): Promise<{ readonly port: number; readonly ask: Ask }> {
   const api = await startApi({
     status: { snapshot: () => scene.snapshot },
@@ -171,3 +189,7 @@ export async function listen(
   };
   return { port: api.port, ask };
 }
+
+export const basic = (pair: string): Record<string, string> => ({
+  authorization: `Basic ${Buffer.from(pair).toString('base64')}`,
+});

@@ -1,8 +1,11 @@
 /** Who may change something: allowlist, certificate, Basic authentication (C-3.6, in this order). */
 import { createHash, timingSafeEqual } from 'node:crypto';
+import type { IncomingMessage } from 'node:http';
 import { BlockList, isIP } from 'node:net';
+import type { Credentials } from '../../base/net/http.ts';
 import type { ClusterView } from '../../core/model/model.ts';
 import type { Access, Reply } from '../operator.ts';
+import { isCertified } from './tls.ts';
 
 export interface Caller {
   /** Of the connection. */
@@ -10,11 +13,41 @@ export interface Caller {
   readonly authorization: string | undefined;
   /** It has shown a certificate of an authority that is trusted with clients. */
   readonly certified: boolean;
+  /** The original caller's address, if a member forwarded the request. It can only restrict access. */
+  readonly forwardedFor?: string;
+}
+
+export const FORWARDED_FOR = 'tenure-forwarded-for';
+
+export function callerOf({ socket, headers }: IncomingMessage): Caller {
+  const original = headers[FORWARDED_FOR]?.toString();
+  return {
+    address: socket.remoteAddress ?? 'unknown',
+    authorization: headers.authorization,
+    certified: isCertified(socket),
+    ...(original !== undefined && { forwardedFor: isIP(original) === 0 ? 'unknown' : original }),
+  };
+}
+
+/** Null unless the header holds HTTP Basic credentials. */
+export function credentialsOf(authorization = ''): Credentials {
+  const encoded = /^Basic\s+(\S+)\s*$/i.exec(authorization)?.[1] ?? '';
+  const pair = Buffer.from(encoded, 'base64').toString('utf8');
+  const colon = pair.indexOf(':');
+  return colon < 0 ? null : { username: pair.slice(0, colon), password: pair.slice(colon + 1) };
+}
+
+/** A forwarded caller on localhost is on the forwarding member's machine, whose address is checked anyway. */
+function addressesToCheck({ address, forwardedFor }: Caller): readonly string[] {
+  if (forwardedFor === undefined || /^(?:(?:::ffff:)?127\.0\.0\.1|::1)$/.test(forwardedFor))
+    return [address];
+  return [address, forwardedFor];
 }
 
 /** Null when the caller may go on. */
 export function denied(access: Access, caller: Caller, view: ClusterView | null): Reply | null {
-  if (!isListed(access, caller.address, view)) return { status: 403, body: 'Access is denied' };
+  if (!addressesToCheck(caller).every((address) => isListed(access, address, view)))
+    return { status: 403, body: 'Access is denied' };
   if (access.clientCertificates && !caller.certified)
     return { status: 403, body: 'client certificate required' };
   const { credentials } = access;
@@ -23,8 +56,8 @@ export function denied(access: Access, caller: Caller, view: ClusterView | null)
   if (caller.authorization === undefined)
     return { status: 401, body: 'no auth header received', headers };
   const wanted = `${credentials.username}:${credentials.password}`;
-  const encoded = /^Basic\s+(\S+)\s*$/i.exec(caller.authorization)?.[1] ?? '';
-  const given = Buffer.from(encoded, 'base64').toString('utf8');
+  const sent = credentialsOf(caller.authorization);
+  const given = sent === null ? '' : `${sent.username}:${sent.password}`;
   return sameSecret(given, wanted) ? null : { status: 401, body: 'not authenticated', headers };
 }
 

@@ -17,6 +17,11 @@ export class RequestQueue {
     else if (!socket.destroyed) this.#wait(socket, serve);
   }
 
+  /** For a request that has awaited a shared result: all such requests resume in the same iteration. */
+  turn(socket: Socket): Promise<void> {
+    return new Promise((resolve) => this.take(socket, resolve));
+  }
+
   #wait(socket: Socket, serve: () => void): void {
     const network = networkOf(socket.remoteAddress ?? '');
     const queue = this.#waiting.get(network) ?? new Set();

@@ -11,15 +11,25 @@ import fastify, {
   type RouteOptions,
 } from 'fastify';
 import { RealClock, TimeoutError, within } from '../../base/clock.ts';
+import type { Log } from '../../base/log/log.ts';
 import { PATIENCE_HEADER } from '../../base/net/http.ts';
 import type { StatusSource } from '../../status/status.ts';
 import type { View } from '../answer.ts';
-import { ApiListenError, problem, problemOf } from '../errors.ts';
+import { ApiListenError, problemOf } from '../errors.ts';
 import { lookTime, withoutAnswers } from '../facts.ts';
+import { statusForScrapes } from '../metrics/scrape.ts';
 import type { Operator } from '../operator.ts';
 import type { Fields, ReadRoute, ViewRoute, WriteRoute } from '../route.ts';
 import { healthCheck, ROUTES, unsupported } from '../routes.ts';
-import { answerWrite, type Gate, matchesLiterally, refusalOf, send } from '../write/dispatch.ts';
+import {
+  answerWrite,
+  type Gate,
+  matchesLiterally,
+  problemReply,
+  refusalOf,
+  send,
+} from '../write/dispatch.ts';
+import { AuditLog } from './audit.ts';
 import { type ChecksOptions, HealthChecks } from './checks.ts';
 import {
   boundConnections,
@@ -51,6 +61,8 @@ export interface ApiOptions {
   readonly onError?: (error: unknown) => void;
   /** Told of callers that were turned away; each kind is said once a minute for each address. */
   readonly onRefusal?: (text: string) => void;
+  /** Receives one line for each write request. */
+  readonly auditLog?: Log;
   /** With it the API speaks https, and nothing else. */
   readonly tls?: ApiTls | null;
   /** Added to every answer; asked for each. */
@@ -110,12 +122,26 @@ function buildApi(options: ApiOptions): FastifyInstance {
   const { status, headers, onError = () => undefined, tls = null } = options;
   const clock = options.operator?.clock ?? new RealClock();
   const refusals = new Refusals(clock, options.onRefusal ?? (() => undefined));
-  const gate = { rate: new RateLimit(clock, options.rate), refusals };
-  const refuse = (error: unknown, _request: FastifyRequest, reply: FastifyReply): void => {
+  const audit = new AuditLog(
+    clock,
+    options.auditLog ?? (() => undefined),
+    () => options.operator?.access().credentials ?? null,
+  );
+  const gate: Gate = {
+    rate: new RateLimit(clock, options.rate),
+    refusals,
+    audit,
+    headers: headers ?? (() => ({})),
+  };
+  const queue = new RequestQueue();
+  const refuse = (error: unknown, request: FastifyRequest, reply: FastifyReply): void => {
     const name = problemOf(error);
     if (name === 'internal') onError(error);
-    const { status: code, body } = problem(name);
-    reply.code(code).send(body?.());
+    const answer = problemReply(name);
+    if (name === 'internal' && !SAFE_METHODS.includes(request.method))
+      audit.handled(request.raw, answer);
+    else audit.refused(request.raw, answer);
+    reply.code(answer.status).send(answer.body);
   };
   const limits = {
     logger: false,
@@ -134,7 +160,7 @@ function buildApi(options: ApiOptions): FastifyInstance {
           https: { ...HTTP, ...secureOptions(tls) },
         }) as unknown as FastifyInstance);
   const { onChange } = options.operator ?? {};
-  shorten(app, { status, clock, onChange, headers: headers ?? (() => ({})) });
+  shorten(app, { status, clock, onChange, headers: gate.headers }, queue, audit);
   boundConnections(app.server, MOST_CONNECTIONS, MOST_OF_ONE_NETWORK);
   outliveErrors(app.server, refusals);
   if (tls !== null) watchHandshakes(app.server, refusals);
@@ -149,12 +175,17 @@ function buildApi(options: ApiOptions): FastifyInstance {
   // Bodies are JSON texts without a content type in Patroni's own requests (C-3.8).
   app.removeAllContentTypeParsers();
   app.addContentTypeParser('*', { parseAs: 'string' }, (_request, body, done) => done(null, body));
-  addRoutes(app, options, gate);
+  addRoutes(app, options, gate, queue);
   return app;
 }
 
 /** The framework gets what is no plain health check: it takes half of the time that an answer costs. */
-function shorten(app: FastifyInstance, options: ChecksOptions): void {
+function shorten(
+  app: FastifyInstance,
+  options: ChecksOptions,
+  queue: RequestQueue,
+  audit: AuditLog,
+): void {
   const { server } = app;
   const checks = new HealthChecks(options);
   const wire = new Wire(server, {
@@ -172,10 +203,12 @@ function shorten(app: FastifyInstance, options: ChecksOptions): void {
     }
     for (const other of others) other.apply(server, its);
   };
-  const queue = new RequestQueue();
   // Before anything is made of it: a query that is taken apart needs many times its size, and a refusal costs too.
   const first = (...its: RequestAndResponse): void => {
-    if (!isCutOff(...its)) queue.take(its[0].socket, () => serve(...its));
+    const [request, response] = its;
+    if (!isCutOff(...its)) queue.take(request.socket, () => serve(...its));
+    else if (response.headersSent)
+      audit.refused(request, { status: response.statusCode, body: '' });
   };
   server.removeAllListeners('request').on('request', first);
   app.addHook('preClose', (done) => {
@@ -189,8 +222,17 @@ function shorten(app: FastifyInstance, options: ChecksOptions): void {
 
 type RequestAndResponse = [request: IncomingMessage, response: ServerResponse];
 
-function addRoutes(app: FastifyInstance, options: ApiOptions, gate: Gate): void {
-  const notSupported = answering(options.status, unsupported);
+function addRoutes(
+  app: FastifyInstance,
+  options: ApiOptions,
+  gate: Gate,
+  queue: RequestQueue,
+): void {
+  const answerUnsupported = answering(options.status, unsupported);
+  const notSupported: Handler = (request, reply) => {
+    gate.audit.refused(request.raw, problemReply('not_supported'));
+    return answerUnsupported(request, reply);
+  };
   // A hook, because a not-found handler would run only after the body has been read.
   app.addHook('onRequest', (request, reply, done) => {
     if (request.is404) void notSupported(request, reply);
@@ -201,7 +243,7 @@ function addRoutes(app: FastifyInstance, options: ApiOptions, gate: Gate): void 
     const handling =
       route.kind === 'write'
         ? writeRoute(route, options, gate, notSupported)
-        : { method: SAFE_METHODS, handler: readHandler(route, options) };
+        : { method: SAFE_METHODS, handler: readHandler(route, options, queue) };
     if (handling === null) continue;
     app.route({ ...handling, url: route.path });
     if (route.subpaths) app.route({ ...handling, url: `${route.path}/*` });
@@ -209,13 +251,20 @@ function addRoutes(app: FastifyInstance, options: ApiOptions, gate: Gate): void 
   app.route({ method: SAFE_METHODS, url: '*', handler: answering(options.status, healthCheck) });
 }
 
-function readHandler(route: ViewRoute | ReadRoute, options: ApiOptions): Handler {
+function readHandler(
+  route: ViewRoute | ReadRoute,
+  options: ApiOptions,
+  queue: RequestQueue,
+): Handler {
+  if (route.kind === 'view' && route.withClusterStatus)
+    return answeringWithCluster(options, route.view, queue);
   if (route.kind === 'view')
     return route.fresh
       ? answeringFresh(options, route.view)
       : answering(options.status, route.view);
   return async (request, reply) => {
     const answer = await route.handle(options, request.query as Fields);
+    await queue.turn(request.raw.socket);
     return request.method === 'GET' ? send(reply, answer) : reply.code(answer.status).send();
   };
 }
@@ -233,10 +282,33 @@ function writeRoute(
     onRequest: (request, reply, done): void => {
       if (!matchesLiterally(route, request.url)) return void notSupported(request, reply);
       const refusal = refusalOf(operator, route, request, gate);
-      if (refusal === null) done();
-      else send(reply, refusal);
+      if (refusal === null) return void done();
+      gate.audit.refused(request.raw, refusal);
+      send(reply, refusal);
     },
-    handler: async (request, reply) => send(reply, await answerWrite(operator, route, request)),
+    handler: async (request, reply) => {
+      const answer = await answerWrite(operator, route, request);
+      gate.audit.handled(request.raw, answer, route.periodic);
+      return send(reply, answer);
+    },
+  };
+}
+
+function answeringWithCluster(
+  { status, operator, onError }: ApiOptions,
+  view: View,
+  queue: RequestQueue,
+): Handler {
+  if (operator?.monitor === undefined) return answering(status, view);
+  const { clock, monitor } = operator;
+  const recentStatus = statusForScrapes(clock, () => monitor.clusterStatus(), onError);
+  return async (request, reply) => {
+    const cluster = request.method === 'GET' ? await recentStatus() : null;
+    await queue.turn(request.raw.socket);
+    return answering(status, (snapshot, question) => view(snapshot, question, cluster))(
+      request,
+      reply,
+    );
   };
 }
 

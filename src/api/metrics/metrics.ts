@@ -1,14 +1,16 @@
 /**
  * `GET /metrics` (C-4): Patroni's metrics under their names and in their order, then ours. A view of
- * the latest snapshot like any other (rule F6).
+ * the latest snapshot and of the cluster status.
  */
 
 import { PATRONI_PROTOCOL_VERSION } from '../../base/version.ts';
 import type { MemberState } from '../../core/model/model.ts';
 import { syncRole } from '../../protocol/cluster-body.ts';
+import type { ClusterStatus } from '../../protocol/cluster-status.ts';
 import type { Snapshot } from '../../status/status.ts';
 import type { View } from '../answer.ts';
 import { cachedView } from '../facts.ts';
+import { CLUSTER_METRICS, SERVER_METRICS } from './cluster-metrics.ts';
 import { exposition, flag, type Metric, type Sample } from './exposition.ts';
 import { OWN_METRICS } from './tenure-metrics.ts';
 
@@ -247,12 +249,14 @@ export const PATRONI_METRICS: readonly Metric<Snapshot>[] = [
   },
 ];
 
-export function metricsText(snapshot: Snapshot): string {
+export function metricsText(snapshot: Snapshot, status: ClusterStatus | null = null): string {
   const { scope, name } = snapshot;
-  return exposition([...PATRONI_METRICS, ...OWN_METRICS], snapshot, { scope, name });
+  const local = exposition([...PATRONI_METRICS, ...OWN_METRICS], snapshot, { scope, name });
+  if (status === null) return local;
+  return local + exposition([...CLUSTER_METRICS, ...SERVER_METRICS], status, { scope, name });
 }
 
-export const metricsAnswer: View = (snapshot) => ({
+export const metricsAnswer: View = (snapshot, _question, cluster) => ({
   status: 200,
-  body: () => metricsText(snapshot),
+  body: () => metricsText(snapshot, cluster),
 });

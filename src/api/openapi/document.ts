@@ -20,13 +20,16 @@ const WRITE_PROBLEMS: readonly ProblemName[] = [
   'no_store',
 ];
 
+const PATH_PARAMETER = /:(\w+)/g;
+
 type StatusDoc = readonly [status: number | string, doc: ResponseDoc];
 
 export function openApiDocument(routes: readonly Route[]): Fields {
   const paths: Record<string, Fields> = {};
   for (const route of routes) {
     const method = route.kind === 'write' ? route.method.toLowerCase() : 'get';
-    paths[route.path] = { ...paths[route.path], [method]: operation(method, route) };
+    const path = route.path.replaceAll(PATH_PARAMETER, '{$1}');
+    paths[path] = { ...paths[path], [method]: operation(method, route) };
   }
   return {
     openapi: '3.1.0',
@@ -51,16 +54,22 @@ export function openApiDocument(routes: readonly Route[]): Fields {
 
 function operation(method: string, route: Route): Fields {
   const common = {
-    operationId: method + (route.path === '/' ? '_root' : route.path.replaceAll(/\W/g, '_')),
+    operationId: method + (route.path === '/' ? '_root' : route.path.replaceAll(/\W+/g, '_')),
     summary: route.summary,
     tags: [route.kind === 'view' ? 'read' : route.kind],
   };
+  const inPath = [...route.path.matchAll(PATH_PARAMETER)].map(([, name]) => ({
+    name,
+    in: 'path',
+    required: true,
+    schema: { type: 'string' },
+  }));
   const own = Object.entries(route.responses);
   if (route.kind !== 'write') {
     const query = route.kind === 'read' ? route.handle.schema : route.query?.();
     return {
       ...common,
-      ...(query && { parameters: parameters(query) }),
+      parameters: [...inPath, ...(query ? parameters(query) : [])],
       responses: responses(own),
       security: [],
     };
@@ -69,11 +78,15 @@ function operation(method: string, route: Route): Fields {
   const content = schema && { 'application/json': { schema: jsonSchema(schema) } };
   return {
     ...common,
+    parameters: inPath,
     ...(content && { requestBody: { required: !route.optionalBody, content } }),
     responses: responses([
       ...own,
       [401, 'The user name or password is missing or wrong.'],
-      [403, 'The address is not in the allowlist, or a client certificate is required.'],
+      [
+        403,
+        'The address is not in the allowlist, a client certificate is required, or a page of another origin sent the request.',
+      ],
       ...WRITE_PROBLEMS.map(
         (name): StatusDoc => [PROBLEMS[name].status, [PROBLEMS[name].message, problem]],
       ),

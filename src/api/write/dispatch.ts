@@ -4,22 +4,32 @@ import type { FastifyReply, FastifyRequest } from 'fastify';
 import { isObject } from '../../base/objects.ts';
 import { isTooDeep } from '../../core/model/input-limits.ts';
 import { type ProblemName, problem } from '../errors.ts';
-import { denied, listedOnly } from '../http/access.ts';
+import { callerOf, denied, listedOnly } from '../http/access.ts';
+import type { AuditLog } from '../http/audit.ts';
 import { networkOf, type RateLimit, type Refusals, WRONG_PASSWORD_COST } from '../http/limits.ts';
-import { isCertified } from '../http/tls.ts';
+import { DASHBOARD_HEADER, isCrossOrigin } from '../http/origin.ts';
 import { jsonText } from '../json.ts';
 import type { Operator, Reply } from '../operator.ts';
-import type { Fields, WriteRoute } from '../route.ts';
+import type { Fields, WriteContext, WriteRoute } from '../route.ts';
 
 /** What a caller has to get past before it is looked at. */
 export interface Gate {
   readonly rate: RateLimit;
   readonly refusals: Refusals;
+  readonly audit: AuditLog;
+  /** The configured extra response headers. */
+  readonly headers: () => Readonly<Record<string, string>>;
 }
+
+const CROSS_ORIGIN: Reply = {
+  status: 403,
+  body: 'the request comes from a page of another origin, which Access-Control-Allow-Origin in restapi.http_extra_headers does not name',
+};
 
 /** The router also matches percent-encoded paths, which could get a write past a proxy's path filter. */
 export function matchesLiterally({ path }: WriteRoute, url: string): boolean {
-  return url === path || url.startsWith(`${path}/`) || url.startsWith(`${path}?`);
+  const given = url.split('?')[0]?.split('/') ?? [];
+  return path.split('/').every((segment, at) => segment.startsWith(':') || segment === given[at]);
 }
 
 /** To a caller that {@link refusalOf} has let in. @throws what no caller can do anything about */
@@ -31,12 +41,20 @@ export async function answerWrite(
   const fields = handle.schema === undefined ? {} : fieldsOf(request, optionalBody === true);
   if (typeof fields === 'string') return problemReply(fields);
   // The caller is told how it ended: that may take longer than a socket may be idle.
-  request.raw.socket.setTimeout(0);
+  const { socket } = request.raw;
+  socket.setTimeout(0);
+  const disconnected = new AbortController();
+  const abort = (): void => disconnected.abort();
+  socket.once('close', abort);
   try {
-    return await handle(operator, fields);
+    const params = request.params as WriteContext['params'];
+    const caller = callerOf(request.raw);
+    return await handle({ ...operator, caller, params, signal: disconnected.signal }, fields);
   } catch (error) {
     if (error instanceof Error && /^Store/.test(error.name)) return problemReply('no_store');
     throw error;
+  } finally {
+    socket.off('close', abort);
   }
 }
 
@@ -48,10 +66,11 @@ export function refusalOf(
   operator: Operator,
   route: WriteRoute,
   request: FastifyRequest,
-  { rate, refusals }: Gate,
+  { rate, refusals, headers }: Gate,
 ): Reply | null {
   const name = `${route.method} ${route.path.slice(1)}`;
-  const { ip: address } = request;
+  const caller = callerOf(request.raw);
+  const { address, authorization } = caller;
   // A leader that asks to go on shares no account with the operators on its machine.
   const account = route.listedOnly ? `${address} ${name}` : networkOf(address);
   if (!rate.admits(account)) {
@@ -59,9 +78,10 @@ export function refusalOf(
     return { ...problemReply('too_many_requests'), headers: { 'retry-after': '1' } };
   }
   const access = route.listedOnly ? listedOnly(operator.access()) : operator.access();
-  const { authorization } = request.headers;
-  const caller = { address, authorization, certified: isCertified(request.raw.socket) };
-  const refusal = denied(access, caller, operator.snapshot().cluster);
+  // Before the password, or a foreign page could make the browser prompt for it.
+  const refusal = isCrossOrigin(request.headers, headers())
+    ? CROSS_ORIGIN
+    : denied(access, caller, operator.snapshot().cluster);
   if (refusal === null) return null;
   refusals.add(address, `${name} was refused: ${String(refusal.body)}`);
   if (refusal.status === 401 && authorization !== undefined)
@@ -85,7 +105,7 @@ function fieldsOf(request: FastifyRequest, optional: boolean): Fields | ProblemN
   }
 }
 
-function problemReply(name: ProblemName): Reply {
+export function problemReply(name: ProblemName): Reply {
   const { status, body } = problem(name);
   return { status, body: (body?.() ?? {}) as Fields };
 }
@@ -94,5 +114,7 @@ export function send(reply: FastifyReply, { status, body, headers }: Reply): Fas
   const isText = typeof body === 'string';
   reply.code(status).type(isText ? 'text/plain; charset=utf-8' : 'application/json');
   if (headers !== undefined) reply.headers(headers);
+  // The dashboard asks for the password itself. A browser would prompt too, and keep what is typed.
+  if (DASHBOARD_HEADER in reply.request.headers) reply.removeHeader('www-authenticate');
   return reply.send(isText ? body : jsonText(body));
 }

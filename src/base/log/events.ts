@@ -5,6 +5,7 @@ export type LogEvent =
   | 'daemon.failed'
   | 'reload.started'
   | 'reload.failed'
+  | 'api.request'
   | 'decision.changed'
   | 'decision.waiting'
   | 'step.failed'

@@ -32,6 +32,7 @@ export interface Sent {
   readonly method: string;
   readonly body: string;
   readonly credentials: Credentials;
+  readonly headers?: Readonly<Record<string, string>>;
 }
 
 export interface Question {
@@ -41,6 +42,7 @@ export interface Question {
   readonly patienceMs?: number;
   /** Absent: GET. */
   readonly sent?: Sent;
+  readonly signal?: AbortSignal;
   /** The other side has answered the TLS handshake. */
   readonly onSecured?: () => void;
 }
@@ -106,14 +108,16 @@ function explained(error: Error, { names }: PeerTls, hungUp: boolean): Error {
 /** Says how long the other side may take, ms. */
 export const PATIENCE_HEADER = 'tenure-patience-ms';
 
-function open({ url, tls, sent, patienceMs }: Question): ReturnType<typeof httpRequest> {
+function open({ url, tls, sent, patienceMs, signal }: Question): ReturnType<typeof httpRequest> {
   const options = {
     agent: false,
     lookup,
+    signal,
     method: sent?.method ?? 'GET',
     headers: {
       accept: 'application/json',
       ...(patienceMs !== undefined && { [PATIENCE_HEADER]: Math.floor(patienceMs) }),
+      ...sent?.headers,
       ...(sent && headersOf(sent)),
     },
   };

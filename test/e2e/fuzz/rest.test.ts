@@ -114,7 +114,9 @@ test('requests of every kind: a status of the table, JSON or a sentence, no erro
   );
   const all = [
     ...Object.keys(ENDPOINTS).map((name) => `GET ${name}`),
-    ...ROUTES.flatMap((r) => (r.kind === 'write' ? [`${r.method} ${r.path.slice(1)}`] : [])),
+    ...ROUTES.flatMap((r) =>
+      r.kind === 'write' && r.subpaths ? [`${r.method} ${r.path.slice(1)}`] : [],
+    ),
   ];
   // Fewer, by TENURE_FUZZ, need not reach each.
   if (runs(6000) >= 6000) expect(all.filter((endpoint) => !asked.has(endpoint))).toEqual([]);

@@ -1,0 +1,30 @@
+/** Questions about the members that the monitoring routes and the metrics share. */
+import type { ClusterState, ClusterStatus, MemberStatus } from '../../protocol/cluster-status.ts';
+
+export const CLUSTER_STATES = [
+  'healthy',
+  'degraded',
+  'failover_in_progress',
+  'failover_complete',
+  'recovery_in_progress',
+  'unknown',
+] as const satisfies readonly ClusterState[];
+
+/** The holder of the leader key. Its PostgreSQL may be down or not yet promoted. */
+export function leaderOf({ leader, members }: ClusterStatus): MemberStatus | null {
+  return members.find(({ name }) => name === leader?.name) ?? null;
+}
+
+export function standbysOf({ leader, members }: ClusterStatus): MemberStatus[] {
+  return members.filter(({ name }) => name !== leader?.name);
+}
+
+export function isPrimaryHealthy(status: ClusterStatus): boolean {
+  const leader = leaderOf(status);
+  return leader?.health.healthy === true && leader.server?.inRecovery !== true;
+}
+
+/** Whether the member passed its latest check. Its values are old otherwise. */
+export function isAnswering({ health }: MemberStatus): boolean {
+  return health.lastHealthCheck !== null && health.failureCount === 0;
+}

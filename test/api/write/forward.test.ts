@@ -1,0 +1,75 @@
+import { request } from 'node:http';
+import { beforeEach, expect, test } from 'vitest';
+import { type Ask, basic, listen, Scene, said } from '../operating.ts';
+import { serve } from '../serving.ts';
+import { replica, view } from '../snapshots.ts';
+
+const PATH = '/api/db/members/n2/restart';
+
+let front: Scene;
+let target: Scene;
+let ask: Ask;
+let port: number;
+
+/** Publishes one api_url for all members. */
+function publish(url: string): void {
+  const members = view().members.map((member) => ({ ...member, apiUrl: `${url}/patroni` }));
+  front.snapshot = { ...front.snapshot, cluster: view({ members }) };
+}
+
+beforeEach(async () => {
+  front = new Scene();
+  target = new Scene();
+  target.snapshot = replica({ name: 'n2', cluster: null });
+  target.answer = { status: 200, text: 'done by n2', why: null };
+  ({ ask, port } = await listen(front));
+  publish(`http://127.0.0.1:${(await listen(target)).port}`);
+});
+
+test("passes the body to the member and returns the member's answer", async () => {
+  expect(said(await ask('POST', PATH))).toEqual([200, 'done by n2']);
+  expect(said(await ask('POST', '/api/db/members/n1/restart'))).toEqual([200, front.answer.text]);
+  expect((await ask('POST', PATH, { colour: 'red' })).text).toMatch(/Unknown filter.*colour/);
+  target.answer = { status: 503, text: 'busy', why: 'cloning' };
+  const refused = await ask('POST', '/api/db/members/n%32/reinitialize', { force: true });
+  expect([...said(refused), refused.headers.get('tenure-why')]).toEqual([503, 'busy', 'cloning']);
+});
+
+test("needs the member's password, even if this node has none", async () => {
+  target.access = { ...target.access, credentials: { username: 'admin', password: 'a:b' } };
+  expect((await ask('POST', PATH)).headers.get('www-authenticate')).toContain('Basic');
+  expect((await ask('POST', PATH, {}, basic('admin:a'))).status).toBe(401);
+  expect((await ask('POST', PATH, {}, basic('admin:a:b'))).status).toBe(200);
+});
+
+test("applies the member's allowlist to the caller's address", async () => {
+  target.access = { ...target.access, allowlist: ['127.0.0.1', '127.0.0.2'] };
+  const from = (localAddress: string, headers = {}): Promise<number | undefined> =>
+    new Promise((resolve, reject) => {
+      const options = { method: 'POST', localAddress, headers, agent: false };
+      request(`http://127.0.0.1:${port}${PATH}`, options, (response) =>
+        resolve(response.resume().statusCode),
+      )
+        .on('error', reject)
+        .end();
+    });
+  expect(await from('127.0.0.2')).toBe(200);
+  expect(await from('127.0.0.3')).toBe(403);
+  front.access = target.access;
+  expect(await from('127.0.0.3', { 'tenure-forwarded-for': '127.0.0.2' })).toBe(403);
+});
+
+test('says why a request did not reach the member', async () => {
+  const expectAnswer = async (name: string, status: number, text: string): Promise<void> =>
+    expect(said(await ask('POST', `/api/db/members/${name}/restart`))).toEqual([
+      status,
+      expect.stringContaining(text),
+    ]);
+  await expectAnswer('n9', 404, 'n9 is not a member');
+  await expectAnswer('n3', 502, 'the api_url of n3 leads to n2');
+  const withoutRoute = await serve(replica());
+  publish(withoutRoute.url);
+  await expectAnswer('n2', 501, 'use tenurectl');
+  await withoutRoute.server.close();
+  await expectAnswer('n2', 502, 'no answer from n2');
+});
