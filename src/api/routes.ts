@@ -6,6 +6,7 @@
  */
 import type { View } from './answer.ts';
 import { clusterAnswer, configAnswer, failsafeAnswer, historyAnswer } from './cluster.ts';
+import { STATUS_ROUTES } from './cluster-status.ts';
 import { PROBLEMS, type ProblemName, problem } from './errors.ts';
 import { check, liveness, readiness } from './health.ts';
 import { metricsAnswer } from './metrics/metrics.ts';
@@ -15,6 +16,7 @@ import * as schemas from './openapi/schemas.ts';
 import { type Reply, reply } from './operator.ts';
 import { patroniBody } from './patroni.ts';
 import type { LazySchema, Route } from './route.ts';
+import { switchoverPlanRoute } from './switchover-plan.ts';
 import { patchConfig, putConfig } from './write/config.ts';
 import { agree } from './write/failsafe.ts';
 import { MEMBER_ROUTES } from './write/forward.ts';
@@ -53,6 +55,7 @@ export const ROUTES: readonly Route[] = [
   ),
   ...health(['/read-only-quorum'], 'the primary or a quorum standby', schemas.replicaQuery),
   ...health(['/health'], 'running PostgreSQL', schemas.tagQuery),
+  ...STATUS_ROUTES,
   {
     kind: 'view',
     path: '/patroni',
@@ -137,6 +140,7 @@ export const ROUTES: readonly Route[] = [
     handle: openApi,
     responses: { 200: ['An OpenAPI 3.1 document.', schemas.anyObject] },
   },
+  switchoverPlanRoute,
   {
     kind: 'write',
     method: 'POST',
