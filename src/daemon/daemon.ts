@@ -268,12 +268,15 @@ export class Daemon {
   }
 
   #monitor(): Monitor {
+    const { status } = this.#runtime;
     return new Monitor({
       clock: this.#clock,
-      status: this.#runtime.status,
+      status,
       statistics: () => this.#postgres.statistics.read(),
       patroniBody,
-      activity: () => ({ job: null, decisions: [] }),
+      activity: () => ({ job: status.jobProgress(), decisions: status.recentDecisions() }),
+      failovers: () => this.#runtime.failovers(),
+      leaseRemaining: (leaseId) => this.#store.leaseRemaining(leaseId),
       tls: () => this.#credentials.access.peers.tls,
       onError: (error) => this.#say('error', `monitoring error: ${String(error)}`),
     });

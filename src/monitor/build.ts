@@ -19,8 +19,8 @@ const ETCD_OVERDUE_MS = 3000;
 const CURRENT_MS = 3000;
 
 export function buildStatus(collected: Collected): ClusterStatus {
-  const { snapshot, totals } = collected;
-  const reachable = readsEtcd(snapshot);
+  const { snapshot, totals, failovers } = collected;
+  const reachable = readsEtcd(snapshot, collected.etcdReadFailed);
   const forecast = forecastOf(collected, reachable);
   const promotions = new Map(forecast.members.map(({ name, ...promotion }) => [name, promotion]));
   const status = {
@@ -36,14 +36,14 @@ export function buildStatus(collected: Collected): ClusterStatus {
     members: collected.members
       .toSorted((a, b) => (a.name < b.name ? -1 : 1))
       .map((member) => memberStatus(collected, member, promotions.get(member.name) ?? null)),
-    failovers: [],
-    totals: { failovers: 0, switchovers: 0, ...totals },
+    failovers: failovers.records,
+    totals: { ...failovers.totals, ...totals },
   };
   return { ...assess(collected, status), ...status };
 }
 
-function readsEtcd({ now, clusterReadAt, settings, decision }: Snapshot): boolean {
-  if (clusterReadAt === null || decision?.rule.startsWith('blind.')) return false;
+export function readsEtcd({ now, clusterReadAt, settings }: Snapshot, readFailed: boolean): boolean {
+  if (clusterReadAt === null || readFailed) return false;
   return now - clusterReadAt < settings.loopWaitMs + ETCD_OVERDUE_MS;
 }
 
@@ -51,13 +51,16 @@ function isoTime({ wallMs, snapshot }: Collected, at: number | null): string | n
   return at === null ? null : new Date(wallMs - (snapshot.now - at)).toISOString();
 }
 
-function leaderOf({ snapshot: { cluster, now }, members }: Collected): ClusterStatus['leader'] {
+function leaderOf({
+  snapshot: { cluster, now },
+  members,
+  leaseExpiresAt,
+}: Collected): ClusterStatus['leader'] {
   const name = cluster?.leader?.name;
   if (name === undefined) return null;
   const { report, reportedAt } = members.find((member) => member.name === name) ?? {};
-  const leftMs = report?.leaseLeftMs ?? null;
-  const elapsedMs = now - (reportedAt ?? now);
-  return { name, leaseLeftMs: leftMs && Math.max(0, Math.floor(leftMs - elapsedMs)) };
+  const end = report?.leaseLeftMs ? (reportedAt ?? now) + report.leaseLeftMs : leaseExpiresAt;
+  return { name, leaseLeftMs: end === null ? null : Math.max(0, Math.floor(end - now)) };
 }
 
 function memberStatus(

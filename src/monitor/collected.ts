@@ -1,15 +1,23 @@
 /** The input from which the cluster status is built. Times are monotonic ms. */
 import type { Member } from '../core/model/model.ts';
 import type { MemberStatus } from '../protocol/cluster-status.ts';
+import type { FailoverRecord } from '../protocol/failover-record.ts';
 import type { Snapshot } from '../status/status.ts';
 import type { CheckResults, CheckTotals } from './member-checks.ts';
 import type { WalTimes } from './wal-times.ts';
 
 export interface Collected {
   readonly snapshot: Snapshot;
+  readonly etcdReadFailed: boolean;
   /** Epoch ms at `snapshot.now`. */
   readonly wallMs: number;
   readonly members: readonly CollectedMember[];
+  /** According to etcd, which is asked only when the leader does not report its lease. */
+  readonly leaseExpiresAt: number | null;
+  readonly failovers: {
+    readonly records: readonly FailoverRecord[];
+    readonly totals: { readonly failovers: number; readonly switchovers: number };
+  };
   readonly totals: Readonly<CheckTotals>;
   /** When this daemon last saw another member become the primary. */
   readonly primaryChangedAt: number | null;

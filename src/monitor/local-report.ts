@@ -16,6 +16,7 @@ export interface LocalSources {
   readonly status: {
     snapshot(): Snapshot;
     onChange(listener: () => void): () => void;
+    readonly clusterUnreadable: boolean;
     /** When the HA loop last queried PostgreSQL, monotonic ms. */
     readonly seenSince: number;
   };

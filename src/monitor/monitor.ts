@@ -1,10 +1,11 @@
-/** Collects the cluster status for all viewers of this daemon. It never calls etcd or the HA loop. */
+/** Collects the cluster status for all viewers of this daemon. The HA loop never waits for it. */
 import type { PeerTls } from '../base/net/http.ts';
 import type { ClusterView } from '../core/model/model.ts';
 import type { ClusterStatus } from '../protocol/cluster-status.ts';
 import type { Snapshot } from '../status/status.ts';
-import { buildStatus } from './build.ts';
+import { buildStatus, readsEtcd } from './build.ts';
 import { type Collected, primaryOf, sampledAt } from './collected.ts';
+import { LeaseExpiry, type LeaseRemaining } from './lease-expiry.ts';
 import { LocalReport, type LocalSources } from './local-report.ts';
 import { type CheckTotals, MemberChecks, type Probes } from './member-checks.ts';
 import { fetchFailure, fetchReport, type Peer } from './peer-report.ts';
@@ -18,6 +19,8 @@ const CACHE_MS = 950;
 
 export interface MonitorOptions extends LocalSources {
   readonly tls: () => PeerTls;
+  readonly leaseRemaining: LeaseRemaining;
+  readonly failovers: () => Collected['failovers'];
   readonly onError: (error: unknown) => void;
 }
 
@@ -25,6 +28,7 @@ export class Monitor {
   readonly #options: MonitorOptions;
   readonly #local: LocalReport;
   readonly #roster: Roster;
+  readonly #lease: LeaseExpiry;
   readonly #status: SharedRead<ClusterStatus>;
   readonly #totals: CheckTotals = { recoveries: 0, healthCheckFailures: 0 };
   readonly #closed = new AbortController();
@@ -38,6 +42,7 @@ export class Monitor {
     const { clock, status } = options;
     this.#options = options;
     this.#local = new LocalReport(options);
+    this.#lease = new LeaseExpiry(clock, options.leaseRemaining);
     this.#roster = new Roster((name) => new MemberChecks(clock, this.#probes(name), this.#totals));
     this.#status = new SharedRead(
       clock,
@@ -99,6 +104,7 @@ export class Monitor {
   async #collect(): Promise<ClusterStatus> {
     this.#followEtcd();
     await this.#roster.refresh();
+    await this.#refreshLease();
     const snapshot = this.#options.status.snapshot();
     const members = this.#roster.members();
     const primary = primaryOf({ snapshot, members });
@@ -109,8 +115,11 @@ export class Monitor {
     }
     const status = buildStatus({
       snapshot,
+      etcdReadFailed: this.#options.status.clusterUnreadable,
       wallMs: this.#options.clock.wall().getTime(),
       members,
+      leaseExpiresAt: this.#lease.of(snapshot.cluster?.leader?.leaseId ?? null),
+      failovers: this.#options.failovers(),
       totals: this.#totals,
       primaryChangedAt: this.#primaryChangedAt,
       walTimes: this.#walTimes,
@@ -118,6 +127,15 @@ export class Monitor {
     });
     this.#previous = { at, members: status.members };
     return status;
+  }
+
+  async #refreshLease(): Promise<void> {
+    const snapshot = this.#options.status.snapshot();
+    const leader = snapshot.cluster?.leader;
+    if (!leader?.leaseId || this.#closed.signal.aborted) return;
+    if (!readsEtcd(snapshot, this.#options.status.clusterUnreadable)) return;
+    const { report } = this.#roster.members().find(({ name }) => name === leader.name) ?? {};
+    if (!report?.leaseLeftMs) await this.#lease.refresh(leader.leaseId);
   }
 
   #probes(name: string): Probes {

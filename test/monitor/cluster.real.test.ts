@@ -196,6 +196,10 @@ it('follows the death of the leader, the failover and the return to health', asy
   const successor = dead === n1 ? n2 : n1;
   await dead.killEverything();
   await eventually(() => status(successor), {
+    state: 'degraded',
+    leader: { name: dead.name, leaseLeftMs: expect.any(Number) },
+  });
+  await eventually(() => status(successor), {
     state: 'failover_complete',
     leader: { name: successor.name },
   });
@@ -207,4 +211,7 @@ it('follows the death of the leader, the failover and the return to health', asy
   });
   await dead.start();
   await eventually(() => status(n3), { state: 'healthy', problems: [] });
+  const { failovers, members } = await status(n3);
+  expect(failovers[0]).toMatchObject({ kind: 'failover', from: dead.name, to: successor.name });
+  expect(members.map(({ decisions }) => decisions.length)).not.toContain(0);
 }, 180_000);

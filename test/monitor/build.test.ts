@@ -1,0 +1,206 @@
+import { expect, test } from 'vitest';
+import { buildStatus } from '../../src/monitor/build.ts';
+import type { Collected } from '../../src/monitor/collected.ts';
+import { parseReport, type Report } from '../../src/monitor/report.ts';
+import { ageBeyond, type WalTimes, withSample } from '../../src/monitor/wal-times.ts';
+import type {
+  ClusterState,
+  ClusterStatus,
+  ReplicationStatus,
+} from '../../src/protocol/cluster-status.ts';
+import { fixture } from '../api/fixtures.ts';
+import { NOW, replica, settings, view } from '../api/snapshots.ts';
+import { END, NO_FAILOVERS, report, sender } from './reports.ts';
+
+/** Changes to a healthy cluster. A null report is a dead member. */
+type Change = Partial<Collected & Record<'n1' | 'n2' | 'n3', Report | null>>;
+
+function build(change: Change): ClusterStatus {
+  const members = view().members.map((key) => {
+    const { [key.name as 'n1']: given = report(key.name) } = change;
+    const health = {
+      healthy: true,
+      lastHealthCheck: null,
+      failureCount: 0,
+      responseTime: 1,
+      downSince: null,
+    };
+    return {
+      name: key.name,
+      key,
+      goneSince: null,
+      health,
+      report: given,
+      reportedAt: NOW,
+      failure: given ? null : 'refused',
+    };
+  });
+  return buildStatus({
+    snapshot: replica(),
+    etcdReadFailed: false,
+    wallMs: NOW,
+    members,
+    leaseExpiresAt: null,
+    failovers: NO_FAILOVERS,
+    totals: { recoveries: 0, healthCheckFailures: 0 },
+    primaryChangedAt: null,
+    walTimes: [],
+    previous: null,
+    ...change,
+  });
+}
+
+const working = (name: string, kind: string): Report => ({
+  ...report(name),
+  job: { kind, phase: '', startedAt: '', percent: null },
+});
+const n2Behind = (bytes: number, replayLagSeconds: number | null): Report =>
+  report('n1', {
+    senders: [sender('n2', { replayLsn: END - bytes, replayLagSeconds }), sender('n3')],
+  });
+const vacant = replica({ cluster: view({ leader: null }) });
+const withoutEtcd = replica({ clusterReadAt: NOW - 20_000 });
+const paused = { paused: true, settings: settings({ paused: true }) };
+
+test.each<[string, ClusterState, Change, string[]]>([
+  ['all is well', 'healthy', {}, []],
+  ['a pause', 'healthy', { snapshot: replica(paused) }, ['paused']],
+  ['a burst of writes', 'healthy', { n1: n2Behind(9e6, 2) }, []],
+  ['an earlier failover', 'healthy', { primaryChangedAt: NOW - 15_000 }, []],
+  ['a lasting lag', 'degraded', { n1: n2Behind(9e6, 40) }, ['n2: replay is 40 s behind']],
+  ['a dead standby', 'degraded', { n2: null }, ['n2: refused']],
+  ['a dead leader with a lease', 'degraded', { n1: null }, ['n1: refused']],
+  [
+    'a disconnected synchronous standby',
+    'degraded',
+    { n3: report('n3', { receiver: null }) },
+    ['no standby is synchronous', 'n3: the standby is not streaming'],
+  ],
+  ['two primaries', 'degraded', { n2: report('n2', { inRecovery: false }) }, ['primary: n1, n2']],
+  ['a full etcd', 'degraded', { snapshot: replica({ cluster: view({ full: true }) }) }, ['quota']],
+  ['a primary without etcd', 'degraded', { etcdReadFailed: true }, ['cannot read etcd']],
+  [
+    'no eligible standby',
+    'degraded',
+    { snapshot: vacant, n1: null, n3: null },
+    ['leader key', 'n1', 'n3'],
+  ],
+  [
+    'no leader in a pause',
+    'degraded',
+    { snapshot: { ...vacant, ...paused }, n1: null },
+    ['leader key', 'paused', 'n1'],
+  ],
+  ['a clone and a death', 'degraded', { n2: working('n2', 'clone'), n3: null }, ['clone', 'n3']],
+  ['a leader race', 'failover_in_progress', { snapshot: vacant, n1: null }, ['leader key', 'n1']],
+  [
+    'a leader before its promotion',
+    'failover_in_progress',
+    { n1: report('n1', { inRecovery: true }) },
+    ['in recovery'],
+  ],
+  ['a switchover', 'failover_in_progress', { n1: working('n1', 'handover') }, []],
+  ['a new primary', 'failover_complete', { primaryChangedAt: NOW - 14_000, n2: null }, ['n2']],
+  ['a rewind', 'recovery_in_progress', { n2: working('n2', 'rewind') }, ['n2: rewind']],
+  ['neither etcd nor a primary', 'unknown', { snapshot: withoutEtcd, n1: null }, ['etcd', 'n1']],
+  [
+    'etcd never read',
+    'unknown',
+    { snapshot: replica({ cluster: null, clusterReadAt: null }) },
+    ['not read etcd yet'],
+  ],
+])('%s: %s', (_, state, change, problems) => {
+  expect(build(change)).toMatchObject({
+    state,
+    problems: problems.map((text) => expect.stringContaining(text)),
+  });
+});
+
+const from = (name: string, port: number, below: string): Report =>
+  report(name, { receiver: { host: '127.0.0.1', port }, senders: [sender(below)] });
+
+test.each<[string, Change, Partial<ReplicationStatus>]>([
+  ['caught up, with a leftover replay_lag', { n1: n2Behind(0, 7) }, { lagBytes: 0, lagSeconds: 0 }],
+  ['queried earlier than the primary', { n2: report('n2', { lsn: END - 500 }) }, { lagBytes: 0 }],
+  [
+    'behind after an idle time',
+    {
+      n1: n2Behind(8, null),
+      walTimes: [
+        { lsn: END - 8, at: 0 },
+        { lsn: END, at: NOW - 3000 },
+      ],
+    },
+    { lagBytes: 8, lagSeconds: 3 },
+  ],
+  [
+    'stalled between two replies',
+    {
+      n1: n2Behind(8, 5),
+      previous: { at: NOW - 2000, members: build({ n1: n2Behind(8, 5) }).members },
+    },
+    { lagSeconds: 7 },
+  ],
+  [
+    'cascading, with a leftover walsender on the primary',
+    {
+      n1: report('n1', { lsn: END + 100 }),
+      n2: from('n2', 5603, 'other'),
+      n3: report('n3', { senders: [sender('n2', { replayLsn: END - 20 })] }),
+    },
+    { upstream: 'n3', lagBytes: 120 },
+  ],
+  [
+    'in a cycle',
+    {
+      n1: report('n1', { lsn: END + 100 }),
+      n2: from('n2', 5603, 'n3'),
+      n3: from('n3', 5602, 'n2'),
+    },
+    { lagBytes: 100 },
+  ],
+  [
+    'disconnected',
+    { n2: report('n2', { receiver: null, lsn: END - 9 }) },
+    { upstream: null, lagBytes: 9 },
+  ],
+  [
+    'diverged',
+    { n2: { ...report('n2', { receiver: null, lsn: END + 9 }), timeline: 7 } },
+    { lagBytes: null },
+  ],
+  ['without a primary', { n1: null }, { lagBytes: null, lagSeconds: null }],
+])('the lag of a standby that is %s', (_, change, expected) => {
+  expect(build(change).members[1]?.replication).toMatchObject(expected);
+});
+
+test('keeps the candidate when the leader has published an LSN since the reports', () => {
+  const cluster = view({ status: { ...view().status, optime: END + 50e6 } });
+  expect(build({ snapshot: replica({ cluster }) }).failoverCandidate).toBe('n3');
+});
+
+test('shows Patroni members with what they report, and their lease from etcd', () => {
+  const patroni = (name: string, file: string): Report =>
+    parseReport({ scope: 'bench', name }, fixture(file));
+  const status = build({
+    n1: patroni('n1', 'primary-patroni.txt'),
+    n2: patroni('n2', 'replica-patroni.txt'),
+    leaseExpiresAt: NOW + 7000,
+  });
+  expect(status).toMatchObject({ state: 'healthy', leader: { leaseLeftMs: 7000 } });
+  expect(status.members[1]).toMatchObject({
+    state: 'streaming',
+    stale: expect.stringContaining('Patroni does not report'),
+    server: { inRecovery: true, connections: null },
+    replication: { upstream: 'n1', syncState: 'async', sentLsn: null, lagBytes: 0 },
+  });
+});
+
+test('dates hours of WAL with a bounded number of samples', () => {
+  let times: WalTimes = [];
+  for (let second = 1; second <= 10_000; second += 1)
+    times = withSample(times, second, second * 1000);
+  expect(times).toHaveLength(256);
+  for (const seconds of [60, 3600, 9000])
+    expect(ageBeyond(times, 10_000 - seconds, 10_000_000) / 1000 / seconds).toBeCloseTo(0.96, 1);
+});

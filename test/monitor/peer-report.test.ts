@@ -1,0 +1,57 @@
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { expect, onTestFinished, test } from 'vitest';
+import { patroniBody } from '../../src/api/patroni.ts';
+import { fetchFailure, fetchReport, type Peer } from '../../src/monitor/peer-report.ts';
+import { replica } from '../api/snapshots.ts';
+import { END, reportText } from './reports.ts';
+
+/** A peer n2 that answers every path alike, and the paths that it was asked for. */
+async function peer(status: number, text: string): Promise<Peer & { paths: unknown[] }> {
+  const paths: unknown[] = [];
+  const server = createServer((request, response) => {
+    paths.push(request.url);
+    response.writeHead(status).end(text);
+  });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  onTestFinished(() => void server.close());
+  return {
+    scope: 'bench',
+    name: 'n2',
+    apiUrl: `http://127.0.0.1:${(server.address() as AddressInfo).port}/patroni`,
+    tenure: { version: '0.1.0', incarnation: null },
+    tls: { insecure: false, names: { authority: '', own: '' } },
+    paths,
+  };
+}
+
+test.each([
+  ['HTTP status 500', 500, reportText('n2')],
+  ['not the status of a member', 200, '<html>'],
+  ['another member', 200, reportText('n3')],
+  ['another cluster', 200, reportText('n2').replace('"bench"', '"other"')],
+  ['invalid monitor.statistics.lsn', 200, reportText('n2', { lsn: -1 })],
+  ['larger than', 200, ' '.repeat(2 ** 21)],
+])('rejects an answer: %s', async (message, status, text) => {
+  await expect(fetchReport(await peer(status, text))).rejects.toThrow(message);
+});
+
+test('reads /patroni from an older daemon and from Patroni', async () => {
+  const old = await peer(503, JSON.stringify(patroniBody(replica())));
+  expect(await fetchReport(old)).toMatchObject({
+    server: { lsn: END },
+    statistics: null,
+    decisions: [{ rule: 'follow.leader' }],
+  });
+  await fetchReport({ ...old, tenure: null });
+  expect(old.paths).toEqual(['/api/db/node', '/patroni', '/patroni']);
+});
+
+test.each([
+  ['running', null],
+  ['stopped', 'PostgreSQL is not available (state: stopped)'],
+] as const)('checks a member whose PostgreSQL is %s', async (state, failure) => {
+  const body = JSON.stringify(patroniBody(replica({ state })));
+  expect(await fetchFailure(await peer(failure ? 503 : 200, body))).toBe(failure);
+});
