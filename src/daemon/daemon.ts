@@ -44,6 +44,7 @@ import { LocalPostgres } from '../postgres/local.ts';
 import { readUsers } from '../postgres/sql/encryption.ts';
 import { DecisionLogFile } from '../state/decision-log.ts';
 import { EtcdMembersFile } from '../state/etcd-members.ts';
+import { FailoversFile } from '../state/failovers.ts';
 import { NodeStateFile } from '../state/node-state.ts';
 import { ClusterStore } from '../store/cluster.ts';
 import { EtcdKeyValueStore, type EtcdOptions } from '../store/etcd/etcd.ts';
@@ -75,7 +76,7 @@ export class Daemon {
   #api: ApiServer | null = null;
 
   /** @throws ConfigError, PostgresError a certificate or key cannot be used */
-  constructor(config: Config, log: Log) {
+  constructor(config: Config, log: Log, mask?: (text: string) => string) {
     const say = this.#withPosition(log);
     const clock = this.#clock;
     this.#config = config;
@@ -136,6 +137,8 @@ export class Daemon {
       peers: this.#peers,
       journal: this.#journal,
       decisions: new DecisionLogFile(config.tenure.state_dir, (text) => this.#say('warning', text)),
+      failovers: { key: this.#store.failovers, file: new FailoversFile(state) },
+      mask,
       policy: this.#policy,
       guard: config.tenure.guard === 'off' ? noGuard : this.#guard(),
       watchdog: this.#watchdog(),
@@ -233,6 +236,7 @@ export class Daemon {
         operator: { ...this.#operator(), monitor },
         onError: (error) => this.#say('error', `REST API error: ${String(error)}`),
         onRefusal: (text) => this.#say('warning', text),
+        auditLog: this.#say,
         tls: this.#credentials.tls.rest,
         headers: () => this.#credentials.access.headers,
       });
@@ -288,6 +292,7 @@ export class Daemon {
       clock: this.#clock,
       store: this.#store,
       peers: this.#peers,
+      peerTls: () => this.#credentials.access.peers.tls,
       requests: this.#runtime.requests,
       snapshot: () => this.#runtime.status.snapshot(),
       onChange: (listener) => this.#runtime.status.onChange(listener),
