@@ -126,7 +126,7 @@ async function serve(
     `Tenure ${TENURE_VERSION}: starting member ${config.name} of cluster ${config.scope}, process ${process.pid}`,
     { event: 'daemon.started' },
   );
-  const daemon = assemble(config, say);
+  const daemon = assemble(config, say, logger.mask);
   if (daemon === null) {
     await logger.close();
     return 1;
@@ -188,9 +188,9 @@ function openLog({ file, ...others }: LogOptions): RootLogger {
 }
 
 /** What cannot work at all, such as a missing binary, is said once and ends the start. */
-function assemble(config: Config, say: Log): Daemon | null {
+function assemble(config: Config, say: Log, mask: (text: string) => string): Daemon | null {
   try {
-    return new Daemon(config, say);
+    return new Daemon(config, say, mask);
   } catch (error) {
     if (!(error instanceof ConfigError || error instanceof PostgresError)) throw error;
     say('critical', error.message, { event: 'daemon.failed' });
