@@ -51,6 +51,10 @@ export class Policy implements PolicySource {
     return this.#settings;
   }
 
+  get allMembersRunTenure(): boolean {
+    return this.#allMembersRunTenure;
+  }
+
   get server(): ServerSettings {
     return this.#server;
   }

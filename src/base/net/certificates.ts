@@ -1,7 +1,7 @@
 /** Certificates and keys in files: read, and looked at before anybody depends on them. */
 import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
-import { createSecureContext, type SecureContextOptions } from 'node:tls';
+import { createSecureContext, type SecureContextOptions, TLSSocket } from 'node:tls';
 import { messageOf } from '../errors.ts';
 
 /** A file of certificates or keys cannot be used. The message names the key, the file and the fault. */
@@ -145,4 +145,30 @@ export function validity(name: string, file: string, pem: Buffer, now: Date): st
     return `${name}: the certificate in ${file} has been expired since ${to.toISOString()}`;
   const soon = to.getTime() - now.getTime() < 14 * 24 * 3_600_000;
   return soon ? `${name}: the certificate in ${file} expires on ${to.toISOString()}` : null;
+}
+
+type Dates = Readonly<Record<'notBefore' | 'notAfter', string>>;
+
+function datesOf({ validFromDate, validToDate }: X509Certificate): Dates {
+  return { notBefore: validFromDate.toISOString(), notAfter: validToDate.toISOString() };
+}
+
+/**
+ * The dates of a file's first certificate. Of authorities, those of the last to expire: a bundle may keep retired ones.
+ * @throws CertificateError
+ */
+export function certificateDates(
+  setting: string,
+  pem: Buffer,
+  kind: 'own' | 'authority',
+): Dates & { readonly setting: string } {
+  const all = certificatesOf(setting, 'the file', pem);
+  if (kind === 'authority') all.sort((a, b) => b.validToDate.getTime() - a.validToDate.getTime());
+  return { setting, ...datesOf(all[0] as X509Certificate) };
+}
+
+/** The dates of the certificate that the other side presented. Null without TLS. */
+export function peerDates(socket: unknown): Dates | null {
+  const raw = socket instanceof TLSSocket ? socket.getPeerCertificate()?.raw : undefined;
+  return raw === undefined ? null : datesOf(new X509Certificate(raw));
 }

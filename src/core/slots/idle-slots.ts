@@ -5,7 +5,7 @@ import type { SqlFacts } from '../model/model.ts';
 import { slotName } from '../model/names.ts';
 
 /** Less does no harm, and whoever reads from it may be about to come back, bytes. */
-const MUCH = 1024 ** 3;
+export const IDLE_SLOT_BYTES = 1024 ** 3;
 
 /** One line each, the same as long as nobody uses it. Those of members are looked after. */
 export function idleSlots(
@@ -13,7 +13,7 @@ export function idleSlots(
   { members, status }: Pick<ClusterView, 'members' | 'status'>,
 ): readonly string[] {
   const end = currentLsn ?? replayLsn ?? 0;
-  const keeping = slots.filter(({ restartLsn }) => end - (restartLsn ?? end) >= MUCH);
+  const keeping = slots.filter(({ restartLsn }) => end - (restartLsn ?? end) >= IDLE_SLOT_BYTES);
   if (keeping.length === 0) return [];
   const ours = new Set([...members.map(({ name }) => slotName(name)), ...status.retainSlots]);
   return keeping.flatMap(({ name, active, restartLsn, lost }) => {

@@ -94,6 +94,11 @@ export class ArchiveKeeper {
     return this.#isActive() ? (this.#state?.knowledge.report ?? null) : null;
   }
 
+  /** The ranges that any member is known to have archived. */
+  get archived(): ArchiveReport['archived'] {
+    return this.#state?.knowledge.report.archived ?? [];
+  }
+
   backlog(): ArchiveBacklog | null {
     if (this.#state === null) return null;
     return {

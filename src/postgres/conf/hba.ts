@@ -25,7 +25,7 @@ interface Field {
 
 /** Files within files, as deep as PostgreSQL goes. */
 const DEPTH = 10;
-const TYPES = ['local', 'host', 'hostssl', 'hostnossl', 'hostgssenc', 'hostnogssenc'];
+export const TYPES = ['local', 'host', 'hostssl', 'hostnossl', 'hostgssenc', 'hostnogssenc'];
 
 /**
  * Lines for `accounts` and for replication, from those of the file at `path`. Lines by which only
@@ -142,7 +142,7 @@ async function expanded(
 }
 
 /** As PostgreSQL cuts a line: fields end at blanks, unless a comma comes first. */
-function fieldsOf(line: string): readonly Field[] {
+export function fieldsOf(line: string): readonly Field[] {
   const fields: { tokens: Token[]; end: number }[] = [];
   const next = /[\s,]*((?:"[^"]*"?|[^\s,"#])+)(,?)/y;
   let joined = false;

@@ -1,0 +1,119 @@
+/** Assembles this member's diagnostics on demand. `tenurectl doctor` judges them. */
+
+import type { Clock } from '../base/clock.ts';
+import { certificateDates } from '../base/net/certificates.ts';
+import { readDynamic } from '../config/dynamic.ts';
+import { type Config, postgresOptions, type TlsInForce, watchdogOptions } from '../config/index.ts';
+import { effectiveTiming, wantedTiming } from '../config/timing.ts';
+import type { CertificateDates, Diagnostics, MemberPolicy } from '../core/model/diagnostics.ts';
+import { slotName } from '../core/model/names.ts';
+import { watchdogSeconds, watchdogUnfit } from '../core/model/watchdog.ts';
+import { upstreamOf } from '../core/situation.ts';
+import { isControlled } from '../postgres/conf/commandline.ts';
+import type { DiagnosticsReader } from '../postgres/diagnostics/reader.ts';
+import type { Snapshot, StatusSource } from '../status/status.ts';
+import { inspectEtcd } from '../store/etcd/inspect.ts';
+import type { Credentials } from './credentials.ts';
+import type { Policy } from './policy.ts';
+
+interface Sources {
+  readonly clock: Clock;
+  readonly local: () => Config;
+  readonly status: StatusSource;
+  readonly policy: Policy;
+  readonly credentials: Credentials;
+  readonly postgres: DiagnosticsReader;
+}
+
+/** Concurrent callers share one collection. Nothing is cached, so a repair shows at once. */
+export function diagnoser(sources: Sources): () => Promise<Diagnostics> {
+  let running: Promise<Diagnostics> | null = null;
+  return () => {
+    running ??= collect(sources).finally(() => {
+      running = null;
+    });
+    return running;
+  };
+}
+
+async function collect({
+  clock,
+  local,
+  status,
+  policy,
+  credentials,
+  postgres,
+}: Sources): Promise<Diagnostics> {
+  const snapshot = status.snapshot();
+  const { scope, name, cluster } = snapshot;
+  const others = (cluster?.members ?? [])
+    .filter((member) => member.name !== name)
+    .flatMap((member) => upstreamOf(member) ?? []);
+  const [server, etcd] = await Promise.all([
+    postgres.read(others),
+    inspectEtcd(credentials.tls.store, { namespace: local().namespace, scope, clock }),
+  ]);
+  const { rest } = credentials.access;
+  return {
+    scope,
+    name,
+    policy: policyOf(local(), snapshot, policy),
+    api: {
+      password: Boolean(rest.credentials?.password),
+      clientCertificates: rest.clientCertificates,
+      allowlist: rest.allowlist !== null || rest.includeMembers,
+    },
+    certificates: loadedCertificates(credentials.tls, local()),
+    ...server,
+    etcd,
+  };
+}
+
+function policyOf(config: Config, { settings, cluster }: Snapshot, policy: Policy): MemberPolicy {
+  const { superuser, rewind = superuser } = postgresOptions(config);
+  const { ttlMs, loopWaitMs, retryTimeoutMs } = settings;
+  const watchdog = watchdogOptions(config).policy;
+  const wanted = wantedTiming(readDynamic(policy.lastConfig).values);
+  return {
+    superuser: superuser.username,
+    rewindUser: rewind.username,
+    database: config.postgresql.database,
+    usePgRewind: settings.usePgRewind,
+    clonesWhenDiverged: settings.removeDataDirectoryOnDivergedTimelines,
+    localKeys: (['use_pg_rewind', 'pg_hba', 'pg_hba_primary'] as const).filter(
+      (key) => config.postgresql[key] !== undefined,
+    ),
+    localParameters: Object.keys(config.postgresql.parameters ?? {}).filter(
+      (name) => !isControlled(name),
+    ),
+    expectedSlots: [
+      ...(cluster?.members ?? []).map(({ name }) => slotName(name)),
+      ...(cluster?.status.retainSlots ?? []),
+      ...settings.permanentSlots,
+      ...settings.ignoreSlots.flatMap(({ name }) => name ?? []),
+    ],
+    timing: { ttlMs, loopWaitMs, retryTimeoutMs },
+    timingAdjustments: effectiveTiming(wanted, policy.allMembersRunTenure).warnings,
+    watchdogConflict:
+      watchdog.mode === 'required'
+        ? watchdogUnfit(1000 * watchdogSeconds(ttlMs, watchdog), ttlMs)
+        : null,
+  };
+}
+
+function loadedCertificates(
+  { rest, peers, store }: TlsInForce,
+  { ctl }: Config,
+): CertificateDates[] {
+  const files = [
+    ['restapi.certfile', rest?.cert, 'own'],
+    ['restapi.cafile', rest?.ca, 'authority'],
+    ['ctl.certfile', peers.cert, 'own'],
+    ['ctl.cacert', ctl.cacert && peers.ca, 'authority'],
+    ['etcd3.cert', store.tls.cert, 'own'],
+    ['etcd3.cacert', store.tls.ca, 'authority'],
+  ] as const;
+  return files.flatMap(([setting, pem, kind]) =>
+    pem ? [certificateDates(setting, pem, kind)] : [],
+  );
+}

@@ -1,0 +1,76 @@
+/** A member's pg_hba rules as the primary. Options and error texts are left out: both can hold an LDAP or RADIUS secret. */
+import { isIP, SocketAddress } from 'node:net';
+import { isDeepStrictEqual } from 'node:util';
+import type { HbaFacts, HbaRule } from '../../core/model/diagnostics.ts';
+import { isGateClosed } from '../conf/client-gate.ts';
+import { fieldsOf, TYPES } from '../conf/hba.ts';
+import type { Parts } from '../parts.ts';
+import { PostgresError } from '../postgres.ts';
+import type { Select } from './query.ts';
+
+const METHOD =
+  /^(trust|reject|scram-sha-256|md5|password|gss|sspi|ident|peer|ldap|radius|cert|pam|bsd|oauth)$/;
+const UNPARSED: HbaRule = { type: 'unparsed', databases: [], users: [], address: '', method: '' };
+
+interface FileRules {
+  readonly standby: boolean;
+  readonly file: string;
+  readonly rules: readonly (HbaRule & { readonly netmask: string | null })[];
+  readonly invalid: readonly number[];
+}
+
+export async function readHba({ places, configuration }: Parts, select: Select): Promise<HbaFacts> {
+  const { standby, file, rules, invalid } = await select<FileRules>(`
+    SELECT pg_is_in_recovery() AS standby, current_setting('hba_file') AS file,
+      coalesce(json_agg(json_build_object('type', type, 'databases', database, 'users', user_name,
+        'address', coalesce(address, ''), 'netmask', netmask, 'method', auth_method))
+        FILTER (WHERE type IS NOT NULL), '[]') AS rules,
+      coalesce(json_agg(line_number) FILTER (WHERE type IS NULL OR error IS NOT NULL AND type <> 'hostssl'), '[]') AS invalid
+    FROM pg_hba_file_rules`);
+  if (!standby && (await isGateClosed(places.conf)))
+    throw new PostgresError('the client gate is closed, so temporary pg_hba rules are in force');
+  const { pgHba, byRole, parameters } = configuration.settings;
+  const asPrimary = parameters.hba_file === undefined ? (byRole?.primary.pgHba ?? pgHba) : null;
+  const changesOnPromotion =
+    standby && asPrimary !== null && !isDeepStrictEqual(asPrimary, byRole?.replica.pgHba ?? pgHba);
+  return {
+    file,
+    key: asPrimary && (asPrimary === pgHba ? 'pg_hba' : 'pg_hba_primary'),
+    changesOnPromotion,
+    rules: changesOnPromotion
+      ? parseRules(asPrimary)
+      : rules.map(({ netmask, ...rule }) => ({ ...rule, address: cidr(rule.address, netmask) })),
+    invalidLines: invalid,
+  };
+}
+
+/** Configured lines, in the form that pg_hba_file_rules gives them. */
+export function parseRules(lines: readonly string[]): readonly HbaRule[] {
+  return lines
+    .flatMap((line) => line.split('\n'))
+    .flatMap((line) => {
+      const [[type] = [], databases = [], users = [], ...fields] = fieldsOf(line).map(
+        ({ tokens }) => tokens.map(({ value }) => value),
+      );
+      if (type === undefined) return [];
+      const rest = fields.flat();
+      const address = type === 'local' ? '' : (rest.shift() ?? '');
+      const netmask = isIP(address) === 0 ? null : (rest.shift() ?? null);
+      const [method = ''] = rest;
+      const namesFile = [...databases, ...users].some((name) => name.startsWith('@'));
+      if (!TYPES.includes(type) || !METHOD.test(method) || namesFile) return [UNPARSED];
+      return [{ type, databases, users, address: cidr(address, netmask), method }];
+    });
+}
+
+function cidr(written: string, netmask: string | null): string {
+  const [address = '', prefix] = written.split('/');
+  if (isIP(address) === 0) return written;
+  const [family, radix] = isIP(address) === 6 ? (['ipv6', 16] as const) : (['ipv4', 10] as const);
+  const bits = netmask
+    ?.split(/[.:]/)
+    .map((part) => Number.parseInt(part || '0', radix).toString(2))
+    .join('')
+    .replaceAll('0', '');
+  return `${new SocketAddress({ address, family }).address}/${prefix ?? bits?.length}`;
+}

@@ -1,0 +1,71 @@
+/** Tries the logins that this member needs when another one is the primary. */
+import { isIP } from 'node:net';
+import { messageOf } from '../../base/errors.ts';
+import { peerDates } from '../../base/net/certificates.ts';
+import type { LoginAttempt } from '../../core/model/diagnostics.ts';
+import type { Upstream } from '../../core/model/model.ts';
+import type { LocalPostgresOptions } from '../options.ts';
+import { databaseOf } from '../parts.ts';
+import { isSilence, isTurnedAway, sqlState } from '../sql/session.ts';
+import { replicationSession, sqlSession } from '../sql/upstream.ts';
+
+const LOGIN_MS = 3000;
+const QUERY_MS = 1000;
+const INSUFFICIENT_PRIVILEGE = '42501';
+
+export async function tryLogin(
+  options: LocalPostgresOptions,
+  target: Upstream,
+  purpose: LoginAttempt['purpose'],
+): Promise<LoginAttempt> {
+  const user =
+    purpose === 'replication' ? options.replication : (options.rewind ?? options.superuser);
+  // One user for both, so that a rejected rewind user is not replaced by the superuser.
+  const asker = {
+    clock: options.clock,
+    replication: user,
+    superuser: user,
+    database: databaseOf(options),
+    loginMs: LOGIN_MS,
+  };
+  const session = (purpose === 'replication' ? replicationSession : sqlSession)(asker, target);
+  const login = {
+    target: target.name,
+    purpose,
+    user: user.username,
+    sslmode: user.sslmode ?? 'prefer',
+    hasPassword: user.password !== undefined,
+  };
+  try {
+    const certificate = peerDates((await session.connect()).connection.stream);
+    const [row] =
+      purpose === 'rewind'
+        ? await session
+            .query('SELECT host(inet_client_addr()) AS address', QUERY_MS)
+            .catch(() => [])
+        : [];
+    return {
+      ...login,
+      outcome: 'accepted',
+      error: null,
+      address: row?.address ?? null,
+      certificate,
+    };
+  } catch (thrown) {
+    const error = messageOf(thrown);
+    const outcome = outcomeOf(thrown);
+    const address =
+      outcome === 'hba' ? error.match(/[\da-f.:]+/g)?.find((word) => isIP(word) !== 0) : null;
+    return { ...login, outcome, error, address: address ?? null, certificate: null };
+  } finally {
+    session.close();
+  }
+}
+
+function outcomeOf(error: unknown): LoginAttempt['outcome'] {
+  // The SQLSTATE is the same for a missing role. The file's name appears in every translation.
+  if (messageOf(error).includes('pg_hba.conf')) return 'hba';
+  const { syscall } = error as NodeJS.ErrnoException;
+  if (isSilence(error) || syscall !== undefined) return 'unreachable';
+  return isTurnedAway(error) || sqlState(error) === INSUFFICIENT_PRIVILEGE ? 'refused' : 'unknown';
+}

@@ -1,0 +1,26 @@
+/** Queries for diagnostics, which never use the HA loop's session. */
+import type { Parts } from '../parts.ts';
+import { localSession } from '../sql/local-session.ts';
+
+const LOGIN_MS = 3000;
+const QUERY_MS = 4000;
+const SETTINGS =
+  '-c statement_timeout=2000 -c lock_timeout=500 -c search_path=pg_catalog -c jit=off';
+
+/** Returns the single row of a query, with JSON's types. */
+export type Select = <T>(sql: string) => Promise<T>;
+
+export function diagnosticsSession(parts: Parts): { readonly select: Select; close(): void } {
+  const session = localSession(parts, () => undefined, SETTINGS);
+  return {
+    select: async (sql) => {
+      const [row] = await session.query(
+        `SELECT to_json(q)::text AS json FROM (${sql}) q`,
+        QUERY_MS,
+        { patienceMs: LOGIN_MS },
+      );
+      return JSON.parse(row?.json ?? '');
+    },
+    close: () => session.close(),
+  };
+}

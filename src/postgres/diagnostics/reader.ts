@@ -1,0 +1,71 @@
+/** Collects the PostgreSQL part of a member's diagnostics. Each part can fail alone. */
+import { attempt } from '../../base/attempt.ts';
+import type { Diagnostics } from '../../core/model/diagnostics.ts';
+import type { Known, Upstream } from '../../core/model/model.ts';
+import type { ArchiveKeeper } from '../archive/keeper.ts';
+import type { Parts } from '../parts.ts';
+import { readHba } from './hba-rules.ts';
+import { tryLogin } from './logins.ts';
+import { diagnosticsSession } from './query.ts';
+import {
+  readArchive,
+  readCertificates,
+  readCollations,
+  readRewind,
+  readSettings,
+} from './server-facts.ts';
+
+const LIMIT_MS = 4500;
+
+type ServerDiagnostics = Pick<
+  Diagnostics,
+  'settings' | 'hba' | 'rewind' | 'collations' | 'archive' | 'postgresCertificates' | 'logins'
+>;
+
+export class DiagnosticsReader {
+  readonly #parts: Parts;
+  readonly #archive: ArchiveKeeper;
+  readonly #running = new Set<string>();
+
+  constructor(parts: Parts, archive: ArchiveKeeper) {
+    this.#parts = parts;
+    this.#archive = archive;
+  }
+
+  /** Never rejects. */
+  async read(others: readonly Upstream[]): Promise<ServerDiagnostics> {
+    const parts = this.#parts;
+    const { select, close } = diagnosticsSession(parts);
+    const [settings, hba, rewind, collations, archive, postgresCertificates, logins] =
+      await Promise.all([
+        this.#part('settings', () => readSettings(parts, select)),
+        this.#part('pg_hba', () => readHba(parts, select)),
+        this.#part('rewind privileges', () => readRewind(parts, select)),
+        this.#part('collations', () => readCollations(select)),
+        this.#part('archive', () => readArchive(parts, select, this.#archive)),
+        this.#part('certificates', () => readCertificates(parts, select)),
+        this.#part('logins', () =>
+          Promise.all(
+            others.flatMap((other) => [
+              tryLogin(parts.options, other, 'replication'),
+              tryLogin(parts.options, other, 'rewind'),
+            ]),
+          ),
+        ),
+      ]);
+    close();
+    return { settings, hba, rewind, collations, archive, postgresCertificates, logins };
+  }
+
+  /** A part that hangs is not begun again: on a hung disk, each try would block another thread of libuv's pool. */
+  async #part<T>(name: string, read: () => Promise<T>): Promise<Known<T>> {
+    if (this.#running.has(name)) return { known: false, why: 'an earlier read has not returned' };
+    this.#running.add(name);
+    return await attempt(
+      this.#parts.clock,
+      LIMIT_MS,
+      'PostgreSQL',
+      read().finally(() => this.#running.delete(name)),
+    );
+  }
+}

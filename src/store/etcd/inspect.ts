@@ -1,0 +1,112 @@
+/** Measures etcd endpoints for `tenurectl doctor`, on connections that no lease depends on. */
+import type { Etcd3 } from 'etcd3';
+import { attempt } from '../../base/attempt.ts';
+import type { Clock } from '../../base/clock.ts';
+import { peerDates } from '../../base/net/certificates.ts';
+import { bodyOf, exchange } from '../../base/net/http.ts';
+import type { EtcdEndpointFacts } from '../../core/model/diagnostics.ts';
+import { keysOf } from '../codec/keys.ts';
+import { Endpoint, NO_NAMES, type Tls } from './endpoint.ts';
+import type { EtcdOptions } from './endpoints.ts';
+import { failureOf } from './failures.ts';
+
+const LIMIT_MS = 4000;
+const READS = 5;
+/** No further read begins after this time. */
+const SAMPLING_MS = 1000;
+/** There is only one try, so it gets the limits of a later one. */
+const PATIENCE = 4;
+
+type Part<K extends 'status' | 'metrics'> = Extract<EtcdEndpointFacts[K], { known: true }>['value'];
+
+/** Never rejects. */
+export function inspectEtcd(
+  { urls, username, password = '', tls = {} }: EtcdOptions,
+  { namespace, scope, clock }: { namespace: string; scope: string; clock: Clock },
+): Promise<EtcdEndpointFacts[]> {
+  // The user may be restricted to this cluster's keys.
+  const key = keysOf(namespace, scope).leader;
+  const login = username ? { username, password } : null;
+  return Promise.all(
+    urls.map(async (url) => {
+      const endpoint = new Endpoint(url, tls, login, clock, PATIENCE);
+      const client = connect(endpoint, key);
+      const [readMs, status, metrics] = await Promise.all([
+        attempt(
+          clock,
+          LIMIT_MS,
+          'read',
+          client.then((one) => medianReadMs(one, key, clock)),
+        ),
+        attempt(clock, LIMIT_MS, 'status', client.then(readStatus)),
+        attempt(clock, LIMIT_MS, '/metrics', readMetrics(endpoint.url, tls)),
+      ]);
+      endpoint.close();
+      return { url: endpoint.url, readMs, status, metrics };
+    }),
+  );
+}
+
+const deadline = (): { deadline: Date } => ({ deadline: new Date(Date.now() + LIMIT_MS) });
+
+/** The first read opens the connection, which is not to count as latency. */
+async function connect(endpoint: Endpoint, key: string): Promise<Etcd3> {
+  const client = await endpoint.client(LIMIT_MS);
+  try {
+    await client.kv.range({ key: Buffer.from(key), serializable: true }, deadline());
+    return client;
+  } catch (error) {
+    if (failureOf(error).kind !== 'noLogin') throw error;
+    endpoint.renewLogin(client, false);
+    return await endpoint.client(LIMIT_MS);
+  }
+}
+
+async function medianReadMs(client: Etcd3, key: string, clock: Clock): Promise<number> {
+  const end = clock.now() + SAMPLING_MS;
+  const samples: number[] = [];
+  do {
+    const from = clock.now();
+    await client.kv.range({ key: Buffer.from(key) }, deadline());
+    samples.push(clock.now() - from);
+  } while (samples.length < READS && clock.now() < end);
+  return Math.round(samples.sort((a, b) => a - b)[Math.floor((samples.length - 1) / 2)] as number);
+}
+
+async function readStatus(client: Etcd3): Promise<Part<'status'>> {
+  const [{ header, dbSize, errors }, { members }] = await Promise.all([
+    client.maintenance.status(deadline()),
+    client.cluster.memberList({}, deadline()),
+  ]);
+  return {
+    memberId: header.member_id,
+    members: members.filter(({ isLearner }) => !isLearner).length,
+    sizeBytes: Number(dbSize),
+    alarms: errors.flatMap((error) => /alarm:\s*(\w+)/.exec(error)?.[1] ?? []),
+  };
+}
+
+/** Before etcd 3.6, only the metrics have the quota. */
+async function readMetrics(url: string, tls: Tls): Promise<Part<'metrics'>> {
+  const question = {
+    url: new URL(`${url}/metrics`),
+    tls: { names: NO_NAMES, ...tls, insecure: false },
+  };
+  return await exchange(question, LIMIT_MS, async (response) => {
+    const certificate = peerDates(response.socket);
+    const text = await bodyOf(response);
+    const metric = (name: string): number =>
+      Number(new RegExp(`^etcd_${name} (\\S+)`, 'm').exec(text)?.[1]);
+    const quotaBytes = metric('server_quota_backend_bytes');
+    if (!Number.isFinite(quotaBytes))
+      throw new Error(`/metrics does not report the quota (status ${response.statusCode})`);
+    const seconds =
+      metric('disk_wal_fsync_duration_seconds_sum') /
+      metric('disk_wal_fsync_duration_seconds_count');
+    return {
+      quotaBytes,
+      meanFsyncMs: Number.isFinite(seconds) ? Math.round(1000 * seconds) : null,
+      certificate,
+    };
+  });
+}
