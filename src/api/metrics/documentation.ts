@@ -44,32 +44,24 @@ After a node crashes, its leader key takes up to \`ttl\` to expire. No phase inc
 `;
 
 const ALERTS = `
-## Suggested alerts
+## Further alerts
 
-The thresholds assume \`ttl: 30\`.
+These add to the rules in \`deploy/monitoring\`. The thresholds assume \`ttl: 30\`.
 
 | Alert | Expression | For |
 |---|---|---|
-| No primary | \`sum by (scope) (patroni_primary) == 0\` | 1m |
-| Two primaries (or scrapes on both sides of a leader change) | \`sum by (scope) (patroni_primary) > 1\` | 0m |
-| Member down | \`up == 0\` | 1m |
 | No replica is streaming | \`sum by (scope) (patroni_postgres_streaming) == 0\` | 1m |
 | A replica is not streaming | \`patroni_replica == 1 and patroni_postgres_streaming == 0\` | 5m |
 | A replica needs WAL that was removed | \`tenure_rule{rule="follow.wal-gone"} == 1\` | 0m |
-| Lag over 100 MB (single cluster) | \`scalar(max(patroni_xlog_location)) - patroni_xlog_replayed_location > 1e8 and patroni_replica == 1\` | 5m |
-| Lease renewals fail | \`increase(tenure_lease_renewals_missed_total[5m]) > 3\` | 0m |
 | Less than a third of the lease is left | \`tenure_lease_remaining_seconds < 10\` | 0m |
 | Fencing process missing | \`tenure_guard_state{state="missing"} == 1\` | 10s |
 | PostgreSQL was fenced | \`tenure_guard_state{state="fired"} == 1\` | 0m |
 | Watchdog failed | \`tenure_watchdog_state{state="failed"} == 1\` | 0m |
 | A failover may lose commits | \`tenure_unconfirmed_commits > 0\` | 0m |
-| etcd unreachable | \`time() - patroni_dcs_last_seen > 60\` | 0m |
 | etcd requests fail | \`increase(tenure_etcd_requests_total{outcome!="answered"}[5m]) > 10\` | 0m |
-| Possible gap in the WAL archive | \`tenure_archive_failed_files > 0\` | 5m |
 | HA loop stuck | \`tenure_tick_overdue_seconds > 30\` | 0m |
 | Cluster left paused | \`patroni_is_paused == 1\` | 1h |
 | Restart pending | \`patroni_pending_restart == 1\` | 1d |
-| A failover or switchover happened | \`changes(patroni_postgres_timeline[10m]) > 0\` | 0m |
 
 Use the watchdog alert only with \`watchdog.mode: required\`. With \`automatic\` it fires on machines that have no watchdog.
 `;

@@ -3,7 +3,7 @@
  * The views take their return types from here, so the return types of these functions are inferred.
  */
 import { z } from 'zod';
-import { CLUSTER_STATES } from './members.ts';
+import { clusterState, failoverRecord } from '../../protocol/status-schemas.ts';
 
 export type Body<Make extends () => z.ZodType> = z.output<ReturnType<Make>>;
 
@@ -91,7 +91,7 @@ export const node = () =>
 export const failoverHealth = () =>
   envelope().extend({
     status: overallHealth(),
-    state: z.enum(CLUSTER_STATES),
+    state: clusterState(),
     primary: node().nullable(),
     standbys: z.array(
       node().extend({
@@ -100,19 +100,6 @@ export const failoverHealth = () =>
         lagBytes: amount(),
       }),
     ),
-  });
-
-export const failoverRecord = () =>
-  z.object({
-    timeline: z.number(),
-    kind: z.enum(FAILOVER_KINDS),
-    from: text(),
-    to: text(),
-    cause: text(),
-    at: time(),
-    phases: z.array(z.object({ name: z.string(), ms: z.number() })).readonly(),
-    bytesLost: amount(),
-    bytesLostExact: z.boolean().describe('If false, bytesLost is a lower bound.'),
   });
 
 export const failoverStatus = () =>
@@ -132,7 +119,7 @@ export const failoverHistory = () =>
 
 export const failoverMetrics = () =>
   envelope().extend({
-    state: z.enum(CLUSTER_STATES),
+    state: clusterState(),
     totalFailovers: amount(),
     totalSwitchovers: amount(),
     totalRecoveries: z.number(),

@@ -1,5 +1,10 @@
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { request } from 'node:http';
-import { beforeEach, expect, test } from 'vitest';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { beforeEach, expect, onTestFinished, test } from 'vitest';
+import { Authority } from '../../support/lab/certificates.ts';
+import { ask as askOverTls } from '../../support/lab/rest.ts';
 import { type Ask, basic, listen, Scene, said } from '../operating.ts';
 import { serve } from '../serving.ts';
 import { replica, view } from '../snapshots.ts';
@@ -38,6 +43,8 @@ test("passes the body to the member and returns the member's answer", async () =
 test("needs the member's password, even if this node has none", async () => {
   target.access = { ...target.access, credentials: { username: 'admin', password: 'a:b' } };
   expect((await ask('POST', PATH)).headers.get('www-authenticate')).toContain('Basic');
+  const { status, headers } = await ask('POST', PATH, {}, { 'tenure-dashboard': '1' });
+  expect([status, headers.get('www-authenticate')]).toEqual([401, null]);
   expect((await ask('POST', PATH, {}, basic('admin:a'))).status).toBe(401);
   expect((await ask('POST', PATH, {}, basic('admin:a:b'))).status).toBe(200);
 });
@@ -58,6 +65,26 @@ test("applies the member's allowlist to the caller's address", async () => {
   front.access = target.access;
   expect(await from('127.0.0.3', { 'tenure-forwarded-for': '127.0.0.2' })).toBe(403);
 });
+
+test("presents the daemon's certificate only for a caller who has shown one", async () => {
+  const folder = mkdtempSync(join(tmpdir(), 'tenure-forward-'));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const authority = new Authority(join(folder, 'ca'));
+  const client = authority.issue('member');
+  const pem = {
+    cert: readFileSync(client.certfile),
+    key: readFileSync(client.keyfile),
+    ca: readFileSync(authority.file),
+  };
+  const tls = { ...pem, verifyClient: 'optional' } as const;
+  front.peerTls = { ...front.peerTls, ...pem };
+  target.access = { ...target.access, clientCertificates: true };
+  publish(`https://127.0.0.1:${(await listen(target, { tls })).port}`);
+  expect(said(await ask('POST', PATH))).toEqual([403, 'client certificate required']);
+  const url = `https://127.0.0.1:${(await listen(front, { tls })).port}${PATH}`;
+  const trust = { authority: authority.file, client };
+  expect((await askOverTls(url, { method: 'POST', trust })).text).toBe('done by n2');
+}, 30_000);
 
 test('says why a request did not reach the member', async () => {
   const expectAnswer = async (name: string, status: number, text: string): Promise<void> =>
