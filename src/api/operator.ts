@@ -1,6 +1,10 @@
 /** What requests that change something need of the agent. The composition root gives it to the API. */
 import type { Clock } from '../base/clock.ts';
+<<<<<<< Updated upstream
 import type { PeerTls } from '../base/net/http.ts';
+=======
+import type { Diagnostics } from '../core/model/diagnostics.ts';
+>>>>>>> Stashed changes
 import type {
   ClusterView,
   LocalRequest,
@@ -92,6 +96,7 @@ export interface Operator {
     readonly ttlMs: number | null;
     readonly slots: Readonly<Record<string, number>>;
   }) => Promise<{ readonly status: number; readonly text: string } | null>;
+  readonly diagnose?: () => Promise<Diagnostics>;
   /** As SIGHUP. */
   readonly reload: () => void;
   readonly access: () => Access;

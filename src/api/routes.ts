@@ -6,7 +6,11 @@
  */
 import type { View } from './answer.ts';
 import { clusterAnswer, configAnswer, failsafeAnswer, historyAnswer } from './cluster.ts';
+<<<<<<< Updated upstream
 import { STATUS_ROUTES } from './cluster-status.ts';
+=======
+import { DIAGNOSTICS_ROUTE } from './diagnostics.ts';
+>>>>>>> Stashed changes
 import { PROBLEMS, type ProblemName, problem } from './errors.ts';
 import { check, liveness, readiness } from './health.ts';
 import { metricsAnswer } from './metrics/metrics.ts';
@@ -268,6 +272,7 @@ export const ROUTES: readonly Route[] = [
     handle: putConfig,
     responses: CONFIG_CHANGE,
   },
+  DIAGNOSTICS_ROUTE,
 ];
 
 function health(paths: readonly Route['path'][], role: string, query?: LazySchema): Route[] {
