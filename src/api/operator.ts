@@ -1,10 +1,7 @@
 /** What requests that change something need of the agent. The composition root gives it to the API. */
 import type { Clock } from '../base/clock.ts';
-<<<<<<< Updated upstream
 import type { PeerTls } from '../base/net/http.ts';
-=======
 import type { Diagnostics } from '../core/model/diagnostics.ts';
->>>>>>> Stashed changes
 import type {
   ClusterView,
   LocalRequest,

@@ -6,11 +6,8 @@
  */
 import type { View } from './answer.ts';
 import { clusterAnswer, configAnswer, failsafeAnswer, historyAnswer } from './cluster.ts';
-<<<<<<< Updated upstream
 import { STATUS_ROUTES } from './cluster-status.ts';
-=======
 import { DIAGNOSTICS_ROUTE } from './diagnostics.ts';
->>>>>>> Stashed changes
 import { PROBLEMS, type ProblemName, problem } from './errors.ts';
 import { check, liveness, readiness } from './health.ts';
 import { metricsAnswer } from './metrics/metrics.ts';

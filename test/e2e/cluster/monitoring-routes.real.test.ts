@@ -1,7 +1,7 @@
 /** The monitoring routes, the metrics and the audit log of one cluster, through the death of its primary. */
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { Cluster, Lab, type Node } from '../../support/lab/index.ts';
-import { logged, pair, tellOnFailure } from '../daemon/watching.ts';
+import { logged, logMark, pair, tellOnFailure } from '../daemon/watching.ts';
 
 const WAIT = { timeout: 60_000, interval: 500 };
 const lsn = expect.stringMatching(/^[0-9A-F]+\/[0-9A-F]+$/);
@@ -46,8 +46,9 @@ async function exposes(node: Node, expected: Record<string, number>): Promise<vo
 it('follows a forwarded restart, a triggered switchover, a death and a recovery', async () => {
   tellOnFailure(cluster.nodes);
   const { primary: first, replica: second } = await pair(cluster);
+  const [firstLog, secondLog] = [logMark(first), logMark(second)];
   expect(await post(first, `/api/db/members/${second.name}/restart`)).toMatch(/^200 restarted/);
-  await logged(second, 0, /restart from \S+ for \S+ user "admin" succeeded: 200/);
+  await logged(second, secondLog, /restart from \S+ for \S+ user "admin" succeeded: 200/);
   await shows(second, '/api/db/health', {
     status: 'healthy',
     database: {
@@ -61,7 +62,7 @@ it('follows a forwarded restart, a triggered switchover, a death and a recovery'
   expect(await post(first, '/failover/trigger', { reason: 'drill' })).toBe(
     `200 Successfully switched over to "${second.name}"`,
   );
-  await logged(first, 0, /trigger from \S+ user "admin" succeeded: 200 .*reason: drill/);
+  await logged(first, firstLog, /trigger from \S+ user "admin" succeeded: 200 .*reason: drill/);
   await cluster.healthy();
   await shows(first, '/api/db/replication/lag', { replicas: [{ name: first.name, lag_bytes: 0 }] });
 
