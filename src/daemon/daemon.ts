@@ -49,6 +49,7 @@ import { NodeStateFile } from '../state/node-state.ts';
 import { ClusterStore } from '../store/cluster.ts';
 import { EtcdKeyValueStore, type EtcdOptions } from '../store/etcd/etcd.ts';
 import { Credentials } from './credentials.ts';
+import { diagnoser } from './diagnostics.ts';
 import { Policy } from './policy.ts';
 import { recordDaemon, replacePreviousDaemon } from './previous-daemon.ts';
 
@@ -307,6 +308,14 @@ export class Daemon {
       plainConfig: plainly,
       lastConfig: () => this.#policy.seenConfig,
       agree: (request) => this.#runtime.failsafe.agree(request),
+      diagnose: diagnoser({
+        clock: this.#clock,
+        local: () => this.#local,
+        status: this.#runtime.status,
+        policy: this.#policy,
+        credentials: this.#credentials,
+        postgres: this.#postgres.diagnostics,
+      }),
       reload: () => process.kill(process.pid, 'SIGHUP'),
       access: () => ({
         ...this.#credentials.access.rest,

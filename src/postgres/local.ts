@@ -10,6 +10,7 @@ import { ArchiveKeeper } from './archive/keeper.ts';
 import { openGate } from './conf/client-gate.ts';
 import { Configuration } from './conf/configuration.ts';
 import { applySettings, followUpstream } from './conf/reconfigure.ts';
+import { DiagnosticsReader } from './diagnostics/reader.ts';
 import { toolSessions } from './exec/run.ts';
 import { type ToolName, Tools } from './exec/tools.ts';
 import { type LocalPostgresOptions, parseListen, placesOf } from './options.ts';
@@ -61,6 +62,7 @@ const STRAY_MS = 5000;
 
 export class LocalPostgres implements Postgres {
   readonly archive: ArchiveKeeper;
+  readonly diagnostics: DiagnosticsReader;
   readonly statistics: StatisticsReader;
   readonly #parts: Parts;
   readonly #probe: ServerProbe;
@@ -129,6 +131,7 @@ export class LocalPostgres implements Postgres {
     };
     this.#probe = new ServerProbe(this.#parts);
     this.archive = new ArchiveKeeper(this.#parts);
+    this.diagnostics = new DiagnosticsReader(this.#parts, this.archive);
     this.statistics = new StatisticsReader(this.#parts);
   }
 
