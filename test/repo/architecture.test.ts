@@ -47,6 +47,7 @@ const LIBRARY: Record<string, string[]> = {
 };
 const MAY_IMPORT: Record<string, string[]> = {
   ...LIBRARY,
+  client: ['protocol types'],
   daemon: Object.keys(LIBRARY),
   'agent.ts': [...Object.keys(LIBRARY), 'daemon'],
   'cli.ts': [...Object.keys(LIBRARY), 'daemon'],
@@ -68,6 +69,13 @@ describe('the architecture', () => {
         .map(({ to }) => `${file} imports ${to}`);
     });
     expect(wrong).toEqual([]);
+  });
+
+  it('has a client that needs no library but pg and cockatiel', () => {
+    const libraries = files('src/client').flatMap(
+      (file) => text(file).match(/(?<=from ')(?!\.|node:)[^']+/g) ?? [],
+    );
+    expect(new Set(libraries)).toEqual(new Set(['pg', 'cockatiel']));
   });
 
   it('has a pure core: nothing from outside, no clock, no promise', () => {
@@ -122,7 +130,9 @@ describe('the architecture', () => {
         (file) => !file.startsWith(folder) && text(file).includes(`from '${library}'`),
       );
     expect(outside('etcd3', 'src/store/')).toEqual([]);
-    expect(outside('pg', 'src/postgres/')).toEqual([]);
+    expect(outside('pg', 'src/postgres/').filter((file) => folderOf(file) !== 'client')).toEqual(
+      [],
+    );
   });
 
   it('has an example configuration without a fault', () => {
