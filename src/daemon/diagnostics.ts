@@ -70,12 +70,13 @@ async function collect({
 }
 
 function policyOf(config: Config, { settings, cluster }: Snapshot, policy: Policy): MemberPolicy {
-  const { superuser, rewind = superuser } = postgresOptions(config);
+  const { superuser, replication, rewind = superuser } = postgresOptions(config);
   const { ttlMs, loopWaitMs, retryTimeoutMs } = settings;
   const watchdog = watchdogOptions(config).policy;
   const wanted = wantedTiming(readDynamic(policy.lastConfig).values);
   return {
     superuser: superuser.username,
+    replicationUser: replication.username,
     rewindUser: rewind.username,
     database: config.postgresql.database,
     usePgRewind: settings.usePgRewind,

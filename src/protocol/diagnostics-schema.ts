@@ -26,6 +26,7 @@ const known = <T>(value: z.ZodType<T>): z.ZodType<Known<T>> =>
 const policy = (): z.ZodType<MemberPolicy> =>
   z.object({
     superuser: z.string(),
+    replicationUser: z.string(),
     rewindUser: z.string(),
     database: z.string(),
     usePgRewind: z.boolean(),

@@ -42,6 +42,8 @@ export interface OwnFiles {
   readonly password?: string | undefined;
 }
 
+export const EXPIRY_WARNING_MS = 14 * 24 * 3_600_000;
+
 const CERTIFICATES = /-----BEGIN CERTIFICATE-----[\s\S]+?-----END CERTIFICATE-----/g;
 
 /** @throws CertificateError it cannot be read */
@@ -143,7 +145,7 @@ export function validity(name: string, file: string, pem: Buffer, now: Date): st
     return `${name}: the certificate in ${file} is not valid before ${from.toISOString()}`;
   if (to < now)
     return `${name}: the certificate in ${file} has been expired since ${to.toISOString()}`;
-  const soon = to.getTime() - now.getTime() < 14 * 24 * 3_600_000;
+  const soon = to.getTime() - now.getTime() < EXPIRY_WARNING_MS;
   return soon ? `${name}: the certificate in ${file} expires on ${to.toISOString()}` : null;
 }
 

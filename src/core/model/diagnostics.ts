@@ -27,6 +27,7 @@ export interface Diagnostics {
 
 export interface MemberPolicy {
   readonly superuser: string;
+  readonly replicationUser: string;
   readonly rewindUser: string;
   readonly database: string;
   readonly usePgRewind: boolean;

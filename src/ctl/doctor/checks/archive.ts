@@ -1,0 +1,172 @@
+/** Whether the WAL archive is complete, and would stay so after a failover. */
+import { covers, mergeRanges, type WalRange } from '../../../core/model/archive.ts';
+import type { ArchiveFacts } from '../../../core/model/diagnostics.ts';
+import { formatLsn } from '../../../core/model/lsn.ts';
+import {
+  diagnosed,
+  diagnosticsOf,
+  type Facts,
+  type Finding,
+  leaderOf,
+  mayBePrimary,
+  need,
+  type Results,
+  statusOf,
+  step,
+} from '../facts.ts';
+import { addressOptions, editConfig, psql, restartPending, shell } from '../remedies.ts';
+
+const IMPACT = 'Point-in-time recovery stops at the first WAL file that the archive lacks.';
+/** Files; 1 GB with the default segment size. */
+const BACKLOG = 64;
+
+export function* checkArchive(facts: Facts): Results {
+  yield* checkArchivers(facts);
+  const all = new Map<string, ArchiveFacts>();
+  for (const { name, archive } of yield* diagnosed(facts)) {
+    const value = yield* need(name, archive);
+    if (value !== null) all.set(name, value);
+  }
+  if ([...all.values()].every(({ mode, failed }) => mode === 'off' && failed === 0)) return;
+  for (const [name, archive] of all) yield* checkMember(facts, name, archive);
+  yield* checkGaps(facts, all);
+}
+
+function failing(facts: Facts, member: string, problem: string): Finding {
+  return {
+    id: 'archive.failing',
+    severity: 'error',
+    member,
+    problem,
+    impact: `${IMPACT} The waiting files fill the disk.`,
+    remedy: [
+      step(
+        `Find the command's error in the logs of PostgreSQL and the daemon on ${member}. Repair the archive, or correct archive_command`,
+        editConfig(facts),
+      ),
+    ],
+  };
+}
+
+function* checkArchivers(facts: Facts): Results {
+  for (const { name, server, stale } of (yield* need(null, facts.status))?.members ?? []) {
+    const archive = server?.archive;
+    if (!archive) yield { member: name, reason: stale ?? 'it does not report its archiver' };
+    else if (archive.state === 'failing')
+      yield failing(
+        facts,
+        name,
+        `The archiver fails on ${archive.lastFailedWal}; files waiting: ${archive.pendingFiles}.`,
+      );
+    else if ((archive.pendingFiles ?? 0) >= BACKLOG)
+      yield {
+        id: 'archive.backlog',
+        severity: 'warning',
+        member: name,
+        problem: `${archive.pendingFiles} WAL files wait for the archiver.`,
+        impact: 'If this machine is lost, the archive may have a gap.',
+        remedy: [
+          step(
+            'See whether archive_command is slow or hangs',
+            psql(facts, name, ['SELECT now(), * FROM pg_stat_archiver']),
+          ),
+        ],
+      };
+  }
+}
+
+function* checkMember(
+  facts: Facts,
+  name: string,
+  { mode, hasCommand, failed }: ArchiveFacts,
+): Results {
+  if (failed > 0 && statusOf(facts, name)?.server?.archive?.state !== 'failing')
+    yield failing(facts, name, `WAL files that cannot be archived: ${failed}.`);
+  if (!mayBePrimary(facts, name) || (mode !== 'off' && hasCommand)) return;
+  yield {
+    id: 'archive.not-configured',
+    severity: 'error',
+    member: name,
+    problem:
+      mode === 'off'
+        ? 'archive_mode is off, although the cluster archives WAL.'
+        : `archive_mode is ${mode}, but archive_command is empty.`,
+    impact: `With ${name} as the primary, no WAL is archived. ${IMPACT}`,
+    remedy: [
+      step(
+        `Remove the archive settings from the configuration file and postgresql.auto.conf of ${name}, and set them under postgresql.parameters for all members`,
+        editConfig(facts),
+      ),
+      ...(mode === 'off' ? [restartPending(facts, name)] : []),
+    ],
+  };
+}
+
+function* checkGaps(facts: Facts, all: ReadonlyMap<string, ArchiveFacts>): Results {
+  const primary = all.get(leaderOf(facts) ?? '');
+  if (primary === undefined)
+    return yield {
+      member: null,
+      reason: "archive gaps cannot be found without the primary's timeline history",
+    };
+  const reports = [...all.values()];
+  const archived = mergeRanges(reports.flatMap((report) => report.archived));
+  const [[oldest] = [Number.POSITIVE_INFINITY]] = archived;
+  for (const range of primary.needed) {
+    const [timeline] = range;
+    const gaps = timeline < oldest ? [] : missing(range, archived);
+    if (gaps.length === 0) continue;
+    if (reports.some(({ pending }) => pending > 0))
+      yield { member: null, reason: `WAL of timeline ${timeline} is still being archived` };
+    // Only a timeline's own primary records a range from position 0.
+    else if (primary.mode === 'always' || !covers(archived, [timeline, 0, 2]))
+      yield {
+        member: null,
+        reason: `the members have no full record of what was archived on timeline ${timeline}`,
+      };
+    else
+      yield {
+        id: 'archive.gap',
+        severity: 'warning',
+        member: null,
+        problem: `No member is known to have archived timeline ${timeline} ${gaps.join(' and ')}.`,
+        impact: 'A base backup from before the gap cannot be recovered beyond it.',
+        remedy: [
+          step(
+            'Start the former primary if it is down: its daemon archives the WAL that it still has.',
+          ),
+          step(
+            'Otherwise take a new base backup, unless you have one from after the gap',
+            baseBackup(facts),
+          ),
+        ],
+      };
+  }
+}
+
+function missing([timeline, from, to]: WalRange, archived: readonly WalRange[]): string[] {
+  const gaps: string[] = [];
+  let next = from;
+  for (const [, start, end] of [
+    ...archived.filter((range) => range[0] === timeline && range[1] < to),
+    [timeline, to, to] as const,
+  ]) {
+    if (start > next) gaps.push(`from ${formatLsn(next)} to ${formatLsn(start)}`);
+    next = Math.max(next, end);
+  }
+  return gaps;
+}
+
+function baseBackup(facts: Facts): string {
+  const leader = leaderOf(facts) ?? '';
+  const user = diagnosticsOf(facts, leader)?.policy.replicationUser ?? 'postgres';
+  return shell(
+    'pg_basebackup',
+    ...addressOptions(facts, leader),
+    '-U',
+    user,
+    '-Ft',
+    '-D',
+    'base-backup',
+  );
+}

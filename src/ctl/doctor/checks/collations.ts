@@ -1,0 +1,62 @@
+/** Whether all members sort text as the indexes were built. */
+import type { CollationFacts } from '../../../core/model/diagnostics.ts';
+import { diagnosed, type Facts, leaderOf, need, type Results, type Step, step } from '../facts.ts';
+import { identifier, psql, tenurectl } from '../remedies.ts';
+
+const IMPACT = 'If the sort order differs, indexes on text miss rows and admit duplicates.';
+
+export function* checkCollations(facts: Facts): Results {
+  let reference: (CollationFacts & { readonly name: string }) | undefined;
+  for (const { name, collations } of yield* diagnosed(facts)) {
+    const own = yield* need(name, collations);
+    if (own === null) continue;
+    reference ??= { name, ...own };
+    const install = (what: string): Step =>
+      step(
+        `Install ${what} on ${name}, then restart PostgreSQL`,
+        tenurectl(facts, 'restart', [name]),
+      );
+    for (const library of ['libc', 'icu'] as const)
+      if (own[library] !== reference[library])
+        yield {
+          id: 'collation.library-differs',
+          severity: 'warning',
+          member: name,
+          problem: `The ${library} collation version is ${own[library] ?? 'none'} on ${name} and ${reference[library] ?? 'none'} on ${reference.name}.`,
+          impact: IMPACT,
+          remedy: [install(`the ${library} version of ${reference.name}`)],
+        };
+    if (own.mismatches === null)
+      yield {
+        member: null,
+        reason: 'databases have no recorded collation version before PostgreSQL 15',
+      };
+    for (const { database, recorded, actual } of own.mismatches ?? []) {
+      // Rebuilding the indexes on the primary also repairs the standbys that have its library.
+      if (
+        name !== reference.name &&
+        reference.mismatches?.some((one) => one.database === database && one.actual === actual)
+      )
+        continue;
+      const rebuild = [
+        `REINDEX DATABASE ${identifier(database)}`,
+        `ALTER DATABASE ${identifier(database)} REFRESH COLLATION VERSION`,
+      ];
+      yield {
+        id: 'collation.version-mismatch',
+        severity: 'error',
+        member: name,
+        problem: `Database ${database} records collation version ${recorded}, but ${name} provides ${actual}.`,
+        impact: IMPACT,
+        remedy: [
+          name === leaderOf(facts)
+            ? step(
+                'Rebuild the indexes, which blocks queries on each table in turn',
+                psql(facts, name, rebuild, database),
+              )
+            : install("the primary's collation library"),
+        ],
+      };
+    }
+  }
+}

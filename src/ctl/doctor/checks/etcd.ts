@@ -1,0 +1,136 @@
+/** Whether etcd answers in time and has room for the writes of a failover. */
+import type { Diagnostics, EtcdEndpointFacts } from '../../../core/model/diagnostics.ts';
+import { renewalTimeoutMs } from '../../../core/model/timing.ts';
+import { diagnosed, type Facts, megabytes, type Results, type Step, step } from '../facts.ts';
+import { shell } from '../remedies.ts';
+
+const SLOW_READ_MS = 250;
+/** etcd's default heartbeat interval. */
+const SLOW_FSYNC_MS = 100;
+const QUOTA_SHARE = { warning: 0.8, error: 0.95 } as const;
+const LEASE_IMPACT =
+  'A primary that cannot renew its lease is demoted, unless failsafe_mode keeps it running.';
+
+const etcdctl = (url: string, ...words: string[]): string =>
+  shell('etcdctl', `--endpoints=${url}`, ...words);
+
+export function* checkEtcd(facts: Facts): Results {
+  const members = yield* diagnosed(facts);
+  for (const member of members) yield* checkReach(facts, member.etcd, member);
+  // The route from this machine matters only where no daemon reports its own.
+  if (members.length === 0) yield* checkReach(facts, facts.etcd, null);
+  const servers = new Map<string, EtcdEndpointFacts>();
+  const alarms = new Map<string, string>();
+  const all = [...facts.etcd, ...members.flatMap(({ etcd }) => etcd)];
+  let count = 0;
+  for (const endpoint of all) {
+    if (!endpoint.status.known) continue;
+    const { value } = endpoint.status;
+    if (!servers.get(value.memberId)?.metrics.known) servers.set(value.memberId, endpoint);
+    for (const alarm of value.alarms) if (!alarms.has(alarm)) alarms.set(alarm, endpoint.url);
+    count = Math.max(count, value.members);
+  }
+  const failure = all[0]?.status;
+  if (servers.size === 0)
+    yield {
+      member: null,
+      reason: `etcd's size and alarms are unknown${failure?.known === false ? `: ${failure.why}` : ''}`,
+    };
+  else if (servers.size < count)
+    yield {
+      member: null,
+      reason: `only ${servers.size} of etcd's ${count} members answer at an address in etcd3.hosts`,
+    };
+  for (const [alarm, url] of alarms)
+    yield {
+      id: 'etcd.alarm',
+      severity: 'error',
+      member: null,
+      problem: `etcd has raised the alarm ${alarm}.`,
+      impact: 'etcd rejects writes, so no failover or switchover is possible.',
+      remedy:
+        alarm === 'NOSPACE'
+          ? [...reclaim(url), step('Clear the alarm', etcdctl(url, 'alarm', 'disarm'))]
+          : [step('Find the affected etcd member, and replace it', etcdctl(url, 'alarm', 'list'))],
+    };
+  for (const server of servers.values()) yield* checkStorage(server);
+}
+
+function* checkReach(
+  facts: Facts,
+  endpoints: readonly EtcdEndpointFacts[],
+  from: Diagnostics | null,
+): Results {
+  const member = from?.name ?? null;
+  const who = member ?? 'tenurectl';
+  const limitMs =
+    from === null
+      ? Number.POSITIVE_INFINITY
+      : renewalTimeoutMs(from.policy.timing.ttlMs, from.policy.timing.retryTimeoutMs);
+  const usable = endpoints.some(({ readMs }) => readMs.known && readMs.value < limitMs);
+  const clusterReads = facts.status.known && facts.status.value.etcd.reachable;
+  for (const { url, readMs } of endpoints) {
+    const remedy = [
+      step(
+        `Check etcd and the network from ${member ?? 'this machine'}`,
+        etcdctl(url, 'endpoint', 'health'),
+      ),
+    ];
+    if (!readMs.known)
+      yield {
+        id: 'etcd.unreachable',
+        severity: usable || (from === null && clusterReads) ? 'warning' : 'error',
+        member,
+        problem: `${who} cannot read from ${url}: ${readMs.why}`,
+        impact: `A failover needs etcd. ${LEASE_IMPACT}`,
+        remedy,
+      };
+    else if (readMs.value >= SLOW_READ_MS)
+      yield {
+        id: 'etcd.slow',
+        severity: usable ? 'warning' : 'error',
+        member,
+        problem: `A read from ${url} takes ${who} ${readMs.value} ms${from === null ? '' : `; a round of lease renewal has ${limitMs} ms`}.`,
+        impact: LEASE_IMPACT,
+        remedy,
+      };
+  }
+}
+
+function* checkStorage({ url, status, metrics }: EtcdEndpointFacts): Results {
+  if (!metrics.known)
+    return yield { member: null, reason: `the quota of ${url} is unknown: ${metrics.why}` };
+  const { quotaBytes, meanFsyncMs } = metrics.value;
+  if (
+    status.known &&
+    quotaBytes > 0 &&
+    status.value.sizeBytes >= QUOTA_SHARE.warning * quotaBytes
+  ) {
+    const share = status.value.sizeBytes / quotaBytes;
+    yield {
+      id: 'etcd.quota',
+      severity: share >= QUOTA_SHARE.error ? 'error' : 'warning',
+      member: null,
+      problem: `The database of ${url} uses ${Math.round(100 * share)}% of its quota of ${megabytes(quotaBytes)}.`,
+      impact: 'At its quota etcd rejects writes, so no failover or switchover is possible.',
+      remedy: [...reclaim(url), step('Run etcd with --auto-compaction-retention.')],
+    };
+  }
+  if (meanFsyncMs !== null && meanFsyncMs >= SLOW_FSYNC_MS)
+    yield {
+      id: 'etcd.slow-disk',
+      severity: 'warning',
+      member: null,
+      problem: `An fsync of ${url} has taken ${meanFsyncMs} ms on average since its start.`,
+      impact: 'etcd misses heartbeats and changes its leader, which delays renewals and failovers.',
+      remedy: [step("Move etcd's data directory to a fast disk that PostgreSQL does not use.")],
+    };
+}
+
+function reclaim(url: string): Step[] {
+  const revision = `${etcdctl(url, 'endpoint', 'status', '-w', 'fields')} | awk '/"Revision"/ {print $3; exit}'`;
+  return [
+    step('Discard old revisions', `${etcdctl(url, 'compact', '--physical')} "$(${revision})"`),
+    step('Release their space', etcdctl(url, 'defrag', '--cluster')),
+  ];
+}

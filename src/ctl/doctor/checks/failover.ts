@@ -1,0 +1,118 @@
+/** Whether the cluster has a leader, and a standby that could replace it. */
+import { parseTags } from '../../../core/model/tags.ts';
+import type { ClusterStatus, MemberStatus } from '../../../protocol/cluster-status.ts';
+import {
+  type Facts,
+  type Finding,
+  leaderOf,
+  mayBePrimary,
+  need,
+  type Results,
+  step,
+} from '../facts.ts';
+import { askWhy, editLocalFile, tenurectl } from '../remedies.ts';
+
+export function* checkFailover(facts: Facts): Results {
+  if (facts.members.length === 0 && !facts.leader.known)
+    yield {
+      id: 'failover.cluster-unreadable',
+      severity: 'error',
+      member: null,
+      problem: `The members cannot be listed: ${facts.leader.why}`,
+      impact: 'Nothing is known about the cluster.',
+      remedy: [step('Run tenurectl on a member, with the configuration file of its daemon.')],
+    };
+  if (facts.leader.known && facts.leader.value === null)
+    yield {
+      id: 'failover.no-leader',
+      severity: 'error',
+      member: null,
+      problem: 'No member holds the leader key.',
+      impact: 'Load balancers have no primary to send writes to.',
+      remedy: [askWhy(facts)],
+    };
+  const status = yield* need(null, facts.status);
+  if (status === null) return;
+  for (const member of status.members) yield* checkMember(facts, member);
+  if (status.paused) {
+    yield {
+      id: 'failover.paused',
+      severity: 'warning',
+      member: null,
+      problem: 'The cluster is paused.',
+      impact: 'There is no automatic failover.',
+      remedy: [step('When the maintenance is over', tenurectl(facts, 'resume'))],
+    };
+    yield {
+      member: null,
+      reason: 'failover candidates are not determined while the cluster is paused',
+    };
+  } else if (!status.etcd.reachable)
+    yield { member: null, reason: 'failover candidates are unknown without etcd' };
+  else if (status.failoverCandidate === null) yield noCandidate(facts, status);
+}
+
+function* checkMember(
+  facts: Facts,
+  { name, server, stale, state, replication, tags }: MemberStatus,
+): Results {
+  const leader = leaderOf(facts);
+  if (server === null)
+    yield {
+      id: 'failover.member-down',
+      severity: name === leader ? 'error' : 'warning',
+      member: name,
+      problem: `${name} is not available: ${stale ?? state}`,
+      impact:
+        name === leader
+          ? 'The leader may not be accepting writes.'
+          : 'It cannot take over from the primary.',
+      remedy: [step(`Start the daemon on ${name} if it is not running.`), askWhy(facts)],
+    };
+  else if (
+    leader !== null &&
+    name !== leader &&
+    state !== 'streaming' &&
+    !replication?.upstream &&
+    !parseTags(tags).nostream
+  )
+    yield {
+      id: 'failover.not-streaming',
+      severity: 'warning',
+      member: name,
+      problem: `${name} is not streaming WAL (state: ${state}).`,
+      impact: 'It falls behind, and a failover to it loses the commits that it lacks.',
+      remedy: [askWhy(facts, name)],
+    };
+}
+
+function noCandidate(facts: Facts, { members }: ClusterStatus): Finding {
+  const standbys = members.filter(({ promotion }) => promotion !== null);
+  const reasons = standbys.map(({ name, promotion }) => `${name}: ${promotion?.reason}`);
+  const tagged = standbys.find(({ name }) => !mayBePrimary(facts, name));
+  const remedy =
+    standbys.length === 0
+      ? [
+          step(
+            'Start a daemon with the same scope on another machine, and follow its clone',
+            tenurectl(facts, 'list', [], ['-W']),
+          ),
+        ]
+      : [askWhy(facts)];
+  if (tagged)
+    remedy.push(
+      editLocalFile(
+        facts,
+        tagged.name,
+        'remove the tags nofailover and failover_priority if it may be promoted',
+      ),
+    );
+  return {
+    id: 'failover.no-candidate',
+    severity: 'error',
+    member: null,
+    problem: `No standby could be promoted now (${reasons.join('; ') || 'there is none'}).`,
+    impact: 'Without the present primary, the cluster accepts no writes.',
+    remedy,
+  };
+}

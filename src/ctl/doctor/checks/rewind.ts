@@ -1,0 +1,122 @@
+/** Whether a former primary could rejoin with pg_rewind. Its login is checked in hba.ts. */
+import type { Diagnostics } from '../../../core/model/diagnostics.ts';
+import {
+  diagnosed,
+  type Facts,
+  type Finding,
+  leaderOf,
+  need,
+  type Results,
+  settingOf,
+  step,
+} from '../facts.ts';
+import {
+  editConfig,
+  editLocalFile,
+  identifier,
+  psql,
+  removeOverrides,
+  restartPending,
+  setParameter,
+} from '../remedies.ts';
+
+type Consequence = Pick<Finding, 'severity' | 'impact'>;
+
+const STAYS_DOWN: Consequence = {
+  severity: 'error',
+  impact: 'After a failover, a diverged member cannot be rewound and needs a new clone to rejoin.',
+};
+const CLONES: Consequence = {
+  severity: 'warning',
+  impact:
+    'After a failover, a diverged member is cloned in full, which takes longer than a rewind.',
+};
+
+export function* checkRewind(facts: Facts): Results {
+  for (const member of yield* diagnosed(facts)) {
+    const { name, policy } = member;
+    const consequence = policy.clonesWhenDiverged ? CLONES : STAYS_DOWN;
+    const local = policy.localKeys.includes('use_pg_rewind');
+    if (policy.usePgRewind) {
+      yield* checkWal(facts, member, consequence);
+      yield* checkAccess(facts, member, consequence);
+    } else
+      yield {
+        id: 'rewind.disabled',
+        ...consequence,
+        member: local ? name : null,
+        problem: 'postgresql.use_pg_rewind is off.',
+        remedy: [
+          local
+            ? editLocalFile(facts, name, 'set postgresql.use_pg_rewind to true')
+            : step('Turn it on', editConfig(facts, 'postgresql.use_pg_rewind=true')),
+        ],
+      };
+  }
+}
+
+function* checkWal(facts: Facts, member: Diagnostics, consequence: Consequence): Results {
+  const { name } = member;
+  yield* need(name, member.settings);
+  const isOff = (setting: string): boolean => settingOf(member, setting) === 'off';
+  if (isOff('wal_log_hints') && isOff('data_checksums'))
+    yield {
+      id: 'rewind.no-hints',
+      ...consequence,
+      member: name,
+      problem: 'pg_rewind needs wal_log_hints or data checksums, and both are off.',
+      remedy: [setParameter(facts, 'wal_log_hints', 'on'), restartPending(facts, name)],
+    };
+  if (isOff('full_page_writes'))
+    yield {
+      id: 'rewind.no-full-page-writes',
+      ...consequence,
+      member: name,
+      problem: 'pg_rewind needs full_page_writes, which is off.',
+      remedy: [
+        ...removeOverrides(facts, member, 'full_page_writes'),
+        setParameter(facts, 'full_page_writes', 'on'),
+      ],
+    };
+}
+
+function* checkAccess(
+  facts: Facts,
+  { name, policy, rewind: fact }: Diagnostics,
+  consequence: Consequence,
+): Results {
+  const rewind = yield* need(name, fact);
+  if (rewind === null) return;
+  if (!rewind.installed)
+    yield {
+      id: 'rewind.not-installed',
+      ...consequence,
+      member: name,
+      problem: 'The program pg_rewind was not found.',
+      remedy: [
+        step(`On ${name}, install pg_rewind of the server's version in postgresql.bin_dir.`),
+      ],
+    };
+  if (rewind.deniedFunctions.length === 0) return;
+  const role = identifier(policy.rewindUser);
+  const onPrimary = (...statements: string[]): string =>
+    psql(facts, leaderOf(facts) ?? name, statements, policy.database);
+  const create = step(
+    'Create it on the primary, with the password from postgresql.authentication.rewind',
+    onPrimary(`CREATE ROLE ${role} LOGIN`, `\\password ${role}`),
+  );
+  const functions = rewind.deniedFunctions.join(', ');
+  yield {
+    id: 'rewind.no-privileges',
+    ...consequence,
+    member: null,
+    problem: `The rewind user ${policy.rewindUser} ${rewind.roleExists ? `may not execute ${functions}` : 'does not exist'}.`,
+    remedy: [
+      ...(rewind.roleExists ? [] : [create]),
+      step(
+        'Grant the privileges on the primary',
+        onPrimary(`GRANT EXECUTE ON FUNCTION ${functions} TO ${role}`),
+      ),
+    ],
+  };
+}

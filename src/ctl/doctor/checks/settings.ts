@@ -1,0 +1,103 @@
+/** Whether a standby would run with the primary's settings after its promotion. */
+import type { Diagnostics, ServerSetting } from '../../../core/model/diagnostics.ts';
+import {
+  diagnosed,
+  type Facts,
+  leaderOf,
+  mayBePrimary,
+  need,
+  type Results,
+  statusOf,
+  step,
+} from '../facts.ts';
+import { literal, removeOverrides, restartPending, setParameter, tenurectl } from '../remedies.ts';
+
+/** A standby stops replaying when one of these is lower than on its primary. */
+const REPLAY_LIMITS: readonly string[] = [
+  'max_connections',
+  'max_wal_senders',
+  'max_worker_processes',
+  'max_prepared_transactions',
+  'max_locks_per_transaction',
+];
+/** The rewind and timing checks judge these. */
+const NOT_COMPARED: readonly string[] = ['data_checksums', 'recovery_min_apply_delay'];
+
+export function* checkSettings(facts: Facts): Results {
+  for (const { name, pendingRestart } of (yield* need(null, facts.status))?.members ?? [])
+    if (pendingRestart)
+      yield {
+        id: 'settings.pending-restart',
+        severity: 'warning',
+        member: name,
+        problem: 'Changed settings wait for a restart of PostgreSQL.',
+        impact: 'They take effect unplanned at the next crash or switchover.',
+        remedy: [restartPending(facts, name)],
+      };
+  let reference: Diagnostics | undefined;
+  for (const member of yield* diagnosed(facts)) {
+    const settings = yield* need(member.name, member.settings);
+    if (settings === null) continue;
+    reference ??= member;
+    for (const entry of Object.entries(settings)) yield* compare(facts, reference, member, entry);
+  }
+}
+
+function* compare(
+  facts: Facts,
+  reference: Diagnostics,
+  member: Diagnostics,
+  [parameter, own]: [string, ServerSetting],
+): Results {
+  const { name } = member;
+  const other = reference.settings.known ? reference.settings.value[parameter] : undefined;
+  if (
+    other === undefined ||
+    other.value === own.value ||
+    own.byRole ||
+    other.byRole ||
+    NOT_COMPARED.includes(parameter)
+  )
+    return;
+  const tooLow =
+    REPLAY_LIMITS.includes(parameter) &&
+    reference.name === leaderOf(facts) &&
+    Number(own.value) < Number(other.value);
+  if (!tooLow && !mayBePrimary(facts, name)) return;
+  const problem = `${parameter} is ${literal(own.value)} on ${name} and ${literal(other.value)} on ${reference.name}.`;
+  if (parameter === 'server_version_num')
+    return yield {
+      id: 'settings.version-differs',
+      severity: 'warning',
+      member: name,
+      problem,
+      impact: 'A failover changes the PostgreSQL version.',
+      remedy: [
+        step(
+          'Install the same minor version on both, then restart the older one',
+          tenurectl(facts, 'restart', [
+            Number(own.value) < Number(other.value) ? name : reference.name,
+          ]),
+        ),
+      ],
+    };
+  const pending = [name, reference.name].filter(
+    (one) => own.needsRestart && statusOf(facts, one)?.pendingRestart,
+  );
+  const change = [
+    setParameter(facts, parameter, other.value),
+    ...removeOverrides(facts, member, parameter),
+    ...(own.needsRestart ? [restartPending(facts, name)] : []),
+  ];
+  yield {
+    id: 'settings.differ',
+    severity: tooLow ? 'error' : 'warning',
+    member: name,
+    problem,
+    impact: tooLow
+      ? 'A standby stops replaying WAL when this is lower than on the primary.'
+      : `A failover to ${name} changes how the database behaves.`,
+    // Setting the primary's value would undo a change that is being rolled out.
+    remedy: pending.length > 0 ? pending.map((one) => restartPending(facts, one)) : change,
+  };
+}

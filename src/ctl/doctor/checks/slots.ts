@@ -1,0 +1,67 @@
+/** Replication slots that retain WAL for a consumer that is not connected. */
+import { slotName } from '../../../core/model/names.ts';
+import { IDLE_SLOT_BYTES } from '../../../core/slots/idle-slots.ts';
+import type { SlotStatus } from '../../../protocol/cluster-status.ts';
+import { diagnosticsOf, type Facts, megabytes, need, type Results, step } from '../facts.ts';
+import { askWhy, editConfig, literal, psql } from '../remedies.ts';
+
+export function* checkSlots(facts: Facts): Results {
+  for (const { name, server, stale } of (yield* need(null, facts.status))?.members ?? []) {
+    if (!server?.slots) yield { member: name, reason: stale ?? 'it does not report its slots' };
+    for (const slot of server?.slots ?? [])
+      if (!slot.active) yield* checkSlot(facts, name, slot, server?.walDisk?.freeBytes);
+  }
+}
+
+function* checkSlot(
+  facts: Facts,
+  member: string,
+  { name, lost, retainedBytes }: SlotStatus,
+  freeBytes = Number.POSITIVE_INFINITY,
+): Results {
+  const owner = facts.members.find((one) => slotName(one.name) === name);
+  const expected =
+    owner !== undefined || diagnosticsOf(facts, member)?.policy.expectedSlots.includes(name);
+  const remedy = owner
+    ? [step(`Make ${owner.name} stream again.`), askWhy(facts)]
+    : [
+        ...(expected
+          ? [
+              step(
+                `If ${name} is listed under slots and no longer needed, remove it there`,
+                editConfig(facts),
+              ),
+            ]
+          : []),
+        step(
+          `If its consumer will not return, drop the slot on ${member}`,
+          psql(facts, member, [`SELECT pg_drop_replication_slot(${literal(name)})`]),
+        ),
+      ];
+  if (lost)
+    return yield {
+      id: 'slots.lost',
+      severity: 'warning',
+      member,
+      problem: `Replication slot ${name} is invalidated.`,
+      impact: 'Its consumer cannot continue from this slot.',
+      remedy,
+    };
+  if (retainedBytes === null) return;
+  const fillsDisk = retainedBytes > freeBytes;
+  // Standbys keep inactive copies of the expected slots, and advance them.
+  if (fillsDisk || retainedBytes >= IDLE_SLOT_BYTES || expected === false)
+    yield {
+      id: 'slots.idle',
+      severity: fillsDisk ? 'error' : 'warning',
+      member,
+      problem: `Replication slot ${name} is inactive and retains ${megabytes(retainedBytes)} of WAL${fillsDisk ? `; ${megabytes(freeBytes)} are free` : ''}.`,
+      impact: 'pg_wal grows until max_slot_wal_keep_size is reached or the disk is full.',
+      remedy,
+    };
+  else if (expected === undefined)
+    yield {
+      member,
+      reason: `without its diagnostics, it is unknown whether the inactive slot ${name} is configured`,
+    };
+}

@@ -1,0 +1,65 @@
+/** `doctor`: prints what is wrong with a running cluster, why it matters and what to type. */
+import { jsonText, yamlText } from '../formats.ts';
+import type { Globals } from '../program.ts';
+import type { Session } from '../session.ts';
+import { examine, type Report } from './examine.ts';
+import type { Finding } from './facts.ts';
+import { gather } from './gather.ts';
+import { hexEscape } from './remedies.ts';
+
+/** @returns whether no error was found, and whether every check ran in full */
+export async function doctor(
+  session: Session,
+  { configFile, dcs, dcsUrl = dcs, insecure }: Globals & { readonly dcs?: string },
+  format: string,
+): Promise<{ healthy: boolean; complete: boolean }> {
+  const options = [
+    ...(configFile ? ['-c', configFile] : []),
+    ...(dcsUrl ? ['-d', dcsUrl] : []),
+    ...(insecure ? ['-k'] : []),
+  ];
+  const report = examine(await gather(session, options));
+  if (format === 'pretty') session.terminal.say(reportText(report));
+  else session.terminal.say(format === 'json' ? jsonText(report) : yamlText(report));
+  return { healthy: report.errors === 0, complete: report.unchecked.length === 0 };
+}
+
+export function reportText({
+  cluster,
+  errors,
+  warnings,
+  findings,
+  unchecked,
+  passed,
+}: Report): string {
+  const incomplete = new Set(unchecked.flatMap(({ checks }) => checks)).size;
+  return [
+    ...findings.flatMap(findingLines),
+    ...unchecked.flatMap(({ member, checks, reason }) => [
+      `NOT CHECKED ${checks.join(', ')}${on(member)}`,
+      `  Reason:  ${reason}`,
+      '',
+    ]),
+    `Passed: ${passed.join(', ') || 'none'}`,
+    `Cluster ${cluster}: ${count(errors, 'error')}, ${count(warnings, 'warning')}, ${count(incomplete, 'incomplete check')}`,
+  ]
+    .map((line) => line.replace(/\p{Cc}/gu, hexEscape))
+    .join('\n');
+}
+
+function findingLines({ id, severity, member, problem, impact, remedy }: Finding): string[] {
+  const steps = remedy.flatMap(({ text, command }) =>
+    command === null ? [text] : [`${text}:`, `  ${command}`],
+  );
+  return [
+    `${severity.toUpperCase()} ${id}${on(member)}`,
+    `  Problem: ${problem}`,
+    `  Impact:  ${impact}`,
+    ...steps.map((line, index) => `${index === 0 ? '  Remedy:  ' : '           '}${line}`),
+    '',
+  ];
+}
+
+const on = (member: string | null): string => (member === null ? '' : ` on ${member}`);
+const count = (number: number, noun: string): string =>
+  `${number} ${noun}${number === 1 ? '' : 's'}`;

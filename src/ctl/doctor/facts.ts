@@ -1,0 +1,92 @@
+/** What the checks are given, and what they yield. */
+import type { Diagnostics, EtcdEndpointFacts } from '../../core/model/diagnostics.ts';
+import type { Known } from '../../core/model/known.ts';
+import { parseTags, staysOutOfRace } from '../../core/model/tags.ts';
+import type { ClusterStatus, MemberStatus } from '../../protocol/cluster-status.ts';
+
+export interface Facts {
+  readonly scope: string;
+  /** Epoch ms. */
+  readonly now: number;
+  /** The global options of this run, which printed commands repeat. */
+  readonly options: readonly string[];
+  /** The name in the leader key. */
+  readonly leader: Known<string | null>;
+  readonly status: Known<ClusterStatus>;
+  readonly members: readonly MemberFacts[];
+  /** As measured by tenurectl itself. */
+  readonly etcd: readonly EtcdEndpointFacts[];
+}
+
+export interface MemberFacts {
+  readonly name: string;
+  readonly diagnostics: Known<Diagnostics>;
+  /** An expired REST certificate prevents the very request that would report it. */
+  readonly tlsFailure?: string;
+}
+
+export interface Step {
+  readonly text: string;
+  /** A shell command. Null: the step is manual. */
+  readonly command: string | null;
+}
+
+export interface Finding {
+  readonly id: string;
+  readonly severity: 'error' | 'warning';
+  /** Null: the cluster or etcd. */
+  readonly member: string | null;
+  readonly problem: string;
+  readonly impact: string;
+  readonly remedy: readonly Step[];
+}
+
+export interface Unchecked {
+  readonly member: string | null;
+  readonly reason: string;
+}
+
+/** @typeParam T what the generator returns besides */
+export type Results<T = void> = Generator<Finding | Unchecked, T>;
+
+export const step = (text: string, command: string | null = null): Step => ({ text, command });
+
+/** Returns the value, or reports it as not checked and returns null. */
+export function* need<T>(member: string | null, fact: Known<T>): Results<T | null> {
+  if (fact.known) return fact.value;
+  yield { member, reason: fact.why };
+  return null;
+}
+
+/** Returns the diagnostics that there are, the leader's first, and reports the other members as not checked. */
+export function* diagnosed(facts: Facts): Results<Diagnostics[]> {
+  if (facts.members.length === 0) yield { member: null, reason: 'no member is known' };
+  const found: Diagnostics[] = [];
+  for (const { name, diagnostics } of facts.members) {
+    const value = yield* need(name, diagnostics);
+    if (value !== null) found.splice(name === leaderOf(facts) ? 0 : found.length, 0, value);
+  }
+  return found;
+}
+
+export const leaderOf = ({ leader }: Facts): string | null => (leader.known ? leader.value : null);
+
+export function statusOf({ status }: Facts, name: string): MemberStatus | undefined {
+  return status.known ? status.value.members.find((member) => member.name === name) : undefined;
+}
+
+export function diagnosticsOf({ members }: Facts, name: string): Diagnostics | undefined {
+  const found = members.find((member) => member.name === name)?.diagnostics;
+  return found?.known ? found.value : undefined;
+}
+
+export function settingOf(member: Diagnostics | undefined, name: string): string | undefined {
+  return member?.settings.known ? member.settings.value[name]?.value : undefined;
+}
+
+/** Whether the member is the primary or may become it. */
+export function mayBePrimary(facts: Facts, name: string): boolean {
+  return name === leaderOf(facts) || !staysOutOfRace(parseTags(statusOf(facts, name)?.tags ?? {}));
+}
+
+export const megabytes = (bytes: number): string => `${Math.round(bytes / 1024 ** 2)} MB`;

@@ -1,0 +1,83 @@
+/** Asks etcd and all members at once. A source that fails becomes an unknown fact. */
+import { messageOf } from '../../base/errors.ts';
+import { TlsError } from '../../base/net/tls.ts';
+import type { Diagnostics } from '../../core/model/diagnostics.ts';
+import type { Known } from '../../core/model/known.ts';
+import type { ClusterStatus } from '../../protocol/cluster-status.ts';
+import { diagnosticsSchema } from '../../protocol/diagnostics-schema.ts';
+import { listMembers } from '../member-list.ts';
+import { clusterStatusOf, fieldsOf, type MemberAddress } from '../member-status.ts';
+import { CtlError, type Session } from '../session.ts';
+import type { Facts, MemberFacts } from './facts.ts';
+
+/** Above the daemon's own limit for a collection. */
+const DIAGNOSTICS_MS = 7000;
+
+const REFUSALS: Readonly<Record<number, string>> = {
+  401: 'its REST API requires a valid password; set ctl.authentication for tenurectl',
+  403: 'its REST API denies access; run tenurectl from an address in restapi.allowlist, with ctl.certfile if client certificates are required',
+  501: 'it runs Patroni or an older Tenure, which report no diagnostics',
+};
+
+const unknown = (why: string): Known<never> => ({ known: false, why });
+
+/** @throws CtlError etcd has no such cluster */
+export async function gather(session: Session & { inspectEtcd?: () => Promise<Facts['etcd']> }, options: readonly string[]): Promise<Facts> {
+  const [cluster, etcd = []] = await Promise.all([askMembers(session), session.inspectEtcd?.()]);
+  return { scope: session.scope, now: session.clock.wall().getTime(), options, ...cluster, etcd };
+}
+
+async function askMembers(session: Session): Promise<Pick<Facts, 'leader' | 'status' | 'members'>> {
+  const list = await listMembers(session).catch(messageOf);
+  if (typeof list === 'string')
+    return { leader: unknown(list), status: unknown(list), members: [] };
+  if (list.members.length === 0 && (await session.store.read()).initialize.kind === 'absent')
+    throw new CtlError(
+      `cluster ${session.scope} not found in etcd; check the cluster name and namespace`,
+    );
+  const [statuses, members] = await Promise.all([
+    Promise.all(list.members.map((member) => clusterStatusOf(session, member))),
+    Promise.all(list.members.map((member) => askMember(session, member))),
+  ]);
+  const leader = list.leader?.name ?? null;
+  const rank = ({ etcd, source }: ClusterStatus): number =>
+    2 * Number(etcd.reachable) + Number(source === leader);
+  const [status] = statuses.filter((one) => one !== null).sort((a, b) => rank(b) - rank(a));
+  for (const { name } of status?.members ?? [])
+    if (!members.some((member) => member.name === name))
+      members.push({ name, diagnostics: unknown('it has no member key in etcd') });
+  return {
+    leader:
+      leader === null && list.caveat !== null
+        ? unknown(list.caveat)
+        : { known: true, value: leader },
+    status: status
+      ? { known: true, value: status }
+      : unknown('no member serves the cluster status'),
+    members,
+  };
+}
+
+async function askMember(session: Session, member: MemberAddress): Promise<MemberFacts> {
+  const { name } = member;
+  try {
+    return { name, diagnostics: await fetchDiagnostics(session, member) };
+  } catch (error) {
+    const diagnostics = unknown(`its daemon cannot be reached: ${messageOf(error)}`);
+    return { name, diagnostics, ...(error instanceof TlsError && { tlsFailure: error.message }) };
+  }
+}
+
+async function fetchDiagnostics(
+  { members, scope }: Session,
+  member: MemberAddress,
+): Promise<Known<Diagnostics>> {
+  const answer = await members.send(member, 'POST', 'api/db/diagnostics', DIAGNOSTICS_MS);
+  if (answer.status !== 200)
+    return unknown(REFUSALS[answer.status] ?? `its REST API answered with status ${answer.status}`);
+  const { data } = diagnosticsSchema().safeParse(fieldsOf(answer.text));
+  if (data === undefined) return unknown('this version of tenurectl cannot read its diagnostics');
+  if (data.name !== member.name || data.scope !== scope)
+    return unknown(`its api_url leads to ${data.name} of cluster ${data.scope}`);
+  return { known: true, value: data };
+}

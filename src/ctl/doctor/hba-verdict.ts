@@ -1,0 +1,57 @@
+/** Predicts what pg_hba rules that are not loaded yet will say to a login. Pure. */
+import { BlockList, isIP } from 'node:net';
+import type { HbaRule } from '../../core/model/diagnostics.ts';
+
+export interface Connection {
+  /** Null: physical replication. */
+  readonly database: string | null;
+  readonly user: string;
+  readonly address: string;
+  readonly ssl: boolean;
+}
+
+/** Null: only the server can tell, as for a host name, a group or a regular expression. */
+type Answer = boolean | null;
+
+export const anyOf = (answers: readonly Answer[]): Answer =>
+  answers.includes(true) || (answers.includes(null) ? null : false);
+
+/** The first matching rule decides. A rule that may match matters only if it would decide otherwise. */
+export function admits(rules: readonly HbaRule[], connection: Connection): Answer {
+  return rules.reduceRight<Answer>((later, rule) => {
+    if (rule.type === 'unparsed') return null;
+    const fields = matches(rule, connection);
+    if (fields.includes(false)) return later;
+    const admitted = rule.method !== 'reject';
+    return fields.includes(null) && later !== admitted ? null : admitted;
+  }, false);
+}
+
+function matches({ type, databases, users, address }: HbaRule, connection: Connection): Answer[] {
+  return [
+    type === 'hostgssenc'
+      ? null
+      : ['host', 'hostnogssenc', connection.ssl ? 'hostssl' : 'hostnossl'].includes(type),
+    anyOf(databases.map((name) => matchesDatabase(name, connection))),
+    anyOf(
+      users.map((name) => (/^[+/]/.test(name) ? null : name === 'all' || name === connection.user)),
+    ),
+    matchesAddress(address, connection.address),
+  ];
+}
+
+function matchesDatabase(name: string, { database, user }: Connection): Answer {
+  if (database === null) return name === 'replication';
+  if (/^(\/|samerole$|samegroup$)/.test(name)) return null;
+  return name === 'all' || (name === 'sameuser' ? user : name) === database;
+}
+
+function matchesAddress(network: string, address: string): Answer {
+  if (network === 'all') return true;
+  const [, base = '', bits] = /^(.*)\/(\d+)$/.exec(network) ?? [];
+  const [family, mostBits] = isIP(base) === 6 ? (['ipv6', 128] as const) : (['ipv4', 32] as const);
+  if (isIP(base) === 0 || isIP(address) === 0 || Number(bits) > mostBits) return null;
+  const list = new BlockList();
+  list.addSubnet(base, Number(bits), family);
+  return isIP(base) === isIP(address) && list.check(address, family);
+}
