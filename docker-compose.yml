@@ -1,6 +1,7 @@
 # Three nodes with etcd and HAProxy on one machine (docs/guide/containers.md).
 #   sh deploy/containers/secrets.sh     generates the passwords, once
 #   docker compose up --build -d        docker-compose 1.29 also works
+#   docker compose --profile monitoring up -d     adds Prometheus and Grafana
 # In production, run each node on a separate machine.
 
 x-etcd: &etcd
@@ -111,6 +112,35 @@ services:
     # 5000: the primary; 5001: a replica; 7000: the statistics page. Loopback only.
     ports: ["127.0.0.1:5000:5000", "127.0.0.1:5001:5001", "127.0.0.1:7000:7000"]
 
+  prometheus:
+    profiles: [monitoring]
+    image: ${PROMETHEUS_IMAGE:-prom/prometheus:v3.5.0}
+    restart: unless-stopped
+    networks: [cluster]
+    volumes: ["./deploy/monitoring:/etc/prometheus:ro", "prometheus:/prometheus"]
+    ports: ["127.0.0.1:9090:9090"]
+
+  grafana:
+    profiles: [monitoring]
+    image: ${GRAFANA_IMAGE:-grafana/grafana:12.1.0}
+    restart: unless-stopped
+    networks: [cluster]
+    environment:
+      GF_SECURITY_ADMIN_PASSWORD__FILE: /run/secrets/grafana
+      GF_DASHBOARDS_DEFAULT_HOME_DASHBOARD_PATH: /etc/grafana/dashboards/tenure.json
+      GF_ANALYTICS_REPORTING_ENABLED: "false"
+      GF_ANALYTICS_CHECK_FOR_UPDATES: "false"
+      GF_ANALYTICS_CHECK_FOR_PLUGIN_UPDATES: "false"
+      GF_PLUGINS_PREINSTALL_DISABLED: "true"
+    secrets: [grafana]
+    volumes:
+      - ./deploy/monitoring/grafana/provisioning/datasources:/etc/grafana/provisioning/datasources:ro
+      - ./deploy/monitoring/grafana/provisioning/dashboards:/etc/grafana/provisioning/dashboards:ro
+      - ./deploy/monitoring/grafana/dashboards:/etc/grafana/dashboards:ro
+      - grafana:/var/lib/grafana
+    ports: ["127.0.0.1:3000:3000"]
+    depends_on: [prometheus]
+
 networks:
   cluster: {}
 
@@ -121,9 +151,12 @@ volumes:
   node1: {}
   node2: {}
   node3: {}
+  prometheus: {}
+  grafana: {}
 
 secrets:
   superuser: { file: "${TENURE_SECRETS:-./deploy/containers/secrets}/superuser" }
   replication: { file: "${TENURE_SECRETS:-./deploy/containers/secrets}/replication" }
   rewind: { file: "${TENURE_SECRETS:-./deploy/containers/secrets}/rewind" }
   restapi: { file: "${TENURE_SECRETS:-./deploy/containers/secrets}/restapi" }
+  grafana: { file: "${TENURE_SECRETS:-./deploy/containers/secrets}/grafana" }

@@ -1,0 +1,164 @@
+# Alert rules for the job "tenure", whose targets have a "cluster" label (see prometheus.yml).
+# The times assume ttl: 30. Every daemon reports the cluster-wide metrics, so the rules take the
+# maximum: one alert per cluster, and none because a single daemon is cut off.
+groups:
+  - name: tenure
+    rules:
+      # The patroni_* metrics stand in where failover_* is missing: before a daemon has read etcd,
+      # and on Patroni.
+      - alert: TenureAllDown
+        expr: |
+          max by (cluster) (up{job="tenure"}) == 0
+          or (
+            max by (cluster) (failover_state{job="tenure"})
+            or max by (cluster) (patroni_postgres_running{job="tenure"})
+          ) == 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: All members of {{ $labels.cluster }} are down or unreachable.
+          runbook_url: docs/guide/alerts.md#tenurealldown
+
+      # Waits longer than an automatic failover takes.
+      - alert: TenurePrimaryDown
+        expr: |
+          (
+            max by (cluster) (failover_primary_healthy{job="tenure"})
+            or max by (cluster) (patroni_primary{job="tenure"} * patroni_postgres_running{job="tenure"})
+          ) == 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: Cluster {{ $labels.cluster }} has no working primary.
+          runbook_url: docs/guide/alerts.md#tenureprimarydown
+
+      # Scrapes on either side of a switchover show two primaries for one scrape interval.
+      - alert: TenureMultiplePrimaries
+        expr: |
+          sum by (cluster) (patroni_primary{job="tenure"} * patroni_postgres_running{job="tenure"}) > 1
+        for: 30s
+        labels:
+          severity: critical
+        annotations:
+          summary: Cluster {{ $labels.cluster }} has {{ $value }} primaries.
+          runbook_url: docs/guide/alerts.md#tenuremultipleprimaries
+
+      # Compares the cluster's count, which etcd stores, with its earlier value. increase() would
+      # fire again when the failed member returns and catches up. The second operand of "or" covers
+      # a newly scraped cluster.
+      - alert: TenureFailoverOccurred
+        expr: |
+          max by (cluster) (last_over_time(failover_total{job="tenure"}[15m]))
+          > (
+            max by (cluster) (last_over_time(failover_total{job="tenure"}[1h] offset 15m))
+            or min by (cluster) (min_over_time(failover_total{job="tenure"}[15m]))
+          )
+        labels:
+          severity: warning
+        annotations:
+          summary: Cluster {{ $labels.cluster }} had an unplanned failover.
+          runbook_url: docs/guide/alerts.md#tenurefailoveroccurred
+
+      # TenureAllDown replaces these alerts when no member is left.
+      - alert: TenureMemberDown
+        expr: |
+          max by (cluster, instance) (up{job="tenure"} == 0 or patroni_postgres_running{job="tenure"} == 0)
+          and on (cluster) patroni_postgres_running{job="tenure"} == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: Member {{ $labels.instance }} of {{ $labels.cluster }} is down or unreachable.
+          runbook_url: docs/guide/alerts.md#tenurememberdown
+
+      - alert: TenureNoFailoverCandidate
+        expr: |
+          max by (cluster) (tenure_failover_candidates{job="tenure"}) == 0
+          and count by (cluster) (up{job="tenure"}) > 1
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: No standby of {{ $labels.cluster }} can be promoted.
+          runbook_url: docs/guide/alerts.md#tenurenofailovercandidate
+
+      - alert: TenureNoSynchronousStandby
+        expr: |
+          max by (cluster) (tenure_synchronous_standbys{job="tenure"}) == 0
+          and max by (cluster) (tenure_synchronous_mode{job="tenure"}) == 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: Cluster {{ $labels.cluster }} is in synchronous mode but has no synchronous standby.
+          runbook_url: docs/guide/alerts.md#tenurenosynchronousstandby
+
+      - alert: TenureReplicationLag
+        expr: |
+          max by (cluster, name) (tenure_replication_lag_bytes{job="tenure"}) > 100 * 2^20
+          or max by (cluster, name) (tenure_replication_lag_seconds{job="tenure"}) > 60
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: Standby {{ $labels.name }} of {{ $labels.cluster }} lags behind the primary.
+          runbook_url: docs/guide/alerts.md#tenurereplicationlag
+
+      # The minimum size keeps healthy slots from being blamed for a disk that something else
+      # filled.
+      - alert: TenureSlotFillingDisk
+        expr: |
+          (max by (cluster, name, slot) (tenure_slot_retained_bytes{job="tenure"}) > 256 * 2^20)
+          > on (cluster, name) group_left ()
+          min by (cluster, name) (tenure_wal_disk_free_bytes{job="tenure"}) / 2
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: Slot {{ $labels.slot }} on {{ $labels.name }} of {{ $labels.cluster }} retains {{ $value | humanize1024 }}B of WAL.
+          runbook_url: docs/guide/alerts.md#tenureslotfillingdisk
+
+      - alert: TenureArchiveFailing
+        expr: |
+          max by (cluster, name) (tenure_archive_failing{job="tenure"}) == 1
+          or max by (cluster, name) (tenure_archive_failed_files{job="tenure"}) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: WAL archiving fails on {{ $labels.name }} of {{ $labels.cluster }}.
+          runbook_url: docs/guide/alerts.md#tenurearchivefailing
+
+      - alert: TenureSlowLeaseRenewals
+        expr: |
+          histogram_quantile(0.9, sum by (cluster, le) (rate(tenure_lease_renewal_seconds_bucket{job="tenure"}[5m]))) > 1
+          or sum by (cluster) (increase(tenure_lease_renewals_missed_total{job="tenure"}[5m])) > 3
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: Leader lease renewals of {{ $labels.cluster }} are slow or failing.
+          runbook_url: docs/guide/alerts.md#tenureslowleaserenewals
+
+      # changes() does not depend on the members' clocks agreeing with Prometheus's.
+      - alert: TenureEtcdUnreachable
+        expr: |
+          count by (cluster) (changes(patroni_dcs_last_seen{job="tenure"}[1m]) == 0 and on (instance) up{job="tenure"} == 1)
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: In {{ $labels.cluster }}, {{ $value }} of the daemons cannot read etcd.
+          runbook_url: docs/guide/alerts.md#tenureetcdunreachable
+
+      - alert: TenureScrapeMisconfigured
+        expr: |
+          sum(absent(up{job="tenure"})) or count(up{job="tenure", cluster=""})
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: The job "tenure" has no targets, or a target has no "cluster" label.
+          runbook_url: docs/guide/alerts.md#tenurescrapemisconfigured
