@@ -56,8 +56,8 @@ export function withWalEnd(
     ({ from, parent }) => from === name && parent === end?.timeline,
   );
   if (end === null || record === undefined || record.bytesLostExact) return stored;
-  const bytesLost = end.lsn === 'replicated' ? 0 : Math.max(0, end.lsn - record.switchLsn);
-  // Less WAL than it once published: the data directory was replaced, or has lost files.
+  const bytesLost = end.lsn === 'replicated' ? 0 : end.lsn - record.switchLsn;
+  // Less WAL than it once published or sent: the data directory was replaced, or has lost files.
   if (bytesLost < (record.bytesLost ?? 0)) return stored;
   const exact = { ...record, bytesLost, bytesLostExact: true };
   return { ...stored, records: stored.records.map((one) => (one === record ? exact : one)) };

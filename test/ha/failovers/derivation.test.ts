@@ -159,6 +159,16 @@ describe('the stored records', () => {
     },
   );
 
+  it.each<[OwnWalEnd['lsn'], boolean]>([
+    [5000, true],
+    ['replicated', true],
+    [4000, false],
+  ])('take the WAL end %s as proof that nothing was lost: %s', (lsn, bytesLostExact) => {
+    const bound = withRecord(noFailovers('1'), derive(published(3000)));
+    const { records } = withWalEnd(bound, 'n1', { timeline: 1, lsn });
+    expect(records).toMatchObject([{ bytesLost: 0, bytesLostExact }]);
+  });
+
   it('are completed from /history, whose timelines have gaps', () => {
     const history = [
       FORK,
