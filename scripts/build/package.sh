@@ -30,7 +30,7 @@ mv "$lib/README.md" "$lib/CHANGELOG.md" "$lib/docs" "$lib/deploy" "$doc/"
 ln -s ../../../../lib/tenure/config.example.yaml "$doc/examples/"
 {
   cat LICENSE
-  printf '\nThe licences of the bundled libraries are in /usr/lib/tenure/dist/*/lib/*.LICENSES.txt.\n\n'
+  printf '\nThe licences of the bundled libraries are in the *.LICENSES.txt files below /usr/lib/tenure/dist.\n\n'
   cat "$runtime/LICENSE"
 } > "$doc/copyright"
 

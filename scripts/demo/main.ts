@@ -40,6 +40,10 @@ function introduction(cluster: Cluster, lab: Lab): string[] {
   const psql = (port: number) =>
     `PGPASSWORD=${password} psql -h 127.0.0.1 -p ${port} -U ${username}`;
   return [
+    `Dashboard: ${cluster.nodes
+      .slice(0, 2)
+      .map(({ restPort }) => `http://127.0.0.1:${restPort}/ui`)
+      .join(' or ')}`,
     'Connect (from another terminal):',
     commented(`  ${psql(primary)}`, 'the primary', 62),
     commented(`  ${psql(replicas)}`, 'any standby', 62),

@@ -1,0 +1,29 @@
+/** The Rolldown configuration of the dashboard: one script, one style sheet and the static files. */
+import { readdirSync, readFileSync } from 'node:fs';
+import { notices } from './build.notices.mjs';
+
+const SOURCE = 'src/dashboard';
+const STYLES = [
+  'node_modules/uplot/dist/uPlot.min.css',
+  ...['base', 'layout', 'topology', 'panels'].map((name) => `${SOURCE}/styles/${name}.css`),
+];
+
+const assets = {
+  name: 'assets',
+  generateBundle() {
+    const emit = (fileName, source) => this.emitFile({ type: 'asset', fileName, source });
+    emit('app.css', STYLES.map((file) => readFileSync(file, 'utf8')).join('\n'));
+    for (const file of readdirSync(`${SOURCE}/static`))
+      emit(file, readFileSync(`${SOURCE}/static/${file}`));
+  },
+};
+
+export default {
+  input: { app: `${SOURCE}/main.tsx` },
+  platform: 'browser',
+  // The Docker build has no tsconfig.json to extend.
+  tsconfig: false,
+  transform: { target: 'es2023', jsx: { runtime: 'automatic', importSource: 'preact' } },
+  plugins: [assets, notices],
+  output: { dir: `${process.env.BUILD_FOLDER}/dashboard`, format: 'esm', minify: true },
+};

@@ -1,0 +1,96 @@
+/** Requests to the daemon that served the page. Paths are relative, to work below a proxy's prefix. */
+import type { ClusterStatus } from '../protocol/cluster-status.ts';
+import type { SwitchoverPlan } from '../protocol/switchover-plan.ts';
+
+const STATUS_TIMEOUT_MS = 5000;
+const PLAN_TIMEOUT_MS = 20_000;
+
+export interface Credentials {
+  readonly username: string;
+  readonly password: string;
+}
+
+export interface Change {
+  readonly method: 'POST' | 'PATCH';
+  readonly path: string;
+  readonly body: Readonly<Record<string, unknown>>;
+}
+
+export interface Outcome {
+  readonly kind: 'done' | 'unauthenticated' | 'failed';
+  readonly text: string;
+}
+
+export function fetchStatus(): Promise<ClusterStatus> {
+  return read('api/db/status', 'collectedAt', STATUS_TIMEOUT_MS);
+}
+
+/** @param candidate empty for the best one */
+export function fetchPlan(candidate: string): Promise<SwitchoverPlan> {
+  const query = candidate === '' ? '' : `?${new URLSearchParams({ candidate })}`;
+  return read(`api/db/switchover/plan${query}`, 'possible', PLAN_TIMEOUT_MS);
+}
+
+/** @param field tells the answer from the health check with which an older daemon answers any path */
+async function read<Body>(path: string, field: keyof Body, timeoutMs: number): Promise<Body> {
+  const signal = AbortSignal.timeout(timeoutMs);
+  const unanswered = (): never => {
+    throw new Error(
+      signal.aborted ? `no answer within ${timeoutMs / 1000} s` : 'the connection failed',
+    );
+  };
+  const response = await fetch(path, { signal }).catch(unanswered);
+  const text = await response.text().catch(unanswered);
+  if (!response.ok) throw new Error(refusal(response, text));
+  const body = jsonObject(text);
+  if (!(field in body)) throw new Error('unexpected answer; the daemon may be an older version');
+  return body as Body;
+}
+
+/** Never retries, and has no timeout: a restart takes as long as its checkpoint. */
+export async function send(
+  { method, path, body }: Change,
+  login: Credentials | null,
+): Promise<Outcome> {
+  const headers = {
+    'content-type': 'application/json',
+    // The daemon then sends no challenge, so the browser neither asks for the password nor caches it.
+    'tenure-dashboard': '1',
+    ...(login && { authorization: basic(login) }),
+  };
+  try {
+    const response = await fetch(path, { method, headers, body: JSON.stringify(body) });
+    const text = await response.text();
+    if (response.ok) return { kind: 'done', text };
+    return {
+      kind: response.status === 401 ? 'unauthenticated' : 'failed',
+      text: refusal(response, text),
+    };
+  } catch {
+    return {
+      kind: 'failed',
+      text: 'The connection to the daemon failed, so the outcome is unknown. Check the cluster before you try again.',
+    };
+  }
+}
+
+function basic({ username, password }: Credentials): string {
+  const utf8 = new TextEncoder().encode(`${username}:${password}`);
+  return `Basic ${btoa(String.fromCharCode(...utf8))}`;
+}
+
+function refusal({ status, statusText, headers }: Response, text: string): string {
+  const { message } = jsonObject(text);
+  const plain = headers.get('content-type')?.startsWith('text/plain') ? text : statusText;
+  const said = typeof message === 'string' ? message : plain;
+  const reason = headers.get('tenure-why') ?? '';
+  return `${said.includes(reason) ? said : `${said}: ${reason}`} (HTTP ${status})`;
+}
+
+function jsonObject(text: string): Readonly<Record<string, unknown>> {
+  try {
+    return Object(JSON.parse(text));
+  } catch {
+    return {};
+  }
+}

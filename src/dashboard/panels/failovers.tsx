@@ -1,0 +1,95 @@
+import type { VNode } from 'preact';
+import { useState } from 'preact/hooks';
+import type { ClusterStatus } from '../../protocol/cluster-status.ts';
+import type { FailoverRecord } from '../../protocol/failover-record.ts';
+import { bytes, count, dateTime, duration, label, UNKNOWN } from '../model/format.ts';
+import { seriesColour } from '../model/palette.ts';
+import { Swatch } from '../widgets/indicators.tsx';
+import { Panel } from '../widgets/panel.tsx';
+
+const SHOWN_AT_FIRST = 3;
+const TICKS = [0, 0.25, 0.5, 0.75, 1];
+
+function loss({ bytesLost, bytesLostExact }: FailoverRecord): string {
+  if (bytesLost === null) return 'WAL loss unknown';
+  if (bytesLost === 0) return bytesLostExact ? 'No WAL lost' : 'No WAL known to be lost';
+  return `${bytesLostExact ? '' : 'At least '}${bytes(bytesLost)} of WAL lost`;
+}
+
+interface PhasesProps {
+  readonly phases: FailoverRecord['phases'];
+  readonly colourOf: (phase: string) => string;
+}
+
+function Phases({ phases, colourOf }: PhasesProps): VNode {
+  if (phases.length === 0) return <p class="note">The phases were not measured.</p>;
+  const total = phases.reduce((sum, { ms }) => sum + ms, 0);
+  return (
+    <>
+      <div class="phases" aria-hidden="true">
+        {phases.map(({ name, ms }) => (
+          <div
+            key={name}
+            title={label(name)}
+            style={{ flexGrow: ms, background: colourOf(name) }}
+          />
+        ))}
+      </div>
+      <div class="axis note" role="img" aria-label={`${duration(total)} in total`}>
+        {TICKS.map((share) => (
+          <span key={share}>{duration(total * share)}</span>
+        ))}
+      </div>
+      <ol class="legend">
+        {phases.map(({ name, ms }) => (
+          <li key={name}>
+            <Swatch colour={colourOf(name)} />
+            {label(name)} <span class="note">{duration(ms)}</span>
+          </li>
+        ))}
+      </ol>
+    </>
+  );
+}
+
+export function Failovers({ status: { failovers, totals } }: { status: ClusterStatus }): VNode {
+  const [all, setAll] = useState(false);
+  const phaseNames = [
+    ...new Set(failovers.flatMap(({ phases }) => phases.map(({ name }) => name))),
+  ];
+  const colourOf = (phase: string): string => seriesColour(phaseNames.indexOf(phase));
+  return (
+    <Panel
+      title="Failover history"
+      width="wide"
+      aside={`${count(totals.failovers, 'failover')}, ${count(totals.switchovers, 'switchover')}`}
+    >
+      {failovers.length === 0 && <p class="empty">No failover or switchover is recorded.</p>}
+      <ol class="failovers">
+        {(all ? failovers : failovers.slice(0, SHOWN_AT_FIRST)).map((record) => (
+          <li key={record.timeline}>
+            <p class="spread">
+              <strong>
+                {record.kind === 'unknown' ? 'Promotion' : label(record.kind)} from{' '}
+                <bdi>{record.from ?? UNKNOWN}</bdi> to <bdi>{record.to ?? UNKNOWN}</bdi>
+              </strong>
+              <span class="note">
+                {dateTime(record.at)} · timeline {record.timeline}
+              </span>
+            </p>
+            <p class="spread note">
+              <span>Cause: {record.cause ?? UNKNOWN}</span>
+              <span class={record.bytesLost ? 'note bad' : 'note'}>{loss(record)}</span>
+            </p>
+            <Phases phases={record.phases} colourOf={colourOf} />
+          </li>
+        ))}
+      </ol>
+      {failovers.length > SHOWN_AT_FIRST && (
+        <button type="button" onClick={() => setAll(!all)}>
+          {all ? 'Show fewer' : `Show all ${failovers.length}`}
+        </button>
+      )}
+    </Panel>
+  );
+}

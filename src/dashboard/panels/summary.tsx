@@ -1,0 +1,85 @@
+import type { ComponentChildren, VNode } from 'preact';
+import type { ArchiveStatus, ClusterStatus } from '../../protocol/cluster-status.ts';
+import { ago, count, duration, label, UNKNOWN } from '../model/format.ts';
+import { isSynchronous } from '../model/members.ts';
+
+interface FigureProps {
+  readonly name: string;
+  readonly value: string;
+  readonly alarm: boolean;
+  readonly children: ComponentChildren;
+}
+
+function Figure({ name, value, alarm, children }: FigureProps): VNode {
+  return (
+    <div>
+      <dt class="note">{name}</dt>
+      <dd class={alarm ? 'figure bad' : 'figure'} title={value}>
+        {value}
+      </dd>
+      <dd class="note">{children}</dd>
+    </div>
+  );
+}
+
+const ARCHIVE_STATES = { off: 'Off', ok: 'Working', failing: 'Failing' } as const;
+const REPLICATION_MODES = { off: 'Asynchronous', on: 'Synchronous', quorum: 'Quorum' } as const;
+
+function archiveDetail(archive: ArchiveStatus | null, now: string): string {
+  if (archive === null) return 'No report from a leader';
+  const { state, pendingFiles, lastArchivedAt, lastFailedWal } = archive;
+  if (state === 'off') return 'WAL is not archived';
+  const pending =
+    pendingFiles === null ? 'Backlog unknown' : `${count(pendingFiles, 'file')} waiting`;
+  if (state === 'failing') return `${pending}, failed on ${lastFailedWal ?? 'an unknown file'}`;
+  return `${pending}, ${lastArchivedAt === null ? 'none archived yet' : `last ${ago(lastArchivedAt, now)}`}`;
+}
+
+export function Summary({ status }: { status: ClusterStatus }): VNode {
+  const { leader, members, etcd, synchronousMode, collectedAt } = status;
+  const leading = members.find(({ name }) => name === leader?.name);
+  const archive = leading?.server?.archive ?? null;
+  const healthy = members.filter(({ health }) => health.healthy).length;
+  const streaming = members.filter(({ state }) => state === 'streaming');
+  const synchronous = streaming.filter(isSynchronous).length;
+  return (
+    <dl class="summary full">
+      <Figure
+        name={etcd.reachable ? 'Leader' : 'Last known leader'}
+        value={leader?.name ?? (etcd.lastReadAt === null ? label(UNKNOWN) : 'None')}
+        alarm={leading?.health.healthy !== true}
+      >
+        Timeline {leading?.timeline ?? UNKNOWN}
+      </Figure>
+      <Figure
+        name="Healthy members"
+        value={`${healthy} of ${members.length}`}
+        alarm={healthy < members.length}
+      >
+        {count(streaming.length, 'standby')} streaming
+      </Figure>
+      <Figure
+        name="Replication"
+        value={REPLICATION_MODES[synchronousMode]}
+        alarm={synchronousMode !== 'off' && synchronous === 0}
+      >
+        {count(synchronous, 'synchronous standby')}
+      </Figure>
+      <Figure
+        name="WAL archive"
+        value={archive === null ? label(UNKNOWN) : ARCHIVE_STATES[archive.state]}
+        alarm={archive?.state === 'failing'}
+      >
+        {archiveDetail(archive, collectedAt)}
+      </Figure>
+      <Figure
+        name="etcd"
+        value={etcd.reachable ? 'Reachable' : 'Unreachable'}
+        alarm={!etcd.reachable}
+      >
+        {etcd.lastReadAt === null ? 'Not read yet' : `Read ${ago(etcd.lastReadAt, collectedAt)}`},
+        ttl {duration(status.ttlMs)}
+      </Figure>
+    </dl>
+  );
+}

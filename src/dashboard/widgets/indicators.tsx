@@ -1,0 +1,19 @@
+import type { VNode } from 'preact';
+import type { Tone } from '../model/members.ts';
+
+export function Badge({ tone, text }: { tone: Tone; text: string }): VNode {
+  return <span class={`badge ${tone}`}>{text}</span>;
+}
+
+/** Illustrates a figure that stands beside it as text. */
+export function Bar({ share, tone = 'info' }: { share: number; tone?: Tone }): VNode {
+  return (
+    <div class={`bar ${tone}`} aria-hidden="true">
+      <div style={{ width: `${Math.min(Math.max(share, 0), 1) * 100}%` }} />
+    </div>
+  );
+}
+
+export function Swatch({ colour }: { colour: string }): VNode {
+  return <span class="swatch" style={{ background: colour }} />;
+}

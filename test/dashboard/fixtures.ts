@@ -1,0 +1,128 @@
+import type { ClusterStatus, MemberStatus } from '../../src/protocol/cluster-status.ts';
+
+export const NOW = '2026-01-01T12:00:00.000Z';
+
+/** @param upstream null for a primary */
+export function member(
+  name: string,
+  upstream: string | null,
+  changes: Partial<MemberStatus> = {},
+): MemberStatus {
+  const lsns = { sentLsn: null, writeLsn: null, flushLsn: null, replayLsn: null };
+  return {
+    name,
+    host: '127.0.0.1',
+    port: 5432,
+    apiUrl: null,
+    tags: {},
+    role: upstream === null ? 'leader' : 'replica',
+    state: upstream === null ? 'running' : 'streaming',
+    timeline: 2,
+    stale: null,
+    observedAt: NOW,
+    pendingRestart: false,
+    health: {
+      healthy: true,
+      lastHealthCheck: NOW,
+      failureCount: 0,
+      responseTime: 1,
+      downSince: null,
+    },
+    server: null,
+    replication:
+      upstream === null
+        ? null
+        : { upstream, syncState: 'async', lagBytes: 2048, lagSeconds: 0.5, ...lsns },
+    promotion: upstream === null ? null : { eligible: true, reason: null },
+    job: null,
+    decisions: [],
+    ...changes,
+  };
+}
+
+/** A cluster that `a` leads. */
+export function status(
+  members: MemberStatus[],
+  changes: Partial<ClusterStatus> = {},
+): ClusterStatus {
+  return {
+    scope: 'orders',
+    source: 'a',
+    collectedAt: NOW,
+    state: 'healthy',
+    problems: [],
+    etcd: { reachable: true, lastReadAt: NOW },
+    leader: { name: 'a', leaseLeftMs: 20_000 },
+    ttlMs: 30_000,
+    paused: false,
+    synchronousMode: 'off',
+    failoverCandidate: null,
+    members,
+    failovers: [],
+    totals: { failovers: 0, switchovers: 0, recoveries: 0, healthCheckFailures: 0 },
+    ...changes,
+  };
+}
+
+/** States that a test cluster does not hold still in, with `text` wherever users' text can appear. */
+export function troubled(text: string): ClusterStatus {
+  const server: MemberStatus['server'] = {
+    inRecovery: false,
+    time: NOW,
+    version: 170_000,
+    lsn: '1A/3000060',
+    connections: null,
+    walDisk: null,
+    slots: [
+      { name: text, type: 'logical', active: false, retainedBytes: 3 * 1024 ** 3, lost: false },
+      { name: 'old', type: 'physical', active: false, retainedBytes: null, lost: true },
+    ],
+    archive: {
+      state: 'failing',
+      pendingFiles: 12,
+      lastArchivedWal: null,
+      lastArchivedAt: null,
+      lastFailedWal: '000000020000001A00000001',
+    },
+  };
+  const job = { kind: 'clone', phase: 'pg_basebackup', startedAt: NOW, percent: 42 };
+  const phases = [
+    { name: 'election', ms: 500 },
+    { name: 'promotion', ms: 1000 },
+  ];
+  return status(
+    [
+      member('a', null, { server, pendingRestart: true }),
+      member(text, 'a', {
+        tags: { [text]: { nested: text } },
+        decisions: [{ at: NOW, rule: 'follow', why: text, level: 'error' }],
+      }),
+      member('b', text, { stale: 'its daemon does not answer', state: 'unknown' }),
+      member('c', 'a', { state: 'creating replica', replication: null, job }),
+      member('d', 'a', {
+        state: 'stopped',
+        replication: null,
+        job: { ...job, kind: 'rewind', phase: 'pg_rewind', percent: null },
+      }),
+    ],
+    {
+      scope: text,
+      state: 'degraded',
+      problems: [text],
+      etcd: { reachable: false, lastReadAt: NOW },
+      failovers: [
+        {
+          timeline: 2,
+          kind: 'failover',
+          from: text,
+          to: 'a',
+          cause: text,
+          at: NOW,
+          phases,
+          bytesLost: 8192,
+          bytesLostExact: false,
+        },
+      ],
+    },
+  );
+}
