@@ -49,7 +49,7 @@ export class AuditLog {
     const { method, url = '' } = request;
     const { status } = answer;
     const { address, authorization, forwardedFor } = callerOf(request);
-    const path = printable(url.split('?')[0] ?? '');
+    const path = printable(url.split('?')[0] ?? '', '/');
     const user = this.#userOf(authorization);
     const result = printable(resultOf(answer));
     const reason = answer.auditReason && printable(answer.auditReason);
@@ -93,7 +93,7 @@ function resultOf({ status, body }: Reply): string {
 }
 
 /** One line without control characters. A long text is cut between words: the logger could not mask half a password. */
-function printable(text: string): string {
+function printable(text: string, separator = ' '): string {
   const line = text.slice(0, MAX_TEXT).replace(/[\p{C}\u2028\u2029]/gu, ' ');
-  return text.length > MAX_TEXT ? `${line.slice(0, line.lastIndexOf(' ') + 1)}...` : line;
+  return text.length > MAX_TEXT ? `${line.slice(0, line.lastIndexOf(separator) + 1)}...` : line;
 }

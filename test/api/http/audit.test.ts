@@ -52,6 +52,11 @@ test('logs failures and refusals, without secrets', async () => {
   expect(JSON.stringify(lines)).not.toContain('secret');
 });
 
+test('names the route of a request with a very long path', async () => {
+  await ask('POST', `/reload/${'x'.repeat(400)}`, '', ADMIN);
+  expect(lines).toMatchObject([{ path: '/reload/...', status: 202 }]);
+});
+
 test('bounds refusals and counts the rest, but omits no accepted request', async () => {
   for (let sent = 0; sent < 40; sent += 1) await ask('POST', '/reload');
   await ask('POST', '/reload', '', ADMIN);
