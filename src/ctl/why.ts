@@ -39,7 +39,7 @@ export async function why(open: Open, words: readonly string[], format: Format):
   );
   if (format === 'pretty' || format === 'tsv') printRows(terminal, format, COLUMNS, rows);
   else {
-    const extended = rows.map((row) => [...row, failoverChance(reportOf(status, row[0]))]);
+    const extended = rows.map((row) => [...row, failoverChance(status, row[0])]);
     printRows(terminal, format, [...COLUMNS, { title: 'Failover' }], extended);
   }
   if (format === 'pretty') for (const line of summary(list, status)) terminal.say(line);
@@ -141,9 +141,11 @@ function reportOf(status: ClusterStatus | null, name: string): MemberStatus | un
   return status?.members.find((member) => member.name === name);
 }
 
-function failoverChance(member: MemberStatus | undefined): string | undefined {
-  if (!member?.promotion) return undefined;
-  const { eligible, reason } = member.promotion;
+function failoverChance(status: ClusterStatus | null, name: string): string | undefined {
+  const promotion = reportOf(status, name)?.promotion;
+  if (!promotion) return undefined;
+  if (!status?.etcd.reachable) return 'unknown';
+  const { eligible, reason } = promotion;
   if (!eligible) return `not eligible: ${reason}`;
   return reason === null ? 'would win' : `eligible, but ${reason}`;
 }
@@ -152,12 +154,13 @@ function summary({ caveat }: MemberList, status: ClusterStatus | null): string[]
   const problems = [...(caveat === null ? [] : [caveat]), ...(status?.problems ?? [])];
   const warnings = problems.map((problem) => `Warning: ${problem}`);
   if (status === null) return warnings;
+  if (!status.etcd.reachable) return [...warnings, 'Failover candidate: unknown'];
   const { members, failoverCandidate } = status;
   const others = members.filter(({ name, promotion }) => promotion && name !== failoverCandidate);
   return [
     ...warnings,
     `Failover candidate: ${failoverCandidate ?? 'none'}`,
-    ...others.map((member) => `  ${member.name} is ${failoverChance(member)}`),
+    ...others.map(({ name }) => `  ${name} is ${failoverChance(status, name)}`),
   ];
 }
 

@@ -185,6 +185,21 @@ describe('why', () => {
     await expect(scene.run('why', 'bench', 'n9')).rejects.toThrow('n9 is not a member');
   });
 
+  it('takes the forecast from a member that can read etcd, or calls it unknown', async () => {
+    const scene = await Scene.of();
+    scene.reply = (member, request) => {
+      if (request === 'GET patroni') return { text: '{"tenure": {}}' };
+      const reachable = member !== 'n1';
+      const members = [{ name: 'n3', promotion: { eligible: false, reason: 'it lags' } }];
+      const failoverCandidate = reachable ? 'n2' : null;
+      return {
+        text: JSON.stringify({ scope: 'bench', etcd: { reachable }, failoverCandidate, members }),
+      };
+    };
+    expect(await scene.said('why')).toContain('candidate: n2\n  n3 is not eligible: it lags\n');
+    expect(await scene.said('why', 'n1')).toMatch(/candidate: unknown\n$/);
+  });
+
   it('says of a job that failed what has not been said', async () => {
     const scene = await Scene.of();
     const job = { kind: 'start', outcome: { ok: false, why: 'no memory' } };
