@@ -1,0 +1,132 @@
+/** `switchover --dry-run` and `why` against a real cluster: what they predict is what then happens. */
+import { join } from 'node:path';
+import { execa } from 'execa';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import type { SwitchoverPlan } from '../../src/protocol/switchover-plan.ts';
+import { CHECKOUT, Cluster, Lab } from '../support/lab/index.ts';
+
+const EVENTUALLY = { timeout: 45_000, interval: 250 };
+const PLAN = '/api/db/switchover/plan';
+let lab: Lab;
+let cluster: Cluster;
+
+beforeAll(async () => {
+  lab = Lab.open();
+  // `why` has to run before the lease of the killed leader expires.
+  const dcs = { ttl: 25, retry_timeout: 5 };
+  cluster = await Cluster.create(lab, { scope: 'shop', haproxy: false, dcs });
+  for (const [index, node] of cluster.nodes.entries())
+    node.configure({ tags: { failover_priority: index + 1 } });
+  await cluster.node('n1').start();
+  await cluster.waitForPrimary();
+  await Promise.all(cluster.others('n1').map((node) => node.start()));
+  await cluster.healthy();
+}, 150_000);
+afterAll(() => lab?.close());
+
+async function tenurectl(
+  ...args: string[]
+): Promise<{ exitCode: number | undefined; stdout: string; stderr: string }> {
+  const options = { reject: false, input: '', timeout: 60_000 };
+  const { exitCode, stdout, stderr } = await execa(
+    join(CHECKOUT, 'bin', 'tenurectl'),
+    args,
+    options,
+  );
+  return { exitCode, stdout, stderr };
+}
+
+const ctl: typeof tenurectl = (...args) => tenurectl('-c', cluster.node('n2').configFile, ...args);
+const why = async (...args: string[]): Promise<unknown> =>
+  JSON.parse((await ctl('why', '-f', 'json', ...args)).stdout);
+
+async function plan(): Promise<SwitchoverPlan> {
+  const { json } = await cluster.node('n2').rest(PLAN, { deadlineMs: 15_000 });
+  return json as SwitchoverPlan;
+}
+
+async function setPause(pause: boolean): Promise<void> {
+  expect(await ctl(pause ? 'pause' : 'resume', '--wait')).toMatchObject({ exitCode: 0 });
+}
+
+describe('switchover --dry-run', () => {
+  async function expectSameRefusal(cause: string, ...options: string[]): Promise<void> {
+    const dry = await ctl('switchover', '--dry-run', ...options);
+    expect(dry).toMatchObject({ exitCode: 1, stderr: expect.stringContaining(cause) });
+    const real = await ctl('--strict', 'switchover', '--force', ...options);
+    const reason = dry.stderr.replace('Error: the switchover would be refused: ', '');
+    expect(real).toMatchObject({ exitCode: 1, stdout: expect.stringContaining(reason) });
+  }
+
+  it('is refused like the real switchover in pause', async () => {
+    await setPause(true);
+    onTestFinished(() => setPause(false));
+    await expectSameRefusal('in a paused state');
+  });
+
+  it('is refused like the real switchover when the candidate hangs', async () => {
+    const hung = cluster.node('n3');
+    hung.pause();
+    await expectSameRefusal('n3 does not answer', '--candidate', 'n3').finally(() => hung.resume());
+  });
+
+  it('changes nothing, and names the member that the switchover then promotes', async () => {
+    await expect.poll(plan, EVENTUALLY).toMatchObject({ possible: true, candidate: 'n3' });
+    expect(await ctl('switchover', '--dry-run')).toMatchObject({
+      exitCode: 0,
+      stdout: expect.stringContaining('n1 would switch over to n3.'),
+    });
+    expect(await cluster.etcd.get('/service/shop/failover')).toBeUndefined();
+    expect(await cluster.primaries()).toEqual(['n1']);
+    expect(await ctl('--strict', 'switchover', '--force')).toMatchObject({ exitCode: 0 });
+    expect((await cluster.healthy()).name).toBe('n3');
+  });
+});
+
+describe('why', () => {
+  it('takes members with or without a cluster name', async () => {
+    expect(await why('n1')).toMatchObject([{ Member: 'n1', Role: 'replica', State: 'running' }]);
+    expect(await why('shop', 'n1')).toMatchObject([{ Member: 'n1' }]);
+    expect((await tenurectl('-d', cluster.etcd.hosts, 'why', 'shop')).stdout).toMatch(
+      /n3 +\| primary/,
+    );
+    expect((await ctl('why', 'shop', 'n9')).stderr).toBe(
+      'Error: n9 is not a member of cluster shop',
+    );
+    expect((await ctl('why', 'n9')).stderr).toContain(
+      'n9 is not a member of cluster shop, and etcd has no',
+    );
+  });
+
+  it('shows every member while etcd is frozen', async () => {
+    const etcd = cluster.etcd.member(0);
+    etcd.pause();
+    try {
+      const [result, refused] = await Promise.all([ctl('why', 'shop', '-f', 'json'), plan()]);
+      expect(result).toMatchObject({
+        exitCode: 0,
+        stderr: expect.stringMatching(/etcd.*the members that n2 last saw/),
+      });
+      expect(JSON.parse(result.stdout)).toMatchObject(
+        cluster.nodes.map(({ name }) => ({ Member: name, Rule: expect.stringContaining('.') })),
+      );
+      expect(refused).toMatchObject({ error: 'no_store' });
+    } finally {
+      etcd.resume();
+    }
+  });
+
+  it('shows the lease of a killed leader, and the member that then wins', async () => {
+    const leader = await cluster.healthy();
+    await expect
+      .poll(async () => (await ctl('why')).stdout, EVENTUALLY)
+      .toMatch(/Failover candidate: n2\n {2}n1 is eligible, but .*failover_priority 2/);
+    await leader.killEverything();
+    expect(await why()).toMatchObject([
+      { Member: 'n1', Failover: expect.stringContaining('eligible, but n2') },
+      { Member: 'n2', Failover: 'would win' },
+      { Member: 'n3', State: 'unknown', Why: expect.stringMatching(/lease expires in \d+ s/) },
+    ]);
+    expect((await cluster.waitForPrimary({ not: leader.name })).name).toBe('n2');
+  }, 120_000);
+});
