@@ -71,7 +71,17 @@ async function open(globals: Globals, clusters: readonly string[]): Promise<read
     const localApiUrl =
       scope === config.scope && storeUrl === undefined ? config.apiUrl : undefined;
     const options = { namespace: config.namespace, scope, clock, retryTimeoutMs: STORE_MS };
-    return { clock, scope, members, localApiUrl, terminal, store: new ClusterStore(etcd, options) };
+    const inspectEtcd: Session['inspectEtcd'] = async () =>
+      (await import('./store/etcd/inspect.ts')).inspectEtcd(config.store, options);
+    return {
+      clock,
+      scope,
+      members,
+      localApiUrl,
+      inspectEtcd,
+      terminal,
+      store: new ClusterStore(etcd, options),
+    };
   });
 }
 

@@ -58,10 +58,12 @@ export async function run(args: readonly string[], wiring: Wiring): Promise<numb
     });
   const commands = new Commands(program, wiring);
   addViews(program, commands);
+  addDoctor(program, commands);
   addHandovers(program, commands);
   addMemberCommands(program, commands);
   addConfiguration(program, commands);
   await program.parseAsync(args, { from: 'user' });
+  if (commands.failed) return 1;
   return commands.done || !program.opts<Globals>().strict ? 0 : 1;
 }
 
@@ -70,6 +72,8 @@ class Commands {
   readonly #program: Command;
   readonly wiring: Wiring;
   done: Done = true;
+  /** Exit with 1 even without --strict. */
+  failed = false;
 
   constructor(program: Command, wiring: Wiring) {
     this.#program = program;
@@ -166,6 +170,22 @@ function addViews(program: Command, commands: Commands): void {
       if (cluster === undefined) await version(terminal, null, []);
       else await commands.on(cluster, (session) => version(terminal, session, members));
     });
+}
+
+function addDoctor(program: Command, commands: Commands): void {
+  program
+    .command('doctor')
+    .description('check the cluster and suggest remedies; exit with 1 on errors')
+    .argument(CLUSTER)
+    .addOption(formatOption().choices(FORMATS.filter((format) => format !== 'tsv')))
+    .action((cluster: string | undefined, { format }: { format: Format }) =>
+      commands.on(cluster, async (session) => {
+        const { doctor } = await import('./doctor/command.ts');
+        const { healthy, complete } = await doctor(session, program.opts<Globals>(), format);
+        commands.failed = !healthy;
+        return complete;
+      }),
+    );
 }
 
 interface LeaderNames {

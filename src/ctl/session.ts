@@ -1,5 +1,6 @@
 /** What a command is given to work with. Only src/cli.ts knows what is behind it. */
 import type { Clock } from '../base/clock.ts';
+import type { EtcdEndpointFacts } from '../core/model/diagnostics.ts';
 import type { Member } from '../core/model/model.ts';
 import type { ClusterStore } from '../store/cluster.ts';
 
@@ -19,6 +20,7 @@ export interface Session {
   readonly members: MemberApi;
   /** The REST API in the configuration file, if that file belongs to this cluster. */
   readonly localApiUrl?: string | undefined;
+  readonly inspectEtcd?: () => Promise<readonly EtcdEndpointFacts[]>;
   readonly terminal: Terminal;
 }
 
