@@ -1,0 +1,54 @@
+/** Measures the lag of replicas against the positions that the primary has reported. Pure. */
+import type { Health } from './health.ts';
+
+const MAX_SAMPLES = 3600;
+
+/** Infinity stands for unknown, which exceeds every limit. */
+export interface Lag {
+  readonly bytes: number;
+  readonly millis: number;
+}
+
+const UNKNOWN: Lag = { bytes: Infinity, millis: Infinity };
+
+/** The timeline that a standby follows, if its WAL receiver or a daemon tells. */
+export function followedTimeline(health: Health, published: number | null): number | null {
+  return health.receivedTimeline ?? published;
+}
+
+export class LagMeter {
+  /** The first report of each position on the current timeline, oldest first. */
+  #samples: Health[] = [];
+
+  record(primary: Health): void {
+    const last = this.#samples.at(-1);
+    if (last?.timeline !== primary.timeline || last.systemId !== primary.systemId)
+      this.#samples = [primary];
+    else if (last.lsn !== primary.lsn) this.#samples.push(primary);
+    if (this.#samples.length > MAX_SAMPLES) this.#samples.shift();
+  }
+
+  /** Undefined for a server that is not a replica of the last known primary. */
+  lagOf(
+    health: Health | undefined,
+    publishedTimeline: number | null,
+    now: number,
+  ): Lag | undefined {
+    if (!health?.standby) return undefined;
+    const samples = this.#samples;
+    const primary = samples.findLast(({ sentAt }) => sentAt <= health.answeredAt) ?? samples[0];
+    if (primary === undefined) return UNKNOWN;
+    // Positions on different timelines are not comparable. A diverged standby cannot keep streaming.
+    const timeline =
+      followedTimeline(health, publishedTimeline) ??
+      (health.hasWalReceiver ? primary.timeline : health.timeline);
+    if (health.systemId !== primary.systemId || timeline !== primary.timeline) return undefined;
+    if (health.lsn >= primary.lsn) return { bytes: 0, millis: 0 };
+    const replayed = samples.findLastIndex(({ lsn }) => lsn <= health.lsn);
+    const firstMissing = replayed < 0 ? undefined : samples[replayed + 1];
+    return {
+      bytes: Number(primary.lsn - health.lsn),
+      millis: firstMissing ? Math.ceil(now - firstMissing.sentAt) : Infinity,
+    };
+  }
+}

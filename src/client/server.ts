@@ -1,0 +1,115 @@
+/** One PostgreSQL server: its health check and its connection pools. */
+import type { Socket } from 'node:net';
+import pg, { type PoolConfig } from 'pg';
+import type { Member } from './addresses.ts';
+import { Connection } from './connection.ts';
+import { isConnectionLoss, isTransient } from './errors.ts';
+import { type Health, readHealth } from './health.ts';
+import type { Settings } from './options.ts';
+import { Pool } from './pool.ts';
+import type { ServerInfo } from './types.ts';
+
+export type Access = 'write' | 'read';
+
+export class Server {
+  member: Member;
+  /** Undefined unless the last check succeeded. */
+  health: Health | undefined;
+  /** The result of the last check that succeeded. */
+  lastHealth: Health | undefined;
+  error: unknown;
+  readonly pools = new Map<Access, Pool>();
+  readonly #settings: Settings;
+  readonly #config: PoolConfig;
+  #monitor: Connection | undefined;
+  #checking = false;
+  #closed = false;
+  #unreachableSince: number | undefined;
+
+  constructor(member: Member, settings: Settings) {
+    this.member = member;
+    this.#settings = settings;
+    this.#config = { ...settings.pool, host: member.host, port: member.port };
+  }
+
+  get info(): ServerInfo {
+    const { name, host, port } = this.member;
+    return { name, host, port };
+  }
+
+  get checked(): boolean {
+    return this.health !== undefined || this.error !== undefined;
+  }
+
+  pool(access: Access): Pool {
+    let pool = this.pools.get(access);
+    if (pool === undefined) {
+      pool = new Pool(this.#config, this.#settings, access === 'read');
+      this.pools.set(access, pool);
+    }
+    return pool;
+  }
+
+  /** Does nothing while another check is running. Never rejects. */
+  async check(onResult: () => void): Promise<void> {
+    if (this.#checking) return;
+    this.#checking = true;
+    try {
+      this.health = await this.#readHealth();
+      this.lastHealth = this.health;
+      this.error = undefined;
+      this.#unreachableSince = undefined;
+    } catch (error) {
+      this.#checkFailed(error);
+    }
+    this.#checking = false;
+    onResult();
+  }
+
+  async #readHealth(): Promise<Health> {
+    const timeout = this.#settings.checkTimeoutMillis;
+    try {
+      if (this.#monitor !== undefined) return await readHealth(this.#monitor, timeout);
+    } catch (error) {
+      // The end of one session says nothing about the server.
+      if (this.#closed || !isConnectionLoss(error)) throw error;
+      this.#monitor?.destroy('the health check reconnects');
+    }
+    const monitor = new Connection(
+      { ...this.#config, connectionTimeoutMillis: timeout, statement_timeout: timeout },
+      true,
+    );
+    this.#monitor = monitor;
+    if (this.#config.allowExitOnIdle) (monitor.connection.stream as Partial<Socket>).unref?.();
+    await monitor.connect();
+    return readHealth(monitor, timeout);
+  }
+
+  #checkFailed(error: unknown): void {
+    const why = 'the server failed its health check';
+    this.health = undefined;
+    this.error = error;
+    this.#monitor?.destroy(why);
+    this.#monitor = undefined;
+    for (const pool of this.pools.values()) pool.rejectWaiting(why);
+    // A server that refuses a login still serves its sessions.
+    if (error instanceof pg.DatabaseError || !isTransient(error)) return;
+    // A read can move elsewhere at once. A primary may only be slow, and ending a write loses its outcome.
+    const patience = this.lastHealth?.standby ? 0 : this.#settings.failoverTimeoutMillis;
+    this.#unreachableSince ??= performance.now();
+    if (performance.now() - this.#unreachableSince >= patience) this.disconnect(why);
+  }
+
+  /** Fails all work on this server. Later work gets new pools. */
+  disconnect(why: string): void {
+    for (const pool of this.pools.values()) pool.destroy(why);
+    this.pools.clear();
+  }
+
+  close(why: string): void {
+    this.#closed = true;
+    this.disconnect(why);
+    if (this.health !== undefined) this.#monitor?.end(() => {});
+    this.#monitor?.destroy(why);
+  }
+}
