@@ -17,6 +17,7 @@ for program in agent cli; do
   sed "s/'FOLDER'/'${folder#dist/}'/" scripts/build/build.entry.mjs > "$folder/ready/$program.js"
 done
 BUILD_FOLDER=$folder node_modules/.bin/node node_modules/rolldown/bin/cli.mjs -c scripts/build/build.config.mjs --logLevel warn
+node_modules/.bin/node scripts/build/client.mjs "$folder/client"
 # etcd3 looks for it beside the folder of its sources, which is lib now.
 mkdir "$folder/proto"
 cp node_modules/etcd3/proto/*.proto "$folder/proto/"

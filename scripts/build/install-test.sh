@@ -75,5 +75,5 @@ else
 fi
 wait "$from_git"
 
-TENURE_TEST_INSTALLS=$work TENURE_TEST_DEB_ROOT=$deb_root \
+TENURE_TEST_INSTALLS=$work TENURE_TEST_DEB_ROOT=$deb_root TENURE_TEST_SYSTEM_NODE=$(command -v node) \
   sh scripts/env/unprivileged.sh vitest run --configLoader native --project install test/e2e/install "$@"

@@ -75,7 +75,7 @@ describe('the npm package', () => {
     );
     expect(files('bin/tenure-*')).toBe('bin/tenure-guard bin/tenure-notify bin/tenure-watchdog');
     expect(files('scripts/*/*')).toBe('scripts/build/postinstall.mjs');
-    expect(files('dist/*')).toMatch(/^dist\/agent\.js dist\/build-\w+ dist\/cli\.js$/);
+    expect(files('dist/*')).toMatch(/^dist\/agent\.js dist\/build-\w+ dist\/cli\.js dist\/client$/);
     const notices = readFileSync(join(cwd, files('dist/*/lib/agent.cjs.LICENSES.txt')), 'utf8');
     expect(notices).toMatch(/^==== pg \S+ \(MIT\)[^=]+Permission is hereby granted/m);
   });
