@@ -28,6 +28,11 @@ BUILDING_TENURE=$folder bin/tenurectl -d 127.0.0.1 dsn any --role any --member a
 for old in dist/build-*; do
   grep -qsF "'${old#dist/}'" dist/agent.js dist/cli.js || find "$old" -prune -mmin +60 -exec rm -rf {} + 2> /dev/null || true
 done
+# Outside the build's folder, where a daemon that runs from the sources or from an earlier build finds it too.
+BUILD_FOLDER=$folder node_modules/.bin/node node_modules/rolldown/bin/cli.mjs -c scripts/build/build.dashboard.mjs --logLevel warn
+install -d dist/dashboard
+mv -f "$folder"/dashboard/* dist/dashboard/
+rmdir "$folder/dashboard"
 # npm packs this build only.
 printf '%s\n' '/packages' '/build-*' "!/${folder#dist/}" > "$folder/ready/.npmignore"
 mv -f "$folder/ready/.npmignore" "$folder"/ready/* dist/

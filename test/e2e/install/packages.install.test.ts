@@ -40,6 +40,7 @@ async function expectBootstrap(name: string, bin: string, root: string): Promise
   );
   await guardIs(node, 'armed');
   await node.query('CREATE TABLE written ()');
+  expect((await node.rest('/ui')).text).toContain('ui/app.js');
   expect(readlinkSync(`/proc/${pid}/exe`)).toContain(`${root}/`);
   const list = async (): Promise<unknown> => {
     const args = ['-c', node.configFile, 'list', '-f', 'json'];
@@ -75,7 +76,9 @@ describe('the npm package', () => {
     );
     expect(files('bin/tenure-*')).toBe('bin/tenure-guard bin/tenure-notify bin/tenure-watchdog');
     expect(files('scripts/*/*')).toBe('scripts/build/postinstall.mjs');
-    expect(files('dist/*')).toMatch(/^dist\/agent\.js dist\/build-\w+ dist\/cli\.js dist\/client$/);
+    expect(files('dist/*')).toMatch(
+      /^dist\/agent\.js dist\/build-\w+ dist\/cli\.js dist\/client dist\/dashboard$/,
+    );
     const notices = readFileSync(join(cwd, files('dist/*/lib/agent.cjs.LICENSES.txt')), 'utf8');
     expect(notices).toMatch(/^==== pg \S+ \(MIT\)[^=]+Permission is hereby granted/m);
   });
