@@ -7,6 +7,7 @@
 import type { View } from './answer.ts';
 import { clusterAnswer, configAnswer, failsafeAnswer, historyAnswer } from './cluster.ts';
 import { STATUS_ROUTES } from './cluster-status.ts';
+import { dashboardRoutes } from './dashboard/routes.ts';
 import { DIAGNOSTICS_ROUTE } from './diagnostics.ts';
 import { PROBLEMS, type ProblemName, problem } from './errors.ts';
 import { check, liveness, readiness } from './health.ts';
@@ -134,6 +135,7 @@ export const ROUTES: readonly Route[] = [
     view: (snapshot, { query }) => ({ status: readiness(query, snapshot), body: null }),
     responses: { 200: ['Ready.', null], 503: ['Not ready.', null] },
   },
+  ...dashboardRoutes(),
   {
     kind: 'read',
     path: '/openapi.json',
