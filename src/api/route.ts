@@ -38,8 +38,8 @@ export function firstIssue({ issues, message }: z.ZodError): Reply {
 /** A schema that only the OpenAPI document needs, so an idle daemon never builds it. */
 export type LazySchema = () => z.ZodType;
 
-/** The meaning of a status. A bare string has a plain-text body; otherwise the body is JSON, or absent (null). */
-export type ResponseDoc = string | readonly [description: string, json: LazySchema | null];
+/** The meaning of a status. A bare string has a plain-text body; otherwise it is JSON, text of the given media type, or absent (null). */
+export type ResponseDoc = string | readonly [description: string, body: LazySchema | string | null];
 
 interface BaseRoute {
   readonly path: `/${string}`;

@@ -183,6 +183,7 @@ export async function listen(
     const response = await fetch(`http://127.0.0.1:${api.port}${path}`, {
       method,
       headers,
+      redirect: 'manual',
       ...(body === undefined ? {} : { body: text }),
     });
     return { status: response.status, text: await response.text(), headers: response.headers };

@@ -120,8 +120,8 @@ function responses(docs: readonly StatusDoc[]): Fields {
 }
 
 function contentOf(doc: ResponseDoc): Fields {
-  if (typeof doc === 'string') return { 'text/plain': { schema: { type: 'string' } } };
-  const [, make] = doc;
+  const make = typeof doc === 'string' ? 'text/plain' : doc[1];
+  if (typeof make === 'string') return { [make]: { schema: { type: 'string' } } };
   if (make === null) return {};
   const name = COMPONENTS.get(make);
   const schema = name ? { $ref: `#/components/schemas/${name}` } : jsonSchema(make());
