@@ -42,7 +42,8 @@ export function MemberCard({
         <Badge {...condition(member)} />
       </header>
       <p class="note">
-        {label(role)} · timeline {timeline ?? UNKNOWN}
+        {label(member.state === 'unknown' ? `last seen as ${role}` : role)} · timeline{' '}
+        {timeline ?? UNKNOWN}
       </p>
       {leads && (
         <div>
@@ -62,7 +63,7 @@ export function MemberCard({
       {job && <Job job={job} now={collectedAt} />}
       {stale !== null && (
         <p class="note warning">
-          Stale: {stale}
+          Stale or incomplete: {stale}
           {observedAt !== null && ` (observed ${ago(observedAt, collectedAt)})`}
         </p>
       )}

@@ -1,0 +1,261 @@
+/** The dashboard in headless Chromium. n1 and n2 require a password; n3 does not, and never leads. */
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import type { Browser, Locator, Page } from 'playwright-core';
+import { afterAll, afterEach, beforeAll, beforeEach, expect, it, onTestFinished } from 'vitest';
+import { troubled } from '../../dashboard/fixtures.ts';
+import { Cluster, Lab, type Node, waitFor } from '../../support/lab/index.ts';
+import { logged, logMark } from '../daemon/watching.ts';
+import { launchChromium } from './browser.ts';
+
+const LOGIN = { username: 'dba', password: 'pässword:1' };
+const MARKUP = `<img id="injected" src="x" onerror="alert(1)">${'long'.repeat(40)}`;
+const PHONE = { width: 375, height: 700 };
+const PATIENCE = { timeout: 60_000, interval: 250 };
+
+let lab: Lab;
+let cluster: Cluster;
+let browser: Browser;
+let page: Page;
+let n3: Node;
+/** Script errors, CSP violations, and requests to another origin than the dashboard's. */
+let faults: string[];
+
+beforeAll(async () => {
+  lab = Lab.open();
+  browser = await launchChromium(lab.path('browser'));
+  cluster = await Cluster.create(lab, { haproxy: false, dcs: { ttl: 15, retry_timeout: 5 } });
+  n3 = cluster.node('n3');
+  n3.configure({ tags: { nofailover: true, note: MARKUP } });
+  for (const node of cluster.others('n3')) node.configure({ restapi: { authentication: LOGIN } });
+  await cluster.startDaemons();
+  await cluster.healthy(120_000);
+});
+afterAll(async () => {
+  try {
+    await browser?.close();
+  } finally {
+    await lab.close();
+  }
+});
+beforeEach(async () => {
+  faults = [];
+  page = await browser.newPage();
+  page.setDefaultTimeout(PATIENCE.timeout);
+});
+afterEach(async () => {
+  await page.close();
+  expect(faults).toEqual([]);
+});
+
+const origin = (node: Node) => `http://127.0.0.1:${node.restPort}`;
+const button = (name: string) => page.getByRole('button', { name, exact: true });
+const panel = (name: string) => page.getByRole('region', { name, exact: true });
+const card = ({ name }: { name: string }) => page.getByRole('article', { name, exact: true });
+const dialog = () => page.getByRole('dialog');
+const outcome = () => page.getByRole('status', { name: 'Outcome' });
+const clusterState = () => page.getByRole('status', { name: 'Cluster state' });
+const pageWidth = () => page.evaluate('document.documentElement.scrollWidth');
+const startTime = (node: Node) => node.query('SELECT pg_postmaster_start_time()');
+const hasFocus = async (target: Locator) =>
+  (await target.and(page.locator(':focus')).count()) === 1;
+
+async function shows(where: Locator, text: string | RegExp): Promise<void> {
+  await expect.poll(() => where.textContent(), PATIENCE).toMatch(text);
+}
+
+async function open(node: Node, path = '/ui'): Promise<void> {
+  page.on('pageerror', ({ message }) => faults.push(message));
+  page.on('console', (message) => {
+    if (/Content Security Policy/i.test(message.text())) faults.push(message.text());
+  });
+  page.on('request', (request) => {
+    const leavesPage = request.isNavigationRequest();
+    if (!leavesPage && new URL(request.url()).origin !== new URL(page.url()).origin)
+      faults.push(request.url());
+  });
+  await page.goto(origin(node) + path);
+  await panel('Topology').waitFor();
+}
+
+async function roles(): Promise<{ primary: Node; candidate: Node }> {
+  const primary = await cluster.healthy();
+  return { primary, candidate: cluster.node(primary.name === 'n1' ? 'n2' : 'n1') };
+}
+
+async function activateByKeyboard(target: Locator): Promise<void> {
+  await waitFor(`the focus on ${target}`, PATIENCE.timeout, async () => {
+    await page.keyboard.press('Tab');
+    return hasFocus(target);
+  });
+  await page.keyboard.press('Enter');
+}
+
+async function logIn(password: string): Promise<void> {
+  await page.getByLabel('User name').waitFor();
+  await page.keyboard.insertText(LOGIN.username);
+  await page.keyboard.press('Tab');
+  await page.keyboard.insertText(password);
+  await page.keyboard.press('Enter');
+}
+
+it('shows the cluster, with tags as text, in both themes and on a phone', async () => {
+  const { primary, candidate } = await roles();
+  await open(n3, '/ui/');
+  await shows(clusterState(), 'Healthy');
+  await shows(card(primary), /timeline 1Lease left[\d.]+ s/);
+  await shows(page.getByLabel(`Standbys of ${primary.name}`), 'asyncn3Streaming');
+  await shows(panel('In a failover now'), `${candidate.name}Would be promotedn3Not eligible`);
+  await shows(panel('Replication lag'), 'n3 0 B');
+  await shows(panel('WAL held by slots'), `n3 on ${primary.name} · physical, active`);
+  await shows(panel('Members'), `note: ${MARKUP}`);
+  await expect.poll(() => page.locator('canvas').count(), PATIENCE).toBe(2);
+
+  const background = () => page.evaluate('getComputedStyle(document.body).backgroundColor');
+  const light = await background();
+  await button('Dark theme').click();
+  await page.reload();
+  await button('Light theme').waitFor();
+  expect(await background()).not.toBe(light);
+
+  await page.setViewportSize(PHONE);
+  expect(await pageWidth()).toBe(PHONE.width);
+});
+
+it('shows cascades, jobs, losses and stale values, with markup in every text', async () => {
+  await page.route('**/api/db/status', (route) => route.fulfill({ json: troubled(MARKUP) }));
+  await page.setViewportSize(PHONE);
+  await open(n3);
+  await shows(
+    page.getByLabel(`Standbys of ${MARKUP}`),
+    /bNo answer.*Stale or incomplete: its daemon/,
+  );
+  await shows(panel('Failover history'), 'At least 8 kB of WAL lost');
+  await shows(page.getByRole('main'), /Failing12 files waiting.*etcdUnreachable/);
+  expect(await page.getByRole('progressbar', { name: 'Clone' }).getAttribute('value')).toBe('42');
+  await button(`Reinitialize ${MARKUP}`).click();
+  await shows(dialog(), MARKUP);
+  expect(await page.locator('#injected').count()).toBe(0);
+  expect(await pageWidth()).toBe(PHONE.width);
+});
+
+it('does not poll while it is hidden', async () => {
+  await page.clock.install();
+  await page.addInitScript(`
+    Object.defineProperty(document, 'hidden', { value: true, writable: true });
+    window.polls = 0;
+    window.fetch = new Proxy(fetch, { apply: (real, _, args) => (polls++, real(...args)) });
+  `);
+  await page.goto(`${origin(n3)}/ui`);
+  await page.clock.runFor(5000);
+  expect(await page.evaluate('polls')).toBe(0);
+  await page.evaluate('document.hidden = false');
+  await panel('Topology').waitFor();
+});
+
+it('switches over by keyboard, after a dry run and with the right password only', async () => {
+  const { primary, candidate } = await roles();
+  await open(primary);
+  await activateByKeyboard(button('Switchover'));
+  await dialog().waitFor();
+  await page.keyboard.press('End');
+  await shows(dialog(), /would be refused.*nofailover/);
+  expect(await button('Switch over').isDisabled()).toBe(true);
+  await page.keyboard.press('Home');
+  await shows(dialog(), `${candidate.name}Would be promoted`);
+  await activateByKeyboard(button('Switch over'));
+  await logIn('wrong');
+  await shows(dialog(), 'The user name or password is wrong.');
+  expect(await cluster.leader()).toBe(primary.name);
+
+  await page.keyboard.press('Control+A');
+  await page.keyboard.insertText(LOGIN.password);
+  await page.keyboard.press('Enter');
+  await shows(outcome(), `switched over to "${candidate.name}"`);
+  expect(await hasFocus(button('Switchover'))).toBe(true);
+  expect((await cluster.healthy()).name).toBe(candidate.name);
+  await shows(card(candidate), 'Lease left');
+  await shows(panel('Failover history'), `Switchover from ${primary.name} to ${candidate.name}`);
+  expect(await page.context().storageState()).toEqual({ cookies: [], origins: [] });
+});
+
+it('restarts and reinitializes another member, pauses and resumes, with one login', async () => {
+  const { primary } = await roles();
+  const started = await startTime(n3);
+  await open(primary);
+  await button('Restart n3').click();
+  await button('Restart').click();
+  await logIn(LOGIN.password);
+  await shows(outcome(), 'Restarted PostgreSQL on n3');
+  await cluster.healthy();
+  expect(await startTime(n3)).not.toEqual(started);
+
+  const mark = logMark(n3);
+  await button('Reinitialize n3').click();
+  await page.getByLabel('to confirm').fill('n2');
+  expect(await button('Replace data directory').isDisabled()).toBe(true);
+  await page.getByLabel('to confirm').fill('n3');
+  await button('Replace data directory').click();
+  await shows(outcome(), 'Started to reinitialize n3');
+  await logged(n3, mark, /reinitialized from/);
+  await cluster.healthy();
+
+  await button('Pause').click();
+  await dialog().locator(button('Pause')).click();
+  await shows(clusterState(), 'Paused');
+  await button('Resume').click();
+  await dialog().locator(button('Resume')).click();
+  await button('Pause').waitFor();
+  expect((await primary.rest('/config')).json).not.toHaveProperty('pause');
+});
+
+it('cannot be framed or made to act by a page of another origin', async () => {
+  const started = await startTime(n3);
+  const other = createServer((_request, response) => {
+    response.setHeader('content-type', 'text/html');
+    response.end(`<iframe src="${origin(n3)}/ui"></iframe>
+      <form method="post" action="${origin(n3)}/restart"><button>Send</button></form>`);
+  }).listen(0, '127.0.0.1');
+  onTestFinished(() => void other.close());
+  await once(other, 'listening');
+  await Promise.all([
+    page.waitForEvent('console', (message) => message.text().includes('frame-ancestors')),
+    page.goto(`http://127.0.0.1:${(other.address() as AddressInfo).port}/`),
+  ]);
+  await page.evaluate(`fetch('${origin(n3)}/restart', { method: 'POST', mode: 'no-cors' })`);
+  const [answer] = await Promise.all([
+    page.waitForResponse((response) => response.request().isNavigationRequest()),
+    button('Send').click(),
+  ]);
+  expect(answer.status()).toBe(403);
+  expect(await startTime(n3)).toEqual(started);
+});
+
+it('shows a refusal by the allowlist', async () => {
+  n3.configure({ restapi: { allowlist: ['127.0.0.2'] } });
+  await expect
+    .poll(() => n3.rest('/reload', { method: 'POST' }), PATIENCE)
+    .toMatchObject({ status: 403 });
+  await open(n3);
+  await button('Restart n3').click();
+  await button('Restart').click();
+  await shows(dialog(), 'Access is denied (HTTP 403)');
+  await page.keyboard.press('Escape');
+  await dialog().waitFor({ state: 'detached' });
+});
+
+it('says that its node has died, and links to a member that shows the failover', async () => {
+  const { primary, candidate } = await roles();
+  await open(primary);
+  await primary.killEverything();
+  await shows(page.getByRole('alert'), `No status from ${primary.name}`);
+  await shows(clusterState(), 'Unknown');
+  expect(await button('Switchover').isDisabled()).toBe(true);
+
+  await page.getByRole('link', { name: candidate.name }).click();
+  await shows(card(primary), /No answer.*Stale/);
+  await shows(card(candidate), 'Lease left');
+  await shows(panel('Failover history'), `Failover from ${primary.name} to ${candidate.name}`);
+  await shows(panel('Problems'), primary.name);
+});
