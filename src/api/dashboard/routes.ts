@@ -63,7 +63,7 @@ function assetRoute(
       loaded ??= read(file).then((body) => ({ status: 200, body, headers }), unreadable);
       return loaded;
     },
-    responses: { 200: `The ${what}, as ${type}.`, 503: 'The dashboard is not built.' },
+    responses: { 200: [`The ${what}.`, type], 503: 'The dashboard is not built.' },
   };
 }
 
