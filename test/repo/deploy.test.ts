@@ -92,8 +92,15 @@ describe('docker-compose.yml', () => {
     const ports = Object.values<{ ports?: string[] }>(compose.services).flatMap(
       (service) => service.ports ?? [],
     );
-    expect(ports).toHaveLength(3);
+    expect(ports).toHaveLength(5);
     expect(ports.filter((port) => !port.startsWith('127.0.0.1:'))).toEqual([]);
+  });
+
+  it('starts Prometheus and Grafana only with the monitoring profile', () => {
+    const optional = Object.entries<{ profiles?: string[] }>(compose.services).flatMap(
+      ([name, { profiles = [] }]) => profiles.map((profile) => `${profile}: ${name}`),
+    );
+    expect(optional).toEqual(['monitoring: prometheus', 'monitoring: grafana']);
   });
 
   it('has no password in it, and takes each secret that the script makes', () => {
@@ -104,8 +111,8 @@ describe('docker-compose.yml', () => {
       const made = Object.keys(compose.secrets).map((name) =>
         readFileSync(join(folder, name), 'utf8'),
       );
-      expect(new Set(made).size).toBe(4);
-      expect(made.join()).toMatch(/^[0-9a-f,]{195}$/);
+      expect(new Set(made).size).toBe(5);
+      expect(made.join()).toMatch(/^[0-9a-f,]{244}$/);
       execFileSync('sh', [script, folder]);
       expect(readFileSync(join(folder, 'superuser'), 'utf8')).toBe(made[0]);
     } finally {
