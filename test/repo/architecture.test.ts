@@ -8,7 +8,7 @@ const root = resolve(import.meta.dirname, '../..');
 
 function files(folder: string): string[] {
   return readdirSync(join(root, folder), { recursive: true, withFileTypes: true })
-    .filter((entry) => entry.isFile() && entry.name.endsWith('.ts'))
+    .filter((entry) => entry.isFile() && /\.tsx?$/.test(entry.name))
     .map((entry) => relative(root, join(entry.parentPath, entry.name)))
     .sort();
 }
@@ -48,6 +48,7 @@ const LIBRARY: Record<string, string[]> = {
 const MAY_IMPORT: Record<string, string[]> = {
   ...LIBRARY,
   client: ['protocol types'],
+  dashboard: ['protocol types'],
   daemon: Object.keys(LIBRARY),
   'agent.ts': [...Object.keys(LIBRARY), 'daemon'],
   'cli.ts': [...Object.keys(LIBRARY), 'daemon'],

@@ -12,7 +12,7 @@ const checkout = mkdtempSync(join(tmpdir(), 'tenure-build-'));
 /** A checkout whose daemon says only which of its files was started. */
 beforeAll(async () => {
   const files = ['bin/tenure', 'bin/tenurectl', 'package.json'];
-  const build = ['sh', 'config.mjs', 'entry.mjs', 'notices.mjs'].map(
+  const build = ['sh', 'config.mjs', 'dashboard.mjs', 'entry.mjs', 'notices.mjs'].map(
     (end) => `scripts/build/build.${end}`,
   );
   for (const file of [...files, ...build]) await cp(join(ROOT, file), join(checkout, file));
@@ -22,6 +22,7 @@ beforeAll(async () => {
   await writeFile(join(checkout, 'scripts/env/setup.sh'), '');
   await mkdir(join(checkout, 'src'));
   await cp(join(ROOT, 'src/base/assets.ts'), join(checkout, 'src/base/assets.ts'));
+  await cp(join(ROOT, 'src/dashboard'), join(checkout, 'src/dashboard'), { recursive: true });
   const own = `ownFile('config.example.yaml')`;
   await writeFile(
     join(checkout, 'src', 'agent.ts'),
