@@ -29,6 +29,8 @@ beforeAll(async () => {
     `import { ownFile } from './base/assets.ts';\nconsole.log(process.argv[2] === 'own' ? ${own} : process.argv[1]);\n`,
   );
   await writeFile(join(checkout, 'src', 'cli.ts'), '');
+  for (const path of ['src/client', 'scripts/build/client.mjs'])
+    await cp(join(ROOT, path), join(checkout, path), { recursive: true });
   await writeFile(join(checkout, 'config.example.yaml'), '');
 });
 afterAll(() => rm(checkout, { recursive: true, force: true }));
