@@ -1,0 +1,36 @@
+/** The monitoring files agree with each other, the runbook and docker-compose.yml. */
+import { expect, it } from 'vitest';
+import { parse } from 'yaml';
+import { DASHBOARD, QUERIES, RULES, selectorsOf, shipped } from './shipped.ts';
+
+it.each(RULES)('$alert links to a runbook entry with commands', (rule) => {
+  const anchor = `#${rule.alert.toLowerCase()}`;
+  expect(rule.annotations.runbook_url).toBe(`docs/guide/alerts.md${anchor}`);
+  const [overview, ...entries] = shipped('../../docs/guide/alerts.md').split(/^### /m);
+  expect(entries.find((entry) => entry.startsWith(`${rule.alert}\n`))).toContain('```sh');
+  expect(overview).toContain(`(${anchor}) | ${rule.labels.severity} | ${rule.for} |`);
+});
+
+it('every query of the dashboard is limited to the selected cluster', () => {
+  const selectors = QUERIES.flatMap(({ expr }) => selectorsOf(expr));
+  expect(selectors.length).toBeGreaterThan(QUERIES.length);
+  expect(selectors.filter((one) => !one.includes('cluster="$cluster"'))).toEqual([]);
+});
+
+it("the panels fill Grafana's 24 columns without gaps or overlaps", () => {
+  const cells = DASHBOARD.panels.flatMap(({ gridPos: { x, y, w, h } }) =>
+    Array.from({ length: w * h }, (_, at) => (y + Math.floor(at / w)) * 24 + x + (at % w)),
+  );
+  expect(cells.toSorted((a, b) => a - b)).toEqual([...cells.keys()]);
+});
+
+it('the Compose profile scrapes every node and mounts the provisioned dashboard', () => {
+  const { services } = parse(shipped('../../docker-compose.yml'), { merge: true });
+  const nodes = Object.keys(services).filter((name) => services[name].build?.target === 'tenure');
+  const [{ targets }] = parse(shipped('prometheus.yml')).scrape_configs[0].static_configs;
+  expect(targets).toEqual(nodes.map((name) => `${name}:8008`));
+  const [{ options }] = parse(shipped('grafana/provisioning/dashboards/tenure.yml')).providers;
+  expect(services.grafana.volumes).toContain(
+    `./deploy/monitoring/grafana/dashboards:${options.path}:ro`,
+  );
+});
