@@ -1,8 +1,7 @@
 /** The route that `tenurectl doctor` reads. It is a POST because it makes the member log in to the others. */
 
-import type { Diagnostics } from '../core/model/diagnostics.ts';
 import { diagnosticsSchema } from '../protocol/diagnostics-schema.ts';
-import { type Operator, reply } from './operator.ts';
+import { reply } from './operator.ts';
 import type { Route } from './route.ts';
 
 const NO_DIAGNOSTICS = 'This server does not collect diagnostics.';
@@ -12,7 +11,7 @@ export const DIAGNOSTICS_ROUTE: Route = {
   method: 'POST',
   path: '/api/db/diagnostics',
   summary: "Collect this member's facts for tenurectl doctor; changes nothing",
-  handle: async ({ diagnose }: Operator & { diagnose?: () => Promise<Diagnostics> }) =>
+  handle: async ({ diagnose }) =>
     diagnose ? reply(200, { ...(await diagnose()) }) : reply(501, NO_DIAGNOSTICS),
   responses: {
     200: ['The facts. A part that could not be collected gives the reason.', diagnosticsSchema],

@@ -21,6 +21,8 @@ export interface Facts {
 export interface MemberFacts {
   readonly name: string;
   readonly diagnostics: Known<Diagnostics>;
+  /** Its daemon gave no answer at all, not even a refusal. */
+  readonly unreachable?: true;
   /** An expired REST certificate prevents the very request that would report it. */
   readonly tlsFailure?: string;
 }

@@ -22,7 +22,7 @@ const REFUSALS: Readonly<Record<number, string>> = {
 const unknown = (why: string): Known<never> => ({ known: false, why });
 
 /** @throws CtlError etcd has no such cluster */
-export async function gather(session: Session & { inspectEtcd?: () => Promise<Facts['etcd']> }, options: readonly string[]): Promise<Facts> {
+export async function gather(session: Session, options: readonly string[]): Promise<Facts> {
   const [cluster, etcd = []] = await Promise.all([askMembers(session), session.inspectEtcd?.()]);
   return { scope: session.scope, now: session.clock.wall().getTime(), options, ...cluster, etcd };
 }
@@ -64,7 +64,12 @@ async function askMember(session: Session, member: MemberAddress): Promise<Membe
     return { name, diagnostics: await fetchDiagnostics(session, member) };
   } catch (error) {
     const diagnostics = unknown(`its daemon cannot be reached: ${messageOf(error)}`);
-    return { name, diagnostics, ...(error instanceof TlsError && { tlsFailure: error.message }) };
+    return {
+      name,
+      diagnostics,
+      unreachable: true,
+      ...(error instanceof TlsError && { tlsFailure: error.message }),
+    };
   }
 }
 

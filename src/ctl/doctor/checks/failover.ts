@@ -22,6 +22,15 @@ export function* checkFailover(facts: Facts): Results {
       impact: 'Nothing is known about the cluster.',
       remedy: [step('Run tenurectl on a member, with the configuration file of its daemon.')],
     };
+  if (facts.members.length > 0 && facts.members.every(({ unreachable }) => unreachable))
+    yield {
+      id: 'failover.no-daemon',
+      severity: 'error',
+      member: null,
+      problem: 'The REST API of no member can be reached.',
+      impact: 'If the daemons are down, there is no failover.',
+      remedy: [step('Start the daemons, or run tenurectl from a machine that reaches them.')],
+    };
   if (facts.leader.known && facts.leader.value === null)
     yield {
       id: 'failover.no-leader',

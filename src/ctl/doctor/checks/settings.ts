@@ -7,6 +7,7 @@ import {
   mayBePrimary,
   need,
   type Results,
+  type Step,
   statusOf,
   step,
 } from '../facts.ts';
@@ -20,6 +21,7 @@ const REPLAY_LIMITS: readonly string[] = [
   'max_prepared_transactions',
   'max_locks_per_transaction',
 ];
+const DURABILITY: readonly string[] = ['fsync', 'full_page_writes', 'synchronous_commit'];
 /** The rewind and timing checks judge these. */
 const NOT_COMPARED: readonly string[] = ['data_checksums', 'recovery_min_apply_delay'];
 
@@ -84,10 +86,16 @@ function* compare(
   const pending = [name, reference.name].filter(
     (one) => own.needsRestart && statusOf(facts, one)?.pendingRestart,
   );
+  // The primary's value wins, unless it is unsafe or the primary alone overrides the shared one.
+  const overrides = (one: Diagnostics): Step[] => removeOverrides(facts, one, parameter);
+  const primaryDeviates = DURABILITY.includes(parameter)
+    ? other.value === 'off'
+    : overrides(reference).length > 0 && overrides(member).length === 0;
+  const [deviant, value] = primaryDeviates ? [reference, own.value] : [member, other.value];
   const change = [
-    setParameter(facts, parameter, other.value),
-    ...removeOverrides(facts, member, parameter),
-    ...(own.needsRestart ? [restartPending(facts, name)] : []),
+    setParameter(facts, parameter, value),
+    ...overrides(deviant),
+    ...(own.needsRestart ? [restartPending(facts, deviant.name)] : []),
   ];
   yield {
     id: 'settings.differ',
@@ -97,7 +105,7 @@ function* compare(
     impact: tooLow
       ? 'A standby stops replaying WAL when this is lower than on the primary.'
       : `A failover to ${name} changes how the database behaves.`,
-    // Setting the primary's value would undo a change that is being rolled out.
+    // Setting a value could undo a change that is being rolled out.
     remedy: pending.length > 0 ? pending.map((one) => restartPending(facts, one)) : change,
   };
 }

@@ -1,0 +1,381 @@
+/** Each check on its fault, and on the nearest case that is none. */
+import { readFileSync } from 'node:fs';
+import { describe, expect, it } from 'vitest';
+import type {
+  ArchiveFacts,
+  LoginAttempt,
+  ServerSetting,
+} from '../../../src/core/model/diagnostics.ts';
+import { examine } from '../../../src/ctl/doctor/examine.ts';
+import { parseRules } from '../../../src/postgres/diagnostics/hba-rules.ts';
+import type { SlotStatus } from '../../../src/protocol/cluster-status.ts';
+import {
+  type Changes,
+  CLIENTS,
+  endpoint,
+  factsWith,
+  known,
+  login,
+  STANDBYS,
+  setting,
+  UNKNOWN,
+} from './facts.ts';
+
+/** `text` is a part of a problem or a remedy. */
+type Row = readonly [name: string, changes: Changes, results: string, text?: string];
+
+const nofailover = { tags: { nofailover: true } };
+const settings = (value: Record<string, ServerSetting>) => ({ settings: { value } });
+const logins = (more: Partial<LoginAttempt>) => ({ logins: known([login(more)]) });
+const rules = (lines: string[], changesOnPromotion = false) => ({
+  hba: { value: { rules: parseRules(lines), changesOnPromotion } },
+});
+const archive = (value: Partial<ArchiveFacts>) => ({ archive: { value } });
+const etcd = (patch: Parameters<typeof endpoint>[0]) => ({ etcd: [endpoint(patch)] });
+const dates = (notAfter: string, notBefore = '2030-01-01') => ({
+  setting: 'etcd3.cert',
+  notBefore,
+  notAfter,
+});
+const slot = (name: string, retainedBytes: number | null, more?: Partial<SlotStatus>): Changes => ({
+  primary: {
+    server: {
+      slots: [{ name, retainedBytes, type: 'physical', active: false, lost: false, ...more }],
+    },
+  },
+});
+const mismatch = {
+  collations: { value: { mismatches: [{ database: 'app', recorded: '2.31', actual: '2.36' }] } },
+};
+const gap = archive({
+  needed: [[1, 0, 0x50]],
+  archived: [
+    [1, 0, 0x10],
+    [1, 0x30, 0x40],
+  ],
+});
+const off = setting('off');
+
+const TABLE: Record<string, readonly Row[]> = {
+  failover: [
+    ['healthy', {}, ''],
+    [
+      'no leader',
+      { facts: { leader: known(null) } },
+      'error failover.no-leader, unchecked archive',
+    ],
+    [
+      'no candidate',
+      { status: { failoverCandidate: null }, standby: nofailover },
+      'error failover.no-candidate',
+      'reload demo n2',
+    ],
+    [
+      'paused',
+      { status: { failoverCandidate: null, paused: true } },
+      'warning failover.paused, unchecked failover',
+      'resume demo',
+    ],
+    [
+      'no etcd',
+      { status: { failoverCandidate: null, etcd: { reachable: false } } },
+      'unchecked failover',
+    ],
+    [
+      'leader down',
+      { primary: { server: null, stale: 'down' } },
+      'error failover.member-down n1, unchecked slots,archive n1',
+    ],
+    ['not streaming', { standby: { state: 'running' } }, 'warning failover.not-streaming n2'],
+    ['nostream', { standby: { state: 'running', tags: { nostream: true } } }, ''],
+  ],
+  hba: [
+    [
+      'primary rejected',
+      { n1: logins({ outcome: 'hba' }) },
+      'error hba.replication-rejected n2',
+      `'1i host replication "rep" 10.0.0.1/32 scram-sha-256' /data/pg_hba.conf`,
+    ],
+    ['rejected by nofailover', { n1: logins({ outcome: 'hba' }), standby: nofailover }, ''],
+    [
+      'rewind rejected',
+      {
+        n1: logins({ outcome: 'hba', purpose: 'rewind' }),
+        n2: { hba: { value: { key: 'pg_hba' } } },
+      },
+      'error hba.rewind-rejected n2',
+      'edit-config',
+    ],
+    ['password', { n1: logins({ outcome: 'refused' }) }, 'error hba.login-failed n2'],
+    ['firewall', { n1: logins({ outcome: 'unreachable' }) }, 'warning hba.unreachable n2'],
+    ['server full', { n1: logins({ outcome: 'unknown' }) }, 'unchecked hba n2'],
+    ['not tried', { n1: { logins: known([]) } }, 'unchecked hba n2'],
+    [
+      'edited, not reloaded',
+      { n2: rules([CLIENTS]) },
+      'error hba.replication-rejected n2',
+      'will reject',
+    ],
+    [
+      'admitted once promoted',
+      { n1: logins({ outcome: 'hba' }), n2: rules([CLIENTS, STANDBYS], true) },
+      '',
+    ],
+    ['host name, loaded', { n2: rules([CLIENTS, 'host replication all db1 md5']) }, ''],
+    [
+      'host name, not loaded',
+      { n2: rules([CLIENTS, 'host replication all db1 md5'], true) },
+      'unchecked hba n2',
+    ],
+    [
+      'client rule missing',
+      { n2: rules([STANDBYS]) },
+      'warning hba.rules-differ n2',
+      `only n1 has [${CLIENTS}]`,
+    ],
+    [
+      'own addresses',
+      {
+        n1: rules([STANDBYS, 'host all all 10.0.0.1/32 md5']),
+        n2: rules([STANDBYS, 'host all all 10.0.0.2/32 md5']),
+      },
+      '',
+    ],
+    [
+      'invalid',
+      { n2: { hba: { value: { invalidLines: [7] } } } },
+      'error hba.invalid n2',
+      'line 7',
+    ],
+  ],
+  rewind: [
+    [
+      'off',
+      { both: { policy: { usePgRewind: false } } },
+      'error rewind.disabled',
+      '-s postgresql.use_pg_rewind=true',
+    ],
+    [
+      'off locally, clones',
+      {
+        n2: {
+          policy: { usePgRewind: false, clonesWhenDiverged: true, localKeys: ['use_pg_rewind'] },
+        },
+      },
+      'warning rewind.disabled n2',
+      'reload',
+    ],
+    [
+      'no hints',
+      { n1: settings({ wal_log_hints: off, data_checksums: off }) },
+      'error rewind.no-hints n1',
+    ],
+    ['checksums', { n1: settings({ wal_log_hints: off, data_checksums: setting('on') }) }, ''],
+    [
+      'full_page_writes',
+      { n1: settings({ full_page_writes: off }) },
+      'error rewind.no-full-page-writes n1',
+    ],
+    [
+      'no program',
+      { n2: { rewind: { value: { installed: false } } } },
+      'error rewind.not-installed n2',
+    ],
+    [
+      'no role',
+      { both: { rewind: { value: { roleExists: false, deniedFunctions: ['f()'] } } } },
+      'error rewind.no-privileges',
+      'CREATE ROLE "rew"',
+    ],
+  ],
+  settings: [
+    [
+      'ALTER SYSTEM',
+      { n2: settings({ work_mem: setting('1MB', { alterSystem: true }) }) },
+      'warning settings.differ n2',
+      'RESET "work_mem"',
+    ],
+    [
+      'ALTER SYSTEM on the primary',
+      { n1: settings({ work_mem: setting('1MB', { alterSystem: true }) }) },
+      'warning settings.differ n2',
+      'Undo ALTER SYSTEM on n1',
+    ],
+    [
+      'unsafe primary',
+      { n1: settings({ fsync: off }), n2: settings({ fsync: setting('on') }) },
+      'warning settings.differ n2',
+      'fsync="on"',
+    ],
+    ['per role', { n2: settings({ work_mem: setting('1MB', { byRole: true }) }) }, ''],
+    ['nofailover', { n2: settings({ work_mem: setting('1MB') }), standby: nofailover }, ''],
+    [
+      'too low',
+      { n2: settings({ max_connections: setting('99') }), standby: nofailover },
+      'error settings.differ n2',
+    ],
+    [
+      'rolling restart',
+      {
+        n2: settings({ max_connections: setting('200', { needsRestart: true }) }),
+        primary: { pendingRestart: true },
+      },
+      'warning settings.pending-restart n1, warning settings.differ n2',
+    ],
+    [
+      'version',
+      { n2: settings({ server_version_num: setting('170003') }) },
+      'warning settings.version-differs n2',
+      'restart demo n1',
+    ],
+    ['unknown', { n2: { settings: UNKNOWN } }, 'unchecked rewind,settings,timing n2'],
+  ],
+  collation: [
+    [
+      'library',
+      { n2: { collations: { value: { libc: '2.41' } } } },
+      'warning collation.library-differs n2',
+    ],
+    ['all upgraded', { both: mismatch }, 'error collation.version-mismatch n1', 'REINDEX'],
+    ['standby upgraded', { n2: mismatch }, 'error collation.version-mismatch n2', 'Install'],
+    [
+      'PostgreSQL 14',
+      { both: { collations: { value: { mismatches: null } } } },
+      'unchecked collation',
+    ],
+  ],
+  slots: [
+    [
+      'forgotten',
+      slot('old', 1),
+      'warning slots.idle n1',
+      `"SELECT pg_drop_replication_slot('old')"`,
+    ],
+    ['active', slot('old', 2 ** 31, { active: true }), ''],
+    ['never used', slot('old', null), ''],
+    ['permanent', slot('barman', 2 ** 30 - 1), ''],
+    ['of a member', slot('n2', 2 ** 30), 'warning slots.idle n1', 'Make n2 stream'],
+    ['fills the disk', slot('barman', 2 ** 35), 'error slots.idle n1'],
+    ['lost', slot('old', null, { lost: true }), 'warning slots.lost n1'],
+  ],
+  archive: [
+    ['off everywhere', { both: archive({ mode: 'off' }) }, ''],
+    ['off on a candidate', { n2: archive({ mode: 'off' }) }, 'error archive.not-configured n2'],
+    ['no command', { n2: archive({ hasCommand: false }) }, 'error archive.not-configured n2'],
+    [
+      'archiver',
+      { primary: { server: { archive: { state: 'failing' } } }, n1: archive({ failed: 1 }) },
+      'error archive.failing n1',
+    ],
+    ['daemon', { n2: archive({ failed: 1 }) }, 'error archive.failing n2'],
+    [
+      'backlog',
+      { primary: { server: { archive: { pendingFiles: 64 } } } },
+      'warning archive.backlog n1',
+    ],
+    ['gap', { n1: gap }, 'warning archive.gap', 'from 0/10 to 0/30 and from 0/40 to 0/50'],
+    ['gap filled by another member', { n1: gap, n2: archive({ archived: [[1, 0, 0x60]] }) }, ''],
+    ['gap being filled', { n1: gap, n2: archive({ pending: 1 }) }, 'unchecked archive'],
+    [
+      'timeline of Patroni',
+      { n1: archive({ needed: [[1, 0, 9]], archived: [[1, 0, 0]] }) },
+      'unchecked archive',
+    ],
+    ['before the records', { n1: archive({ needed: [[1, 0, 9]], archived: [[2, 0, 20]] }) }, ''],
+  ],
+  etcd: [
+    ['slow', { n2: etcd({ readMs: known(250) }) }, 'warning etcd.slow n2'],
+    ['too slow', { n2: etcd({ readMs: known(2000) }) }, 'error etcd.slow n2'],
+    ['distant tenurectl', { facts: etcd({ readMs: known(900) }) }, ''],
+    ['down', { n2: etcd({ readMs: UNKNOWN }) }, 'error etcd.unreachable n2'],
+    [
+      'one of two down',
+      { n2: { etcd: [endpoint(), endpoint({ readMs: UNKNOWN })] } },
+      'warning etcd.unreachable n2',
+    ],
+    ['79%', { both: etcd({ status: { value: { sizeBytes: 79 } } }) }, ''],
+    ['80%', { both: etcd({ status: { value: { sizeBytes: 80 } } }) }, 'warning etcd.quota'],
+    [
+      'full',
+      { both: etcd({ status: { value: { sizeBytes: 99, alarms: ['NOSPACE'] } } }) },
+      'error etcd.alarm, error etcd.quota',
+      'alarm disarm',
+    ],
+    [
+      'disk',
+      { both: etcd({ metrics: { value: { meanFsyncMs: 100 } } }) },
+      'warning etcd.slow-disk',
+    ],
+    ['no metrics', { both: etcd({ metrics: UNKNOWN }) }, 'unchecked etcd'],
+    ['unlisted members', { both: etcd({ status: { value: { members: 3 } } }) }, 'unchecked etcd'],
+  ],
+  timing: [
+    [
+      'adjusted',
+      { both: { policy: { timingAdjustments: ['too long'] } } },
+      'warning timing.contradictory',
+      '-s ttl=8 -s loop_wait=2 -s retry_timeout=3',
+    ],
+    ['watchdog', { n2: { policy: { watchdogConflict: 'too short' } } }, 'error timing.watchdog n2'],
+    [
+      'delay',
+      { n2: settings({ recovery_min_apply_delay: setting('1h') }) },
+      'warning timing.delayed-candidate n2',
+    ],
+    [
+      'delay, tagged',
+      { n2: settings({ recovery_min_apply_delay: setting('1h') }), standby: nofailover },
+      '',
+    ],
+  ],
+  api: [
+    ['open', { n2: { api: { password: false } } }, 'warning api.no-password n2'],
+    ['client certificates', { n2: { api: { password: false, clientCertificates: true } } }, ''],
+  ],
+  certificates: [
+    ['14 days', { n1: { certificates: [dates('2030-06-15')] } }, ''],
+    [
+      '13 days',
+      { n1: { certificates: [dates('2030-06-14')] } },
+      'warning certificates.expiring n1',
+    ],
+    [
+      'early',
+      { n1: { postgresCertificates: known([dates('2031-01-01', '2030-07-01')]) } },
+      'error certificates.not-yet-valid n1',
+    ],
+    [
+      'renewed, not reloaded',
+      { n1: logins({ certificate: dates('2030-05-31') }) },
+      'error certificates.expired n2',
+      'pg_reload_conf',
+    ],
+  ],
+};
+
+const GUIDE = readFileSync(new URL('../../../docs/guide/doctor.md', import.meta.url), 'utf8');
+
+describe.each(Object.entries(TABLE))('the %s check', (_check, rows) => {
+  it.each(rows.map(([name, changes, results, text]) => ({ name, changes, results, text })))(
+    '$name',
+    ({ changes, results, text }) => {
+      const { findings, unchecked } = examine(factsWith(changes));
+      const found = [
+        ...findings.map(({ severity, id, member }) => [severity, id, member]),
+        ...unchecked.map(({ checks, member }) => ['unchecked', checks, member]),
+      ];
+      expect(found.map((words) => words.join(' ').trim()).join(', ')).toBe(results);
+      const texts = findings.flatMap(({ problem, remedy }) => [
+        problem,
+        ...remedy.flatMap(Object.values),
+      ]);
+      if (text !== undefined) expect(texts.join('\n')).toContain(text);
+      for (const { id } of findings) expect(GUIDE).toContain(`\`${id}\``);
+    },
+  );
+});
+
+it('passes nothing when nothing answers', () => {
+  const report = examine(factsWith({ facts: { leader: UNKNOWN, status: UNKNOWN, members: [] } }));
+  expect(report).toMatchObject({ passed: [], findings: [{ id: 'failover.cluster-unreadable' }] });
+});

@@ -1,0 +1,47 @@
+/** `doctor` with members that give no diagnostics, and the quoting of its output. */
+import { execFileSync } from 'node:child_process';
+import { expect, it } from 'vitest';
+import { TlsError } from '../../../src/base/net/tls.ts';
+import { reportText } from '../../../src/ctl/doctor/command.ts';
+import { examine } from '../../../src/ctl/doctor/examine.ts';
+import { shell, tenurectl } from '../../../src/ctl/doctor/remedies.ts';
+import { Scene } from '../scene.ts';
+import { diagnostics, factsWith } from './facts.ts';
+
+it.each([
+  ['Patroni or an older Tenure', { status: 501 }, 0],
+  ['ctl.authentication', { status: 401 }, 0],
+  ['restapi.allowlist', { status: 403 }, 0],
+  ['cannot read its diagnostics', { text: '{"name": 1}' }, 0],
+  ['leads to n1 of cluster demo', { text: JSON.stringify(diagnostics('n1')) }, 0],
+  ['ERROR failover.no-daemon', new Error('connection refused'), 1],
+  ['ERROR certificates.rejected on n1', new TlsError('certificate has expired'), 1],
+])('passes nothing and says "%s"', async (text, reply, code) => {
+  const scene = await Scene.of();
+  scene.reply = () => reply;
+  const output = await scene.said('doctor');
+  expect(output).toContain(text);
+  expect(output).toContain('Passed: none');
+  expect(await scene.run('doctor')).toBe(code);
+  expect(await scene.run('--strict', 'doctor')).toBe(1);
+});
+
+it('quotes words so that bash reads them back', () => {
+  const words = ['', 'a b', "it's", `'$HOME' "x"`, '`echo`', '*', '~', "a\n'\\\u001b\u0085ü"];
+  expect(execFileSync('bash', ['-c', shell('printf', '%s|', ...words)], { encoding: 'utf8' })).toBe(
+    `${words.join('|')}|`,
+  );
+});
+
+it('repeats the global options, and keeps a name from being read as an option', () => {
+  const facts = factsWith({ facts: { options: ['-c', 'my file'] } });
+  expect(tenurectl(facts, 'restart', ['-n'], ['--pending'])).toBe(
+    "tenurectl -c 'my file' restart --pending -- demo -n",
+  );
+});
+
+it('sends no control character to the terminal', () => {
+  expect(reportText(examine(factsWith({ facts: { scope: 'a\u001b[2J' } })))).toContain(
+    'Cluster a\\x1b[2J: 0 errors',
+  );
+});
