@@ -379,3 +379,12 @@ it('passes nothing when nothing answers', () => {
   const report = examine(factsWith({ facts: { leader: UNKNOWN, status: UNKNOWN, members: [] } }));
   expect(report).toMatchObject({ passed: [], findings: [{ id: 'failover.cluster-unreadable' }] });
 });
+
+it('does not rely on a candidate whose daemon has just stopped answering', () => {
+  const members = factsWith().members.with(1, {
+    name: 'n2',
+    diagnostics: UNKNOWN,
+    unreachable: true,
+  });
+  expect(examine(factsWith({ facts: { members } })).passed).not.toContain('failover');
+});

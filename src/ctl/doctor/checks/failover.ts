@@ -40,6 +40,9 @@ export function* checkFailover(facts: Facts): Results {
       impact: 'Load balancers have no primary to send writes to.',
       remedy: [askWhy(facts)],
     };
+  // The cluster status may be from before a daemon stopped answering.
+  for (const { name, diagnostics, unreachable } of facts.members)
+    if (unreachable) yield* need(name, diagnostics);
   const status = yield* need(null, facts.status);
   if (status === null) return;
   for (const member of status.members) yield* checkMember(facts, member);
