@@ -114,6 +114,7 @@ export const mutants: readonly Mutant[] = [
   },
   {
     id: 'D7',
+    file: 'src/api/facts.ts',
     fault: 'a demotion has begun, the facts are from before it',
     rule: 'health: state and role count as well as facts, so the next answer is 503',
     test: 'test/api/health.test.ts',
