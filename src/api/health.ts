@@ -6,6 +6,7 @@
  * and after the demotion began (D7). This version leads no standby cluster, so the standby leader's
  * check never passes.
  */
+import { replicationState } from '../core/model/replication-state.ts';
 import { textOf } from '../core/model/text.ts';
 import { syncRole } from '../protocol/cluster-body.ts';
 import type { Snapshot } from '../status/status.ts';
@@ -79,7 +80,8 @@ function isReplica(snapshot: Snapshot, query: URLSearchParams): boolean {
   const sql = servingPostgres(snapshot);
   if (sql === null || !sql.inRecovery || snapshot.settings.tags.noloadbalance) return false;
   const wanted = query.get('replication_state') || null;
-  if (wanted !== null && wanted !== sql.walReceiver?.status) return false;
+  if (wanted !== null && wanted !== replicationState(sql) && wanted !== sql.walReceiver?.status)
+    return false;
   const allowed = parseBytes(query.get('lag'));
   const leader = leaderPosition(snapshot, sql);
   if (allowed === null || leader === null) return true;

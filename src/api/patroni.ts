@@ -6,6 +6,7 @@
 import { PATRONI_PROTOCOL_VERSION, TENURE_VERSION } from '../base/version.ts';
 import type { JobState, MemberState, SqlFacts } from '../core/model/model.ts';
 import { pendingReasons, scheduledFields } from '../core/model/published.ts';
+import { replicationState } from '../core/model/replication-state.ts';
 import { seenOf } from '../core/sync/eligibility.ts';
 import { syncRole } from '../protocol/cluster-body.ts';
 import type { Snapshot } from '../status/status.ts';
@@ -55,8 +56,7 @@ function postgresFields(snapshot: Snapshot): Fields {
     ...positionFields(sql),
     ...(sql.inRecovery && syncFields(snapshot)),
     timeline: sql.timeline,
-    ...(sql.inRecovery &&
-      sql.walReceiver?.status === 'streaming' && { replication_state: 'streaming' }),
+    ...(replicationState(sql) !== null && { replication_state: replicationState(sql) }),
     ...(sql.walSenders.length > 0 && { replication: sql.walSenders.map(replicationFields) }),
   };
 }

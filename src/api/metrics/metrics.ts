@@ -5,6 +5,7 @@
 
 import { PATRONI_PROTOCOL_VERSION } from '../../base/version.ts';
 import type { MemberState } from '../../core/model/model.ts';
+import { replicationState } from '../../core/model/replication-state.ts';
 import { syncRole } from '../../protocol/cluster-body.ts';
 import type { ClusterStatus } from '../../protocol/cluster-status.ts';
 import type { Snapshot } from '../../status/status.ts';
@@ -176,8 +177,8 @@ export const PATRONI_METRICS: readonly Metric<Snapshot>[] = [
   {
     name: 'patroni_postgres_in_archive_recovery',
     type: 'gauge',
-    help: 'Always 0: WAL from an archive is not told apart.',
-    samples: whereVersionIsKnown(() => false),
+    help: '1 on a replica that has a restore_command and does not stream.',
+    samples: whereVersionIsKnown((sql) => replicationState(sql) === 'in archive recovery'),
   },
   {
     name: 'patroni_postgres_server_version',

@@ -110,7 +110,10 @@ export const tagQuery = (): z.ZodObject =>
 export const replicaQuery = (): z.ZodType =>
   tagQuery().extend({
     lag: maxLag(),
-    replication_state: z.string().optional().describe('Required WAL receiver status: streaming.'),
+    replication_state: z
+      .string()
+      .optional()
+      .describe('Required state: streaming, or in archive recovery.'),
   });
 
 export const readinessQuery = (): z.ZodType =>
