@@ -39,6 +39,8 @@ export interface OwnMethod {
   readonly noParameters: boolean;
   /** Wants the data directory as it is. */
   readonly keepData: boolean;
+  /** Works without a server to copy from. */
+  readonly noLeader?: true;
 }
 
 export interface BootstrapMethod {

@@ -2,6 +2,7 @@
  * The seam to the local PostgreSQL: facts out, work in. Owned by the loop; the simulator implements
  * the same interface. Nothing here decides anything about the cluster.
  */
+import type { Backup } from '../core/model/backup.ts';
 import type { PostgresFacts, Upstream, UpstreamFacts, WalPoint } from '../core/model/model.ts';
 import type { OwnMethod, ToolOptions } from './options.ts';
 
@@ -235,7 +236,7 @@ export interface Postgres {
    * directories are cleared too; default: the data directory and what it links to are replaced
    */
   clone(
-    from: Upstream,
+    from: Upstream | Backup,
     progress: Progress,
     signal: AbortSignal,
     basebackup?: boolean,

@@ -1,8 +1,10 @@
 /** Making this node a copy of another: pg_basebackup (C-6.7, rules S7, S8). */
+
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { messageOf } from '../../base/errors.ts';
 import { fileMode, readIfThere, syncFolder, writeAtomically } from '../../base/files.ts';
+import type { Backup } from '../../core/model/backup.ts';
 import { sharedUntil } from '../../core/model/history.ts';
 import { formatLsn } from '../../core/model/lsn.ts';
 import type { Upstream, UpstreamFacts } from '../../core/model/model.ts';
@@ -50,7 +52,7 @@ import {
  */
 export async function cloneServer(
   parts: Parts,
-  from: Upstream,
+  from: Upstream | Backup,
   progress: Progress,
   signal: AbortSignal,
   basebackup = false,
@@ -58,22 +60,26 @@ export async function cloneServer(
 ): Promise<void> {
   const { places, options, configuration } = parts;
   const configured = configuration.settings.making?.replicaMethods;
-  const methods = (basebackup ? null : configured) ?? ['basebackup'];
+  const listed = (basebackup ? null : configured) ?? (['basebackup'] as const);
+  const methods = listed.filter(
+    (method) => 'host' in from || (method !== 'basebackup' && method.noLeader),
+  );
   // Options that cannot be used are found before anything is touched.
   const chosen = methods.includes('basebackup') ? await backupOptions(parts) : [];
   await refuseRunning(parts);
   await endOrphans(parts, ctlTimeout(options));
   await refuseUnseen(parts);
-  const source = new Source(parts, from, signal);
-  const facts = await source.identify();
+  const origin = await originOf(parts, from, signal);
   if (oldData === 'keep') await moveAside(parts);
-  const request = { parts, from, source, facts, progress, signal, discard: oldData === 'discard' };
-  let failure = new PostgresError('create_replica_methods names no method');
+  const request = { parts, ...origin, progress, signal, discard: oldData === 'discard' };
+  let failure = new PostgresError(
+    `create_replica_methods names no method${origin.source === null ? ' with no_leader' : ''}`,
+  );
   let made = false;
   for (const method of methods) {
     try {
-      if (method === 'basebackup') await withBasebackup(request, chosen);
-      else await withOwnMethod(request, method);
+      if (method !== 'basebackup') await withOwnMethod(request, method);
+      else if (request.source !== null) await withBasebackup(request, chosen);
       made = true;
       break;
     } catch (error) {
@@ -90,17 +96,38 @@ export async function cloneServer(
   await removeLeftovers(places, null, parts.log);
 }
 
-/** What every method is told. */
-interface CopyRequest {
-  readonly parts: Parts;
+interface FromServer {
   readonly from: Upstream;
   readonly source: Source;
   readonly facts: UpstreamFacts;
+}
+
+interface FromBackup {
+  readonly from: Backup;
+  readonly source: null;
+  readonly facts: { readonly name: string; readonly systemIdentifier: string | null };
+}
+
+type Origin = FromServer | FromBackup;
+
+async function originOf(
+  parts: Parts,
+  from: Upstream | Backup,
+  signal: AbortSignal,
+): Promise<Origin> {
+  if (!('host' in from)) return { from, source: null, facts: { ...from, name: 'the cluster' } };
+  const source = new Source(parts, from, signal);
+  return { from, source, facts: await source.identify() };
+}
+
+/** What every method is told. */
+type CopyRequest = Origin & {
+  readonly parts: Parts;
   /** Left-over WAL and tablespace directories are cleared too. */
   readonly discard: boolean;
   readonly progress: Progress;
   readonly signal: AbortSignal;
-}
+};
 
 async function markerFor(
   request: CopyRequest,
@@ -115,17 +142,25 @@ async function markerFor(
   // A program's links may lead to another server's folders.
   const linked = former?.program === true ? [] : await linkedParts(parts.places.dataDir);
   const incarnation = newIncarnation();
-  const tablespaces = await source
-    .wait((ms) => parts.upstreams.tablespaces(from, ms))
-    .catch((error: unknown) => {
-      parts.log('info', `could not list the tablespaces of ${from.name}: ${messageOf(error)}`);
-      return [];
-    });
+  const tablespaces =
+    source === null
+      ? []
+      : await source
+          .wait((ms) => parts.upstreams.tablespaces(from, ms))
+          .catch((error: unknown) => {
+            parts.log(
+              'info',
+              `could not list the tablespaces of ${from.name}: ${messageOf(error)}`,
+            );
+            return [];
+          });
   if (signal.aborted) throw new PostgresError('the clone was cancelled');
   const targets = await emptyTargets(chosen, tablespaces);
   // Only pg_basebackup has options here: where a custom method puts tablespaces is not known.
   const leftovers =
-    discard && chosen.length > 0 ? await leftoverTargets(request, chosen, tablespaces) : [];
+    discard && chosen.length > 0 && request.source !== null
+      ? await leftoverTargets(request, chosen, tablespaces)
+      : [];
   const elsewhere = [
     ...new Set([...(former?.elsewhere ?? []), ...linked, ...targets, ...leftovers]),
   ];
@@ -135,7 +170,7 @@ async function markerFor(
   return {
     kind: 'clone',
     startedAt: parts.clock.wall().toISOString(),
-    from: `${from.host}:${from.port}`,
+    from: source === null ? null : `${from.host}:${from.port}`,
     folder: await folderFor(incarnation),
     swapping: false,
     incarnation,
@@ -145,7 +180,10 @@ async function markerFor(
   };
 }
 
-async function withBasebackup(request: CopyRequest, chosen: readonly string[]): Promise<void> {
+async function withBasebackup(
+  request: CopyRequest & FromServer,
+  chosen: readonly string[],
+): Promise<void> {
   const { parts } = request;
   await refuseIrreplaceable(parts);
   const other = await othersInWal(chosen);
@@ -175,8 +213,8 @@ async function clearAfterProgram(parts: Parts): Promise<void> {
 
 /** C-6.7; the directory is what the program leaves, if that is a copy of the leader's cluster. */
 async function withOwnMethod(request: CopyRequest, method: OwnMethod): Promise<void> {
-  const { parts, from, progress, signal } = request;
-  const { places, options, markers, clock } = parts;
+  const { parts, from, source, progress, signal } = request;
+  const { places, options, markers } = parts;
   if (!method.keepData) {
     await refuseIrreplaceable(parts);
     await clearAfterProgram(parts);
@@ -188,8 +226,12 @@ async function withOwnMethod(request: CopyRequest, method: OwnMethod): Promise<v
     await emptyParts(marker.elsewhere ?? []);
   }
   progress(`running ${method.name}`);
-  const { dsn, env } = await toolLogin(options.pgpassPath, 'postgres', options.replication, from);
+  const { dsn, env } =
+    source === null
+      ? { dsn: '', env: {} }
+      : await toolLogin(options.pgpassPath, 'postgres', options.replication, from);
   await runMethod(
+    parts,
     method,
     [
       ['scope', options.scope],
@@ -198,7 +240,6 @@ async function withOwnMethod(request: CopyRequest, method: OwnMethod): Promise<v
       ['connstring', dsn],
     ],
     {
-      clock,
       signal,
       limits: { ...methodLimits(parts), timeoutMs: timeoutsOf(parts).cloneMs },
       env,
@@ -217,6 +258,7 @@ async function withOwnMethod(request: CopyRequest, method: OwnMethod): Promise<v
  * @throws PostgresError it is
  */
 async function refuseOtherFuture({ parts, from, source }: CopyRequest): Promise<void> {
+  if (source === null) return;
   // Another one may lead since the program began.
   const facts = await source.identify().catch(() => null);
   if (facts === null) return;
@@ -228,7 +270,7 @@ async function refuseOtherFuture({ parts, from, source }: CopyRequest): Promise<
   );
 }
 
-type Copy = CopyRequest & BasebackupRequest;
+type Copy = CopyRequest & FromServer & BasebackupRequest;
 
 async function beside(
   copy: Copy,
@@ -300,13 +342,16 @@ async function fill(
   await makeStandby(copy, folder);
 }
 
-async function makeStandby({ parts, facts, progress }: CopyRequest, folder: string): Promise<void> {
+async function makeStandby(
+  { parts, source, facts, progress }: CopyRequest,
+  folder: string,
+): Promise<void> {
   progress('checking the copy');
   refuseOld(await dataVersion({ ...parts.places, dataDir: folder }));
   const control = await readControl(parts, folder, ctlTimeout(parts.options));
-  if (control.systemIdentifier !== facts.systemIdentifier) {
+  if (facts.systemIdentifier !== null && control.systemIdentifier !== facts.systemIdentifier) {
     throw new PostgresError(
-      `clone: the copy has system identifier ${control.systemIdentifier}, its source ${facts.systemIdentifier}`,
+      `clone: the copy has system identifier ${control.systemIdentifier}, ${source === null ? facts.name : 'its source'} ${facts.systemIdentifier}`,
     );
   }
   const auto = join(folder, 'postgresql.auto.conf');
@@ -343,12 +388,12 @@ async function refuseIrreplaceable(parts: Parts): Promise<void> {
 }
 
 /** A data directory of another cluster is never given up for a copy (S7). */
-async function refuseOtherCluster(parts: Parts, facts: UpstreamFacts): Promise<void> {
+async function refuseOtherCluster(parts: Parts, facts: Origin['facts']): Promise<void> {
   const own = await readControl(parts, parts.places.dataDir, ctlTimeout(parts.options)).catch(
     () => null,
   );
   if (own === null || own.systemIdentifier === facts.systemIdentifier) return;
   throw new PostgresError(
-    `clone: the data directory has system identifier ${own.systemIdentifier}, ${facts.name} has ${facts.systemIdentifier}`,
+    `clone: the data directory has system identifier ${own.systemIdentifier}, ${facts.name} has ${facts.systemIdentifier ?? 'none yet'}`,
   );
 }

@@ -31,18 +31,18 @@ export async function runBootstrapMethod(
   progress: Progress,
   signal: AbortSignal,
 ): Promise<void> {
-  const { options, places, clock } = parts;
+  const { options, places } = parts;
   for (const folder of [places.dataDir, places.configDir])
     await mkdir(folder, { recursive: true, mode: 0o700 });
   progress(`running ${program.name}`);
   await runMethod(
+    parts,
     program,
     [
       ['scope', options.scope],
       ['datadir', places.dataDir],
     ],
     {
-      clock,
       signal,
       limits: methodLimits(parts),
       onLine: (line) => progress(`${program.name}: ${line}`),

@@ -1,50 +1,71 @@
 /** The operator's own ways to make a cluster or a replica: command lines with fixed parameters (C-6.7). */
-import type { Clock } from '../../base/clock.ts';
-import { failureOf, run } from '../exec/run.ts';
+
+import { failureOf, type RunResult, run } from '../exec/run.ts';
 import { shellWords } from '../exec/tool-options.ts';
 import { limitHint, type ToolLimits } from '../exec/tool-progress.ts';
 import type { OwnMethod } from '../options.ts';
+import type { Parts } from '../parts.ts';
 import { PostgresError } from '../postgres.ts';
+import { liftNestedCopy, withoutDirectory } from './script-directory.ts';
 
 /** What the program is told beside its options, in this order; null values are left out. */
 export type Parameters = readonly (readonly [name: string, value: string | null])[];
 
+/** How programs say that they wanted to create a directory. mkdir's reason may be translated. */
+const FOUND_DIRECTORY = /(?:file|directory|already) ?exists|EEXIST|^mkdir: /im;
+
 /**
- * Runs it to its end.
+ * Runs it to its end. Scripts written for Patroni may create the data directory, while others rely on
+ * finding it. So only a script that complains about it is run again without it: after a failed `cd`,
+ * another one would work in the wrong place.
  * @throws PostgresError it is not there, or ended with anything but 0
  */
 export async function runMethod(
+  { clock, places, log }: Pick<Parts, 'clock' | 'places' | 'log'>,
   method: OwnMethod,
   parameters: Parameters,
   context: {
-    readonly clock: Clock;
     readonly signal: AbortSignal;
     readonly limits: ToolLimits;
     readonly env?: Readonly<Record<string, string>>;
     readonly onLine: (line: string) => void;
   },
 ): Promise<void> {
-  const { clock, signal, limits, env = {}, onLine } = context;
+  const { signal, limits, env = {}, onLine } = context;
   const [file, ...words] = shellWords(method.command);
   if (file === undefined) throw new PostgresError(`${method.name}: the command is empty`);
   const given = Object.entries(method.options).map(([name, value]) => `--${name}=${value}`);
   const fixed = parameters.flatMap(([name, value]) =>
     value === null ? [] : [`--${name}=${value}`],
   );
-  const result = await run({
-    file,
-    args: [...words, ...given, ...(method.noParameters ? [] : fixed)],
-    clock,
-    ...limits,
-    signal,
-    locale: 'inherited',
-    own: true,
-    env,
-    onLine,
-  });
+  const attempt = (): Promise<RunResult> =>
+    run({
+      file,
+      args: [...words, ...given, ...(method.noParameters ? [] : fixed)],
+      clock,
+      ...limits,
+      signal,
+      locale: 'inherited',
+      own: true,
+      env,
+      onLine,
+    });
+  let result = await attempt();
+  const failed = result.exitCode !== 0 && !result.timedOut && !signal.aborted;
+  if (failed && FOUND_DIRECTORY.test(`${result.stdout}\n${result.stderr}`)) {
+    const first = result;
+    const again = (): Promise<RunResult> => {
+      log(
+        'info',
+        `running ${method.name} again without the empty data directory, so that it can create it: ${failureOf(first)}`,
+      );
+      return attempt();
+    };
+    result = (await withoutDirectory(places.dataDir, again)) ?? first;
+  }
   if (signal.aborted) throw new PostgresError(`${method.name} was cancelled`);
   // A script may answer SIGTERM with exit code 0.
-  if (result.exitCode === 0 && !result.timedOut) return;
+  if (result.exitCode === 0 && !result.timedOut) return await liftNestedCopy(places.dataDir);
   const failure = failureOf(result, limits.timeoutMs) + limitHint(result, 'clone_timeout');
   throw new PostgresError(`${method.name}: ${failure}`);
 }
