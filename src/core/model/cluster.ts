@@ -70,6 +70,8 @@ export interface TenureRecord {
   readonly incarnation: string | null;
   /** Its PostgreSQL recently kept crashing as the primary. */
   readonly crashLoop?: true;
+  /** Whether it runs as a member of a standby cluster. Absent: its version cannot. */
+  readonly standbyCluster?: boolean;
 }
 
 export interface Member extends MemberRecord {
@@ -238,6 +240,8 @@ export interface ClusterView {
   readonly handover: Handover | null;
   /** `tenure/floor`: the last marker that had a floor, however many have led since. */
   readonly floor: Handover | null;
+  /** `tenure/demotion`: where the primary's WAL ended when this cluster last became a standby cluster. */
+  readonly demotion?: Handover;
   readonly unconfirmed: Unconfirmed | null;
   /** How often this daemon has seen the store become another one, restored or replaced; not there: never. */
   readonly replaced?: number;

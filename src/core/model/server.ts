@@ -70,6 +70,8 @@ export interface WalSenderFacts {
   readonly syncState: string;
   readonly syncPriority: number;
   readonly flushLsn: number | null;
+  /** Absent: the client reports none. */
+  readonly replayLsn?: number;
   /** Physical slot that it streams from; null: none. */
   readonly slotName: string | null;
   /** When the connection was made, as PostgreSQL says it: with the pid, its identity. */
@@ -116,6 +118,8 @@ export interface SqlFacts {
   readonly slots: readonly SlotFacts[];
   /** Standby: an upstream is configured, so that a walreceiver that ends comes back. */
   readonly follows: boolean;
+  /** Standby: restore_command is set. */
+  readonly hasRestoreCommand?: true;
   /** synchronous_standby_names as the server has it now. */
   readonly synchronousStandbyNames: string;
   /** Some commit waits for standbys. */

@@ -61,15 +61,21 @@ export interface Settings {
   readonly synchronousNodeCount: number;
   /** Bytes that a synchronous standby may be behind; 0 or less: no bound. */
   readonly maximumLagOnSyncnode: number;
+  /** The primary's synchronous_commit is remote_apply: commits wait for replay. */
+  readonly remoteApply?: true;
   /** synchronous_standby_names as the user has it: in force while synchronous mode is off. */
   readonly userSynchronousStandbyNames: string;
   /** Time for a fast stop of a primary in synchronous modes; 0: as long as any other (contract 5.13). */
   readonly primaryStopTimeoutMs: number;
-  /** A standby cluster is asked for, which this version does not run. */
+  /** The leader replicates from another cluster, and no member is promoted. */
   readonly standbyCluster: boolean;
+  /** The hosts of `standby_cluster`; absent or empty: none, as with an archive alone. */
+  readonly remoteServers?: readonly { readonly host: string; readonly port: number }[];
   readonly tags: Tags;
   /** A `bootstrap` section is configured. */
   readonly mayBootstrap: boolean;
+  /** A replica method has `no_leader`. */
+  readonly clonesWithoutLeader?: true;
 }
 
 /** What is not understood as "off" is taken as asked for: to ignore it could cost commits. */
@@ -80,10 +86,11 @@ export function synchronousModeOf(value: unknown): Settings['synchronousMode'] {
   return ['off', 'false', 'no', '0'].includes(word) ? 'off' : 'on';
 }
 
-/** Whether `standby_cluster` of `/config` asks for one. */
+/** Whether `standby_cluster` of `/config` asks for one: as in Patroni, it must name a source of WAL. */
 export function asksForStandbyCluster(section: unknown): boolean {
-  if (section === undefined || section === null || section === false) return false;
-  return !(typeof section === 'object' && Object.keys(section).length === 0);
+  if (typeof section !== 'object' || section === null) return false;
+  const { host, port, restore_command } = section as Readonly<Record<string, unknown>>;
+  return Boolean(host || port || restore_command);
 }
 
 /** The keys of `/config` that name permanent slots, in order of precedence. */

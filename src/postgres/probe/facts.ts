@@ -42,7 +42,7 @@ export const FACTS_SQL = `SELECT json_build_object(
   'senders', (SELECT coalesce(json_agg(json_build_object('pid', r.pid, 'name', a.application_name,
       'user', pg_get_userbyid(a.usesysid), 'address', host(a.client_addr), 'state', r.state,
       'sync', sync_state, 'priority', sync_priority, 'flush', flush_lsn::text, 'slot', s.slot_name,
-      'replied', to_char(r.reply_time, ${TIME}),
+      'replay', replay_lsn::text, 'replied', to_char(r.reply_time, ${TIME}),
       'started', to_char(a.backend_start, ${TIME})) ORDER BY r.pid), '[]')
       FROM ${SENDERS} r JOIN ${ACTIVITY} a ON a.pid = r.pid LEFT JOIN ${SLOTS} s ON s.active_pid = r.pid
       WHERE NOT (r.state = 'startup' AND a.application_name = 'Tenure')),
@@ -52,6 +52,7 @@ export const FACTS_SQL = `SELECT json_build_object(
       ORDER BY slot_name), '[]')
       FROM ${SLOTS} s),
   'follows', pg_is_in_recovery() AND current_setting('primary_conninfo') <> '',
+  'restores', pg_is_in_recovery() AND current_setting('restore_command') <> '',
   'synchronous', current_setting('synchronous_standby_names'),
   'waiting', CASE WHEN pg_is_in_recovery() OR current_setting('synchronous_standby_names') = ''
       THEN '[]' ELSE (SELECT coalesce(json_agg(id), '[]') FROM (SELECT pid || '/' ||
@@ -102,6 +103,7 @@ interface Document {
     readonly sync: string | null;
     readonly priority: number | null;
     readonly flush: string | null;
+    readonly replay?: string | null;
     readonly slot: string | null;
     readonly started: string | null;
     readonly replied?: string | null;
@@ -116,6 +118,7 @@ interface Document {
     readonly lost?: boolean;
   }[];
   readonly follows: boolean;
+  readonly restores?: boolean;
   readonly synchronous: string;
   readonly waiting: readonly string[];
   /** The file is read again only where a setting waits. */
@@ -176,6 +179,7 @@ export function parseFacts(text: string | null | undefined): ServerFacts {
         syncState: sender.sync ?? '',
         syncPriority: sender.priority ?? 0,
         flushLsn: position(sender.flush),
+        ...(sender.replay && { replayLsn: parseLsn(sender.replay) }),
         slotName: sender.slot,
         startedAt: sender.started ?? '',
         ...(sender.replied && { repliedAt: sender.replied }),
@@ -190,6 +194,7 @@ export function parseFacts(text: string | null | undefined): ServerFacts {
         ...(slot.lost && { lost: true as const }),
       })),
       follows: document.follows,
+      ...(document.restores && { hasRestoreCommand: true as const }),
       synchronousStandbyNames: document.synchronous,
       commitsWait: document.waiting.length > 0,
       waitingCommits: document.waiting,
