@@ -15,6 +15,8 @@ export interface Config extends LocalConfig {
   readonly tenure: LocalConfig['tenure'] & { readonly state_dir: string };
   /** `bootstrap.dcs` as written, without unusable values: it becomes `/config`, so nothing in it may be rounded. */
   readonly bootstrapDynamic: Tree;
+  /** `tags` as written, for their order and quoting. */
+  readonly typedTags?: Tree;
   /** Bad values outside `bootstrap` that cost a warning only, one line each. */
   readonly tolerated?: readonly string[];
   /** Keys of `postgresql` that the file names and leaves empty. */

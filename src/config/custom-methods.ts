@@ -33,14 +33,8 @@ export function methodOf(name: string, section: unknown): OwnMethod {
     ),
     noParameters: flag('no_params'),
     keepData: flag('keep_data'),
+    ...((flag('no_leader') || flag('no_master')) && { noLeader: true }),
   };
-}
-
-/** It could make a replica while nobody leads. */
-export function needsNoLeader(section: unknown): boolean {
-  return (
-    isObject(section) && [section.no_leader, section.no_master].some((value) => parseBoolean(value))
-  );
 }
 
 /**

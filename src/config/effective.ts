@@ -54,11 +54,24 @@ export function effectiveSettings(
     useSlots,
     ...synchronousPolicy(read),
     standbyCluster: asksForStandbyCluster(read.raw.standby_cluster),
-    tags: effectiveTags(config.tags),
+    tags: effectiveTags(config.tags, config.typedTags),
     mayBootstrap: config.bootstrap !== undefined,
+    ...(hasNoLeaderMethod(server) && { clonesWithoutLeader: true }),
+    ...(waitsForReplay(server) && { remoteApply: true }),
     userSynchronousStandbyNames: server.parameters.synchronous_standby_names ?? '',
   };
   return { settings, server, scripts: scripts(config, read), warnings };
+}
+
+function hasNoLeaderMethod({ making }: ServerSettings): boolean {
+  return (making?.replicaMethods ?? []).some(
+    (method) => method !== 'basebackup' && method.noLeader,
+  );
+}
+
+function waitsForReplay({ parameters, byRole }: ServerSettings): boolean {
+  const commit = byRole?.primary.parameters.synchronous_commit ?? parameters.synchronous_commit;
+  return commit?.toLowerCase() === 'remote_apply';
 }
 
 /** It confirms commits that a synchronous standby may not have on its disk (field D41). */

@@ -112,6 +112,7 @@ function completed(
       pgpass: resolve(local.postgresql.pgpass ?? join(environment.HOME ?? homedir(), 'pgpass')),
     },
     tenure: { ...local.tenure, state_dir: stateDirectory },
+    typedTags: isObject(tree.tags) ? tree.tags : {},
     bootstrapDynamic: isObject(bootstrap.dcs) ? bootstrap.dcs : {},
   };
 }

@@ -4,7 +4,7 @@ import { BASEBACKUP_OWN, REWIND_OWN } from '../postgres/exec/tool-options.ts';
 import type { OwnMethod } from '../postgres/options.ts';
 import type { MakingSettings, RoleSettings, ServerSettings } from '../postgres/postgres.ts';
 import type { Config } from './config.ts';
-import { methodOf, needsNoLeader } from './custom-methods.ts';
+import { methodOf } from './custom-methods.ts';
 import type { Dynamic } from './dynamic.ts';
 import { effectiveParameters, effectiveRecovery, isSharedByAll } from './parameters.ts';
 import { toolOptionList } from './schema/values.ts';
@@ -68,12 +68,6 @@ function makingSettings([local, dynamic]: Layers, warnings: string[]): MakingSet
   const methods = names.map((name): 'basebackup' | OwnMethod =>
     name === 'basebackup' ? name : methodOf(name, sections[name]),
   );
-  for (const name of names) {
-    if (name !== 'basebackup' && needsNoLeader(sections[name]))
-      warnings.push(
-        `postgresql.${name}.no_leader is not supported yet: replicas are created only while there is a leader`,
-      );
-  }
   const options = (key: 'basebackup' | 'rewind', own: ReadonlySet<string>) =>
     toolOptionList(
       allowedOptions(`postgresql.${key}`, local[key] ?? dynamic[key] ?? [], own, warnings),

@@ -2,6 +2,7 @@
 
 import type { Tags } from '../core/model/settings.ts';
 import { parseTags } from '../core/model/tags.ts';
+import type { Tree } from './merge.ts';
 import type { LocalConfig } from './schema/schema.ts';
 
 type LocalTags = LocalConfig['tags'];
@@ -14,8 +15,25 @@ const PRIORITY_OF: Readonly<Record<string, string>> = {
   nosync: 'sync_priority',
 };
 
-export function effectiveTags(tags: LocalTags): Tags {
-  return { ...parseTags(tags), raw: publishedTags(tags) };
+export function effectiveTags(tags: LocalTags, typed: Tree = {}): Tags {
+  return { ...parseTags(tags), raw: asTyped(publishedTags(tags), typed) };
+}
+
+/**
+ * Restores the file's order, and the quotes of a priority. Booleans stay booleans: Patroni would take
+ * the text "false" for true, and other members would not wait for this one (see `staysOutOfRace`).
+ */
+function asTyped(published: Tree, typed: Tree): Tree {
+  const names = Object.keys({ ...typed, ...published }).filter((name) =>
+    Object.hasOwn(published, name),
+  );
+  return Object.fromEntries(
+    names.map((name) => {
+      const value = published[name];
+      const quoted = typeof value === 'number' && typed[name] === String(value);
+      return [name, quoted ? typed[name] : value];
+    }),
+  );
 }
 
 function publishedTags(tags: LocalTags): Readonly<Record<string, unknown>> {

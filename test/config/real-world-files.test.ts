@@ -27,8 +27,7 @@ it.each([
   // What is in /config once this member has made the cluster.
   const stored = initialDynamicConfiguration(config);
   const effective = effectiveSettings(config, stored, { allMembersRunTenure: true });
-  const noLeader = name === 'operator.yml' ? ['postgresql.wal_e.no_leader'] : [];
-  expect(effective.warnings.map((line) => line.split(' ')[0])).toEqual(noLeader);
+  expect(effective.warnings).toEqual([]);
 });
 
 test('create_replica_method, the former name, decides how a replica is made', () => {

@@ -112,11 +112,14 @@ describe('methods', () => {
     expect(server.making?.replicaMethods[0]).toMatchObject({ name: 'pgbackrest', keepData: true });
   });
 
-  it('that need no leader are not waited for in vain without a word', () => {
-    const { warnings } = effective('  create_replica_methods: [wal_e]\n  wal_e: {no_leader: 1}\n');
-    expect(warnings).toEqual([
-      'postgresql.wal_e.no_leader is not supported yet: replicas are created only while there is a leader',
-    ]);
+  it.each([
+    ['no_leader: 1', true],
+    ['no_master: on', true],
+    ['no_leader: 0', undefined],
+  ])('with %s run without a leader: %s', (key, wanted) => {
+    const found = effective(`  create_replica_methods: [wal_e]\n  wal_e: {${key}}\n`);
+    expect(found.warnings).toEqual([]);
+    expect(found.settings.clonesWithoutLeader).toBe(wanted);
   });
 
   it('that make the cluster have to say how', () => {
@@ -207,4 +210,14 @@ it('takes recovery settings also from parameters, as Patroni does since PostgreS
     recovery_min_apply_delay: '1h',
     archive_cleanup_command: 'own',
   });
+});
+
+it('publishes tags in the order and with the quotes of the file, but booleans as booleans', () => {
+  const { tags } = effective(
+    'tags: {zone: a, sync_priority: 3, failover_priority: "2", nofailover: "false", nostream: off}\n',
+  ).settings;
+  expect(JSON.stringify(tags.raw)).toBe(
+    '{"zone":"a","sync_priority":3,"failover_priority":"2","nofailover":false}',
+  );
+  expect(tags).toMatchObject({ failoverPriority: 2, nofailover: false });
 });

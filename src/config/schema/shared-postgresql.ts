@@ -52,7 +52,7 @@ export const sharedPostgresql = {
     .optional()
     .meta({
       description:
-        'Methods for creating a replica, tried in order. Each is basebackup or the name of a section under postgresql with command, no_params, keep_data and options for the command. Custom commands write directly to the data directory. Default: basebackup.',
+        'Methods for creating a replica, tried in order. Each is basebackup or the name of a section under postgresql with command, no_params, keep_data, no_leader and options for the command. A method with no_leader also runs while the cluster has no leader. Custom commands write directly to the data directory. Default: basebackup.',
       allowed: 'a list of names',
     }),
 };
