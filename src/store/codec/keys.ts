@@ -27,6 +27,8 @@ export interface Keys {
   readonly handover: string;
   /** A copy of the last of those that says where a shutdown ended; no election removes it (rule F4). */
   readonly floor: string;
+  /** Where the primary's WAL ended when the cluster last became a standby cluster. */
+  readonly demotion: string;
   /** Commits that no standby had confirmed when their wait was ended (field D38). */
   readonly unconfirmed: string;
   /** The last changes of the primary, for monitoring only. */
@@ -55,6 +57,7 @@ export function keysOf(namespace: string, scope: string): Keys {
     elected: `${base}/tenure/elected`,
     handover: `${base}/tenure/handover`,
     floor: `${base}/tenure/floor`,
+    demotion: `${base}/tenure/demotion`,
     unconfirmed: `${base}/tenure/unconfirmed`,
     failovers: `${base}/tenure/failovers`,
     bootstrap: `${base}/tenure/bootstrap`,
