@@ -15,7 +15,7 @@ export function member(
     port: 5432,
     apiUrl: null,
     tags: {},
-    role: upstream === null ? 'leader' : 'replica',
+    role: upstream === null ? 'primary' : 'replica',
     state: upstream === null ? 'running' : 'streaming',
     timeline: 2,
     stale: null,

@@ -65,7 +65,7 @@ export function Lag({
           return (
             <li key={name}>
               <Swatch colour={colour} />
-              <bdi>{name}</bdi>{' '}
+              <strong>{name}</strong>{' '}
               <span class="note">
                 {lag ? `${bytes(lag.lagBytes)} · ${seconds(lag.lagSeconds)}` : 'no value'}
               </span>

@@ -6,9 +6,9 @@ export function Badge({ tone, text }: { tone: Tone; text: string }): VNode {
 }
 
 /** Illustrates a figure that stands beside it as text. */
-export function Bar({ share, tone = 'info' }: { share: number; tone?: Tone }): VNode {
+export function Bar({ share }: { share: number }): VNode {
   return (
-    <div class={`bar ${tone}`} aria-hidden="true">
+    <div class="bar info" aria-hidden="true">
       <div style={{ width: `${Math.min(Math.max(share, 0), 1) * 100}%` }} />
     </div>
   );

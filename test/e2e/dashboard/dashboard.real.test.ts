@@ -108,7 +108,7 @@ it('shows the cluster, with tags as text, in both themes and on a phone', async 
   await shows(page.getByLabel(`Standbys of ${primary.name}`), 'asyncn3Streaming');
   await shows(panel('In a failover now'), `${candidate.name}Would be promotedn3Not eligible`);
   await shows(panel('Replication lag'), 'n3 0 B');
-  await shows(panel('WAL held by slots'), `n3 on ${primary.name} · physical, active`);
+  await shows(page.getByLabel(`Slots on ${primary.name}`), 'n3 · physical, active');
   await shows(panel('Members'), `note: ${MARKUP}`);
   await expect.poll(() => page.locator('canvas').count(), PATIENCE).toBe(2);
 
@@ -131,6 +131,7 @@ it('shows cascades, jobs, losses and stale values, with markup in every text', a
     page.getByLabel(`Standbys of ${MARKUP}`),
     /bNo answer.*Stale or incomplete: its daemon/,
   );
+  await shows(panel('WAL held by slots'), '3 GBa2 slots, 1 lost');
   await shows(panel('Failover history'), 'At least 8 kB of WAL lost');
   await shows(page.getByRole('main'), /Failing12 files waiting.*etcdUnreachable/);
   expect(await page.getByRole('progressbar', { name: 'Clone' }).getAttribute('value')).toBe('42');
