@@ -356,3 +356,11 @@ function toDevice(device: string): Promise<{ readonly fared: Fared; readonly cod
   closeSync(out);
   return endOf(child);
 }
+
+it("fills in the fields of Python's log records that name a call site", () => {
+  const format =
+    '[%(pathname)s %(filename)s:%(lineno)d %(funcName)s] %(relativeCreated)d %(message)s';
+  expect(logOptions({ type: 'plain', level: 'INFO', format }).warnings).toEqual([]);
+  const line = { time: new Date(), level: 'INFO', message: 'text' };
+  expect(layOut(line, format, undefined)).toMatch(/^\[tenure tenure:0 -\] \d+ text$/);
+});

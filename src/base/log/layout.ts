@@ -76,10 +76,17 @@ const ATTRIBUTES: Readonly<Record<string, Attribute>> = {
   threadName: () => 'MainThread',
   msecs: ({ time }) => String(time.getMilliseconds()),
   created: ({ time }) => String(time.getTime() / 1000),
+  relativeCreated: ({ time }) => String(Math.round(time.getTime() - performance.timeOrigin)),
+  // The daemon is one bundled file and records no call sites: a line's rule or event tells its origin.
   module: () => 'tenure',
+  pathname: () => 'tenure',
+  filename: () => 'tenure',
+  lineno: () => '0',
+  funcName: () => '-',
+  taskName: () => '-',
 };
 
-const PLACE = /%\((\w+)\)(-?)(0?)(\d*)(?:\.\d+)?[sdif]|%%/g;
+const PLACE = /%\((\w+)\)(-?)(0?)(\d*)(?:\.\d+)?[sdifr]|%%/g;
 
 /** Names in `format` that nothing stands for. */
 export function unknownAttributes(format: string): string[] {
