@@ -1,12 +1,12 @@
 /** The PostgreSQL events that trigger callbacks (contract 5.18). */
-import type { JobState } from './model.ts';
+import type { Decision, JobState, Observation } from './model.ts';
 import type { PostgresFacts } from './server.ts';
 
 export type CallbackAction = 'on_start' | 'on_stop' | 'on_restart' | 'on_role_change' | 'on_reload';
 
 export interface CallbackEvent {
   readonly action: CallbackAction;
-  readonly role: 'primary' | 'replica';
+  readonly role: 'primary' | 'replica' | 'demoted';
 }
 
 /** The server as operators were last told of it. */
@@ -14,7 +14,7 @@ export interface Told {
   /** Null: it does not run, for all that they know. */
   readonly running: { readonly pid: number; readonly startTicks: number } | null;
   /** As it last ran; null: they were told nothing yet. */
-  readonly role: 'primary' | 'replica' | null;
+  readonly role: CallbackEvent['role'] | null;
 }
 
 export const TOLD_NOTHING: Told = { running: null, role: null };
@@ -49,4 +49,25 @@ export function tell(before: Told, facts: PostgresFacts, job: JobState | null): 
     return { told, event: { action: 'on_role_change', role } };
   const restarted = job?.kind === 'restart' && job.outcome?.ok !== false;
   return { told, event: { action: restarted ? 'on_restart' : 'on_start', role } };
+}
+
+export function releasesAfterFailedStart(
+  { rule, steps }: Decision,
+  { memory }: Observation,
+): boolean {
+  if (rule !== 'lead.give-up' || !steps.some((step) => step.do === 'resign')) return false;
+  return memory.failures.some(({ kind }) => kind === 'start' || kind === 'restart');
+}
+
+/**
+ * A leader that cannot start may never run as a replica, so no other on_role_change would say that it
+ * has lost its role. Every other callback has the role in which PostgreSQL runs or last ran.
+ */
+export function tellDemotion(before: Told, decision: Decision, seen: Observation): Telling {
+  const led = before.role !== null && before.role !== 'replica' && before.role !== 'demoted';
+  if (!led || !releasesAfterFailedStart(decision, seen)) return { told: before, event: null };
+  return {
+    told: { running: null, role: 'demoted' },
+    event: { action: 'on_role_change', role: 'demoted' },
+  };
 }

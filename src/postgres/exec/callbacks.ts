@@ -16,17 +16,17 @@ const LAST_MS = 30_000;
 
 export type CallbackCommands = Readonly<Partial<Record<CallbackAction, string>>>;
 
-/** What runs, and the one that comes after it; a later one takes the place of that. */
+/** What runs, and what comes after it; a later one takes the place of that. */
 interface Lane {
   running: AbortController | null;
-  next: CallbackEvent | null;
+  next: CallbackEvent[];
   /** What was told last. */
   last: CallbackAction | null;
   /** Ends with the last program. */
   work: Promise<void>;
 }
 
-const idle = (): Lane => ({ running: null, next: null, last: null, work: Promise.resolve() });
+const idle = (): Lane => ({ running: null, next: [], last: null, work: Promise.resolve() });
 
 export interface CallbacksOptions {
   /** As they are configured now. */
@@ -51,7 +51,12 @@ export class Callbacks {
   tell(event: CallbackEvent): void {
     if (this.#options.commands()[event.action] === undefined) return;
     const lane = event.action === 'on_reload' ? this.#reload : this.#life;
-    lane.next = event;
+    if (event.role === 'demoted' && lane.last === 'on_stop' && lane.running !== null) {
+      // It comes right after on_stop, which may be removing a service address and must not be killed.
+      lane.next = [...lane.next.filter(({ action }) => action === 'on_stop'), event];
+      return;
+    }
+    lane.next = [event];
     lane.last = event.action;
     if (lane.running !== null) lane.running.abort();
     else lane.work = this.#work(lane);
@@ -72,8 +77,7 @@ export class Callbacks {
 
   /** Never rejects. */
   async #work(lane: Lane): Promise<void> {
-    for (let event = lane.next; event !== null; event = lane.next) {
-      lane.next = null;
+    for (let event = lane.next.shift(); event !== undefined; event = lane.next.shift()) {
       lane.running = new AbortController();
       await this.#call(event, lane.running.signal);
     }

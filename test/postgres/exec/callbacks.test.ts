@@ -89,3 +89,14 @@ it('on_stop is waited for at the end of the daemon, others are not', async () =>
   expect(told('address')).toBe('gone\n');
   await all.stopped();
 });
+
+it('let on_stop finish before the role demoted is reported', async () => {
+  const all = callbacks({ on_stop: 'true', on_role_change: 'true' });
+  all.tell({ action: 'on_stop', role: 'primary' });
+  all.tell({ action: 'on_role_change', role: 'demoted' });
+  await until(/as demoted/);
+  expect(said).toEqual([
+    'info callback on_stop as primary: done',
+    'info callback on_role_change as demoted: done',
+  ]);
+});
