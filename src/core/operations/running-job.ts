@@ -59,9 +59,13 @@ const STARTING_MS = 10_000;
 function upstreamGone(s: Situation): Decision | null {
   const { seen, otherLeader } = s;
   const job = runningJob(seen);
-  if (job?.kind !== 'start' || !job.detail.startsWith(STANDBY_OF) || otherLeader === null)
-    return null;
-  const upstream = job.detail.slice(STANDBY_OF.length);
+  if (job?.kind !== 'start' || otherLeader === null) return null;
+  // A backup that was restored without a leader may need WAL that is not in the archive.
+  const { clonesWithoutLeader, tags, paused } = seen.settings;
+  const restored =
+    clonesWithoutLeader && !tags.nostream && !paused && job.detail === START_DETAIL.standby;
+  if (!restored && !job.detail.startsWith(STANDBY_OF)) return null;
+  const upstream = restored ? 'no upstream' : job.detail.slice(STANDBY_OF.length);
   if (upstream === otherLeader.name) return null;
   if (upstream === seen.settings.tags.replicatefrom && !isGone(s, upstream, job.startedAt))
     return null;
