@@ -19,7 +19,7 @@ import {
   runsAsStandby,
   type Situation,
 } from '../situation.ts';
-import { withdraw } from '../sync/leave-sync.ts';
+import { hasReplacement, isNamed, withdraw } from '../sync/leave-sync.ts';
 
 const SOON_MS = 200;
 /** For a promotion to come to its end when the agent is told to stop, ms: there may be hours of WAL to replay. */
@@ -31,7 +31,7 @@ export const leaving: readonly Rule[] = [
     id: 'leave.finish-job',
     when: (s) => (s.seen.stopping ? (endPromotion(s) ?? finishJob(s.seen)) : null),
   },
-  { id: 'leave.paused', when: ({ seen }) => (seen.stopping ? leavePaused(seen) : null) },
+  { id: 'leave.paused', when: (s) => (s.seen.stopping ? leaveSyncPaused(s) : null) },
   { id: 'leave.stopped', when: stopped },
   { id: 'leave.hand-over', when: handOver },
   {
@@ -65,6 +65,20 @@ export function leaveBlind(seen: Observation): Decision {
         )
       : stopServer(seen))
   );
+}
+
+/**
+ * A synchronous standby without a daemon cannot be promoted, so it gives its place to another. With no other
+ * it stays: its PostgreSQL keeps confirming commits, and a restart of the daemon must not end that.
+ */
+function leaveSyncPaused(s: Situation): Decision | null {
+  const exit = leavePaused(s.seen);
+  if (exit === null || !runsAsStandby(s)) return exit;
+  const asking = hasReplacement(s) ? withdraw(s, 'leave.paused', 'exiting', 'stops') : null;
+  if (asking !== null) return asking;
+  // The member key outlives the daemon, and without nosync a higher sync_priority would bring it back.
+  const replaced = s.seen.memory.withdrawingSince !== null && !isNamed(s);
+  return replaced ? { ...exit, steps: [{ do: 'withdraw' }, ...exit.steps] } : exit;
 }
 
 function leavePaused(seen: Observation): Decision | null {

@@ -40,3 +40,15 @@ export function withdraw(
     SOON_MS,
   );
 }
+
+/** Whether the leader could name another standby, and a failover candidate, in this member's place. */
+export function hasReplacement({ cluster }: Situation): boolean {
+  const named = cluster.sync?.standbys ?? [];
+  return cluster.members.some(({ name, leaseId, replicationState, tags }) => {
+    if (leaseId === null || replicationState !== 'streaming' || includesName(named, name))
+      return false;
+    return (
+      !tags.nosync && !tags.nofailover && [null, cluster.leader?.name].includes(tags.replicatefrom)
+    );
+  });
+}

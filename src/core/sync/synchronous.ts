@@ -282,20 +282,36 @@ function confirming(s: Situation, sql: SqlFacts): readonly Member[] {
   const flushed = (member: Member): number => senderOf(s, sql, member)?.flushLsn ?? 0;
   const bound = seen.settings.maximumLagOnSyncnode;
   const yes = (one: boolean): number => (one ? 1 : 0);
-  return cluster.members
+  const streaming = cluster.members
     .filter((member) => mayConfirm(s, member) && member.state === 'running')
     .filter((member) => senderOf(s, sql, member) !== null)
     .filter(({ name }) => !isStalled(seen.memory.streaming, name, lookedAt(seen)))
-    .filter((member) => bound <= 0 || (sql.currentLsn ?? 0) - flushed(member) <= bound)
-    .sort(
-      (a, b) =>
-        yes(a.tags.nofailover) - yes(b.tags.nofailover) ||
-        b.tags.syncPriority - a.tags.syncPriority ||
-        yes(includesName(named, b.name)) - yes(includesName(named, a.name)) ||
-        yes(includesName(asked, b.name)) - yes(includesName(asked, a.name)) ||
-        flushed(b) - flushed(a) ||
-        (a.name < b.name ? -1 : 1),
-    );
+    .filter((member) => bound <= 0 || (sql.currentLsn ?? 0) - flushed(member) <= bound);
+  return withoutReplayLag(s, sql, streaming).toSorted(
+    (a, b) =>
+      yes(a.tags.nofailover) - yes(b.tags.nofailover) ||
+      b.tags.syncPriority - a.tags.syncPriority ||
+      yes(includesName(named, b.name)) - yes(includesName(named, a.name)) ||
+      yes(includesName(asked, b.name)) - yes(includesName(asked, a.name)) ||
+      flushed(b) - flushed(a) ||
+      (a.name < b.name ? -1 : 1),
+  );
+}
+
+/**
+ * With remote_apply a standby that flushes but does not replay blocks commits. The lag is measured from the
+ * best standby, so that a bulk load, which all replay late, leaves the selection as it is.
+ */
+function withoutReplayLag(
+  s: Situation,
+  sql: SqlFacts,
+  standbys: readonly Member[],
+): readonly Member[] {
+  const { remoteApply, maximumLagOnSyncnode: bound } = s.seen.settings;
+  if (!remoteApply || bound <= 0) return standbys;
+  const replayed = (member: Member): number | undefined => senderOf(s, sql, member)?.replayLsn;
+  const best = Math.max(...standbys.map((member) => replayed(member) ?? 0));
+  return standbys.filter((member) => best - (replayed(member) ?? best) <= bound);
 }
 
 /** Alive, and not away for long: nobody is given up who may confirm again in a moment. */
