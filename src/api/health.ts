@@ -3,8 +3,7 @@
  *
  * On purpose stricter than Patroni: `/`, `/primary` and `/leader` need proven leadership *and* a
  * PostgreSQL that takes writes; Patroni's flag is set by the lock alone, before the promotion ended
- * and after the demotion began (D7). This version leads no standby cluster, so the standby leader's
- * check never passes.
+ * and after the demotion began (D7).
  */
 import { replicationState } from '../core/model/replication-state.ts';
 import { textOf } from '../core/model/text.ts';
@@ -37,15 +36,13 @@ const contains =
 
 /** Patroni matches by substring, in this order: `/anything-leader-x` is a leader check (C-3.2). */
 const RULES: readonly Rule[] = [
-  { matches: contains('standby_leader', 'standby-leader'), passes: () => false, tagged: false },
-  // In a cluster that is not a standby cluster leader and primary are the same question. A standby
-  // cluster's leader stays in recovery; this version does not run one.
-  { matches: contains('leader'), passes: isPrimary, tagged: false },
+  { matches: contains('standby_leader', 'standby-leader'), passes: isStandbyLeader, tagged: false },
+  { matches: contains('leader'), passes: isLeader, tagged: false },
   { matches: contains('master', 'primary', 'read-write'), passes: isPrimary, tagged: false },
   { matches: contains('replica'), passes: isReplica, tagged: true },
   {
     matches: (path) => path.includes('read-only') && !contains('sync', 'quorum')(path),
-    passes: (snapshot, query) => isPrimary(snapshot) || isReplica(snapshot, query),
+    passes: (snapshot, query) => isLeader(snapshot) || isReplica(snapshot, query),
     tagged: true,
   },
   // A PostgreSQL that runs but gives no answers is `unknown`, not running (C-3.3).
@@ -61,9 +58,10 @@ export function check(path: string, query: URLSearchParams, snapshot: Snapshot):
   return !rule.tagged || hasTags(snapshot, query) ? 200 : 503;
 }
 
-/** Whether only a primary passes the check that `path` asks for. */
+/** Whether only the leader passes the check that `path` asks for. */
 export function asksForPrimary(path: string): boolean {
-  return path === '/' || RULES.find(({ matches }) => matches(path))?.passes === isPrimary;
+  const passes = RULES.find(({ matches }) => matches(path))?.passes;
+  return path === '/' || passes === isPrimary || passes === isLeader;
 }
 
 /** Leadership proven (or paused, see {@link holdsLeadership}) and PostgreSQL takes writes. */
@@ -76,7 +74,20 @@ function isPrimary(snapshot: Snapshot): boolean {
   return leads(snapshot) && withLastHeard(snapshot).postgres?.doorShut !== true;
 }
 
+function isStandbyLeader(snapshot: Snapshot): boolean {
+  return (
+    snapshot.role === 'standby_leader' &&
+    holdsLeadership(snapshot) &&
+    servingPostgres(snapshot) !== null
+  );
+}
+
+function isLeader(snapshot: Snapshot): boolean {
+  return isPrimary(snapshot) || isStandbyLeader(snapshot);
+}
+
 function isReplica(snapshot: Snapshot, query: URLSearchParams): boolean {
+  if (isStandbyLeader(snapshot)) return false;
   const sql = servingPostgres(snapshot);
   if (sql === null || !sql.inRecovery || snapshot.settings.tags.noloadbalance) return false;
   const wanted = query.get('replication_state') || null;
@@ -104,9 +115,9 @@ function isSynchronous(snapshot: Snapshot, query: URLSearchParams, path: string)
       return role === null && isReplica(snapshot, query);
     case '/read-only-sync':
     case '/read-only-synchronous':
-      return isPrimary(snapshot) || (role === 'sync_standby' && isReplica(snapshot, query));
+      return isLeader(snapshot) || (role === 'sync_standby' && isReplica(snapshot, query));
     case '/read-only-quorum':
-      return isPrimary(snapshot) || (role === 'quorum_standby' && isReplica(snapshot, query));
+      return isLeader(snapshot) || (role === 'quorum_standby' && isReplica(snapshot, query));
     default:
       return false;
   }
@@ -141,7 +152,7 @@ export function liveness(snapshot: Snapshot): HealthStatus {
  */
 export function readiness(query: URLSearchParams, snapshot: Snapshot): HealthStatus {
   // Behind a door too: standbys may be started only when this one is ready, and they open it.
-  if (leads(snapshot)) return 200;
+  if (leads(snapshot) || isStandbyLeader(snapshot)) return 200;
   const sql = servingPostgres(snapshot);
   if (sql?.walReceiver?.status !== 'streaming') return 503;
   const leader = leaderPosition(snapshot, sql);

@@ -48,10 +48,11 @@ function postgresFields(snapshot: Snapshot): Fields {
     return { state: state === 'running' ? 'unknown' : state, role };
   }
   const sql = postgres.sql.value;
+  const inRecoveryAs = role === 'standby_leader' ? role : 'replica';
   return {
     state,
     postmaster_start_time: sql.postmasterStartTime,
-    role: sql.inRecovery ? 'replica' : 'primary',
+    role: sql.inRecovery ? inRecoveryAs : 'primary',
     server_version: sql.serverVersion,
     ...positionFields(sql),
     ...(sql.inRecovery && syncFields(snapshot)),

@@ -23,6 +23,12 @@ export interface ServerSettings {
   readonly synchronous: boolean;
   /** What applies only while the server is a primary, or a standby; absent: the same for both. */
   readonly byRole?: { readonly [R in 'primary' | 'replica']: RoleSettings };
+  /** Replaces `byRole.replica` on a standby leader; absent: this is no standby cluster. */
+  readonly standbyLeader?: RoleSettings & {
+    /** On the remote primary. */
+    readonly slotName: string | null;
+    readonly applyDelay: string | null;
+  };
   /** How replicas are made; absent: with pg_basebackup. */
   readonly making?: MakingSettings;
   readonly timeouts?: Timeouts;

@@ -122,7 +122,7 @@ export const PATRONI_METRICS: readonly Metric<Snapshot>[] = [
     name: 'patroni_standby_leader',
     type: 'gauge',
     help: '1 on the leader of a standby cluster.',
-    samples: () => flag(false),
+    samples: ({ role }) => flag(role === 'standby_leader'),
   },
   {
     name: 'patroni_replica',

@@ -6,7 +6,7 @@ export type CallbackAction = 'on_start' | 'on_stop' | 'on_restart' | 'on_role_ch
 
 export interface CallbackEvent {
   readonly action: CallbackAction;
-  readonly role: 'primary' | 'replica' | 'demoted';
+  readonly role: 'primary' | 'standby_leader' | 'replica' | 'demoted';
 }
 
 /** The server as operators were last told of it. */
@@ -30,7 +30,12 @@ export interface Telling {
  * would otherwise end the one before it.
  * @param job the one in progress, or the last
  */
-export function tell(before: Told, facts: PostgresFacts, job: JobState | null): Telling {
+export function tell(
+  before: Told,
+  facts: PostgresFacts,
+  job: JobState | null,
+  inRecoveryAs: 'replica' | 'standby_leader' = 'replica',
+): Telling {
   const { postmaster, sql } = facts;
   const bootstrapping = job?.kind === 'bootstrap' && job.outcome === null;
   if (bootstrapping) return { told: before, event: null };
@@ -41,7 +46,7 @@ export function tell(before: Told, facts: PostgresFacts, job: JobState | null): 
   }
   if (postmaster.kind !== 'alive' || !sql.known) return { told: before, event: null };
   const { pid, startTicks } = postmaster;
-  const role = sql.value.inRecovery ? 'replica' : 'primary';
+  const role = sql.value.inRecovery ? inRecoveryAs : 'primary';
   const same = before.running?.pid === pid && before.running.startTicks === startTicks;
   const told: Told = { running: { pid, startTicks }, role };
   if (same && before.role === role) return { told: before, event: null };

@@ -96,6 +96,9 @@ function sourceGone(s: Situation): Decision | null {
   const { seen } = s;
   const job = runningJob(seen);
   if (job === null) return null;
+  // A server of the remote cluster never has a member key.
+  if (seen.settings.standbyCluster && seen.memory.memberSlots[slotName(job.detail)] === undefined)
+    return null;
   const phase = NEEDS_SOURCE[job.kind];
   if (phase === undefined || !job.phase.startsWith(phase)) return null;
   if (!isGone(s, job.detail, Math.max(job.startedAt, job.heardAt ?? 0))) return null;

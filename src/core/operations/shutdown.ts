@@ -156,8 +156,7 @@ function stopped(s: Situation): Decision | null {
     control.known && AS_STANDBY.includes(control.value.state) && !seen.settings.standbyCluster;
   const mayHoldMore = clean || elected || unpromoted;
   const others = othersMayLead(s.cluster, seen.name, seen.settings);
-  // With a standby_cluster configured nobody may take a free key, this node in its next life included.
-  if (ours && mayHoldMore && (others || seen.settings.standbyCluster)) {
+  if (ours && mayHoldMore && others) {
     return decision(
       seen,
       'leave.stopped',
@@ -195,7 +194,7 @@ function cannotStop({ memory, settings, job, now }: Observation): boolean {
 
 function handOver(s: Situation): Decision | null {
   const { seen, ours, cluster } = s;
-  if (!seen.stopping || !ours || !runsAsPrimary(s) || seen.settings.standbyCluster) return null;
+  if (!seen.stopping || !ours || !runsAsPrimary(s)) return null;
   // This very one has failed. One that an operator asked for, perhaps long ago, says nothing about it.
   const { job } = seen;
   const failed = job?.outcome?.ok === false;
