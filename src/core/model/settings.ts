@@ -37,6 +37,8 @@ export interface Settings {
   readonly maximumLagOnFailover: number;
   readonly checkTimeline: boolean;
   readonly primaryStartTimeoutMs: number;
+  /** Longest delay of the leader race while WAL still arrives; absent or 0: none. */
+  readonly primaryRaceBackoffMs?: number;
   readonly maximumTimelinesHistory: number;
   /** How long the slot of a member that is gone is kept. */
   readonly memberSlotsTtlMs: number;
