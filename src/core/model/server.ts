@@ -80,6 +80,10 @@ export interface WalSenderFacts {
   readonly repliedAt?: string;
 }
 
+/** The daemon's record of a permanent logical slot: the primary's own, or a standby's copy. */
+export const SLOT_MARKS = ['original', 'unverified', 'safe'] as const;
+export type SlotMark = (typeof SLOT_MARKS)[number];
+
 export interface SlotFacts {
   readonly name: string;
   readonly type: 'physical' | 'logical';
@@ -91,6 +95,8 @@ export interface SlotFacts {
   readonly holdsRows?: true;
   /** Let go for max_slot_wal_keep_size or idle_replication_slot_timeout: it keeps nothing any more, and never will. */
   readonly lost?: true;
+  /** Absent: not a logical slot that the daemon manages. */
+  readonly mark?: SlotMark;
 }
 
 /** Answers of one round of questions to a running PostgreSQL. */
@@ -168,6 +174,8 @@ export interface PostgresFacts {
   readonly walEnd: Known<WalPoint>;
   /** Absent: archiving is off and no file is kept aside. */
   readonly archive?: ArchiveReport;
+  /** Logical slots that a restart of this standby would copy from the primary, and since when. */
+  readonly copyableSlots?: { readonly names: readonly string[]; readonly since: number };
 }
 
 export interface WalPoint {

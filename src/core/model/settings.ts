@@ -26,6 +26,15 @@ export interface SlotMatcher {
   readonly type: string | null;
   /** A database or a plugin is named. */
   readonly logicalOnly: boolean;
+  readonly database?: string;
+  readonly plugin?: string;
+}
+
+/** A permanent logical slot, as configured. */
+export interface LogicalSlot {
+  readonly name: string;
+  readonly database: string;
+  readonly plugin: string;
 }
 
 /** Effective policy of one tick: dynamic configuration where it is known, defaults elsewhere. */
@@ -44,6 +53,11 @@ export interface Settings {
   readonly memberSlotsTtlMs: number;
   /** Physical slots that every member which may lead keeps (contract 5.16). */
   readonly permanentSlots: readonly string[];
+  readonly logicalSlots?: readonly LogicalSlot[];
+  /** Permanent slots whose `cluster_type` names the other kind of cluster. */
+  readonly inapplicableSlots?: readonly string[];
+  /** `tenure.drop_unknown_slots`. */
+  readonly dropUnknownSlots?: true;
   /** Slots that are left alone, whosoever they were. */
   readonly ignoreSlots: readonly SlotMatcher[];
   readonly useSlots: boolean;
