@@ -66,13 +66,22 @@ export function methodFaults(
 export function methodSections(tree: Tree): readonly (readonly [string, string])[] {
   const postgresql = isObject(tree.postgresql) ? tree.postgresql : {};
   const bootstrap = isObject(tree.bootstrap) ? tree.bootstrap : {};
-  const names = Array.isArray(postgresql.create_replica_methods)
-    ? postgresql.create_replica_methods.filter((name) => typeof name === 'string')
-    : [];
+  const names = replicaMethodNames(
+    postgresql,
+    isObject(bootstrap.dcs) ? bootstrap.dcs.standby_cluster : null,
+  );
   const found: [string, string][] = names
     .filter((name) => name !== 'basebackup')
     .map((name) => ['postgresql', name]);
   if (typeof bootstrap.method === 'string' && bootstrap.method !== 'initdb')
     found.push(['bootstrap', bootstrap.method]);
   return found;
+}
+
+/** Every name in `create_replica_methods` of these sections. */
+export function replicaMethodNames(...sections: readonly unknown[]): readonly string[] {
+  const lists = sections.filter(isObject).map((section) => section.create_replica_methods);
+  return [...new Set<unknown>(lists.filter(Array.isArray).flat())].filter(
+    (name) => typeof name === 'string',
+  );
 }

@@ -3,12 +3,14 @@
 import * as z from 'zod';
 import { isObject } from '../base/objects.ts';
 import { MAX_BYTES, TOO_LARGE } from '../core/model/input-limits.ts';
+import { asksForStandbyCluster } from '../core/model/settings.ts';
 import { textOf } from '../core/model/text.ts';
 import { readDynamic } from './dynamic.ts';
 import { describeFound, mayHoldSecret, pathText } from './errors.ts';
 import { withoutBlankEntries } from './input/tolerance.ts';
 import { type Tree, withoutNulls } from './merge.ts';
 import { dynamicPostgresqlSchema, dynamicSchema } from './schema/dynamic.ts';
+import { NEEDS_SOURCE } from './schema/standby-cluster.ts';
 import { parseDuration } from './schema/values.ts';
 import { permanentSlots } from './slots.ts';
 import { effectiveTiming, OUR_FLOORS, PATRONI_FLOORS, wantedTiming } from './timing.ts';
@@ -76,10 +78,13 @@ function valueFaults(before: Tree, after: Tree, patroni: readonly string[]): str
     faults.push(...faultsOf(dynamicPostgresqlSchema.shape, old, section, ['postgresql']));
   }
   const { standby_cluster: asked } = after;
-  if (isObject(asked) && Object.keys(asked).length > 0 && !same(asked, before.standby_cluster))
-    faults.push(
-      fault(['standby_cluster'], asked, 'not set (standby clusters are not supported yet)'),
-    );
+  if (
+    isObject(asked) &&
+    Object.keys(asked).length > 0 &&
+    !asksForStandbyCluster(asked) &&
+    !same(asked, before.standby_cluster)
+  )
+    faults.push(fault(['standby_cluster'], asked, NEEDS_SOURCE));
   if (faults.length > 0) return faults;
   return [...unitFaults(before, after, patroni), ...floorFaults(before, after, patroni)];
 }

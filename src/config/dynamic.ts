@@ -2,6 +2,7 @@
 
 import * as z from 'zod';
 import { isObject } from '../base/objects.ts';
+import { replicaMethodNames } from './custom-methods.ts';
 import { describeFound, isSecretPath } from './errors.ts';
 import { renamedPostgresql } from './input/former-names.ts';
 import { withoutBlankEntries } from './input/tolerance.ts';
@@ -24,10 +25,13 @@ const dynamicJsonSchema = jsonSchema(dynamicSchema);
 const postgresqlNode = jsonSchema(dynamicPostgresqlSchema);
 
 /** Keys of the local `postgresql` section that are understood there, but not yet in `/config`. */
-function postgresqlWarnings(tree: Tree, known: Readonly<Record<string, unknown>>): string[] {
-  const methods = tree.create_replica_methods;
+function postgresqlWarnings(
+  tree: Tree,
+  known: Readonly<Record<string, unknown>>,
+  methods: readonly string[],
+): string[] {
   return Object.keys(tree).flatMap((key) => {
-    if (key in known || (Array.isArray(methods) && methods.includes(key))) return [];
+    if (key in known || methods.includes(key)) return [];
     if (LOCAL_ONLY_POSTGRESQL.has(key))
       return [
         `/config postgresql.${key} is ignored: it is specific to a member; set it in the local file`,
@@ -37,8 +41,7 @@ function postgresqlWarnings(tree: Tree, known: Readonly<Record<string, unknown>>
 }
 
 /** Sections of the operator's own methods, as they are. */
-function methodsOf(tree: Tree): Tree {
-  const names = Array.isArray(tree.create_replica_methods) ? tree.create_replica_methods : [];
+function methodsOf(tree: Tree, names: readonly string[]): Tree {
   return Object.fromEntries(
     names.flatMap((name) => (isObject(tree[name]) ? [[name, tree[name]]] : [])),
   );
@@ -62,14 +65,15 @@ export function readDynamic(tree: Tree): Dynamic {
       `/config postgresql: found ${describeFound(section, false)}, allowed: a map; the section is ignored`,
     );
   }
+  const methods = replicaMethodNames(below, rest.standby_cluster);
   const postgresql = {
-    ...methodsOf(below),
+    ...methodsOf(below, methods),
     ...readEach(dynamicPostgresqlSchema.shape, below, ['postgresql'], warnings),
   };
   const found = inspect(dynamicJsonSchema, rest);
   const inside = inspect(postgresqlNode, onlyKnown(below), ['postgresql']);
   warnings.push(...[...found.warnings, ...inside.warnings].map((line) => `/config ${line}`));
-  warnings.push(...postgresqlWarnings(below, dynamicPostgresqlSchema.shape));
+  warnings.push(...postgresqlWarnings(below, dynamicPostgresqlSchema.shape, methods));
   return { values, postgresql, raw: clean, warnings };
 }
 

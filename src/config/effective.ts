@@ -11,6 +11,7 @@ import type { ServerSettings } from '../postgres/postgres.ts';
 import type { Config } from './config.ts';
 import { type Dynamic, readDynamic } from './dynamic.ts';
 import type { Tree } from './merge.ts';
+import { remoteServers } from './schema/standby-cluster.ts';
 import { serverSettings } from './server-settings.ts';
 import { ignoredSlots, permanentSlots } from './slots.ts';
 import { effectiveTags } from './tags.ts';
@@ -41,7 +42,7 @@ export function effectiveSettings(
   cluster: { readonly allMembersRunTenure: boolean },
 ): Effective {
   const read = readDynamic(dynamic ?? initialDynamicConfiguration(config));
-  const warnings = [...read.warnings, ...missingFeatures(read), ...notMasked(config, read)];
+  const warnings = [...read.warnings, ...notMasked(config, read)];
   const timing = effectiveTiming(wantedTiming(read.values), cluster.allMembersRunTenure);
   warnings.push(...timing.warnings);
   const useSlots = read.postgresql.use_slots ?? true;
@@ -53,6 +54,9 @@ export function effectiveSettings(
     ...policy(config, read, warnings),
     useSlots,
     ...synchronousPolicy(read),
+    ...(server.standbyLeader && {
+      remoteServers: remoteServers(read.values.standby_cluster ?? {}),
+    }),
     standbyCluster: asksForStandbyCluster(read.raw.standby_cluster),
     tags: effectiveTags(config.tags, config.typedTags),
     mayBootstrap: config.bootstrap !== undefined,
@@ -141,13 +145,6 @@ function notMasked({ emptyPostgresqlKeys = [] }: Config, { postgresql }: Dynamic
       (key) =>
         `/config postgresql.${key} applies, although Patroni ignores it when the local file leaves that key empty; remove one of the two`,
     );
-}
-
-function missingFeatures(read: Dynamic): string[] {
-  const warnings: string[] = [];
-  if (asksForStandbyCluster(read.raw.standby_cluster))
-    warnings.push('/config standby_cluster is not supported yet');
-  return warnings;
 }
 
 /** What `/config` is when the cluster is created: Patroni's four defaults, then `bootstrap.dcs`. */

@@ -1,12 +1,14 @@
 /** Checks of the local file that the schema cannot express, such as dependencies between keys. */
 
 import { syncNameProblem } from '../core/model/names.ts';
+import { asksForStandbyCluster } from '../core/model/settings.ts';
 import { textOf } from '../core/model/text.ts';
 import type { Config } from './config.ts';
 import { methodFaults, methodSections } from './custom-methods.ts';
 import { faultLine, valueAt } from './errors.ts';
 import type { Tree } from './merge.ts';
 import { isOff } from './schema/inspect.ts';
+import { NEEDS_SOURCE } from './schema/standby-cluster.ts';
 import { tagConflicts } from './tags.ts';
 
 /** What is left empty, as templates leave it, is not set: the schema reads it in the same way. */
@@ -22,12 +24,9 @@ export function refusals(tree: Tree): string[] {
     faults.push(faultLine(tree, path, allowed));
   };
   const at = (...path: string[]): unknown => valueAt(tree, path);
-  if (!isOff(at('bootstrap', 'dcs', 'standby_cluster'))) {
-    refuse(
-      ['bootstrap', 'dcs', 'standby_cluster'],
-      'not set (standby clusters are not supported yet; ignoring it would create a second primary)',
-    );
-  }
+  const standby = at('bootstrap', 'dcs', 'standby_cluster');
+  if (!isOff(standby) && !asksForStandbyCluster(standby))
+    refuse(['bootstrap', 'dcs', 'standby_cluster'], NEEDS_SOURCE);
   const rest = at('restapi', 'listen');
   if (typeof rest === 'string' && rest.includes(','))
     refuse(['restapi', 'listen'], 'host:port with a single host');

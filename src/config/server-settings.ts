@@ -1,5 +1,6 @@
 /** Merges the local file and `/config` into the settings for PostgreSQL and replica creation. */
 
+import { asksForStandbyCluster } from '../core/model/settings.ts';
 import { BASEBACKUP_OWN, REWIND_OWN } from '../postgres/exec/tool-options.ts';
 import type { OwnMethod } from '../postgres/options.ts';
 import type { MakingSettings, RoleSettings, ServerSettings } from '../postgres/postgres.ts';
@@ -7,6 +8,7 @@ import type { Config } from './config.ts';
 import { methodOf } from './custom-methods.ts';
 import type { Dynamic } from './dynamic.ts';
 import { effectiveParameters, effectiveRecovery, isSharedByAll } from './parameters.ts';
+import type { StandbySection } from './schema/standby-cluster.ts';
 import { toolOptionList } from './schema/values.ts';
 import { allowedOptions } from './tool-options.ts';
 
@@ -20,17 +22,30 @@ export function serverSettings(
   warnings: string[],
 ): ServerSettings {
   const [local, dynamic]: Layers = [config.postgresql, read.postgresql];
+  const standby = asksForStandbyCluster(read.raw.standby_cluster)
+    ? (read.values.standby_cluster ?? {})
+    : null;
   return {
     ...shared,
     parameters: effectiveParameters(dynamic.parameters ?? {}, local.parameters ?? {}, warnings),
     pgHba: local.pg_hba ?? dynamic.pg_hba ?? null,
     pgIdent: local.pg_ident ?? dynamic.pg_ident ?? null,
-    recoveryConf: effectiveRecovery(dynamic, local, warnings),
+    recoveryConf: {
+      ...effectiveRecovery(dynamic, local, warnings),
+      ...archiveCommands(standby ?? {}),
+    },
+    ...(standby && {
+      standbyLeader: {
+        ...roleSettings([local, dynamic], 'standby_leader', warnings),
+        slotName: standby.primary_slot_name ?? null,
+        applyDelay: standby.recovery_min_apply_delay ?? null,
+      },
+    }),
     byRole: {
       primary: roleSettings([local, dynamic], 'primary', warnings),
       replica: roleSettings([local, dynamic], 'replica', warnings),
     },
-    making: makingSettings([local, dynamic], warnings),
+    making: makingSettings([local, dynamic], standby?.create_replica_methods ?? [], warnings),
     timeouts: {
       stallMs: config.tenure.stall_timeout,
       stopMs: config.tenure.stop_timeout,
@@ -41,9 +56,19 @@ export function serverSettings(
   };
 }
 
+function archiveCommands({
+  restore_command,
+  archive_cleanup_command,
+}: StandbySection): ServerSettings['recoveryConf'] {
+  return {
+    ...(restore_command && { restore_command }),
+    ...(archive_cleanup_command && { archive_cleanup_command }),
+  };
+}
+
 function roleSettings(
   [local, dynamic]: Layers,
-  role: 'primary' | 'replica',
+  role: 'primary' | 'replica' | 'standby_leader',
   warnings: string[],
 ): RoleSettings {
   const name = `parameters_${role}` as const;
@@ -62,8 +87,15 @@ function roleSettings(
   };
 }
 
-function makingSettings([local, dynamic]: Layers, warnings: string[]): MakingSettings {
-  const names = local.create_replica_methods ?? dynamic.create_replica_methods ?? ['basebackup'];
+function makingSettings(
+  [local, dynamic]: Layers,
+  ofStandbyCluster: readonly string[],
+  warnings: string[],
+): MakingSettings {
+  const names =
+    ofStandbyCluster.length > 0
+      ? ofStandbyCluster
+      : (local.create_replica_methods ?? dynamic.create_replica_methods ?? ['basebackup']);
   const sections: Readonly<Record<string, unknown>> = { ...dynamic, ...local };
   const methods = names.map((name): 'basebackup' | OwnMethod =>
     name === 'basebackup' ? name : methodOf(name, sections[name]),

@@ -26,6 +26,7 @@ import {
 } from '../config/index.ts';
 import { addressText } from '../config/schema/address.ts';
 import type { Settings } from '../core/model/settings.ts';
+import { demotionFaults } from '../core/standby-cluster/section.ts';
 import { GuardError, noGuard } from '../fence/guard.ts';
 import { GuardKeeper } from '../fence/guard-keeper.ts';
 import { noWatchdog, type Watchdog } from '../fence/watchdog.ts';
@@ -301,7 +302,7 @@ export class Daemon {
       checkConfig: (before, after, { members }) => {
         const patroni = members.filter((member) => member.tenure === null && member.leaseId);
         const names = patroni.map(({ name }) => name).filter((name) => name !== this.#config.name);
-        return dynamicFaults(before, after, names);
+        return [...dynamicFaults(before, after, names), ...demotionFaults(before, after, members)];
       },
       configWarnings: dynamicWarnings,
       settingsBy: (config) => this.#policy.by(config).settings,

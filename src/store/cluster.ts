@@ -313,6 +313,10 @@ export class ClusterStore implements Store {
     return this.#writeAsLeader(leadership, this.#calls.keys.failsafe, compactJson(members));
   }
 
+  writeDemotion(leadership: Leadership, end: Omit<Handover, 'modRevision'>): Promise<boolean> {
+    return this.#writeAsLeader(leadership, this.#calls.keys.demotion, encodeHandover(end));
+  }
+
   writeUnconfirmed(leadership: Leadership, unconfirmed: Unconfirmed | null): Promise<boolean> {
     const key = this.#calls.keys.unconfirmed;
     return this.#writeAsLeader(leadership, key, encodeUnconfirmed(unconfirmed));

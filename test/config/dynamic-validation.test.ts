@@ -18,7 +18,8 @@ describe('a new /config', () => {
     [{ postgresql: { use_slots: 2 } }, 'postgresql.use_slots: found 2, allowed: on, off'],
     [{ ttl: 2 }, 'ttl: found 2, allowed: at least 3'],
     [{ loop_wait: 0.5 }, 'loop_wait: found 0.5, allowed: seconds'],
-    [{ standby_cluster: { host: 'x' } }, 'standby_cluster: found a map, allowed: not set'],
+    [{ standby_cluster: { hots: 'x' } }, 'standby_cluster: found a map, allowed: a map with host'],
+    [{ standby_cluster: { host: 'a b' } }, 'standby_cluster.host: found "a b"'],
   ])('%j is refused', (change, line) => {
     const faults = dynamicFaults(DEFAULTS, { ...DEFAULTS, ...change }, []);
     expect(faults).toHaveLength(1);
@@ -30,6 +31,7 @@ describe('a new /config', () => {
     { ttl: '1min' },
     { own: { anything: [1] }, postgresql: { own: 1, parameters: { work_mem: '4MB' } } },
     { pause: null },
+    { standby_cluster: { host: 'a,b:5433' } },
     { standby_cluster: null },
     { standby_cluster: {} },
   ])('%j is taken', (change) => {

@@ -274,7 +274,7 @@ describe('synchronous replication', () => {
     [{ synchronous_mode: 'off' }, 'off', 0],
     [{ synchronous_mode: null }, 'off', 0],
     // C-5.15: a standby cluster ignores it.
-    [{ synchronous_mode: true, standby_cluster: { host: 'x' } }, 'off', 1],
+    [{ synchronous_mode: true, standby_cluster: { host: 'x' } }, 'off', 0],
   ])('%j is %s', (dynamic, synchronousMode, count) => {
     const { settings, server, warnings } = effective(dynamic);
     expect(settings).toMatchObject({ synchronousMode });
@@ -299,14 +299,24 @@ describe('synchronous replication', () => {
   });
 });
 
-describe('what /config asks for in vain', () => {
+describe('standby_cluster and slots in /config', () => {
   it.each([
     [{ standby_cluster: { host: 'x' } }, true],
     [{ standby_cluster: {} }, false],
   ])('%j is told to the rules', (dynamic, standbyCluster) => {
     const { settings, warnings } = effective(dynamic);
     expect(settings).toMatchObject({ standbyCluster });
-    expect(warnings.length > 0).toBe(standbyCluster);
+    expect(warnings).toEqual([]);
+  });
+
+  it.each([
+    [{ host: 'a, b:5433' }, ['a 5432', 'b 5433']],
+    [{ host: 'a,::1', port: 6000 }, ['a 6000', '::1 6000']],
+    [{ host: 'a,b', port: '1,2' }, ['a 1', 'b 2']],
+    [{ restore_command: 'cp' }, []],
+  ])('%j names the servers %j', (standby_cluster, servers) => {
+    const { remoteServers } = effective({ standby_cluster }).settings;
+    expect(remoteServers?.map(({ host, port }) => `${host} ${port}`)).toEqual(servers);
   });
 
   it('is said', () => {

@@ -142,8 +142,10 @@ tags: {nofailover: maybe}
   });
 
   it.each([
-    ['bootstrap.dcs.standby_cluster', { host: 'other' }],
-    ['etcd3.srv', 'example.org'],
+    ['bootstrap.dcs.standby_cluster', { hots: 'other' }],
+    ['bootstrap.dcs.standby_cluster.host', 'a b'],
+    ['bootstrap.dcs.standby_cluster.port', '1,2'],
+    ['etcd3.use_proxies', true],
     ['etcd3.proxy', 'http://proxy:1'],
     ['citus.group', 1],
     ['consul.host', 'localhost'],
@@ -173,6 +175,8 @@ tags: {nofailover: maybe}
     ['bootstrap.dcs.synchronous_mode', false],
     ['bootstrap.dcs.synchronous_mode', 'off'],
     ['bootstrap.dcs.standby_cluster', {}],
+    ['bootstrap.dcs.standby_cluster', false],
+    ['bootstrap.dcs.standby_cluster', { host: 'other' }],
     ['etcd3.use_proxies', false],
     ['watchdog.mode', 'off'],
     ['watchdog.mode', 'required'],

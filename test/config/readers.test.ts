@@ -152,17 +152,19 @@ describe('the dynamic configuration', () => {
     const effective = effectiveSettings(config, dynamic, { allMembersRunTenure: true });
     return stringify(effective, { aliasDuplicateObjects: false });
   };
-  const nothing = told({});
   /** Where the value that is allowed is the default: another one. */
   const OTHER: Readonly<Record<string, unknown>> = {
     'postgresql.use_slots': false,
     'postgresql.create_replica_methods': ['copy', 'basebackup'],
-    standby_cluster: { host: 'elsewhere' },
+    'standby_cluster.create_replica_methods': ['copy'],
     ignore_slots: [{ name: 'other' }],
   };
 
   const keys = keysOf(jsonSchema(dynamicSchema)).filter(isActedOn);
   it.each(keys.map((key) => [key.path, key] as const))('%s changes something', (path, key) => {
-    expect(told(treeOf([[path, OTHER[path] ?? goodValue(key)]]))).not.toBe(nothing);
+    const base = path.includes('standby_') ? [['standby_cluster.host', 'remote'] as const] : [];
+    expect(told(treeOf([...base, [path, OTHER[path] ?? goodValue(key)]]))).not.toBe(
+      told(treeOf(base)),
+    );
   });
 });

@@ -64,11 +64,11 @@ describe('settings by role', () => {
     expect(Object.values(shared.server)).toContainEqual(['all']);
   });
 
-  it('of a standby leader are said to be without effect', () => {
-    const dynamic = { postgresql: { parameters_standby_leader: { work_mem: '1MB' } } };
-    expect(effective('', dynamic).warnings).toEqual([
-      '/config postgresql.parameters_standby_leader is not supported yet: it applies only to standby clusters',
-    ]);
+  it('of a standby leader apply only in a standby cluster', () => {
+    const postgresql = { parameters_standby_leader: { work_mem: '1MB' } };
+    expect(effective('', { postgresql }).server.standbyLeader).toBeUndefined();
+    const { server } = effective('', { postgresql, standby_cluster: { host: 'remote' } });
+    expect(server.standbyLeader?.parameters).toEqual({ work_mem: '1MB' });
   });
 });
 

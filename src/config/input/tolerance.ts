@@ -7,6 +7,7 @@ import type * as z from 'zod';
 import { isObject } from '../../base/objects.ts';
 import { faultLine, pathText, valueAt } from '../errors.ts';
 import type { Tree } from '../merge.ts';
+import { isOff } from '../schema/inspect.ts';
 import { parseBytes, parseInteger } from '../schema/values.ts';
 
 type Path = readonly PropertyKey[];
@@ -103,6 +104,9 @@ function repairOf(path: Path, value: unknown, allowed: string): Repair | null {
     TRUTHY.test(name)
   )
     return { value: true };
+  // Without the value, the member might create a second primary or follow another server.
+  if (name.startsWith('bootstrap.dcs.standby_cluster'))
+    return path.length === 3 && isOff(value) ? UNSET : null;
   if (name.startsWith('bootstrap.dcs.')) {
     // As in /config a list is taken whole or not at all: the order of pg_hba decides who gets in.
     const index = path.findIndex((part) => typeof part === 'number');

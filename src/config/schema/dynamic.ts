@@ -2,6 +2,7 @@
 import * as z from 'zod';
 import { slotMap, slotMatchers } from '../slots.ts';
 import { sharedPostgresql } from './shared-postgresql.ts';
+import { standbyClusterSchema } from './standby-cluster.ts';
 import { unsupported } from './unsupported-keys.ts';
 import { boolean, bytes, duration, integer, oneOf } from './values.ts';
 
@@ -78,10 +79,7 @@ export const dynamicSchema = z.looseObject(
       description:
         'Maximum lag at which a standby can become synchronous; 0 or less means no limit. Default: -1.',
     }),
-    standby_cluster: z
-      .unknown()
-      .optional()
-      .meta({ description: 'Not supported yet. Setting it in bootstrap.dcs is an error.' }),
+    standby_cluster: standbyClusterSchema.optional(),
     primary_stop_timeout: duration(0).optional().meta({
       description:
         'In synchronous mode, time allowed for a fast shutdown of the primary before an immediate shutdown. With 0, or without synchronous mode, the daemon waits while the shutdown makes progress. Default: 0.',

@@ -1,10 +1,7 @@
 /** Keys of `postgresql` allowed in both the local file and `/config`. The local file takes precedence. */
 import * as z from 'zod';
 import { scripts } from './scripts.ts';
-import { unsupported } from './unsupported-keys.ts';
 import { boolean, lines, postgresSettings, text, toolOptions } from './values.ts';
-
-const standbyClusters = 'it applies only to standby clusters';
 
 export const sharedPostgresql = {
   ...scripts,
@@ -18,19 +15,25 @@ export const sharedPostgresql = {
   parameters_replica: postgresSettings()
     .optional()
     .meta({ description: 'Overrides entries of parameters on a replica.' }),
-  parameters_standby_leader: unsupported(standbyClusters),
+  parameters_standby_leader: postgresSettings()
+    .optional()
+    .meta({ description: 'Overrides entries of parameters on a standby leader.' }),
   pg_hba: lines()
     .optional()
     .meta({ description: 'Lines of pg_hba.conf. If unset or empty, the existing file is kept.' }),
   pg_hba_primary: lines().optional().meta({ description: 'Replaces pg_hba on the primary.' }),
   pg_hba_replica: lines().optional().meta({ description: 'Replaces pg_hba on a replica.' }),
-  pg_hba_standby_leader: unsupported(standbyClusters),
+  pg_hba_standby_leader: lines()
+    .optional()
+    .meta({ description: 'Replaces pg_hba on a standby leader.' }),
   pg_ident: lines()
     .optional()
     .meta({ description: 'Lines of pg_ident.conf. If unset or empty, the existing file is kept.' }),
   pg_ident_primary: lines().optional().meta({ description: 'Replaces pg_ident on the primary.' }),
   pg_ident_replica: lines().optional().meta({ description: 'Replaces pg_ident on a replica.' }),
-  pg_ident_standby_leader: unsupported(standbyClusters),
+  pg_ident_standby_leader: lines()
+    .optional()
+    .meta({ description: 'Replaces pg_ident on a standby leader.' }),
   recovery_conf: postgresSettings()
     .optional()
     .meta({ description: 'Recovery settings, such as restore_command.' }),

@@ -47,7 +47,7 @@ test('wrong types, missing required keys and refused values: all at once', async
     name: undefined,
     restapi: { listen: '127.0.0.1:many' },
     bootstrap: {
-      dcs: { ttl: 'soon', synchronous_mode: 'perhaps', standby_cluster: { host: 'elsewhere' } },
+      dcs: { ttl: 'soon', synchronous_mode: 'perhaps', standby_cluster: { hots: 'elsewhere' } },
     },
     postgresql: { data_dir: undefined, use_unix_socket: 'perhaps', parameters: ['a list'] },
   });
@@ -56,7 +56,7 @@ test('wrong types, missing required keys and refused values: all at once', async
     /restapi\.listen: found "127\.0\.0\.1:many", allowed: /,
     /bootstrap\.dcs\.ttl: found "soon", allowed: /,
     /bootstrap\.dcs\.synchronous_mode: found "perhaps", allowed: off, on, quorum/,
-    /bootstrap\.dcs\.standby_cluster: found .*, allowed: not set/,
+    /bootstrap\.dcs\.standby_cluster: found .*, allowed: a map with host/,
     /postgresql\.data_dir: required but not set, allowed: a directory/,
     /postgresql\.use_unix_socket: found "perhaps", allowed: /,
     /postgresql\.parameters: found a list, allowed: /,
