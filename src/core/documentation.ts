@@ -152,6 +152,8 @@ export const RULES_BY_SUBJECT: Readonly<Record<string, Readonly<Record<string, E
     'join.finish-bootstrap': 'The new cluster is recorded in etcd.',
     'join.bootstrap-failed': 'The member cleans up after its unfinished bootstrap.',
     'join.clone': 'An empty data directory is cloned from the leader or a `clonefrom` member.',
+    'join.no-leader':
+      'With no leader, an empty data directory is restored by a `no_leader` replica method.',
     'join.wait-for-leader':
       'A member without data waits for a leader, or for the cluster to be resumed.',
     'join.unreadable':

@@ -2,6 +2,7 @@
  * The latest observation, decision and outcome. Everything that is shown (REST, member key, log)
  * is a view of it; nothing here asks anybody anything (rule F6).
  */
+
 import type { Clock } from '../base/clock.ts';
 import type { Measures } from '../base/measures.ts';
 import { PATRONI_PROTOCOL_VERSION, TENURE_VERSION } from '../base/version.ts';
@@ -28,6 +29,7 @@ import type {
   WatchdogFacts,
 } from '../core/model/model.ts';
 import { pendingReasons, scheduledFields } from '../core/model/published.ts';
+import { replicationState } from '../core/model/replication-state.ts';
 import type { Settings } from '../core/model/settings.ts';
 import { knownElections } from '../core/timeline/timeline-owner.ts';
 import type { DecisionSummary, JobProgress } from '../protocol/cluster-status.ts';
@@ -366,8 +368,7 @@ export class Status implements StatusSource {
       position: sql === null ? null : sql.inRecovery ? positive(received) : sql.currentLsn,
       replayLsn: sql?.inRecovery === true ? positive(sql.replayLsn) : null,
       receiveLsn: sql?.inRecovery === true ? positive(sql.receiveLsn) : null,
-      replicationState:
-        sql?.inRecovery === true && sql.walReceiver?.status === 'streaming' ? 'streaming' : null,
+      replicationState: sql && replicationState(sql),
       timeline: sql?.timeline ?? null,
       pause: now.paused || this.writesUnbounded(),
       tenure: {

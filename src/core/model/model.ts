@@ -17,6 +17,7 @@
  * `deadline`; every WAL position (`…Lsn`, `position`) is a number of bytes; names of keys and of
  * PostgreSQL settings keep their own spelling.
  */
+import type { Backup } from './backup.ts';
 import type { ClusterView, SyncWrite } from './cluster.ts';
 import type { PeerWord } from './dcs-records.ts';
 import type { HistoryEntry } from './history.ts';
@@ -234,7 +235,7 @@ export type Job =
   /** `basebackup`: by pg_basebackup alone, whatever create_replica_methods says. */
   | {
       readonly kind: 'clone';
-      readonly from: Upstream;
+      readonly from: Upstream | Backup;
       readonly why: string;
       readonly basebackup?: true;
       /** The operator has not allowed the removal of the present data directory. */

@@ -5,6 +5,7 @@
 
 import { returnBackupKey } from '../dcs-reset/restored.ts';
 import { takeOver } from '../leader/leading.ts';
+import { backupOf } from '../model/backup.ts';
 import type { Decision, Job, Member, Observation, Step, Upstream } from '../model/model.ts';
 import { rejoinBackoffMs } from '../model/timing.ts';
 import {
@@ -15,7 +16,9 @@ import {
   type Situation,
   upstreamOf,
 } from '../situation.ts';
+import { activeSync, electors } from '../sync/eligibility.ts';
 import { isNamed, withdraw } from '../sync/leave-sync.ts';
+import { includesName } from '../sync/quorum.ts';
 
 const SOON_MS = 250;
 
@@ -30,6 +33,7 @@ export const joining: readonly Rule[] = [
   { id: 'join.lost-server', when: lostServer },
   { id: 'join.bootstrap', when: bootstrap },
   { id: 'join.clone', when: clone },
+  { id: 'join.no-leader', when: cloneWithoutLeader },
   { id: 'join.wait-for-leader', when: waitForLeader },
 ];
 
@@ -285,6 +289,37 @@ function clone(s: Situation): Decision | null {
     [{ do: 'startJob', job: cloneJob(s, from, 'the data directory is empty') }],
     SOON_MS,
   );
+}
+
+function cloneWithoutLeader(s: Situation): Decision | null {
+  const { seen, cluster } = s;
+  const { settings, postgres } = seen;
+  if (!settings.clonesWithoutLeader || settings.paused || cluster.leader !== null) return null;
+  const unfinished = postgres.interrupted === 'clone' && postgres.postmaster.kind === 'none';
+  if (cluster.initialize.kind !== 'initialized' || !(empty(seen) || unfinished)) return null;
+  const obstacle =
+    trustedWithCommits(s) ??
+    (pauseAfterFailure(seen) > 0 ? 'backing off after a failed attempt' : null);
+  if (obstacle !== null)
+    return decision(seen, 'join.no-leader', `not restoring a backup yet: ${obstacle}`, [], 1000);
+  const from = backupOf(cluster.initialize.systemIdentifier);
+  return decision(
+    seen,
+    'join.no-leader',
+    'trying to bootstrap (without leader): restoring a backup with the no_leader replica methods',
+    [{ do: 'startJob', job: { kind: 'clone', from, why: 'there is no leader' } }],
+    SOON_MS,
+  );
+}
+
+/** Why this member could win the leader race without a check of its lag, even with an old backup. */
+function trustedWithCommits({ seen, cluster }: Situation): string | null {
+  const sync = activeSync({ settings: seen.settings, cluster });
+  if (sync !== null && includesName(electors(sync), seen.name))
+    return '/sync says that this member has every acknowledged commit, which a backup may not; waiting for a leader (if all other data is lost, turn synchronous_mode off)';
+  if (cluster.handover?.candidate === seen.name)
+    return 'the last leader named this member as its successor, and a backup may lack its commits; waiting for a leader (if all other data is lost, restore on another member)';
+  return null;
 }
 
 /**
