@@ -1,6 +1,12 @@
 /** Turns changes of PostgreSQL's state into callback events, each reported once. */
-import { type CallbackEvent, TOLD_NOTHING, type Told, tell } from '../core/model/events.ts';
-import type { JobState, PostgresFacts } from '../core/model/model.ts';
+import {
+  type CallbackEvent,
+  TOLD_NOTHING,
+  type Told,
+  tell,
+  tellDemotion,
+} from '../core/model/events.ts';
+import type { Decision, JobState, Observation, PostgresFacts } from '../core/model/model.ts';
 
 export class CallbackTracker {
   readonly #say: (event: CallbackEvent) => void;
@@ -13,6 +19,12 @@ export class CallbackTracker {
 
   see(facts: PostgresFacts, job: JobState | null): void {
     const { told, event } = tell(this.#told, facts, job);
+    this.#told = told;
+    if (event !== null) this.#say(event);
+  }
+
+  decided(seen: Observation, decision: Decision): void {
+    const { told, event } = tellDemotion(this.#told, decision, seen);
     this.#told = told;
     if (event !== null) this.#say(event);
   }

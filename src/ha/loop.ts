@@ -24,6 +24,7 @@ import type { Decision, JobKind, Observation, Step } from '../core/model/model.t
 import { formerLeases } from '../core/model/node-record.ts';
 import type { Settings } from '../core/model/settings.ts';
 import { leaseDeadline } from '../core/model/timing.ts';
+import { loggedReason } from '../core/patroni-phrases.ts';
 import { perhapsPrimary } from '../core/replica/identity.ts';
 import { sameReason } from '../core/situation.ts';
 import type { NamesInForce } from '../core/sync/streaming.ts';
@@ -350,7 +351,7 @@ export class Loop {
     this.#options.status.decisionChanged(decision, level);
     this.#options.log(
       level,
-      `${decision.why} [${decision.rule}]`,
+      `${loggedReason(decision, observation)} [${decision.rule}]`,
       decisionFields(decision, observation.job),
     );
     this.#options.decisions.append({

@@ -15,6 +15,7 @@ import type { CallbackEvent } from '../core/model/events.ts';
 import type { JobState } from '../core/model/model.ts';
 import type { Settings } from '../core/model/settings.ts';
 import { longestTickMs } from '../core/model/timing.ts';
+import { loggedOutcome } from '../core/patroni-phrases.ts';
 import {
   followsStranger,
   isOurs,
@@ -115,7 +116,7 @@ export class Runtime {
     const onEnd = (job: JobState): void => {
       const ok = job.outcome?.ok !== false;
       this.#measures.worked(job);
-      say(ok ? 'info' : 'warning', `${jobName(job)}: ${job.outcome?.why ?? ''}`, jobFields(job));
+      say(ok ? 'info' : 'warning', `${jobName(job)}: ${loggedOutcome(job)}`, jobFields(job));
       this.hint(`${job.kind} has ended`);
     };
     this.#jobs = new Jobs(clock, onEnd, () => {
@@ -365,7 +366,13 @@ export class Runtime {
         name: identity.name,
       }),
       decisions: this.#options.decisions,
-      observer: this.#recorder,
+      observer: {
+        decided: (seen, decision) => {
+          this.#callbacks.decided(seen, decision);
+          this.#recorder?.decided(seen, decision);
+        },
+        cycleEnded: () => this.#recorder?.cycleEnded(),
+      },
       memory: newMemory(clock.now(), journal.node, journal.boot),
       settings: () => policy.settings,
       onSeen: (seen) => this.#onSeen(seen),

@@ -121,7 +121,7 @@ export class Rounds {
   #tell(refusal: string | null): void {
     const text =
       refusal === null
-        ? 'etcd is unreachable; continuing as the leader in failsafe mode: all members have agreed'
+        ? 'etcd is unreachable; continuing as the leader in failsafe mode: all members have agreed (continue to run as a leader because failsafe mode is enabled and all members are accessible)'
         : `etcd is unreachable, and failsafe mode cannot keep this member the leader: ${refusal}`;
     if (text === this.#said) return;
     this.#said = text;
