@@ -71,6 +71,7 @@ export function comesBack({ paused, leaderDeadline, now, role, state }: Snapshot
 export function maySoonLead(snapshot: Snapshot): boolean {
   const { postgres, leaderDeadline, leaderlessSince, now, paused, name, settings } = snapshot;
   if (paused || postgres?.sql.known !== true || !postgres.sql.value.inRecovery) return false;
+  if (settings.standbyCluster) return false;
   if (leaderDeadline !== null) return now < leaderDeadline;
   if (settings.tags.nofailover) return false;
   if (leaderlessSince !== null) return now - leaderlessSince < VACANT_MS;

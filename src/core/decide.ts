@@ -24,6 +24,11 @@ import { foreignDirectory, joining, unreadableDirectory } from './replica/bootst
 import { following } from './replica/following.ts';
 import { decision, type Rule, runningJob, type Situation, situation } from './situation.ts';
 import { promisedSlots } from './slots/slots.ts';
+import { standbyBootstrap } from './standby-cluster/bootstrap.ts';
+import { demoting } from './standby-cluster/demotion.ts';
+import { followWithoutEtcd, standbyLeading } from './standby-cluster/leader.ts';
+import { unknownConfig, withPendingSync } from './standby-cluster/promotion.ts';
+import { catchUp } from './standby-cluster/rejoin.ts';
 import { opening } from './sync/client-gate.ts';
 import { synchronizing, whileServing } from './sync/synchronous.ts';
 
@@ -32,6 +37,8 @@ function only(condition: (s: Situation) => boolean, rules: readonly Rule[]): rea
   return rules.map((rule) => ({ id: rule.id, when: (s) => (condition(s) ? rule.when(s) : null) }));
 }
 
+const inStandbyCluster = ({ seen }: Situation): boolean => seen.settings.standbyCluster;
+
 /** Every rule, in the order in which they are tried. */
 export const rules: readonly Rule[] = [
   ...promoting,
@@ -39,9 +46,14 @@ export const rules: readonly Rule[] = [
   ...leaving,
   ...unfit,
   ...requesting,
+  ...only(inStandbyCluster, [{ id: 'standby.catch-up', when: catchUp }]),
   ...busy,
+  ...only(inStandbyCluster, standbyBootstrap),
   ...joining,
+  ...only(inStandbyCluster, demoting),
   ...handing,
+  ...only(inStandbyCluster, standbyLeading),
+  { id: 'standby.unknown-config', when: unknownConfig },
   ...synchronizing,
   ...paused,
   ...crashing,
@@ -54,7 +66,7 @@ export const rules: readonly Rule[] = [
 /** What to do now. Always an answer (field D66). */
 export function decide(seen: Observation): Decision {
   if (!seen.cluster.known) return blind(seen, seen.cluster.why);
-  const view = situation(seen, seen.cluster.value);
+  const view = situation(withPendingSync(seen), seen.cluster.value);
   for (const rule of rules) {
     const decided = rule.when(view);
     if (decided !== null)
@@ -109,7 +121,7 @@ function blind(seen: Observation, why: string): Decision {
       seen,
       'blind.wait',
       `cannot read from etcd: ${why}; PostgreSQL is left as it is`,
-      slots === null ? [] : [slots],
+      [...(slots === null ? [] : [slots]), ...followWithoutEtcd(seen)],
       1000,
     );
   }

@@ -27,6 +27,42 @@ export const RULES_BY_SUBJECT: Readonly<Record<string, Readonly<Record<string, E
       levels: ['warning'],
     },
   },
+  'Standby cluster': {
+    'standby.bootstrap': {
+      text: 'With no leader, a member without data clones the remote cluster or restores a backup.',
+      levels: ['info', 'warning'],
+    },
+    'standby.initialize': 'A member with data records the system identifier in `/initialize`.',
+    'standby.lead': {
+      text: "The standby leader follows the remote cluster and maintains the cluster's keys and slots, or reports why it cannot.",
+      levels: ['info', 'warning', 'error'],
+    },
+    'standby.take-over': {
+      text: "The leader key of this member's previous run is taken over, or left to expire if its lease is unknown.",
+      levels: ['info', 'warning'],
+    },
+    'standby.give-up':
+      'The standby leader releases the leader key because its PostgreSQL cannot run.',
+    'standby.start': {
+      text: 'A stopped member is started as a standby, after a rewind or clone if it has diverged.',
+      levels: ['info', 'warning'],
+    },
+    'standby.diverged': {
+      text: "A standby that cannot reach the remote cluster's timeline is stopped for a repair, or needs an operator.",
+      levels: ['warning', 'error'],
+    },
+    'standby.catch-up':
+      'A member that lacks the WAL to start or to be elected streams it from the remote cluster.',
+    'standby.raise':
+      'The standby leader is restarted because a parameter is lower than on the remote primary.',
+    'standby.demote': {
+      text: 'The primary is shut down because `standby_cluster` is set. A pause defers this.',
+      levels: ['info', 'warning'],
+    },
+    'standby.demoted': "The end of the former primary's WAL is published in `tenure/demotion`.",
+    'standby.unknown-config':
+      'A member of a standby cluster is not promoted while `/config` is missing or unreadable.',
+  },
   'Leader failures': {
     'lead.restart-in-place': "The leader's stopped PostgreSQL is started again as the primary.",
     'lead.pause':

@@ -23,6 +23,8 @@ const ERRORS: ReadonlySet<string> = new Set([
   'lead.unreadable',
   'lead.watchdog',
   'none',
+  'standby.give-up',
+  'standby.unknown-config',
 ]);
 
 const WARNINGS: ReadonlySet<string> = new Set([
@@ -60,6 +62,8 @@ const WARNINGS: ReadonlySet<string> = new Set([
   'lead.sync-hand-over',
   'leave.stopped-blind',
   'paused.release',
+  'standby.diverged',
+  'standby.raise',
 ]);
 
 /** Normal for a moment, and worth a warning when they last. */

@@ -64,7 +64,7 @@ export function memberNamed(cluster: ClusterView, name: string): Member | null {
 }
 
 /** A leader whose member record is missing: it cannot be followed yet (contract 2.8). */
-function unknownMember(name: string): Member {
+export function unknownMember(name: string): Member {
   return {
     name,
     leaseId: null,

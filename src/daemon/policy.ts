@@ -7,6 +7,7 @@ import { readFile, rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { messageOf } from '../base/errors.ts';
 import type { Log } from '../base/log/log.ts';
+import { isObject } from '../base/objects.ts';
 import { WarnOnce } from '../base/warn-once.ts';
 import { CACHE_FILE } from '../config/dynamic.ts';
 import {
@@ -18,14 +19,16 @@ import {
 } from '../config/index.ts';
 import { parseJson } from '../core/model/input-limits.ts';
 import type { ClusterView } from '../core/model/model.ts';
-import type { Settings } from '../core/model/settings.ts';
+import { asksForStandbyCluster, type Settings } from '../core/model/settings.ts';
 import type { PolicySource } from '../ha/policy-source.ts';
 import type { ServerSettings } from '../postgres/postgres.ts';
+import { StandbyRecord } from './standby-record.ts';
 
 type Tree = Readonly<Record<string, unknown>>;
 
 export class Policy implements PolicySource {
   readonly #log: Log;
+  readonly #standby: StandbyRecord;
   #config: Config;
   #dynamic: Tree | null = null;
   /** `/config` with earlier values in place of unusable parameters. It is what the cache file keeps over a restart. */
@@ -41,6 +44,7 @@ export class Policy implements PolicySource {
   constructor(config: Config, log: Log) {
     this.#config = config;
     this.#log = log;
+    this.#standby = new StandbyRecord(config.tenure.state_dir, (text) => log('warning', text));
     const effective = effectiveSettings(config, null, { allMembersRunTenure: true });
     this.#settings = effective.settings;
     this.#server = effective.server;
@@ -85,8 +89,11 @@ export class Policy implements PolicySource {
   /** The copy of `/config` that an earlier life left: better than the bootstrap section until etcd answers. */
   async loadCache(): Promise<void> {
     try {
+      const standby = await this.#standby.load();
+      // The bootstrap was interrupted before there was a /config.
+      if (standby === 'null') return;
       const cached: unknown = parseJson(
-        await readFile(join(this.#config.postgresql.data_dir, CACHE_FILE), 'utf8'),
+        standby ?? (await readFile(join(this.#config.postgresql.data_dir, CACHE_FILE), 'utf8')),
       );
       if (typeof cached === 'object' && cached !== null && !Array.isArray(cached)) {
         this.#dynamic = cached as Tree;
@@ -100,6 +107,10 @@ export class Policy implements PolicySource {
         `ignoring ${CACHE_FILE}; the dynamic configuration is unknown until etcd answers: ${why}`,
       );
     }
+  }
+
+  persist(): Promise<void> | null {
+    return this.#standby.save(this.#settings.standbyCluster ? JSON.stringify(this.#usable) : null);
   }
 
   /** What would be in force with this `/config`; changes nothing. */
@@ -160,7 +171,9 @@ export class Policy implements PolicySource {
   #apply(): boolean {
     const before = JSON.stringify([this.#settings, this.#server]);
     const kept: string[] = [];
-    this.#usable = this.#dynamic && keepUsable(this.#usable, this.#dynamic, kept);
+    this.#usable =
+      this.#dynamic &&
+      keepUsable(this.#usable, keepStandbySection(this.#usable, this.#dynamic, kept), kept);
     const effective = this.by(this.#usable);
     for (const warning of [...kept, ...effective.warnings]) this.#warnings.warn(warning);
     this.#settings = effective.settings;
@@ -168,4 +181,13 @@ export class Policy implements PolicySource {
     this.#scripts = effective.scripts;
     return JSON.stringify([this.#settings, this.#server]) !== before;
   }
+}
+
+/** A section that was mistyped directly in etcd must not promote the cluster. */
+function keepStandbySection(before: Tree | null, after: Tree, warnings: string[]): Tree {
+  const { standby_cluster: section } = after;
+  if (!section || isObject(section) || !asksForStandbyCluster(before?.standby_cluster))
+    return after;
+  warnings.push('/config standby_cluster is not a map; the previous section stays in force');
+  return { ...after, standby_cluster: before?.standby_cluster };
 }

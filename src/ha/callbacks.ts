@@ -1,4 +1,5 @@
 /** Turns changes of PostgreSQL's state into callback events, each reported once. */
+
 import {
   type CallbackEvent,
   TOLD_NOTHING,
@@ -6,6 +7,7 @@ import {
   tell,
   tellDemotion,
 } from '../core/model/events.ts';
+import type { MemberFacts } from '../core/model/member-state.ts';
 import type { Decision, JobState, Observation, PostgresFacts } from '../core/model/model.ts';
 
 export class CallbackTracker {
@@ -17,8 +19,15 @@ export class CallbackTracker {
     this.#say = say;
   }
 
-  see(facts: PostgresFacts, job: JobState | null): void {
-    const { told, event } = tell(this.#told, facts, job);
+  see(
+    facts: PostgresFacts,
+    job: JobState | null,
+    member?: Pick<MemberFacts, 'holdsLeaderKey' | 'standbyCluster'>,
+  ): void {
+    // A standby leader that is being promoted does not become a replica in between.
+    const leads =
+      member?.holdsLeaderKey && (member.standbyCluster || this.#told.role === 'standby_leader');
+    const { told, event } = tell(this.#told, facts, job, leads ? 'standby_leader' : 'replica');
     this.#told = told;
     if (event !== null) this.#say(event);
   }

@@ -27,6 +27,7 @@ import { leaseDeadline } from '../core/model/timing.ts';
 import { loggedReason } from '../core/patroni-phrases.ts';
 import { perhapsPrimary } from '../core/replica/identity.ts';
 import { sameReason } from '../core/situation.ts';
+import { remoteServersOf } from '../core/standby-cluster/remote.ts';
 import type { NamesInForce } from '../core/sync/streaming.ts';
 import type { Fence } from '../fence/fence.ts';
 import type { DecisionLog, NodeState } from '../state/state.ts';
@@ -81,6 +82,8 @@ export interface LoopOptions {
   readonly settings: () => Settings;
   /** Effective policy may have changed with what was read. A text: the daemon must not go on. */
   readonly onSeen: (seen: Seen) => Promise<string | null>;
+  /** Called with the settings that this cycle's decision will use. */
+  readonly beforeDecision?: (seen: Seen, settings: Settings) => void;
   readonly observer?: LoopObserver | undefined;
   readonly log: Log;
 }
@@ -223,6 +226,7 @@ export class Loop {
       name,
       ttlMs: settings.ttlMs,
       paused: settings.paused,
+      remoteServers: remoteServersOf(settings),
       lease: lease.facts(),
       job,
       ended,
@@ -232,6 +236,7 @@ export class Loop {
     status.sawPostgres(seen.postgres, seen.since);
     status.looked(seen.cluster, this.#memory);
     this.#standDown(seen);
+    this.#options.beforeDecision?.(seen, settings);
     recordPromotion(this.#options, seen.postgres);
     recordElected(this.#options, this.#memory);
     const recorded = recordSuccessor(this.#options, this.#memory);

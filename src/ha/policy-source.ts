@@ -12,4 +12,6 @@ export interface PolicySource {
   readonly lastConfig: Readonly<Record<string, unknown>>;
   /** True when something in force has changed with this view. */
   see(cluster: ClusterView): boolean;
+  /** Saves what the next run must know even without etcd. Null: nothing is new. */
+  persist?(): Promise<void> | null;
 }

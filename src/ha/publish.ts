@@ -5,6 +5,7 @@
 
 import type { Clock } from '../base/clock.ts';
 import type { ClusterView, MemberRecord, Observation } from '../core/model/model.ts';
+import { walPosition } from '../core/model/wal-position.ts';
 import { publishedSlots, retainedSlots } from '../core/slots/slots.ts';
 import type { Status } from '../status/status.ts';
 import { LeaseGone } from '../store/keyvalue.ts';
@@ -91,14 +92,15 @@ export class Publisher {
       return;
     }
     const sql = seen.postgres.sql.value;
-    if (sql.inRecovery || sql.currentLsn === null) return;
+    const optime = walPosition(sql);
+    if ((sql.inRecovery && !seen.settings.standbyCluster) || optime === null) return;
     const due =
       this.#statusAt === null || clock.now() - this.#statusAt >= seen.settings.loopWaitMs * 0.9;
     // Deleted, it bounds no lag, and tells no standby whose WAL to keep (simulator, a1w-8134).
     if (!due && seen.cluster.value.status.optime !== null) return;
     const slots = publishedSlots(seen);
     await store.writeStatus(leadership, {
-      optime: sql.currentLsn,
+      optime,
       slots,
       retainSlots: retainedSlots(seen),
     });
@@ -115,7 +117,7 @@ export class Publisher {
     if (leadership === null || !seen.settings.failsafeMode || !seen.cluster.known) return;
     if (failsafe.asks) return;
     const { sql } = seen.postgres;
-    if (!sql.known || sql.value.inRecovery) return;
+    if (!sql.known || (sql.value.inRecovery && !seen.settings.standbyCluster)) return;
     const list = this.#failsafeList(seen.cluster.value);
     failsafe.list.writing(list);
     if (await store.writeFailsafe(leadership, list)) failsafe.list.wrote(list);

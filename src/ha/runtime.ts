@@ -4,7 +4,7 @@
  * its own.
  */
 
-import type { Clock } from '../base/clock.ts';
+import { type Clock, within } from '../base/clock.ts';
 import { messageOf } from '../base/errors.ts';
 import type { Log } from '../base/log/log.ts';
 import { Measures } from '../base/measures.ts';
@@ -81,6 +81,8 @@ export interface RuntimeOptions {
 
 /** After new settings: for the server to have read them and to say which need a restart, ms. */
 const SETTLED_MS = 250;
+/** A disk that hangs must not stop the HA loop, ms. */
+const PERSIST_MS = 1000;
 
 export class Runtime {
   readonly status: Status;
@@ -106,6 +108,8 @@ export class Runtime {
   #adopted = false;
   /** A pause has ended, and no lease was proven since. */
   #pauseEnded = false;
+  /** See {@link #reviewFence}. */
+  #unfenced = false;
 
   constructor(options: RuntimeOptions) {
     this.#options = options;
@@ -132,6 +136,7 @@ export class Runtime {
       onDeadline: (deadline, ttlMs, proven) => {
         if (policy.settings.paused) return;
         if (proven) this.#pauseEnded = false;
+        if (this.#unfenced) return;
         if (proven) this.#fence.extend(deadline, ttlMs);
         else this.#fence.arm(deadline, ttlMs);
       },
@@ -306,7 +311,7 @@ export class Runtime {
     const { deadline } = this.#lease.facts();
     const until = deadline !== null && deadline > now ? deadline : now + retryTimeoutMs;
     this.#lease.allow(until);
-    this.#fence.arm(until, ttlMs);
+    if (!this.#unfenced) this.#fence.arm(until, ttlMs);
     this.#lease.hurry();
   }
 
@@ -375,6 +380,7 @@ export class Runtime {
       },
       memory: newMemory(clock.now(), journal.node, journal.boot),
       settings: () => policy.settings,
+      beforeDecision: (seen, settings) => this.#reviewFence(seen, settings),
       onSeen: (seen) => this.#onSeen(seen),
       log: say,
     });
@@ -382,7 +388,10 @@ export class Runtime {
 
   /** What stops the daemon, null when nothing does. */
   async #onSeen({ cluster, postgres }: Pick<Seen, 'cluster' | 'postgres'>): Promise<string | null> {
-    this.#callbacks.see(postgres, this.#jobs.state);
+    this.#callbacks.see(postgres, this.#jobs.state, {
+      holdsLeaderKey: this.#lease.facts().holdsLeaderKey,
+      standbyCluster: this.#options.policy.settings.standbyCluster,
+    });
     if (!cluster.known) return null;
     const { identity, peers, policy, postgres: local, journal, say } = this.#options;
     if (!this.#unique) {
@@ -395,6 +404,9 @@ export class Runtime {
     const idle = postgres.sql.known ? idleSlots(postgres.sql.value, cluster.value) : [];
     this.#problems.see(...cluster.value.problems, ...idle);
     if (policy.see(cluster.value)) this.#applied = false;
+    const saving = policy.persist?.();
+    if (saving)
+      await within(this.#options.clock, PERSIST_MS, 'state_dir', saving).catch(() => undefined);
     // A running server of another cluster must not get our configuration, nor our deadline.
     const ours = mayBeOurs(postgres, cluster.value);
     const found = { name: identity.name, postgres, job: this.#jobs.state };
@@ -412,6 +424,21 @@ export class Runtime {
       });
     if (isOurs(postgres, cluster.value)) await this.#options.onSeen?.();
     return null;
+  }
+
+  /**
+   * A standby leader accepts no writes, so neither the guard nor the watchdog may stop it when its lease ends. The fence
+   * is armed again before any decision that could promote it (rule S1).
+   */
+  #reviewFence({ postgres }: Seen, { standbyCluster, paused, ttlMs }: Settings): void {
+    const mayWrite = perhapsPrimary(postgres);
+    const unfenced = standbyCluster && !mayWrite && (this.#unfenced || !this.#mayTakeWrites());
+    if (unfenced === this.#unfenced) return;
+    this.#unfenced = unfenced;
+    const { deadline } = this.#lease.facts();
+    if (unfenced) this.#fence.disarm();
+    else if (!paused && deadline !== null && (mayWrite || deadline > this.#options.clock.now()))
+      this.#fence.extend(deadline, ttlMs);
   }
 
   /** A loop that is stuck decides nothing: its node must not keep the lease (rule F2). */

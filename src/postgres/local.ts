@@ -201,6 +201,7 @@ export class LocalPostgres implements Postgres {
     whileAdvancing = false,
   ): Promise<void> {
     await this.#refuseUnfinished();
+    if (upstream?.remote === 'leader') await this.archive.afterDemotion();
     if (as === 'standby') await this.archive.beforeStandbyStart();
     const request = { as, upstream, timeoutMs, progress, signal, door, whileAdvancing };
     await startServer(this.#parts, request);

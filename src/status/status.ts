@@ -373,6 +373,7 @@ export class Status implements StatusSource {
       pause: now.paused || this.writesUnbounded(),
       tenure: {
         version: TENURE_VERSION,
+        standbyCluster: now.settings.standbyCluster,
         incarnation: now.postgres?.incarnation ?? null,
         ...(this.#memory !== null && hadCrashLoop(this.#memory, now.now) && { crashLoop: true }),
       },
@@ -393,6 +394,7 @@ export class Status implements StatusSource {
       job: this.#job(),
       memory: this.#memory,
       gone: this.#gone !== null,
+      standbyCluster: this.#settings.standbyCluster,
       holdsLeaderKey: this.#lease.facts().holdsLeaderKey,
     };
   }

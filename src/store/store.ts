@@ -158,6 +158,7 @@ export interface Store {
   ): Promise<boolean>;
   /** Null: there are none, or what became of them has been told. */
   writeUnconfirmed(leadership: Leadership, unconfirmed: Unconfirmed | null): Promise<boolean>;
+  writeDemotion(leadership: Leadership, end: Omit<Handover, 'modRevision'>): Promise<boolean>;
   clearFailover(leadership: Leadership, modRevision: number): Promise<boolean>;
   /**
    * Replaces `/sync` as it was seen (0: it was not there), or deletes it (null). Not skipped. False:

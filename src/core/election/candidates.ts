@@ -11,6 +11,7 @@ import { slotName } from '../model/names.ts';
 import { staysOutOfRace } from '../model/tags.ts';
 import { awaitOthersMs } from '../model/timing.ts';
 import { absentSlots } from '../slots/slots.ts';
+import { withRemoteTimelines } from '../standby-cluster/promotion.ts';
 import { activeSync, ballot, electors, holdsEnd, vouched } from '../sync/eligibility.ts';
 import { startingHeir } from '../timeline/reservations.ts';
 import { counts, isAfterSync, unrecordedTimeline } from '../timeline/unrecorded.ts';
@@ -31,7 +32,8 @@ import { successor } from './requested-candidate.ts';
 import { belowUnmetFloor } from './shutdown-lsn.ts';
 
 /** May this node take the free leader key? Rules in order; the first that applies decides. */
-export function candidacy(situation: CandidateSituation): Candidacy {
+export function candidacy(given: CandidateSituation): Candidacy {
+  const situation = given.settings.standbyCluster ? withRemoteTimelines(given) : given;
   return (
     barred(situation) ??
     behindPrimary(situation) ??
@@ -53,16 +55,12 @@ export function candidacy(situation: CandidateSituation): Candidacy {
 export const OVERRIDE =
   'if the members with more WAL are permanently lost, a manual failover to a named member overrides this';
 
-/** Why nobody is made a primary. */
-export const STANDBY_CLUSTER = 'standby_cluster is configured, which this version does not support';
-
 function barred(situation: CandidateSituation): Candidacy | null {
   const { settings, cluster, name, handover, requested, watchdogFailure } = situation;
   if (watchdogFailure !== null) return no(`watchdog.mode is required, and ${watchdogFailure}`);
   // In pause only what an operator asked for is done, and by nobody else (contract 5.9).
   const given = handover?.candidate === name && handover.leader !== name;
   if (settings.paused && requested !== name && !given) return no('the cluster is paused');
-  if (settings.standbyCluster) return no(STANDBY_CLUSTER);
   if (staysOutOfRace(settings.tags)) {
     return no('the nofailover tag is set');
   }

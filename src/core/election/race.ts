@@ -16,11 +16,12 @@ import {
   type Situation,
 } from '../situation.ts';
 import { firstSlots } from '../slots/slots.ts';
+import { firstFreeTimeline, withRemoteTimelines } from '../standby-cluster/promotion.ts';
 import { beforePromotion } from '../sync/after-promotion.ts';
 import { activeSync } from '../sync/eligibility.ts';
 import { nextTimeline } from '../timeline/reservations.ts';
 import { mayHaveTakenNext } from '../timeline/unrecorded.ts';
-import type { Candidacy } from './candidacy.ts';
+import type { Candidacy, CandidateSituation } from './candidacy.ts';
 import { candidacy } from './candidates.ts';
 import { primaryWithoutDaemon } from './live-primary.ts';
 import { requestedFailover, requestedInPause } from './requested-candidate.ts';
@@ -207,7 +208,7 @@ function stillPaused(s: Situation): Decision | null {
 export function ownCandidacy(s: Situation): Candidacy | null {
   const { seen, cluster, sql } = s;
   if (!runsAsStandby(s) || sql === null) return null;
-  return candidacy({
+  const facts: CandidateSituation = {
     name: seen.name,
     position: {
       timeline: sql.timeline ?? 0,
@@ -225,7 +226,9 @@ export function ownCandidacy(s: Situation): Candidacy | null {
     promotedHere: seen.memory.promotedHere,
     lastLeader: seen.memory.lastLeader,
     watchdogFailure: seen.watchdogFailure,
-  });
+  };
+  // Also for the first race after standby_cluster was removed.
+  return candidacy(seen.memory.standbyCluster === undefined ? facts : withRemoteTimelines(facts));
 }
 
 /** In pause nobody leads but the member that an operator named (contract 5.9, step 2). */
@@ -234,7 +237,8 @@ export function racePaused(s: Situation): Decision | null {
   if (named !== s.seen.name || s.cluster.leader !== null || !runsAsStandby(s)) return null;
   // Who has handed over has stopped; after a failover nobody has asked the last leader.
   const unasked = requestedFailover(s.cluster) !== null && validHandover(s) === null;
-  const primary = unasked ? primaryWithoutDaemon(s.sql, s.cluster) : null;
+  const primary =
+    unasked && !s.seen.settings.standbyCluster ? primaryWithoutDaemon(s.sql, s.cluster) : null;
   if (primary !== null)
     return decision(
       s.seen,
@@ -265,8 +269,16 @@ function race(s: Situation): Decision | null {
       chances.waiting ? SOON_MS : 1000,
     );
   }
+  if (seen.settings.standbyCluster) {
+    const why = `acquiring the leader key as the standby leader: ${chances.why}`;
+    return decision(seen, 'campaign.race', why, [{ do: 'campaign', claim: null }], 0);
+  }
+  const own = sql.timeline ?? 0;
   const skipped = mayHaveTakenNext(seen.memory.lastLeader) ? 1 : 0;
-  const claim = nextTimeline(cluster, sql.timeline ?? 0, seen.peers) + skipped;
+  const claim = Math.max(
+    nextTimeline(cluster, own, seen.peers) + skipped,
+    firstFreeTimeline(seen, own),
+  );
   const { sync, names } = beforePromotion(s);
   return decision(
     seen,

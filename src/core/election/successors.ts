@@ -6,7 +6,7 @@ import { staysOutOfRace } from '../model/tags.ts';
 import { activeSync, isSynchronous } from '../sync/eligibility.ts';
 import { mayLead } from './candidacy.ts';
 
-type Heirs = Pick<Settings, 'synchronousMode'> & Partial<Pick<Settings, 'standbyCluster'>>;
+type Heirs = Pick<Settings, 'synchronousMode'>;
 
 /** Members that a resigning leader may hope for: alive, allowed to lead, and named in an active `/sync`; best first. */
 export function handoverCandidates(
@@ -14,7 +14,6 @@ export function handoverCandidates(
   leader: string,
   settings: Heirs,
 ): readonly string[] {
-  if (settings.standbyCluster) return [];
   const bySync = activeSync({ settings, cluster }) !== null;
   return cluster.members
     .filter((member) => member.name !== leader && mayLead(member) && member.state === 'running')

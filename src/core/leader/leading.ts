@@ -17,6 +17,7 @@ import {
   stopHangs,
 } from '../situation.ts';
 import { firstSlots } from '../slots/slots.ts';
+import { firstFreeTimeline } from '../standby-cluster/promotion.ts';
 import { beforePromotion } from '../sync/after-promotion.ts';
 import { doorFor } from '../sync/client-gate.ts';
 import { activeSync, isOwn } from '../sync/eligibility.ts';
@@ -96,7 +97,7 @@ function abandoned({ vanishedLeaseMs: left, settings }: Observation): boolean {
 }
 
 /** Our name, but a lease we know nothing of: perhaps a second daemon of this name (field D3). */
-function foreignLease({ seen, cluster, ours }: Situation): Decision | null {
+export function foreignLease({ seen, cluster, ours }: Situation): Decision | null {
   if (cluster.leader === null || cluster.leader.name !== seen.name || ours) return null;
   return decision(
     seen,
@@ -177,7 +178,7 @@ function promoteFailed(s: Situation): Decision | null {
 
 export function promote(s: Situation): Decision | null {
   const { seen, ours, cluster, sql } = s;
-  if (!ours || !runsAsStandby(s) || sql === null) return null;
+  if (!ours || !runsAsStandby(s) || sql === null || seen.settings.standbyCluster) return null;
   const own = sql.timeline ?? 0;
   const { sync, names } = beforePromotion(s);
   const written = sync === null ? [] : [{ do: 'writeSync', ...sync } as const];
@@ -185,7 +186,7 @@ export function promote(s: Situation): Decision | null {
   const claim = cluster.timelines?.claims.findLast(([, member]) => member === seen.name)?.[0] ?? 0;
   const newest = cluster.timelines?.claims.at(-1)?.[0] ?? 0;
   if (claim <= own || claim !== newest || seen.memory.promotedHere.includes(claim)) {
-    const next = nextTimeline(cluster, own);
+    const next = Math.max(nextTimeline(cluster, own), firstFreeTimeline(seen, own));
     return decision(
       seen,
       'lead.promote',
@@ -208,7 +209,7 @@ export function promote(s: Situation): Decision | null {
 }
 
 /** The server cannot be brought back in the time operators allow: let another lead (contract 5.8). */
-function giveUp(s: Situation): Decision | null {
+export function giveUp(s: Situation): Decision | null {
   const { seen, ours, cluster } = s;
   if (
     !ours ||
@@ -339,6 +340,8 @@ export function restartInPlace({ seen, ours, cluster }: Situation): Decision | n
   if (!ours || postmaster.kind !== 'none' || interrupted !== null || !control.known) return null;
   if (!PRIMARY_STATES.includes(control.value.state) || seen.memory.lastRole === 'replica')
     return null;
+  // The other site may have continued from the shutdown checkpoint, so this timeline has ended.
+  if (seen.memory.standbyCluster !== undefined) return null;
   // A fresh clone says "in production" too; only a stop of our own puts the signal beside that.
   if (standbySignal && seen.memory.lastRole !== 'primary') return null;
   const door = doorFor(cluster);
@@ -364,7 +367,7 @@ function startThenPromote({ seen, ours }: Situation): Decision | null {
   );
 }
 
-function waitForServer(seen: Observation): Decision {
+export function waitForServer(seen: Observation): Decision {
   const { ready, interrupted, sql } = seen.postgres;
   const decided = (why: string, steps: readonly Step[] = []): Decision =>
     decision(seen, 'lead.wait-for-server', why, steps, SOON_MS);

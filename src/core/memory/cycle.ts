@@ -1,5 +1,12 @@
 /** The facts of one HA cycle from which Memory is updated. */
-import type { ClusterView, JobState, Known, LeaseFacts, PostgresFacts } from '../model/model.ts';
+import type {
+  ClusterView,
+  JobState,
+  Known,
+  LeaseFacts,
+  PostgresFacts,
+  Upstream,
+} from '../model/model.ts';
 
 export interface Look {
   /** When it began; not there: at `now`. */
@@ -10,6 +17,8 @@ export interface Look {
   readonly ttlMs?: number;
   /** Nobody takes a free leader key meanwhile; not there: the cluster is not paused. */
   readonly paused?: boolean;
+  /** The configured servers of the remote cluster; absent: this is no standby cluster. */
+  readonly remoteServers?: readonly Upstream[] | undefined;
   readonly cluster: Known<ClusterView>;
   readonly postgres: PostgresFacts;
   readonly lease: LeaseFacts;

@@ -12,6 +12,7 @@ import { rememberSuccessor, successorOf } from '../replica/identity.ts';
 import { rememberStreamAttempts } from '../replica/standby-state.ts';
 import { memberNamed } from '../situation.ts';
 import { rememberSlots } from '../slots/slots.ts';
+import { rememberRemote, remoteSource } from '../standby-cluster/remote.ts';
 import { NO_STREAMING, rememberStreaming } from '../sync/streaming.ts';
 import { isRewound } from '../timeline/manual-promotion.ts';
 import { isRemade, rememberClaim, rememberOwner } from '../timeline/timeline-owner.ts';
@@ -130,6 +131,7 @@ export function remember(before: Memory, look: Look): Memory {
       !(streaming && (before.streamed || before.notStreamingSince === null))
         ? (before.notStreamingSince ?? now)
         : null,
+    standbyCluster: rememberRemote(before.standbyCluster, look),
     streamed: streaming,
     receiving: receiving(before, now, sql),
     replay,
@@ -146,7 +148,7 @@ export function remember(before: Memory, look: Look): Memory {
       members: members.urls,
     }),
     store,
-    lapsed: lapsed(before, look),
+    lapsed: look.remoteServers === undefined && lapsed(before, look),
     revivals: look.lease.revivals,
     memberSlots: rememberSlots(before.memberSlots, now, look.cluster),
     silence: rememberSilence(before.silence, now, postgres, look.job?.outcome === null),
@@ -179,7 +181,11 @@ export function rememberAnswer(earlier: Memory, observation: Observation): Memor
   const name = upstream.known && !upstream.value.inRecovery ? upstream.value.name : null;
   const leaderAnswers = rememberLeaderAnswers(earlier.leaderAnswers, name, now);
   const streamAttempts = rememberStreamAttempts(observation);
-  return { ...earlier, parted, told, leaderAnswers, streamAttempts };
+  const standbyCluster = earlier.standbyCluster && {
+    ...earlier.standbyCluster,
+    source: remoteSource(observation),
+  };
+  return { ...earlier, standbyCluster, parted, told, leaderAnswers, streamAttempts };
 }
 
 /**

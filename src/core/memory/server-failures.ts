@@ -96,6 +96,7 @@ export function primaryDownSince(before: Memory, look: Look): number | null {
   if (!lease.holdsLeaderKey) return null;
   const { sql, ready, dataDirectory, control } = postgres;
   if (sql.known && !sql.value.inRecovery) return null;
+  if (look.remoteServers !== undefined && (sql.known || ready === 'accepting')) return null;
   // A primary that turns us away is up, unless its directory was taken from under it; a standby serves no writes.
   const standby = control.known && control.value.state === 'in archive recovery';
   if (!sql.known && ready === 'accepting' && dataDirectory.kind === 'cluster' && !standby)

@@ -15,3 +15,5 @@ export const STANDBY_OF = `${START_DETAIL.standby} of `;
 export const DIVERGED = 'diverged';
 /** In the detail of a stop: the standby did not switch to the leader's timeline. */
 export const LOST_ITS_WAY = 'lost its way';
+/** In the detail of a stop: the cluster becomes a standby cluster. */
+export const DEMOTION = 'cluster demotion';

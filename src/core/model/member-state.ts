@@ -1,6 +1,6 @@
 /** The state and the role in which a member shows itself: in its key, to health checks and to operators (contract 2.5). */
 
-import { PHASE_STOPPING, START_DETAIL } from './job-texts.ts';
+import { DEMOTION, PHASE_STOPPING, START_DETAIL } from './job-texts.ts';
 import type { Memory } from './memory.ts';
 import type { JobState, MemberRole, MemberState, PostgresFacts } from './model.ts';
 
@@ -14,6 +14,7 @@ export interface MemberFacts {
   /** The server has gone since that look. */
   readonly gone: boolean;
   readonly holdsLeaderKey: boolean;
+  readonly standbyCluster?: boolean;
 }
 
 /** Null: none is in progress. */
@@ -28,7 +29,9 @@ export function isEnding(job: JobState | null): boolean {
 
 function isStopping(latest: JobState | null): boolean {
   const job = unfinished(latest);
-  return job?.kind === 'stop' || (job?.kind === 'handover' && job.stoppingSince !== undefined);
+  // These begin with a checkpoint, during which clients are still served.
+  const planned = job?.kind === 'handover' || job?.detail.endsWith(DEMOTION);
+  return planned ? job?.stoppingSince !== undefined : job?.kind === 'stop';
 }
 
 /** From the stop on; while it still makes its checkpoint the server serves (appendix E). */
@@ -61,7 +64,14 @@ export function memberState({ postgres, job: latest, memory, gone }: MemberFacts
   return postgres.ready === 'rejecting' || !known ? 'starting' : 'running';
 }
 
-export function memberRole({ postgres, job, memory, holdsLeaderKey }: MemberFacts): MemberRole {
+export function memberRole(facts: MemberFacts): MemberRole {
+  const role = serverRole(facts);
+  return role === 'replica' && facts.standbyCluster && facts.holdsLeaderKey
+    ? 'standby_leader'
+    : role;
+}
+
+function serverRole({ postgres, job, memory, holdsLeaderKey }: MemberFacts): MemberRole {
   if (postgres === null) return 'uninitialized';
   if (postgres.sql.known) return postgres.sql.value.inRecovery ? 'replica' : 'primary';
   // A restart changes nothing but the process (appendix E).

@@ -5,7 +5,7 @@ import type { Replay } from '../memory/replay.ts';
 import type { DiskSilence, Silence } from '../memory/unresponsive.ts';
 import type { StreamingMemory } from '../sync/streaming.ts';
 import type { FormerMembers, LastLeader, Parted, TimelineOwner, Told } from './dcs-records.ts';
-import type { JobKind } from './model.ts';
+import type { JobKind, Upstream } from './model.ts';
 import type { Successor } from './server.ts';
 
 /** Flat, because `journal.jsonl` stores it under these field names. */
@@ -117,6 +117,8 @@ interface JobMemory {
 }
 
 interface StandbyMemory {
+  /** Present from when the cluster is seen to be a standby cluster until it has a primary again. */
+  readonly standbyCluster?: RemoteMemory | undefined;
   /** Since when a running standby that should stream has not been streaming; null while it does. */
   readonly notStreamingSince: number | null;
   /** The leader, as a primary, has answered at every look of a standby that does not stream: who, and for how long. */
@@ -168,4 +170,11 @@ export interface SenderActivity {
   readonly since: number;
   /** As of the last answer from PostgreSQL. */
   readonly silentMs: number;
+}
+
+export interface RemoteMemory {
+  /** As last configured. */
+  readonly servers: readonly Upstream[];
+  /** The last of them that answered, if the local WAL is part of its history. */
+  readonly source: Upstream | null;
 }

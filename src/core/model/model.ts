@@ -54,8 +54,11 @@ export interface PeerFacts {
 /** Where to follow, clone or rewind from. */
 export interface Upstream {
   readonly name: string;
+  /** Empty only with `remote`: no server is streamed from. */
   readonly host: string;
   readonly port: number;
+  /** It is outside this standby cluster, and is followed as the standby leader or as a replica. */
+  readonly remote?: 'leader' | 'replica';
 }
 
 export type JobKind =
@@ -148,6 +151,8 @@ export interface Observation {
   readonly peers: readonly PeerFacts[];
   /** The leader's server, asked only when this node has to decide how to rejoin. */
   readonly upstream: Known<UpstreamFacts>;
+  /** Present when `upstream` is the answer of this server of a remote cluster instead. */
+  readonly remote?: Upstream;
   /** Where the timeline of this node's own data comes from, by its own history file; asked with `upstream`. Absent: not known. */
   readonly ownHistory?: readonly HistoryEntry[];
   /** Remaining life of the lease of the leader that vanished without a hand-over, or of one that is not ours
@@ -179,6 +184,8 @@ export type Step =
   | { readonly do: 'restoreInitialize'; readonly systemIdentifier: string }
   | { readonly do: 'finishBootstrap'; readonly systemIdentifier: string }
   | { readonly do: 'writeConfig' }
+  /** Publishes the end of the shutdown checkpoint with which this cluster stopped accepting writes. */
+  | { readonly do: 'writeDemotion'; readonly timeline: number; readonly lsn: number }
   /** Null claim: a primary that takes its key back and promotes nothing. `sync` is written with the key. */
   | { readonly do: 'campaign'; readonly claim: number | null; readonly sync?: SyncWrite }
   /** Reserves a timeline while the leader key is already ours. */
@@ -250,7 +257,7 @@ export type Job =
       readonly kind: 'stop';
       readonly mode: 'fast' | 'immediate';
       readonly becomeStandby: boolean;
-      readonly why?: 'diverged' | 'lost its way';
+      readonly why?: 'diverged' | 'lost its way' | 'cluster demotion';
     }
   | { readonly kind: 'promote'; readonly claim: number }
   /** Checkpoint, fast stop, wait for a candidate to hold the end of it, release (rule F4). */

@@ -21,6 +21,7 @@ import {
   type Situation,
   upstreamOf,
 } from '../situation.ts';
+import { standbyUpstream } from '../standby-cluster/rejoin.ts';
 import { doorFor } from '../sync/client-gate.ts';
 import { isNamed, withdraw } from '../sync/leave-sync.ts';
 import { raisedTooEarly } from './restart-order.ts';
@@ -122,10 +123,11 @@ function restartAs(s: Situation):
   // It would come up as a standby of nobody.
   if (followsStranger(seen, s.cluster, seen.memory))
     return 'this standby follows a primary that etcd has no record of';
+  const { standbyCluster } = seen.settings;
   // Its primary may only lack a daemon: commits may wait for this standby, and by it others know that it runs.
-  if (seen.settings.paused && otherLeader === null && s.sql?.follows === true)
+  if (seen.settings.paused && !standbyCluster && otherLeader === null && s.sql?.follows === true)
     return 'the cluster is paused and has no leader, so this standby would not reconnect; start Tenure on the primary first, or use pg_ctl';
-  const upstream = followUpstream(s, otherLeader);
+  const upstream = standbyCluster ? standbyUpstream(s) : followUpstream(s, otherLeader);
   return upstream.known ? { as: 'standby', upstream: upstream.value } : upstream.why;
 }
 
@@ -147,7 +149,8 @@ function unmetCondition(s: Situation, filter: RestartFilter): string | null {
     const any = (role ?? 'replica') === 'replica' && olderThan === null && !pendingOnly;
     return !any && isLeftStopped(s) ? 'PostgreSQL is a replica that is not running' : null;
   }
-  const role = sql.inRecovery ? 'replica' : 'primary';
+  const inRecoveryAs = s.ours && s.seen.settings.standbyCluster ? 'standby_leader' : 'replica';
+  const role = sql.inRecovery ? inRecoveryAs : 'primary';
   if (filter.role !== null && filter.role !== role) return `PostgreSQL is a ${role}`;
   if (filter.olderThan !== null && sql.serverVersion >= filter.olderThan)
     return `PostgreSQL has version ${sql.serverVersion}, not below ${filter.olderThan}`;
@@ -249,7 +252,7 @@ function beginReinitialize(
 function sourceProblem({ seen, cluster }: Situation): string | null {
   if (!seen.upstream.known) return `the leader cannot be reached: ${seen.upstream.why}`;
   const { systemIdentifier, inRecovery, name } = seen.upstream.value;
-  if (inRecovery) return `${name} is not a primary yet`;
+  if (inRecovery && !seen.settings.standbyCluster) return `${name} is not a primary yet`;
   const { initialize } = cluster;
   if (initialize.kind === 'initialized' && initialize.systemIdentifier !== systemIdentifier)
     return `${name} has system identifier ${systemIdentifier}, not the cluster's`;

@@ -3,7 +3,6 @@
  * (contract 5.11; field D27, D28, D35, D71).
  */
 
-import { STANDBY_CLUSTER } from '../election/candidates.ts';
 import { isOver, requestedFailover } from '../election/requested-candidate.ts';
 import { handoverCandidates } from '../election/successors.ts';
 import type {
@@ -17,7 +16,15 @@ import type {
 import { due } from '../model/schedule.ts';
 import type { Settings } from '../model/settings.ts';
 import { staysOutOfRace } from '../model/tags.ts';
-import { decision, memberNamed, type Rule, runsAsPrimary, type Situation } from '../situation.ts';
+import { walPosition } from '../model/wal-position.ts';
+import {
+  decision,
+  memberNamed,
+  type Rule,
+  runsAsPrimary,
+  runsAsStandby,
+  type Situation,
+} from '../situation.ts';
 import { activeSync, isSynchronous } from '../sync/eligibility.ts';
 
 const SOON_MS = 200;
@@ -29,9 +36,10 @@ export const handing: readonly Rule[] = [
   { id: 'hand-over.requested', when: (s) => withRequest(s, requested) },
 ];
 
-/** The request that this node, as a primary with a proven lease, has to do something about. */
+/** The request that this node, as the running leader with a proven lease, has to do something about. */
 function asked(s: Situation): FailoverRequest | null {
-  return s.ours && s.mayWrite && runsAsPrimary(s) ? s.cluster.failover : null;
+  const runs = s.seen.settings.standbyCluster ? runsAsStandby(s) : runsAsPrimary(s);
+  return s.ours && s.mayWrite && runs ? s.cluster.failover : null;
 }
 
 type Answer = (s: Situation, request: FailoverRequest) => Decision | null;
@@ -78,7 +86,7 @@ export interface LeaderFacts {
 }
 
 function leaderFacts({ seen: { name, settings, peers }, cluster, sql }: Situation): LeaderFacts {
-  const from = { position: sql?.currentLsn ?? null, timeline: sql?.timeline ?? null };
+  const from = { position: sql && walPosition(sql), timeline: sql?.timeline ?? null };
   return { name, from, cluster, settings, peers };
 }
 
@@ -95,7 +103,6 @@ export function objection(leader: LeaderFacts, request: FailoverRequest): string
   if (request.leader !== null && request.leader !== name)
     return `${request.leader} is not the leader`;
   if (request.candidate === name) return 'the candidate is the leader already';
-  if (settings.standbyCluster) return STANDBY_CLUSTER;
   if (settings.paused && request.candidate === null)
     return 'the cluster is paused, so only a named candidate can take over';
   const { able, barred } = candidatesFor(leader, request);
@@ -107,11 +114,19 @@ export function objection(leader: LeaderFacts, request: FailoverRequest): string
 }
 
 function requested(s: Situation, request: FailoverRequest): Decision | null {
-  const { able: candidates } = candidatesFor(leaderFacts(s), request);
+  const leader = leaderFacts(s);
+  const { able: candidates } = candidatesFor(leader, request);
+  const why = `switching over on request to ${request.candidate ?? `the best of ${candidates.join(', ')}`}`;
+  if (s.seen.settings.standbyCluster) {
+    // A standby leader has no writes to stop, so its PostgreSQL keeps running.
+    const { position: floorLsn, timeline } = leader.from;
+    const step: Step = { do: 'resign', floorLsn, timeline, candidate: candidates[0] ?? null };
+    return decision(s.seen, 'hand-over.requested', why, [step], SOON_MS);
+  }
   return decision(
     s.seen,
     'hand-over.requested',
-    `switching over on request to ${request.candidate ?? `the best of ${candidates.join(', ')}`}`,
+    why,
     [
       {
         do: 'startJob',

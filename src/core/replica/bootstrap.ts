@@ -121,7 +121,7 @@ function finishBootstrap(s: Situation): Decision | null {
   );
 }
 
-function bootstrapIsOurs({ seen, cluster }: Situation): boolean {
+export function bootstrapIsOurs({ seen, cluster }: Situation): boolean {
   return cluster.initialize.kind === 'bootstrapping' && cluster.initialize.owner === seen.name;
 }
 
@@ -143,7 +143,7 @@ function bootstrapFailed(s: Situation): Decision | null {
   const kept = keepBootstrapped(s, modRevision);
   if (kept !== null) return kept;
   const why =
-    seen.job?.kind === 'bootstrap'
+    seen.job?.kind === 'bootstrap' || seen.job?.kind === 'clone'
       ? (seen.job.outcome?.why ?? '')
       : 'interrupted in a previous run of the daemon';
   return decision(
@@ -190,7 +190,7 @@ function showsData({ leaseId, role, timeline }: Member): boolean {
   return leaseId !== null && (timeline !== null || !['', 'uninitialized'].includes(role));
 }
 
-function empty(seen: Observation): boolean {
+export function empty(seen: Observation): boolean {
   const { dataDirectory, interrupted } = seen.postgres;
   return (
     dataDirectory.kind === 'absent' || dataDirectory.kind === 'empty' || interrupted === 'bootstrap'
@@ -231,7 +231,7 @@ function lostServer({ seen }: Situation): Decision | null {
  * Why there is a cluster already, though the store does not know it any more: it was wiped. A new one
  * beside it would be empty, and shut out all that have the data. Null: nobody knows of any.
  */
-function forgotten({ seen, cluster }: Situation): string | null {
+export function forgotten({ seen, cluster }: Situation): string | null {
   const holder = cluster.members.find((member) => member.name !== seen.name && showsData(member));
   if (holder !== undefined) return `${holder.name} has a data directory`;
   const last = seen.memory.lastLeader;
@@ -247,6 +247,7 @@ function bootstrap(s: Situation): Decision | null {
   if (
     forgotten(s) !== null ||
     !seen.settings.mayBootstrap ||
+    seen.settings.standbyCluster ||
     seen.settings.tags.nofailover ||
     seen.settings.paused ||
     seen.watchdogFailure !== null ||

@@ -81,7 +81,7 @@ function secondPrimary({ name, cluster, postgres, memory }: Looked): Parted | nu
   };
 }
 
-function localHistory(seen: Looked, position: Known<Position>): LocalHistory {
+export function localHistory(seen: Looked, position: Known<Position>): LocalHistory {
   const { postgres, memory, upstream } = seen;
   return {
     position,

@@ -221,7 +221,7 @@ function partedWhileRunning(s: Situation): Decision | null {
  */
 function mayPart({ seen, sql }: Situation, leader: Member): string | null {
   const timeline = sql?.timeline ?? null;
-  if (leader.tenure !== null || timeline === null) return null;
+  if (leader.tenure !== null || timeline === null || seen.settings.standbyCluster) return null;
   if (!seen.memory.promotedHere.includes(timeline) || (leader.timeline ?? 0) > timeline)
     return null;
   const { kind, detail } = seen.job ?? {};
@@ -274,7 +274,7 @@ export const LOST_WAY_MS = 20_000;
  * to stream from nobody, has lost nothing: started again it would begin its replay anew, each time. Nor does a start
  * help where the WAL on that way is gone: it would be followed by the next, for ever (simulator, wal1-1081).
  */
-function lostWay(s: Situation): Decision | null {
+export function lostWay(s: Situation): Decision | null {
   const { seen, otherLeader, sql } = s;
   if (otherLeader === null || sql === null || sql.timeline === null || !runsAsStandby(s))
     return null;
@@ -379,11 +379,17 @@ function steady(s: Situation): Decision | null {
     'follow.steady',
     standing(
       seen,
-      target?.name === otherLeader.name ? `a leader (${target.name})` : nameOf(target),
+      target?.name === otherLeader.name
+        ? `a ${leaderTitle(seen)} (${target.name})`
+        : nameOf(target),
     ),
     steps,
     settled ? seen.settings.loopWaitMs : 1000,
   );
+}
+
+function leaderTitle({ settings }: Observation): string {
+  return settings.standbyCluster ? 'standby leader' : 'leader';
 }
 
 function waitForServer({ seen, otherLeader }: Situation): Decision | null {
@@ -405,7 +411,7 @@ function waitForServer({ seen, otherLeader }: Situation): Decision | null {
  */
 export function idleRewind(
   { job, postgres: { control } }: Observation,
-  leader: Member,
+  leader: Pick<Member, 'name' | 'role' | 'timeline'>,
 ): string | null {
   if (job?.kind !== 'rewind' || job.outcome?.ok !== true || !control.known) return null;
   const { state, timeline, minRecoveryEndTimeline: reached } = control.value;

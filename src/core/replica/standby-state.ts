@@ -31,9 +31,10 @@ export function whyNotStreaming(seen: Observation): string | null {
   // PostgreSQL connects only after it has replayed what is in pg_wal and in the archive.
   const idleMs = now - Math.max(attempts.since, replay?.movedAt ?? 0);
   if (idleMs < TELL_MS || hasMoreToReplay(replay, now, postgres.sql.value)) return null;
+  const asked = seen.remote?.name ?? attempts.leader;
   return upstream.known && upstream.value.hasWal === false
-    ? `${attempts.leader} has removed the WAL that this standby needs next`
-    : `${attempts.leader} accepts replication connections; see the walreceiver's error in the PostgreSQL log`;
+    ? `${asked} has removed the WAL that this standby needs next`
+    : `${asked} accepts replication connections; see the walreceiver's error in the PostgreSQL log`;
 }
 
 /** "No action" would be believed by whoever looks for the reason of a lag. */

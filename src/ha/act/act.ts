@@ -107,6 +107,7 @@ export class Act {
         );
       case 'tellUnconfirmed':
       case 'writeInitialize':
+      case 'writeDemotion':
       case 'writeConfig':
         return refuseUnless(await this.#writeAsLeader(step), 'no longer the leader');
       case 'clearFailover':
@@ -153,11 +154,21 @@ export class Act {
   }
 
   async #writeAsLeader(
-    step: Extract<Step, { do: 'tellUnconfirmed' | 'writeInitialize' | 'writeConfig' }>,
+    step: Extract<
+      Step,
+      { do: 'tellUnconfirmed' | 'writeInitialize' | 'writeConfig' | 'writeDemotion' }
+    >,
   ): Promise<boolean> {
     const { store, policy, log } = this.#options;
     const leadership = this.#leadership();
     if (step.do === 'writeConfig') return store.writeConfig(leadership, policy.lastConfig);
+    if (step.do === 'writeDemotion')
+      return store.writeDemotion(leadership, {
+        leader: this.#options.name,
+        floorLsn: step.lsn,
+        timeline: step.timeline,
+        candidate: null,
+      });
     if (step.do === 'writeInitialize')
       return store.writeInitialize(leadership, step.systemIdentifier);
     log('warning', step.fate);

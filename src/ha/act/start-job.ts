@@ -7,7 +7,7 @@ import { requestedFailover } from '../../core/election/requested-candidate.ts';
 import { successors } from '../../core/election/successors.ts';
 import { PROMOTION_TRIES } from '../../core/leader/leading.ts';
 import { BEFORE_STOP, mayStillPromote } from '../../core/leader/pending-promotion.ts';
-import { PHASE_STOPPING, STANDBY_OF, START_DETAIL } from '../../core/model/job-texts.ts';
+import { DEMOTION, PHASE_STOPPING, STANDBY_OF, START_DETAIL } from '../../core/model/job-texts.ts';
 import type { Memory } from '../../core/model/memory.ts';
 import type { ClusterView, Job, Observation, Upstream } from '../../core/model/model.ts';
 import { promotionMarginMs } from '../../core/model/timing.ts';
@@ -119,7 +119,8 @@ export class JobStarter {
         this.#beginStart(job, seen);
         break;
       case 'stop':
-        this.#beginStop(job, seen);
+        if (job.why === DEMOTION) this.#beginDemotion(seen);
+        else this.#beginStop(job, seen);
         break;
       case 'promote':
         this.#beginPromotion(job.claim, seen);
@@ -187,6 +188,28 @@ export class JobStarter {
         ...(fast ? this.#fastStopLimits(seen) : { timeoutMs: IMMEDIATE_TIMEOUT_MS }),
         onProgress: () => progress(PHASE_STOPPING),
         awaitArchiver,
+      });
+      return 'PostgreSQL is stopped';
+    });
+  }
+
+  /** Walsenders get longer than in other stops: the other site may be far away. */
+  #beginDemotion(seen: Observation): void {
+    const { clock, jobs, postgres, scripts, log } = this.#options;
+    jobs.begin('stop', `fast, ${DEMOTION}`, async (progress) => {
+      await checkpoint({ clock, postgres, log, canWait: false, ...this.#checkpointLimits() });
+      await postgres.prepareStop?.({});
+      await scripts.beforeStop();
+      progress(PHASE_STOPPING);
+      let sendUntil = Number.NEGATIVE_INFINITY;
+      await postgres.stop('fast', {
+        becomeStandby: true,
+        ...this.#fastStopLimits(seen),
+        onProgress: () => progress(PHASE_STOPPING),
+        onShutDown: () => {
+          sendUntil = clock.now() + HANDOVER_PATIENCE_MS;
+        },
+        holdSenders: () => clock.now() < sendUntil,
       });
       return 'PostgreSQL is stopped';
     });

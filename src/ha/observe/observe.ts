@@ -39,6 +39,7 @@ import { BRIEFLY_MS, type Postgres } from '../../postgres/postgres.ts';
 import type { Store } from '../../store/store.ts';
 import type { Seen } from './partial-observation.ts';
 import { isHeard, needsRecheck, recheckPrimary } from './recheck-primary.ts';
+import { askRemote, needsRemote } from './remote.ts';
 
 const PEER_TIMEOUT_MS = 2000;
 const UPSTREAM_TIMEOUT_MS = 2000;
@@ -130,13 +131,16 @@ export async function complete(
     return busy ? facts : await withWalEnd(sources, cluster, facts, frame);
   };
   const server = whole();
-  const [answers, upstream, vanished, postgres] = await Promise.all([
+  const [answers, ofLeader, vanished, postgres] = await Promise.all([
     ask(),
     // The leader is asked whether it has what is found here.
     server.then((facts) => askUpstream(sources, cluster, facts, frame, news)),
     askLease(sources, cluster, frame),
     server,
   ]);
+  const { upstream, remote } = needsRemote(cluster, postgres, frame, begun)
+    ? await withRemote(sources, cluster, postgres, frame, ofLeader, news)
+    : { upstream: ofLeader, remote: undefined };
   const ownHistory = upstream.known ? await historyOf(sources, postgres) : null;
   // Once: the daemon may have stood still, and who was silent then may hold more (simulator, ra0-20877).
   const peers = sources.clock.now() - begun < OUTDATED_MS ? answers : await ask();
@@ -149,6 +153,7 @@ export async function complete(
     postgres,
     peers,
     upstream,
+    ...(remote && { remote }),
     ...(ownHistory && { ownHistory }),
     ...vanished,
   });
@@ -267,6 +272,38 @@ async function askUpstream(
   }
 }
 
+/** A replica prefers its leader's answer to anything but the remote primary's. */
+async function withRemote(
+  sources: Sources,
+  cluster: ClusterView | null,
+  local: PostgresFacts,
+  frame: Frame,
+  ofLeader: Known<UpstreamFacts>,
+  news: AbortSignal | undefined,
+): Promise<Pick<Observation, 'upstream' | 'remote'>> {
+  const follows = (cluster?.leader?.name ?? frame.name) !== frame.name;
+  const asked = askRemote(sources, {
+    servers: frame.memory.standbyCluster?.servers ?? [],
+    local,
+    systemIdentifier:
+      cluster?.initialize.kind === 'initialized' ? cluster.initialize.systemIdentifier : null,
+    walAt: stuckAt(sources.clock.now(), local, frame),
+  });
+  try {
+    // A start and a promotion depend on the answer; anything else can ask again.
+    const hurried = news !== undefined && local.sql.known && frame.settings.standbyCluster;
+    if (hurried)
+      await within(sources.clock, DESPITE_NEWS_MS, 'the remote cluster', asked).catch(
+        () => undefined,
+      );
+    const { server, facts } = await (hurried ? orNews(asked, news) : asked);
+    if (follows && facts.inRecovery) return { upstream: ofLeader };
+    return { upstream: { known: true, value: facts }, remote: server };
+  } catch (error) {
+    return { upstream: follows ? ofLeader : { known: false, why: messageOf(error) } };
+  }
+}
+
 /** Null: it is not there, as after a copy, or cannot be read: then numbers and positions have to do. */
 async function historyOf(
   { postgres }: Sources,
@@ -335,7 +372,8 @@ async function withWalEnd(
     facts.dataDirectory.kind === 'cluster' &&
     facts.orphans === 0;
   const leads = leader?.name === frame.name && frame.memory.lastRole !== null;
-  if (!stopped || leader === null || leads || facts.interrupted !== null) return facts;
+  const compared = frame.settings.standbyCluster ? cluster !== null : leader !== null && !leads;
+  if (!stopped || !compared || facts.interrupted !== null) return facts;
   return postgres.observe({ searchWalEnd: true });
 }
 

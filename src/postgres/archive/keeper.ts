@@ -2,9 +2,11 @@
  * Keeps the archive restorable across role changes (rule S12). PostgreSQL archives only what it wrote as the
  * running primary; the keeper archives the rest in the background, so that no backlog lengthens an outage.
  */
+
 import { join } from 'node:path';
 import { within } from '../../base/clock.ts';
 import { messageOf } from '../../base/errors.ts';
+import { createEmpty, exists, fileMode } from '../../base/files.ts';
 import type { ArchiveBacklog } from '../../base/measures.ts';
 import { isAlive, type ProcessIdentity } from '../../base/proc.ts';
 import type { ArchiveReport } from '../../core/model/archive.ts';
@@ -13,6 +15,7 @@ import { ctlTimeout, type Parts, readControl } from '../parts.ts';
 import { type ControlData, recoveryTimeline } from '../wal/controlfile.ts';
 import { readHistory } from '../wal/history.ts';
 import { isNewCopy } from '../wal/wal-end.ts';
+import { segmentName } from '../wal/wal-math.ts';
 import {
   type ArchiveState,
   collectAncestors,
@@ -26,7 +29,7 @@ import { archiveSettings } from './commands.ts';
 import { ArchiveKnowledge } from './knowledge.ts';
 import { SpoolSender } from './sender.ts';
 import { Spool } from './spool.ts';
-import { archivedRange, isHistory, marked, timelineOf } from './wal-files.ts';
+import { archivedRange, isHistory, marked, markPath, timelineOf } from './wal-files.ts';
 
 const INTERVAL_MS = 1000;
 const QUERY_MS = 5000;
@@ -36,6 +39,8 @@ const OPEN_MS = 1000;
 const STEP_IN_MS = 15_000;
 /** For a command to finish at the daemon's exit; it is never killed, as that could leave half a file in the archive. */
 const CLOSE_MS = 3000;
+/** Longest delay of a standby leader's start for archiving, which then continues in the background. */
+const DEMOTION_MS = 10_000;
 const REPEAT_ERROR_MS = 60_000;
 
 const LAST_FAILURE =
@@ -118,6 +123,30 @@ export class ArchiveKeeper {
   /** A standby deletes unarchived WAL at its restartpoints. Commits may be waiting for it, so the copying goes on beside it. */
   async beforeStandbyStart(): Promise<void> {
     await this.#untilOpen((onOpen) => this.#saveBacklog(['off', 'always'], { onOpen }));
+  }
+
+  /**
+   * PostgreSQL never archives the segment with its shutdown checkpoint. A site that follows the archive needs it, or this
+   * cluster would have to be rewound after that site's promotion. Nothing more is written on this timeline. Never rejects.
+   */
+  async afterDemotion(): Promise<void> {
+    const { places, clock } = this.#parts;
+    const archive = async (): Promise<void> => {
+      const { state, timeline, checkpointLsn, walSegmentSize } = await this.#control();
+      if (state !== 'shut down' || (await archiveSettings(this.#parts)).mode === 'off') return;
+      const name = segmentName(timeline, checkpointLsn, walSegmentSize);
+      if (await exists(markPath(places.wal, name, 'done'))) return;
+      await createEmpty(markPath(places.wal, name, 'ready'), await fileMode(places.dataDir));
+      await this.#saveBacklog(['off'], {});
+      await this.#sending;
+      await this.#state?.sender.round();
+    };
+    await within(
+      clock,
+      DEMOTION_MS,
+      'archiving the shutdown checkpoint',
+      this.#inTurn(archive),
+    ).catch((error: unknown) => this.#logError(error));
   }
 
   /** The first checkpoint after a promotion deletes WAL that the former primary may not have archived. */

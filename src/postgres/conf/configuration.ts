@@ -8,7 +8,7 @@ import { WarnOnce } from '../../base/warn-once.ts';
 import type { Upstream } from '../../core/model/model.ts';
 import type { Tools } from '../exec/tools.ts';
 import type { Listen, LocalPostgresOptions, Places } from '../options.ts';
-import type { ServerSettings } from '../postgres.ts';
+import type { RoleSettings, ServerSettings } from '../postgres.ts';
 import { slotName } from '../replication/slots.ts';
 import { type FirstNames, SynchronousNames } from '../replication/standby-names.ts';
 import { dataVersion } from '../sql/connect.ts';
@@ -94,6 +94,8 @@ export class Configuration {
   readonly #passwords: SerialQueue;
   readonly #validator: SettingsValidator;
   #settings = DEFAULTS;
+  /** The last settings of a standby cluster. Its leader keeps them until it is promoted, and so replays the whole archive. */
+  #standby: ServerSettings | null = null;
   #required: RequiredSettings | null = null;
   /** See {@link controlledSettings}. */
   #closed = false;
@@ -130,6 +132,7 @@ export class Configuration {
     );
     if (!isDeepStrictEqual(placed, this.#settings)) this.#validator.forget();
     this.#settings = placed;
+    if (placed.standbyLeader !== undefined) this.#standby = placed;
   }
 
   /** PostgreSQL, which is asked about all others, would not say which one it is. */
@@ -215,7 +218,11 @@ export class Configuration {
     const role = as.role === 'standby' ? 'standby' : 'primary';
     // Where it is to pause at its target somebody wants to look at it, and closed it would end there.
     this.#closed = as.role === 'recovering' && as.settings.recovery_target_action === 'promote';
-    const settings = settingsOf(this.#settings, role);
+    const settings = settingsOf(
+      this.#settings,
+      role,
+      this.#asStandbyLeader(as.role === 'standby' ? as.upstream : null),
+    );
     await keepOriginal(this.#places);
     const defaults = await this.#defaults(as, before);
     const directory = await directorySetting(this.#places, this.#options.customConf ?? null);
@@ -307,7 +314,14 @@ export class Configuration {
 
   /** The user's settings for recovery that are in force now. */
   get recoveryConf(): Values {
-    const { recoveryConf } = this.#settings;
+    return this.#inForce(this.#settings);
+  }
+
+  #asStandbyLeader(upstream: Upstream | null): ServerSettings['standbyLeader'] {
+    return upstream?.remote === 'leader' ? this.#standby?.standbyLeader : undefined;
+  }
+
+  #inForce({ recoveryConf }: ServerSettings): Values {
     if (this.#options.clock.now() >= this.#archiveAt) return recoveryConf;
     const kept = Object.entries(recoveryConf).filter(
       ([name]) => !RECOVERY_COMMANDS.includes(name.toLowerCase()),
@@ -359,15 +373,21 @@ export class Configuration {
 
   async #recovery(upstream: Upstream | null): Promise<RecoverySection> {
     const { name, replication, pgpassPath } = this.#options;
-    const more = this.recoveryConf;
-    if (upstream === null) return { primaryConninfo: null, slotName: null, more };
+    const remote = upstream?.remote;
+    const leader = this.#asStandbyLeader(upstream);
+    const more = {
+      ...this.#inForce((remote && this.#standby) ?? this.#settings),
+      ...(leader?.applyDelay && { recovery_min_apply_delay: leader.applyDelay }),
+    };
+    if (!upstream?.host) return { primaryConninfo: null, slotName: null, more, remote };
     await this.#passwords.take(`writing ${pgpassPath}`, CHANGE_MS, async () => {
       await writePgpass(pgpassPath, upstream.host, upstream.port, replication);
     });
     const version = await dataVersion(this.#places);
     return {
       primaryConninfo: primaryConninfo(name, upstream, replication, pgpassPath, version),
-      slotName: this.ownSlot,
+      slotName: remote === undefined ? this.ownSlot : (leader?.slotName ?? null),
+      remote,
       more,
     };
   }
@@ -383,6 +403,7 @@ function changedValues(settings: ServerSettings, change: (values: Values) => Val
     ...settings,
     parameters: change(parameters),
     recoveryConf: change(recoveryConf),
+    ...(settings.standbyLeader && { standbyLeader: changed(settings.standbyLeader) }),
     ...(byRole && {
       byRole: { primary: changed(byRole.primary), replica: changed(byRole.replica) },
     }),
@@ -390,8 +411,12 @@ function changedValues(settings: ServerSettings, change: (values: Values) => Val
 }
 
 /** What is set for one role alone lies over what is set for both. */
-function settingsOf(settings: ServerSettings, role: 'primary' | 'standby'): ServerSettings {
-  const own = settings.byRole?.[role === 'primary' ? 'primary' : 'replica'];
+function settingsOf(
+  settings: ServerSettings,
+  role: 'primary' | 'standby',
+  standbyLeader?: RoleSettings,
+): ServerSettings {
+  const own = standbyLeader ?? settings.byRole?.[role === 'primary' ? 'primary' : 'replica'];
   if (own === undefined) return settings;
   return {
     ...settings,

@@ -44,7 +44,7 @@ export async function followUpstream(parts: Parts, upstream: Upstream | null): P
   const { queue } = parts.configuration;
   const what = `setting the upstream to ${upstream?.name ?? 'none'}`;
   const changed = await queue.take(what, CHANGE_MS, async () => await pointAt(parts, upstream));
-  if (upstream === null) await endReceiver(parts);
+  if (!upstream?.host) await endReceiver(parts);
   // Asked for again: by now it would be there.
   else if (!changed) await endFormerReceiver(parts, upstream);
   return changed;

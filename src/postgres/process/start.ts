@@ -168,7 +168,7 @@ async function prepareStandby(
   // A program to run and a server to ask, at the same time: clients may be waiting for this node.
   const [control, leader] = await Promise.all([
     readControl(parts, places.dataDir, ctlTimeout(options)),
-    upstream === null ? null : askLeader(parts, upstream),
+    upstream?.host ? askLeader(parts, upstream) : null,
     writeStandbySignal(places),
   ]);
   const own = recoveryTimeline(control);
@@ -192,7 +192,8 @@ async function askLeader(parts: Parts, upstream: Upstream): Promise<UpstreamFact
   await ensureOwnSlot(parts, upstream);
   try {
     const facts = await parts.upstreams.ask(upstream, ASK_MS, { keepMs: BRIEFLY_MS });
-    return facts.inRecovery ? null : facts;
+    const settled = !facts.inRecovery || parts.configuration.settings.standbyLeader !== undefined;
+    return settled ? facts : null;
   } catch (error) {
     parts.log(
       'info',
@@ -309,7 +310,8 @@ async function prepareGate(parts: Parts, write: Write): Promise<void> {
 /** Best effort: the upstream may not be up, or not allow it. */
 export async function ensureOwnSlot(parts: Parts, upstream: Upstream): Promise<void> {
   const slot = parts.configuration.ownSlot;
-  if (slot === null) return;
+  // Nothing would ever drop a member's slot in a remote cluster.
+  if (slot === null || upstream.remote !== undefined) return;
   try {
     await parts.upstreams.createSlot(upstream, slot, SLOT_TIMEOUT_MS);
   } catch (error) {

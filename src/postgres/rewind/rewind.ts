@@ -24,6 +24,8 @@ import { timelineCorrection } from './timeline.ts';
 const NO_SOURCE =
   /connection to server|could not (?:connect to server|translate host name)|server closed the connection|terminating connection/;
 
+const CHECKPOINT_POLL_MS = 1000;
+
 /** A failure that the next attempt would meet again, unlike {@link NotBegun}. */
 class RewindFailed extends PostgresError {}
 
@@ -82,6 +84,7 @@ async function rewind(
   output: RewindOutput,
 ): Promise<void> {
   const { parts, source, signal } = request;
+  if (source.upstream.remote !== undefined) await awaitCheckpoint(request);
   const control = await prepare(request, marker);
   const [restoreCommand, archiveMode] = await Promise.all([
     effectiveSetting(parts, 'restore_command'),
@@ -111,6 +114,29 @@ async function rewind(
     'info',
     `pg_rewind: ${(result.stderr || result.stdout).trim().split('\n').at(-1) ?? 'done'}`,
   );
+}
+
+/**
+ * Until its first checkpoint, a promoted server's pg_control names the old timeline and pg_rewind finds nothing to do.
+ * A member says so in its key; a remote primary has to be asked.
+ */
+async function awaitCheckpoint({ parts, source, progress, signal }: RewindRequest): Promise<void> {
+  const { timeline } = await source.identify();
+  const isPending = (): Promise<boolean> =>
+    source
+      .query(
+        `SELECT timeline_id < ${timeline} AND NOT pg_is_in_recovery() AS answer FROM pg_control_checkpoint()`,
+      )
+      .then(
+        (answer) => answer === 't',
+        () => false,
+      );
+  // The rewind user may lack the privilege; the checkpoint then comes by itself.
+  if (await isPending()) await source.query('CHECKPOINT').catch(() => null);
+  while (!signal.aborted && (await isPending())) {
+    progress(`waiting for the first checkpoint of ${source.upstream.name} after its promotion`);
+    await parts.clock.wait(CHECKPOINT_POLL_MS, signal);
+  }
 }
 
 /** Brings the data directory to a clean shutdown. Returns pg_control as it was before that. */

@@ -53,6 +53,7 @@ function encodeTenure({ tenure, archive }: MemberRecord, extra: unknown): Fields
     version: tenure.version,
     incarnation: tenure.incarnation ?? undefined,
     archive,
+    standby_cluster: tenure.standbyCluster,
     ...(tenure.crashLoop && { crash_loop: true }),
     ...(isObject(extra) ? extra : {}),
   };
@@ -117,7 +118,13 @@ function decodeTenure(value: unknown): TenureRecord | null {
   if (!isObject(value) || typeof value.version !== 'string') return null;
   const incarnation = typeof value.incarnation === 'string' ? value.incarnation : null;
   const crashLoop = value.crash_loop === true;
-  return { version: value.version, incarnation, ...(crashLoop && { crashLoop }) };
+  const { standby_cluster: standbyCluster } = value;
+  return {
+    version: value.version,
+    incarnation,
+    ...(typeof standbyCluster === 'boolean' && { standbyCluster }),
+    ...(crashLoop && { crashLoop }),
+  };
 }
 
 export function decodeTags(value: unknown): Tags {

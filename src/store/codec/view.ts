@@ -76,6 +76,7 @@ export function decodeView(
       [keys.leader, keys.status, keys.history].map((key) => found.get(key)),
     ),
     floor: before.floor.readOne(...at(keys.floor), decodeHandover) ?? null,
+    ...demotionOf(decodeHandover(...at(keys.demotion))),
     unconfirmed: decodeUnconfirmed(...at(keys.unconfirmed)),
     // The last: all others have reported by now.
     problems: [...(wentBack === null ? [] : [wentBack]), ...problems.lines()],
@@ -137,4 +138,8 @@ function decodeMembers(
     },
   );
   return [...members].sort((one, other) => (one.name < other.name ? -1 : 1));
+}
+
+function demotionOf(demotion: ClusterView['handover']): Pick<ClusterView, 'demotion'> {
+  return demotion === null ? {} : { demotion };
 }

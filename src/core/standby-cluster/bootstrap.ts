@@ -1,0 +1,101 @@
+/** Creates a standby cluster from the remote cluster, from a backup, or from an existing data directory. */
+import { backupOf } from '../model/backup.ts';
+import type { Decision, Job, Step } from '../model/model.ts';
+import {
+  bootstrapIsOurs,
+  cloneJob,
+  empty,
+  forgotten,
+  pauseAfterFailure,
+} from '../replica/bootstrap.ts';
+import { decision, leaderlessMs, type Rule, runsAsPrimary, type Situation } from '../situation.ts';
+
+const SOON_MS = 250;
+
+export const standbyBootstrap: readonly Rule[] = [
+  { id: 'standby.initialize', when: initialize },
+  { id: 'standby.bootstrap', when: bootstrap },
+];
+
+/** No primary will come to write `/initialize`, so any member with data does. */
+function initialize(s: Situation): Decision | null {
+  const { seen, cluster } = s;
+  const { dataDirectory, interrupted, control } = seen.postgres;
+  if (dataDirectory.kind !== 'cluster' || interrupted !== null || !control.known) return null;
+  const { systemIdentifier } = control.value;
+  const write = (step: Step): Decision =>
+    decision(
+      seen,
+      'standby.initialize',
+      `recording the standby cluster with system identifier ${systemIdentifier}`,
+      [step],
+      0,
+    );
+  const { initialize: key, leader, members } = cluster;
+  if (key.kind === 'bootstrapping' && bootstrapIsOurs(s))
+    return write({
+      do: 'releaseInitialize',
+      modRevision: key.modRevision,
+      leaving: systemIdentifier,
+    });
+  const primary = runsAsPrimary(s) || members.some(({ role }) => role === 'primary');
+  if (key.kind !== 'absent' || leader !== null || primary) return null;
+  return write({ do: 'restoreInitialize', systemIdentifier });
+}
+
+function bootstrap(s: Situation): Decision | null {
+  const { seen, cluster } = s;
+  if (!mayCopy(s)) return null;
+  const job = copyJob(s);
+  if (typeof job === 'string')
+    return {
+      ...decision(
+        seen,
+        'standby.bootstrap',
+        `cannot bootstrap the standby leader yet: ${job}`,
+        [],
+        1000,
+      ),
+      level: 'warning',
+    };
+  const lock = cluster.initialize.kind === 'absent' ? [{ do: 'raceInitialize' } as const] : [];
+  return decision(
+    seen,
+    'standby.bootstrap',
+    'trying to bootstrap a new standby leader',
+    [...lock, { do: 'startJob', job }],
+    SOON_MS,
+  );
+}
+
+function mayCopy(s: Situation): boolean {
+  const { seen, cluster } = s;
+  const { settings, postgres } = seen;
+  if (!empty(seen) && postgres.interrupted === null) return false;
+  if (postgres.postmaster.kind !== 'none' || postgres.orphans > 0) return false;
+  if (cluster.leader !== null || settings.paused || settings.tags.nofailover) return false;
+  if (cluster.initialize.kind === 'absent') return settings.mayBootstrap && forgotten(s) === null;
+  // Unlike a primary cluster, one that has lost all its data can get it again.
+  return cluster.initialize.kind === 'initialized' && leaderlessMs(s) > settings.ttlMs;
+}
+
+/** Or why there can be none now. */
+function copyJob(s: Situation): Job | string {
+  const {
+    seen,
+    cluster: { initialize: key },
+  } = s;
+  const { remote, upstream, settings, memory, postgres } = seen;
+  const why = 'the standby cluster has no leader';
+  if (pauseAfterFailure(seen) > 0)
+    return `backing off after a failed attempt (${memory.failures.at(-1)?.why})`;
+  if (remote !== undefined) return cloneJob(s, remote, why);
+  if (settings.clonesWithoutLeader && postgres.interrupted !== 'rewind')
+    return {
+      kind: 'clone',
+      from: backupOf(key.kind === 'initialized' ? key.systemIdentifier : null),
+      why,
+    };
+  if (settings.remoteServers?.length && !upstream.known) return upstream.why;
+  return 'standby_cluster has no usable host, and no method in create_replica_methods has no_leader';
+}

@@ -1,0 +1,51 @@
+/** Turns the primary into a standby leader, without releasing the leader key. */
+import { upkeep } from '../leader/upkeep.ts';
+import { DEMOTION } from '../model/job-texts.ts';
+import { formatLsn } from '../model/lsn.ts';
+import type { Decision } from '../model/model.ts';
+import { decision, type Rule, runsAsPrimary, type Situation } from '../situation.ts';
+import { opening } from '../sync/client-gate.ts';
+
+const SOON_MS = 200;
+
+/** Before the rules of synchronous replication, which would release waiting commits now that the mode counts as off. */
+export const demoting: readonly Rule[] = [
+  { id: 'standby.demote', when: demote },
+  { id: 'standby.demoted', when: demoted },
+];
+
+function demote(s: Situation): Decision | null {
+  const { seen, ours } = s;
+  if (!ours || !runsAsPrimary(s)) return null;
+  if (seen.settings.paused) {
+    const why =
+      'paused: standby_cluster is set, but this primary accepts writes until the cluster is resumed';
+    return {
+      ...decision(seen, 'standby.demote', why, [...upkeep(s), ...opening(seen, null)]),
+      level: 'warning',
+    };
+  }
+  return decision(
+    seen,
+    'standby.demote',
+    'demoting to a standby cluster: shutting the primary down',
+    [{ do: 'startJob', job: { kind: 'stop', mode: 'fast', becomeStandby: true, why: DEMOTION } }],
+    SOON_MS,
+  );
+}
+
+/** Goes by the data directory, so that a daemon restarted in between still publishes it. */
+function demoted({ seen, cluster, ours }: Situation): Decision | null {
+  const { postmaster, control, walEnd } = seen.postgres;
+  if (!ours || postmaster.kind !== 'none' || !control.known || !walEnd.known) return null;
+  const { timeline, lsn } = walEnd.value;
+  const published = cluster.demotion?.timeline === timeline && cluster.demotion.floorLsn === lsn;
+  if (control.value.state !== 'shut down' || published || cluster.full) return null;
+  return decision(
+    seen,
+    'standby.demoted',
+    `the primary has shut down; its WAL ends at ${formatLsn(lsn)} on timeline ${timeline}`,
+    [{ do: 'writeDemotion', timeline, lsn }],
+    0,
+  );
+}

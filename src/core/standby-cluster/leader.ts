@@ -1,0 +1,128 @@
+/** Rules for the member that holds the leader key of a standby cluster. None of them starts a primary or promotes. */
+import { failoverPossible } from '../election/successors.ts';
+import { foreignLease, giveUp, takeOver, waitForServer } from '../leader/leading.ts';
+import { endAndResign } from '../leader/pending-promotion.ts';
+import { upkeep } from '../leader/upkeep.ts';
+import { pauseAfterEarlyEnds } from '../memory/crash-loop.ts';
+import type { Decision, Observation, Step } from '../model/model.ts';
+import { whyNotStreaming } from '../replica/standby-state.ts';
+import { decision, type Rule, runsAsStandby, type Situation } from '../situation.ts';
+import { standbyRejoin } from './rejoin.ts';
+import { compareWithUpstream, remoteUpstream, streamsFrom } from './remote.ts';
+
+/** Between two searches for the remote primary, ms. */
+const SEARCH_MS = 1000;
+
+export const standbyLeading: readonly Rule[] = [
+  { id: 'standby.take-over', when: (s) => named('standby.take-over', resumeLeadership(s)) },
+  { id: 'standby.give-up', when: (s) => named('standby.give-up', cannotRun(s)) },
+  ...standbyRejoin,
+  { id: 'standby.raise', when: raise },
+  { id: 'standby.lead', when: lead },
+];
+
+function named(rule: string, decided: Decision | null): Decision | null {
+  return decided && { ...decided, rule };
+}
+
+function resumeLeadership(s: Situation): Decision | null {
+  return takeOver(s) ?? (s.seen.settings.paused ? null : foreignLease(s));
+}
+
+function cannotRun(s: Situation): Decision | null {
+  const { seen, ours, cluster } = s;
+  if (!ours || seen.settings.paused) return null;
+  const { postmaster, interrupted } = seen.postgres;
+  const problem =
+    interrupted === null
+      ? pauseAfterEarlyEnds(seen)?.why
+      : `the data directory is incomplete (${interrupted} unfinished)`;
+  if (
+    problem === undefined ||
+    postmaster.kind !== 'none' ||
+    !failoverPossible(cluster, seen.name, seen.settings)
+  )
+    return giveUp(s);
+  return decision(
+    seen,
+    'standby.give-up',
+    `releasing the leader key: ${problem}`,
+    endAndResign(),
+    SEARCH_MS,
+  );
+}
+
+function raise({ seen, ours, sql }: Situation): Decision | null {
+  const [needed] = Object.entries(seen.postgres.replayNeeds ?? {});
+  if (!ours || seen.settings.paused || needed === undefined || !sql?.replayPaused) return null;
+  const job = {
+    kind: 'restart',
+    as: 'standby',
+    upstream: remoteUpstream(seen),
+    timeoutMs: null,
+    request: null,
+  } as const;
+  const why = `restarting the standby leader: its replay is paused until ${needed[0]} is ${needed[1]}, as on the remote primary`;
+  return decision(seen, 'standby.raise', why, [{ do: 'startJob', job }], SEARCH_MS);
+}
+
+function lead(s: Situation): Decision | null {
+  const { seen, ours } = s;
+  const { settings, postgres, upstream: answer } = seen;
+  if (!ours) return null;
+  if (!runsAsStandby(s)) return settings.paused ? null : named('standby.lead', waitForServer(seen));
+  const upstream = remoteUpstream(seen);
+  const steps: readonly Step[] = [...maintenance(s), { do: 'follow', upstream }];
+  const found = streamsFrom(postgres, upstream) && answer.known && !answer.value.inRecovery;
+  const wakeInMs = found || !settings.remoteServers?.length ? settings.loopWaitMs : SEARCH_MS;
+  const who = `I am (${seen.name}), the standby leader with the lock`;
+  const problem = replicationProblem(seen, upstream.host !== '');
+  if (problem === null)
+    return decision(
+      seen,
+      'standby.lead',
+      `${settings.paused ? 'paused' : 'no action'}. ${who}`,
+      steps,
+      wakeInMs,
+    );
+  return {
+    ...decision(seen, 'standby.lead', `${who}, but not streaming: ${problem.why}`, steps, wakeInMs),
+    level: problem.level,
+  };
+}
+
+function replicationProblem(
+  seen: Observation,
+  hasSource: boolean,
+): { readonly why: string; readonly level: 'warning' | 'error' } | null {
+  if (!seen.settings.remoteServers?.length) return null;
+  const verdict = seen.remote === undefined || hasSource ? null : compareWithUpstream(seen);
+  if (verdict !== null && verdict.how !== 'follow')
+    return { why: verdict.why, level: verdict.how === 'refuse' ? 'error' : 'warning' };
+  const why = whyNotStreaming(seen);
+  return why === null ? null : { why, level: 'warning' };
+}
+
+/** `/history` lists this cluster's own promotions, and is brought up to date by the next one. */
+function maintenance(s: Situation): readonly Step[] {
+  const { sync } = s.cluster;
+  return [
+    ...(s.seen.postgres.standbySignal ? [] : [{ do: 'markStandby' } as const]),
+    ...upkeep(s).filter((step) => step.do !== 'writeHistory'),
+    ...(sync === null
+      ? []
+      : [{ do: 'writeSync', content: null, modRevision: sync.modRevision } as const]),
+  ];
+}
+
+/** The remote cluster may fail over while this cluster's etcd is down. */
+export function followWithoutEtcd(seen: Observation): readonly Step[] {
+  const {
+    settings,
+    remote,
+    postgres: { sql },
+  } = seen;
+  if (!settings.standbyCluster || remote === undefined || !sql.known || !sql.value.inRecovery)
+    return [];
+  return [{ do: 'follow', upstream: remoteUpstream(seen) }];
+}

@@ -1,0 +1,57 @@
+/** What a standby cluster's past means for the leader race and for a promotion (rules S4, S5, S6). */
+import type { CandidateSituation } from '../election/candidacy.ts';
+import { successor } from '../election/requested-candidate.ts';
+import type { Decision, Observation } from '../model/model.ts';
+import { decision, runsAsStandby, type Situation } from '../situation.ts';
+
+/** Timeline numbers left to a remote cluster that may still have a primary, for failovers of its own. */
+const REMOTE_TIMELINES = 10;
+
+/**
+ * The lowest timeline for a promotion. The two clusters reserve timelines in separate keys, and pg_rewind cannot
+ * reunite two that took the same number. With an archive alone, PostgreSQL skips the numbers that it finds there.
+ */
+export function firstFreeTimeline({ memory, remote, upstream }: Observation, own: number): number {
+  if (!memory.standbyCluster?.servers.length) return 0;
+  const answer = remote !== undefined && upstream.known ? upstream.value : null;
+  return Math.max(own, answer?.timeline ?? 0) + 1 + (answer?.inRecovery ? 0 : REMOTE_TIMELINES);
+}
+
+/** Only a readable `/config` without the section ends a standby cluster. */
+export function unknownConfig(s: Situation): Decision | null {
+  const { seen, cluster, otherLeader } = s;
+  if (seen.settings.standbyCluster || seen.memory.standbyCluster === undefined) return null;
+  if (cluster.config.kind === 'valid' || otherLeader !== null || !runsAsStandby(s)) return null;
+  return decision(
+    seen,
+    'standby.unknown-config',
+    'not promoting: /config is missing or unreadable, and this was last known to be a standby cluster; restore it with PUT /config',
+    [],
+    1000,
+  );
+}
+
+/** The remote cluster's timelines are recorded nowhere in this cluster's keys. */
+export function withRemoteTimelines(situation: CandidateSituation): CandidateSituation {
+  const { cluster, settings, requested } = situation;
+  // A Patroni that has stepped down goes on streaming from the remote cluster, and stays ahead of its successor.
+  const named =
+    settings.standbyCluster && cluster.failover?.scheduledAt === null ? successor(cluster) : null;
+  return {
+    ...situation,
+    cluster: { ...cluster, history: null, timelines: null },
+    requested: requested ?? named,
+  };
+}
+
+/**
+ * A standby leader deletes `/sync`. While that key is left from a primary that failed before its demotion, it still says
+ * who has every acknowledged commit. Patroni leaves an outdated one behind.
+ */
+export function withPendingSync(seen: Observation): Observation {
+  const { settings, cluster, memory } = seen;
+  if (!settings.standbyCluster || !cluster.known || memory.lastLeader?.tenure !== true) return seen;
+  const { leader, sync } = cluster.value;
+  if (leader !== null || sync === null) return seen;
+  return { ...seen, settings: { ...settings, synchronousMode: sync.quorum > 0 ? 'quorum' : 'on' } };
+}

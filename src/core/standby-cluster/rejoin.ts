@@ -1,0 +1,167 @@
+/** Starts, rewinds or clones any member of a standby cluster. All are rewound from the remote primary. */
+import { ownCandidacy } from '../election/race.ts';
+import { pauseAfterEarlyEnds } from '../memory/crash-loop.ts';
+import { DIVERGED } from '../model/job-texts.ts';
+import type { Decision, Job, Known, Upstream } from '../model/model.ts';
+import { isInconclusive } from '../model/server.ts';
+import { cloneJob, cloneSource, pauseAfterFailure } from '../replica/bootstrap.ts';
+import { followUpstream } from '../replica/cascading.ts';
+import { idleRewind, lostWay } from '../replica/following.ts';
+import type { Rejoin } from '../replica/rewind-or-clone.ts';
+import {
+  decision,
+  leaderlessMs,
+  type Rule,
+  runningJob,
+  runsAsStandby,
+  type Situation,
+  unknownMember,
+} from '../situation.ts';
+import { compareWithUpstream, isFreshCopy, remoteSource, remoteUpstream } from './remote.ts';
+
+const SOON_MS = 250;
+/** A standby is briefly without a stream whenever its upstream changes, ms. */
+export const NOT_STREAMING_MS = 1000;
+/** A start or a leader race that takes longer may be waiting for WAL, ms. */
+export const WAITING_MS = 5000;
+
+export const standbyRejoin: readonly Rule[] = [
+  { id: 'standby.start', when: stopped },
+  { id: 'standby.diverged', when: diverged },
+];
+
+/** Whom this member streams from once it runs. */
+export function standbyUpstream(s: Situation): Known<Upstream | null> {
+  if (s.otherLeader !== null) return followUpstream(s, s.otherLeader);
+  return { known: true, value: remoteUpstream(s.seen) };
+}
+
+function starting({ seen }: Situation, why: string, job?: Job): Decision {
+  return job === undefined
+    ? {
+        ...decision(seen, 'standby.start', `not starting PostgreSQL yet: ${why}`, [], 1000),
+        level: 'warning',
+      }
+    : decision(seen, 'standby.start', why, [{ do: 'startJob', job }], SOON_MS);
+}
+
+function stopped(s: Situation): Decision | null {
+  const { seen, otherLeader } = s;
+  const { postgres, settings } = seen;
+  if (settings.paused || postgres.postmaster.kind !== 'none') return null;
+  if (postgres.orphans > 0)
+    return decision(
+      seen,
+      'standby.start',
+      'killing processes that outlived their postmaster',
+      [{ do: 'killOrphans' }],
+      0,
+    );
+  const delay = whyDelayed(s);
+  if (delay !== null) return starting(s, delay);
+  if (isFreshCopy(seen) && seen.memory.failures.at(-1)?.kind !== 'start') return start(s);
+  const verdict = compareWithUpstream(seen);
+  if (verdict.how === 'rewind' || verdict.how === 'clone') return repair(s, verdict);
+  // A diverged standby leader serves reads without a stream. A replica would mix its leader's WAL into its own.
+  const unsafe = otherLeader !== null && (verdict.how === 'refuse' || seen.memory.parted !== null);
+  const awaited = seen.job?.detail.includes(DIVERGED) && isInconclusive(verdict.why);
+  const held = verdict.how !== 'follow' && (unsafe || awaited || postgres.interrupted !== null);
+  return held ? starting(s, verdict.why) : start(s);
+}
+
+function whyDelayed({ seen }: Situation): string | null {
+  const { upstream, memory } = seen;
+  const last = memory.failures.at(-1);
+  if (pauseAfterFailure(seen) > 0) return `backing off after a failed ${last?.kind} (${last?.why})`;
+  const idle = upstream.known ? idleRewind(seen, { ...upstream.value, role: 'primary' }) : null;
+  return idle ?? pauseAfterEarlyEnds(seen)?.why ?? null;
+}
+
+function start(s: Situation): Decision {
+  const target = standbyUpstream(s);
+  if (!target.known) return starting(s, target.why);
+  const upstream = target.value;
+  const why = `starting as ${s.ours ? 'the standby leader' : 'a standby'}, following ${upstream?.name ?? 'no upstream'}`;
+  return starting(s, why, { kind: 'start', as: 'standby', upstream });
+}
+
+function repair(s: Situation, { how, why }: Rejoin): Decision {
+  const { seen, otherLeader } = s;
+  // A standby leader that has not reached the remote timeline may have diverged too.
+  const caughtUp =
+    seen.upstream.known &&
+    otherLeader?.timeline === seen.upstream.value.timeline &&
+    otherLeader.replicationState !== null;
+  const local = how === 'clone' && otherLeader !== null && (caughtUp || seen.remote === undefined);
+  const from = local ? cloneSource(s, otherLeader) : (seen.remote ?? null);
+  if (from === null) return starting(s, `${why}, and there is no server to ${how} from`);
+  const job: Job = how === 'clone' ? cloneJob(s, from, why) : { kind: 'rewind', from, why };
+  const text = `${how === 'clone' ? 'cloning' : 'rewinding'} from ${from.name}: ${why}; if this succeeds, any writes that ${from.name} lacks are discarded`;
+  return { ...starting(s, text, job), level: 'warning' };
+}
+
+/** Stops a standby for the repair. What it cannot repair, a standby leader reports under its own rule. */
+function diverged(s: Situation): Decision | null {
+  const { seen, ours, cluster } = s;
+  const { now, memory, settings, remote } = seen;
+  if (settings.paused || !runsAsStandby(s) || cluster.leader === null) return null;
+  if (now - (memory.notStreamingSince ?? now) < NOT_STREAMING_MS) return null;
+  const { how, why } = compareWithUpstream(seen);
+  if (how === 'rewind' || how === 'clone')
+    return decision(
+      seen,
+      'standby.diverged',
+      `stopping the standby to ${how} it: ${why}`,
+      [{ do: 'startJob', job: { kind: 'stop', mode: 'fast', becomeStandby: true, why: DIVERGED } }],
+      SOON_MS,
+    );
+  if (how === 'refuse' && !ours) {
+    const text = `this standby cannot follow the remote cluster: ${why}`;
+    return {
+      ...decision(seen, 'standby.diverged', text, [{ do: 'follow', upstream: null }], 1000),
+      level: 'error',
+    };
+  }
+  const behindLeader = (s.otherLeader?.timeline ?? 0) > (s.sql?.timeline ?? 0);
+  const lost =
+    remote && (ours || behindLeader)
+      ? lostWay({ ...s, otherLeader: unknownMember(remote.name) })
+      : null;
+  return lost && { ...lost, rule: 'standby.diverged' };
+}
+
+/** Without a leader to stream from, a member gets the WAL to finish its start, or to be eligible, from the remote cluster. */
+export function catchUp(s: Situation): Decision | null {
+  const { seen, otherLeader } = s;
+  const { remote, settings, postgres } = seen;
+  if (otherLeader !== null || remote === undefined || postgres.postmaster.kind !== 'alive')
+    return null;
+  if (settings.paused || settings.tags.nostream || !(startsSlowly(s) || lacksWalToLead(s)))
+    return null;
+  return decision(
+    seen,
+    'standby.catch-up',
+    `fetching missing WAL from ${remote.name}`,
+    [{ do: 'follow', upstream: remoteUpstream(seen, remote) }],
+    1000,
+  );
+}
+
+/** The WAL of a starting server cannot be compared, so this is not for a timeline that began in this cluster. */
+function startsSlowly({ seen, cluster }: Situation): boolean {
+  const job = runningJob(seen);
+  const { control } = seen.postgres;
+  if (job?.kind !== 'start' || seen.now - job.startedAt < WAITING_MS || !control.known)
+    return false;
+  const timeline = Math.max(control.value.timeline, control.value.minRecoveryEndTimeline);
+  return !cluster.timelines?.claims.some(([reserved]) => reserved === timeline);
+}
+
+function lacksWalToLead(s: Situation): boolean {
+  const { seen, cluster } = s;
+  if (cluster.leader !== null || leaderlessMs(s) < WAITING_MS || runningJob(seen) !== null)
+    return false;
+  if (seen.settings.synchronousMode !== 'off' || remoteSource(seen) === null) return false;
+  const chances = ownCandidacy(s);
+  return chances?.eligible === false && chances.behind === undefined;
+}

@@ -1,0 +1,44 @@
+/**
+ * `standby-cluster.json` in state_dir exists while this member belongs to a standby cluster, and holds the last `/config`.
+ * The copy in the data directory cannot be trusted there: a clone or rewind replaces it with the remote cluster's.
+ */
+import { dirname, join } from 'node:path';
+import { messageOf } from '../base/errors.ts';
+import { makePrivateFolder, readIfThere, removeIfThere, writeAtomically } from '../base/files.ts';
+import { WarnOnce } from '../base/warn-once.ts';
+
+export class StandbyRecord {
+  readonly #path: string;
+  readonly #failures: WarnOnce;
+  #saved: string | null = null;
+  #saving = false;
+
+  constructor(stateDir: string, warn: (text: string) => void) {
+    this.#path = join(stateDir, 'standby-cluster.json');
+    this.#failures = new WarnOnce(warn);
+  }
+
+  /** Null: there is no such file. */
+  async load(): Promise<string | null> {
+    this.#saved = await readIfThere(this.#path);
+    return this.#saved;
+  }
+
+  /** A null text removes the file. Returns null if no write was begun. Never rejects. */
+  save(text: string | null): Promise<void> | null {
+    return text === this.#saved || this.#saving ? null : this.#write(text);
+  }
+
+  async #write(text: string | null): Promise<void> {
+    this.#saving = true;
+    try {
+      await makePrivateFolder(dirname(this.#path));
+      await (text === null ? removeIfThere(this.#path) : writeAtomically(this.#path, text, 0o600));
+      this.#saved = text;
+    } catch (error) {
+      this.#failures.warn(`could not update ${this.#path}: ${messageOf(error)}`);
+    } finally {
+      this.#saving = false;
+    }
+  }
+}
