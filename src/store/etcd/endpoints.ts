@@ -21,10 +21,13 @@ import { type Failure, failureOf, isTimeout, OtherStore, StaleAnswer } from './f
 import { withinLimit } from './latency.ts';
 import { Logins } from './logins.ts';
 import { EtcdMembers, type Found, type IsMember, type KeptMembers } from './members.ts';
+import { SrvDiscovery, type SrvOptions } from './srv.ts';
 
 export interface EtcdOptions {
   /** Such as `http://10.0.0.1:2379`; all http or all https. */
   readonly urls: readonly string[];
+  /** Takes precedence over `urls`, which may then be empty. */
+  readonly srv?: SrvOptions;
   readonly username?: string;
   readonly password?: string;
   readonly tls?: Tls;
@@ -69,40 +72,40 @@ const LOGIN_RENEWED = handleType(LoginRenewed);
 
 export class Endpoints {
   readonly #clock: Clock;
-  /** Those of the configuration. */
-  readonly #named: readonly Endpoint[];
+  /** Those of the configuration or of the SRV records. */
+  #named: readonly Endpoint[] = [];
   /** The same, and after them the others that etcd has told of. */
-  #endpoints: readonly Endpoint[];
-  readonly #members: EtcdMembers;
+  #endpoints: readonly Endpoint[] = [];
+  #members: EtcdMembers | undefined;
+  readonly #kept: KeptMembers | undefined;
+  readonly #discovery: SrvDiscovery | undefined;
   #memberCount = 0;
   readonly #histories: Histories;
   readonly #logins: Logins;
   readonly #closing = new AbortController();
   readonly #onCall: EtcdOptions['onCall'];
-  #preferred: Endpoint;
+  #preferred: Endpoint | undefined;
   #tls: Tls;
   #login: Login | null;
 
   /** @throws Error when there is no URL. */
   constructor(options: EtcdOptions, clock: Clock) {
-    if (options.urls.length === 0) throw new Error('etcd: no endpoint is configured');
+    if (options.urls.length === 0 && options.srv === undefined)
+      throw new Error('etcd: no endpoint is configured');
     this.#clock = clock;
     this.#tls = options.tls ?? {};
     this.#login = loginOf(options);
-    this.#named = options.urls.map((url) => this.#endpoint(url));
-    this.#endpoints = this.#named;
-    this.#preferred = this.#named[0] as Endpoint;
-    const urls = this.#named.map(({ url }) => url);
-    const onFound = (found: Found): void => this.#found(found);
-    const isMember: IsMember = (url, clusterId) => this.#isMember(url, clusterId);
-    this.#members = new EtcdMembers(clock, urls, isMember, onFound, options.members);
+    this.#kept = options.members;
     this.#onCall = options.onCall;
-    this.#histories = new Histories(clock, this.#endpoints.length);
+    this.#histories = new Histories(clock, 0);
+    if (options.srv === undefined) this.#name(options.urls);
+    this.#discovery =
+      options.srv && new SrvDiscovery(options.srv, options.urls, clock, (urls) => this.#name(urls));
     this.#logins = new Logins(clock);
   }
 
-  /** The one that answered last. */
-  get preferred(): Endpoint {
+  /** The one that answered last. Undefined until an SRV lookup has found one. */
+  get preferred(): Endpoint | undefined {
     return this.#preferred;
   }
 
@@ -136,7 +139,7 @@ export class Endpoints {
     options: CallOptions,
     attempt: Attempt<T>,
   ): Promise<T> {
-    this.#members.recall();
+    this.#members?.recall();
     const end = this.#clock.now() + options.timeoutMs;
     const attemptMs = options.attemptMs ?? this.#attemptMs(options.timeoutMs);
     const call = { what, kind, options, attempt, attemptMs, end };
@@ -165,6 +168,8 @@ export class Endpoints {
   ): Promise<T | null> {
     const { what, kind, options, attemptMs, end } = call;
     if (this.#closing.signal.aborted) return null;
+    // An SRV lookup may have replaced the endpoints since the call began.
+    this.#members?.recall();
     for (const endpoint of this.#order()) {
       const left = end - this.#clock.now();
       if (left < LEAST_ATTEMPT_MS) break;
@@ -177,6 +182,7 @@ export class Endpoints {
         failures.set(endpoint, `${endpoint.url}: ${outcome.failed.message}`);
       if (unknown) throw this.#unavailable(what, failures, true);
     }
+    void this.#discovery?.refresh(this.#tls);
     return null;
   }
 
@@ -262,15 +268,39 @@ export class Endpoints {
     }
   }
 
+  /** Starts over with these endpoints. What is known of the etcd cluster's identity stays. */
+  #name(urls: readonly string[]): void {
+    if (this.#closing.signal.aborted) return;
+    this.#named = this.#endpointsAt(urls);
+    const members: EtcdMembers = new EtcdMembers(
+      this.#clock,
+      this.#named.map(({ url }) => url),
+      (url, clusterId) => this.#isMember(url, clusterId),
+      (found) => {
+        if (this.#members === members) this.#found(found);
+      },
+      this.#kept,
+    );
+    this.#members = members;
+    this.#use(this.#named);
+  }
+
   #found({ clusterId, count, urls }: Found): void {
     if (this.#closing.signal.aborted) return;
-    const before = this.#endpoints;
-    const others = urls.map((url) => before.find((one) => one.url === url) ?? this.#endpoint(url));
-    this.#endpoints = [...this.#named, ...others];
+    this.#use([...this.#named, ...this.#endpointsAt(urls)]);
     this.#memberCount = count;
-    this.#histories.endpoints = this.#endpoints.length;
     this.#histories.recall(clusterId);
-    if (!this.#endpoints.includes(this.#preferred)) this.#preferred = this.#named[0] as Endpoint;
+  }
+
+  #endpointsAt(urls: readonly string[]): readonly Endpoint[] {
+    return urls.map((url) => this.#endpoints.find((one) => one.url === url) ?? this.#endpoint(url));
+  }
+
+  #use(endpoints: readonly Endpoint[]): void {
+    const before = this.#endpoints;
+    this.#endpoints = endpoints;
+    this.#histories.endpoints = endpoints.length;
+    this.#preferred = endpoints.find((one) => one === this.#preferred) ?? endpoints[0];
     for (const gone of before.filter((one) => !this.#endpoints.includes(one))) gone.close();
   }
 
@@ -281,7 +311,7 @@ export class Endpoints {
 
   /** The last good one, then the others that are not suspect, then the suspect ones. */
   #order(): readonly Endpoint[] {
-    const from = Math.max(0, this.#endpoints.indexOf(this.#preferred));
+    const from = Math.max(0, this.#endpoints.indexOf(this.#preferred as Endpoint));
     const all = [...this.#endpoints.slice(from), ...this.#endpoints.slice(0, from)];
     return [...all.filter(({ suspect }) => !suspect), ...all.filter(({ suspect }) => suspect)];
   }
@@ -298,7 +328,7 @@ export class Endpoints {
         client = await endpoint.client(Math.min(left, attemptMs, PROBE_MS));
         const answer = await this.#send(endpoint, client, call);
         this.#check(endpoint, plainHeader(answer.header), call);
-        this.#members.answered(endpoint.url, answer.header.member_id, client);
+        this.#members?.answered(endpoint.url, answer.header.member_id, client);
         this.#preferred = endpoint;
         this.#logins.worked();
         return { answer };
@@ -366,7 +396,7 @@ export class Endpoints {
     failures: ReadonlyMap<Endpoint, string>,
     mayHaveHappened: boolean,
   ): Error {
-    const reasons = [...failures.values()].join('; ');
+    const reasons = [...failures.values(), this.#discovery?.problem].filter(Boolean).join('; ');
     const why = this.#closing.signal.aborted
       ? 'the client is closed'
       : reasons || 'timed out before the request was sent';

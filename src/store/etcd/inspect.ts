@@ -2,6 +2,7 @@
 import type { Etcd3 } from 'etcd3';
 import { attempt } from '../../base/attempt.ts';
 import type { Clock } from '../../base/clock.ts';
+import { messageOf } from '../../base/errors.ts';
 import { peerDates } from '../../base/net/certificates.ts';
 import { bodyOf, exchange } from '../../base/net/http.ts';
 import type { EtcdEndpointFacts } from '../../core/model/diagnostics.ts';
@@ -9,6 +10,7 @@ import { keysOf } from '../codec/keys.ts';
 import { Endpoint, NO_NAMES, type Tls } from './endpoint.ts';
 import type { EtcdOptions } from './endpoints.ts';
 import { failureOf } from './failures.ts';
+import { resolveEtcd } from './srv.ts';
 
 const LIMIT_MS = 4000;
 const READS = 5;
@@ -20,14 +22,24 @@ const PATIENCE = 4;
 type Part<K extends 'status' | 'metrics'> = Extract<EtcdEndpointFacts[K], { known: true }>['value'];
 
 /** Never rejects. */
-export function inspectEtcd(
-  { urls, username, password = '', tls = {} }: EtcdOptions,
+export async function inspectEtcd(
+  { urls: configured, srv, username, password = '', tls = {} }: EtcdOptions,
   { namespace, scope, clock }: { namespace: string; scope: string; clock: Clock },
 ): Promise<EtcdEndpointFacts[]> {
   // The user may be restricted to this cluster's keys.
   const key = keysOf(namespace, scope).leader;
   const login = username ? { username, password } : null;
-  return Promise.all(
+  let urls = configured;
+  if (srv !== undefined) {
+    try {
+      urls = await resolveEtcd(srv, tls);
+    } catch (error) {
+      const unknown = { known: false, why: messageOf(error) } as const;
+      if (urls.length === 0)
+        return [{ url: srv.domain, readMs: unknown, status: unknown, metrics: unknown }];
+    }
+  }
+  return await Promise.all(
     urls.map(async (url) => {
       const endpoint = new Endpoint(url, tls, login, clock, PATIENCE);
       const client = connect(endpoint, key);

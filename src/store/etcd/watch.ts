@@ -64,6 +64,7 @@ export class EtcdWatch {
     const refusal = this.#endpoints.refusal('watch');
     if (refusal !== null) return { created: false, why: refusal.message };
     const endpoint = this.#endpoints.preferred;
+    if (endpoint === undefined) return { created: false, why: 'no etcd member is known' };
     const used: { client: Etcd3 | null; abandoned: boolean } = { client: null, abandoned: false };
     const open = async (): Promise<Stream> => {
       used.client = await endpoint.client(CREATION_MS);

@@ -78,13 +78,13 @@ async function call(
 describe('an answer from the past (S3)', () => {
   test('D14: a raft term that went backwards: another endpoint is asked, and stays preferred', async () => {
     await call('read', [header(7)]);
-    expect(endpoints.preferred.url).toBe(fakes[0]?.url);
+    expect(endpoints.preferred?.url).toBe(fakes[0]?.url);
     for (const kind of ['read', 'harmless'] as const) {
-      const before = endpoints.preferred.url;
+      const before = endpoints.preferred?.url;
       const { outcome, asked } = await call(kind, [header(6), header(7)]);
       expect(outcome).toEqual(header(7));
       expect(asked).toBe(2);
-      expect(endpoints.preferred.url).not.toBe(before);
+      expect(endpoints.preferred?.url).not.toBe(before);
     }
   });
 
