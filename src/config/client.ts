@@ -110,7 +110,7 @@ function withStore(tree: Tree, url: string): Tree {
     const allowed = 'etcd3://host:port/namespace';
     throw new ConfigError('-d/--dcs-url', [`found ${found}, allowed: ${allowed}`]);
   }
-  const { hosts: _hosts, url: before, ...rest } = isObject(tree.etcd3) ? tree.etcd3 : {};
+  const { hosts: _hosts, srv: _srv, url: before, ...rest } = isObject(tree.etcd3) ? tree.etcd3 : {};
   const protocol = scheme.startsWith('http') ? scheme : /^https?(?=:)/.exec(textOf(before))?.[0];
   const namespace = path.replace(/\/+$/, '');
   return {

@@ -15,6 +15,8 @@ import { parseBoolean, settingText, toolOptionList } from './schema/values.ts';
 export interface StoreOptions {
   /** `http://host:port`; all http or all https. */
   readonly urls: readonly string[];
+  /** Takes precedence over `urls`. */
+  readonly srv?: { readonly domain: string; readonly suffix?: string; readonly httpsOnly: boolean };
   readonly username?: string;
   readonly password?: string;
   /** PEM. */
@@ -37,7 +39,17 @@ export function storeAddress({ etcd3 }: Pick<Config, 'etcd3'>): Omit<StoreOption
     const address = parseAddress(host, etcd3.port);
     return address ? [`${protocol}//${addressText(address)}`] : [];
   });
-  return { urls, ...given('username', etcd3.username), ...given('password', etcd3.password) };
+  const { srv: domain, srv_suffix: suffix } = etcd3;
+  const srv =
+    domain === undefined
+      ? undefined
+      : { domain, ...given('suffix', suffix), httpsOnly: protocol === 'https:' };
+  return {
+    urls,
+    ...given('srv', srv),
+    ...given('username', etcd3.username),
+    ...given('password', etcd3.password),
+  };
 }
 
 /** What the local PostgreSQL has to be told once; the rest is in ServerSettings. */

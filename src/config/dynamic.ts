@@ -24,7 +24,7 @@ export interface Dynamic {
 const dynamicJsonSchema = jsonSchema(dynamicSchema);
 const postgresqlNode = jsonSchema(dynamicPostgresqlSchema);
 
-/** Keys of the local `postgresql` section that are understood there, but not yet in `/config`. */
+/** Keys of the local `postgresql` section that are understood there, but not in `/config`. */
 function postgresqlWarnings(
   tree: Tree,
   known: Readonly<Record<string, unknown>>,

@@ -107,6 +107,7 @@ function policy(config: Config, { values, postgresql }: Dynamic, warnings: strin
       values.master_start_timeout ??
       DEFAULT_PRIMARY_START_TIMEOUT_MS,
     primaryStopTimeoutMs: values.primary_stop_timeout ?? values.master_stop_timeout ?? 0,
+    primaryRaceBackoffMs: values.primary_race_backoff ?? 0,
     maximumTimelinesHistory: values.max_timelines_history ?? 0,
     permanentSlots: permanentSlots(values, warnings),
     ignoreSlots: ignoredSlots(values.ignore_slots ?? []),

@@ -6,6 +6,7 @@ import { textOf } from '../core/model/text.ts';
 import type { Config } from './config.ts';
 import { methodFaults, methodSections } from './custom-methods.ts';
 import { faultLine, valueAt } from './errors.ts';
+import { loggerWarnings } from './loggers.ts';
 import type { Tree } from './merge.ts';
 import { isOff } from './schema/inspect.ts';
 import { NEEDS_SOURCE } from './schema/standby-cluster.ts';
@@ -50,9 +51,9 @@ export function storeFaults(tree: Tree): string[] {
   const etcd = (key: string): unknown => setAt(tree, ['etcd3', key]);
   const url = etcd('url');
   // The schema has its own words for one of these that is empty.
-  const named = ['hosts', 'host', 'srv', 'proxy'].some(
-    (key) => valueAt(tree, ['etcd3', key]) !== undefined,
-  );
+  const named =
+    etcd('srv') !== undefined ||
+    ['hosts', 'host', 'proxy'].some((key) => valueAt(tree, ['etcd3', key]) !== undefined);
   if (tree.etcd3 !== undefined && !named && url === undefined) {
     faults.push(
       faultLine(tree, ['etcd3', 'hosts'], 'host:port, or several as a list or separated by commas'),
@@ -73,7 +74,7 @@ export function storeFaults(tree: Tree): string[] {
 /** Warnings that need the whole configuration. */
 export function remarks(config: Config): string[] {
   const warnings = [...tagConflicts(config.tags)];
-  warnings.push(...tlsRemarks(config));
+  warnings.push(...tlsRemarks(config), ...loggerWarnings(config.log));
   const problem = syncNameProblem(config.name);
   if (problem !== null)
     warnings.push(
@@ -99,7 +100,9 @@ function tlsRemarks(config: Config): string[] {
       .map((key) => `${section}.${key} has no effect: ${why}`);
   const own = ['keyfile', 'keyfile_password'];
   const warnings: string[] = [];
-  if (storeProtocol(config) === 'http')
+  if (etcd3.srv === undefined)
+    warnings.push(...without('etcd3', etcd3, ['srv_suffix'], 'etcd3.srv is not set'));
+  if (etcd3.srv === undefined && storeProtocol(config) === 'http')
     warnings.push(...without('etcd3', etcd3, ['cacert', 'cert', 'key'], 'the protocol is http'));
   for (const [role, user] of Object.entries(config.postgresql.authentication)) {
     if ((user as { readonly gssencmode?: unknown } | undefined)?.gssencmode === 'require')

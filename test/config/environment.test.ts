@@ -132,7 +132,7 @@ describe('variables', () => {
 
   it('of what is not supported give the same warning as the file', () => {
     expect(load({ PATRONI_LOG_LOGGERS: '{a: INFO}' }).warnings[0]).toContain(
-      'log.loggers is not supported yet',
+      'log.loggers has no effect for a',
     );
   });
 

@@ -216,11 +216,7 @@ tags: {nofailover: maybe}
 
 describe('what is not acted on', () => {
   it.each([
-    [
-      'postgresql.use_slots',
-      true,
-      'postgresql.use_slots is not supported yet: it is a cluster-wide setting',
-    ],
+    ['postgresql.use_slots', true, 'postgresql.use_slots is ignored: it is a cluster-wide setting'],
     [
       'postgresql.pg_hbaa',
       ['x'],

@@ -1,6 +1,6 @@
 /**
  * No key of the schema is there for nothing. Each one is read by a part of the daemon, or marked:
- * not supported yet, refused, without effect.
+ * ignored, refused, without effect.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -116,6 +116,7 @@ function start(config: Config): void {
   secretsOf(config);
   logOptions(config.log);
   effectiveSettings(config, {}, { allMembersRunTenure: true });
+  effectiveSettings(config, { standby_cluster: { host: 'a' } }, { allMembersRunTenure: true });
   remarks(config);
   new Daemon(config, () => undefined);
 }

@@ -31,6 +31,8 @@ const LISTS = [[], {}, null].slice(0, 2);
 const KINDS: readonly Kind[] = [
   { says: /^text or a list$/, good: '%(message)s', bad: [] },
   { says: /^a map$/, good: { a: 'b' }, bad: [3, 'text', ['a list']] },
+  { says: /^a map from logger/, good: { patroni: 'INFO' }, bad: [3, 'text', ['a']] },
+  { says: /^a DNS name/, good: 'db.test', bad: ['http://db.test', 'db.test:53', 'a b', true] },
   { says: /^a map of settings$/, good: { work_mem: '1MB' }, bad: [3, 'text', ['a'], { a: [1] }] },
   {
     says: /^a map from slot name/,

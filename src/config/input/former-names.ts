@@ -3,6 +3,7 @@
 import { isObject } from '../../base/objects.ts';
 import { textOf } from '../../core/model/text.ts';
 import type { Tree } from '../merge.ts';
+import { isOff } from '../schema/inspect.ts';
 
 type Layer = readonly [name: string, tree: Tree];
 
@@ -32,6 +33,15 @@ export function withUrlLogin(tree: Tree): Tree {
   if (host === undefined) return tree;
   const login = username === undefined ? {} : { username, password };
   return { ...tree, etcd3: { ...etcd3, ...login, url: `${scheme}${host}` } };
+}
+
+/** Patroni also reads `etcd3.srv` under two older names. Templates set the SRV keys to off where they are unused. */
+export function withSrvNames(tree: Tree): Tree {
+  if (!isObject(tree.etcd3)) return tree;
+  const { srv, srv_domain, discovery_srv, srv_suffix, ...etcd3 } = tree.etcd3;
+  const domain = [srv_domain, discovery_srv, srv].find((value) => !isOff(value));
+  const set = Object.entries({ srv: domain, srv_suffix }).filter(([, value]) => !isOff(value));
+  return { ...tree, etcd3: { ...etcd3, ...Object.fromEntries(set) } };
 }
 
 /** `auth: user:password` is what Patroni's REST API itself goes by. Left empty it is not set. */

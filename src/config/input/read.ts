@@ -9,7 +9,7 @@ import { ConfigError } from '../errors.ts';
 import { overlay, patched, type Tree, withoutNulls } from '../merge.ts';
 import { type EnvironmentRead, readEnvironment } from './environment.ts';
 import type { Environment } from './file-variables.ts';
-import { renamed, withUrlLogin } from './former-names.ts';
+import { renamed, withSrvNames, withUrlLogin } from './former-names.ts';
 import { readLimited } from './limited-file.ts';
 import { parseYaml } from './yaml.ts';
 
@@ -48,7 +48,7 @@ export function readSource(path: string | undefined, environment: Environment): 
   }
   return {
     name: path ?? 'environment',
-    tree: withUrlLogin(read.values),
+    tree: withSrvNames(withUrlLogin(read.values)),
     layers: read.layers,
     warnings: [...gone, ...read.warnings],
   };
@@ -74,7 +74,7 @@ function sourceOf(name: string, texts: readonly Text[], variables: EnvironmentRe
   const written = renamed([[name, withoutNulls(merged)]])[0]?.[1] ?? {};
   return {
     name,
-    tree: withUrlLogin(overlay(written, variables.values)),
+    tree: withSrvNames(withUrlLogin(overlay(written, variables.values))),
     layers: [...renamed(files), ...variables.layers],
     warnings: [...warnings, ...variables.warnings],
     emptyPostgresqlKeys: Object.entries(isObject(merged.postgresql) ? merged.postgresql : {})

@@ -29,8 +29,12 @@ const instead = (value: unknown): Repair => ({ value, effect: `${String(value)} 
 /** Python's levels 10 to 50. */
 const LOG_LEVELS = ['DEBUG', 'INFO', 'WARNING', 'ERROR', 'CRITICAL'];
 
+function isNotSet(value: unknown): boolean {
+  return value === 0 || (typeof value === 'string' && /^notset$/i.test(value));
+}
+
 function logLevel(value: unknown): Repair | null {
-  const level = typeof value === 'string' && /^notset$/i.test(value) ? 0 : parseInteger(value);
+  const level = isNotSet(value) ? 0 : parseInteger(value);
   if (level === undefined) return null;
   return { value: LOG_LEVELS.find((_, index) => level <= (index + 1) * 10) ?? 'CRITICAL' };
 }
@@ -67,6 +71,8 @@ function usableOptions(value: unknown): Repair {
 /** By the path of the rejected value. Null: it stays an error. */
 const REPAIRS: readonly (readonly [RegExp, (value: unknown) => Repair | null])[] = [
   [/^log\.level$/, logLevel],
+  [/^log\.loggers$/, () => LEFT_OUT],
+  [/^log\.loggers\./, (value) => (isNotSet(value) ? UNSET : (logLevel(value) ?? LEFT_OUT))],
   [/^log\.file_size$/, logFileSize],
   [/^log\.file_num$/, (value) => nearestInteger(value, 0, 1000)],
   [/^log\.(type|dateformat|static_fields|mode)$/, () => DEFAULT],

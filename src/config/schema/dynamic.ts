@@ -3,7 +3,6 @@ import * as z from 'zod';
 import { slotMap, slotMatchers } from '../slots.ts';
 import { sharedPostgresql } from './shared-postgresql.ts';
 import { standbyClusterSchema } from './standby-cluster.ts';
-import { unsupported } from './unsupported-keys.ts';
 import { boolean, bytes, duration, integer, oneOf } from './values.ts';
 
 /** `postgresql` of the dynamic configuration: what may be set there and is acted on. */
@@ -87,7 +86,10 @@ export const dynamicSchema = z.looseObject(
     master_stop_timeout: duration(0)
       .optional()
       .meta({ description: 'Old name of primary_stop_timeout. The new name takes precedence.' }),
-    primary_race_backoff: unsupported('the leader race is not delayed'),
+    primary_race_backoff: duration(0).optional().meta({
+      description:
+        'Maximum delay of automatic failover after the leader key expires. Standbys wait until one loop_wait has passed without new WAL. A Tenure primary is fenced before its key expires, so this mainly helps while the leader runs Patroni. Default: 0.',
+    }),
     slots: slotMap().optional().meta({
       description:
         'Permanent physical slots, kept on every member that can be promoted. Replicas advance them to their position on the leader. A name without a value is a physical slot. A slot removed from this map is dropped on every member once it is inactive. Logical slots are not supported yet and cause a warning.',

@@ -49,8 +49,7 @@ export function inspect(
     } else if (below.refused !== undefined) {
       if (!isOff(value)) faults.push(`${pathText(path)}: ${below.refused}`);
     } else if (below.unsupported !== undefined) {
-      if (!isOff(value))
-        warnings.push(`${pathText(path)} is not supported yet: ${below.unsupported}`);
+      if (!isOff(value)) warnings.push(`${pathText(path)} is ignored: ${below.unsupported}`);
     } else if (isObject(value)) {
       const found = inspect(below, value, path, root);
       warnings.push(...found.warnings);

@@ -133,6 +133,17 @@ function hosts() {
     .meta({ allowed });
 }
 
+function dnsName() {
+  const allowed = 'a DNS name, without scheme or port';
+  return optionalText(allowed).refine(
+    (name) => name === undefined || /^[\w-]+(\.[\w-]+)*\.?$/.test(name),
+    { error: allowed },
+  );
+}
+
+const NO_PROXIES =
+  'etcd proxies are not supported; remove this key and list the etcd members in etcd3.hosts';
+
 export const etcd3Schema = z
   .looseObject(
     {
@@ -143,7 +154,8 @@ export const etcd3Schema = z
         .optional()
         .meta({ description: 'Address of one etcd member. The others are discovered from it.' }),
       url: optionalText('http://host:port or https://host:port').meta({
-        description: 'URL of one etcd member. Takes precedence over hosts, host and protocol.',
+        description:
+          'URL of one etcd member. Takes precedence over hosts, host and protocol. A user:password@ before the host replaces username and password, and is not percent-decoded.',
       }),
       port: integer(1, 65_535)
         .default(2379)
@@ -158,15 +170,17 @@ export const etcd3Schema = z
       ),
       cert: file('Client certificate (PEM).'),
       key: file('Unencrypted private key for cert (PEM). Default: read from cert.'),
-      srv: refused('DNS SRV discovery is not supported yet; list the etcd members in etcd3.hosts'),
-      srv_suffix: refused(
-        'DNS SRV discovery is not supported yet; list the etcd members in etcd3.hosts',
-      ),
-      proxy: refused('etcd proxies are not supported yet; list the etcd members in etcd3.hosts'),
-      use_proxies: refused(
-        'etcd proxies are not supported yet; list the etcd members in etcd3.hosts',
-      ),
+      srv: dnsName().meta({
+        description:
+          'Fully qualified domain whose SRV records name the etcd members. The first of _etcd-client-ssl, _etcd-client, _etcd-ssl, _etcd, _etcd-server-ssl and _etcd-server that has records is used; with protocol https, only the ssl names. The lookup is repeated when no member responds. If it finds nothing at startup, url, hosts or host is used.',
+      }),
+      srv_suffix: dnsName().meta({
+        description:
+          'Suffix of the SRV service names: with blue, _etcd-client becomes _etcd-client-blue.',
+      }),
+      proxy: refused(NO_PROXIES),
+      use_proxies: refused(NO_PROXIES),
     },
     { error: 'a map' },
   )
-  .meta({ description: 'Connection to etcd. Set one of hosts, host or url.' });
+  .meta({ description: 'Connection to etcd. Set one of hosts, host, url or srv.' });

@@ -116,7 +116,9 @@ const missing = {
   use_unix_socket_repl: withoutEffect(
     'the daemon makes no replication connection to its own server',
   ),
-  krbsrvname: unsupported('the daemon cannot authenticate with Kerberos'),
+  krbsrvname: unsupported(
+    'the daemon does not support GSSAPI; give the roles in postgresql.authentication a password or a client certificate',
+  ),
 };
 
 export const postgresqlSchema = z

@@ -40,7 +40,9 @@ export const localSchema = z
       tenure: tenureSchema,
       thread_pool_size: withoutEffect('this setting tunes Python threads'),
       thread_stack_size: withoutEffect('this setting tunes Python threads'),
-      citus: refused('Citus is not supported yet'),
+      citus: refused(
+        'Citus clusters are not supported; keep them on Patroni, or remove this section if the cluster does not use Citus',
+      ),
       etcd: refused(otherStore),
       consul: refused(otherStore),
       zookeeper: refused(otherStore),

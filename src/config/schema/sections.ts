@@ -16,18 +16,22 @@ import {
   toolOptions,
 } from './values.ts';
 
+function logLevel() {
+  return oneOf('DEBUG', 'INFO', 'WARNING', 'WARN', 'ERROR', 'CRITICAL', 'FATAL');
+}
+
+const LOGGER_LEVELS = 'a map from logger name to level';
+
 export const logSchema = z
   .looseObject(
     {
       type: oneOf('plain', 'json').default('plain').meta({
         description: 'Write each record as a line of text or as a JSON object. Default: plain.',
       }),
-      level: oneOf('DEBUG', 'INFO', 'WARNING', 'WARN', 'ERROR', 'CRITICAL', 'FATAL')
-        .default('INFO')
-        .meta({
-          description:
-            'Minimum level to log. NOTSET and numeric Python levels are also accepted. Default: INFO.',
-        }),
+      level: logLevel().default('INFO').meta({
+        description:
+          'Minimum level to log. NOTSET and numeric Python levels are also accepted. Default: INFO.',
+      }),
       format: z.unknown().optional().meta({
         description:
           'For plain logs, a format such as %(asctime)s %(levelname)s: %(message)s. For JSON logs, a list of fields such as [message, {levelname: level}].',
@@ -60,7 +64,11 @@ export const logSchema = z
       mode: fileMode()
         .optional()
         .meta({ description: 'Permissions of the log files, regardless of umask. Default: 0600.' }),
-      loggers: unsupported('Tenure has no per-module log levels; use log.level'),
+      loggers: z.record(z.string(), logLevel(), { error: LOGGER_LEVELS }).optional().meta({
+        description:
+          'Overrides level for parts of the daemon, such as {patroni.api: WARNING}. The logging reference lists the names.',
+        allowed: LOGGER_LEVELS,
+      }),
     },
     { error: 'a map' },
   )
@@ -89,7 +97,9 @@ export const bootstrapSchema = z
       post_init: optionalText('a command').meta({
         description: 'Old name of post_bootstrap. The new name takes precedence.',
       }),
-      users: unsupported('create roles in a bootstrap.post_bootstrap script'),
+      users: unsupported(
+        'Patroni removed it in version 4.0; create roles in a bootstrap.post_bootstrap script',
+      ),
     },
     { error: 'a map' },
   )

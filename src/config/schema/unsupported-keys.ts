@@ -16,12 +16,12 @@ export interface Marks {
   readonly open?: boolean;
 }
 
-/** A key that this version keeps and does not act on. `what` ends the sentence "X is not supported yet: …". */
+/** A key that this version keeps and does not act on. `what` ends the sentence "X is ignored: …". */
 export function unsupported(what: string) {
   return z
     .unknown()
     .optional()
-    .meta({ description: 'Not supported yet.', unsupported: what, deprecated: true });
+    .meta({ description: 'Ignored with a warning.', unsupported: what, deprecated: true });
 }
 
 /** A key with which the daemon does not start, because ignoring it could cost data or split the cluster. */
