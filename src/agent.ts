@@ -17,6 +17,7 @@ import {
 } from './config/index.ts';
 import { Daemon } from './daemon/daemon.ts';
 import { takeLauncherVariables } from './daemon/launcher.ts';
+import { filtered, named } from './daemon/loggers.ts';
 import { Reloads } from './daemon/reloads.ts';
 import { SystemdNotifier } from './daemon/systemd.ts';
 import { validate, writeConfigOf, writeSample } from './doctor/config-commands.ts';
@@ -117,10 +118,21 @@ async function serve(
 ): Promise<number> {
   const { config, warnings, problem } = loaded;
   const log = logOptions(config.log);
-  const logger = openLog({ ...log.options, member: config.name, secrets: secretsToMask(config) });
-  const say: Log = (level, text, fields) => logger[level](text, fields);
-  if (problem !== undefined) say('error', problem);
-  for (const warning of [...warnings, ...log.warnings]) say('warning', warning);
+  // The levels are applied by `filtered`, for each logger.
+  const logger = openLog({
+    ...log.options,
+    level: 'DEBUG',
+    member: config.name,
+    secrets: secretsToMask(config),
+  });
+  let levels = config.log;
+  const say = filtered(
+    () => levels,
+    (level, text, fields) => logger[level](text, fields),
+  );
+  const configLog = named('config', say);
+  if (problem !== undefined) configLog('error', problem);
+  for (const warning of [...warnings, ...log.warnings]) configLog('warning', warning);
   say(
     'info',
     `Tenure ${TENURE_VERSION}: starting member ${config.name} of cluster ${config.scope}, process ${process.pid}`,
@@ -143,11 +155,11 @@ async function serve(
     const reloaded = reloadConfig(path, say, (config) => {
       logger.hide(secretsToMask(config));
       const apply = daemon.prepare(config);
-      logger.setLevel(config.log.level);
+      levels = config.log;
       return apply;
     });
     if (reloaded === null) return;
-    for (const warning of reloaded.warnings) say('warning', warning);
+    for (const warning of reloaded.warnings) configLog('warning', warning);
     reloads.add(reloaded.apply, () => keepLastGood(path, reloaded, new Date()));
   };
   process.on('SIGHUP', () => systemd.reloading(reload));

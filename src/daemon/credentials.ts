@@ -6,6 +6,7 @@ import type { Log } from '../base/log/log.ts';
 import { exchange } from '../base/net/http.ts';
 import { TlsError } from '../base/net/tls.ts';
 import {
+  apiUrl,
   type Config,
   expiring,
   type postgresOptions,
@@ -24,8 +25,6 @@ type Users = ReturnType<typeof postgresOptions>;
 export interface CredentialsOptions {
   readonly clock: Clock;
   readonly say: Log;
-  /** Where other members ask this one. */
-  readonly apiUrl: string;
   /** The local file in force. */
   readonly local: () => Config;
   readonly renewRest: (rest: NonNullable<TlsInForce['rest']>) => void;
@@ -108,9 +107,13 @@ export class Credentials {
    */
   async checkOwnTls(): Promise<void> {
     if (this.#tls.rest === null) return;
-    const { apiUrl, say } = this.#options;
+    const { local, say } = this.#options;
     try {
-      const question = { url: new URL(apiUrl), tls: this.#tls.peers, patienceMs: SELF_CHECK_MS };
+      const question = {
+        url: new URL(apiUrl(local())),
+        tls: this.#tls.peers,
+        patienceMs: SELF_CHECK_MS,
+      };
       await exchange(question, SELF_CHECK_MS, async () => undefined);
     } catch (error) {
       if (error instanceof TlsError)
@@ -124,25 +127,19 @@ export class Credentials {
   /** The certificates of the REST API and what other members are shown, from the next connection on. */
   #renewRest({ rest, peers }: TlsInForce): void {
     const before = this.#tls.rest;
-    const changes = (before === null) !== (rest === null);
-    if (changes) {
-      const now = before === null ? 'http' : 'https';
-      const text = `restapi.certfile: the REST API keeps using ${now} until the daemon is restarted`;
-      this.#options.say('warning', text);
-    } else if (rest !== null && !isDeepStrictEqual(before, rest)) {
+    if (before !== null && rest !== null && !isDeepStrictEqual(before, rest)) {
       this.#options.renewRest(rest);
       this.#options.say('info', 'reloaded the certificates of the REST API');
     }
-    this.#tls = { ...this.#tls, peers, rest: changes ? before : rest };
+    this.#tls = { ...this.#tls, peers, rest };
     this.#access = accessOf(this.#options.local(), this.#tls);
     void this.checkOwnTls();
   }
 
-  /** A file that says otherwise whether there is TLS at all waits for the next start. */
   #renewMembers(tls: TlsInForce): void {
     const { rest, peers } = this.#tls;
     const same = isDeepStrictEqual([rest, peers], [tls.rest, tls.peers]);
-    if (!same && (rest === null) === (tls.rest === null)) this.#renewRest(tls);
+    if (!same) this.#renewRest(tls);
   }
 
   /** Certificates and password towards etcd. Never rejects. */

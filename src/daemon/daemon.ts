@@ -3,7 +3,6 @@
 import { join } from 'node:path';
 import { ApiListenError } from '../api/errors.ts';
 import { allowedNetworks } from '../api/http/access.ts';
-import { type ApiServer, startApi } from '../api/http/server.ts';
 import type { Operator } from '../api/operator.ts';
 import { patroniBody } from '../api/patroni.ts';
 import { type Clock, RealClock, within } from '../base/clock.ts';
@@ -47,12 +46,15 @@ import { DecisionLogFile } from '../state/decision-log.ts';
 import { EtcdMembersFile } from '../state/etcd-members.ts';
 import { FailoversFile } from '../state/failovers.ts';
 import { NodeStateFile } from '../state/node-state.ts';
+import type { Identity } from '../status/status.ts';
 import { ClusterStore } from '../store/cluster.ts';
 import { EtcdKeyValueStore, type EtcdOptions } from '../store/etcd/etcd.ts';
 import { Credentials } from './credentials.ts';
 import { diagnoser } from './diagnostics.ts';
+import { named } from './loggers.ts';
 import { Policy } from './policy.ts';
 import { recordDaemon, replacePreviousDaemon } from './previous-daemon.ts';
+import { RestListener } from './rest-listener.ts';
 
 /** For the copy of `/config` to be written, ms. */
 const CACHE_MS = 1000;
@@ -75,7 +77,9 @@ export class Daemon {
   readonly #peers = new HttpPeers(() => this.#credentials.access.peers);
   /** The local file in force; {@link #config} is that of the start. */
   #local: Config;
-  #api: ApiServer | null = null;
+  /** A reload during startup waits for this, so that the socket and the access rules always match. */
+  readonly #listening = Promise.withResolvers<void>();
+  #api: RestListener | null = null;
 
   /** @throws ConfigError, PostgresError a certificate or key cannot be used */
   constructor(config: Config, log: Log, mask?: (text: string) => string) {
@@ -85,17 +89,20 @@ export class Daemon {
     this.#local = config;
     this.#credentials = new Credentials({
       clock,
-      say,
-      apiUrl: apiUrl(config),
+      say: named('config', say),
       local: () => this.#local,
       renewRest: (rest) => this.#api?.renew(rest),
       renewStore: (store) => this.#etcd.renew(store),
       renewUsers: (users) => this.#postgres.changeUsers(users),
     });
     this.#say = say;
-    for (const warning of this.#credentials.tls.warnings) say('warning', warning);
-    this.#policy = new Policy(config, say);
-    this.#postgres = new LocalPostgres({ ...postgresOptions(config), clock, log: say });
+    for (const warning of this.#credentials.tls.warnings) named('config', say)('warning', warning);
+    this.#policy = new Policy(config, named('config', say));
+    this.#postgres = new LocalPostgres({
+      ...postgresOptions(config),
+      clock,
+      log: named('postgres', say),
+    });
     const onCall: EtcdOptions['onCall'] = (kind, outcome, ms) => {
       this.#measures.request(kind, outcome, ms);
       if (outcome !== 'answered') this.#credentials.suspectStore();
@@ -118,21 +125,14 @@ export class Daemon {
         'warning',
         'tenure.guard is off: nothing stops PostgreSQL while the daemon is dead or stopped',
       );
-    const { connect_address: server, proxy_address: proxy, database } = config.postgresql;
     this.#callbacks = new Callbacks({
       commands: () => this.#policy.scripts.callbacks,
       scope: config.scope,
       clock,
-      log: say,
+      log: named('callbacks', say),
     });
     this.#runtime = new Runtime({
-      identity: {
-        scope: config.scope,
-        name: config.name,
-        connUrl: `postgres://${addressText(server)}/${database}`,
-        ...(proxy && { proxyUrl: `postgres://${addressText(proxy)}/${database}` }),
-        apiUrl: apiUrl(config),
-      },
+      identity: identityOf(() => this.#local),
       clock,
       store: this.#store,
       postgres: this.#postgres,
@@ -148,10 +148,10 @@ export class Daemon {
       scripts: localScripts(
         () => this.#policy.scripts,
         clock,
-        say,
+        named('postgres', say),
         () => this.#policy.server.timeouts,
       ),
-      say,
+      say: named('ha', say),
       measures: this.#measures,
       onSeen: () => this.#onSeen(),
     });
@@ -183,7 +183,7 @@ export class Daemon {
         stateDir: tenure.state_dir,
         commands: this.#postgres.commands,
       },
-      log: this.#say,
+      log: named('watchdog', this.#say),
       onShot: (why) => this.#runtime.guardShot(why),
     });
   }
@@ -197,7 +197,7 @@ export class Daemon {
       device,
       driver: testing ? testingWatchdog(device) : linuxWatchdog(device, this.#clock),
       ttlMs: () => this.#policy.settings.ttlMs,
-      log: this.#say,
+      log: named('watchdog', this.#say),
       onChange: (why) => this.#runtime.hint(why),
     });
   }
@@ -228,21 +228,23 @@ export class Daemon {
     // A second daemon on this address must find that out before it touches anything.
     const { host, port } = restOptions(this.#config).listen;
     const monitor = this.#monitor();
-    let api: ApiServer;
+    const apiLog = named('api', this.#say);
+    const api = new RestListener({
+      status: this.#runtime.status,
+      host,
+      port,
+      freshen: () => this.#runtime.freshen(),
+      operator: { ...this.#operator(), monitor },
+      onError: (error) => apiLog('error', `REST API error: ${String(error)}`),
+      onRefusal: (text) => apiLog('warning', text),
+      auditLog: apiLog,
+      tls: this.#credentials.tls.rest,
+      headers: () => this.#credentials.access.headers,
+    });
     try {
-      api = await startApi({
-        status: this.#runtime.status,
-        host,
-        port,
-        freshen: () => this.#runtime.freshen(),
-        operator: { ...this.#operator(), monitor },
-        onError: (error) => this.#say('error', `REST API error: ${String(error)}`),
-        onRefusal: (text) => this.#say('warning', text),
-        auditLog: this.#say,
-        tls: this.#credentials.tls.rest,
-        headers: () => this.#credentials.access.headers,
-      });
+      await api.open();
       this.#api = api;
+      this.#listening.resolve();
       this.#hearOfMembers();
       void this.#credentials.checkOwnTls();
     } catch (error) {
@@ -350,9 +352,21 @@ export class Daemon {
     const tls = readTls(config);
     const users = postgresOptions(config);
     readUsers(users);
+    const configLog = named('config', this.#say);
     return async () => {
-      for (const warning of tls.warnings) this.#say('warning', warning);
-      for (const line of notInForce(this.#config, this.#local, config)) this.#say('warning', line);
+      await this.#listening.promise;
+      const { listen } = restOptions(config);
+      if (await this.#api?.move({ ...listen, tls: tls.rest })) {
+        const where = `${addressText({ ...listen, host: listen.host || '*' })} (${tls.rest === null ? 'HTTP' : 'HTTPS'})`;
+        named('api', this.#say)('info', `the REST API now listens on ${where}`);
+      }
+      const url = apiUrl(config);
+      if (url !== apiUrl(this.#local)) {
+        this.#store.apiUrl = url;
+        void recordDaemon(this.#config.tenure.state_dir, url);
+      }
+      for (const warning of tls.warnings) configLog('warning', warning);
+      for (const line of notInForce(this.#config, this.#local, config)) configLog('warning', line);
       this.#local = config;
       await this.#credentials.reload(tls, users);
       allowedNetworks(this.#operator().access(), null);
@@ -362,6 +376,21 @@ export class Daemon {
       this.#runtime.hint('reload');
     };
   }
+}
+
+/** Only the REST URL follows a reload. */
+function identityOf(local: () => Config): Identity {
+  const config = local();
+  const { connect_address: server, proxy_address: proxy, database } = config.postgresql;
+  return {
+    scope: config.scope,
+    name: config.name,
+    connUrl: `postgres://${addressText(server)}/${database}`,
+    ...(proxy && { proxyUrl: `postgres://${addressText(proxy)}/${database}` }),
+    get apiUrl() {
+      return apiUrl(local());
+    },
+  };
 }
 
 /** Everything that may have to be run later. A failover is no time to find out that it is not there. */

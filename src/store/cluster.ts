@@ -61,7 +61,7 @@ export class ClusterStore implements Store {
   readonly #claims = new FormerReservations();
   readonly #sync: FormerSync;
   readonly #heard: LastElection;
-  readonly #apiUrl: string | null;
+  #apiUrl: string | null;
 
   constructor(store: KeyValueStore, options: ClusterStoreOptions) {
     const keys = keysOf(options.namespace, options.scope);
@@ -77,6 +77,11 @@ export class ClusterStore implements Store {
       this.#heard.forget();
       this.#claims.replaced();
     });
+  }
+
+  /** Applies from the next election on. */
+  set apiUrl(url: string) {
+    this.#apiUrl = url;
   }
 
   get retryTimeoutMs(): number {
