@@ -101,6 +101,8 @@ export const RULES_BY_SUBJECT: Readonly<Record<string, Readonly<Record<string, E
       'Failover waits because the leader key disappeared while its holder may still accept writes.',
     'campaign.still-paused':
       'Failover waits up to one `ttl` for a last leader that may still be paused.',
+    'campaign.backoff':
+      'The standby delays the leader race for up to `primary_race_backoff` while WAL still arrives.',
     'campaign.promise':
       'The standby disconnects from the old primary so that its quorum vote counts.',
     'campaign.stand-still':

@@ -298,6 +298,10 @@ export function* all(): Generator<Observation> {
   const unconfirmed = { leader: 'n3', timeline: 0, lsn: 1, count: 1 };
   for (const postgres of servers)
     yield given.leader({ postgres, cluster: given.known(given.cluster({ unconfirmed })) });
+  yield given.contender({
+    settings: given.settings({ primaryRaceBackoffMs: 1000 }),
+    memory: given.memory({ leaderlessSince: given.NOW, received: { lsn: 1, at: given.NOW } }),
+  });
   const watchdogFailure = 'the watchdog /dev/watchdog cannot be used: EIO';
   for (const postgres of servers) yield given.leader({ postgres, watchdogFailure });
   for (const postgres of servers)

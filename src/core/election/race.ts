@@ -21,6 +21,7 @@ import { beforePromotion } from '../sync/after-promotion.ts';
 import { activeSync } from '../sync/eligibility.ts';
 import { nextTimeline } from '../timeline/reservations.ts';
 import { mayHaveTakenNext } from '../timeline/unrecorded.ts';
+import { backOff, backoffMs } from './backoff.ts';
 import type { Candidacy, CandidateSituation } from './candidacy.ts';
 import { candidacy } from './candidates.ts';
 import { primaryWithoutDaemon } from './live-primary.ts';
@@ -45,6 +46,7 @@ export const campaigning: readonly Rule[] = [
   { id: 'campaign.wiped-store', when: wipedStore },
   { id: 'campaign.restore-initialize', when: restoreInitialize },
   { id: 'campaign.unheard', when: awaitUnheard },
+  { id: 'campaign.backoff', when: backOff },
   { id: 'campaign.promise', when: promise },
   { id: 'campaign.pre-promote', when: keptBack },
   { id: 'campaign.stand-still', when: standStill },
@@ -219,7 +221,8 @@ export function ownCandidacy(s: Situation): Candidacy | null {
     settings: seen.settings,
     handover: validHandover(s),
     requested: seen.settings.paused ? requestedInPause(cluster) : requestedFailover(cluster),
-    leaderlessMs: leaderlessMs(s),
+    // Waits for better candidates count from the start of the race.
+    leaderlessMs: Math.max(0, leaderlessMs(s) - backoffMs(s)),
     unmetFloorMs: seen.now - (seen.memory.unmetFloor?.since ?? seen.now),
     memberMs: seen.memory.memberSince === null ? 0 : seen.now - seen.memory.memberSince,
     wasBlind: wasBlind(seen.memory.members, seen.now, seen.settings.ttlMs),

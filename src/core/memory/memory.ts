@@ -28,6 +28,7 @@ import {
 } from './job-results.ts';
 import { rememberLeader } from './last-leader.ts';
 import { rememberLeaderAnswers } from './leader-answers.ts';
+import { rememberReceived } from './received.ts';
 import { hasMoreToReplay, type Replay, rememberReplay } from './replay.ts';
 import { primaryDownSince, serverFailures } from './server-failures.ts';
 import { DISK_HEARD, HEARD, rememberDisk, rememberSilence } from './unresponsive.ts';
@@ -134,6 +135,7 @@ export function remember(before: Memory, look: Look): Memory {
     standbyCluster: rememberRemote(before.standbyCluster, look),
     streamed: streaming,
     receiving: receiving(before, now, sql),
+    received: rememberReceived(before.received, now, sql),
     replay,
     stranded: stranded(before, look, replay),
     ...serverFailures(before, look),

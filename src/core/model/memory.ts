@@ -1,6 +1,7 @@
 /** What one HA cycle passes to the next, by subject. Only core/memory produces a Memory. */
 import type { StoreMemory } from '../dcs-reset/detection.ts';
 import type { LeaderAnswers } from '../memory/leader-answers.ts';
+import type { Received } from '../memory/received.ts';
 import type { Replay } from '../memory/replay.ts';
 import type { DiskSilence, Silence } from '../memory/unresponsive.ts';
 import type { StreamingMemory } from '../sync/streaming.ts';
@@ -129,6 +130,7 @@ interface StandbyMemory {
   readonly streamed: boolean;
   /** How far this standby has replayed, and when that last moved; null: it is none. */
   readonly replay: Replay | null;
+  readonly received?: Received | undefined;
   /** A standby that is behind its leader and gets nothing: where it stands, and since when. */
   readonly stranded: { readonly lsn: number; readonly since: number } | null;
   readonly streamAttempts?: StreamAttempts | null;

@@ -48,6 +48,10 @@ export class Failsafe {
       peers,
       lease,
       ...identity,
+      // A reload can change it.
+      get apiUrl() {
+        return identity.apiUrl;
+      },
       situation: () => {
         const { failsafeMode, paused, ttlMs, failsafeTimeoutMs } = settings();
         const now = snapshot();
