@@ -183,7 +183,9 @@ async function refusedNow(
   }
   const problems = await problemsOf(operator, cluster, settings, members, wish);
   if (problems.length < members.length) return null;
-  return withReason(
+  // Patroni's clients compare the text of a refused failover in full, so its reason is in the header only.
+  const refuse = action === 'failover' ? reply : withReason;
+  return refuse(
     412,
     `${action} is not possible: no good candidates have been found`,
     problems.join('; '),

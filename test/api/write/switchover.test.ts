@@ -129,6 +129,16 @@ describe('switchover and failover', () => {
     expect(answer.headers.get('tenure-why')).toContain(`n2 ${reason}`);
   });
 
+  test("a refused failover has exactly Patroni's text, and the reason in a header", async () => {
+    scene.answers = [];
+    const answer = await ask('POST', '/failover', { candidate: 'n2' });
+    expect(said(answer)).toEqual([
+      412,
+      'failover is not possible: no good candidates have been found',
+    ]);
+    expect(answer.headers.get('tenure-why')).toContain('n2 does not answer');
+  });
+
   test('one good member is enough where none is named', async () => {
     scene.answers = [given.peer('n3', 67508992)];
     scene.onFailover = () => scene.lead('n3');
