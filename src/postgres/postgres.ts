@@ -4,6 +4,7 @@
  */
 import type { Backup } from '../core/model/backup.ts';
 import type { PostgresFacts, Upstream, UpstreamFacts, WalPoint } from '../core/model/model.ts';
+import type { LogicalSlot } from '../core/model/settings.ts';
 import type { OwnMethod, ToolOptions } from './options.ts';
 
 /** Effective configuration of the server (dynamic over local, as contract 6.1 has it). */
@@ -16,6 +17,8 @@ export interface ServerSettings {
   /** restore_command, archive_cleanup_command, recovery_min_apply_delay and the like. */
   readonly recoveryConf: Readonly<Record<string, string>>;
   readonly useSlots: boolean;
+  /** Logical slots to copy from the primary when a standby starts without them. */
+  readonly copiedSlots?: readonly LogicalSlot[];
   /**
    * synchronous_standby_names is the leader's to set, by {@link Postgres.setSynchronousNames}; what
    * `parameters` says of it does not apply.
