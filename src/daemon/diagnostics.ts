@@ -91,6 +91,7 @@ function policyOf(config: Config, { settings, cluster }: Snapshot, policy: Polic
       ...(cluster?.members ?? []).map(({ name }) => slotName(name)),
       ...(cluster?.status.retainSlots ?? []),
       ...settings.permanentSlots,
+      ...(settings.logicalSlots ?? []).map(({ name }) => name),
       ...settings.ignoreSlots.flatMap(({ name }) => name ?? []),
     ],
     timing: { ttlMs, loopWaitMs, retryTimeoutMs },

@@ -4,19 +4,18 @@ import { z } from 'zod';
 import { messageOf } from '../../base/errors.ts';
 import { isObject } from '../../base/objects.ts';
 import type { ClusterView } from '../../core/model/model.ts';
+import { SLOT_KEYS } from '../../core/model/settings.ts';
 import { merge } from '../../protocol/merge-patch.ts';
 import { problem } from '../errors.ts';
 import { type Operator, type Reply, reply } from '../operator.ts';
 import { type Fields, withSchema } from '../route.ts';
 
 /** Passed on unchanged: values are validated after the merge, against the state of the cluster. */
-const ConfigBody = z
-  .custom<Fields>(isObject)
-  .meta({
-    type: 'object',
-    minProperties: 1,
-    description: 'Dynamic configuration; see docs/reference/configuration.md.',
-  });
+const ConfigBody = z.custom<Fields>(isObject).meta({
+  type: 'object',
+  minProperties: 1,
+  description: 'Dynamic configuration; see docs/reference/configuration.md.',
+});
 
 export const patchConfig = withSchema(ConfigBody, applyPatch);
 export const putConfig = withSchema(ConfigBody, replace);
@@ -26,10 +25,16 @@ async function applyPatch(operator: Operator, patch: Fields): Promise<Reply> {
   const { config } = cluster;
   // All members go by it still: a pause ends in no other way where etcd came back empty and nobody leads.
   const last = config.kind === 'absent' ? operator.lastConfig() : null;
-  if (last !== null) return write(operator, cluster, last, merge(last, patch), 0);
+  if (last !== null) return write(operator, cluster, last, patched(last, patch), 0);
   if (config.kind !== 'valid') return failed('no_config_to_patch');
-  const merged = merge(config.values, patch);
+  const merged = patched(config.values, patch);
   return write(operator, cluster, config.values, merged, config.modRevision);
+}
+
+/** As in Patroni, a new map of slots is taken whole: in it, a name without a value is a physical slot. */
+function patched(before: Fields, patch: Fields): Fields {
+  const added = SLOT_KEYS.filter((key) => before[key] === undefined && isObject(patch[key]));
+  return { ...merge(before, patch), ...Object.fromEntries(added.map((key) => [key, patch[key]])) };
 }
 
 /** Replaces all of it. */

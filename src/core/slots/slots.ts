@@ -1,19 +1,26 @@
 /** Physical replication slots for the members (contract 2.7, 5.16). */
 
 import type { Known } from '../model/known.ts';
+import type { LogicalSlotsChange } from '../model/logical-slots.ts';
 import type { Memory } from '../model/memory.ts';
 import type {
   ClusterView,
   Member,
   Observation,
   PostgresFacts,
+  SlotFacts,
   SqlFacts,
   Step,
 } from '../model/model.ts';
 import { slotName } from '../model/names.ts';
-import type { Settings } from '../model/settings.ts';
 import { staysToConfirm } from '../replica/cascading.ts';
 import type { Situation } from '../situation.ts';
+import { failsafeTask, logicalTask, unsafeCopies } from './logical-slots.ts';
+import { isIgnored, isRemoved } from './ownership.ts';
+
+type SlotsStep = Step & { do: 'slots' } & LogicalSlotsChange;
+
+const NO_CHANGE = { do: 'slots', create: [], drop: [], advance: {} } as const;
 
 /**
  * What is to be done about slots, null when nothing. Every node keeps one for every other member,
@@ -23,18 +30,20 @@ import type { Situation } from '../situation.ts';
  * without a lease was put by hand: nobody would ever use its slot.
  *
  * The slot of a member that went away is kept for member_slots_ttl. A permanent slot is dropped once it is removed
- * from the configuration. All other slots are left alone: they may be a user's. In pause none is dropped (contract 5.16).
+ * from the configuration. Other slots may be a user's, and stay unless drop_unknown_slots is set.
+ * In pause none is dropped (contract 5.16).
  */
-export function wantedSlots(s: Situation): (Step & { do: 'slots' }) | null {
+export function wantedSlots(s: Situation): SlotsStep | null {
   const { seen, cluster, sql } = s;
   if (!seen.settings.useSlots || sql === null) return null;
   const own = slotName(seen.name);
-  const others = cluster.members.filter(
-    ({ name, leaseId, tags }) => name !== seen.name && leaseId !== null && !tags.nostream,
+  const leads = !seen.settings.tags.nofailover;
+  const source = isSource(s, sql);
+  // A member that never leads keeps no WAL for those who do not stream from it.
+  const others = streamingMembers(cluster).filter(
+    ({ name, tags }) => name !== seen.name && (leads || source || tags.replicatefrom === seen.name),
   );
   const wanted = new Set(others.map(({ name }) => slotName(name)));
-  // A member that never leads keeps no WAL for those who do not stream from it.
-  const leads = !seen.settings.tags.nofailover;
   if (leads) for (const name of seen.settings.permanentSlots) wanted.add(name);
   const renew = seen.settings.paused ? [] : spoiled(s, sql, wanted);
   if (leads) for (const name of retained(cluster)) wanted.add(name);
@@ -43,19 +52,36 @@ export function wantedSlots(s: Situation): (Step & { do: 'slots' }) | null {
   );
   const drop = seen.settings.paused ? [] : abandoned(s, sql, wanted, own);
   // Also those that nobody wants any more: as long as the leader has them they would hold WAL here for ever.
-  const advance = advances(sql, sql.inRecovery ? neededBy(s, sql) : heldBy(cluster, sql));
+  const advance = advances(
+    sql,
+    !source && sql.inRecovery ? neededBy(s, sql) : heldBy(cluster, sql),
+  );
   const steps = create.length + drop.length + renew.length + Object.keys(advance).length;
-  if (steps === 0) return null;
-  return { do: 'slots', create, drop, ...(renew.length > 0 && { renew }), advance };
+  const logical = logicalTask(s, sql);
+  if (steps === 0 && logical === null) return null;
+  return {
+    do: 'slots',
+    create,
+    drop,
+    ...(renew.length > 0 && { renew }),
+    advance,
+    ...(logical && { logical }),
+  };
 }
 
 /**
  * Before a promotion, for data that were rewound or copied and have followed nobody since: a slot that is made after it
  * begins at its checkpoint, and keeps nothing of what the others lack up to there (simulator, wb-108069).
+ * Unsafe copies of logical slots are dropped before a consumer can connect.
  */
-export function firstSlots(s: Situation): readonly Step[] {
-  const create = s.sql?.slots.length === 0 ? (wantedSlots(s)?.create ?? []) : [];
-  return create.length === 0 ? [] : [{ do: 'slots', create, drop: [], advance: {} }];
+export function firstSlots(s: Situation): readonly SlotsStep[] {
+  if (s.sql === null) return [];
+  const create = s.sql.slots.every(({ type }) => type === 'logical')
+    ? (wantedSlots(s)?.create ?? [])
+    : [];
+  const discard = s.sql.inRecovery && !s.seen.settings.standbyCluster ? unsafeCopies(s, s.sql) : {};
+  if (Object.keys(discard).length > 0) return [{ ...NO_CHANGE, create, discard }];
+  return create.length === 0 ? [] : [{ ...NO_CHANGE, create }];
 }
 
 /**
@@ -84,14 +110,16 @@ function spoiled(s: Situation, sql: SqlFacts, wanted: ReadonlySet<string>): stri
   if (suspects.length === 0) return [];
   const redoLsn = control.known ? control.value.redoLsn : Number.POSITIVE_INFINITY;
   const comes = ({ name, tags: { replicatefrom } }: Member): boolean =>
-    sql.inRecovery
-      ? replicatefrom === seen.name && !staysToConfirm(s, name)
-      : [null, seen.name].includes(replicatefrom);
+    isSource(s, sql)
+      ? [null, seen.name].includes(replicatefrom)
+      : replicatefrom === seen.name && !staysToConfirm(s, name);
   const elsewhere = cluster.members
     .filter((member) => !comes(member))
     .map(({ name }) => slotName(name));
   return suspects
-    .filter(({ name }) => name !== slotName(seen.name) && !isIgnored(name, seen.settings))
+    .filter(
+      (slot) => slot.name !== slotName(seen.name) && !isIgnored(slot, seen.settings.ignoreSlots),
+    )
     .filter(({ name, restartLsn, lost }) => {
       const free = (restartLsn ?? 0) >= redoLsn && elsewhere.includes(name);
       return lost === true || free;
@@ -106,41 +134,31 @@ function abandoned(
   wanted: ReadonlySet<string>,
   own: string,
 ): string[] {
+  const isAbandoned = ({ name }: SlotFacts): boolean => {
+    if (name === own) return !settings.permanentSlots.includes(name);
+    const seenAt = memory.memberSlots[name];
+    if (
+      seenAt === undefined &&
+      (settings.dropUnknownSlots || memory.configuredSlots?.includes(name))
+    )
+      return isRemoved(name, cluster) || (settings.inapplicableSlots ?? []).includes(name);
+    // On a nofailover standby: the member streams from elsewhere.
+    if (streamingMembers(cluster).some((member) => slotName(member.name) === name)) return true;
+    return seenAt !== undefined && now - seenAt >= settings.memberSlotsTtlMs;
+  };
   return sql.slots
-    .filter(({ type, active }) => type === 'physical' && !active)
-    .filter(({ name }) => !wanted.has(name))
-    .filter(({ name }) => {
-      if (name === own) return !settings.permanentSlots.includes(name);
-      const seenAt = memory.memberSlots[name];
-      if (seenAt === undefined && memory.configuredSlots?.includes(name))
-        return isRemoved(name, cluster);
-      return seenAt !== undefined && now - seenAt >= settings.memberSlotsTtlMs;
-    })
-    .filter(({ name }) => !isIgnored(name, settings))
+    .filter(({ name, type, active }) => type === 'physical' && !active && !wanted.has(name))
+    .filter((slot) => isAbandoned(slot) && !isIgnored(slot, settings.ignoreSlots))
     .map(({ name }) => name);
 }
 
-/**
- * Whether `/config` is known not to name the slot. The effective settings cannot tell: they also lack a slot whose entry
- * is malformed, and a typing error must not cost its consumer the retained WAL (S7).
- */
-function isRemoved(name: string, { config }: ClusterView): boolean {
-  if (config.kind !== 'valid') return false;
-  return ['slots', 'permanent_slots', 'permanent_replication_slots'].every((key) => {
-    const slots = config.values[key] ?? {};
-    if (Array.isArray(slots)) return slots.length === 0;
-    return typeof slots === 'object' && !Object.hasOwn(slots, name);
-  });
+function streamingMembers({ members }: ClusterView): readonly Member[] {
+  return members.filter(({ leaseId, tags }) => leaseId !== null && !tags.nostream);
 }
 
-/** A matcher that speaks of a database or a plugin means a logical slot (contract 5.16). */
-function isIgnored(name: string, { ignoreSlots }: Settings): boolean {
-  return ignoreSlots.some(
-    (one) =>
-      (one.name === null || one.name === name) &&
-      (one.type === null || one.type === 'physical') &&
-      !one.logicalOnly,
-  );
+/** The primary, or the leader of a standby cluster. */
+function isSource({ ours, seen }: Situation, sql: SqlFacts): boolean {
+  return !sql.inRecovery || (ours && seen.settings.standbyCluster);
 }
 
 /**
@@ -224,7 +242,8 @@ function neededBy(s: Situation, sql: SqlFacts): Record<string, number> {
     const slot = slotName(name);
     const published = needed[slot];
     // Who holds the key may never be promoted, and `/status` is that of the leader before (simulator, test-32118).
-    if (published === undefined || (name === leader?.name && role === 'primary')) continue;
+    const leads = name === leader?.name && (role === 'primary' || role === 'standby_leader');
+    if (published === undefined || leads) continue;
     needed[slot] = state === 'running' ? Math.min(published, position ?? 0) : 0;
   }
   return needed;
@@ -264,18 +283,27 @@ function advances(
  * The same without a view of the store, by what a leader in failsafe mode sends along (contract 5.4):
  * an outage must not fill the disk with WAL. Null: nothing to do.
  */
-export function promisedSlots(seen: Observation): (Step & { do: 'slots' }) | null {
+export function promisedSlots(seen: Observation): SlotsStep | null {
   const { promise, postgres, settings } = seen;
   if (promise === null || !settings.useSlots || !postgres.sql.known) return null;
   if (!postgres.sql.value.inRecovery) return null;
   const advance = advances(postgres.sql.value, promise.slots);
-  const nothing = Object.keys(advance).length === 0;
-  return nothing ? null : { do: 'slots', create: [], drop: [], advance };
+  const logical = failsafeTask(seen);
+  if (logical !== null) return { ...NO_CHANGE, advance, logical };
+  return Object.keys(advance).length === 0 ? null : { ...NO_CHANGE, advance };
+}
+
+/** A leader in failsafe mode advances the slots of cascading members to the LSNs in their answers. */
+export function cascadeSlots(
+  { postgres: { sql }, settings }: Observation,
+  positions: Readonly<Record<string, number>> = {},
+): readonly Step[] {
+  const advance = sql.known && settings.useSlots ? advances(sql.value, positions) : {};
+  return Object.keys(advance).length === 0 ? [] : [{ ...NO_CHANGE, advance }];
 }
 
 /**
- * `/status.slots`: every slot with the position up to which its WAL may go (contract 2.3). Logical ones are there for
- * members that run Patroni: their copies would hold WAL until the disk is full.
+ * `/status.slots`: every slot with the position up to which its WAL may go (contract 2.3).
  */
 export function publishedSlots(
   seen: Pick<Observation, 'name' | 'settings'> & { readonly postgres: PostgresFacts | null },
@@ -287,6 +315,34 @@ export function publishedSlots(
     const position = slot.type === 'physical' ? slot.restartLsn : (slot.confirmedLsn ?? null);
     if (position !== null) slots[slot.name] = position;
   }
-  if (sql.currentLsn !== null) slots[slotName(seen.name)] = sql.currentLsn;
+  const own = sql.currentLsn ?? (seen.settings.standbyCluster ? sql.replayLsn : null);
+  if (own !== null) slots[slotName(seen.name)] = own;
   return slots;
+}
+
+export interface SlotsStatus extends Pick<ClusterView['status'], 'slots' | 'retainSlots'> {
+  /** Those of `retainSlots` that are also permanent slots. */
+  readonly permanentSlots?: readonly string[];
+}
+
+/** The slots in `/status`. A configured logical slot that the leader lacks stays there, so that no leader recreates it. */
+export function slotsStatus(seen: Observation): SlotsStatus {
+  const { cluster, settings } = seen;
+  const lost = Object.entries(cluster.known ? cluster.value.status.slots : {}).filter(([name]) =>
+    settings.logicalSlots?.some((slot) => slot.name === name),
+  );
+  const retainSlots = retainedSlots(seen);
+  const permanentSlots = retainSlots.filter((name) => settings.permanentSlots.includes(name));
+  return {
+    slots: { ...Object.fromEntries(lost), ...publishedSlots(seen) },
+    retainSlots,
+    ...(permanentSlots.length > 0 && { permanentSlots }),
+  };
+}
+
+/** Whether `/status` lacks a logical slot. Until it is there, a new leader would create the slot again. */
+export function hasUnpublishedSlot(seen: Observation, { status }: ClusterView): boolean {
+  return (seen.settings.logicalSlots ?? []).some(
+    ({ name }) => !Object.hasOwn(status.slots, name) && Object.hasOwn(publishedSlots(seen), name),
+  );
 }

@@ -1,9 +1,11 @@
 /** One round of questions to a running server, in one query (C-appendix C). */
 import { parseLsn } from '../../core/model/lsn.ts';
 import type { ControlFile, SqlFacts, WalReceiverFacts } from '../../core/model/model.ts';
+import { SLOT_MARKS } from '../../core/model/server.ts';
 import { STANDBY_NEEDS } from '../../core/operations/restart-order.ts';
 import { isRecoverySetting } from '../conf/conftext.ts';
 import { PostgresError } from '../postgres.ts';
+import { MARK_SQL } from '../replication/slot-files.ts';
 import { ACTIVITY, SENDERS, SLOTS } from '../sql/lock-free-views.ts';
 import type { RequiredSettings } from '../wal/controlfile.ts';
 
@@ -48,7 +50,7 @@ export const FACTS_SQL = `SELECT json_build_object(
       WHERE NOT (r.state = 'startup' AND a.application_name = 'Tenure')),
   'slots', (SELECT coalesce(json_agg(json_build_object('name', slot_name, 'type', slot_type,
       'active', active, 'restart', restart_lsn::text, 'confirmed', confirmed_flush_lsn::text,
-      'holds', xmin IS NOT NULL, 'lost', coalesce(wal_status = 'lost', false))
+      'holds', xmin IS NOT NULL, 'lost', coalesce(wal_status = 'lost', false), 'mark', ${MARK_SQL})
       ORDER BY slot_name), '[]')
       FROM ${SLOTS} s),
   'follows', pg_is_in_recovery() AND current_setting('primary_conninfo') <> '',
@@ -116,6 +118,7 @@ interface Document {
     readonly confirmed?: string | null;
     readonly holds?: boolean;
     readonly lost?: boolean;
+    readonly mark?: string | null;
   }[];
   readonly follows: boolean;
   readonly restores?: boolean;
@@ -192,6 +195,7 @@ export function parseFacts(text: string | null | undefined): ServerFacts {
         ...(slot.confirmed && { confirmedLsn: parseLsn(slot.confirmed) }),
         ...(slot.holds && { holdsRows: true as const }),
         ...(slot.lost && { lost: true as const }),
+        ...(slot.mark && { mark: SLOT_MARKS.find((mark) => mark === slot.mark) ?? 'unverified' }),
       })),
       follows: document.follows,
       ...(document.restores && { hasRestoreCommand: true as const }),

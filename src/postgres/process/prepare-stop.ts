@@ -13,7 +13,7 @@ import { waitUntilGone } from './wait-for-exit.ts';
 
 /** A physical reader that is behind and reads nothing for this long is stalled, ms. It can resume on any member. */
 const PHYSICAL_STALL_MS = 2000;
-/** The same for a logical one, whose slot does not move to the next primary, ms. */
+/** The same for a logical one, whose slot may not exist on the next primary, ms. */
 const LOGICAL_STALL_MS = 5000;
 /** For a running archive_command that writes nothing, ms. */
 export const COMMAND_STALL_MS = 10_000;

@@ -11,6 +11,7 @@ import { CHANGE_MS } from '../conf/queue.ts';
 import { type Parts, toolFor } from '../parts.ts';
 import { type Postgres, PostgresError, type ProcessId } from '../postgres.ts';
 import { namingFullDisk } from '../probe/full-disk.ts';
+import { skipLostWal } from '../replication/logical-promotion.ts';
 import { ACTIVITY } from '../sql/lock-free-views.ts';
 import { sqlState } from '../sql/session.ts';
 import { historyName, writeStubs } from '../wal/history.ts';
@@ -121,7 +122,8 @@ export async function promoteServer(
         );
       if (answer?.signalled !== 't') throw new PostgresError('PostgreSQL refused to be promoted');
     }
-    const writable = untilWritable(parts, timeoutMs, logs, told).then((timeline) => {
+    const writable = untilWritable(parts, timeoutMs, logs, told).then(async (timeline) => {
+      if (parts.configuration.settings.copiedSlots) await skipLostWal(parts);
       onWritable(timeline);
       forgetRequest(parts);
       return timeline;

@@ -13,7 +13,7 @@ import { ioOf, wakeupsOf } from './activity.ts';
 import type { Children } from './children.ts';
 import { walReaders } from './prepare-stop.ts';
 
-/** For a subscriber to get the rest: its slot does not move to the next primary, ms. */
+/** For a subscriber to get the rest: its slot may not exist on the next primary, ms. */
 const LAST_WORDS_MS = 5000;
 /** For candidates that read nothing: without the shutdown checkpoint nobody can take over, ms. */
 const HEIRS_MS = 10_000;

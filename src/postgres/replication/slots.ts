@@ -1,6 +1,7 @@
 /** Replication slots of the local server (C-2.8, 5.16). */
 import { escapeLiteral } from 'pg';
 import { messageOf } from '../../base/errors.ts';
+import type { LogicalSlotsChange } from '../../core/model/logical-slots.ts';
 import { formatLsn } from '../../core/model/lsn.ts';
 import { PostgresError } from '../postgres.ts';
 import { SLOTS } from '../sql/lock-free-views.ts';
@@ -18,7 +19,7 @@ export function slotName(member: string): string {
     .slice(0, 63);
 }
 
-export interface SlotChange {
+export interface SlotChange extends LogicalSlotsChange {
   readonly create: readonly string[];
   readonly drop: readonly string[];
   readonly renew?: readonly string[];

@@ -46,7 +46,12 @@ function takeTurns(options: Changeable): boolean {
  * Not yet connected.
  * @param settings libpq `options`; the kept session's when absent
  */
-export function localSession(parts: Needed, onEnd: () => void, settings?: string): Session {
+export function localSession(
+  parts: Needed,
+  onEnd: () => void,
+  settings?: string,
+  database?: string,
+): Session {
   const { options, places, clock } = parts;
   let tried = options.superuser;
   return new Session({
@@ -57,7 +62,7 @@ export function localSession(parts: Needed, onEnd: () => void, settings?: string
     target: async () => {
       const target = await presentTarget(parts);
       tried = options.superuser;
-      const config = clientConfig(target, tried, databaseOf(options), options);
+      const config = clientConfig(target, tried, database ?? databaseOf(options), options);
       return settings === undefined ? config : { ...config, options: `${ANY_SESSION} ${settings}` };
     },
     welcome: async (client) => await welcomeLocal(client, places),

@@ -49,14 +49,18 @@ export interface StatusContent {
   readonly optime: number;
   readonly slots: Readonly<Record<string, number>>;
   readonly retainSlots: readonly string[];
+  /** Those of `retainSlots` that are permanent. Patroni's field omits them, but elections wait for their members too. */
+  readonly permanentSlots?: readonly string[];
 }
 
 /** Empty parts are left out. */
 export function encodeStatus(status: StatusContent): string {
+  const retained = status.retainSlots.filter((name) => !status.permanentSlots?.includes(name));
   return compactJson({
     optime: status.optime,
     slots: Object.keys(status.slots).length > 0 ? status.slots : undefined,
-    retain_slots: status.retainSlots.length > 0 ? status.retainSlots : undefined,
+    retain_slots: retained.length > 0 ? retained : undefined,
+    permanent_member_slots: status.permanentSlots,
   });
 }
 
@@ -84,7 +88,9 @@ export function decodeStatus(
   return {
     optime: position ?? legacy(),
     slots: decodeSlots(unwrapped(parsed.slots), report),
-    retainSlots: decodeNames(unwrapped(parsed.retain_slots), report),
+    retainSlots: [parsed.retain_slots, parsed.permanent_member_slots].flatMap((names) =>
+      decodeNames(unwrapped(names), report),
+    ),
   };
 }
 

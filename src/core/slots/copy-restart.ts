@@ -1,0 +1,59 @@
+/** Restarts a standby that lacks a logical slot: PostgreSQL reads the files of slots only at startup. */
+import type { Decision, Member } from '../model/model.ts';
+import { followUpstream } from '../replica/cascading.ts';
+import { decision, type Rule, runsAsStandby, type Situation } from '../situation.ts';
+import { isSynchronous } from '../sync/eligibility.ts';
+import { withdraw } from '../sync/leave-sync.ts';
+import { logicalTask } from './logical-slots.ts';
+
+const RULE = 'follow.copy-slots';
+const SOON_MS = 200;
+/** Between the turns of two standbys, so that the second sees the first one restarting, ms. */
+const TURN_MS = 2000;
+/** How long a standby waits for another that is not streaming, ms. */
+const PATIENCE_MS = 60_000;
+
+export const copyingSlots: readonly Rule[] = [{ id: RULE, when: restartToCopy }];
+
+function restartToCopy(s: Situation): Decision | null {
+  const { seen, cluster, otherLeader, sql } = s;
+  const { copyableSlots } = seen.postgres;
+  if (!copyableSlots || sql === null || !runsAsStandby(s) || seen.settings.paused) return null;
+  if (otherLeader?.role !== 'primary' || otherLeader.state !== 'running') return null;
+  // A restart would end an operator's replay pause, or remove the candidate of a switchover.
+  if (sql.replayPaused || cluster.failover?.scheduledAt === null) return null;
+  const task = logicalTask(s, sql);
+  if (task?.role !== 'copies' || sql.walReceiver?.status !== 'streaming') return null;
+  const names = copyableSlots.names.filter((name) => task.slots.some((slot) => slot.name === name));
+  const target = followUpstream(s, otherLeader);
+  if (names.length === 0 || !target.known || !hasTurn(s, seen.now - copyableSlots.since))
+    return null;
+  const job = { kind: 'restart', as: 'standby', timeoutMs: null, request: null } as const;
+  return (
+    withdraw(s, RULE, 'restarting to copy logical slots', 'stops') ??
+    decision(
+      seen,
+      RULE,
+      `restarting the standby to copy logical slots from ${otherLeader.name}: ${names.join(', ')}`,
+      [{ do: 'startJob', job: { ...job, upstream: target.value } }],
+      SOON_MS,
+    )
+  );
+}
+
+/** Standbys take turns, the synchronous ones last, so that another can replace each of them. */
+function hasTurn({ seen, cluster, otherLeader }: Situation, waitedMs: number): boolean {
+  const standbys = cluster.members.filter(
+    ({ name, leaseId, tags }) =>
+      name !== otherLeader?.name && leaseId !== null && !tags.nostream && !tags.nofailover,
+  );
+  const last = ({ name }: Member): number => Number(isSynchronous(name, cluster));
+  const turn = standbys
+    .toSorted((one, other) => last(one) - last(other))
+    .findIndex(({ name }) => name === seen.name);
+  const othersStream = standbys.every(
+    ({ name, state, replicationState }) =>
+      name === seen.name || (state === 'running' && replicationState === 'streaming'),
+  );
+  return waitedMs >= turn * TURN_MS + (othersStream ? 0 : PATIENCE_MS);
+}

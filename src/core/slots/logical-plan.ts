@@ -1,0 +1,174 @@
+/** Decides what to do with one logical slot, from `pg_replication_slots` here and on the primary. */
+import type { LogicalSlotsTask } from '../model/logical-slots.ts';
+import type { SlotMark } from '../model/server.ts';
+import type { LogicalSlot } from '../model/settings.ts';
+import { isIgnored } from './ownership.ts';
+
+/** From this version on, a standby invalidates a slot when replay removes catalog rows that it needs. */
+export const DETECTS_CONFLICTS = 160_000;
+export const NOT_VERIFIED = 'the primary may have removed catalog rows that the copy needs';
+
+export interface SlotRow {
+  readonly name: string;
+  readonly type: string;
+  readonly database: string | null;
+  readonly plugin: string | null;
+  readonly active: boolean;
+  readonly lost: boolean;
+  /** A failover, synced or temporary slot: PostgreSQL manages it. */
+  readonly native: boolean;
+  readonly catalogXmin: number | null;
+  /** Null while the slot is being created. */
+  readonly confirmedLsn: number | null;
+  readonly mark: SlotMark | null;
+}
+
+export interface ServerSlots {
+  readonly version: number;
+  readonly inRecovery: boolean;
+  readonly walLevel: string;
+  readonly slots: readonly SlotRow[];
+}
+
+export type SlotAction =
+  | { readonly do: 'nothing' | 'adopt' }
+  | { readonly do: 'create' | 'copy'; readonly slot: LogicalSlot }
+  | { readonly do: 'advance'; readonly copy: SlotRow; readonly to: number }
+  | { readonly do: 'drop'; readonly level: 'info' | 'warning' | 'error'; readonly why: string }
+  | { readonly do: 'report'; readonly level: 'warning' | 'error'; readonly why: string };
+
+const NOTHING: SlotAction = { do: 'nothing' };
+
+export function slotNamed(server: ServerSlots | null, name: string | null): SlotRow | undefined {
+  return server?.slots.find((slot) => slot.name === name);
+}
+
+function matches(row: SlotRow, { database, plugin }: LogicalSlot): boolean {
+  return row.database === database && row.plugin === plugin;
+}
+
+/** Whether the primary's slot is the configured one, and usable. */
+export function isCopyable(row: SlotRow | undefined, slot: LogicalSlot): boolean {
+  if (row === undefined) return false;
+  return matches(row, slot) && !row.lost && !row.native && row.confirmedLsn !== null;
+}
+
+/** @param primary null: this server is the primary, or the primary has not answered */
+export function planSlot(
+  name: string,
+  task: LogicalSlotsTask,
+  local: ServerSlots,
+  primary: ServerSlots | null,
+): SlotAction {
+  const own = slotNamed(local, name);
+  if (own?.native || local.inRecovery === (task.role === 'primary')) return NOTHING;
+  const action = actionFor(name, task, local, primary);
+  if (action.do !== 'drop') return action;
+  return own && task.mayDrop && !isIgnored(own, task.ignore) ? action : NOTHING;
+}
+
+function actionFor(...[name, task, local, primary]: Parameters<typeof planSlot>): SlotAction {
+  const slot = task.slots.find((configured) => configured.name === name);
+  const own = slotNamed(local, name);
+  if (slot !== undefined && task.role === 'primary') return onPrimary(slot, task, local);
+  if (own?.active) return NOTHING;
+  if (slot !== undefined && task.role === 'copies') return onStandby(slot, own, task, primary);
+  if (!task.unwanted.includes(name)) return NOTHING;
+  if (slot === undefined) return { do: 'drop', level: 'info', why: 'no entry of slots names it' };
+  // It may be the only slot left that has the consumer's position.
+  if (task.primary !== null && slotNamed(primary, name) === undefined) return NOTHING;
+  return { do: 'drop', level: 'info', why: 'this member keeps no logical slots' };
+}
+
+function warning(why: string): SlotAction {
+  return { do: 'report', level: 'warning', why };
+}
+
+function mismatch({ type, database, plugin }: SlotRow): SlotAction {
+  const found =
+    type === 'logical' ? `has database ${database} and plugin ${plugin}` : 'is physical';
+  return warning(
+    `is not managed: the existing slot of that name ${found}; drop that slot or correct the entry in slots`,
+  );
+}
+
+function onPrimary(slot: LogicalSlot, task: LogicalSlotsTask, local: ServerSlots): SlotAction {
+  const own = slotNamed(local, slot.name);
+  // PostgreSQL starts a consumer at the position of a new slot without an error.
+  const broken = (state: string, remedy: string): SlotAction => ({
+    do: 'report',
+    level: 'error',
+    why: `${state} and is not recreated, because its consumer would miss changes; ${remedy} and resynchronize the consumer (docs/guide/replication-slots.md)`,
+  });
+  if (own === undefined) {
+    if (Object.hasOwn(task.published, slot.name))
+      return broken('is missing on the primary', 'create it');
+    if (local.walLevel === 'logical') return { do: 'create', slot };
+    return warning('cannot be created until PostgreSQL is restarted with wal_level = logical');
+  }
+  if (!matches(own, slot)) return mismatch(own);
+  if (own.lost) return broken('is invalidated', 'drop it, create it');
+  if (own.mark === 'unverified' && local.version < DETECTS_CONFLICTS)
+    return task.mayDrop
+      ? { do: 'drop', level: 'error', why: NOT_VERIFIED }
+      : { do: 'report', level: 'error', why: `is unsafe to use: ${NOT_VERIFIED}` };
+  return own.mark === 'original' || own.confirmedLsn === null ? NOTHING : { do: 'adopt' };
+}
+
+function onStandby(
+  slot: LogicalSlot,
+  own: SlotRow | undefined,
+  task: LogicalSlotsTask,
+  primary: ServerSlots | null,
+): SlotAction {
+  const source = slotNamed(primary, slot.name);
+  const usable = isCopyable(source, slot);
+  if (own === undefined) return usable ? { do: 'copy', slot } : NOTHING;
+  // A slot of the same name would also block PostgreSQL's own synchronization.
+  if (own.mark !== null && (source?.native || (usable && !matches(own, slot))))
+    return { do: 'drop', level: 'info', why: "it no longer matches the primary's slot" };
+  if (!matches(own, slot)) return mismatch(own);
+  if (own.lost) return { do: 'drop', level: 'warning', why: 'PostgreSQL has invalidated the copy' };
+  if (primary !== null && !usable)
+    return warning(
+      'is not advanced and retains WAL on this standby: the primary has no matching, valid slot',
+    );
+  // `/status` also names slots that the primary has lost, so only the primary itself is believed at first.
+  const published = own.mark === 'safe' ? task.published[slot.name] : undefined;
+  const to = source?.confirmedLsn ?? published;
+  return to === undefined ? NOTHING : { do: 'advance', copy: own, to };
+}
+
+/** Transaction ids wrap around at 2^32. */
+function isAtMost(xid: number | null, other: number | null): boolean {
+  return xid !== null && other !== null && ((xid - other) | 0) <= 0;
+}
+
+/** Values of catalog_xmin. */
+export interface Horizons {
+  /** Of the copy, after it was advanced. */
+  readonly copy: number | null;
+  /** Of the primary's logical slot. */
+  readonly source: number | null;
+  /** Of the primary's physical slot that carries this standby's feedback. */
+  readonly feedback: number | null;
+  /** `source` when the feedback was first seen to protect the copy; null: not yet. */
+  readonly anchor: number | null;
+}
+
+/**
+ * The primary has removed no catalog row that its own slot needs, and once feedback arrives it removes none
+ * that the copy needs. So a copy is safe when it has reached the catalog_xmin that the primary's slot had then.
+ */
+export function verifyCopy(
+  mark: SlotMark | null,
+  { copy, source, feedback, anchor }: Horizons,
+): { readonly mark: SlotMark; readonly anchor: number | null } {
+  if (isAtMost(feedback, copy)) {
+    const first = anchor ?? source;
+    return { mark: isAtMost(first, copy) ? 'safe' : 'unverified', anchor: first };
+  }
+  // After a leader change the feedback takes a moment, and the new primary's slot protects the rows until then.
+  const intact = (mark === 'safe' || mark === 'original') && isAtMost(source, copy);
+  return { mark: intact ? 'safe' : 'unverified', anchor: null };
+}

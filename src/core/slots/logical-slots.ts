@@ -1,0 +1,72 @@
+/** Which permanent logical slots a member keeps, and which copies must not survive its promotion. */
+import type { LogicalSlotsTask } from '../model/logical-slots.ts';
+import { formatLsn } from '../model/lsn.ts';
+import type { Observation, SlotFacts, SqlFacts } from '../model/model.ts';
+import { slotName } from '../model/names.ts';
+import type { Settings } from '../model/settings.ts';
+import { memberNamed, type Situation, upstreamOf } from '../situation.ts';
+import { DETECTS_CONFLICTS, NOT_VERIFIED } from './logical-plan.ts';
+import { isRemoved } from './ownership.ts';
+
+/** Whether this member, as a standby, keeps copies of the logical slots. */
+export function keepsCopies({ useSlots, standbyCluster, tags }: Settings): boolean {
+  return useSlots && !standbyCluster && !tags.nofailover && !tags.nostream;
+}
+
+/** Null: no logical slot is configured or to be dropped. */
+export function logicalTask(s: Situation, sql: SqlFacts): LogicalSlotsTask | null {
+  const { seen, cluster, otherLeader } = s;
+  const { logicalSlots: slots = [], ignoreSlots: ignore, paused } = seen.settings;
+  if (slots.length === 0 && sql.slots.every(({ type }) => type === 'physical')) return null;
+  const feedbackSlot = feedbackSlotOf(s, sql);
+  const standbyRole = keepsCopies(seen.settings) && feedbackSlot !== null ? 'copies' : 'none';
+  const role = sql.inRecovery ? standbyRole : 'primary';
+  const isUnwanted = ({ name, type, active, mark }: SlotFacts): boolean => {
+    if (type !== 'logical' || active || !(mark || seen.settings.dropUnknownSlots)) return false;
+    return slots.some((slot) => slot.name === name) ? role === 'none' : isRemoved(name, cluster);
+  };
+  const unwanted = sql.slots.filter(isUnwanted).map(({ name }) => name);
+  if (unwanted.length === 0 && (slots.length === 0 || role === 'none')) return null;
+  const primary = otherLeader && !seen.settings.standbyCluster ? upstreamOf(otherLeader) : null;
+  const published = cluster.status.slots;
+  return { role, slots, published, primary, feedbackSlot, unwanted, ignore, mayDrop: !paused };
+}
+
+/** Without etcd, copies only advance, to the LSNs that the leader sends in failsafe mode. */
+export function failsafeTask({ settings, promise }: Observation): LogicalSlotsTask | null {
+  const { logicalSlots: slots = [], ignoreSlots: ignore } = settings;
+  if (promise === null || slots.length === 0 || !keepsCopies(settings)) return null;
+  const nothingElse = { primary: null, feedbackSlot: null, unwanted: [], mayDrop: false };
+  return { role: 'copies', slots, published: promise.slots, ignore, ...nothingElse };
+}
+
+/** The slot of the member at the top of this standby's cascade. Null: a `nostream` member interrupts the feedback. */
+function feedbackSlotOf({ seen, cluster, otherLeader }: Situation, sql: SqlFacts): string | null {
+  const passed = [seen.name];
+  let source = memberNamed(cluster, seen.settings.tags.replicatefrom ?? '');
+  while (source?.state === 'running' && source.name !== otherLeader?.name) {
+    if (source.tags.nostream) return null;
+    if (passed.includes(source.name)) return slotName(seen.name);
+    passed.push(source.name);
+    source = memberNamed(cluster, source.tags.replicatefrom ?? '');
+  }
+  const leader = otherLeader && upstreamOf(otherLeader);
+  const direct = sql.walReceiver?.host === leader?.host && sql.walReceiver?.port === leader?.port;
+  return slotName(direct ? seen.name : (passed.at(-1) ?? seen.name));
+}
+
+/** Copies that would skip changes or decode them wrongly after a promotion, each with the reason. */
+export function unsafeCopies({ seen, cluster }: Situation, sql: SqlFacts): Record<string, string> {
+  const end = Math.max(sql.receiveLsn ?? 0, sql.replayLsn ?? 0);
+  const unsafe: Record<string, string> = {};
+  for (const { name, mark, confirmedLsn } of sql.slots) {
+    if (mark === undefined || mark === 'original') continue;
+    const confirmed = Math.max(confirmedLsn ?? 0, cluster.status.slots[name] ?? 0);
+    const verified = mark === 'safe' && seen.settings.useSlots;
+    if (confirmed > end)
+      unsafe[name] =
+        `its consumer has confirmed ${formatLsn(confirmed)}, but this member's WAL ends at ${formatLsn(end)}`;
+    else if (!verified && sql.serverVersion < DETECTS_CONFLICTS) unsafe[name] = NOT_VERIFIED;
+  }
+  return unsafe;
+}

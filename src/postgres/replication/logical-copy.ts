@@ -1,0 +1,136 @@
+/** Copies logical slots from the primary while the standby is stopped, and tells when a restart would get one. */
+import { readdir } from 'node:fs/promises';
+import { messageOf } from '../../base/errors.ts';
+import type { PostgresFacts, Upstream } from '../../core/model/model.ts';
+import { isCopyable, slotNamed } from '../../core/slots/logical-plan.ts';
+import { type Parts, readControl } from '../parts.ts';
+import { type Asking, PostgresError } from '../postgres.ts';
+import { forSlot, primarySlots, QUERY_MS } from './logical-queries.ts';
+import { installCopy, isCopy, removeCopy, slotsOnDisk } from './slot-files.ts';
+
+/** Between two restarts for one slot: four times as long each time, up to a day, ms. */
+const FIRST_BACKOFF_MS = 60_000;
+const LONGEST_BACKOFF_MS = 86_400_000;
+
+const FETCH = `pg_walfile_name(restart_lsn) || ' ' ||
+  encode(pg_read_binary_file('pg_replslot/' || slot_name || '/state'), 'hex') AS answer`;
+
+export class SlotCopier {
+  readonly #parts: Parts;
+  /** Slots that a trial has shown to be copyable. */
+  readonly #ready = new Map<string, { readonly primary: Upstream; readonly since: number }>();
+  readonly #backoff = new Map<string, { readonly ms: number; readonly until: number }>();
+
+  constructor(parts: Parts) {
+    this.#parts = parts;
+  }
+
+  get copyable(): PostgresFacts['copyableSlots'] {
+    const [first] = this.#ready.values();
+    return first && { names: [...this.#ready.keys()], since: first.since };
+  }
+
+  /** Makes all checks of a copy, so that no restart is in vain. @throws why the slot cannot be copied now */
+  async prepare(name: string, primary: Upstream, how: Asking): Promise<void> {
+    const now = this.#parts.clock.now();
+    try {
+      const backoff = this.#backoff.get(name);
+      if (backoff !== undefined && now < backoff.until)
+        throw new PostgresError(
+          `this standby was restarted for it less than ${backoff.ms / 60_000} min ago`,
+        );
+      await this.#fetch(name, primary, how);
+      this.#ready.set(name, { primary, since: this.#ready.get(name)?.since ?? now });
+    } catch (error) {
+      this.cancel(name);
+      throw error;
+    }
+  }
+
+  cancel(name: string): void {
+    this.#ready.delete(name);
+  }
+
+  /** Forgets the slots that are no longer configured. */
+  retain(names: readonly string[]): void {
+    for (const map of [this.#ready, this.#backoff])
+      for (const name of map.keys()) if (!names.includes(name)) map.delete(name);
+  }
+
+  /** Never rejects: the standby starts without the slots that cannot be copied. */
+  async beforeStandbyStart(upstream: Upstream | null, signal: AbortSignal): Promise<void> {
+    const { clock, log } = this.#parts;
+    const [planned] = this.#ready.values();
+    for (const name of this.#ready.keys()) {
+      const last = this.#backoff.get(name);
+      const ms = last ? Math.min(4 * last.ms, LONGEST_BACKOFF_MS) : FIRST_BACKOFF_MS;
+      this.#backoff.set(name, { ms, until: clock.now() + ms });
+    }
+    this.#ready.clear();
+    const how = { keepMs: QUERY_MS, waitForLogin: planned !== undefined, signal };
+    try {
+      if (this.#setting('wal_level') !== 'logical') await this.#removeCopies();
+      else if (upstream !== null) await this.#copyMissing(planned?.primary ?? upstream, how);
+    } catch (error) {
+      log(planned ? 'warning' : 'info', `could not copy logical slots: ${messageOf(error)}`);
+    }
+  }
+
+  /** As of the next start. */
+  #setting(name: string): string | undefined {
+    return this.#parts.configuration.controlled().file[name]?.toLowerCase();
+  }
+
+  async #isStopped(): Promise<boolean> {
+    return (await this.#parts.postmaster.look()).kind === 'none';
+  }
+
+  /** PostgreSQL does not start with a logical slot and a lower wal_level. */
+  async #removeCopies(): Promise<void> {
+    const { places, log } = this.#parts;
+    for (const name of await slotsOnDisk(places.dataDir)) {
+      if (!(await isCopy(places.dataDir, name)) || !(await this.#isStopped())) continue;
+      await removeCopy(places.dataDir, name);
+      log('warning', `dropped logical slot ${name}: wal_level is no longer logical`);
+    }
+  }
+
+  async #copyMissing(primary: Upstream, how: Asking): Promise<void> {
+    const { places, configuration, log } = this.#parts;
+    const { copiedSlots = [] } = configuration.settings;
+    const present = await slotsOnDisk(places.dataDir);
+    const missing = copiedSlots.filter(({ name }) => !present.includes(name));
+    if (missing.length === 0 || !(await this.#isStopped())) return;
+    const { systemIdentifier } = await readControl(this.#parts, places.dataDir, QUERY_MS);
+    const source = await primarySlots(this.#parts, primary, systemIdentifier, how);
+    for (const slot of missing) {
+      if (!isCopyable(slotNamed(source, slot.name), slot)) continue;
+      try {
+        await installCopy(places.dataDir, slot.name, await this.#fetch(slot.name, primary, how));
+        log('info', `copied logical slot ${slot.name} from ${primary.name}`);
+      } catch (error) {
+        log('warning', `could not copy logical slot ${slot.name}: ${messageOf(error)}`);
+      }
+    }
+  }
+
+  /** The slot's state file. @throws PostgresError PostgreSQL could not start with it, or not use it */
+  async #fetch(name: string, primary: Upstream, how: Asking): Promise<Buffer> {
+    const { places, upstreams } = this.#parts;
+    if (this.#setting('wal_level') !== 'logical')
+      throw new PostgresError('wal_level is not logical in the dynamic configuration');
+    const present = await slotsOnDisk(places.dataDir);
+    if (present.length >= Number(this.#setting('max_replication_slots')))
+      throw new PostgresError('all replication slots are in use; raise max_replication_slots');
+    const answer = await upstreams.select(primary, forSlot(name, FETCH), QUERY_MS, how);
+    const [segment, state] = answer?.split(' ') ?? [];
+    if (!segment || !state) throw new PostgresError(`${primary.name} no longer has the slot`);
+    const segments = (await readdir(places.wal)).filter((file) => /^[0-9A-F]{24}$/.test(file));
+    // The first eight digits are the timeline.
+    if (!segments.some((file) => file.slice(8) <= segment.slice(8)))
+      throw new PostgresError(
+        'the slot needs older WAL than this standby has; it is copied once its consumer catches up',
+      );
+    return Buffer.from(state, 'hex');
+  }
+}

@@ -1,0 +1,66 @@
+/** SQL for logical replication slots. */
+import { escapeLiteral } from 'pg';
+import { formatLsn } from '../../core/model/lsn.ts';
+import type { Upstream } from '../../core/model/model.ts';
+import type { ServerSlots } from '../../core/slots/logical-plan.ts';
+import type { Parts } from '../parts.ts';
+import { type Asking, PostgresError } from '../postgres.ts';
+import { SLOTS } from '../sql/lock-free-views.ts';
+import type { Session } from '../sql/session.ts';
+import { MARK_SQL } from './slot-files.ts';
+
+export const QUERY_MS = 2000;
+
+export interface SlotsAnswer extends ServerSlots {
+  /** Changes when the server is restarted. */
+  readonly started: string;
+  readonly systemIdentifier: string;
+}
+
+/** `failover` and `synced` are columns from PostgreSQL 17 on. */
+function slotsSql(mark: string): string {
+  return `SELECT json_build_object('version', current_setting('server_version_num')::int,
+    'inRecovery', pg_is_in_recovery(), 'walLevel', current_setting('wal_level'),
+    'started', pg_postmaster_start_time(),
+    'systemIdentifier', (SELECT system_identifier::text FROM pg_control_system()),
+    'slots', (SELECT coalesce(json_agg(json_build_object('name', slot_name, 'type', slot_type,
+      'database', database, 'plugin', plugin, 'active', active,
+      'lost', coalesce(wal_status = 'lost', false),
+      'native', temporary OR to_jsonb(s) @> '{"failover":true}' OR to_jsonb(s) @> '{"synced":true}',
+      'catalogXmin', catalog_xmin::text::bigint, 'confirmedLsn', confirmed_flush_lsn - '0/0'::pg_lsn,
+      'mark', ${mark})), '[]') FROM pg_replication_slots s))::text AS answer`;
+}
+
+function parseSlots(answer: string | null | undefined): SlotsAnswer {
+  if (!answer) throw new PostgresError('PostgreSQL returned no list of replication slots');
+  return JSON.parse(answer) as SlotsAnswer;
+}
+
+export async function localSlots(session: Session): Promise<SlotsAnswer> {
+  const [row] = await session.query(slotsSql(MARK_SQL), QUERY_MS);
+  return parseSlots(row?.answer);
+}
+
+/** Null: that server is not the primary of this cluster. @throws PostgresError */
+export async function primarySlots(
+  { upstreams }: Parts,
+  primary: Upstream,
+  systemIdentifier: string,
+  how: Asking,
+): Promise<SlotsAnswer | null> {
+  const found = parseSlots(await upstreams.select(primary, slotsSql('NULL'), QUERY_MS, how));
+  return found.inRecovery || found.systemIdentifier !== systemIdentifier ? null : found;
+}
+
+/** Returns no row while replay has not reached the slot's own position. */
+export function advanceSql(name: string, to: number): string {
+  return `SELECT pg_replication_slot_advance(slot_name,
+      greatest(confirmed_flush_lsn, least('${formatLsn(to)}', pg_last_wal_replay_lsn())))
+    FROM ${SLOTS} WHERE slot_name = ${escapeLiteral(name)} AND pg_is_in_recovery()
+      AND confirmed_flush_lsn <= pg_last_wal_replay_lsn()`;
+}
+
+/** Calls a function for the slot, if the slot exists. */
+export function forSlot(name: string, call: string): string {
+  return `SELECT ${call} FROM ${SLOTS} WHERE slot_name = ${escapeLiteral(name)}`;
+}

@@ -1,0 +1,293 @@
+/**
+ * Maintains logical slots beside the HA loop, on connections of its own: creating a slot waits for all
+ * running transactions, and advancing one reads all WAL since its restart_lsn.
+ */
+import { escapeLiteral } from 'pg';
+import { messageOf } from '../../base/errors.ts';
+import type { LogicalSlotsChange, LogicalSlotsTask } from '../../core/model/logical-slots.ts';
+import type { LogicalSlot } from '../../core/model/settings.ts';
+import {
+  NOT_VERIFIED,
+  planSlot,
+  type SlotAction,
+  type SlotRow,
+  slotNamed,
+  verifyCopy,
+} from '../../core/slots/logical-plan.ts';
+import { isIgnored } from '../../core/slots/ownership.ts';
+import type { Parts } from '../parts.ts';
+import { localSession } from '../sql/local-session.ts';
+import { type Session, sqlState } from '../sql/session.ts';
+import { SlotCopier } from './logical-copy.ts';
+import { discardSlot } from './logical-promotion.ts';
+import {
+  advanceSql,
+  forSlot,
+  localSlots,
+  primarySlots,
+  QUERY_MS,
+  type SlotsAnswer,
+} from './logical-queries.ts';
+import { writeMark } from './slot-files.ts';
+
+/** Least time between two rounds, ms. */
+const ROUND_MS = 500;
+/** While a copy is pending, this many rounds follow each other without waiting for loop_wait. */
+const QUICK_ROUNDS = 40;
+/** A problem of a restart or switchover is over sooner, and is not logged, ms. */
+const LASTING_MS = 15_000;
+const LONG_QUERY_MS = 86_400_000;
+const ASKING = { keepMs: 30_000, waitForLogin: true };
+const UNDEFINED_FILE = '58P01';
+/** Key of problems that concern all slots. */
+const ALL = '';
+
+interface Round {
+  readonly task: LogicalSlotsTask;
+  readonly local: SlotsAnswer;
+  readonly primary: SlotsAnswer | null;
+}
+
+interface Problem {
+  readonly text: string;
+  readonly level?: 'warning' | 'error';
+  /** Logged only if it lasts. */
+  readonly transient?: true;
+}
+
+export class LogicalSlotsWorker {
+  readonly copier: SlotCopier;
+  readonly #parts: Parts;
+  readonly #hint: (why: string) => void;
+  readonly #session: Session;
+  readonly #closed = new AbortController();
+  /** Slots with work in progress. One that blocks delays no other. */
+  readonly #busy = new Set<string>();
+  /** See {@link verifyCopy}. An anchor is valid for one run of both servers. */
+  readonly #anchors = new Map<string, { readonly run: string; readonly xid: number }>();
+  readonly #problems = new Map<string, { readonly since: number; logged?: string }>();
+  #next: LogicalSlotsTask | null = null;
+  #running = false;
+  #pending = false;
+  #quickRounds = 0;
+
+  /** @param hint wakes the HA loop */
+  constructor(parts: Parts, hint: (why: string) => void) {
+    this.#parts = parts;
+    this.#hint = hint;
+    this.#session = this.#connect(QUERY_MS);
+    this.copier = new SlotCopier(parts);
+  }
+
+  /** Waits only for `discard`. A task replaces an earlier one that has not started. */
+  async change({ logical, discard = {} }: LogicalSlotsChange): Promise<void> {
+    for (const [name, why] of Object.entries(discard)) {
+      this.#parts.log('error', `dropping logical slot ${name} before the promotion: ${why}`);
+      await discardSlot(this.#parts, this.#parts.session, name);
+    }
+    this.#next = logical ?? null;
+    if (!this.#running) void this.#run();
+  }
+
+  close(): void {
+    this.#closed.abort();
+    this.#session.close();
+  }
+
+  /** Never rejects. */
+  async #run(): Promise<void> {
+    this.#running = true;
+    while (this.#next !== null && !this.#closed.signal.aborted) {
+      const task = this.#next;
+      this.#next = null;
+      this.#pending = false;
+      await this.#reporting(ALL, 'cannot check the logical slots', this.#round(task));
+      await this.#parts.clock.wait(ROUND_MS, this.#closed.signal);
+      this.#quickRounds = this.#pending ? this.#quickRounds + 1 : 0;
+      if (this.#pending && this.#quickRounds <= QUICK_ROUNDS)
+        this.#hint('a logical slot is not ready');
+    }
+    this.#running = false;
+  }
+
+  async #round(task: LogicalSlotsTask): Promise<Problem | null> {
+    const names = [...new Set([...task.slots.map(({ name }) => name), ...task.unwanted])];
+    this.copier.retain(names);
+    for (const map of [this.#anchors, this.#problems])
+      for (const name of map.keys()) if (name !== ALL && !names.includes(name)) map.delete(name);
+    // Chosen before the queries, whose answers would be outdated for work that ends meanwhile.
+    const idle = names.filter((name) => !this.#busy.has(name));
+    const local = await localSlots(this.#session);
+    let primary: SlotsAnswer | null = null;
+    let problem: Problem | null = null;
+    try {
+      if (task.primary !== null && task.slots.length > 0)
+        primary = await primarySlots(this.#parts, task.primary, local.systemIdentifier, ASKING);
+    } catch (error) {
+      const text = `cannot copy or verify logical slots: ${messageOf(error)}`;
+      problem = { text, transient: true };
+    }
+    for (const name of idle) {
+      const action = planSlot(name, task, local, primary);
+      if (action.do !== 'copy') this.copier.cancel(name);
+      const unverified = action.do === 'advance' && action.copy.mark !== 'safe';
+      this.#pending ||= action.do === 'copy' || unverified;
+      this.#busy.add(name);
+      const work = this.#carryOut(name, action, { task, local, primary });
+      void this.#reporting(name, `cannot ${action.do} logical slot ${name}`, work);
+    }
+    return problem;
+  }
+
+  /** Logs each problem once. Never rejects. */
+  async #reporting(key: string, failure: string, work: Promise<Problem | null>): Promise<void> {
+    const { clock, log } = this.#parts;
+    const problem = await work.catch(
+      (error: unknown): Problem => ({ text: `${failure}: ${messageOf(error)}`, transient: true }),
+    );
+    this.#busy.delete(key);
+    if (problem === null || this.#closed.signal.aborted) {
+      this.#problems.delete(key);
+      return;
+    }
+    const known = this.#problems.get(key) ?? { since: clock.now() };
+    this.#problems.set(key, known);
+    if (problem.transient && clock.now() - known.since < LASTING_MS) log('debug', problem.text);
+    else if (known.logged !== problem.text) {
+      known.logged = problem.text;
+      log(problem.level ?? 'warning', problem.text);
+    }
+  }
+
+  async #carryOut(name: string, action: SlotAction, round: Round): Promise<Problem | null> {
+    switch (action.do) {
+      case 'nothing':
+        break;
+      case 'report':
+        return { level: action.level, text: `logical slot ${name} ${action.why}` };
+      case 'adopt':
+        await writeMark(this.#parts.places.dataDir, name, 'original');
+        break;
+      case 'create':
+        await this.#create(action.slot);
+        break;
+      case 'copy':
+        if (round.task.primary) await this.copier.prepare(name, round.task.primary, ASKING);
+        break;
+      case 'drop':
+        await this.#drop(name, action.level, action.why);
+        break;
+      case 'advance':
+        return await this.#maintain(action.copy, action.to, round);
+    }
+    return null;
+  }
+
+  async #create({ name, database, plugin }: LogicalSlot): Promise<void> {
+    const { clock, log, places } = this.#parts;
+    const sql = `SELECT lsn FROM pg_create_logical_replication_slot(${escapeLiteral(name)}, ${escapeLiteral(plugin)})`;
+    const done = new AbortController();
+    void clock.wait(LASTING_MS, done.signal).then(() => {
+      if (!done.signal.aborted)
+        log('warning', `creating logical slot ${name} waits for running transactions to end`);
+    });
+    const [row] = await this.#inDatabase(database, (session) =>
+      session.query(sql, LONG_QUERY_MS),
+    ).finally(() => done.abort());
+    log('info', `created logical slot ${name} in database ${database} at ${row?.lsn}`);
+    this.#hint('a logical slot was created');
+    await writeMark(places.dataDir, name, 'original');
+  }
+
+  /** Only an unsafe slot, which is an error, is taken from a consumer that is using it. */
+  async #drop(name: string, level: 'info' | 'warning' | 'error', why: string): Promise<void> {
+    if (level === 'error') await discardSlot(this.#parts, this.#session, name);
+    else await this.#session.query(forSlot(name, 'pg_drop_replication_slot(slot_name)'), QUERY_MS);
+    this.#parts.log(level, `dropped logical slot ${name}: ${why}`);
+  }
+
+  async #maintain(copy: SlotRow, to: number, round: Round): Promise<Problem | null> {
+    const { task, local, primary } = round;
+    const run = `${local.started} ${primary?.started}`;
+    if (primary !== null && this.#anchors.get(copy.name)?.run !== run)
+      this.#anchors.delete(copy.name);
+    const settled = copy.mark === 'safe' && (primary === null || this.#anchors.has(copy.name));
+    let { catalogXmin } = copy;
+    try {
+      if (!settled || to > (copy.confirmedLsn ?? 0))
+        catalogXmin = await this.#advance(copy, to, !settled);
+    } catch (error) {
+      const lacksWal = sqlState(error) === UNDEFINED_FILE;
+      if (!lacksWal || !task.mayDrop || isIgnored(copy, task.ignore)) throw error;
+      await this.#drop(copy.name, 'warning', `the copy is unusable: ${messageOf(error)}`);
+      return null;
+    }
+    if (catalogXmin === null) return notReady(copy, 'replay has not reached its position');
+    return primary === null ? null : await this.#verify({ ...copy, catalogXmin }, run, round);
+  }
+
+  /**
+   * @param twice catalog_xmin lags behind after an advance, and catches up in a second one to the same LSN
+   * @returns the new catalog_xmin; null: replay has not reached the slot
+   */
+  async #advance({ name, database }: SlotRow, to: number, twice: boolean): Promise<number | null> {
+    return await this.#inDatabase(database ?? undefined, async (session) => {
+      if ((await session.query(advanceSql(name, to), LONG_QUERY_MS)).length === 0) return null;
+      if (twice) await session.query(advanceSql(name, to), LONG_QUERY_MS);
+      const [row] = await session.query(forSlot(name, 'catalog_xmin'), QUERY_MS);
+      return row?.catalog_xmin ? Number(row.catalog_xmin) : null;
+    });
+  }
+
+  async #verify(copy: SlotRow, run: string, { task, primary }: Round): Promise<Problem | null> {
+    const { places, log } = this.#parts;
+    const { name } = copy;
+    const { mark, anchor } = verifyCopy(copy.mark, {
+      copy: copy.catalogXmin,
+      source: slotNamed(primary, name)?.catalogXmin ?? null,
+      feedback: slotNamed(primary, task.feedbackSlot)?.catalogXmin ?? null,
+      anchor: this.#anchors.get(name)?.xid ?? null,
+    });
+    if (anchor === null) this.#anchors.delete(name);
+    else this.#anchors.set(name, { run, xid: anchor });
+    if (mark !== copy.mark) {
+      await writeMark(places.dataDir, name, mark);
+      log(
+        'info',
+        `logical slot ${name} is ${mark === 'safe' ? '' : 'not yet '}safe for a failover`,
+      );
+    }
+    if (anchor !== null) return mark === 'safe' ? null : notReady(copy, NOT_VERIFIED);
+    return notReady(
+      copy,
+      `slot ${task.feedbackSlot} on the primary does not hold its catalog_xmin; check hot_standby_feedback on this standby and those it streams from`,
+    );
+  }
+
+  #connect(statementMs: number, database?: string): Session {
+    const settings = `-c statement_timeout=${statementMs} -c lock_timeout=0 -c search_path=pg_catalog`;
+    return localSession(this.#parts, () => undefined, settings, database);
+  }
+
+  /** The connection is not kept: it would block DROP DATABASE. */
+  async #inDatabase<T>(
+    database: string | undefined,
+    work: (session: Session) => Promise<T>,
+  ): Promise<T> {
+    const { signal } = this.#closed;
+    signal.throwIfAborted();
+    const session = this.#connect(LONG_QUERY_MS, database);
+    const close = (): void => session.close();
+    signal.addEventListener('abort', close);
+    try {
+      return await work(session);
+    } finally {
+      signal.removeEventListener('abort', close);
+      close();
+    }
+  }
+}
+
+function notReady({ name }: SlotRow, why: string): Problem {
+  return { text: `logical slot ${name} is not ready for a failover: ${why}`, transient: true };
+}

@@ -1,0 +1,105 @@
+/** What is done with one logical slot, and when a copy is safe. */
+import { expect, it } from 'vitest';
+import type { LogicalSlotsTask } from '../../../src/core/model/logical-slots.ts';
+import {
+  planSlot,
+  type ServerSlots,
+  type SlotRow,
+  verifyCopy,
+} from '../../../src/core/slots/logical-plan.ts';
+
+const SLOT = { name: 'cdc', database: 'app', plugin: 'pgoutput' };
+const ROW: SlotRow = {
+  ...SLOT,
+  type: 'logical',
+  active: false,
+  lost: false,
+  native: false,
+  catalogXmin: 700,
+  confirmedLsn: 100,
+  mark: null,
+};
+const TASK: LogicalSlotsTask = {
+  role: 'primary',
+  slots: [SLOT],
+  published: {},
+  primary: null,
+  feedbackSlot: 'n2',
+  unwanted: [],
+  ignore: [],
+  mayDrop: true,
+};
+const UNKNOWN = { slots: [], unwanted: ['cdc'] };
+const MATCHER = { name: null, type: null, logicalOnly: true };
+
+type Row = Partial<SlotRow> | null;
+type Task = Partial<LogicalSlotsTask>;
+
+function server(row: Row, inRecovery: boolean): ServerSlots {
+  return {
+    version: 150_000,
+    inRecovery,
+    walLevel: 'logical',
+    slots: row ? [{ ...ROW, ...row }] : [],
+  };
+}
+
+it.each<[string, Row, Task, string]>([
+  ['a new slot', null, {}, 'create'],
+  ['a slot that has existed', null, { published: { cdc: 100 } }, 'report'],
+  ['an existing slot', {}, {}, 'adopt'],
+  ['a safe copy', { mark: 'safe' }, {}, 'adopt'],
+  ['an unverified copy', { mark: 'unverified' }, {}, 'drop'],
+  ['an unverified copy in pause', { mark: 'unverified' }, { mayDrop: false }, 'report'],
+  ['an invalidated slot', { lost: true }, {}, 'report'],
+  ['a slot with another plugin', { plugin: 'wal2json' }, {}, 'report'],
+  ['a failover slot', { native: true }, {}, 'nothing'],
+  ['an unknown slot', {}, UNKNOWN, 'drop'],
+  ['an unknown failover slot', { native: true }, UNKNOWN, 'nothing'],
+  ['an ignored slot', {}, { ...UNKNOWN, ignore: [{ ...MATCHER, database: 'app' }] }, 'nothing'],
+  ['a slot not ignored', {}, { ...UNKNOWN, ignore: [{ ...MATCHER, database: 'x' }] }, 'drop'],
+  ['a task from before the promotion', {}, { role: 'none', unwanted: ['cdc'] }, 'nothing'],
+])('on the primary: %s', (_what, own, task, action) => {
+  expect(planSlot('cdc', { ...TASK, ...task }, server(own, false), null).do).toBe(action);
+});
+
+const NO_COPIES: Task = {
+  role: 'none',
+  unwanted: ['cdc'],
+  primary: { name: 'n1', host: 'n1', port: 5432 },
+};
+
+it.each<[string, Row, Row, Task, string]>([
+  ['no copy', null, {}, {}, 'copy'],
+  ['a source that is being created', null, { confirmedLsn: null }, {}, 'nothing'],
+  ['a failover slot as the source', null, { native: true }, {}, 'nothing'],
+  ['a source that became a failover slot', { mark: 'safe' }, { native: true }, {}, 'drop'],
+  ['a synced slot', { native: true }, { native: true }, {}, 'nothing'],
+  ["Patroni's copy", {}, {}, {}, 'advance'],
+  ['a slot in use', { active: true }, {}, {}, 'nothing'],
+  ["a user's slot of the same name", { database: 'x' }, {}, {}, 'report'],
+  ['an invalidated copy', { lost: true }, {}, {}, 'drop'],
+  ['an invalidated copy in pause', { lost: true }, {}, { mayDrop: false }, 'nothing'],
+  ['a slot that the primary lacks', { mark: 'safe' }, null, {}, 'report'],
+  ['a copy that is not needed', { mark: 'safe' }, {}, NO_COPIES, 'drop'],
+  ['the last slot left', { mark: 'original' }, null, NO_COPIES, 'nothing'],
+])('on a standby: %s', (_what, own, source, change, action) => {
+  const task: LogicalSlotsTask = { ...TASK, role: 'copies', ...change };
+  expect(planSlot('cdc', task, server(own, true), server(source, false)).do).toBe(action);
+});
+
+it.each([
+  ['unverified', 700, 700, 700, null, 'safe'],
+  ['unverified', 700, 700, null, null, 'unverified'],
+  ['unverified', 700, 700, 701, null, 'unverified'],
+  ['unverified', 700, 710, 700, null, 'unverified'],
+  ['unverified', 710, 720, 700, 710, 'safe'],
+  ['unverified', 5, 2 ** 32 - 5, 2 ** 32 - 9, null, 'safe'],
+  ['original', 700, 690, null, null, 'safe'],
+  ['safe', 700, 710, null, 690, 'unverified'],
+] as const)(
+  '%s at %d, source %d, feedback %s, anchor %s: %s',
+  (mark, copy, source, feedback, anchor, expected) => {
+    expect(verifyCopy(mark, { copy, source, feedback, anchor }).mark).toBe(expected);
+  },
+);
