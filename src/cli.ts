@@ -17,6 +17,8 @@ import { StreamTerminal } from './ctl/terminal.ts';
 const STORE_MS = 10_000;
 /** Wrong usage, as click and most shells have it. */
 const WRONG_USAGE = 2;
+/** Variables that describe the local site, and so must not override the file of another one. */
+const SITE_VARIABLE = /^(DCS_URL$|(TENURE|PATRONI)_(SCOPE|NAMESPACE|ETCD|CTL_|RESTAPI_))/;
 
 const { env, stdin, stdout, stderr } = process;
 const terminal = new StreamTerminal({ input: stdin, output: stdout, errors: stderr });
@@ -27,6 +29,8 @@ let localPostgresql: unknown;
 const wiring: Wiring = {
   terminal,
   open,
+  runSql: async (request) =>
+    (await import('./postgres/sql/user-query.ts')).runUserQuery(request, env),
   editTools: async () => {
     const [{ parseYaml }, { dynamicFaults, dynamicWarnings }, { plainly }] = await Promise.all([
       import('./config/input/yaml.ts'),
@@ -57,9 +61,12 @@ async function open(globals: Globals, clusters: readonly string[]): Promise<read
     import('./store/cluster.ts'),
     import('./store/etcd/etcd.ts'),
   ]);
-  const { dcsUrl: storeUrl = env.DCS_URL || undefined, insecure = false } = globals;
-  const path = configFile(globals.configFile);
-  const config = loadClient({ path, storeUrl, insecure }, env);
+  const variables = globals.otherSite
+    ? Object.fromEntries(Object.entries(env).filter(([name]) => !SITE_VARIABLE.test(name)))
+    : env;
+  const { dcsUrl: storeUrl = variables.DCS_URL || undefined, insecure = false } = globals;
+  const path = configFile(globals);
+  const config = loadClient({ path, storeUrl, insecure }, variables);
   localPostgresql = config.postgresql;
   const scopes = clusters.length > 0 ? clusters : [config.scope];
   const clock = new RealClock();
@@ -86,11 +93,11 @@ async function open(globals: Globals, clusters: readonly string[]): Promise<read
 }
 
 /** Undefined: the environment alone. @throws CtlError a file that was named is not there */
-function configFile(option: string | undefined): string | undefined {
+function configFile({ configFile: option, otherSite }: Globals): string | undefined {
   const named = option ?? (env.TENURECTL_CONFIG_FILE || env.PATRONICTL_CONFIG_FILE || undefined);
   if (named !== undefined) {
     if (existsSync(named)) return named;
-    const hint = 'Check the -c/--config-file parameter';
+    const hint = `Check the ${otherSite ? '--to-config-file' : '-c/--config-file'} parameter`;
     throw new CtlError(`Provided config file ${named} not existing or no read rights. ${hint}`);
   }
   const folder = env.XDG_CONFIG_HOME || join(homedir(), '.config');

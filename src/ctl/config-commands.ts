@@ -6,6 +6,7 @@ import { isObject } from '../base/objects.ts';
 import { isTooDeep, MAX_DEPTH, TOO_DEEP } from '../core/model/input-limits.ts';
 import type { ClusterView } from '../core/model/model.ts';
 import { SLOT_KEYS } from '../core/model/settings.ts';
+import { demotionFaults } from '../core/standby-cluster/section.ts';
 import { merge } from '../protocol/merge-patch.ts';
 import { yamlText } from './formats.ts';
 import { CtlError, type Done, type Session } from './session.ts';
@@ -103,7 +104,10 @@ async function replaceConfig(
   if (!options.quiet) showDifference(session, text, newText);
   const ours = view.members.filter(({ tenure }) => tenure !== null);
   const patroni = view.members.filter(({ tenure }) => tenure === null).map(({ name }) => name);
-  const faults = ours.length === 0 ? [] : tools.faults(before, after, patroni);
+  const faults = [
+    ...(ours.length === 0 ? [] : tools.faults(before, after, patroni)),
+    ...demotionFaults(before, after, view.members),
+  ];
   if (faults.length > 0) throw new CtlError(faults.join('; '));
   // Patroni knows keys that Tenure does not.
   if (ours.length > 0 || patroni.length === 0) warn(await tools.warnings?.(before, after));

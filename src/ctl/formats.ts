@@ -27,6 +27,7 @@ export function yamlText(value: unknown, flow = false): string {
 
 /** As Python writes it: blanks after commas and colons, and ASCII alone. */
 export function jsonText(value: unknown): string {
+  if (typeof value === 'bigint') return String(value);
   if (Array.isArray(value)) return `[${value.map(jsonText).join(', ')}]`;
   if (typeof value === 'object' && value !== null) {
     const entries = Object.entries(value).map(([key, of]) => `${jsonText(key)}: ${jsonText(of)}`);

@@ -50,11 +50,12 @@ async function fromLocalMember(session: Session, etcdError: string): Promise<Mem
   // Every Tenure version serves /cluster from memory. Patroni would wait for etcd.
   const answer = said.tenure && (await session.members.send(local, 'GET', 'cluster', ANSWER_MS));
   const { members: known = [] } = fieldsOf<ClusterBody>(answer?.text ?? '');
-  const leader = known.find(({ role }) => role === 'leader');
+  const leader = known.find(({ role }) => role === 'leader' || role === 'standby_leader');
+  const leaderRole = leader?.role === 'standby_leader' ? leader.role : 'primary';
   const members = known.map((member) => ({
     name: member.name,
     apiUrl: member.api_url,
-    role: member === leader ? 'primary' : 'replica',
+    role: member === leader ? leaderRole : 'replica',
   }));
   if (!members.some((member) => member.name === name))
     members.push({ name, apiUrl, role: said.role ?? 'unknown' });

@@ -1,5 +1,6 @@
 /** Selects the members that a command applies to: by name, by role or by prompt. */
-import type { ClusterView, Member } from '../core/model/model.ts';
+import type { ClusterView, Member, Upstream } from '../core/model/model.ts';
+import { upstreamOf } from '../core/situation.ts';
 import { printMembers } from './member-table.ts';
 import { CtlError, type Session } from './session.ts';
 
@@ -22,6 +23,24 @@ export function membersOf(view: ClusterView, role: Role): readonly Member[] {
   if (role === 'leader') return leader;
   const standby = role === 'standby-leader';
   return leader.filter((one) => (one.role === 'standby_leader') === standby);
+}
+
+/** One member; by default the leader. */
+export interface MemberChoice {
+  readonly role?: Role;
+  readonly member?: string;
+}
+
+export function checkChoice({ role, member }: MemberChoice): void {
+  if (role !== undefined && member !== undefined)
+    throw new CtlError('--role and --member are mutually exclusive options');
+}
+
+/** The PostgreSQL address of the first member that fits. */
+export function addressOf(view: ClusterView, { role, member }: MemberChoice): Upstream | null {
+  const wanted = membersOf(view, role ?? (member === undefined ? 'leader' : 'any'));
+  const found = wanted.find(({ name }) => member === undefined || name === member);
+  return found === undefined ? null : upstreamOf(found);
 }
 
 export interface Selection {

@@ -17,6 +17,13 @@ export interface State {
   readonly role?: string;
   readonly postmaster_start_time?: string;
   readonly server_version?: number;
+  readonly timeline?: number | null;
+  readonly replication_state?: string;
+  readonly xlog?: {
+    readonly location?: number;
+    readonly replayed_location?: number;
+    readonly paused?: boolean;
+  };
   readonly patroni?: { readonly version?: string; readonly name?: string; readonly scope?: string };
   readonly tenure?: {
     readonly version?: string;

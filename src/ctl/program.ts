@@ -1,4 +1,5 @@
 /** Commands, arguments and options of `tenurectl`, as patronictl has them (C-7). */
+import { parseArgs } from 'node:util';
 import { Command, InvalidArgumentError, Option } from 'commander';
 import { TENURE_VERSION } from '../base/version.ts';
 import { type EditTools, editConfig, showConfig } from './config-commands.ts';
@@ -14,8 +15,11 @@ import {
 } from './member-commands.ts';
 import { ROLES, type Role } from './member-selection.ts';
 import { setPause } from './pause.ts';
+import { type QueryOptions, query, type RunSql } from './query.ts';
 import { remove } from './remove.ts';
-import { CtlError, type Done, type Session, type Terminal } from './session.ts';
+import { CtlError, type Done, NoClusterName, type Session, type Terminal } from './session.ts';
+import { demoteCluster, promoteCluster } from './sites/cluster-role.ts';
+import type { SiteOptions } from './sites/switchover-site.ts';
 import { dsn, history, type ListOptions, list, version } from './status-commands.ts';
 import { type HandoverOptions, handOver } from './switchover.ts';
 import { dryRun } from './switchover-plan.ts';
@@ -24,14 +28,17 @@ import { why } from './why.ts';
 /** Options of every command. */
 export interface Globals {
   readonly configFile?: string;
-  readonly dcsUrl?: string;
+  readonly dcsUrl?: string | undefined;
   readonly insecure?: boolean;
   readonly strict?: boolean;
+  /** `configFile` describes another site than the environment does. */
+  readonly otherSite?: boolean;
 }
 
 /** What is behind the commands; src/cli.ts has the real one. */
 export interface Wiring {
   readonly terminal: Terminal;
+  readonly runSql: RunSql;
   readonly editTools: () => Promise<EditTools>;
   /** One session for each cluster; for that of the configuration when none is named. */
   readonly open: (globals: Globals, clusters: readonly string[]) => Promise<readonly Session[]>;
@@ -50,6 +57,8 @@ export async function run(args: readonly string[], wiring: Wiring): Promise<numb
     .option('-k, --insecure', 'do not verify REST API certificates')
     .option('--strict', 'exit with 1 if a member refuses the request')
     .version(`tenurectl version ${TENURE_VERSION}`, '--version', 'show the tenurectl version')
+    // Global options may follow any command but `query`, which has its own -c and -d.
+    .enablePositionalOptions(commandName(args) === 'query')
     .exitOverride()
     .configureOutput({
       writeOut: (text) => wiring.terminal.say(text.trimEnd()),
@@ -62,9 +71,25 @@ export async function run(args: readonly string[], wiring: Wiring): Promise<numb
   addHandovers(program, commands);
   addMemberCommands(program, commands);
   addConfiguration(program, commands);
+  addQuery(program, commands);
+  addClusterRoles(program, commands);
+  addSiteSwitchover(program, commands);
+  for (const command of program.commands)
+    command.addOption(new Option('--group <number>').hideHelp()).on('option:group', () => {
+      command.error('error: --group selects a Citus group, and Tenure does not support Citus');
+    });
   await program.parseAsync(args, { from: 'user' });
   if (commands.failed) return 1;
   return commands.done || !program.opts<Globals>().strict ? 0 : 1;
+}
+
+function commandName(args: readonly string[]): string | undefined {
+  const options = {
+    'config-file': { type: 'string', short: 'c' },
+    'dcs-url': { type: 'string', short: 'd' },
+    dcs: { type: 'string' },
+  } as const;
+  return parseArgs({ args: [...args], options, strict: false }).positionals[0];
 }
 
 /** From what commander found to a session, and back to whether all was done. */
@@ -80,14 +105,17 @@ class Commands {
     this.wiring = wiring;
   }
 
-  async sessions(clusters: readonly string[]): Promise<readonly Session[]> {
+  async sessions(
+    clusters: readonly string[],
+    overrides: Globals = {},
+  ): Promise<readonly Session[]> {
     // As from a variable that is not set. Its keys would be those of every cluster.
     const nameless = clusters.find((name) => /^[\s/]*$/.test(name));
     if (nameless !== undefined) throw new CtlError(`"${nameless}" is not a valid cluster name`);
     const { dcs, ...globals } = this.#program.opts<Globals & { readonly dcs?: string }>();
     const dcsUrl = globals.dcsUrl ?? dcs;
     return await this.wiring.open(
-      { ...globals, ...(dcsUrl !== undefined && { dcsUrl }) },
+      { ...globals, ...(dcsUrl !== undefined && { dcsUrl }), ...overrides },
       clusters,
     );
   }
@@ -113,6 +141,13 @@ function seconds(text: string): number {
   if (text.trim() === '' || !(value > 0))
     throw new InvalidArgumentError('Expected a positive number of seconds.');
   return value;
+}
+
+function wholeNumber(least: number, most: number): (text: string) => number {
+  return (text) => {
+    if (/^\d+$/.test(text) && Number(text) >= least && Number(text) <= most) return Number(text);
+    throw new InvalidArgumentError(`Expected a whole number from ${least} to ${most}.`);
+  };
 }
 
 function watched(command: Command): Command {
@@ -186,6 +221,82 @@ function addDoctor(program: Command, commands: Commands): void {
         return complete;
       }),
     );
+}
+
+function addQuery(program: Command, commands: Commands): void {
+  watched(program.command('query').description('run SQL on a member (default: the leader)'))
+    .argument(CLUSTER)
+    .option('-c, --command <sql>', 'SQL to run')
+    .option('-f, --file <file>', 'file with the SQL to run; - for standard input')
+    .addOption(roleOption())
+    .option('-m, --member <name>', 'select a member by name')
+    .option('-d, --dbname <name>', 'database to connect to')
+    .option('-U, --username <name>', 'database user')
+    .option('--password', 'prompt for the password')
+    .addOption(new Option('--format <format>', 'output format').choices(FORMATS).default('tsv'))
+    .option('--delimiter <text>', 'column delimiter of the tsv format', '\t')
+    .action((cluster: string | undefined, options: QueryOptions) =>
+      commands.on(cluster, (session) => query(session, commands.wiring.runSql, options)),
+    );
+}
+
+function demotingCommand(program: Command, name: string, description: string): Command {
+  return program
+    .command(name)
+    .description(description)
+    .argument(CLUSTER)
+    .option('--host <hosts>', 'comma-separated hosts that the demoted cluster replicates from')
+    .option('--port <port>', 'port of those hosts', wholeNumber(1, 65_535))
+    .option('--restore-command <command>', 'command that fetches WAL of the remote primary')
+    .option('--primary-slot-name <name>', 'replication slot on the remote primary')
+    .option(...FORCE);
+}
+
+function addClusterRoles(program: Command, commands: Commands): void {
+  demotingCommand(program, 'demote-cluster', 'turn a cluster into a standby cluster').action(
+    (cluster: string | undefined, options: Parameters<typeof demoteCluster>[1]) =>
+      commands.on(cluster, (session) => demoteCluster(session, options)),
+  );
+  program
+    .command('promote-cluster')
+    .description('make a standby cluster writable, without checking the other site')
+    .argument(CLUSTER)
+    .option(...FORCE)
+    .action((cluster: string | undefined, { force }: { force: boolean }) =>
+      commands.on(cluster, (session) => promoteCluster(session, force)),
+    );
+}
+
+function addSiteSwitchover(program: Command, commands: Commands): void {
+  type Given = SiteOptions & Partial<Record<'to' | 'toConfigFile' | 'toDcsUrl', string>>;
+  demotingCommand(program, 'switchover-site', 'move the primary role to a standby cluster')
+    .option('--to <cluster>', 'name of the target cluster')
+    .option('--to-config-file <file>', 'configuration file for the target cluster')
+    .option('--to-dcs-url <url>', 'address of the etcd of the target cluster')
+    .option('--max-lag <MB>', 'refuse if the target is further behind', wholeNumber(0, 1e9), 64)
+    .option('--timeout <seconds>', 'stop waiting after this time', seconds, 300)
+    .option('--skip-hba-check', 'do not check that pg_hba.conf of the target admits the source')
+    .option('--dry-run', 'run the checks and show the next step')
+    .action((cluster: string | undefined, options: Given, command: Command) => {
+      const { to, toConfigFile: configFile, toDcsUrl: dcsUrl } = options;
+      if ((to ?? configFile ?? dcsUrl) === undefined)
+        command.error('error: name the target with --to, --to-config-file or --to-dcs-url');
+      if (options.port !== undefined && options.host === undefined)
+        command.error('error: --port requires --host');
+      return commands.on(cluster, async (source) => {
+        const [target] = await (configFile === undefined
+          ? commands.sessions([to ?? source.scope], dcsUrl === undefined ? {} : { dcsUrl })
+          : commands.sessions(to === undefined ? [] : [to], {
+              configFile,
+              dcsUrl,
+              otherSite: true,
+            }));
+        if (target === undefined) throw new NoClusterName();
+        const { SiteSwitchover } = await import('./sites/switchover-site.ts');
+        const { faults } = await commands.wiring.editTools();
+        await new SiteSwitchover({ source, target }, options, faults).run();
+      });
+    });
 }
 
 interface LeaderNames {

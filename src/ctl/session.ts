@@ -56,6 +56,8 @@ export interface Terminal {
   warn(text: string): void;
   /** Asks until there is an answer; an empty one is `fallback`. @throws CtlError nobody answers */
   ask(question: string, fallback?: string): Promise<string>;
+  /** Asks without echoing the answer. @throws CtlError nobody answers */
+  secret(question: string): Promise<string>;
   /** An empty answer is no. @throws CtlError nobody answers */
   confirm(question: string): Promise<boolean>;
   /** Everything of standard input. */

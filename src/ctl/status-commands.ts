@@ -2,9 +2,8 @@
 
 import { TENURE_VERSION } from '../base/version.ts';
 import type { ClusterView, Member } from '../core/model/model.ts';
-import { upstreamOf } from '../core/situation.ts';
 import { type Format, printRows } from './formats.ts';
-import { membersOf, type Role } from './member-selection.ts';
+import { addressOf, checkChoice, type MemberChoice } from './member-selection.ts';
 import { stateOf } from './member-status.ts';
 import { type ListFormat, printMembers } from './member-table.ts';
 import { CtlError, type Done, type Session, type Terminal } from './session.ts';
@@ -12,19 +11,27 @@ import type { Column } from './table.ts';
 
 const DEFAULT_WATCH_SECONDS = 2;
 
-export interface ListOptions {
+export interface ListOptions extends WatchOptions {
   readonly format: ListFormat;
   readonly extended?: boolean;
   readonly timestamp?: boolean;
+}
+
+export interface WatchOptions {
   /** Again every two seconds. */
   readonly W?: boolean;
   /** Again so many seconds later. */
   readonly watch?: number;
 }
 
+/** Null: run once. */
+export function watchSeconds({ watch, W }: WatchOptions): number | null {
+  return watch ?? (W ? DEFAULT_WATCH_SECONDS : null);
+}
+
 /** With -w or -W it ends when somebody ends it, or reads no more: an etcd that is away for a while does not. */
 export async function list(sessions: readonly Session[], options: ListOptions): Promise<void> {
-  const seconds = options.watch ?? (options.W ? DEFAULT_WATCH_SECONDS : null);
+  const seconds = watchSeconds(options);
   const [{ clock, terminal } = missing()] = sessions;
   for (;;) {
     const views = await Promise.allSettled(sessions.map(({ store }) => store.read()));
@@ -70,16 +77,9 @@ export async function history({ store, terminal }: Session, format: Format): Pro
   printRows(terminal, format, HISTORY, rows);
 }
 
-export async function dsn(
-  { store, terminal }: Session,
-  { role, member }: { readonly role?: Role; readonly member?: string },
-): Promise<void> {
-  if (role !== undefined && member !== undefined)
-    throw new CtlError('--role and --member are mutually exclusive options');
-  const view = await store.read();
-  const wanted = membersOf(view, role ?? (member === undefined ? 'leader' : 'any'));
-  const found = wanted.find(({ name }) => member === undefined || name === member);
-  const address = found && upstreamOf(found);
+export async function dsn({ store, terminal }: Session, choice: MemberChoice): Promise<void> {
+  checkChoice(choice);
+  const address = addressOf(await store.read(), choice);
   if (!address) throw new CtlError('Can not find a suitable member');
   terminal.say(`host=${address.host} port=${address.port}`);
 }

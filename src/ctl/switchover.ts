@@ -9,6 +9,7 @@ import { ANSWER_MS } from './member-status.ts';
 import { printMembers } from './member-table.ts';
 import { nextHour, parseWhen } from './scheduled-time.ts';
 import { type Answer, CtlError, type Done, type Session } from './session.ts';
+import { isStandby } from './sites/site.ts';
 import { timestamp } from './status-commands.ts';
 
 export interface HandoverOptions {
@@ -84,7 +85,8 @@ async function leaderOf(
 ): Promise<string> {
   const current = view.leader?.name;
   if (!current) throw new CtlError('This cluster has no leader');
-  const said = leader ?? (force ? current : await terminal.ask('Primary', current));
+  const prompt = isStandby(view) ? 'Standby Leader' : 'Primary';
+  const said = leader ?? (force ? current : await terminal.ask(prompt, current));
   if (said !== current)
     throw new CtlError(`Member ${said} is not the leader of cluster ${scope}, ${current} is`);
   return said;

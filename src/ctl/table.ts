@@ -14,7 +14,9 @@ export function table(
 ): string {
   const cells = rows.map((row) => row.map((cell) => cell.split('\n')));
   const widths = columns.map((column, index) =>
-    Math.max(width(column.title), ...cells.flatMap((row) => (row[index] ?? []).map(width))),
+    cells
+      .flatMap((row) => row[index] ?? [])
+      .reduce((widest, line) => Math.max(widest, width(line)), width(column.title)),
   );
   const rule = `+${widths.map((size) => '-'.repeat(size + 2)).join('+')}+`;
   const lineOf = (texts: readonly string[]): string => {

@@ -9,7 +9,7 @@ const YES = ['y', 'yes'];
 const NO = ['', 'n', 'no'];
 
 export interface Streams {
-  readonly input: Readable;
+  readonly input: Readable & { readonly isTTY?: boolean };
   readonly output: Writable & { readonly isTTY?: boolean };
   readonly errors: Writable;
 }
@@ -45,6 +45,20 @@ export class StreamTerminal implements Terminal {
       const answer = await this.#line(`${shown}: `);
       if (answer !== '') return answer;
       if (fallback !== undefined) return fallback;
+    }
+  }
+
+  async secret(question: string): Promise<string> {
+    const { input, errors } = this.#streams;
+    // In terminal mode readline does the echoing, and here it has no output.
+    const reader = createInterface({ input, terminal: input.isTTY === true });
+    errors.write(`${question}: `);
+    try {
+      if (!input.readableEnded) for await (const line of reader) return line;
+      throw new CtlError('Aborted: end of input at the password prompt');
+    } finally {
+      reader.close();
+      errors.write('\n');
     }
   }
 

@@ -5,6 +5,7 @@ import { dynamicFaults } from '../../src/config/dynamic-validation.ts';
 import { parseYaml } from '../../src/config/input/yaml.ts';
 import { plainly } from '../../src/config/unit-conversion.ts';
 import { run } from '../../src/ctl/program.ts';
+import type { RunSql } from '../../src/ctl/query.ts';
 import { type Answer, CtlError, type Session, type Terminal } from '../../src/ctl/session.ts';
 import { ClusterStore } from '../../src/store/cluster.ts';
 import { ManualClock } from '../store/manual-clock.ts';
@@ -37,6 +38,10 @@ export class Person implements Terminal {
     return answer === '' && fallback !== undefined ? fallback : answer;
   }
 
+  secret(question: string): Promise<string> {
+    return this.ask(question);
+  }
+
   async confirm(question: string): Promise<boolean> {
     return (await this.ask(question)) === 'y';
   }
@@ -61,6 +66,7 @@ export class Scene {
   readonly requests: string[] = [];
   /** What a member answers to `METHOD path`; default: 200, OK. */
   reply: (member: string, request: string) => Reply | Promise<Reply> = () => ({});
+  runSql: RunSql = () => Promise.reject(new Error('this test expects no SQL'));
   /** What an editor makes of a text. */
   edited: (text: string) => string = (text) => text;
   /** What was put aside for its author. */
@@ -125,6 +131,7 @@ export class Scene {
   run(...args: readonly string[]): Promise<number> {
     return run(args, {
       terminal: this.person,
+      runSql: this.runSql,
       open: async (_globals, clusters) =>
         clusters.map(() => this.session).concat(clusters.length === 0 ? this.session : []),
       editTools: async () => ({

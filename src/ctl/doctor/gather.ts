@@ -58,7 +58,7 @@ async function askMembers(session: Session): Promise<Pick<Facts, 'leader' | 'sta
   };
 }
 
-async function askMember(session: Session, member: MemberAddress): Promise<MemberFacts> {
+export async function askMember(session: Session, member: MemberAddress): Promise<MemberFacts> {
   const { name } = member;
   try {
     return { name, diagnostics: await fetchDiagnostics(session, member) };

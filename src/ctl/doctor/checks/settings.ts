@@ -14,7 +14,7 @@ import {
 import { literal, removeOverrides, restartPending, setParameter, tenurectl } from '../remedies.ts';
 
 /** A standby stops replaying when one of these is lower than on its primary. */
-const REPLAY_LIMITS: readonly string[] = [
+export const STANDBY_LIMITS: readonly string[] = [
   'max_connections',
   'max_wal_senders',
   'max_worker_processes',
@@ -62,7 +62,7 @@ function* compare(
   )
     return;
   const tooLow =
-    REPLAY_LIMITS.includes(parameter) &&
+    STANDBY_LIMITS.includes(parameter) &&
     reference.name === leaderOf(facts) &&
     Number(own.value) < Number(other.value);
   if (!tooLow && !mayBePrimary(facts, name)) return;

@@ -1,0 +1,116 @@
+/** `demote-cluster` and `promote-cluster`. Each changes one cluster and knows nothing of the other site. */
+import { messageOf } from '../../base/errors.ts';
+import { isPaused } from '../../core/model/cluster.ts';
+import type { ClusterView } from '../../core/model/model.ts';
+import { membersOf } from '../member-selection.ts';
+import { printMembers } from '../member-table.ts';
+import { CtlError, type Session } from '../session.ts';
+import { timestamp } from '../status-commands.ts';
+import { isStandby } from './site.ts';
+
+/** A member may wait retry_timeout for etcd before it answers. */
+const ANSWER_MS = 15_000;
+const POLL_MS = 1000;
+
+export interface RemoteOptions {
+  readonly host?: string;
+  readonly port?: number;
+  readonly restoreCommand?: string;
+  readonly primarySlotName?: string;
+}
+
+type Section = Readonly<Record<string, unknown>>;
+
+const DEMOTE = { verb: 'demote', noun: 'demotion', role: 'standby_leader', standby: true } as const;
+const PROMOTE = { verb: 'promote', noun: 'promotion', role: 'primary', standby: false } as const;
+type Change = typeof DEMOTE | typeof PROMOTE;
+
+/** The `standby_cluster` section of the dynamic configuration. */
+export function sectionOf({ host, port, primarySlotName, restoreCommand }: RemoteOptions): Section {
+  return {
+    ...(host && { host }),
+    ...(port && { port }),
+    ...(primarySlotName && { primary_slot_name: primarySlotName }),
+    ...(restoreCommand && { restore_command: restoreCommand }),
+  };
+}
+
+export async function demoteCluster(
+  session: Session,
+  options: RemoteOptions & { readonly force: boolean },
+): Promise<void> {
+  if (!(options.host || options.port || options.restoreCommand))
+    throw new CtlError('At least --host, --port or --restore-command should be specified');
+  await changeRole(session, sectionOf(options), options.force);
+}
+
+export async function promoteCluster(session: Session, force: boolean): Promise<void> {
+  await changeRole(session, null, force);
+}
+
+async function changeRole(
+  session: Session,
+  section: Section | null,
+  force: boolean,
+): Promise<void> {
+  const { members, scope, store, terminal } = session;
+  const change = section === null ? PROMOTE : DEMOTE;
+  const { verb, noun } = change;
+  const view = await store.read();
+  const [leader] = membersOf(view, 'leader');
+  if (leader === undefined) throw new CtlError(`Cluster has no leader, ${noun} is not possible`);
+  // The opposite change may be configured but not carried out yet.
+  if (leader.role === change.role && isStandby(view) === change.standby)
+    throw new CtlError('Cluster is already in the required state');
+  if (isPaused(view) && leader.role !== change.role)
+    throw new CtlError(`Cluster is paused, ${noun} is not possible; run tenurectl resume first`);
+  terminal.say('Current cluster topology');
+  printMembers(session, view);
+  if (!force && !(await terminal.confirm(`Are you sure you want to ${verb} ${scope} cluster?`)))
+    throw new CtlError(`Aborted cluster ${noun}`);
+  const failed = `Failed to ${verb} ${scope} cluster`;
+  const { status, text } = await members
+    .send(leader, 'PATCH', 'config', ANSWER_MS, { standby_cluster: section })
+    .catch((error: unknown) => {
+      throw new CtlError(`${failed}: ${messageOf(error)}`);
+    });
+  if (status !== 200)
+    throw new CtlError(`${failed}: /config PATCH status code=${status}, (${text})`);
+  printMembers(session, await untilChanged(session, change, leader.name));
+}
+
+async function untilChanged(
+  { clock, store, terminal }: Session,
+  change: Change,
+  formerLeader: string,
+): Promise<ClusterView> {
+  for (;;) {
+    const view = await store.read().catch(messageOf);
+    if (typeof view === 'string') terminal.warn(`Warning: ${view}`);
+    else {
+      const pending = progressOf(view, change, formerLeader);
+      const time = timestamp(clock.wall()).slice(0, 19);
+      terminal.say(`${time} ${pending ?? `cluster is successfully ${change.verb}d`}`);
+      if (pending === null) return view;
+    }
+    await clock.wait(POLL_MS);
+  }
+}
+
+/** Null: the change is complete. @throws CtlError it was undone */
+function progressOf(view: ClusterView, change: Change, formerLeader: string): string | null {
+  if (isStandby(view) !== change.standby)
+    throw new CtlError(`the ${change.noun} was cancelled by another change of standby_cluster`);
+  const [leader] = membersOf(view, 'leader');
+  const former = change.standby
+    ? view.members.find(({ name }) => name === formerLeader)
+    : undefined;
+  const running = [leader, former ?? leader].every((member) => member?.state === 'running');
+  if (leader?.role === change.role && running) return null;
+  return [
+    `cluster is unlocked: ${view.leader === null ? 'True' : 'False'}`,
+    `leader role: ${leader?.role ?? 'None'}`,
+    `leader state: ${leader?.state ?? 'None'}`,
+    ...(leader && former && former !== leader ? [`previous leader state: ${former.state}`] : []),
+  ].join(', ');
+}

@@ -1,0 +1,64 @@
+/** Collects the facts for a site switchover from both etcds and the members. */
+import { lookup } from 'node:dns/promises';
+import { messageOf } from '../../base/errors.ts';
+import type { Diagnostics } from '../../core/model/diagnostics.ts';
+import { upstreamOf } from '../../core/situation.ts';
+import { askMember } from '../doctor/gather.ts';
+import { stateOf } from '../member-status.ts';
+import { CtlError, type Session } from '../session.ts';
+import { type Concern, type Follower, hbaConcerns, settingConcerns } from './reversed-roles.ts';
+import { possibleLeaders, type Site, type SiteMember, type Sites } from './site.ts';
+
+export type Sessions = Readonly<Record<keyof Sites, Session>>;
+
+/** @throws CtlError an etcd cannot be read */
+export async function observeSites(sessions: Sessions): Promise<Sites> {
+  // The target first: the interlock in `promote` needs a revision of the source that is no older.
+  const target = await observeSite(sessions.target, 'the target');
+  return { target, source: await observeSite(sessions.source, 'the source') };
+}
+
+async function observeSite(session: Session, label: Site['label']): Promise<Site> {
+  const view = await session.store.read().catch((error: unknown) => {
+    throw new CtlError(`the etcd of ${label} cannot be read: ${messageOf(error)}`);
+  });
+  const members = view.members.map(async (member): Promise<SiteMember> => {
+    const live = await stateOf(session, member);
+    if (typeof live === 'string') return { ...member, live: {}, error: live };
+    if (live.patroni?.name !== member.name || live.patroni.scope !== session.scope)
+      return { ...member, live: {}, error: 'its api_url leads to another server' };
+    return { ...member, live, error: null };
+  });
+  return { label, view, members: await Promise.all(members) };
+}
+
+/** Checks every possible leader of the source against every one of the target. */
+export async function memberConcerns(
+  sessions: Sessions,
+  sites: Sites,
+  checkHba: boolean,
+): Promise<readonly Concern[]> {
+  const diagnose = async (side: keyof Sites, member: SiteMember): Promise<Diagnostics> => {
+    const { diagnostics } = await askMember(sessions[side], member);
+    if (diagnostics.known) return diagnostics.value;
+    throw new CtlError(`${member.name} of the ${side} cannot be checked: ${diagnostics.why}`);
+  };
+  const asFollower = async (member: SiteMember): Promise<Follower> => {
+    const host = checkHba ? upstreamOf(member)?.host : undefined;
+    const found = host === undefined ? [] : await lookup(host, { all: true }).catch(() => []);
+    const addresses = found.map(({ address }) => address);
+    return { addresses, diagnostics: await diagnose('source', member) };
+  };
+  // A failed replica may be the very reason for leaving the source.
+  const answering = possibleLeaders(sites.source).filter(({ error }) => error === null);
+  const [followers, primaries] = await Promise.all([
+    Promise.all(answering.map(asFollower)),
+    Promise.all(possibleLeaders(sites.target).map((member) => diagnose('target', member))),
+  ]);
+  return followers.flatMap((follower) =>
+    primaries.flatMap((primary) => [
+      ...settingConcerns(follower.diagnostics, primary),
+      ...(checkHba ? hbaConcerns(follower, primary) : []),
+    ]),
+  );
+}
