@@ -148,6 +148,7 @@ const MODES: Readonly<Record<keyof Modes, readonly unknown[]>> = {
   tagged: YES_OR_NO,
   watchdog: YES_OR_NO,
   device: SETUPS,
+  standbyCluster: YES_OR_NO,
 };
 
 function modesOf(text: string): Partial<Modes> {

@@ -1,7 +1,9 @@
 /** Runs schedules one after the other in this thread. */
+
 import type { FaultKind } from './fault-kinds.ts';
 import { generate, type Modes, type Schedule } from './schedule.ts';
 import { type Outcome, Simulation } from './simulation.ts';
+import { TwoSites } from './standby-cluster/two-sites.ts';
 import { swarm } from './swarm.ts';
 import { count, newTotals, type Totals } from './totals.ts';
 
@@ -17,14 +19,14 @@ export interface Batch {
   readonly mostViolations: number;
 }
 
-let running: Simulation | null = null;
+let running: Simulation | TwoSites | null = null;
 let listening = false;
 
 /** One schedule. Errors that reach nobody count as violations of the run that is on. */
 export async function simulate(schedule: Schedule, recording = false): Promise<Outcome> {
   if (!listening) process.on('unhandledRejection', (reason) => running?.unhandled(reason));
   listening = true;
-  running = new Simulation(schedule, recording);
+  running = new (schedule.modes.standbyCluster ? TwoSites : Simulation)(schedule, recording);
   const { stackTraceLimit } = Error;
   // Errors that are part of the game come by the thousand, and a violation is run again for its story.
   if (!recording) Error.stackTraceLimit = 0;

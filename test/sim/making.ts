@@ -52,7 +52,7 @@ export class EmptyWorld implements World {
 }
 
 /** The store's own clock: right, and never stopped. */
-function storeClock(scheduler: Scheduler): ConstructorParameters<typeof MemoryStore>[0] {
+export function storeClock(scheduler: Scheduler): ConstructorParameters<typeof MemoryStore>[0] {
   const entering = (call: () => void) => (): void => {
     scheduler.entered = true;
     call();

@@ -12,7 +12,7 @@ const TIMING = { ttl: 30, loop_wait: 10, retry_timeout: 10 };
 const AWAKE: MachineTime = { suspendedMs: 0, wallOffset: 0 };
 
 /** What a real server would not say, the simulated one must not have to. */
-const witness: Witness = {
+export const witness: Witness = {
   promoted: () => undefined,
   acknowledged: () => undefined,
   opened: () => undefined,

@@ -13,6 +13,11 @@ export class SimPolicy extends Policy {
     if (disk.config !== null) super.see(viewOf(disk.config));
   }
 
+  /** No real file is written; the simulated disk has `/config`. */
+  override persist(): null {
+    return null;
+  }
+
   override see(cluster: ClusterView): boolean {
     if (cluster.config.kind === 'valid' && this.#disk.kind === 'cluster')
       this.#disk.config = cluster.config.values;

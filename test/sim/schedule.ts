@@ -59,6 +59,8 @@ export interface Modes {
   readonly watchdog?: boolean;
   /** Of what kind that is; absent: `tight`. */
   readonly device?: Setup;
+  /** The members form a standby cluster of a second cluster. Never drawn by seed. */
+  readonly standbyCluster?: boolean;
 }
 
 export interface Schedule {

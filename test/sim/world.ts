@@ -85,6 +85,8 @@ export interface World {
   /** Chance, a stream of its own for each name. */
   random(stream: string): Random;
   machine(name: string): Machine | null;
+  /** It belongs to another cluster, and is streamed from without a slot. Absent: there is one cluster. */
+  isRemote?(machine: Machine): boolean;
   readonly machines: readonly Machine[];
 }
 

@@ -89,8 +89,9 @@ export class SimPostgres implements Postgres {
 
   /** The real one has two questions on one connection: its own slot is there before a standby asks for it. */
   async #makeSlot(upstream: Upstream): Promise<UpstreamFacts | null> {
+    if (upstream.host === '') return null;
     return await this.#tools()
-      .ask(upstream, SLOT_MS, { createsSlot: true })
+      .ask(upstream, SLOT_MS, { createsSlot: upstream.remote === undefined })
       .catch(() => null);
   }
 
@@ -155,10 +156,10 @@ export class SimPostgres implements Postgres {
     await this.#queue.next(() => this.#looker.written());
     if (as === 'standby') {
       disk.standbySignal = true;
-      disk.upstream = upstream?.name ?? null;
+      disk.upstream = upstream?.host || null;
       removeStubs(disk);
       const facts = upstream === null ? null : await this.#makeSlot(upstream);
-      if (facts === null || facts.inRecovery) removePassed(disk);
+      if (facts === null || (facts.inRecovery && !this.#settings.standbyLeader)) removePassed(disk);
       else {
         const ancestors = facts.history.map(({ timeline }) => timeline);
         removeStrangers(disk, [facts.timeline, ...ancestors]);
@@ -261,9 +262,9 @@ export class SimPostgres implements Postgres {
     return await this.#queue.take('following', CHANGE_MS, async () => {
       if (!server.alive) throw new PostgresError('follow: PostgreSQL does not run');
       await this.#looker.written();
-      if (disk.upstream === (upstream?.name ?? null)) return false;
+      if (disk.upstream === (upstream?.host || null)) return false;
       if (upstream !== null) await this.#makeSlot(upstream);
-      disk.upstream = upstream?.name ?? null;
+      disk.upstream = upstream?.host || null;
       if (this.#write()) this.#reload();
       server.whenItHears(() => server.replication.reload());
       return true;
@@ -272,12 +273,16 @@ export class SimPostgres implements Postgres {
 
   async clone(from: Upstream, progress: Progress, signal: AbortSignal): Promise<void> {
     this.#tidy();
-    await this.#work(() => cloneDirectory(this.#tools(), from, progress, signal));
+    await this.#work(() =>
+      cloneDirectory(this.#tools(), { ...from, name: from.host }, progress, signal),
+    );
   }
 
   async rewind(from: Upstream, progress: Progress, signal?: AbortSignal): Promise<void> {
     this.#refuseUnfinished();
-    await this.#work(() => rewindDirectory(this.#tools(), from, progress, signal));
+    await this.#work(() =>
+      rewindDirectory(this.#tools(), { ...from, name: from.host }, progress, signal),
+    );
   }
 
   async slots(change: Parameters<Postgres['slots']>[0]): Promise<void> {

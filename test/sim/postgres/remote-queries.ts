@@ -38,14 +38,14 @@ export function askServer(
       reject(new PostgresError(`${upstream.name}: no answer in ${Math.round(timeoutMs)} ms`)),
     );
     const answer = (call: () => void): void =>
-      network.send(upstream.name, name, () =>
+      network.send(upstream.host, name, () =>
         process.deliver(() => {
           cancel();
           call();
         }),
       );
-    network.send(name, upstream.name, () => {
-      const other = machine(upstream.name);
+    network.send(name, upstream.host, () => {
+      const other = machine(upstream.host);
       // A machine that is away, or a postmaster that hears nothing, gives no answer at all.
       if (other === null || !other.up || other.frozen || other.server.deaf) return;
       if (!other.server.accepts) {
@@ -66,7 +66,9 @@ export function askServer(
         ...(walAt !== undefined && server.serves && { hasWal: hasWal(other, walAt) }),
       };
       const same =
-        walEnd === undefined || !server.serves ? null : sameWal(world, name, facts, walEnd);
+        walEnd === undefined || !server.serves
+          ? null
+          : sameWal(world, name, { ...facts, name: upstream.host }, walEnd);
       answer(() => resolve(same === null ? facts : { ...facts, sameWal: same }));
     });
   });

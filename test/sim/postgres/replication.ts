@@ -226,7 +226,8 @@ export class Replication {
   /** It names its slot, which has to be there, and so has the WAL that comes next. */
   #served(from: Machine): boolean {
     const { name, disk } = this.#machine();
-    if (!from.disk.slots.has(slotName(name))) return false;
+    const remote = this.#world.isRemote?.(from) === true;
+    if (!remote && !from.disk.slots.has(slotName(name))) return false;
     if (hasWal(from, disk.wal.end)) return true;
     this.#world.witness.lacksWal(this.#machine(), from);
     return false;

@@ -1,0 +1,24 @@
+import { expect, it } from 'vitest';
+import { simulate } from '../batch.ts';
+import type { FaultKind } from '../fault-kinds.ts';
+import { generate, type Modes } from '../schedule.ts';
+
+it.each<[string, readonly FaultKind[], Partial<Modes>]>([
+  ['any-faults', [], {}],
+  ['elections', ['node crash', 'isolate', 'switchover'], {}],
+  ['emptied', ['store wiped', 'key deleted', 'daemon crash'], {}],
+  ['outages', ['store outage', 'cut off store'], { failsafe: true }],
+  ['synchronous', ['kill postmaster', 'daemon restart', 'pause'], { synchronous: 'on' }],
+])(
+  'a standby cluster converges and takes over: %s',
+  { timeout: 120_000 },
+  async (seed, kinds, modes) => {
+    const { violations, rules } = await simulate(
+      generate(seed, [3, 3], kinds, { ...modes, standbyCluster: true }),
+    );
+    expect(violations).toEqual([]);
+    expect(Object.keys(rules)).toEqual(
+      expect.arrayContaining(['standby.bootstrap', 'standby.demoted', 'lead.promote']),
+    );
+  },
+);
