@@ -25,7 +25,10 @@ groups:
         expr: |
           (
             max by (cluster) (failover_primary_healthy{job="tenure"})
-            or max by (cluster) (patroni_primary{job="tenure"} * patroni_postgres_running{job="tenure"})
+            or max by (cluster) (
+              (patroni_standby_leader{job="tenure"} == 1 or patroni_primary{job="tenure"})
+              * patroni_postgres_running{job="tenure"}
+            )
           ) == 0
         for: 1m
         labels:

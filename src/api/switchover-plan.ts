@@ -102,11 +102,15 @@ async function plan(
 }
 
 /** The request has to reach etcd, and only a running primary acts on it. */
-function whyNotConsidered({ name, cluster, peers }: LeaderFacts): string | null {
+function whyNotConsidered({ name, cluster, peers, settings }: LeaderFacts): string | null {
   if (cluster.full) return 'etcd is out of space and accepts no writes';
   const said = peers.find((peer) => peer.name === name)?.answer;
   if (said === undefined) return `the leader ${name} has no member key in etcd`;
   if (!said.known) return `the leader ${name} does not answer: ${said.why}`;
+  if (settings.standbyCluster)
+    return said.value.inRecovery
+      ? null
+      : `standby_cluster is set, and the leader ${name} is not demoted yet`;
   return said.value.inRecovery ? `the leader ${name} is not running as a primary` : null;
 }
 

@@ -149,6 +149,8 @@ export class Incidents {
   #reportLeaderLoss(seen: Observation): void {
     if (!seen.cluster.known) return;
     const { leader } = seen.cluster.value;
+    // The promotion of a standby leader, perhaps months after its election, is no failover.
+    if (leader !== null && seen.settings.standbyCluster) this.#loss = null;
     // The winner may start its promotion in a later cycle.
     if (leader?.name === seen.name) return;
     const found = leaderLoss(seen, seen.cluster.value);

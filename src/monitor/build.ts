@@ -42,7 +42,10 @@ export function buildStatus(collected: Collected): ClusterStatus {
   return { ...assess(collected, status), ...status };
 }
 
-export function readsEtcd({ now, clusterReadAt, settings }: Snapshot, readFailed: boolean): boolean {
+export function readsEtcd(
+  { now, clusterReadAt, settings }: Snapshot,
+  readFailed: boolean,
+): boolean {
   if (clusterReadAt === null || readFailed) return false;
   return now - clusterReadAt < settings.loopWaitMs + ETCD_OVERDUE_MS;
 }
@@ -86,7 +89,7 @@ function memberStatus(
     pendingRestart: (report ?? key)?.pendingRestart ?? false,
     health,
     server: report && serverStatus(report),
-    replication: isPrimary ? null : replicationOf(collected, member),
+    replication: isPrimary || role === 'standby_leader' ? null : replicationOf(collected, member),
     promotion,
     job: report?.job ?? null,
     decisions: report?.decisions ?? [],
@@ -95,8 +98,9 @@ function memberStatus(
 
 /** The last key of a dead primary still says `primary` after another member has taken over. */
 function roleByKey({ cluster }: Snapshot, { name, key }: CollectedMember): string {
-  const replaced = key?.role === 'primary' && (cluster?.leader?.name ?? name) !== name;
-  return replaced ? 'demoted' : (key?.role ?? 'unknown');
+  const replaced = (cluster?.leader?.name ?? name) !== name;
+  if (replaced && key?.role === 'standby_leader') return 'replica';
+  return replaced && key?.role === 'primary' ? 'demoted' : (key?.role ?? 'unknown');
 }
 
 function staleness(now: number, { failure, report, reportedAt }: CollectedMember): string | null {

@@ -38,12 +38,15 @@ export function sampledAt({ report, reportedAt }: CheckResults): number | null {
   return reportedAt === null ? null : reportedAt - (report?.ageMs ?? 0);
 }
 
-/** The member that answers as a primary. Of several, the leader. */
+/** The member that answers as a primary. Of several, the leader. A standby leader takes its place. */
 export function primaryOf({
   members,
   snapshot,
 }: Pick<Collected, 'members' | 'snapshot'>): CollectedMember | undefined {
-  const primaries = members.filter(({ report }) => report?.server?.inRecovery === false);
+  const standbyLeader = snapshot.settings.standbyCluster ? snapshot.cluster?.leader?.name : null;
+  const primaries = members.filter(
+    ({ name, report }) => report?.server && (!report.server.inRecovery || name === standbyLeader),
+  );
   return primaries.length === 1
     ? primaries[0]
     : primaries.find(({ name }) => name === snapshot.cluster?.leader?.name);

@@ -34,6 +34,7 @@ export function assess(
 ): Pick<ClusterStatus, 'state' | 'problems'> {
   const problems = [
     ...clusterProblems(collected, status),
+    ...standbyClusterProblems(collected),
     ...status.members.flatMap((member) => [...memberProblems(collected, member)]),
   ];
   return {
@@ -58,9 +59,25 @@ function stateOf(collected: Collected, status: Built, problems: readonly Problem
 function isChangingLeader({ leader, members, paused }: Built): boolean {
   if (members.some(({ job }) => job?.kind === 'handover' || job?.kind === 'promote')) return true;
   if (paused) return false;
-  return members.some(({ name, server, promotion }) =>
-    leader === null ? promotion?.eligible : name === leader.name && server?.inRecovery,
+  return members.some((member) =>
+    leader === null
+      ? member.promotion?.eligible
+      : member.name === leader.name && awaitsPromotion(member),
   );
+}
+
+function awaitsPromotion({ server, role }: MemberStatus): boolean {
+  return server?.inRecovery === true && role !== 'standby_leader';
+}
+
+function* standbyClusterProblems(collected: Collected): Generator<Problem> {
+  const { standbyCluster, remoteServers = [] } = collected.snapshot.settings;
+  const { name, key, report } = primaryOf(collected) ?? {};
+  if (!standbyCluster || !report?.server) return;
+  if (!report.server.inRecovery)
+    yield ['fault', `standby_cluster is set, but ${name} still runs as a primary`];
+  else if (remoteServers.length > 0 && !report.server.streaming && !key?.tags.nostream)
+    yield ['fault', `${name}: the standby leader is not streaming from the remote cluster`];
 }
 
 function* clusterProblems({ snapshot }: Collected, status: Built): Generator<Problem> {
@@ -84,7 +101,7 @@ function* clusterProblems({ snapshot }: Collected, status: Built): Generator<Pro
   if (leader === null) return;
   const holder = members.find(({ name }) => name === leader.name);
   if (holder === undefined) yield ['fault', `the leader ${leader.name} has no member key`];
-  else if (holder.server?.inRecovery) yield ['fault', `the leader ${leader.name} is in recovery`];
+  else if (awaitsPromotion(holder)) yield ['fault', `the leader ${leader.name} is in recovery`];
   else if (holder.server && status.synchronousMode !== 'off' && !members.some(isSynchronous))
     yield ['fault', 'synchronous_mode is on, but no standby is synchronous'];
 }

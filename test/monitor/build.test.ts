@@ -204,3 +204,25 @@ test('dates hours of WAL with a bounded number of samples', () => {
   for (const seconds of [60, 3600, 9000])
     expect(ageBeyond(times, 10_000 - seconds, 10_000_000) / 1000 / seconds).toBeCloseTo(0.96, 1);
 });
+
+test.each([
+  ['streams', true, 1, []],
+  ['follows an archive alone', false, 0, []],
+  [
+    'has lost the remote cluster',
+    false,
+    1,
+    ['n1: the standby leader is not streaming from the remote cluster'],
+  ],
+])('a standby leader that %s', (_what, streaming, hosts, problems) => {
+  const remoteServers = [{ host: 'remote', port: 5432 }].slice(0, hosts);
+  const { server, ...n1 } = report('n1', { inRecovery: true });
+  const status = build({
+    snapshot: replica({
+      settings: settings({ standbyCluster: true, synchronousMode: 'off', remoteServers }),
+    }),
+    n1: { ...n1, role: 'standby_leader', server: server && { ...server, streaming } },
+  });
+  expect(status).toMatchObject({ state: problems.length > 0 ? 'degraded' : 'healthy', problems });
+  expect(status.members.map(({ replication }) => replication?.lagBytes)).toEqual([undefined, 0, 0]);
+});

@@ -21,7 +21,10 @@ export function standbysOf({ leader, members }: ClusterStatus): MemberStatus[] {
 
 export function isPrimaryHealthy(status: ClusterStatus): boolean {
   const leader = leaderOf(status);
-  return leader?.health.healthy === true && leader.server?.inRecovery !== true;
+  return (
+    leader?.health.healthy === true &&
+    (leader.role === 'standby_leader' || leader.server?.inRecovery !== true)
+  );
 }
 
 /** Whether the member passed its latest check. Its values are old otherwise. */

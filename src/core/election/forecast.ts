@@ -140,7 +140,8 @@ function withoutRivals(name: string, vacancy: Vacancy): Vacancy {
  */
 function caughtUp(cluster: ClusterView, answers: readonly PeerFacts[]): readonly PeerFacts[] {
   const primary = answers.find(({ name }) => name === cluster.leader?.name)?.answer;
-  if (!primary?.known || primary.value.inRecovery) return [];
+  const standbyLeader = memberNamed(cluster, cluster.leader?.name ?? '')?.role === 'standby_leader';
+  if (!primary?.known || (primary.value.inRecovery && !standbyLeader)) return [];
   const least = Math.max(cluster.status.optime ?? 0, primary.value.position - SAMPLING_BYTES);
   return answers.filter(({ name, answer }) => {
     if (!answer.known || memberNamed(cluster, name)?.replicationState !== 'streaming') return false;

@@ -56,7 +56,12 @@ export function whyNoPrimary(seen: Observation): string | null {
 }
 
 /** A primary that refuses the daemon's login still serves others. */
-function servesHere({ postgres: { sql, ready, standbySignal } }: Observation): boolean {
+function servesHere({
+  postgres: { sql, ready, standbySignal },
+  settings,
+  lease,
+}: Observation): boolean {
+  if (settings.standbyCluster && lease.holdsLeaderKey) return sql.known || ready === 'accepting';
   return sql.known ? !sql.value.inRecovery : ready === 'accepting' && !standbySignal;
 }
 

@@ -31,6 +31,8 @@ export function whyNotStreaming(seen: Observation): string | null {
   // PostgreSQL connects only after it has replayed what is in pg_wal and in the archive.
   const idleMs = now - Math.max(attempts.since, replay?.movedAt ?? 0);
   if (idleMs < TELL_MS || hasMoreToReplay(replay, now, postgres.sql.value)) return null;
+  if (seen.remote !== undefined && !seen.lease.holdsLeaderKey)
+    return `no WAL arrives from ${attempts.leader}; see the walreceiver's error in the PostgreSQL log`;
   const asked = seen.remote?.name ?? attempts.leader;
   return upstream.known && upstream.value.hasWal === false
     ? `${asked} has removed the WAL that this standby needs next`

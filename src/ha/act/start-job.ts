@@ -203,8 +203,8 @@ export class JobStarter {
       progress(PHASE_STOPPING);
       let sendUntil = Number.NEGATIVE_INFINITY;
       await postgres.stop('fast', {
-        becomeStandby: true,
         ...this.#fastStopLimits(seen),
+        becomeStandby: true,
         onProgress: () => progress(PHASE_STOPPING),
         onShutDown: () => {
           sendUntil = clock.now() + HANDOVER_PATIENCE_MS;

@@ -40,6 +40,8 @@ export function trackVacancy(
   seen: Observation,
   events: Witnessed,
 ): Vacancy | null {
+  // A change of the standby leader is no change of the primary.
+  if (seen.settings.standbyCluster) return null;
   if (!seen.cluster.known) return before;
   const cluster = seen.cluster.value;
   // A cycle can see the new primary before the promotion job does.

@@ -375,9 +375,11 @@ export class Configuration {
     const { name, replication, pgpassPath } = this.#options;
     const remote = upstream?.remote;
     const leader = this.#asStandbyLeader(upstream);
+    // Also before an election, or a restarted standby leader would replay all that it has held back.
+    const delay = remote && this.#standby?.standbyLeader?.applyDelay;
     const more = {
       ...this.#inForce((remote && this.#standby) ?? this.#settings),
-      ...(leader?.applyDelay && { recovery_min_apply_delay: leader.applyDelay }),
+      ...(delay && { recovery_min_apply_delay: delay }),
     };
     if (!upstream?.host) return { primaryConninfo: null, slotName: null, more, remote };
     await this.#passwords.take(`writing ${pgpassPath}`, CHANGE_MS, async () => {
