@@ -1,4 +1,5 @@
 /** Field D66: no situation without a rule, no rule that never applies, no decision that cannot be carried out. */
+
 import { describe, expect, it } from 'vitest';
 import { decide, rules } from '../../src/core/decide.ts';
 import { promotionPending } from '../../src/core/leader/pending-promotion.ts';
@@ -6,6 +7,7 @@ import type { Decision, Observation } from '../../src/core/model/model.ts';
 import * as given from './observations.ts';
 import { servers } from './servers.ts';
 import { all } from './situations.ts';
+import { cases as standbyCases } from './standby-cluster/cases.ts';
 
 const KILLS = new Set(['killEverything', 'killOrphans']);
 /** Somebody here may acknowledge commits when the key is free, now or once it is promoted (S1). */
@@ -17,11 +19,16 @@ function leavesWriters({ steps }: Decision, { postgres, memory }: Observation): 
   return !sql.known || !sql.value.inRecovery || promotionPending(postgres, memory.promotionAsked);
 }
 
+function* situations(): Generator<Observation> {
+  yield* all();
+  yield* standbyCases.map(({ observation }) => observation);
+}
+
 describe('every situation', () => {
   it('has a rule, a reason, at most one job, and steps that can be carried out', () => {
     const used = new Set<string>();
     let count = 0;
-    for (const observation of all()) {
+    for (const observation of situations()) {
       const decision = decide(observation);
       count += 1;
       used.add(decision.rule);

@@ -112,3 +112,23 @@ it('raises times that are too low for Patroni while a member runs it, and only t
   expect(policy.see(mixed)).toBe(true);
   expect(policy.settings.ttlMs).toBe(5000);
 });
+
+it('stays a standby cluster until a readable /config says otherwise', async () => {
+  const { open, cache } = node();
+  const restarted = async (before: Policy): Promise<Policy> => {
+    await before.persist();
+    const policy = open();
+    await policy.loadCache();
+    return policy;
+  };
+  const first = open();
+  first.see(config({ standby_cluster: { host: 'remote' } }));
+  first.see(config({ standby_cluster: 'remote' }));
+  // As pg_rewind copies it from the remote primary.
+  writeFileSync(cache, '{"ttl": 40}');
+  const second = await restarted(first);
+  second.see(cluster({ config: { kind: 'absent' } }));
+  expect(second.settings.standbyCluster).toBe(true);
+  second.see(config({ ttl: 40 }));
+  expect((await restarted(second)).settings.standbyCluster).toBe(false);
+});

@@ -349,8 +349,8 @@ const cases: readonly Case[] = [
     given: 'a standby_cluster section',
     observation: given.contender({ settings: given.settings({ standbyCluster: true }) }),
     rule: 'campaign.race',
-    steps: [],
-    because: 'this version runs none, and must not promote one',
+    steps: [{ do: 'campaign', claim: null }],
+    because: 'a standby leader is not promoted',
   },
   {
     given: 'a leader that ran Patroni and vanished',
