@@ -395,7 +395,8 @@ export class Runtime {
     if (!cluster.known) return null;
     const { identity, peers, policy, postgres: local, journal, say } = this.#options;
     if (!this.#unique) {
-      const duplicate = await checkDuplicateName(cluster.value, peers, identity, journal);
+      const stopped = postgres.postmaster.kind === 'none' && !this.status.postgres?.sql.known;
+      const duplicate = await checkDuplicateName(cluster.value, peers, identity, journal, stopped);
       if (duplicate !== null) return duplicate;
       this.#unique = true;
       const plan = this.requests.adopt(cluster.value, identity.name);
@@ -404,8 +405,8 @@ export class Runtime {
     const idle = postgres.sql.known ? idleSlots(postgres.sql.value, cluster.value) : [];
     this.#problems.see(...cluster.value.problems, ...idle);
     if (policy.see(cluster.value)) this.#applied = false;
-    const saving = policy.persist?.();
-    if (saving)
+    const saving = policy.persist?.() ?? null;
+    if (saving !== null)
       await within(this.#options.clock, PERSIST_MS, 'state_dir', saving).catch(() => undefined);
     // A running server of another cluster must not get our configuration, nor our deadline.
     const ours = mayBeOurs(postgres, cluster.value);

@@ -394,6 +394,7 @@ export class Status implements StatusSource {
       job: this.#job(),
       memory: this.#memory,
       gone: this.#gone !== null,
+      paused: this.#settings.paused,
       standbyCluster: this.#settings.standbyCluster,
       holdsLeaderKey: this.#lease.facts().holdsLeaderKey,
     };

@@ -13,6 +13,8 @@ export interface MemberFacts {
   readonly memory: Pick<Memory, 'failures' | 'lastRole'> | null;
   /** The server has gone since that look. */
   readonly gone: boolean;
+  /** In a pause an operator may stop PostgreSQL, and nothing starts it again. */
+  readonly paused?: boolean;
   readonly holdsLeaderKey: boolean;
   readonly standbyCluster?: boolean;
 }
@@ -40,7 +42,13 @@ function isRestarting(latest: JobState | null): boolean {
   return job?.kind === 'restart' && job.stoppingSince !== undefined;
 }
 
-export function memberState({ postgres, job: latest, memory, gone }: MemberFacts): MemberState {
+export function memberState({
+  postgres,
+  job: latest,
+  memory,
+  gone,
+  paused,
+}: MemberFacts): MemberState {
   const job = unfinished(latest);
   if (job?.kind === 'bootstrap') return 'initializing new cluster';
   if (job?.kind === 'clone') return 'creating replica';
@@ -56,7 +64,7 @@ export function memberState({ postgres, job: latest, memory, gone }: MemberFacts
     if (last === 'start') return 'start failed';
     if (last === 'restart') return 'restart failed';
     const meant = ['stop', 'handover', 'reinitialize'].includes(latest?.kind ?? '');
-    return lastRole !== null && !meant ? 'crashed' : 'stopped';
+    return lastRole !== null && !meant && !paused ? 'crashed' : 'stopped';
   }
   if (gone) return 'crashed';
   // Beside a disk that is late nobody knows yet whether there is a server: others must not count on one.
