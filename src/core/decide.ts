@@ -23,7 +23,8 @@ import { handing } from './operations/switchover.ts';
 import { foreignDirectory, joining, unreadableDirectory } from './replica/bootstrap.ts';
 import { following } from './replica/following.ts';
 import { decision, type Rule, runningJob, type Situation, situation } from './situation.ts';
-import { promisedSlots } from './slots/slots.ts';
+import { copyingSlots } from './slots/copy-restart.ts';
+import { cascadeSlots, promisedSlots } from './slots/slots.ts';
 import { standbyBootstrap } from './standby-cluster/bootstrap.ts';
 import { demoting } from './standby-cluster/demotion.ts';
 import { followWithoutEtcd, standbyLeading } from './standby-cluster/leader.ts';
@@ -59,6 +60,7 @@ export const rules: readonly Rule[] = [
   ...crashing,
   ...leading,
   ...raising,
+  ...copyingSlots,
   ...only(({ otherLeader }) => otherLeader !== null, following),
   ...only(({ cluster }) => cluster.leader === null, campaigning),
 ];
@@ -130,7 +132,7 @@ function blind(seen: Observation, why: string): Decision {
       seen,
       'blind.primary',
       `etcd is unreachable; this primary stops accepting writes within ${Math.ceil((deadline - seen.now) / 1000)} s unless its leadership is confirmed`,
-      opening(seen, null),
+      [...opening(seen, null), ...cascadeSlots(seen, seen.cascadePositions)],
       500,
     );
   }

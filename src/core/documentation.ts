@@ -153,6 +153,7 @@ export const RULES_BY_SUBJECT: Readonly<Record<string, Readonly<Record<string, E
     'follow.lost-way':
       'The standby is restarted because its recovery waits for a timeline or LSN that the leader will not send.',
     'follow.wal-gone': 'The standby is stuck because the leader has removed the WAL that it needs.',
+    'follow.copy-slots': 'The standby is restarted to copy logical slots from the primary.',
     'follow.raise':
       "The standby is restarted because replay is paused on a setting that is lower than the primary's.",
     'follow.wait-for-server': {

@@ -34,6 +34,7 @@ export class Policy implements PolicySource {
   /** `/config` with earlier values in place of unusable parameters. It is what the cache file keeps over a restart. */
   #usable: Tree | null = null;
   #allMembersRunTenure = true;
+  #hasCascade = false;
   #saved = '';
   #saving: Promise<void> | null = null;
   readonly #warnings = new WarnOnce((text) => this.#log('warning', text));
@@ -117,6 +118,7 @@ export class Policy implements PolicySource {
   by(dynamic: Tree | null): Effective {
     return effectiveSettings(this.#config, dynamic, {
       allMembersRunTenure: this.#allMembersRunTenure,
+      hasCascade: this.#hasCascade,
     });
   }
 
@@ -136,7 +138,9 @@ export class Policy implements PolicySource {
     const dynamic = cluster.config.kind === 'valid' ? cluster.config.values : this.#dynamic;
     const same =
       dynamic === this.#dynamic || JSON.stringify(dynamic) === JSON.stringify(this.#dynamic);
-    if (tenure === this.#allMembersRunTenure && same) return false;
+    const cascade = cluster.members.some(({ tags }) => tags.replicatefrom === this.#config.name);
+    if (tenure === this.#allMembersRunTenure && cascade === this.#hasCascade && same) return false;
+    this.#hasCascade = cascade;
     this.#allMembersRunTenure = tenure;
     this.#dynamic = dynamic;
     return this.#apply();

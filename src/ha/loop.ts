@@ -71,7 +71,7 @@ export interface LoopOptions {
   readonly fence: Fence;
   readonly jobs: Jobs;
   readonly requests: Requests;
-  readonly failsafe: Pick<Failsafe, 'standing'>;
+  readonly failsafe: Pick<Failsafe, 'standing'> & Partial<Pick<Failsafe, 'cascadePositions'>>;
   readonly act: Act;
   readonly status: Status;
   readonly publisher: Publisher;
@@ -251,6 +251,7 @@ export class Loop {
       request: this.#options.requests.waiting,
       scheduledRestart: this.#options.requests.scheduled,
       promise: this.#options.failsafe.standing,
+      cascadePositions: this.#options.failsafe.cascadePositions,
       stopping: this.#stopping,
       watchdogFailure: this.#options.fence.watchdog.failure,
       memory: this.#memory,

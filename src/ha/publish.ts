@@ -6,7 +6,7 @@
 import type { Clock } from '../base/clock.ts';
 import type { ClusterView, MemberRecord, Observation } from '../core/model/model.ts';
 import { walPosition } from '../core/model/wal-position.ts';
-import { publishedSlots, retainedSlots } from '../core/slots/slots.ts';
+import { hasUnpublishedSlot, slotsStatus } from '../core/slots/slots.ts';
 import type { Status } from '../status/status.ts';
 import { LeaseGone } from '../store/keyvalue.ts';
 import type { Store } from '../store/store.ts';
@@ -95,14 +95,14 @@ export class Publisher {
     const optime = walPosition(sql);
     if ((sql.inRecovery && !seen.settings.standbyCluster) || optime === null) return;
     const due =
-      this.#statusAt === null || clock.now() - this.#statusAt >= seen.settings.loopWaitMs * 0.9;
+      this.#statusAt === null ||
+      hasUnpublishedSlot(seen, seen.cluster.value) ||
+      clock.now() - this.#statusAt >= seen.settings.loopWaitMs * 0.9;
     // Deleted, it bounds no lag, and tells no standby whose WAL to keep (simulator, a1w-8134).
     if (!due && seen.cluster.value.status.optime !== null) return;
-    const slots = publishedSlots(seen);
     await store.writeStatus(leadership, {
       optime,
-      slots,
-      retainSlots: retainedSlots(seen),
+      ...slotsStatus(seen),
     });
     this.#statusAt = clock.now();
   }

@@ -43,6 +43,7 @@ import { cloneServer } from './provision/clone.ts';
 import { Markers, type WorkMarker } from './provision/markers.ts';
 import { finishSwap, lostMarker, removeLeftovers } from './provision/swap.ts';
 import { emptyUnused } from './provision/tablespaces.ts';
+import { LogicalSlotsWorker } from './replication/logical-worker.ts';
 import { changeSlots, type SlotChange } from './replication/slots.ts';
 import { endSender, setSynchronousNames } from './replication/synchronous.ts';
 import { abandonRecovery } from './rewind/crash-recovery.ts';
@@ -66,6 +67,7 @@ export class LocalPostgres implements Postgres {
   readonly statistics: StatisticsReader;
   readonly #parts: Parts;
   readonly #probe: ServerProbe;
+  readonly #logical: LogicalSlotsWorker;
   readonly #listeners: HintListener[] = [];
   #tidied: Promise<void> | null = null;
   #searched: Promise<WorkMarker | null> | null = null;
@@ -130,6 +132,7 @@ export class LocalPostgres implements Postgres {
       }),
     };
     this.#probe = new ServerProbe(this.#parts);
+    this.#logical = new LogicalSlotsWorker(this.#parts, hint);
     this.archive = new ArchiveKeeper(this.#parts);
     this.diagnostics = new DiagnosticsReader(this.#parts, this.archive);
     this.statistics = new StatisticsReader(this.#parts);
@@ -149,7 +152,13 @@ export class LocalPostgres implements Postgres {
     await this.#tidy();
     const facts = await this.#probe.look(ask.searchWalEnd);
     const archive = this.archive.observe(facts, this.#working);
-    return { ...facts, ...(archive && { archive }), ...(this.#working && { interrupted: null }) };
+    const copyableSlots = this.#logical.copier.copyable;
+    return {
+      ...facts,
+      ...(copyableSlots && { copyableSlots }),
+      ...(archive && { archive }),
+      ...(this.#working && { interrupted: null }),
+    };
   }
 
   /**
@@ -203,6 +212,7 @@ export class LocalPostgres implements Postgres {
     await this.#refuseUnfinished();
     if (upstream?.remote === 'leader') await this.archive.afterDemotion();
     if (as === 'standby') await this.archive.beforeStandbyStart();
+    if (as === 'standby') await this.#logical.copier.beforeStandbyStart(upstream, signal);
     const request = { as, upstream, timeoutMs, progress, signal, door, whileAdvancing };
     await startServer(this.#parts, request);
   }
@@ -267,6 +277,7 @@ export class LocalPostgres implements Postgres {
   }
 
   async slots(change: SlotChange): Promise<void> {
+    await this.#logical.change(change);
     await changeSlots(this.#parts.session, change);
   }
 
@@ -318,6 +329,7 @@ export class LocalPostgres implements Postgres {
 
   async close(): Promise<void> {
     this.statistics.close();
+    this.#logical.close();
     await this.archive.close();
     this.#parts.session.close();
     this.#parts.upstreams.close();

@@ -167,6 +167,8 @@ export interface Observation {
   readonly scheduledRestart: ScheduledRestart | null;
   /** What this node has promised to a leader that cannot reach the store; null: nothing that stands. */
   readonly promise: FailsafePromise | null;
+  /** A leader in failsafe mode: the LSNs that cascading members last reported, by slot name. */
+  readonly cascadePositions?: Readonly<Record<string, number>> | undefined;
   /** The agent has been told to stop. */
   readonly stopping: boolean;
   /** `watchdog.mode` is required and the watchdog cannot be used, and why; null: nothing bars this member. */

@@ -14,7 +14,7 @@ import { promotionMarginMs } from '../../core/model/timing.ts';
 import { STILL_STARTING } from '../../core/operations/restart-reinit.ts';
 import { commitsNeed, writesNeed } from '../../core/operations/stop-blocks-writes.ts';
 import { afterFailedPlan, memberNamed, upstreamOf } from '../../core/situation.ts';
-import { publishedSlots, retainedSlots } from '../../core/slots/slots.ts';
+import { slotsStatus } from '../../core/slots/slots.ts';
 import type { Fence } from '../../fence/fence.ts';
 import type { Scripts } from '../../postgres/exec/scripts.ts';
 import {
@@ -314,7 +314,7 @@ export class JobStarter {
           whyCancelled: () => this.#whyCancelled(job, seen),
           beforeStop: () => scripts.beforeStop(),
           systemIdentifier: seen.postgres.sql.known ? seen.postgres.sql.value.systemIdentifier : '',
-          kept: { slots: publishedSlots(seen), retainSlots: retainedSlots(seen) },
+          kept: slotsStatus(seen),
           log,
         },
         progress,

@@ -66,7 +66,7 @@ export interface SwitchoverOptions {
   /** A candidate of another cluster is none. */
   readonly systemIdentifier: string;
   /** As last published: a Patroni that takes over drops at once whatever member's slot is not named there. */
-  readonly kept: Pick<StatusContent, 'slots' | 'retainSlots'>;
+  readonly kept: Omit<StatusContent, 'optime'>;
   readonly log: Log;
 }
 
@@ -267,12 +267,12 @@ async function release(
       `no candidate of ${options.candidates.map((candidate) => candidate.name).join(', ')} received the shutdown checkpoint (${formatLsn(end.lsn)}): each is down or has stopped receiving WAL; keeping the lease`,
     );
   }
-  const { slots, retainSlots } = options.kept;
+  const { slots, ...retained } = options.kept;
   const own = slotName(options.name);
   const status = {
     optime: end.lsn,
     slots: own in slots ? { ...slots, [own]: end.lsn } : slots,
-    retainSlots,
+    ...retained,
   };
   const given = await options.lease.resign(
     {

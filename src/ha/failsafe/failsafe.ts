@@ -2,6 +2,7 @@
 import type { Clock } from '../../base/clock.ts';
 import type { Log } from '../../base/log/log.ts';
 import type { FailsafePromise } from '../../core/model/model.ts';
+import { slotName } from '../../core/model/names.ts';
 import type { Settings } from '../../core/model/settings.ts';
 import { publishedSlots } from '../../core/slots/slots.ts';
 import type { Peers } from '../../peers/peers.ts';
@@ -88,6 +89,17 @@ export class Failsafe {
   /** This node leads without a proof of the store, or tries to. */
   get asks(): boolean {
     return this.#rounds.asks;
+  }
+
+  /** While this member leads in failsafe mode: the LSNs of cascading members, by slot name. */
+  get cascadePositions(): Readonly<Record<string, number>> | undefined {
+    if (!this.#rounds.active) return undefined;
+    const slots = (this.#options.snapshot().cluster?.members ?? [])
+      .filter(
+        ({ tags, replicationState }) => tags.replicatefrom && replicationState === 'streaming',
+      )
+      .map(({ name }) => slotName(name));
+    return Object.fromEntries(slots.map((slot) => [slot, this.#rounds.positions[slot] ?? 0]));
   }
 
   /** A renewal of the leader's lease has failed. */

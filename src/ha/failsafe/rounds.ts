@@ -93,6 +93,10 @@ export class Rounds {
     }
   }
 
+  get positions(): Readonly<Record<string, number>> {
+    return this.#positions;
+  }
+
   /** Null: all have agreed; else why not. */
   async #round(sentAt: number): Promise<string | null> {
     const { peers, lease, name, connUrl, apiUrl } = this.#options;
