@@ -13,7 +13,7 @@ import { type Dynamic, readDynamic } from './dynamic.ts';
 import type { Tree } from './merge.ts';
 import { remoteServers } from './schema/standby-cluster.ts';
 import { serverSettings } from './server-settings.ts';
-import { ignoredSlots, permanentSlots } from './slots.ts';
+import { ignoredSlots, permanentSlots, withLogicalSlots } from './slots.ts';
 import { effectiveTags } from './tags.ts';
 import { DEFAULT_TIMING, effectiveTiming, wantedTiming } from './timing.ts';
 import { plainly } from './unit-conversion.ts';
@@ -39,7 +39,7 @@ export interface Effective {
 export function effectiveSettings(
   config: Config,
   dynamic: Tree | null,
-  cluster: { readonly allMembersRunTenure: boolean },
+  cluster: { readonly allMembersRunTenure: boolean; readonly hasCascade?: boolean },
 ): Effective {
   const read = readDynamic(dynamic ?? initialDynamicConfiguration(config));
   const warnings = [...read.warnings, ...notMasked(config, read)];
@@ -51,8 +51,10 @@ export function effectiveSettings(
   if (synchronous) warnings.push(...weakCommits(server));
   const settings: Settings = {
     ...timing.timing,
-    ...policy(config, read, warnings),
+    ...policy(config, read),
     useSlots,
+    ...permanentSlots(read.values, warnings, asksForStandbyCluster(read.raw.standby_cluster)),
+    ...(dropsUnknownSlots(config, read) && { dropUnknownSlots: true }),
     ...synchronousPolicy(read),
     ...(server.standbyLeader && {
       remoteServers: remoteServers(read.values.standby_cluster ?? {}),
@@ -64,7 +66,18 @@ export function effectiveSettings(
     ...(waitsForReplay(server) && { remoteApply: true }),
     userSynchronousStandbyNames: server.parameters.synchronous_standby_names ?? '',
   };
-  return { settings, server, scripts: scripts(config, read), warnings };
+  return {
+    settings,
+    server: withLogicalSlots(server, settings, cluster.hasCascade ?? false),
+    scripts: scripts(config, read),
+    warnings,
+  };
+}
+
+/** Not with a malformed `ignore_slots`, which would protect nothing. */
+function dropsUnknownSlots({ tenure }: Config, { raw, values }: Dynamic): boolean {
+  const malformed = raw.ignore_slots != null && values.ignore_slots === undefined;
+  return tenure.drop_unknown_slots === true && !malformed;
 }
 
 function hasNoLeaderMethod({ making }: ServerSettings): boolean {
@@ -97,7 +110,7 @@ function scripts({ postgresql: local }: Config, { postgresql }: Dynamic): Effect
   };
 }
 
-function policy(config: Config, { values, postgresql }: Dynamic, warnings: string[]) {
+function policy(config: Config, { values, postgresql }: Dynamic) {
   const local = config.postgresql;
   return {
     maximumLagOnFailover: values.maximum_lag_on_failover ?? DEFAULT_MAXIMUM_LAG,
@@ -109,7 +122,6 @@ function policy(config: Config, { values, postgresql }: Dynamic, warnings: strin
     primaryStopTimeoutMs: values.primary_stop_timeout ?? values.master_stop_timeout ?? 0,
     primaryRaceBackoffMs: values.primary_race_backoff ?? 0,
     maximumTimelinesHistory: values.max_timelines_history ?? 0,
-    permanentSlots: permanentSlots(values, warnings),
     ignoreSlots: ignoredSlots(values.ignore_slots ?? []),
     memberSlotsTtlMs: values.member_slots_ttl ?? DEFAULT_MEMBER_SLOTS_TTL_MS,
     usePgRewind: local.use_pg_rewind ?? postgresql.use_pg_rewind ?? false,

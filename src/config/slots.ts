@@ -2,16 +2,19 @@
 
 import * as z from 'zod';
 import { isObject } from '../base/objects.ts';
-import type { SlotMatcher } from '../core/model/settings.ts';
+import type { LogicalSlot, Settings, SlotMatcher } from '../core/model/settings.ts';
 import { SLOT_KEYS } from '../core/model/settings.ts';
 import { textOf } from '../core/model/text.ts';
+import { keepsCopies } from '../core/slots/logical-slots.ts';
+import type { ServerSettings } from '../postgres/postgres.ts';
 import type { Tree } from './merge.ts';
 
 const NAME = /^[a-z0-9_]{1,63}$/;
 
 /** `{name: {type: physical}}`, or a name with anything that is no map. */
 export function slotMap() {
-  const allowed = 'a map from slot name ([a-z0-9_], at most 63 characters) to {type: physical}';
+  const allowed =
+    'a map from slot name ([a-z0-9_], at most 63 characters) to {type: physical} or {type: logical, database, plugin}';
   return z
     .record(z.string().regex(NAME, { error: allowed }), z.unknown(), { error: allowed })
     .meta({ allowed });
@@ -30,21 +33,77 @@ export function slotMatchers() {
 
 type Maps = { readonly [K in (typeof SLOT_KEYS)[number]]?: Tree | undefined };
 
+type PermanentSlots = Pick<Settings, 'permanentSlots' | 'logicalSlots' | 'inapplicableSlots'>;
+
 /** The first of the three maps that has anything counts. */
-export function permanentSlots(values: Maps, warnings: string[]): readonly string[] {
-  const key = SLOT_KEYS.find((one) => Object.keys(values[one] ?? {}).length > 0);
-  if (key === undefined) return [];
-  return Object.entries(values[key] ?? {}).flatMap(([name, what]) => {
-    const said: Tree = isObject(what) ? what : {};
-    const type = said.type ?? (said.plugin === undefined ? 'physical' : 'logical');
-    // Slots for a standby cluster only; this is none.
-    if (said.cluster_type === 'standby') return [];
-    if (type === 'physical') return [name];
-    warnings.push(
-      `/config ${key}.${name} is not supported yet: logical slots are not created or failed over; drop any copy that Patroni left on a replica, because it retains WAL`,
-    );
-    return [];
+export function permanentSlots(
+  values: Maps,
+  warnings: string[],
+  standbyCluster = false,
+): PermanentSlots {
+  const key = SLOT_KEYS.find((one) => Object.keys(values[one] ?? {}).length > 0) ?? 'slots';
+  const physical: string[] = [];
+  const logicalSlots: LogicalSlot[] = [];
+  const inapplicableSlots: string[] = [];
+  const otherKind = standbyCluster ? 'primary' : 'standby';
+  for (const [name, what] of Object.entries(values[key] ?? {})) {
+    const entry: Tree = isObject(what) ? what : {};
+    const slot = slotOf(name, entry, (text) => warnings.push(`/config ${key}.${name} ${text}`));
+    if (slot === 'physical')
+      (entry.cluster_type === otherKind ? inapplicableSlots : physical).push(name);
+    else if (slot !== null) logicalSlots.push(slot);
+  }
+  return {
+    permanentSlots: physical,
+    ...(logicalSlots.length > 0 && { logicalSlots }),
+    ...(inapplicableSlots.length > 0 && { inapplicableSlots }),
+  };
+}
+
+function slotOf(
+  name: string,
+  entry: Tree,
+  warn: (text: string) => void,
+): LogicalSlot | 'physical' | null {
+  const { database, plugin, cluster_type: kind } = entry;
+  const type = entry.type ?? (plugin === undefined ? 'physical' : 'logical');
+  if (kind != null && kind !== 'primary' && kind !== 'standby')
+    warn('has a cluster_type other than primary or standby, which has no effect');
+  if (type === 'physical') return type;
+  if (type !== 'logical') warn('is ignored: type must be physical or logical');
+  else if (kind === 'standby') warn('is ignored: a standby cluster has no logical slots');
+  else if (isName(database) && isName(plugin))
+    return { name, database: textOf(database), plugin: textOf(plugin) };
+  else warn('is ignored: a logical slot needs a database and a plugin');
+  return null;
+}
+
+function isName(value: unknown): boolean {
+  return typeof value === 'number' || (typeof value === 'string' && /^[^\0]+$/.test(value));
+}
+
+/**
+ * Adds the logical slots that a standby copies, and the hot_standby_feedback that protects them.
+ * @param hasCascade another member streams from this one, which must pass its feedback on
+ */
+export function withLogicalSlots(
+  server: ServerSettings,
+  settings: Settings,
+  hasCascade: boolean,
+): ServerSettings {
+  const { logicalSlots, useSlots, standbyCluster } = settings;
+  const copies = keepsCopies(settings);
+  if (!logicalSlots || !useSlots || standbyCluster || !(copies || hasCascade)) return server;
+  const withFeedback = <T extends Pick<ServerSettings, 'parameters'>>(some: T): T => ({
+    ...some,
+    parameters: { ...some.parameters, hot_standby_feedback: 'on' },
   });
+  const { byRole } = server;
+  return {
+    ...withFeedback(server),
+    ...(byRole && { byRole: { ...byRole, replica: withFeedback(byRole.replica) } }),
+    ...(copies && { copiedSlots: logicalSlots }),
+  };
 }
 
 export function ignoredSlots(
@@ -54,5 +113,7 @@ export function ignoredSlots(
     name: name == null ? null : textOf(name),
     type: type == null ? null : textOf(type),
     logicalOnly: database != null || plugin != null,
+    ...(isName(database) && { database: textOf(database) }),
+    ...(isName(plugin) && { plugin: textOf(plugin) }),
   }));
 }

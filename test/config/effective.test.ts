@@ -321,7 +321,7 @@ describe('standby_cluster and slots in /config', () => {
 
   it('is said', () => {
     expect(effective({ slots: { a: { type: 'logical' } } }).warnings).toEqual([
-      '/config slots.a is not supported yet: logical slots are not created or failed over; drop any copy that Patroni left on a replica, because it retains WAL',
+      '/config slots.a is ignored: a logical slot needs a database and a plugin',
     ]);
   });
 });

@@ -154,7 +154,7 @@ describe('methods', () => {
 });
 
 describe('permanent slots', () => {
-  it('come from the first map that has any; logical ones are said to be missing', () => {
+  it('come from the first map that has any', () => {
     const { settings, warnings } = effective('', {
       permanent_slots: {},
       slots: {
@@ -168,17 +168,39 @@ describe('permanent slots', () => {
     expect(settings.permanentSlots).toEqual(['a', 'b']);
     expect(settings.ignoreSlots).toEqual([
       { name: 'x', type: 'physical', logicalOnly: false },
-      { name: null, type: null, logicalOnly: true },
+      { name: null, type: null, logicalOnly: true, plugin: 'pgoutput' },
     ]);
     expect(warnings).toEqual([
-      '/config slots.c is not supported yet: logical slots are not created or failed over; drop any copy that Patroni left on a replica, because it retains WAL',
+      '/config slots.c is ignored: a logical slot needs a database and a plugin',
     ]);
+  });
+
+  it('turn hot_standby_feedback on where logical ones are copied', () => {
+    const slots = { cdc: { database: 'app', plugin: 'pgoutput' } };
+    expect(effective('', { slots }).server).toMatchObject({
+      parameters: { hot_standby_feedback: 'on' },
+      copiedSlots: [{ name: 'cdc', ...slots.cdc }],
+    });
+    expect(effective('tags: {nofailover: true}\n', { slots }).server.parameters).toEqual({});
+  });
+
+  it('follow cluster_type in a standby cluster', () => {
+    const slots = { a: { cluster_type: 'primary' }, b: { cluster_type: 'standby' } };
+    const { settings } = effective('', { slots, standby_cluster: { port: 5432 } });
+    expect(settings).toMatchObject({ permanentSlots: ['b'], inapplicableSlots: ['a'] });
+  });
+
+  it('are the only ones kept with drop_unknown_slots, unless ignore_slots is malformed', () => {
+    const local = 'tenure: {drop_unknown_slots: true}\n';
+    expect(effective(local, {}).settings.dropUnknownSlots).toBe(true);
+    const malformed = { ignore_slots: [{ name: 'a' }, 'b'] };
+    expect(effective(local, malformed).settings.dropUnknownSlots).toBeUndefined();
   });
 
   it('have names that PostgreSQL takes', () => {
     const path = file(`${MINIMAL}bootstrap: {dcs: {slots: {My-Slot: 1}}}\n`);
     expect(loadConfig(path, {}).warnings).toEqual([
-      'bootstrap.dcs.slots.My-Slot: found 1, allowed: a map from slot name ([a-z0-9_], at most 63 characters) to {type: physical}; the value is ignored',
+      'bootstrap.dcs.slots.My-Slot: found 1, allowed: a map from slot name ([a-z0-9_], at most 63 characters) to {type: physical} or {type: logical, database, plugin}; the value is ignored',
     ]);
   });
 });

@@ -117,6 +117,7 @@ function targets(): Map<string, Target> {
   add(['etcd3'], 'ETCD3_', ['HOSTS'], 'list');
   add(['etcd3'], 'ETCD3_', ['USE_PROXIES'], 'yaml');
   map.set('STATE_DIR', [['tenure', 'state_dir'], 'text']);
+  map.set('DROP_UNKNOWN_SLOTS', [['tenure', 'drop_unknown_slots'], 'text']);
   map.set('GUARD', [['tenure', 'guard'], 'text']);
   return map;
 }

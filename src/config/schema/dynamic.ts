@@ -92,7 +92,7 @@ export const dynamicSchema = z.looseObject(
     }),
     slots: slotMap().optional().meta({
       description:
-        'Permanent physical slots, kept on every member that can be promoted. Replicas advance them to their position on the leader. A name without a value is a physical slot. A slot removed from this map is dropped on every member once it is inactive. Logical slots are not supported yet and cause a warning.',
+        'Permanent physical and logical slots, kept on every member that can be promoted. Replicas advance them to their position on the leader. A name without a value is a physical slot. A slot removed from this map is dropped on every member once it is inactive. A replica restarts once to copy a new logical slot. cluster_type (primary or standby) limits a physical slot to that kind of cluster.',
     }),
     permanent_slots: slotMap()
       .optional()
@@ -102,7 +102,7 @@ export const dynamicSchema = z.looseObject(
       .meta({ description: 'Alias of slots. Takes precedence over it.' }),
     ignore_slots: slotMatchers().optional().meta({
       description:
-        'Slots that are never dropped. Tenure drops only the slots of members and removed permanent slots, so other slots need no entry.',
+        'Slots that are never dropped. Slots that Tenure does not manage need an entry only with tenure.drop_unknown_slots.',
     }),
   },
   { error: 'a map' },

@@ -185,6 +185,10 @@ export const tenureSchema = z
         description:
           'Timeout for replies from other members in failsafe mode. Capped at a quarter of ttl. Default: 2.',
       }),
+      drop_unknown_slots: boolean().optional().meta({
+        description:
+          'Drop inactive replication slots that belong to no member and are in neither slots nor ignore_slots, as Patroni does. Default: off.',
+      }),
       stall_timeout: duration(1).optional().meta({
         description:
           'Give up on a checkpoint, shutdown, promotion, archiving, pg_rewind or pg_basebackup after this time without progress. Default: 60.',
