@@ -1,4 +1,5 @@
 /** Permanent logical replication slots, and what the HA loop asks their background worker to do. */
+import type { Upstream } from './model.ts';
 import type { LogicalSlot, SlotMatcher } from './settings.ts';
 
 export interface LogicalSlotsTask {
@@ -8,7 +9,9 @@ export interface LogicalSlotsTask {
   /** LSNs that the leader published. A slot that is named here has existed. */
   readonly published: Readonly<Record<string, number>>;
   /** Null: the primary is this member, or is unknown. */
-  readonly primary: { readonly name: string; readonly host: string; readonly port: number } | null;
+  readonly primary: Upstream | null;
+  /** On the primary: the members to ask for a slot of the same name before one is created. */
+  readonly standbys?: readonly Upstream[];
   /** The physical slot on the primary that carries this standby's hot_standby_feedback. */
   readonly feedbackSlot: string | null;
   /** Logical slots to drop, unless `ignore` matches them. */

@@ -22,6 +22,7 @@ function restartToCopy(s: Situation): Decision | null {
   if (otherLeader?.role !== 'primary' || otherLeader.state !== 'running') return null;
   // A restart would end an operator's replay pause, or remove the candidate of a switchover.
   if (sql.replayPaused || cluster.failover?.scheduledAt === null) return null;
+  if (restartFailed(s)) return null;
   const task = logicalTask(s, sql);
   if (task?.role !== 'copies' || sql.walReceiver?.status !== 'streaming') return null;
   const names = copyableSlots.names.filter((name) => task.slots.some((slot) => slot.name === name));
@@ -38,6 +39,13 @@ function restartToCopy(s: Situation): Decision | null {
       [{ do: 'startJob', job: { ...job, upstream: target.value } }],
       SOON_MS,
     )
+  );
+}
+
+/** A restart that failed before PostgreSQL stopped leaves the slots copyable. */
+function restartFailed({ seen: { job, now } }: Situation): boolean {
+  return (
+    job?.kind === 'restart' && job.outcome?.ok === false && now - job.outcome.endedAt < PATIENCE_MS
   );
 }
 

@@ -92,22 +92,21 @@ function mismatch({ type, database, plugin }: SlotRow): SlotAction {
   );
 }
 
+/** PostgreSQL would start the consumer at the position of a new slot, without an error. */
+export function notRecreated(state: string, remedy = 'create it'): SlotAction {
+  const why = `${state} and is not recreated, because its consumer would miss changes; ${remedy} and resynchronize the consumer (docs/guide/replication-slots.md)`;
+  return { do: 'report', level: 'error', why };
+}
+
 function onPrimary(slot: LogicalSlot, task: LogicalSlotsTask, local: ServerSlots): SlotAction {
   const own = slotNamed(local, slot.name);
-  // PostgreSQL starts a consumer at the position of a new slot without an error.
-  const broken = (state: string, remedy: string): SlotAction => ({
-    do: 'report',
-    level: 'error',
-    why: `${state} and is not recreated, because its consumer would miss changes; ${remedy} and resynchronize the consumer (docs/guide/replication-slots.md)`,
-  });
   if (own === undefined) {
-    if (Object.hasOwn(task.published, slot.name))
-      return broken('is missing on the primary', 'create it');
+    if (Object.hasOwn(task.published, slot.name)) return notRecreated('is missing on the primary');
     if (local.walLevel === 'logical') return { do: 'create', slot };
     return warning('cannot be created until PostgreSQL is restarted with wal_level = logical');
   }
   if (!matches(own, slot)) return mismatch(own);
-  if (own.lost) return broken('is invalidated', 'drop it, create it');
+  if (own.lost) return notRecreated('is invalidated', 'drop it, create it');
   if (own.mark === 'unverified' && local.version < DETECTS_CONFLICTS)
     return task.mayDrop
       ? { do: 'drop', level: 'error', why: NOT_VERIFIED }

@@ -29,7 +29,11 @@ export function logicalTask(s: Situation, sql: SqlFacts): LogicalSlotsTask | nul
   if (unwanted.length === 0 && (slots.length === 0 || role === 'none')) return null;
   const primary = otherLeader && !seen.settings.standbyCluster ? upstreamOf(otherLeader) : null;
   const published = cluster.status.slots;
-  return { role, slots, published, primary, feedbackSlot, unwanted, ignore, mayDrop: !paused };
+  const standbys = cluster.members
+    .filter(({ name, state }) => role === 'primary' && name !== seen.name && state === 'running')
+    .flatMap((member) => upstreamOf(member) ?? []);
+  const mayDrop = !paused;
+  return { role, slots, published, primary, standbys, feedbackSlot, unwanted, ignore, mayDrop };
 }
 
 /** Without etcd, copies only advance, to the LSNs that the leader sends in failsafe mode. */

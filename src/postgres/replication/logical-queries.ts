@@ -52,6 +52,23 @@ export async function primarySlots(
   return found.inRecovery || found.systemIdentifier !== systemIdentifier ? null : found;
 }
 
+/** The members that have a slot of this name, among those that answer. */
+export async function holdersOf(
+  { upstreams }: Parts,
+  name: string,
+  members: readonly Upstream[],
+): Promise<readonly string[]> {
+  const sql = forSlot(name, 'slot_type AS answer');
+  const answers = await Promise.all(
+    members.map((member) =>
+      upstreams.select(member, sql, QUERY_MS, { waitForLogin: true }).catch(() => null),
+    ),
+  );
+  return members
+    .filter((_member, index) => answers[index] === 'logical')
+    .map((member) => member.name);
+}
+
 /** Returns no row while replay has not reached the slot's own position. */
 export function advanceSql(name: string, to: number): string {
   return `SELECT pg_replication_slot_advance(slot_name,

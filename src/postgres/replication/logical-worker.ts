@@ -8,6 +8,7 @@ import type { LogicalSlotsChange, LogicalSlotsTask } from '../../core/model/logi
 import type { LogicalSlot } from '../../core/model/settings.ts';
 import {
   NOT_VERIFIED,
+  notRecreated,
   planSlot,
   type SlotAction,
   type SlotRow,
@@ -23,6 +24,7 @@ import { discardSlot } from './logical-promotion.ts';
 import {
   advanceSql,
   forSlot,
+  holdersOf,
   localSlots,
   primarySlots,
   QUERY_MS,
@@ -168,9 +170,18 @@ export class LogicalSlotsWorker {
       case 'adopt':
         await writeMark(this.#parts.places.dataDir, name, 'original');
         break;
-      case 'create':
+      case 'create': {
+        // `/status` does not name a slot that was lost under an earlier release, or before etcd was emptied.
+        const [holder] = await holdersOf(this.#parts, name, round.task.standbys ?? []);
+        if (holder !== undefined)
+          return await this.#carryOut(
+            name,
+            notRecreated(`exists on ${holder} but not on the primary,`),
+            round,
+          );
         await this.#create(action.slot);
         break;
+      }
       case 'copy':
         if (round.task.primary) await this.copier.prepare(name, round.task.primary, ASKING);
         break;
