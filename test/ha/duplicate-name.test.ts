@@ -10,7 +10,7 @@ const before = { promotedHere: [], promotionAsked: null, promise: null, leaseBoo
 
 /** Whoever is at the old address answers. */
 const found = (leaseId: string | null, boot = 'today', answers = true): Promise<string | null> =>
-  checkDuplicateName(cluster, { liveness: async () => answers }, own, {
+  checkDuplicateName(cluster, { liveness: async () => answers, ask: async () => [] }, own, {
     node: { ...before, leaseId },
     boot,
   });
@@ -27,4 +27,15 @@ it("this node's earlier life at its former address does not: we answer there our
 
 it('after another start of the machine it may be a copy that goes on elsewhere', async () => {
   expect(await found('7', 'tomorrow')).toContain(OLD);
+});
+
+it.each([
+  ['shows a server, and none runs here', given.peer('n1', 5000), true, true],
+  ['may show the local server', given.peer('n1', 5000), false, false],
+  ['shows no server', given.silent('n1'), true, false],
+])('with the same connect_address, the answer %s', async (_what, answer, stopped, refused) => {
+  const peers = { liveness: async () => true, ask: async () => [answer] };
+  const state = { node: { ...before, leaseId: null }, boot: 'today' };
+  const why = await checkDuplicateName(cluster, peers, { ...own, apiUrl: OLD }, state, stopped);
+  expect(why !== null).toBe(refused);
 });
