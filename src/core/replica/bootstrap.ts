@@ -111,7 +111,8 @@ function finishBootstrap(s: Situation): Decision | null {
   const { seen, cluster } = s;
   if (cluster.leader !== null || !bootstrapIsOurs(s) || seen.postgres.interrupted !== null)
     return null;
-  if (!runsAsPrimary(s) || s.sql === null) return null;
+  if (s.sql === null) return awaitFirstAnswer(seen);
+  if (!runsAsPrimary(s)) return null;
   return decision(
     seen,
     'join.finish-bootstrap',
@@ -121,7 +122,17 @@ function finishBootstrap(s: Situation): Decision | null {
   );
 }
 
-export function bootstrapIsOurs({ seen, cluster }: Situation): boolean {
+export /** On a busy machine the first login outlasts an HA cycle, which does not mean that the bootstrap failed. */
+function awaitFirstAnswer(seen: Observation): Decision | null {
+  const { job, postgres, settings, now } = seen;
+  if (job?.kind !== 'bootstrap' || !job.outcome?.ok) return null;
+  const overdue = now - job.outcome.endedAt >= settings.retryTimeoutMs;
+  if (overdue || postgres.postmaster.kind === 'none') return null;
+  const why = 'waiting for PostgreSQL to answer after the bootstrap';
+  return decision(seen, 'join.finish-bootstrap', why, [], SOON_MS);
+}
+
+function bootstrapIsOurs({ seen, cluster }: Situation): boolean {
   return cluster.initialize.kind === 'bootstrapping' && cluster.initialize.owner === seen.name;
 }
 

@@ -54,3 +54,11 @@ itDecides([
     because: 'anybody may begin anew',
   },
 ]);
+
+it('waits retry_timeout for the first answer after a successful bootstrap', () => {
+  const postgres = given.running(given.primarySql(), { sql: given.unknown('slow login') });
+  const seen = { ...owner(postgres, 'uninitialized'), job: given.ended('bootstrap', true) };
+  expect(decide(seen)).toMatchObject({ rule: 'join.finish-bootstrap', steps: [] });
+  const later = { ...seen, now: seen.now + seen.settings.retryTimeoutMs };
+  expect(decide(later).rule).toBe('join.bootstrap-failed');
+});
