@@ -122,7 +122,7 @@ function finishBootstrap(s: Situation): Decision | null {
   );
 }
 
-export /** On a busy machine the first login outlasts an HA cycle, which does not mean that the bootstrap failed. */
+/** On a busy machine the first login outlasts an HA cycle, which does not mean that the bootstrap failed. */
 function awaitFirstAnswer(seen: Observation): Decision | null {
   const { job, postgres, settings, now } = seen;
   if (job?.kind !== 'bootstrap' || !job.outcome?.ok) return null;
@@ -132,7 +132,7 @@ function awaitFirstAnswer(seen: Observation): Decision | null {
   return decision(seen, 'join.finish-bootstrap', why, [], SOON_MS);
 }
 
-function bootstrapIsOurs({ seen, cluster }: Situation): boolean {
+export function bootstrapIsOurs({ seen, cluster }: Situation): boolean {
   return cluster.initialize.kind === 'bootstrapping' && cluster.initialize.owner === seen.name;
 }
 
