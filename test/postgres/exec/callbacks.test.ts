@@ -91,9 +91,11 @@ it('on_stop is waited for at the end of the daemon, others are not', async () =>
 });
 
 it('let on_stop finish before the role demoted is reported', async () => {
-  const all = callbacks({ on_stop: 'true', on_role_change: 'true' });
+  execFileSync('mkfifo', [at('gate')]);
+  const all = callbacks({ on_stop: `sh -c 'cat ${at('gate')}' x`, on_role_change: 'true' });
   all.tell({ action: 'on_stop', role: 'primary' });
   all.tell({ action: 'on_role_change', role: 'demoted' });
+  await writeFile(at('gate'), 'open');
   await until(/as demoted/);
   expect(said).toEqual([
     'info callback on_stop as primary: done',
