@@ -63,17 +63,17 @@ it('writes a sample that it takes itself, and writes over nothing', () => {
 });
 
 it('says what is different in the settings that all members share', () => {
-  const slots = { own: { type: 'logical', database: 'a', plugin: 'b' } };
+  const slots = { own: { type: 'logical', database: 'a' } };
   const data = folder();
   const own = MINIMAL.replace('/srv/n1/data', data);
   const path = file(`${own}bootstrap: {dcs: {slots: ${JSON.stringify(slots)}}}\n`);
   const warned = (): string => tenure('--validate-config', '-i', path).error;
-  expect(warned()).toContain('warning: bootstrap.dcs.slots.own is not supported yet');
+  expect(warned()).toContain('warning: bootstrap.dcs.slots.own is ignored');
   writeFileSync(
     join(data, 'patroni.dynamic.json'),
     JSON.stringify({ slots: { other: slots.own } }),
   );
-  expect(warned()).toMatch(/warning: \/config slots\.other is not supported yet/);
+  expect(warned()).toMatch(/warning: \/config slots\.other is ignored/);
   writeFileSync(join(data, 'patroni.dynamic.json'), '{');
   expect(warned()).toContain('the dynamic configuration was not checked');
 });
