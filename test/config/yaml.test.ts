@@ -68,3 +68,9 @@ describe('what is not YAML', () => {
     expect(() => parse('password: "geheim\nb: 1\n')).toThrow(/^(?![\s\S]*geheim)/);
   });
 });
+
+it('names a code fence that was pasted with the file', () => {
+  expect(() => parseYaml('```yaml\nscope: demo\n```\n', 'node.yml')).toThrow(
+    'line 1: found a Markdown code fence',
+  );
+});

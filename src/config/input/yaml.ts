@@ -50,6 +50,7 @@ const UNSEEN: readonly (readonly [RegExp, string])[] = [
   [/\0/, 'a zero byte; save the file as UTF-8'],
   [/^ *\t+[^\s#]/m, 'a tab in the indentation; use spaces'],
   [/[\u00a0\u2000-\u200b\u202f\u3000]/, 'a non-ASCII space; replace it with an ordinary space'],
+  [/^```/m, 'a Markdown code fence; remove the lines with ```'],
 ];
 
 /** The first of these, with its line. */
