@@ -21,6 +21,10 @@ function leavesWriters({ steps }: Decision, { postgres, memory }: Observation): 
 
 function* situations(): Generator<Observation> {
   yield* all();
+  yield given.replica({
+    settings: given.settings({ logicalSlots: [{ name: 'a', database: 'b', plugin: 'c' }] }),
+    postgres: given.running(given.standbySql(), { copyableSlots: { names: ['a'], since: 0 } }),
+  });
   yield* standbyCases.map(({ observation }) => observation);
 }
 
