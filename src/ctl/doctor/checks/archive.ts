@@ -103,6 +103,8 @@ function* checkMember(
 }
 
 function* checkGaps(facts: Facts, all: ReadonlyMap<string, ArchiveFacts>): Results {
+  // The remote cluster archives the WAL that a standby cluster replays.
+  if (statusOf(facts, leaderOf(facts) ?? '')?.role === 'standby_leader') return;
   const primary = all.get(leaderOf(facts) ?? '');
   if (primary === undefined)
     return yield {
