@@ -328,5 +328,9 @@ export function* all(): Generator<Observation> {
     postgres: given.running(given.primarySql({ walSenders: [walSender('n2')] })),
     memory: given.memory({ crashes: [3, 2, 1].map((ago) => given.NOW - ago) }),
   });
+  yield given.contender({
+    settings: given.settings({ clonesWithoutLeader: true }),
+    postgres: given.emptyDirectory(),
+  });
   yield* synchronousSituations();
 }
