@@ -276,7 +276,8 @@ export class LogicalSlotsWorker {
   }
 
   #connect(statementMs: number, database?: string): Session {
-    const settings = `-c statement_timeout=${statementMs} -c lock_timeout=0 -c search_path=pg_catalog`;
+    // Every advance would write two LOG entries. The daemon logs errors itself.
+    const settings = `-c statement_timeout=${statementMs} -c lock_timeout=0 -c search_path=pg_catalog -c log_min_messages=fatal`;
     return localSession(this.#parts, () => undefined, settings, database);
   }
 

@@ -1,0 +1,170 @@
+/** A subscriber of a permanent logical slot misses no row when the leader changes. The tests share one cluster, in order. */
+import { writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest';
+import {
+  Cluster,
+  Lab,
+  type Node,
+  PostgresServer,
+  SteadyWriter,
+  waitFor,
+} from '../../support/lab/index.ts';
+import { saidBy, tellOnFailure } from '../daemon/watching.ts';
+
+const WAIT_MS = 90_000;
+const TEST_MS = 300_000;
+const POLL = { timeout: WAIT_MS, interval: 250 };
+const LOGICAL = { type: 'logical', database: 'postgres', plugin: 'pgoutput' };
+
+let lab: Lab;
+let cluster: Cluster;
+let subscriber: PostgresServer;
+let writer: SteadyWriter;
+
+beforeAll(async () => {
+  lab = Lab.open();
+  const postgresql = { use_pg_rewind: true, parameters: { wal_level: 'logical' } };
+  const synchronous = { synchronous_mode: true, synchronous_mode_strict: true };
+  const dcs = { ttl: 15, loop_wait: 1, retry_timeout: 5, ...synchronous, postgresql };
+  cluster = await Cluster.start(lab, { dcs });
+  const parameters = { wal_retrieve_retry_interval: 200 };
+  subscriber = await PostgresServer.start(lab, { name: 'subscriber', parameters });
+  await cluster.healthy(WAIT_MS);
+  writer = await SteadyWriter.start({ port: cluster.haproxy.ports.primary, everyMs: 20 });
+}, TEST_MS);
+
+beforeEach(() => tellOnFailure(cluster.nodes));
+
+afterAll(async () => {
+  await writer?.stop();
+  await lab.close();
+});
+
+async function send(node: Node, method: string, path: string, body: object): Promise<void> {
+  const answer = await node.rest(path, { method, body, deadlineMs: WAIT_MS });
+  expect(answer.status, answer.text).toBe(200);
+}
+
+/** Undefined: the node has no such slot. */
+async function markOn(node: Node, slot: string): Promise<unknown> {
+  const sql = `SELECT pg_read_file('pg_replslot/' || slot_name || '/tenure', 0, 16, true) AS mark
+    FROM pg_replication_slots WHERE slot_name = $1`;
+  return (await node.query(sql, [slot]))[0]?.mark;
+}
+
+/** Waits for the copies and for a synchronous standby. */
+async function settled(): Promise<{ primary: Node; standby: Node }> {
+  const primary = await cluster.healthy(WAIT_MS);
+  for (const node of cluster.others(primary.name))
+    await expect.poll(() => markOn(node, 'sub'), POLL).toBe('safe');
+  await cluster.healthy(WAIT_MS);
+  const { name } = await waitFor('a synchronous standby', WAIT_MS, async () =>
+    (await cluster.members())?.find(({ role }) => role === 'sync_standby'),
+  );
+  return { primary, standby: cluster.node(name) };
+}
+
+async function subscriberCatchesUp(): Promise<void> {
+  await writer.acknowledges(20, WAIT_MS);
+  const ids = writer.acknowledged.map(({ id }) => id);
+  const missing = `SELECT unnest($1::bigint[]) AS id EXCEPT SELECT id FROM ${writer.table}`;
+  await expect.poll(() => subscriber.query(missing, [ids]), POLL).toEqual([]);
+}
+
+it(
+  'creates the slot without blocking the HA loop, and restarts each standby once',
+  async () => {
+    const primary = await cluster.healthy(WAIT_MS);
+    await primary.query(`CREATE PUBLICATION pub FOR TABLE ${writer.table}`);
+    const blocker = await primary.connect();
+    await blocker.query('BEGIN; SELECT txid_current()');
+    await send(primary, 'PATCH', '/config', { slots: { sub: LOGICAL, bare: null } });
+    await expect.poll(() => markOn(primary, 'sub'), POLL).toBeNull();
+    expect(await markOn(primary, 'bare')).toBeNull();
+    await send(primary, 'PATCH', '/config', { slots: { bare: null } });
+    await expect.poll(() => markOn(primary, 'bare'), POLL).toBeUndefined();
+    await blocker.end();
+    await settled();
+    for (const node of cluster.others(primary.name))
+      expect(saidBy(node).match(/restarting the standby to copy/g)).toHaveLength(1);
+
+    await subscriber.query(`CREATE TABLE ${writer.table} (id bigint PRIMARY KEY, at timestamptz)`);
+    await subscriber.query(`CREATE SUBSCRIPTION sub
+    CONNECTION 'host=127.0.0.1 port=${cluster.haproxy.ports.primary} user=postgres dbname=postgres'
+    PUBLICATION pub WITH (create_slot = false)`);
+    const state = 'SELECT srsubstate FROM pg_subscription_rel';
+    await expect.poll(() => subscriber.query(state), POLL).toEqual([{ srsubstate: 'r' }]);
+    await subscriberCatchesUp();
+  },
+  TEST_MS,
+);
+
+it.each(['ENABLE', 'DISABLE'])(
+  'misses no row in a switchover after ALTER SUBSCRIPTION %s',
+  async (state) => {
+    await subscriber.query(`ALTER SUBSCRIPTION sub ${state}`);
+    await writer.acknowledges(20, WAIT_MS);
+    const { primary, standby } = await settled();
+    await send(primary, 'POST', '/switchover', { leader: primary.name, candidate: standby.name });
+    await subscriber.query('ALTER SUBSCRIPTION sub ENABLE');
+    await subscriberCatchesUp();
+  },
+  TEST_MS,
+);
+
+it(
+  'misses no row in a failover although it is ahead, and the rewound primary gets a copy',
+  async () => {
+    const { primary } = await settled();
+    // The daemon is frozen first, so that it does not publish how far the subscriber gets.
+    primary.pause();
+    const senders =
+      "SELECT active_pid FROM pg_replication_slots WHERE slot_type = 'physical' AND active";
+    for (const { active_pid } of await primary.query(senders)) process.kill(active_pid, 'SIGSTOP');
+    await primary.query(`SET synchronous_commit = local;
+    INSERT INTO ${writer.table} (id) SELECT -generate_series(1, 1000)`);
+    const lost = `SELECT 1 FROM ${writer.table} WHERE id = -1`;
+    await expect.poll(() => subscriber.query(lost), POLL).toHaveLength(1);
+    await primary.killEverything();
+    await subscriberCatchesUp();
+    await primary.start();
+    expect(await (await settled()).primary.query(lost)).toEqual([]);
+    expect(saidBy(primary)).toContain('rewinding to');
+  },
+  TEST_MS,
+);
+
+it(
+  'drops unverified and removed slots, and recreates none that the new primary lacks',
+  async () => {
+    const { primary, standby } = await settled();
+    // Without feedback, a copy that is marked as new stays unverified.
+    await standby.query('ALTER SYSTEM SET hot_standby_feedback = off');
+    await standby.query('SELECT pg_reload_conf()');
+    await expect.poll(() => saidBy(standby), POLL).toMatch(/WARNING: .*check hot_standby_feedback/);
+    await writeFile(join(standby.dataDir, 'pg_replslot/sub/tenure'), 'unverified');
+    await primary.query("SELECT pg_create_logical_replication_slot('manual', 'pgoutput')");
+    await send(primary, 'PATCH', '/config', { pause: true, slots: { late: LOGICAL } });
+    await expect.poll(() => markOn(primary, 'late'), POLL).toBe('original');
+    await send(primary, 'POST', '/switchover', { leader: primary.name, candidate: standby.name });
+    await expect.poll(() => saidBy(standby), POLL).toMatch(/ERROR: logical slot late is missing/);
+    expect(await markOn(standby, 'late')).toBeUndefined();
+    const [server] = await standby.query('SHOW server_version_num');
+    const dropped = Number(server?.server_version_num) < 160_000;
+    expect(saidBy(standby).includes('ERROR: dropping logical slot sub before')).toBe(dropped);
+    await expect.poll(() => markOn(standby, 'sub'), POLL).toBe(dropped ? undefined : 'original');
+
+    await send(standby, 'PATCH', '/config', { pause: null });
+    await cluster.healthy(WAIT_MS);
+    await send(standby, 'PATCH', '/config', { slots: { manual: LOGICAL } });
+    await expect.poll(() => saidBy(standby), POLL).toMatch(/ERROR: logical slot manual exists on/);
+
+    await subscriber.query('ALTER SUBSCRIPTION sub DISABLE');
+    await send(standby, 'PATCH', '/config', { slots: null });
+    for (const node of cluster.nodes)
+      await expect.poll(() => markOn(node, 'sub'), POLL).toBeUndefined();
+    expect(await markOn(primary, 'manual')).toBeNull();
+  },
+  TEST_MS,
+);
