@@ -185,4 +185,17 @@ function decideFirst(seen: Observation): Decision {`,
       },
     ],
   },
+  {
+    name: 'standby-leader-promoted',
+    what: 'the winner of the leader race in a standby cluster is promoted',
+    within: 2,
+    modes: { standbyCluster: true },
+    edits: [
+      {
+        file: 'src/core/election/race.ts',
+        find: 'if (seen.settings.standbyCluster) {',
+        replace: "if (seen.name === '') {",
+      },
+    ],
+  },
 ];
