@@ -93,7 +93,7 @@ test('an unknown key, a log folder that cannot be: each is named, and the daemon
   node.configure({ postgresql: { pg_hbaa: ['typo'] }, favourite_colour: 'blue', log: { dir } });
   const mark = logMark(node);
   await node.start();
-  await logged(node, mark, /ERROR: log\.dir cannot be used, .*ENOTDIR/);
+  await logged(node, mark, /ERROR: log\.dir cannot be used; .*ENOTDIR/);
   await logged(node, mark, /WARNING: .*favourite_colour/);
   await logged(node, mark, /WARNING: .*postgresql\.pg_hbaa/);
   const alive = await waitFor('an answer of the daemon', 10_000, async () =>

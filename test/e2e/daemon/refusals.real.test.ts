@@ -151,7 +151,7 @@ describe('the data directory', () => {
   });
 
   test.each([
-    ['13', /was initialized by PostgreSQL 13, but .*postgres is PostgreSQL \d+ .*pg_upgrade/],
+    ['13', /was initialized by PostgreSQL 13, but .*postgres is PostgreSQL \d+; .*pg_upgrade/],
     ['12', /PostgreSQL 12 is not supported: Tenure works with 13 to/],
   ])('of PostgreSQL %s: nothing is removed', async (version, message) => {
     const node = await newcomer(`of-${version}`);

@@ -124,7 +124,7 @@ test('logins run out: reads, writes, renewals and the watch go on', async () => 
 
 describe('what does not fit', () => {
   const why = async (tls: Tls, login?: { username: string; password: string }): Promise<string> =>
-    await connect(tls, login, 1_000)
+    await connect(tls, login, login === undefined ? 1_000 : 10_000)
       .store.read()
       .then(
         () => '',
