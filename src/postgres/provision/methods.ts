@@ -12,7 +12,16 @@ import { liftNestedCopy, withoutDirectory } from './script-directory.ts';
 export type Parameters = readonly (readonly [name: string, value: string | null])[];
 
 /** How programs say that they wanted to create a directory. mkdir's reason may be translated. */
-const FOUND_DIRECTORY = /(?:file|directory|already) ?exists|EEXIST|^mkdir: /im;
+const FOUND_DIRECTORY = /(?:file|directory|already) ?exists|EEXIST|^mkdir: /i;
+
+/** A complaint about any other path, even one inside the data directory, does not count. */
+function refusesDataDir({ stdout, stderr }: RunResult, dataDir: string): boolean {
+  return `${stdout}\n${stderr}`.split('\n').some((line) => {
+    if (/data ?dir(?:ectory)? already exists/i.test(line)) return true;
+    const after = line.split(dataDir)[1];
+    return after !== undefined && !/^\/*[\w.-]/.test(after) && FOUND_DIRECTORY.test(line);
+  });
+}
 
 /**
  * Runs it to its end. Scripts written for Patroni may create the data directory, while others rely on
@@ -52,7 +61,7 @@ export async function runMethod(
     });
   let result = await attempt();
   const failed = result.exitCode !== 0 && !result.timedOut && !signal.aborted;
-  if (failed && FOUND_DIRECTORY.test(`${result.stdout}\n${result.stderr}`)) {
+  if (failed && refusesDataDir(result, places.dataDir)) {
     const first = result;
     const again = (): Promise<RunResult> => {
       log(

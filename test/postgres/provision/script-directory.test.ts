@@ -41,7 +41,7 @@ function restore(script: string): Promise<void> {
 
 it.each([
   ['cd data; cp -r ../base/* .', 1],
-  ['mkdir -m 755 data; cp -r base/* data', 2],
+  ['mkdir -m 755 $PWD/data; cp -r base/* data', 2],
   ['cp -r base data', 1],
   ['mv base data', 1],
 ])('restores with "%s"', async (script, count) => {
@@ -53,8 +53,11 @@ it.each([
 
 it.each([
   ['echo the backup does not exist >&2; exit 1', 1, []],
-  ['touch data/kept; mkdir data', 1, ['kept']],
-  ['mkdir base', 2, []],
+  ['touch data/kept; mkdir $PWD/data', 1, ['kept']],
+  ['mkdir $PWD/base', 1, []],
+  ['mkdir $PWD/data/a/b', 1, []],
+  ['mkdir $PWD/data; exit 1', 2, []],
+  ['echo data directory already exists; exit 1', 2, []],
 ])('keeps the directory when "%s" fails', async (script, count, left) => {
   await expect(restore(script)).rejects.toThrow('exit code 1');
   expect(readdirSync(dataDir)).toEqual(left);
@@ -64,6 +67,6 @@ it.each([
 it('never removes a link to the directory', async () => {
   dataDir = join(folder, 'link');
   symlinkSync('data', dataDir);
-  await expect(restore('mkdir link')).rejects.toThrow('mkdir');
+  await expect(restore('mkdir $PWD/link')).rejects.toThrow('mkdir');
   expect(readlinkSync(dataDir)).toBe('data');
 });
