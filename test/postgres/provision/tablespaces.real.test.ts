@@ -97,7 +97,7 @@ test('a copy that is killed again and again leaves nothing in the way of the nex
     },
     never,
   );
-  await expect(clone).rejects.toThrow(/pg_basebackup was ended by SIGKILL/);
+  await expect(clone).rejects.toThrow(/pg_basebackup was terminated by SIGKILL/);
   expect(kills).toBeGreaterThan(1);
   expect(readdirSync(space), 'it was killed too early to leave anything').not.toEqual([]);
   b = lab.restarted(b);
