@@ -40,10 +40,8 @@ export function storeAddress({ etcd3 }: Pick<Config, 'etcd3'>): Omit<StoreOption
     return address ? [`${protocol}//${addressText(address)}`] : [];
   });
   const { srv: domain, srv_suffix: suffix } = etcd3;
-  const srv =
-    domain === undefined
-      ? undefined
-      : { domain, ...given('suffix', suffix), httpsOnly: protocol === 'https:' };
+  const httpsOnly = protocol === 'https:' || (etcd3.cacert ?? etcd3.cert) !== undefined;
+  const srv = domain === undefined ? undefined : { domain, ...given('suffix', suffix), httpsOnly };
   return {
     urls,
     ...given('srv', srv),

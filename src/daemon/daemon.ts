@@ -355,12 +355,13 @@ export class Daemon {
     const configLog = named('config', this.#say);
     return async () => {
       await this.#listening.promise;
+      const url = apiUrl(config);
+      if (url !== apiUrl(this.#local)) await this.#checkUrlCanChange();
       const { listen } = restOptions(config);
       if (await this.#api?.move({ ...listen, tls: tls.rest })) {
         const where = `${addressText({ ...listen, host: listen.host || '*' })} (${tls.rest === null ? 'HTTP' : 'HTTPS'})`;
         named('api', this.#say)('info', `the REST API now listens on ${where}`);
       }
-      const url = apiUrl(config);
       if (url !== apiUrl(this.#local)) {
         this.#store.apiUrl = url;
         void recordDaemon(this.#config.tenure.state_dir, url);
@@ -375,6 +376,16 @@ export class Daemon {
       await this.#runtime.applyPolicy();
       this.#runtime.hint('reload');
     };
+  }
+
+  /** A leader in failsafe mode calls the published URLs, and is fenced if one does not answer. */
+  async #checkUrlCanChange(): Promise<void> {
+    if (!this.#policy.settings.failsafeMode) return;
+    await this.#store.read().catch(() => {
+      throw new Error(
+        'the REST URL cannot change in failsafe mode while etcd is unreachable; reload again when etcd is back',
+      );
+    });
   }
 }
 

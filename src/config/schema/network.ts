@@ -172,7 +172,7 @@ export const etcd3Schema = z
       key: file('Unencrypted private key for cert (PEM). Default: read from cert.'),
       srv: dnsName().meta({
         description:
-          'Fully qualified domain whose SRV records name the etcd members. The first of _etcd-client-ssl, _etcd-client, _etcd-ssl, _etcd, _etcd-server-ssl and _etcd-server that has records is used; with protocol https, only the ssl names. The lookup is repeated when no member responds. If it finds nothing at startup, url, hosts or host is used.',
+          'Fully qualified domain whose SRV records name the etcd members. The first of _etcd-client-ssl, _etcd-client, _etcd-ssl, _etcd, _etcd-server-ssl and _etcd-server that has records is used; with protocol https, cacert or cert, only the ssl names. The lookup is repeated when no member responds. If it finds nothing at startup, url, hosts or host is used.',
       }),
       srv_suffix: dnsName().meta({
         description:

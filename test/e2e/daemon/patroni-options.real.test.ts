@@ -69,6 +69,31 @@ test('a reload to an occupied restapi.listen keeps the previous address', async 
   expect(await memberKey()).not.toContain(taken);
 });
 
+test('in failsafe mode a reload keeps the REST address while etcd is unreachable', async () => {
+  const failsafe = (on: boolean) =>
+    primary.rest('/config', { method: 'PATCH', body: { failsafe_mode: on }, deadlineMs: 20_000 });
+  await failsafe(true);
+  const list = async () => (await cluster.etcd.get('/service/demo/failsafe'))?.value;
+  await expect.poll(list, POLL).toContain(replica.name);
+  const { restapi } = replica.config;
+  const address = `127.0.0.1:${await lab.port()}`;
+  const mark = logMark(replica);
+  replica.configure({ restapi: { listen: address, connect_address: address } });
+  cluster.etcd.member(0).pause();
+  try {
+    replica.daemon?.signal('SIGHUP');
+    expect(await logged(replica, mark, /reload failed|now listens/)).toContain(
+      'while etcd is unreachable',
+    );
+    expect((await replica.rest('/patroni')).status).toBe(200);
+  } finally {
+    cluster.etcd.member(0).resume();
+    replica.configure({ restapi });
+  }
+  await expect.poll(async () => (await failsafe(false)).status, POLL).toBe(200);
+  ({ primary, replica } = await pair(cluster));
+});
+
 test('a reload moves the REST API and switches between HTTP and HTTPS', async () => {
   const postmaster = primary.postmaster();
   const address = `127.0.0.1:${await lab.port()}`;

@@ -85,8 +85,9 @@ it('prefers ssl records and connects with the configured certificates', async ()
   expect(await read()).toBe('secure');
 });
 
-it('ignores records without TLS when the protocol is https', async () => {
-  const read = await reader({ [CLIENT]: [port] }, { protocol: 'https' });
+it.each(['protocol', 'cacert'])('ignores records without TLS when %s asks for TLS', async (key) => {
+  const value = key === 'protocol' ? 'https' : new Authority(lab.path('tls')).file;
+  const read = await reader({ [CLIENT]: [port] }, { [key]: value });
   await expect
     .poll(() => read(500).catch(String), { timeout: 20_000 })
     .toContain(
