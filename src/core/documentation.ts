@@ -53,6 +53,8 @@ export const RULES_BY_SUBJECT: Readonly<Record<string, Readonly<Record<string, E
     },
     'standby.catch-up':
       'A member that lacks the WAL to start or to be elected streams it from the remote cluster.',
+    'standby.bypass':
+      'A replica that gets no WAL from the standby leader catches up from the remote primary.',
     'standby.raise':
       'The standby leader is restarted because a parameter is lower than on the remote primary.',
     'standby.demote': {

@@ -1,9 +1,12 @@
 /** Starts, rewinds or clones any member of a standby cluster. All are rewound from the remote primary. */
+
 import { ownCandidacy } from '../election/race.ts';
 import { pauseAfterEarlyEnds } from '../memory/crash-loop.ts';
+import { hasMoreToReplay } from '../memory/replay.ts';
 import { DIVERGED } from '../model/job-texts.ts';
 import type { Decision, Job, Known, Upstream } from '../model/model.ts';
 import { isInconclusive } from '../model/server.ts';
+import { walPosition } from '../model/wal-position.ts';
 import { cloneJob, cloneSource, pauseAfterFailure } from '../replica/bootstrap.ts';
 import { followUpstream } from '../replica/cascading.ts';
 import { idleRewind, lostWay } from '../replica/following.ts';
@@ -17,17 +20,26 @@ import {
   type Situation,
   unknownMember,
 } from '../situation.ts';
-import { compareWithUpstream, isFreshCopy, remoteSource, remoteUpstream } from './remote.ts';
+import {
+  compareWithUpstream,
+  isFreshCopy,
+  remoteSource,
+  remoteUpstream,
+  streamsFrom,
+} from './remote.ts';
 
 const SOON_MS = 250;
 /** A standby is briefly without a stream whenever its upstream changes, ms. */
 export const NOT_STREAMING_MS = 1000;
 /** A start or a leader race that takes longer may be waiting for WAL, ms. */
 export const WAITING_MS = 5000;
+/** How long a replica waits for WAL from a standby leader that is ahead, ms. */
+const BYPASS_MS = 30_000;
 
 export const standbyRejoin: readonly Rule[] = [
   { id: 'standby.start', when: stopped },
   { id: 'standby.diverged', when: diverged },
+  { id: 'standby.bypass', when: bypassLeader },
 ];
 
 /** Whom this member streams from once it runs. */
@@ -128,6 +140,27 @@ function diverged(s: Situation): Decision | null {
       ? lostWay({ ...s, otherLeader: unknownMember(remote.name) })
       : null;
   return lost && { ...lost, rule: 'standby.diverged' };
+}
+
+/** A standby leader that was cloned or rewound lacks older WAL, which the remote primary may still have. */
+function bypassLeader(s: Situation): Decision | null {
+  const { seen, otherLeader, sql } = s;
+  const { now, memory, upstream, postgres } = seen;
+  if (otherLeader === null || sql === null || !runsAsStandby(s) || seen.settings.paused)
+    return null;
+  const source = remoteSource(seen);
+  if (source === null || (walPosition(sql) ?? 0) >= (otherLeader.position ?? 0)) return null;
+  const idleMs = now - Math.max(memory.notStreamingSince ?? now, memory.replay?.movedAt ?? 0);
+  const stuck = idleMs >= BYPASS_MS && !hasMoreToReplay(memory.replay, now, sql);
+  const available = seen.remote !== undefined && upstream.known && upstream.value.hasWal !== false;
+  if (!streamsFrom(postgres, source) && !(stuck && available)) return null;
+  return decision(
+    seen,
+    'standby.bypass',
+    `streaming from ${source.name} until this standby has caught up with ${otherLeader.name}`,
+    [{ do: 'follow', upstream: remoteUpstream(seen, source) }],
+    1000,
+  );
 }
 
 /** Without a leader to stream from, a member gets the WAL to finish its start, or to be eligible, from the remote cluster. */

@@ -85,6 +85,9 @@ const removed = set({ standbyCluster: false });
 const sync = { leader: 'n1', standbys: ['n3'], quorum: 0, modRevision: 7 };
 const failover = { leader: 'n1', candidate: 'n2', scheduledAt: null, modRevision: 9 };
 const demotion = { leader: 'n1', floorLsn: 5000, timeline: 1, candidate: null, modRevision: 9 };
+const leaderAhead = keys({
+  members: [given.member('n1', { role: 'standby_leader', position: 9000 })],
+});
 const NONE = 'no remote server';
 
 const follows = (name: string, remote: 'leader' | 'replica' = 'leader'): ExpectedStep => ({
@@ -371,5 +374,24 @@ export const cases: readonly Case[] = [
     rule: 'standby.unknown-config',
     steps: [],
     because: 'nobody has removed the section',
+  },
+  {
+    given: 'a replica that gets nothing from its leader',
+    observation: replica(
+      cutOff,
+      leaderAhead,
+      answers(R8),
+      knows({ notStreamingSince: given.NOW - 30_000 }),
+    ),
+    rule: 'standby.bypass',
+    steps: [follows('r8', 'replica')],
+    because: 'the remote primary has the WAL',
+  },
+  {
+    given: 'the same replica, caught up',
+    observation: replica({ postgres: given.running(given.standbySql('r8')) }),
+    rule: 'follow.steady',
+    steps: [{ do: 'follow', upstream: { name: 'n1' } }],
+    because: 'one stream between the sites is enough',
   },
 ];

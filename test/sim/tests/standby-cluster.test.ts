@@ -3,8 +3,21 @@ import { simulate } from '../batch.ts';
 import type { FaultKind } from '../fault-kinds.ts';
 import { generate, type Modes } from '../schedule.ts';
 
+const MIXED: readonly FaultKind[] = [
+  'store wiped',
+  'node crash',
+  'disk lost',
+  'reinitialize',
+  'switchover',
+  'pause',
+  'key deleted',
+];
+
 it.each<[string, readonly FaultKind[], Partial<Modes>]>([
   ['any-faults', [], {}],
+  // Members are cloned at different times, and the new standby leader lacks WAL that one of them needs.
+  ['2-7', MIXED, {}],
+  ['2-49', MIXED, {}],
   ['elections', ['node crash', 'isolate', 'switchover'], {}],
   ['emptied', ['store wiped', 'key deleted', 'daemon crash'], {}],
   ['outages', ['store outage', 'cut off store'], { failsafe: true }],
