@@ -8,6 +8,8 @@ import { memberNamed, type Situation, upstreamOf } from '../situation.ts';
 import { DETECTS_CONFLICTS, NOT_VERIFIED } from './logical-plan.ts';
 import { isRemoved } from './ownership.ts';
 
+const ANSWERS_SOON = ['running', 'starting', 'restarting'];
+
 /** Whether this member, as a standby, keeps copies of the logical slots. */
 export function keepsCopies({ useSlots, standbyCluster, tags }: Settings): boolean {
   return useSlots && !standbyCluster && !tags.nofailover && !tags.nostream;
@@ -29,8 +31,10 @@ export function logicalTask(s: Situation, sql: SqlFacts): LogicalSlotsTask | nul
   if (unwanted.length === 0 && (slots.length === 0 || role === 'none')) return null;
   const primary = otherLeader && !seen.settings.standbyCluster ? upstreamOf(otherLeader) : null;
   const published = cluster.status.slots;
+  // On the first timeline no leader change can have lost a slot.
+  const asks = role === 'primary' && sql.timeline !== 1;
   const standbys = cluster.members
-    .filter(({ name, state }) => role === 'primary' && name !== seen.name && state === 'running')
+    .filter(({ name, state }) => asks && name !== seen.name && ANSWERS_SOON.includes(state))
     .flatMap((member) => upstreamOf(member) ?? []);
   const mayDrop = !paused;
   return { role, slots, published, primary, standbys, feedbackSlot, unwanted, ignore, mayDrop };
@@ -62,9 +66,13 @@ function feedbackSlotOf({ seen, cluster, otherLeader }: Situation, sql: SqlFacts
 /** Copies that would skip changes or decode them wrongly after a promotion, each with the reason. */
 export function unsafeCopies({ seen, cluster }: Situation, sql: SqlFacts): Record<string, string> {
   const end = Math.max(sql.receiveLsn ?? 0, sql.replayLsn ?? 0);
+  // A former primary's slot is a copy like any other once it has replayed another leader's WAL.
+  const followed = cluster.timelines?.claims.some(
+    ([timeline, name]) => timeline === sql.timeline && name !== seen.name,
+  );
   const unsafe: Record<string, string> = {};
   for (const { name, mark, confirmedLsn } of sql.slots) {
-    if (mark === undefined || mark === 'original') continue;
+    if (mark === undefined || (mark === 'original' && !followed)) continue;
     const confirmed = Math.max(confirmedLsn ?? 0, cluster.status.slots[name] ?? 0);
     const verified = mark === 'safe' && seen.settings.useSlots;
     if (confirmed > end)

@@ -332,7 +332,15 @@ export function slotsStatus(seen: Observation): SlotsStatus {
     settings.logicalSlots?.some((slot) => slot.name === name),
   );
   const retainSlots = retainedSlots(seen);
-  const permanentSlots = retainSlots.filter((name) => settings.permanentSlots.includes(name));
+  // The first release reads only retain_slots to know which members an election waits for.
+  const mixed =
+    cluster.known &&
+    cluster.value.members.some(
+      ({ tenure }) => tenure !== null && tenure.standbyCluster === undefined,
+    );
+  const permanentSlots = retainSlots.filter(
+    (name) => !mixed && settings.permanentSlots.includes(name),
+  );
   return {
     slots: { ...Object.fromEntries(lost), ...publishedSlots(seen) },
     retainSlots,

@@ -52,7 +52,7 @@ export async function primarySlots(
   return found.inRecovery || found.systemIdentifier !== systemIdentifier ? null : found;
 }
 
-/** The members that have a slot of this name, among those that answer. */
+/** The members that have a slot of this name. @throws PostgresError one does not answer */
 export async function holdersOf(
   { upstreams }: Parts,
   name: string,
@@ -60,9 +60,7 @@ export async function holdersOf(
 ): Promise<readonly string[]> {
   const sql = forSlot(name, 'slot_type AS answer');
   const answers = await Promise.all(
-    members.map((member) =>
-      upstreams.select(member, sql, QUERY_MS, { waitForLogin: true }).catch(() => null),
-    ),
+    members.map((member) => upstreams.select(member, sql, QUERY_MS, { waitForLogin: true })),
   );
   return members
     .filter((_member, index) => answers[index] === 'logical')

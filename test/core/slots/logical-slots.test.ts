@@ -94,7 +94,13 @@ it.each<[string, Partial<SlotFacts>, Scene, boolean]>([
   ['an unverified copy on 16', { mark: 'unverified' }, { sql: { serverVersion: 160_000 } }, false],
   ['a copy beyond the WAL', { confirmedLsn: 101 }, {}, true],
   ['a consumer beyond the WAL', {}, { cluster: published(101) }, true],
-  ["a former primary's own slot", { mark: 'original' }, {}, false],
+  ["a former primary's own slot", { mark: 'original' }, { cluster: { timelines: null } }, false],
+  [
+    'the same after following another leader',
+    { mark: 'original' },
+    { sql: { timeline: 2 }, cluster: { timelines: { claims: [[2, 'n1']], modRevision: 1 } } },
+    true,
+  ],
 ])('promotion with %s', (_what, slot, scene, dropped) => {
   const [step] = firstSlots(
     standby({ ...scene, sql: { ...scene.sql, slots: [{ ...COPY, ...slot }] } }),
@@ -133,13 +139,16 @@ it('unknown slots are dropped only with drop_unknown_slots', () => {
 it('/status keeps a lost logical slot, and lists permanent member slots apart', () => {
   const seen = given.leader({
     settings: given.settings({ logicalSlots, permanentSlots: ['n1'] }),
-    cluster: { known: true, value: given.cluster(published(20)) },
+    cluster: { known: true, value: given.cluster({ ...published(20), members: [] }) },
   });
   const text = encodeStatus({ optime: 100, ...slotsStatus(seen) });
   expect(JSON.parse(text).retain_slots ?? []).not.toContain('n1');
   const status = decodeStatus(text, undefined, expect.unreachable, expect.unreachable);
   expect(status.slots.cdc).toBe(20);
   expect(status.retainSlots).toContain('n1');
+  const members = [given.member('n2', { tenure: { version: '0.1.0', incarnation: null } })];
+  const cluster = { known: true, value: given.cluster({ members }) } as const;
+  expect(slotsStatus({ ...seen, cluster }).permanentSlots).toBeUndefined();
 });
 
 it('a leader in failsafe mode advances the slot of a cascading member', () => {
