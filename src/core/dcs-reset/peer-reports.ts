@@ -76,7 +76,7 @@ export function withTold(
 }
 
 /** Until then a member that goes by the store before this one has read the present one, ms. */
-const NOTICED_MS = 5000;
+export const NOTICED_MS = 5000;
 
 export interface FormerStore {
   /** Nobody leads by it any more, monotonic ms. */

@@ -12,6 +12,7 @@ import { decision, runsAsPrimary, runsAsStandby, type Situation } from '../situa
 import { newestSync } from '../sync/eligibility.ts';
 import { recordedTimeline } from '../timeline/reservations.ts';
 import { isAmong } from './detection.ts';
+import { mayBeOvertaken, READING_AGAIN } from './overtaken-read.ts';
 import { formerStore } from './peer-reports.ts';
 
 const SOON_MS = 200;
@@ -139,6 +140,8 @@ export function awaitFormerLeader({ seen }: Situation): Decision | null {
     peers.length > 0 && peers.every(({ answer }) => answer.known) && livePrimary(peers) === null;
   if (quiet && (leader === null || leader === name || peers.some((peer) => peer.name === leader)))
     return null;
+  if (mayBeOvertaken(seen))
+    return { ...decision(seen, 'campaign.new-store', READING_AGAIN, [], SOON_MS), level: 'info' };
   return decision(
     seen,
     'campaign.new-store',
