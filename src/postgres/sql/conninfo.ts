@@ -66,7 +66,21 @@ export function primaryConninfo(
     ['gssencmode', user.gssencmode ?? 'prefer'],
     ['channel_binding', user.channel_binding ?? 'prefer'],
     ...(majorVersion >= 17 ? [['sslnegotiation', user.sslnegotiation ?? 'postgres'] as const] : []),
+    ...environmentOverrides(user),
   ]);
+}
+
+/**
+ * libpq takes missing keywords from the environment, where a password beats the password file and an address beats
+ * `host`. Even an empty keyword prevents that, so the variables can stay set for archive_command and scripts.
+ */
+function environmentOverrides(user: Credentials): (readonly [string, string])[] {
+  const { PGSERVICE, PGPASSWORD, PGHOSTADDR, PGTARGETSESSIONATTRS } = process.env;
+  const words: [string, string][] = [];
+  if ((PGSERVICE || PGPASSWORD) && user.password !== undefined) words.push(['password', '']);
+  if (PGSERVICE || PGHOSTADDR) words.push(['hostaddr', '']);
+  if (PGSERVICE || PGTARGETSESSIONATTRS) words.push(['target_session_attrs', 'any']);
+  return words;
 }
 
 function sslWords(user: Credentials): (readonly [string, string])[] {
@@ -134,6 +148,7 @@ export function toolConninfo(
     ...given('gssencmode'),
     ...given('channel_binding'),
     ...given('sslnegotiation'),
+    ...environmentOverrides(user),
     ...more,
   ]);
 }

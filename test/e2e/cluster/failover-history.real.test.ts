@@ -22,10 +22,15 @@ beforeAll(async () => {
     nodes: 2,
     etcd: 1,
     haproxy: false,
+    // The standby must stream although PostgreSQL inherits these.
+    env: { PGPASSWORD: 'not the replication password', PGTARGETSESSIONATTRS: 'standby' },
     dcs: { ttl: TTL_MS / 1000, retry_timeout: 4 },
   });
-  for (const node of cluster.nodes)
-    node.configure({ postgresql: { basebackup: { 'max-rate': '3M', checkpoint: 'fast' } } });
+  const postgresql = {
+    basebackup: { 'max-rate': '3M', checkpoint: 'fast' },
+    pg_hba: ['host all all samenet trust', 'host replication all samenet scram-sha-256'],
+  };
+  for (const node of cluster.nodes) node.configure({ postgresql });
   [first, second] = cluster.nodes as [Node, Node];
   await first.start();
   await cluster.waitForPrimary({ deadlineMs: DEADLINE_MS });
