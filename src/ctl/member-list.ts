@@ -10,7 +10,8 @@ import { CtlError, type Session } from './session.ts';
 /** How long etcd may take before another source is used. */
 export const ETCD_WAIT_MS = 1000;
 
-export type ListedMember = Pick<Member, 'name' | 'apiUrl' | 'role'>;
+export type ListedMember = Pick<Member, 'name' | 'apiUrl' | 'role'> &
+  Partial<Pick<Member, 'pendingRestartReason'>>;
 
 export interface MemberList {
   readonly members: readonly ListedMember[];
@@ -55,6 +56,7 @@ async function fromLocalMember(session: Session, etcdError: string): Promise<Mem
   const members = known.map((member) => ({
     name: member.name,
     apiUrl: member.api_url,
+    ...(member.pending_restart_reason && { pendingRestartReason: member.pending_restart_reason }),
     role: member === leader ? leaderRole : 'replica',
   }));
   if (!members.some((member) => member.name === name))

@@ -31,6 +31,7 @@ export function reportText({
   findings,
   unchecked,
   passed,
+  partlyPassed,
 }: Report): string {
   const incomplete = new Set(unchecked.flatMap(({ checks }) => checks)).size;
   return [
@@ -40,11 +41,18 @@ export function reportText({
       `  Reason:  ${reason}`,
       '',
     ]),
-    `Passed: ${passed.join(', ') || 'none'}`,
+    ...passedLines(passed, partlyPassed),
     `Cluster ${cluster}: ${count(errors, 'error')}, ${count(warnings, 'warning')}, ${count(incomplete, 'incomplete check')}`,
   ]
     .map((line) => line.replace(/\p{Cc}/gu, hexEscape))
     .join('\n');
+}
+
+function passedLines(fully: readonly string[], partly: readonly string[]): string[] {
+  const lines: string[] = [];
+  if (fully.length > 0) lines.push(`Passed: ${fully.join(', ')}`);
+  if (partly.length > 0) lines.push(`Passed on the members that answered: ${partly.join(', ')}`);
+  return lines.length > 0 ? lines : ['Passed: none'];
 }
 
 function findingLines({ id, severity, member, problem, impact, remedy }: Finding): string[] {

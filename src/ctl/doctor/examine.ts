@@ -10,7 +10,7 @@ import { checkRewind } from './checks/rewind.ts';
 import { checkSettings } from './checks/settings.ts';
 import { checkSlots } from './checks/slots.ts';
 import { checkTiming } from './checks/timing.ts';
-import type { Facts, Finding, Results, Unchecked } from './facts.ts';
+import { type Facts, type Finding, type Results, type Unchecked, whySilent } from './facts.ts';
 
 const CHECKS: Readonly<Record<string, (facts: Facts) => Results>> = {
   failover: checkFailover,
@@ -35,16 +35,33 @@ export interface Report {
   readonly unchecked: readonly (Unchecked & { readonly checks: readonly string[] })[];
   /** The checks that ran in full and found nothing. */
   readonly passed: readonly string[];
+  /** The checks that found nothing and lack only the members whose daemons gave no answer. */
+  readonly partlyPassed: readonly string[];
 }
+
+/** As errors, these prevent a failover and are the likely cause of other findings. */
+const isEtcdOutage = ({ id }: Finding): boolean => id === 'etcd.unreachable' || id === 'etcd.alarm';
 
 export function examine(facts: Facts): Report {
   // Keyed by content: several members may report the same fault of the cluster.
   const findings = new Map<string, Finding>();
   const unchecked = new Map<string, Report['unchecked'][number]>();
   const passed: string[] = [];
+  const partlyPassed: string[] = [];
+  const anyDiagnosed = facts.members.some(({ diagnostics }) => diagnostics.known);
   for (const [name, check] of Object.entries(CHECKS)) {
-    const results = [...check(facts)];
+    // One reason for a silent member, so that it is listed once.
+    const results = [...check(facts)].map((result) =>
+      'id' in result
+        ? result
+        : { member: result.member, reason: whySilent(facts, result.member) ?? result.reason },
+    );
     if (results.length === 0) passed.push(name);
+    else if (
+      anyDiagnosed &&
+      results.every((one) => !('id' in one) && whySilent(facts, one.member) !== null)
+    )
+      partlyPassed.push(name);
     for (const result of results) {
       const key = JSON.stringify(result);
       if ('id' in result) findings.set(key, result);
@@ -57,12 +74,15 @@ export function examine(facts: Facts): Report {
   }
   const errors = [...findings.values()].filter(({ severity }) => severity === 'error');
   const warnings = [...findings.values()].filter(({ severity }) => severity === 'warning');
+  const outages = errors.filter(isEtcdOutage);
+  const holds = (check: string): boolean => check !== 'failover' || outages.length === 0;
   return {
     cluster: facts.scope,
     errors: errors.length,
     warnings: warnings.length,
-    findings: [...errors, ...warnings],
+    findings: [...outages, ...errors.filter((error) => !isEtcdOutage(error)), ...warnings],
     unchecked: [...unchecked.values()],
-    passed,
+    passed: passed.filter(holds),
+    partlyPassed: partlyPassed.filter(holds),
   };
 }

@@ -25,6 +25,10 @@ export interface MemberFacts {
   readonly unreachable?: true;
   /** An expired REST certificate prevents the very request that would report it. */
   readonly tlsFailure?: string;
+  /** It has no member key, so it was not asked. */
+  readonly unlisted?: true;
+  /** The names of the settings that wait for a restart. */
+  readonly pendingSettings?: readonly string[];
 }
 
 export interface Step {
@@ -80,6 +84,13 @@ export function statusOf({ status }: Facts, name: string): MemberStatus | undefi
 export function diagnosticsOf({ members }: Facts, name: string): Diagnostics | undefined {
   const found = members.find((member) => member.name === name)?.diagnostics;
   return found?.known ? found.value : undefined;
+}
+
+/** Why the member's daemon gave no answer. Null: it answered, if only with a refusal. */
+export function whySilent({ members }: Facts, name: string | null): string | null {
+  const member = members.find((one) => one.name === name);
+  if (member === undefined || member.diagnostics.known) return null;
+  return member.unreachable || member.unlisted ? member.diagnostics.why : null;
 }
 
 export function settingOf(member: Diagnostics | undefined, name: string): string | undefined {

@@ -37,7 +37,14 @@ async function askMembers(session: Session): Promise<Pick<Facts, 'leader' | 'sta
     );
   const [statuses, members] = await Promise.all([
     Promise.all(list.members.map((member) => clusterStatusOf(session, member))),
-    Promise.all(list.members.map((member) => askMember(session, member))),
+    Promise.all(
+      list.members.map(
+        async (member): Promise<MemberFacts> => ({
+          ...(await askMember(session, member)),
+          pendingSettings: Object.keys(member.pendingRestartReason ?? {}),
+        }),
+      ),
+    ),
   ]);
   const leader = list.leader?.name ?? null;
   const rank = ({ etcd, source }: ClusterStatus): number =>
@@ -45,7 +52,7 @@ async function askMembers(session: Session): Promise<Pick<Facts, 'leader' | 'sta
   const [status] = statuses.filter((one) => one !== null).sort((a, b) => rank(b) - rank(a));
   for (const { name } of status?.members ?? [])
     if (!members.some((member) => member.name === name))
-      members.push({ name, diagnostics: unknown('it has no member key in etcd') });
+      members.push({ name, diagnostics: unknown('it has no member key in etcd'), unlisted: true });
   return {
     leader:
       leader === null && list.caveat !== null

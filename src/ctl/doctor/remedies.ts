@@ -82,8 +82,12 @@ export function askWhy(facts: Facts, ...members: readonly string[]): Step {
 }
 
 export function restartPending(facts: Facts, member: string): Step {
+  const warning =
+    statusOf(facts, member)?.role === 'primary'
+      ? ' (it is the primary: writes fail until it is back)'
+      : '';
   return step(
-    `Restart PostgreSQL on ${member}`,
+    `Restart PostgreSQL on ${member}${warning}`,
     tenurectl(facts, 'restart', [member], ['--pending']),
   );
 }

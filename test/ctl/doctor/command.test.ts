@@ -6,7 +6,7 @@ import { reportText } from '../../../src/ctl/doctor/command.ts';
 import { examine } from '../../../src/ctl/doctor/examine.ts';
 import { shell, tenurectl } from '../../../src/ctl/doctor/remedies.ts';
 import { Scene } from '../scene.ts';
-import { diagnostics, factsWith } from './facts.ts';
+import { diagnostics, endpoint, factsWith, known, UNKNOWN } from './facts.ts';
 
 it.each([
   ['Patroni or an older Tenure', { status: 501 }, 0],
@@ -44,4 +44,30 @@ it('sends no control character to the terminal', () => {
   expect(reportText(examine(factsWith({ facts: { scope: 'a\u001b[2J' } })))).toContain(
     'Cluster a\\x1b[2J: 0 errors',
   );
+});
+
+it('puts an etcd outage first, and neither passes failover nor starts a daemon that answered', () => {
+  const both = { etcd: [endpoint({ readMs: UNKNOWN })] };
+  expect(examine(factsWith({ both })).passed).not.toContain('failover');
+  const report = examine(factsWith({ both, primary: { server: null, stale: 'stopped' } }));
+  expect(report.findings[0]?.id).toBe('etcd.unreachable');
+  expect(reportText(report)).not.toContain('Start the daemon');
+});
+
+it('names the pending settings, and warns before a restart of the primary', () => {
+  const facts = factsWith({ primary: { pendingRestart: true } });
+  const members = facts.members.map((one) => ({ ...one, pendingSettings: ['shared_buffers'] }));
+  expect(reportText(examine({ ...facts, members }))).toMatch(
+    /shared_buffers.*n1 .it is the primary/s,
+  );
+});
+
+it('reports a dead member once, and what passed on the others', () => {
+  const facts = factsWith({ n1: { logins: known([]) }, standby: { server: null, stale: 'down' } });
+  const members = facts.members.with(1, { name: 'n2', diagnostics: UNKNOWN, unreachable: true });
+  const text = reportText(examine({ ...facts, members }));
+  expect(text.match(/NOT CHECKED .* on n2/g)).toHaveLength(1);
+  expect(text).toContain('Start the daemon on n2');
+  expect(text).toContain('Passed on the members that answered: etcd, hba');
+  expect(text).not.toContain('Passed: none');
 });

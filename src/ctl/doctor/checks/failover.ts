@@ -9,6 +9,7 @@ import {
   need,
   type Results,
   step,
+  whySilent,
 } from '../facts.ts';
 import { askWhy, editLocalFile, tenurectl } from '../remedies.ts';
 
@@ -79,7 +80,10 @@ function* checkMember(
         name === leader
           ? 'The leader may not be accepting writes.'
           : 'It cannot take over from the primary.',
-      remedy: [step(`Start the daemon on ${name} if it is not running.`), askWhy(facts)],
+      remedy:
+        whySilent(facts, name) === null
+          ? [askWhy(facts, name)]
+          : [step(`Start the daemon on ${name} if it is not running.`), askWhy(facts)],
     };
   else if (
     leader !== null &&

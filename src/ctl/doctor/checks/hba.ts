@@ -67,7 +67,7 @@ function* checkLogins(facts: Facts, source: Diagnostics): Results {
     if (tried.length === 0)
       yield {
         member: name,
-        reason: 'logins to it were not tried by members that do not know its address',
+        reason: `logins to ${name} were not tested from every member: its PostgreSQL address is unknown there`,
       };
     const address = tried.find((login) => login.address !== null)?.address ?? null;
     for (const login of tried)

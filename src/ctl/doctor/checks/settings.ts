@@ -32,7 +32,7 @@ export function* checkSettings(facts: Facts): Results {
         id: 'settings.pending-restart',
         severity: 'warning',
         member: name,
-        problem: 'Changed settings wait for a restart of PostgreSQL.',
+        problem: `Changed settings wait for a restart of PostgreSQL: ${pendingNames(facts, name)}.`,
         impact: 'They take effect unplanned at the next crash or switchover.',
         remedy: [restartPending(facts, name)],
       };
@@ -43,6 +43,11 @@ export function* checkSettings(facts: Facts): Results {
     reference ??= member;
     for (const entry of Object.entries(settings)) yield* compare(facts, reference, member, entry);
   }
+}
+
+function pendingNames({ members }: Facts, member: string): string {
+  const names = members.find(({ name }) => name === member)?.pendingSettings;
+  return names?.join(', ') || 'see pending_restart in pg_settings';
 }
 
 function* compare(
