@@ -19,3 +19,12 @@ export interface FailoverRecord {
   /** False: `bytesLost` is a lower bound, from the old primary's last published LSN. */
   readonly bytesLostExact: boolean;
 }
+
+const FIRST_PHASES: readonly string[] = ['lease expiry', 'shutdown', 'primary down'];
+
+/** The duration of the whole change. Null: its start was not observed. */
+export function totalMs(phases: FailoverRecord['phases']): number | null {
+  return FIRST_PHASES.includes(phases[0]?.name ?? '')
+    ? phases.reduce((sum, { ms }) => sum + ms, 0)
+    : null;
+}

@@ -11,7 +11,7 @@ type StatusView = (status: ClusterStatus) => Fields;
 const NO_MONITOR = 'This server does not collect the cluster status.';
 const BAD_LIMIT = 'limit must be a positive integer';
 
-const HistoryQuery = z.object({
+const HistoryQuery = z.strictObject({
   limit: z
     .string(BAD_LIMIT)
     .regex(/^[1-9]\d*$/, BAD_LIMIT)
@@ -71,7 +71,10 @@ export const MONITORING_ROUTES: readonly Route[] = [
     handle: withSchema(HistoryQuery, ({ operator }, query) =>
       answer(operator, (status) => views.failoverHistory(status, query)),
     ),
-    responses: { ...inAnyState(schemas.failoverHistory), 400: 'A parameter is invalid.' },
+    responses: {
+      ...inAnyState(schemas.failoverHistory),
+      400: 'A parameter is unknown or invalid.',
+    },
   },
   {
     kind: 'write',

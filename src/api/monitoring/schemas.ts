@@ -95,7 +95,7 @@ export const failoverHealth = () =>
     primary: node().nullable(),
     standbys: z.array(
       node().extend({
-        promotionEligible: z.boolean(),
+        promotionEligible: z.boolean().describe('Also false while eligibility is unknown.'),
         reason: text().describe('Why the standby is not eligible.'),
         lagBytes: amount(),
       }),
@@ -128,5 +128,7 @@ export const failoverMetrics = () =>
     healthyStandbys: z.number(),
     totalStandbys: z.number(),
     lastFailoverAt: time(),
-    averageFailoverMs: amount().describe('Over the failovers in the history that have phases.'),
+    averageFailoverMs: amount().describe(
+      'Over the failovers in the history whose start was observed.',
+    ),
   });

@@ -1,5 +1,6 @@
 /** The bodies of the monitoring routes: pure functions of the cluster status. Null means unknown. */
 import type { ClusterStatus, MemberStatus } from '../../protocol/cluster-status.ts';
+import { totalMs } from '../../protocol/failover-record.ts';
 import { isAnswering, isPrimaryHealthy, leaderOf, standbysOf } from './members.ts';
 import type * as schemas from './schemas.ts';
 import type { Body } from './schemas.ts';
@@ -126,8 +127,8 @@ export function failoverMetrics(status: ClusterStatus): Body<typeof schemas.fail
   const { totals, state, etcd } = status;
   const standbys = standbysOf(status);
   const failovers = status.failovers.filter(({ kind }) => kind === 'failover');
-  const measured = failovers.filter(({ phases }) => phases.length > 0);
-  const totalMs = measured.flatMap(({ phases }) => phases).reduce((sum, { ms }) => sum + ms, 0);
+  const measured = failovers.flatMap(({ phases }) => totalMs(phases) ?? []);
+  const sumMs = measured.reduce((sum, ms) => sum + ms, 0);
   return {
     state,
     totalFailovers: etcd.lastReadAt === null ? null : totals.failovers,
@@ -138,7 +139,7 @@ export function failoverMetrics(status: ClusterStatus): Body<typeof schemas.fail
     healthyStandbys: standbys.filter(({ health }) => health.healthy).length,
     totalStandbys: standbys.length,
     lastFailoverAt: failovers[0]?.at ?? null,
-    averageFailoverMs: measured.length === 0 ? null : Math.round(totalMs / measured.length),
+    averageFailoverMs: measured.length === 0 ? null : Math.round(sumMs / measured.length),
     ...envelope(status),
   };
 }

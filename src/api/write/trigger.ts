@@ -33,8 +33,19 @@ export const postTrigger = withSchema(
 
 /** Patroni treats this path as `/failover`, which ignores unknown fields. Such requests keep working. */
 async function otherBody(context: WriteContext, fields: Fields, error: z.ZodError): Promise<Reply> {
-  if (fields.candidate || fields.member) return await postFailover(context, fields);
+  if ((fields.candidate || fields.member) && (await hasUsableNames(context, fields)))
+    return await postFailover(context, fields);
   return reply(400, error.issues.map(({ message }) => message).join('; '));
+}
+
+/** `/failover` reads 5 as "5", so a value that is no string is valid if a member has that name. */
+async function hasUsableNames({ store }: WriteContext, fields: Fields): Promise<boolean> {
+  const others = [fields.candidate || fields.member, fields.leader].filter(
+    (value) => value && typeof value !== 'string',
+  );
+  if (others.length === 0) return true;
+  const { members } = await store.read();
+  return others.every((value) => members.some(({ name }) => name === JSON.stringify(value)));
 }
 
 async function trigger(context: WriteContext, body: TriggerBody): Promise<Reply> {

@@ -8,6 +8,8 @@ import { Swatch } from '../widgets/indicators.tsx';
 import { Panel } from '../widgets/panel.tsx';
 
 const SHOWN_AT_FIRST = 3;
+/** The end of the old primary, the election and the promotion. */
+const ALL_PHASES = 3;
 const TICKS = [0, 0.25, 0.5, 0.75, 1];
 
 function loss({ bytesLost, bytesLostExact }: FailoverRecord): string {
@@ -35,7 +37,7 @@ function Phases({ phases, colourOf }: PhasesProps): VNode {
           />
         ))}
       </div>
-      <div class="axis note" role="img" aria-label={`${duration(total)} in total`}>
+      <div class="axis note" role="img" aria-label={`${duration(total)} measured`}>
         {TICKS.map((share) => (
           <span key={share}>{duration(total * share)}</span>
         ))}
@@ -48,6 +50,9 @@ function Phases({ phases, colourOf }: PhasesProps): VNode {
           </li>
         ))}
       </ol>
+      {phases.length < ALL_PHASES && (
+        <p class="note">The start was not observed, so the whole duration is unknown.</p>
+      )}
     </>
   );
 }

@@ -116,3 +116,19 @@ test.each(['/failover', '/failover/trigger', '/api/db/health/x', '/api/db/member
     expect(await get(path)).toHaveProperty('patroni.name', 'n1');
   },
 );
+
+test('history refuses an unknown parameter', async () => {
+  expect(said(await ask('GET', '/failover/history?limt=1'))).toEqual([
+    400,
+    expect.stringContaining('limt'),
+  ]);
+});
+
+test.each([1, 2])('the average omits failovers that lack their first %i phases', async (count) => {
+  const failovers = scene.status.failovers.map((one) => ({
+    ...one,
+    phases: one.phases.slice(count),
+  }));
+  scene.status = clusterStatus({ failovers });
+  expect(await get('/failover/metrics')).toMatchObject({ averageFailoverMs: null });
+});

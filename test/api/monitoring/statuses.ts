@@ -94,8 +94,9 @@ export function down(member: MemberStatus): MemberStatus {
 
 function record(timeline: number, kind: FailoverRecord['kind'], ms: number): FailoverRecord {
   const phases = [
-    { name: 'elect', ms: 100 },
-    { name: 'promote', ms },
+    { name: 'lease expiry', ms: 90 },
+    { name: 'election', ms: 10 },
+    { name: 'promotion', ms },
   ];
   return {
     timeline,

@@ -37,6 +37,9 @@ test.each([
   [{ candidate: 'n9' }, 412, 'candidate does not exist'],
   [{ candidate: 'n3', scheduled_at: FUTURE }, 400, "can't be scheduled"],
   [{ canidate: 'n3' }, 400, 'canidate'],
+  [{ candidate: 5 }, 400, 'candidate must be a string'],
+  [{ member: ['n3'] }, 400, 'member must be a string'],
+  [{ candidate: 'n3', leader: 5 }, 400, 'leader must be a string'],
   [{ reason: 7 }, 400, 'reason must be a string'],
 ])('with a working leader, %j gives %i', expectTrigger);
 
@@ -87,4 +90,12 @@ describe('without a working leader', () => {
     scene.status = clusterStatus(changes);
     await expectTrigger({}, 412, text);
   });
+});
+
+test('accepts a number that is the name of a member, as /failover does', async () => {
+  scene.change({
+    members: scene.view.members.map((one) => (one.name === 'n3' ? { ...one, name: '5' } : one)),
+  });
+  scene.answers.push(given.peer('5', LSN));
+  await expectTrigger({ candidate: 5 }, 200, 'failed over to "5"');
 });
