@@ -1,6 +1,7 @@
 /** `why`: each daemon's latest decision, the cluster's problems, and who would win a failover. */
 
 import { within } from '../base/clock.ts';
+import { inProgress } from '../core/operations/job-progress.ts';
 import type { ClusterStatus, MemberStatus } from '../protocol/cluster-status.ts';
 import { type Format, printRows } from './formats.ts';
 import { ETCD_WAIT_MS, type ListedMember, listMembers, type MemberList } from './member-list.ts';
@@ -173,5 +174,5 @@ function withJob({ rule, why: reason, job }: NonNullable<State['tenure']>): stri
   if (!job || job.outcome?.ok) return why;
   const { kind, phase, outcome } = job;
   if (outcome ? why.includes(outcome.why) : PROGRESS_RULES.includes(rule ?? '')) return why;
-  return `${why} (${outcome ? `the last ${kind} failed: ${outcome.why}` : `${kind} in progress: ${phase}`})`;
+  return `${why} (${outcome ? `the last ${kind} failed: ${outcome.why}` : inProgress(kind, phase)})`;
 }

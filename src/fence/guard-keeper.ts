@@ -115,6 +115,10 @@ export class GuardKeeper implements Guard {
       const wanted = this.#deadline === null ? 'disarmed' : 'armed';
       const confirmed = this.#link !== null && this.#confirmed === this.#ordered;
       if (confirmed && this.#state === wanted) return;
+      if (confirmed && this.#state === 'fired')
+        throw new GuardError(
+          'postponed: the guard is still fencing PostgreSQL because the lease ran out',
+        );
       if (confirmed) throw new GuardError(`the guard is ${this.#state}, not ${wanted}`);
       if (clock.now() >= until)
         throw new GuardError(`the guard has not confirmed that it is ${wanted}`);

@@ -1,7 +1,7 @@
 import type { VNode } from 'preact';
 import type { ClusterState, ClusterStatus } from '../../protocol/cluster-status.ts';
 import type { Action } from '../actions/actions.tsx';
-import { clockTime, label } from '../model/format.ts';
+import { clockTime, label, stateLabel } from '../model/format.ts';
 import type { Tone } from '../model/members.ts';
 import type { Theme } from '../use-theme.ts';
 import { Badge } from '../widgets/indicators.tsx';
@@ -33,7 +33,7 @@ export function Header({ status, live, theme, onTheme, onAction }: Props): VNode
         <img src="ui/icon.svg" alt="Tenure" width="28" height="28" />
         <h1>{status.scope}</h1>
         <span class="row" role="status" aria-label="Cluster state">
-          <Badge tone={TONES[state]} text={label(state)} />
+          <Badge tone={TONES[state]} text={stateLabel({ ...status, state })} />
           {status.paused && <Badge tone="warning" text="Paused" />}
         </span>
         <span class="note">

@@ -245,7 +245,7 @@ export class Endpoint {
       return await withinLimit(this.#clock, limit, this.url, answered);
     } catch (error) {
       const late = isTimeout(error);
-      const why = late ? `no answer in ${limit()} ms` : connectionProblem(error, names);
+      const why = late ? `no answer in ${limit()} ms per attempt` : connectionProblem(error, names);
       if (late) void this.#listenLonger(answered, stop);
       throw new ProbeFailed(`${this.url}/version: ${why}`, { cause: error });
     }

@@ -179,7 +179,7 @@ export class Endpoints {
       const unknown = kind === 'write' && outcome.failed.mayHaveHappened;
       // What was cut short by the end of the call says less than what there was time to find out.
       if (left >= attemptMs || unknown || !failures.has(endpoint))
-        failures.set(endpoint, `${endpoint.url}: ${outcome.failed.message}`);
+        failures.set(endpoint, withUrl(endpoint.url, outcome.failed.message));
       if (unknown) throw this.#unavailable(what, failures, true);
     }
     void this.#discovery?.refresh(this.#tls);
@@ -402,6 +402,10 @@ export class Endpoints {
       : reasons || 'timed out before the request was sent';
     return new StoreUnavailable(`etcd: ${what}: ${why}`, mayHaveHappened);
   }
+}
+
+function withUrl(url: string, message: string): string {
+  return message.startsWith(url) ? message : `${url}: ${message}`;
 }
 
 function loginOf({ username, password }: EtcdOptions): Login | null {

@@ -2,7 +2,7 @@
 import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import type { IResponseHeader } from 'etcd3';
-import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it, test } from 'vitest';
 import { RealClock } from '../../../src/base/clock.ts';
 import { type CallKind, Endpoints } from '../../../src/store/etcd/endpoints.ts';
 import { LeaseGone, StoreRefused, StoreUnavailable } from '../../../src/store/keyvalue.ts';
@@ -329,4 +329,12 @@ describe('failures', () => {
   test('no URL is a mistake', () => {
     expect(() => new Endpoints({ urls: [] }, new RealClock())).toThrow('no endpoint');
   });
+});
+
+it('names an endpoint once when its probe fails', async () => {
+  for (const fake of fakes) fake.server.close();
+  const failure = await endpoints
+    .call('read', 'read', { timeoutMs: 400 }, () => Promise.reject(new Error('sent')))
+    .catch(String);
+  expect(failure).toContain(`etcd: read: ${fakes[0]?.url}/version: `);
 });

@@ -19,6 +19,6 @@ it('is said to give no answer, and not that somebody aborted something', async (
   const address = server.address();
   const port = typeof address === 'object' ? address?.port : 0;
   const endpoint = new Endpoint(`http://127.0.0.1:${port}`, {}, null, new RealClock());
-  await expect(endpoint.client(5000)).rejects.toThrow(/version: no answer in \d+ ms$/);
+  await expect(endpoint.client(5000)).rejects.toThrow(/version: no answer in \d+ ms per attempt$/);
   endpoint.close();
 });
