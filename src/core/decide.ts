@@ -71,8 +71,10 @@ export function decide(seen: Observation): Decision {
   const view = situation(withPendingSync(seen), seen.cluster.value);
   for (const rule of rules) {
     const decided = rule.when(view);
-    if (decided !== null)
-      return inTime(withAbandonedSenders(whileServing(decided, view), view), view);
+    if (decided === null) continue;
+    // A primary that is not demoted yet keeps its synchronous standbys, although the mode counts as off.
+    const served = inStandbyCluster(view) ? decided : whileServing(decided, view);
+    return inTime(withAbandonedSenders(served, view), view);
   }
   return decision(seen, 'none', 'no rule applies to this situation; nothing is changed', [], 1000);
 }

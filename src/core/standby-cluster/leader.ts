@@ -105,11 +105,14 @@ function replicationProblem(
 
 /** `/history` lists this cluster's own promotions, and is brought up to date by the next one. */
 function maintenance(s: Situation): readonly Step[] {
-  const { sync } = s.cluster;
+  const { sync, timelines, demotion } = s.cluster;
+  // Until the other site continues this cluster's last timeline, /sync says who has every acknowledged commit.
+  const own = [null, timelines?.claims.at(-1)?.[0], demotion?.timeline];
+  const stillValid = own.includes(s.sql?.timeline ?? null);
   return [
     ...(s.seen.postgres.standbySignal ? [] : [{ do: 'markStandby' } as const]),
     ...upkeep(s).filter((step) => step.do !== 'writeHistory'),
-    ...(sync === null
+    ...(sync === null || stillValid
       ? []
       : [{ do: 'writeSync', content: null, modRevision: sync.modRevision } as const]),
   ];

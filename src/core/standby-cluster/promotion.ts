@@ -45,7 +45,7 @@ export function withRemoteTimelines(situation: CandidateSituation): CandidateSit
 }
 
 /**
- * A standby leader deletes `/sync`. While that key is left from a primary that failed before its demotion, it still says
+ * A standby leader deletes `/sync` once it is on a remote timeline. Until then that key still says
  * who has every acknowledged commit. Patroni leaves an outdated one behind.
  */
 export function withPendingSync(seen: Observation): Observation {

@@ -287,6 +287,7 @@ async function withRemote(
     local,
     systemIdentifier:
       cluster?.initialize.kind === 'initialized' ? cluster.initialize.systemIdentifier : null,
+    beforePromotion: !frame.settings.standbyCluster,
     walAt: stuckAt(sources.clock.now(), local, frame),
   });
   try {

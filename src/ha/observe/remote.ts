@@ -43,6 +43,8 @@ export interface RemoteQuestion {
   readonly systemIdentifier: string | null;
   /** The LSN at which this standby is stuck; null: it is not. */
   readonly walAt: number | null;
+  /** A standby's answer counts only if every server answers: a silent one may be a primary that is being replaced. */
+  readonly beforePromotion: boolean;
 }
 
 /** @throws Error no server gave a usable answer; the message has the reason for each */
@@ -76,7 +78,9 @@ export async function askRemote(
   // In a fixed order, or equal answers would take turns.
   answers.sort((a, b) => servers.indexOf(a.server) - servers.indexOf(b.server));
   const best = bestAnswer(answers, local);
-  if (best === null) throw new Error(errors.find(isInconclusive) ?? errors.sort().join('; '));
+  const doubtful = question.beforePromotion && best?.facts.inRecovery && errors.length > 0;
+  if (best === null || doubtful)
+    throw new Error(errors.find(isInconclusive) ?? errors.sort().join('; '));
   return best;
 }
 

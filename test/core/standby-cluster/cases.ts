@@ -1,4 +1,5 @@
 /** Decisions in a standby cluster: n1 is the standby leader, and the remote cluster has the servers r8 and r9. */
+import { BEFORE_STOP } from '../../../src/core/leader/pending-promotion.ts';
 import type { Memory } from '../../../src/core/model/memory.ts';
 import type {
   ClusterView,
@@ -155,7 +156,7 @@ export const cases: readonly Case[] = [
   },
   {
     given: 'a left-over /sync',
-    observation: leader(keys({ sync })),
+    observation: leader(keys({ sync, timelines: null })),
     rule: 'standby.lead',
     steps: [{ do: 'writeSync', content: null }, follows('r8')],
     because: 'it would mislead a later promotion',
@@ -393,5 +394,21 @@ export const cases: readonly Case[] = [
     rule: 'follow.steady',
     steps: [{ do: 'follow', upstream: { name: 'n1' } }],
     because: 'one stream between the sites is enough',
+  },
+  {
+    given: '/sync on the timeline of the demotion',
+    observation: leader(keys({ sync, demotion })),
+    rule: 'standby.lead',
+    steps: [follows('r8')],
+    because: 'other members may lack acknowledged commits',
+  },
+  {
+    given: 'the section during the long checkpoint of a restart',
+    observation: leader(primary, keys({ sync }), {
+      job: { ...given.ended('restart', true), outcome: null, phase: BEFORE_STOP, startedAt: 0 },
+    }),
+    rule: 'busy.wait',
+    steps: [],
+    because: 'commits must still wait for the synchronous standby',
   },
 ];
