@@ -134,6 +134,9 @@ function abandoned(
   wanted: ReadonlySet<string>,
   own: string,
 ): string[] {
+  // Until the other site is promoted, it may need its slot to fetch the last WAL of a demoted cluster.
+  const justDemoted = settings.standbyCluster && sql.timeline === cluster.demotion?.timeline;
+  const inapplicable = justDemoted ? [] : (settings.inapplicableSlots ?? []);
   const isAbandoned = ({ name }: SlotFacts): boolean => {
     if (name === own) return !settings.permanentSlots.includes(name);
     const seenAt = memory.memberSlots[name];
@@ -141,7 +144,7 @@ function abandoned(
       seenAt === undefined &&
       (settings.dropUnknownSlots || memory.configuredSlots?.includes(name))
     )
-      return isRemoved(name, cluster) || (settings.inapplicableSlots ?? []).includes(name);
+      return isRemoved(name, cluster) || inapplicable.includes(name);
     // On a nofailover standby: the member streams from elsewhere.
     if (streamingMembers(cluster).some((member) => slotName(member.name) === name)) return true;
     return seenAt !== undefined && now - seenAt >= settings.memberSlotsTtlMs;

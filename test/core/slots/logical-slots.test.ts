@@ -157,3 +157,17 @@ it('a leader in failsafe mode advances the slot of a cascading member', () => {
     { advance: { n3: 50 } },
   ]);
 });
+
+it.each([
+  [1, []],
+  [2, ['site']],
+])('a cluster demoted on timeline 1, now on %d, drops %j', (timeline, drop) => {
+  const demotion = { leader: 'n1', floorLsn: 100, timeline: 1, candidate: null, modRevision: 1 };
+  const config = { kind: 'valid', values: { slots: { site: {} } }, modRevision: 1 } as const;
+  const scene = standby({
+    settings: { standbyCluster: true, dropUnknownSlots: true, inapplicableSlots: ['site'] },
+    sql: { timeline, slots: [physical('site')] },
+    cluster: { demotion, config },
+  });
+  expect(wantedSlots(scene)?.drop).toEqual(drop);
+});
