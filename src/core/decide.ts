@@ -14,6 +14,7 @@ import { unfit, withoutDisk } from './leader/unhealthy.ts';
 import { SILENT_LOOK_MS } from './memory/unresponsive.ts';
 import type { Decision, Observation } from './model/model.ts';
 import { due } from './model/schedule.ts';
+import { inProgress } from './operations/job-progress.ts';
 import { paused } from './operations/paused.ts';
 import { raising } from './operations/restart-order.ts';
 import { requesting } from './operations/restart-reinit.ts';
@@ -108,12 +109,13 @@ function blind(seen: Observation, why: string): Decision {
   }
   const directory = unreadableDirectory(seen) ?? foreignDirectory(seen);
   if (directory !== null) return directory;
+  const unreadable = `cannot read from etcd: ${why.replace(/^etcd: read: /, '')}`;
   const job = runningJob(seen);
   if (job !== null)
     return decision(
       seen,
       'blind.busy',
-      `${job.kind} in progress: ${job.phase}; cannot read from etcd: ${why}`,
+      `${inProgress(job.kind, job.phase)}; ${unreadable}`,
       [],
       1000,
     );
@@ -124,7 +126,7 @@ function blind(seen: Observation, why: string): Decision {
     return decision(
       seen,
       'blind.wait',
-      `cannot read from etcd: ${why}; PostgreSQL is left as it is`,
+      `${unreadable}; PostgreSQL is left as it is`,
       [...(slots === null ? [] : [slots]), ...followWithoutEtcd(seen)],
       1000,
     );

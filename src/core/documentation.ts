@@ -17,7 +17,7 @@ export const RULES_BY_SUBJECT: Readonly<Record<string, Readonly<Record<string, E
     'lead.promote-failed':
       'Promotion failed repeatedly; the leader key is released if another member can take over.',
     'lead.start-then-promote':
-      "The leader's stopped standby is started so that it can be promoted.",
+      "The leader's stopped PostgreSQL is started as a standby so that it can be promoted.",
     'lead.wait-for-server': {
       text: 'The leader waits for PostgreSQL to answer, forces a hung stop, or releases the key if its data directory is incomplete.',
       levels: ['info', 'warning'],
@@ -283,8 +283,10 @@ export const RULES_BY_SUBJECT: Readonly<Record<string, Readonly<Record<string, E
     'lead.backup-key':
       'A restored leader key that names this member is kept if it is still the leader, and given up otherwise.',
     'follow.backup-key': 'A restored leader key of a former leader is deleted.',
-    'campaign.new-store':
-      'The race waits until the leader from before the restore can no longer accept writes.',
+    'campaign.new-store': {
+      text: 'The race waits until the leader from before the restore can no longer accept writes. INFO: the last read of etcd may only be outdated.',
+      levels: ['info', 'warning'],
+    },
     'campaign.wiped-store': 'The member waits for the primary to restore `/initialize`.',
     'campaign.restore-initialize': 'A standby restores `/initialize` because no primary did.',
     'campaign.wait-for-members':

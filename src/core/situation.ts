@@ -1,6 +1,6 @@
 /** Defines a rule, the situation that it is given, and the predicates that rules share. */
 
-import { PHASE_STOPPING } from './model/job-texts.ts';
+import { LOST_ITS_WAY, PHASE_STOPPING } from './model/job-texts.ts';
 import { unfinished } from './model/member-state.ts';
 import type {
   ClusterView,
@@ -172,7 +172,7 @@ export function runningJob(seen: Observation): Observation['job'] {
 
 /** What a job is called. A bootstrap has nothing to add to its kind. */
 export function jobName({ kind, detail }: Pick<JobState, 'kind' | 'detail'>): string {
-  return detail === '' ? kind : `${kind} ${detail}`;
+  return detail === '' ? kind : `${kind} ${detail.replace(LOST_ITS_WAY, 'recovery is stuck')}`;
 }
 
 /** LSNs and measurements change in every cycle. Digits in names, addresses and timelines are news. */

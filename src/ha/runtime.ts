@@ -167,7 +167,7 @@ export class Runtime {
       mayTakeWrites: () => this.#mayTakeWrites(),
       log: say,
       onShot: (stage) => {
-        this.status.serverGone(`PostgreSQL was fenced: ${stage}`);
+        this.status.serverGone(`PostgreSQL was fenced: ${stage}`, 'fenced');
         this.#jobs.fenced();
         // A start as primary would only come after the shot, if this process stood still (simulator, z1-0-2794).
         this.#jobs.cancel();
@@ -255,7 +255,7 @@ export class Runtime {
 
   /** What the guard has killed may not be shown as running. */
   guardShot(why: string): void {
-    this.status.serverGone(why);
+    this.status.serverGone(why, 'fenced');
     this.#jobs.fenced();
     this.hint(why);
   }

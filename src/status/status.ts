@@ -137,6 +137,7 @@ export class Status implements StatusSource {
   #lastHeard: LastHeard | null = null;
   #gone: string | null = null;
   #withdrawing = false;
+  #fenced = false;
   #goneAt: number | null = null;
   #seenSince = Number.NEGATIVE_INFINITY;
   /**
@@ -215,6 +216,7 @@ export class Status implements StatusSource {
     this.#lastHeard = rememberHeard(this.#lastHeard, this.#clock.now(), postgres, since);
     this.#seenSince = since;
     this.#gone = null;
+    if (postgres.sql.known) this.#fenced = false;
     this.#goneAt = null;
   }
 
@@ -285,7 +287,8 @@ export class Status implements StatusSource {
   }
 
   /** What was seen of the server is over; until it is looked at again nothing is known of it (field D7). */
-  serverGone(why: string): void {
+  serverGone(why: string, cause?: 'fenced'): void {
+    if (cause === 'fenced') this.#fenced = true;
     this.#lastHeard = null;
     this.#gone = why;
     this.#goneAt = this.#clock.now();
@@ -356,7 +359,8 @@ export class Status implements StatusSource {
     return {
       connUrl: this.#identity.connUrl,
       apiUrl: this.#identity.apiUrl,
-      state: now.state,
+      // Other members decide by this state, and read `stopped` as a planned stop.
+      state: memberState({ ...this.#member(now.postgres), fenced: false }),
       role: now.role,
       version: PATRONI_PROTOCOL_VERSION,
       checkpointAfterPromote: checkpointDone || now.role !== 'primary',
@@ -394,6 +398,7 @@ export class Status implements StatusSource {
       job: this.#job(),
       memory: this.#memory,
       gone: this.#gone !== null,
+      fenced: this.#fenced,
       paused: this.#settings.paused,
       standbyCluster: this.#settings.standbyCluster,
       holdsLeaderKey: this.#lease.facts().holdsLeaderKey,

@@ -76,7 +76,7 @@ function barred(situation: CandidateSituation): Candidacy | null {
     const sync = activeSync(situation);
     const named = sync === null ? '' : electors(sync).join(', ');
     return no(
-      `synchronous mode is on, and /sync names ${named || 'no readable member'}, not this member; ${OVERRIDE}`,
+      `this member may lack confirmed commits: synchronous mode allows ${named ? `only ${named}` : 'no member'} to be promoted (see /sync in etcd); ${OVERRIDE}`,
     );
   }
   return null;

@@ -1,5 +1,6 @@
 /** Whether the cluster has lost its leader or has no primary, and why, as far as this member can tell. */
-import { validHandover } from '../memory/last-leader.ts';
+
+import { reportedHandover } from '../dcs-reset/overtaken-read.ts';
 import type { ClusterView, Member, Observation } from '../model/model.ts';
 import { memberNamed } from '../situation.ts';
 import { requestedFailover } from './requested-candidate.ts';
@@ -22,7 +23,7 @@ export function leaderLoss(seen: Observation, cluster: ClusterView): LeaderLoss 
 
 function causeOfLoss(seen: Observation, cluster: ClusterView, leader: string): string | null {
   const member = memberNamed(cluster, leader);
-  const handover = validHandover({ seen, cluster });
+  const handover = reportedHandover(seen, cluster);
   if (handover !== null) {
     if (requestedFailover(cluster) !== null) return `${leader} released the leader key on request`;
     if (handover.floorLsn !== null && !FAILED.includes(member?.state ?? '')) return null;

@@ -1,6 +1,7 @@
 /** Rules for the leader race, while no member holds the leader key (contract 5.9; rules S1, S6, F3, F4; field D13, D20, D26). */
 
 import { awaitMembers, awaitUnheard, restoreInitialize, wipedStore } from '../dcs-reset/emptied.ts';
+import { READING_AGAIN, reportedHandover } from '../dcs-reset/overtaken-read.ts';
 import { awaitFormerLeader } from '../dcs-reset/restored.ts';
 import { wasBlind } from '../memory/former-members.ts';
 import { validHandover } from '../memory/last-leader.ts';
@@ -168,6 +169,8 @@ function vanishedLease(s: Situation): Decision | null {
   if (leaderlessMs(s) > Math.max(ttlMs, seen.vanishedTtlMs, last.ttlMs ?? 0)) return null;
   const why = whyVanished(seen, last.name);
   if (why === null) return null;
+  if (reportedHandover(seen, s.cluster) !== null)
+    return decision(seen, 'campaign.vanished-lease', READING_AGAIN, [], SOON_MS);
   const said =
     s.cluster.handover?.leader === last.name
       ? `delaying failover for up to one ttl: a later timeline exists, so the record that ${last.name} released the leader key may be outdated`

@@ -361,7 +361,7 @@ function startThenPromote({ seen, ours }: Situation): Decision | null {
   return decision(
     seen,
     'lead.start-then-promote',
-    `PostgreSQL is down and was a standby (pg_control: ${control.value.state}); starting it to promote it`,
+    `PostgreSQL is down (pg_control: ${control.value.state}); starting it as a standby, then promoting it`,
     [{ do: 'startJob', job: { kind: 'start', as: 'standby', upstream: null } }],
     SOON_MS,
   );

@@ -13,6 +13,8 @@ export interface MemberFacts {
   readonly memory: Pick<Memory, 'failures' | 'lastRole'> | null;
   /** The server has gone since that look. */
   readonly gone: boolean;
+  /** Fencing stopped the server, and it has not answered since. */
+  readonly fenced?: boolean;
   /** In a pause an operator may stop PostgreSQL, and nothing starts it again. */
   readonly paused?: boolean;
   readonly holdsLeaderKey: boolean;
@@ -47,6 +49,7 @@ export function memberState({
   job: latest,
   memory,
   gone,
+  fenced,
   paused,
 }: MemberFacts): MemberState {
   const job = unfinished(latest);
@@ -63,10 +66,10 @@ export function memberState({
     const last = memory?.failures.at(-1)?.kind;
     if (last === 'start') return 'start failed';
     if (last === 'restart') return 'restart failed';
-    const meant = ['stop', 'handover', 'reinitialize'].includes(latest?.kind ?? '');
+    const meant = fenced || ['stop', 'handover', 'reinitialize'].includes(latest?.kind ?? '');
     return lastRole !== null && !meant && !paused ? 'crashed' : 'stopped';
   }
-  if (gone) return 'crashed';
+  if (gone) return fenced ? 'stopping' : 'crashed';
   // Beside a disk that is late nobody knows yet whether there is a server: others must not count on one.
   const known = postgres.postmaster.kind === 'alive' || postgres.sql.known || lastRole !== null;
   return postgres.ready === 'rejecting' || !known ? 'starting' : 'running';

@@ -116,7 +116,8 @@ export function objection(leader: LeaderFacts, request: FailoverRequest): string
 function requested(s: Situation, request: FailoverRequest): Decision | null {
   const leader = leaderFacts(s);
   const { able: candidates } = candidatesFor(leader, request);
-  const why = `switching over on request to ${request.candidate ?? `the best of ${candidates.join(', ')}`}`;
+  const kind = requestedFailover({ failover: request }) === null ? 'switchover' : 'manual failover';
+  const why = `stepping down on request, for a ${kind} to ${request.candidate ?? `the best of ${candidates.join(', ')}`}`;
   if (s.seen.settings.standbyCluster) {
     // A standby leader has no writes to stop, so its PostgreSQL keeps running.
     const { position: floorLsn, timeline } = leader.from;

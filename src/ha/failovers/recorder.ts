@@ -57,6 +57,7 @@ export class FailoverRecorder implements LoopObserver {
   readonly #save = this.#background('write failovers.json', () => this.#writeFile());
   #seen: Observation | null = null;
   #vacancy: Vacancy | null = null;
+  #readFailedAt: number | undefined;
   #ownWal = NO_OWN_WAL;
   /** The reason of the last decision that leads to a release of the leader key. */
   #releaseCause: string | null = null;
@@ -94,8 +95,13 @@ export class FailoverRecorder implements LoopObserver {
     const previous = this.#seen?.cluster;
     const wasHeld = previous?.known === true && previous.value.leader !== null;
     this.#seen = seen;
+    if (!seen.cluster.known) this.#readFailedAt = seen.now;
     this.#contained(() => {
-      this.#vacancy = trackVacancy(this.#vacancy, seen, { ...this.#options.key.events, wasHeld });
+      this.#vacancy = trackVacancy(this.#vacancy, seen, {
+        ...this.#options.key.events,
+        wasHeld,
+        readFailedAt: this.#readFailedAt,
+      });
       this.#ownWal = trackOwnWal(this.#ownWal, seen);
     });
     if (

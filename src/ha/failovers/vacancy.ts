@@ -1,6 +1,7 @@
 /** Derives the kind, cause and phases of a change of the primary from a member's observations. Pure. */
+
+import { reportedHandover } from '../../core/dcs-reset/overtaken-read.ts';
 import { leaderLoss } from '../../core/election/outage.ts';
-import { validHandover } from '../../core/memory/last-leader.ts';
 import { clusterTimeline } from '../../core/model/history.ts';
 import type { ClusterView, Handover, Observation } from '../../core/model/model.ts';
 import { memberNamed } from '../../core/situation.ts';
@@ -32,6 +33,8 @@ export type Promotion = Omit<FailoverRecord, 'bytesLost' | 'bytesLostExact'> &
 export interface Witnessed extends LeaderEvents {
   /** The previous HA cycle read etcd and found a leader. */
   readonly wasHeld: boolean;
+  /** When an HA cycle last failed to read etcd, monotonic ms. */
+  readonly readFailedAt?: number | undefined;
 }
 
 /** A winner that fails to promote does not end the vacancy: its time counts towards the election. */
@@ -56,11 +59,11 @@ export function trackVacancy(
 function newVacancy(
   seen: Observation,
   cluster: ClusterView,
-  { freed, wroteAt, wasHeld }: Witnessed,
+  { freed, wasHeld, ...times }: Witnessed,
   timeline: number,
 ): Vacancy | null {
   const { lastLeader, leaderlessSince } = seen.memory;
-  const handover = validHandover({ seen, cluster });
+  const handover = reportedHandover(seen, cluster);
   const loss = leaderLoss(seen, cluster);
   const from = loss?.leader ?? handover?.leader ?? lastLeader?.name;
   if (from === undefined) return null;
@@ -80,7 +83,7 @@ function newVacancy(
     timeline,
     since,
     firstPhase:
-      handover === null ? leaseExpiry(seen, cluster, since, wroteAt) : beforeRelease(handover),
+      handover === null ? leaseExpiry(seen, cluster, since, times) : beforeRelease(handover),
     oldWal: oldWal(seen, cluster, handover),
   };
 }
@@ -98,12 +101,17 @@ function leaseExpiry(
   { memory: { lastLeader }, settings }: Observation,
   { members }: ClusterView,
   since: number | null,
-  wroteAt: number | null,
+  { wroteAt, readFailedAt }: Pick<Witnessed, 'wroteAt' | 'readFailedAt'>,
 ): Phase | null {
   if (since === null || lastLeader === null) return null;
   // The key was deleted, and the lease lives on.
   if (members.some(({ leaseId }) => leaseId === lastLeader.leaseId)) return null;
-  const renewedAt = since - (lastLeader.ttlMs ?? settings.ttlMs);
+  const ttlMs = lastLeader.ttlMs ?? settings.ttlMs;
+  const renewedAt = since - ttlMs;
+  // After an outage etcd expires leases late or extends them, so the last renewal may be much older.
+  const recently = renewedAt - ttlMs;
+  if (readFailedAt !== undefined && readFailedAt > Math.max(recently, wroteAt ?? recently))
+    return null;
   return phase('lease expiry', since - Math.max(renewedAt, wroteAt ?? renewedAt));
 }
 

@@ -32,7 +32,7 @@ describe('nobody may lead by /sync, and the reason says', () => {
   it('what helps when all whom it names are gone', () => {
     const sync = { leader: 'n1', standbys: ['n3'], quorum: 0 };
     const { why } = decide(contender('on', sync, []));
-    expect(why).toContain('/sync names n1, n3, not this member');
+    expect(why).toContain('may lack confirmed commits: synchronous mode allows only n1, n3');
     expect(why).toContain(OVERRIDE);
   });
 });

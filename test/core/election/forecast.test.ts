@@ -43,7 +43,7 @@ describe('the failover forecast', () => {
       { checkTimeline: true },
       { history },
     ],
-    ['/sync names n1, n3', false, [], { synchronousMode: 'on' }, sync(['n3'])],
+    ['allows only n1, n3', false, [], { synchronousMode: 'on' }, sync(['n3'])],
     [
       'n3 is ahead',
       true,
