@@ -172,7 +172,7 @@ const PROGRESS_RULES: readonly string[] = ['busy.wait', 'blind.busy'];
 function withJob({ rule, why: reason, job }: NonNullable<State['tenure']>): string {
   const why = reason ?? '';
   if (!job || job.outcome?.ok) return why;
-  const { kind, phase, outcome } = job;
+  const { kind = 'job', phase, outcome } = job;
   if (outcome ? why.includes(outcome.why) : PROGRESS_RULES.includes(rule ?? '')) return why;
   return `${why} (${outcome ? `the last ${kind} failed: ${outcome.why}` : inProgress(kind, phase)})`;
 }

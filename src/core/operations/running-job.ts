@@ -12,6 +12,7 @@ import {
   runningJob,
   type Situation,
 } from '../situation.ts';
+import { inProgress } from './job-progress.ts';
 
 export const busy: readonly Rule[] = [
   { id: 'busy.lost-leadership', when: lostLeadership },
@@ -21,9 +22,7 @@ export const busy: readonly Rule[] = [
     id: 'busy.wait',
     when: ({ seen }) => {
       const job = runningJob(seen);
-      return job === null
-        ? null
-        : decision(seen, 'busy.wait', `${jobName(job)} in progress: ${job.phase}`);
+      return job === null ? null : decision(seen, 'busy.wait', inProgress(jobName(job), job.phase));
     },
   },
 ];
