@@ -4,6 +4,7 @@ import { takesWrites } from '../../src/api/facts.ts';
 import { AnswerCache } from '../../src/api/http/answer-cache.ts';
 import { RealClock } from '../../src/base/clock.ts';
 import { Measures } from '../../src/base/measures.ts';
+import { memberState } from '../../src/core/model/member-state.ts';
 import type { LeaseFacts } from '../../src/core/model/model.ts';
 import type { Settings } from '../../src/core/model/settings.ts';
 import { Status } from '../../src/status/status.ts';
@@ -103,4 +104,31 @@ it('shows nothing as changed that has not, so that an answer is written out once
   const answers = new AnswerCache<object>();
   const answer = (): object => answers.get({ ...status.snapshot(), now: 0 }, '/', () => ({}));
   expect(answer()).toBe(answer());
+});
+
+it('tells a fenced PostgreSQL from a later crash', () => {
+  const status = made();
+  const primary = given.running(given.primarySql());
+  status.sawPostgres(primary, clock.now());
+  status.serverGone('fast stop', 'fenced');
+  status.serverGone('the postmaster has exited');
+  expect(status.snapshot().state).toBe('stopping');
+  expect(status.record(true).state).toBe('crashed');
+  status.sawPostgres(primary, clock.now() + 1);
+  status.serverGone('the postmaster has exited');
+  expect(status.snapshot().state).toBe('crashed');
+});
+
+it('calls a fenced primary stopped once it has exited', () => {
+  const facts = {
+    postgres: given.stopped('shut down'),
+    job: null,
+    memory: given.memory({ lastRole: 'primary' }),
+    gone: false,
+    holdsLeaderKey: true,
+  };
+  expect([memberState({ ...facts, fenced: true }), memberState(facts)]).toEqual([
+    'stopped',
+    'crashed',
+  ]);
 });

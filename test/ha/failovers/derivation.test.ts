@@ -225,3 +225,15 @@ describe("a former primary's WAL end", () => {
     expect(cycles.reduce(trackOwnWal, NO_OWN_WAL).end?.lsn).toBe(lsn);
   });
 });
+
+it('leaves out the lease expiry after an etcd outage, unless the leader outlived the outage', () => {
+  const memory = given.memory({
+    leaderlessSince: NOW,
+    lastLeader: { name: 'n1', leaseId: '404', tenure: true, modRevision: 5 },
+  });
+  const first = (wroteAt: number | null) =>
+    trackVacancy(null, { ...free(), memory }, { ...WATCHED, wroteAt, readFailedAt: NOW - 2000 })
+      ?.firstPhase;
+  expect(first(null)).toBeNull();
+  expect(first(NOW - 1000)?.name).toBe('lease expiry');
+});
