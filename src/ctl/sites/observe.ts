@@ -6,8 +6,14 @@ import { upstreamOf } from '../../core/situation.ts';
 import { askMember } from '../doctor/gather.ts';
 import { stateOf } from '../member-status.ts';
 import { CtlError, type Session } from '../session.ts';
-import { type Concern, type Follower, hbaConcerns, settingConcerns } from './reversed-roles.ts';
-import { possibleLeaders, type Site, type SiteMember, type Sites } from './site.ts';
+import {
+  type Concern,
+  type Follower,
+  hbaConcerns,
+  lastRecordConcerns,
+  settingConcerns,
+} from './reversed-roles.ts';
+import { possibleLeaders, runningLeader, type Site, type SiteMember, type Sites } from './site.ts';
 
 export type Sessions = Readonly<Record<keyof Sites, Session>>;
 
@@ -55,9 +61,12 @@ export async function memberConcerns(
     Promise.all(answering.map(asFollower)),
     Promise.all(possibleLeaders(sites.target).map((member) => diagnose('target', member))),
   ]);
+  const streams =
+    runningLeader(sites.target, 'standby_leader')?.live.replication_state === 'streaming';
   return followers.flatMap((follower) =>
     primaries.flatMap((primary) => [
       ...settingConcerns(follower.diagnostics, primary),
+      ...lastRecordConcerns(follower.diagnostics, primary, streams),
       ...(checkHba ? hbaConcerns(follower, primary) : []),
     ]),
   );

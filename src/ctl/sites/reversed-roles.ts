@@ -69,6 +69,24 @@ export function* settingConcerns(follower: Diagnostics, primary: Diagnostics): G
   }
 }
 
+/** Both sites stay read-only until the target has replayed the source's shutdown checkpoint. */
+export function* lastRecordConcerns(
+  source: Diagnostics,
+  target: Diagnostics,
+  streams: boolean,
+): Generator<Concern> {
+  const delay = settingOf(target, 'recovery_min_apply_delay') ?? '0';
+  if (delay !== '0')
+    yield fatal(
+      `${target.name} of the target has recovery_min_apply_delay ${delay}; remove the delay first`,
+    );
+  const archivesAsStandby = source.archive.known && source.archive.value.mode === 'always';
+  if (!streams && settingOf(source, 'archive_library') && !archivesAsStandby)
+    yield fatal(
+      `${source.name} of the source would not archive its last segment through archive_library; let the target stream, or set archive_mode to always`,
+    );
+}
+
 export function* hbaConcerns(
   { diagnostics, addresses }: Follower,
   { name, hba, ...primary }: Diagnostics,

@@ -23,7 +23,7 @@ const SETTINGS: readonly string[] = `
   max_connections max_wal_senders max_replication_slots max_worker_processes max_prepared_transactions
   max_locks_per_transaction track_commit_timestamp wal_level wal_log_hints data_checksums full_page_writes
   fsync synchronous_commit wal_keep_size max_slot_wal_keep_size max_wal_size checkpoint_timeout
-  archive_timeout ssl password_encryption shared_preload_libraries shared_buffers work_mem
+  archive_library archive_timeout ssl password_encryption shared_preload_libraries shared_buffers work_mem
   maintenance_work_mem effective_cache_size random_page_cost autovacuum TimeZone DateStyle
   standard_conforming_strings default_transaction_read_only recovery_min_apply_delay server_version_num
 `
