@@ -49,7 +49,7 @@ test('a copy or a backup that an operator has put in their place is not barred b
   const dataDirectory = { kind: 'cluster', majorVersion: 17, unused: true } as const;
   const copied = { ...look, postgres: { ...look.postgres, dataDirectory } };
   expect(remember(look.memory, copied).parted).toBeNull();
-  // A backup that was started until it had reached its target (docs/operations.md, "Other data for the same cluster").
+  // A backup that was started until it had reached its target (docs/guide/operations.md).
   const control = given.known(given.control({ timeline: 2 }));
   const restored = { ...look, postgres: { ...look.postgres, control } };
   expect(remember(look.memory, restored).parted).toBeNull();

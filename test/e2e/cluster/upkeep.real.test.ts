@@ -1,5 +1,5 @@
 /**
- * What docs/operations.md says of the first weeks: another release of the daemon, a full etcd, and a
+ * What docs/guide/operations.md says of the first weeks: another release of the daemon, a full etcd, and a
  * data directory that an interrupted rewind has left.
  */
 import { chmodSync, existsSync, renameSync, symlinkSync, writeFileSync } from 'node:fs';

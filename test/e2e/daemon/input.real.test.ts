@@ -119,10 +119,7 @@ test('a bad file at SIGHUP changes nothing', async () => {
   const bad = [
     [`${good}\nx:\n${'- one of very many long lines\n'.repeat(200_000)}`, /limit of 1 MB/],
     [`${good}\nx: [${'1,'.repeat(500_000)}]`, /limit of 150000 YAML tokens/],
-    [
-      JSON.stringify({ ...node.config, tags: { failover_priority: 'low' } }),
-      /new invalid values/,
-    ],
+    [JSON.stringify({ ...node.config, tags: { failover_priority: 'low' } }), /new invalid values/],
   ] as const;
   for (const [text, message] of bad) {
     const mark = logMark(node);
