@@ -275,6 +275,7 @@ function addSiteSwitchover(program: Command, commands: Commands): void {
     .option('--to-dcs-url <url>', 'address of the etcd of the target cluster')
     .option('--max-lag <MB>', 'refuse if the target is further behind', wholeNumber(0, 1e9), 64)
     .option('--timeout <seconds>', 'stop waiting after this time', seconds, 300)
+    .option('--abandon-logical-slots', 'move although the logical slots of the source are lost')
     .option('--skip-hba-check', 'do not check that pg_hba.conf of the target admits the source')
     .option('--dry-run', 'run the checks and show the next step')
     .action((cluster: string | undefined, options: Given, command: Command) => {

@@ -1,5 +1,7 @@
 /** The cluster's state and the list of its problems. Pure. */
+
 import type { ClusterState, ClusterStatus, MemberStatus } from '../protocol/cluster-status.ts';
+import { NO_REMOTE_STREAM, UNUSABLE_LOGICAL_SLOT } from '../protocol/problem-texts.ts';
 import { type Collected, primaryOf } from './collected.ts';
 
 /** How long the state is `failover_complete`. */
@@ -77,7 +79,7 @@ function* standbyClusterProblems(collected: Collected): Generator<Problem> {
   if (!report.server.inRecovery)
     yield ['fault', `standby_cluster is set, but ${name} still runs as a primary`];
   else if (remoteServers.length > 0 && !report.server.streaming && !key?.tags.nostream)
-    yield ['fault', `${name}: the standby leader is not streaming from the remote cluster`];
+    yield ['fault', `${name}: ${NO_REMOTE_STREAM}`];
 }
 
 function* clusterProblems({ snapshot }: Collected, status: Built): Generator<Problem> {
@@ -110,6 +112,22 @@ function isSynchronous({ replication }: MemberStatus): boolean {
   return replication?.syncState === 'sync' || replication?.syncState === 'quorum';
 }
 
+function* logicalSlotProblems(
+  { snapshot }: Collected,
+  { name, server }: MemberStatus,
+): Generator<Problem> {
+  const { logicalSlots = [], useSlots } = snapshot.settings;
+  if (!useSlots || !server?.slots || server.inRecovery) return;
+  for (const wanted of logicalSlots) {
+    const slot = server.slots.find((one) => one.name === wanted.name && one.type === 'logical');
+    if (slot === undefined || slot.lost)
+      yield [
+        'fault',
+        `${name}: ${UNUSABLE_LOGICAL_SLOT} ${wanted.name} is ${slot ? 'invalidated' : 'missing'}`,
+      ];
+  }
+}
+
 function* memberProblems(collected: Collected, member: MemberStatus): Generator<Problem> {
   const { name, job, state, server, stale, replication } = member;
   const {
@@ -124,6 +142,7 @@ function* memberProblems(collected: Collected, member: MemberStatus): Generator<
   if (stale !== null) yield ['note', `${name}: ${stale}`];
   if (goneSince !== null) yield ['fault', `${name}: its member key is missing from etcd`];
   if (server.archive?.state === 'failing') yield ['fault', `${name}: WAL archiving is failing`];
+  yield* logicalSlotProblems(collected, member);
   if (replication === null) return;
   const streams = report?.server?.streaming || replication.upstream !== null;
   // Without a primary, that is the problem to report.

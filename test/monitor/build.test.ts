@@ -226,3 +226,10 @@ test.each([
   expect(status).toMatchObject({ state: problems.length > 0 ? 'degraded' : 'healthy', problems });
   expect(status.members.map(({ replication }) => replication?.lagBytes)).toEqual([undefined, 0, 0]);
 });
+
+test('reports a permanent logical slot that the primary lacks', () => {
+  const base = replica();
+  const logicalSlots = [{ name: 'orders', database: 'shop', plugin: 'pgoutput' }];
+  const snapshot = { ...base, settings: { ...base.settings, useSlots: true, logicalSlots } };
+  expect(build({ snapshot }).problems).toEqual(['n1: permanent logical slot orders is missing']);
+});

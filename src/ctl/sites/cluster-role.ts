@@ -1,4 +1,5 @@
 /** `demote-cluster` and `promote-cluster`. Each changes one cluster and knows nothing of the other site. */
+
 import { messageOf } from '../../base/errors.ts';
 import { isPaused } from '../../core/model/cluster.ts';
 import type { ClusterView } from '../../core/model/model.ts';
@@ -6,6 +7,7 @@ import { membersOf } from '../member-selection.ts';
 import { printMembers } from '../member-table.ts';
 import { CtlError, type Session } from '../session.ts';
 import { timestamp } from '../status-commands.ts';
+import { configuredLogicalSlots } from './logical-slots.ts';
 import { isStandby } from './site.ts';
 
 /** A member may wait retry_timeout for etcd before it answers. */
@@ -66,6 +68,11 @@ async function changeRole(
     throw new CtlError(`Cluster is paused, ${noun} is not possible; run tenurectl resume first`);
   terminal.say('Current cluster topology');
   printMembers(session, view);
+  const slots = configuredLogicalSlots(view).join(', ');
+  if (slots !== '')
+    terminal.warn(
+      `Warning: the logical slots (${slots}) do not keep their positions through a ${noun}; their consumers must resynchronize`,
+    );
   if (!force && !(await terminal.confirm(`Are you sure you want to ${verb} ${scope} cluster?`)))
     throw new CtlError(`Aborted cluster ${noun}`);
   const failed = `Failed to ${verb} ${scope} cluster`;

@@ -43,9 +43,10 @@ export function areRelated(sites: Sites): boolean {
 
 function* mismatches({ source, target }: Sites): Generator<string> {
   const identifiers = new Set<string>();
-  for (const { label, view } of [source, target]) {
+  for (const { label, scope, view } of [source, target]) {
     if (view.initialize.kind === 'initialized') identifiers.add(view.initialize.systemIdentifier);
-    else yield `${label} is not initialized in etcd; check the cluster name and namespace`;
+    else
+      yield `${label} is not initialized in etcd; check the cluster name (${scope}) and namespace`;
     if (view.config.kind !== 'valid') yield `${label} has no valid dynamic configuration`;
   }
   if (identifiers.size > 1)
@@ -80,7 +81,7 @@ function beforeDemotion({ source, target }: Sites, maxLagBytes: number): SiteSte
     return problem === null ? [] : `${member.name} of the target ${problem}`;
   });
   if (problems.length > 0) return stop(problems.join('; '));
-  return { kind: 'demote', why: `the target follows its primary ${primary?.name}` };
+  return { kind: 'demote', why: `the target follows the source's primary ${primary?.name}` };
 }
 
 function replicationProblem(

@@ -1,10 +1,12 @@
 /** Collects the facts for a site switchover from both etcds and the members. */
+
 import { lookup } from 'node:dns/promises';
 import { messageOf } from '../../base/errors.ts';
 import type { Diagnostics } from '../../core/model/diagnostics.ts';
 import { upstreamOf } from '../../core/situation.ts';
+import type { SlotStatus } from '../../protocol/cluster-status.ts';
 import { askMember } from '../doctor/gather.ts';
-import { stateOf } from '../member-status.ts';
+import { clusterStatusOf, stateOf } from '../member-status.ts';
 import { CtlError, type Session } from '../session.ts';
 import {
   type Concern,
@@ -35,7 +37,18 @@ async function observeSite(session: Session, label: Site['label']): Promise<Site
       return { ...member, live: {}, error: 'its api_url leads to another server' };
     return { ...member, live, error: null };
   });
-  return { label, view, members: await Promise.all(members) };
+  return { label, scope: session.scope, view, members: await Promise.all(members) };
+}
+
+/** Empty if the site has no running primary. Null: the primary does not report them. */
+export async function slotsOnPrimary(
+  session: Session,
+  site: Site,
+): Promise<readonly SlotStatus[] | null> {
+  const primary = runningLeader(site, 'primary');
+  if (primary === undefined) return [];
+  const status = await clusterStatusOf(session, primary);
+  return status?.members.find(({ name }) => name === primary.name)?.server?.slots ?? null;
 }
 
 /** Checks every possible leader of the source against every one of the target. */

@@ -7,6 +7,7 @@ import type { State } from '../member-status.ts';
 export interface Site {
   /** Messages use this, because both clusters may have the same scope. */
   readonly label: 'the source' | 'the target';
+  readonly scope: string;
   readonly view: ClusterView;
   readonly members: readonly SiteMember[];
 }
@@ -57,5 +58,7 @@ export function leaderStatus({ view, members }: Site): string {
   if (leader === undefined) return 'it has no leader';
   const { name, error, live } = leader;
   if (error !== null) return `${name} does not answer: ${error}`;
+  if (live.role === 'replica' && live.state === 'running')
+    return `${name} holds the leader key and has not finished changing its role`;
   return `${name} has role ${live.role} and state ${live.state}`;
 }

@@ -1,11 +1,13 @@
 /** `switchover-site`: observes both clusters and carries out the next step until the move is complete. */
+
 import { messageOf } from '../../base/errors.ts';
 import type { EditTools } from '../config-commands.ts';
 import { printMembers } from '../member-table.ts';
 import { CtlError, type Session } from '../session.ts';
 import { type RemoteOptions, sectionOf } from './cluster-role.ts';
+import { logicalSlotConcerns } from './logical-slots.ts';
 import { areRelated, nextStep, type SiteStep } from './next-step.ts';
-import { memberConcerns, observeSites, type Sessions } from './observe.ts';
+import { memberConcerns, observeSites, type Sessions, slotsOnPrimary } from './observe.ts';
 import { configConcerns, hostListOf } from './reversed-roles.ts';
 import { configOf, isStandby, type Site, type Sites } from './site.ts';
 
@@ -17,6 +19,7 @@ export interface SiteOptions extends RemoteOptions {
   /** Seconds. */
   readonly timeout: number;
   readonly skipHbaCheck?: boolean;
+  readonly abandonLogicalSlots?: boolean;
   readonly dryRun?: boolean;
   readonly force: boolean;
 }
@@ -89,8 +92,10 @@ export class SiteSwitchover {
   }
 
   async #checkReversedRoles(sites: Sites): Promise<void> {
-    const { primarySlotName, skipHbaCheck } = this.#options;
+    const { primarySlotName, skipHbaCheck, abandonLogicalSlots = false } = this.#options;
+    const slots = await slotsOnPrimary(this.#sessions.source, sites.source);
     const concerns = [
+      ...logicalSlotConcerns(sites, slots, abandonLogicalSlots),
       ...configConcerns(sites.target, primarySlotName),
       ...(await memberConcerns(this.#sessions, sites, !skipHbaCheck)),
     ];

@@ -205,7 +205,10 @@ export class LogicalSlotsWorker {
     const [row] = await this.#inDatabase(database, (session) =>
       session.query(sql, LONG_QUERY_MS),
     ).finally(() => done.abort());
-    log('info', `created logical slot ${name} in database ${database} at ${row?.lsn}`);
+    log(
+      'info',
+      `created logical slot ${name} in database ${database} at ${row?.lsn}; consumers of an earlier slot of that name, here or on another site, must resynchronize`,
+    );
     this.#hint('a logical slot was created');
     await writeMark(places.dataDir, name, 'original');
   }

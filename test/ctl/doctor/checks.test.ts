@@ -388,3 +388,11 @@ it('does not rely on a candidate whose daemon has just stopped answering', () =>
   });
   expect(examine(factsWith({ facts: { members } })).passed).not.toContain('failover');
 });
+
+it.each([
+  ['failover.no-remote-stream', 'n1: the standby leader is not streaming from the remote cluster'],
+  ['slots.logical-unusable', 'n1: permanent logical slot orders is missing'],
+])('reports %s from the cluster status', (id, problem) => {
+  const { findings } = examine(factsWith({ status: { problems: [problem] } }));
+  expect(findings).toMatchObject([{ id, severity: 'error', member: 'n1' }]);
+});

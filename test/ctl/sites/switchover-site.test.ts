@@ -52,6 +52,7 @@ describe('switchover-site', () => {
     expect(await b.section()).toBeDefined();
   });
 
+  const logical = { slots: { orders: { type: 'logical', database: 'shop', plugin: 'pgoutput' } } };
   const limit = (value: string) => (name: string) => ({
     ...diagnostics(name),
     settings: known({ max_connections: setting(value) }),
@@ -75,6 +76,24 @@ describe('switchover-site', () => {
         a.diagnostics = limit('100');
         b.diagnostics = limit('200');
       },
+    ],
+    ['orders.*--abandon-logical-slots', { dryRun: true }, (a) => a.change('config', logical)],
+    [
+      'cdc.*--abandon-logical-slots',
+      {},
+      (a) =>
+        a.slots?.push({
+          name: 'cdc',
+          type: 'logical',
+          active: true,
+          lost: false,
+          retainedBytes: 0,
+        }),
+    ],
+    [
+      '^the target would create logical slot orders',
+      { abandonLogicalSlots: true },
+      (...sites) => Promise.all(sites.map((site) => site.change('config', logical))),
     ],
     ['address of the target is empty', { host: '' }, () => undefined],
     ['Aborted', { force: false }, (a) => a.person.answers.push('n')],

@@ -1,9 +1,11 @@
 /** Two clusters of the same scope in separate in-memory stores. Site a starts as the primary site. */
+
 import { RealClock } from '../../../src/base/clock.ts';
 import type { ClusterView } from '../../../src/core/model/model.ts';
 import type { State } from '../../../src/ctl/member-status.ts';
 import type { Session } from '../../../src/ctl/session.ts';
-import { diagnostics } from '../doctor/facts.ts';
+import type { SlotStatus } from '../../../src/protocol/cluster-status.ts';
+import { diagnostics, factsWith } from '../doctor/facts.ts';
 import { Scene } from '../scene.ts';
 
 export const END = 0x5000_00a0;
@@ -29,6 +31,7 @@ export class FakeSite extends Scene {
   /** Laid over what the store returns. */
   view: Partial<ClusterView> = {};
   diagnostics = diagnostics;
+  slots: SlotStatus[] | null = [];
   /** Wraps each write of /config. */
   onWrite = (write: () => Promise<boolean>): Promise<boolean> => write();
 
@@ -48,6 +51,9 @@ export class FakeSite extends Scene {
     site.reply = (name, request) => {
       const state = name.endsWith('1') ? site.leader : site.replica;
       if (state instanceof Error) return state;
+      const { status } = factsWith({ primary: { name, server: { slots: site.slots } } });
+      if (request.includes('api/db/status') && status.known)
+        return { text: JSON.stringify({ ...status.value, scope: 'bench', source: name }) };
       const body = request === 'GET patroni' ? state : site.diagnostics(name);
       return {
         text: JSON.stringify({ ...body, scope: 'bench', patroni: { name, scope: 'bench' } }),

@@ -1,6 +1,8 @@
 /** Whether the cluster has a leader, and a standby that could replace it. */
+
 import { parseTags } from '../../../core/model/tags.ts';
 import type { ClusterStatus, MemberStatus } from '../../../protocol/cluster-status.ts';
+import { NO_REMOTE_STREAM } from '../../../protocol/problem-texts.ts';
 import {
   type Facts,
   type Finding,
@@ -47,6 +49,20 @@ export function* checkFailover(facts: Facts): Results {
   const status = yield* need(null, facts.status);
   if (status === null) return;
   for (const member of status.members) yield* checkMember(facts, member);
+  for (const { name } of status.members)
+    if (status.problems.includes(`${name}: ${NO_REMOTE_STREAM}`))
+      yield {
+        id: 'failover.no-remote-stream',
+        severity: 'error',
+        member: name,
+        problem: `${name}: ${NO_REMOTE_STREAM}.`,
+        impact:
+          'The standby cluster falls behind, and promoting it loses the commits that it lacks.',
+        remedy: [
+          step('Check host, port and primary_slot_name in standby_cluster.'),
+          askWhy(facts, name),
+        ],
+      };
   if (status.paused) {
     yield {
       id: 'failover.paused',

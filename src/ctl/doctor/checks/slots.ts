@@ -1,13 +1,29 @@
-/** Replication slots that retain WAL for a consumer that is not connected. */
+/** Replication slots that are unusable, or retain WAL for a consumer that is not connected. */
+
 import { slotName } from '../../../core/model/names.ts';
 import { IDLE_SLOT_BYTES } from '../../../core/slots/idle-slots.ts';
 import type { SlotStatus } from '../../../protocol/cluster-status.ts';
+import { UNUSABLE_LOGICAL_SLOT } from '../../../protocol/problem-texts.ts';
 import { diagnosticsOf, type Facts, megabytes, need, type Results, step } from '../facts.ts';
 import { askWhy, editConfig, literal, psql } from '../remedies.ts';
 
 export function* checkSlots(facts: Facts): Results {
   for (const { name, server, stale } of (yield* need(null, facts.status))?.members ?? []) {
     if (!server?.slots) yield { member: name, reason: stale ?? 'it does not report its slots' };
+    for (const problem of facts.status.known ? facts.status.value.problems : [])
+      if (problem.startsWith(`${name}: ${UNUSABLE_LOGICAL_SLOT} `))
+        yield {
+          id: 'slots.logical-unusable',
+          severity: 'error',
+          member: name,
+          problem: `${problem}.`,
+          impact: 'Its consumer receives no changes.',
+          remedy: [
+            step(
+              `See the log of ${name} for the cause. If the slot was lost, create it again and resynchronize its consumer.`,
+            ),
+          ],
+        };
     for (const slot of server?.slots ?? [])
       if (!slot.active) yield* checkSlot(facts, name, slot, server?.walDisk?.freeBytes);
   }
