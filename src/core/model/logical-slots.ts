@@ -8,6 +8,8 @@ export interface LogicalSlotsTask {
   readonly slots: readonly LogicalSlot[];
   /** LSNs that the leader published. A slot that is named here has existed. */
   readonly published: Readonly<Record<string, number>>;
+  /** `published` comes from the leader itself, in failsafe mode, and names only slots that it has. */
+  readonly direct?: true;
   /** Null: the primary is this member, or is unknown. */
   readonly primary: Upstream | null;
   /** On the primary: the members to ask for a slot of the same name before one is created. */

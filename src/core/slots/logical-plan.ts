@@ -133,7 +133,7 @@ function onStandby(
       'is not advanced and retains WAL on this standby: the primary has no matching, valid slot',
     );
   // `/status` also names slots that the primary has lost, so only the primary itself is believed at first.
-  const published = own.mark === 'safe' ? task.published[slot.name] : undefined;
+  const published = own.mark === 'safe' || task.direct ? task.published[slot.name] : undefined;
   const to = source?.confirmedLsn ?? published;
   return to === undefined ? NOTHING : { do: 'advance', copy: own, to };
 }

@@ -45,7 +45,7 @@ export function failsafeTask({ settings, promise }: Observation): LogicalSlotsTa
   const { logicalSlots: slots = [], ignoreSlots: ignore } = settings;
   if (promise === null || slots.length === 0 || !keepsCopies(settings)) return null;
   const nothingElse = { primary: null, feedbackSlot: null, unwanted: [], mayDrop: false };
-  return { role: 'copies', slots, published: promise.slots, ignore, ...nothingElse };
+  return { role: 'copies', slots, published: promise.slots, direct: true, ignore, ...nothingElse };
 }
 
 /** The slot of the member at the top of this standby's cascade. Null: a `nostream` member interrupts the feedback. */

@@ -103,3 +103,11 @@ it.each([
     expect(verifyCopy(mark, { copy, source, feedback, anchor }).mark).toBe(expected);
   },
 );
+
+it.each([
+  ['/status', {}, 'nothing'],
+  ['a leader in failsafe mode', { direct: true }, 'advance'],
+] as const)('an unverified copy with an LSN from %s', (_source, change, action) => {
+  const task: LogicalSlotsTask = { ...TASK, role: 'copies', published: { cdc: 200 }, ...change };
+  expect(planSlot('cdc', task, server({ mark: 'unverified' }, true), null).do).toBe(action);
+});
