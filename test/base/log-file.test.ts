@@ -70,13 +70,3 @@ it('has the fields that are listed, under their names', async () => {
     more: 1,
   });
 });
-
-it('follows another level without a new start', async () => {
-  const dir = folder();
-  const log = openIn(dir);
-  log.debug('before');
-  log.setLevel('DEBUG');
-  log.debug('after');
-  expect(await log.close(5000)).toBe(true);
-  expect(readFileSync(join(dir, 'patroni.log'), 'utf8')).toMatch(/^[^\n]*DEBUG: after\n$/);
-});

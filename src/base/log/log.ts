@@ -43,8 +43,6 @@ export interface RootLogger extends Logger {
   hide(secrets: readonly string[]): void;
   /** `text` without secrets, as the log would show it. */
   mask(text: string): string;
-  /** Lowest level that is written from now on. */
-  setLevel(level: LogOptions['level']): void;
   /** Lets waiting lines out, at most `ms` (default 200); false: some were left behind. */
   close(ms?: number): Promise<boolean>;
 }
@@ -128,9 +126,6 @@ export function createLogger(options: LogOptions, fd = 1): RootLogger {
     writes: (level) => writer.isLevelEnabled(PINO_LEVEL[level]),
     hide: (secrets) => redactor.add(secrets),
     mask: (text) => redactor.text(text),
-    setLevel: (level) => {
-      writer.level = PINO_LEVEL[level];
-    },
     close: (ms = FLUSH_MS) => sink.close(ms),
   };
   return log;
