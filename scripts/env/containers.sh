@@ -174,7 +174,7 @@ run_tests() {
 # As root, so that unprivileged.sh can copy a checkout that others may not read.
 machine=tenure-$postgres-$$
 run_postgres() {
-  docker run --rm --name "$machine" --init --network none --user root --shm-size 256m --entrypoint sh \
+  docker run --rm --name "$machine" --init --network none --user root --shm-size 256m --tmpfs /tmp:exec --entrypoint sh \
     -v "$PWD:/checkout:ro" ${report:+-v "$(dirname "$report"):/report"} \
     ${report:+-e TENURE_TEST_REPORT="/report/$(basename "$report").$postgres$try"} -e CI=1 "$images/$lab" \
     /checkout/scripts/env/unprivileged.sh vitest run --configLoader native --project integration "$@"
