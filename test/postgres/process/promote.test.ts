@@ -47,7 +47,7 @@ async function promote(
       look: async () => ({ kind: 'none' }),
       current: typeof server === 'function' ? server : () => server,
     },
-    configuration: { write },
+    configuration: { write, settings: {} },
     instance: { recoveryCommand: () => null },
     log: () => undefined,
   } as unknown as Parts;
