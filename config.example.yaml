@@ -13,7 +13,7 @@ log:
   level: INFO
 
 restapi:
-  # Serves health checks, tenurectl and the other members.
+  # Serves health checks, metrics, the dashboard (/ui), tenurectl and the other members.
   listen: 0.0.0.0:8008
   # Address at which the other members reach this API.
   connect_address: 10.0.0.11:8008
@@ -130,5 +130,5 @@ tags:
 tenure:
   # State files and decision log of the daemon. Must be outside data_dir.
   state_dir: /var/lib/postgresql/demo.tenure
-  # The fencing process kills the primary before the leader key expires if the daemon dies or hangs.
+  # The guard process kills the primary before the leader key expires if the daemon dies or hangs.
   guard: required
