@@ -64,7 +64,7 @@ export const CLUSTER_METRICS: readonly Metric<ClusterStatus>[] = [
   {
     name: 'failover_primary_healthy',
     type: 'gauge',
-    help: '1 while this daemon knows of a healthy leader that runs as a primary, otherwise 0.',
+    help: '1 while this daemon knows of a healthy leader that runs as a primary (in a standby cluster, as the standby leader), otherwise 0.',
     samples: ofCluster((status) => flag(isPrimaryHealthy(status))),
   },
   {

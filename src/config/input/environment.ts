@@ -128,7 +128,7 @@ export function environmentVariables(): readonly (readonly [string, string])[] {
 }
 
 /** Read by the loader and by the launcher, not settings. */
-const NOT_SETTINGS = new Set(['CONFIGURATION', 'NODE', 'VERSION', 'TEST_REPORT']);
+const NOT_SETTINGS = new Set(['CONFIGURATION', 'NODE', 'VERSION', 'TEST_REPORT', 'TEST_PART']);
 
 const OURS = /^(PATRONI|TENURE)_(.+)$/;
 

@@ -57,7 +57,10 @@ export const standbyClusterSchema = z
       restore_command: optionalText().meta({
         description: "Fetches WAL from the remote cluster's archive, on every member.",
       }),
-      archive_cleanup_command: optionalText().meta({ description: 'Set on every member.' }),
+      archive_cleanup_command: optionalText().meta({
+        description:
+          'Command that removes WAL from the archive at each restartpoint. It is set on every member.',
+      }),
       recovery_min_apply_delay: checked(
         DELAY,
         (delay) => /^\d+(\.\d+)?\s*(ms|s|min|h|d)?$/.test(delay),
