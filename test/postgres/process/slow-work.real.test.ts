@@ -2,7 +2,7 @@
 import { symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
-import { granted, Lab, never, noProgress, primary, settings, standby } from '../lab.ts';
+import { granted, Lab, never, noProgress, primary, settings, standby, until } from '../lab.ts';
 
 const lab = new Lab();
 afterAll(async () => await lab.close());
@@ -49,6 +49,14 @@ test('a reader that stalls unnoticed is disconnected during the stop, and the ca
   );
   process.kill(Number(receiver?.pid), 'SIGSTOP');
   await lab.ask(node, "SELECT pg_logical_emit_message(true, 'x', repeat('x', 60000000))");
+  // Only a walsender whose socket is already full delays the shutdown checkpoint.
+  await until('the reader has stalled and the candidate has caught up', async () => {
+    const behind = await lab.ask(
+      node,
+      'SELECT application_name FROM pg_stat_replication WHERE sent_lsn < pg_current_wal_flush_lsn()',
+    );
+    return behind.length === 1 && behind[0]?.application_name === 'f';
+  });
   let endLsn = 0;
   await node.postgres.stop('fast', {
     becomeStandby: true,
