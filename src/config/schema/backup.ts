@@ -1,0 +1,113 @@
+/** The `tenure.backup` section. */
+import * as z from 'zod';
+import { boolean, duration, integer, text } from './values.ts';
+
+const DAY_MS = 86_400_000;
+const DAYS = ['sun', 'mon', 'tue', 'wed', 'thu', 'fri', 'sat'];
+const START = 'a time in UTC with an optional weekday, in quotes: "01:00" or "Sun 01:00"';
+const PATH = 'an absolute path';
+const STANZA = 'letters, digits, _ and -';
+
+export const STANZA_NAME = /^[\w-]+$/;
+export const SECRET_OPTION = /-(key|key-secret|token|pass|passphrase)$/;
+const OWN_OPTION =
+  /^(stanza|config.*|pg\d*-.*|repo1-path|repo1-retention-full|backup-standby|tls-server-.*|lock-path|spool-path|log-level-(console|stderr)|link-(all|map)|tablespace-map.*|recovery-option)$/;
+
+/** Milliseconds after Sunday 00:00. Null: not a weekday and time. */
+export function parseStart(value: string): number | null {
+  const [, name = 'sun', hours, minutes] =
+    /^(?:([a-z]{3}) +)?([01]?\d|2[0-3]):([0-5]\d)$/.exec(value.toLowerCase()) ?? [];
+  const day = DAYS.indexOf(name);
+  if (day < 0 || hours === undefined) return null;
+  return day * DAY_MS + (Number(hours) * 60 + Number(minutes)) * 60_000;
+}
+
+function matching(allowed: string, isValid: (value: string) => boolean) {
+  return text(allowed).refine(isValid, { error: allowed }).meta({ allowed });
+}
+
+const path = () => matching(PATH, (value) => /^\/\P{Cc}*$/u.test(value));
+
+function optionFault(name: string, value: unknown, inFile: boolean): string | null {
+  if (!/^[a-z][a-z\d-]*$/.test(name)) return 'names are written like repo1-s3-bucket';
+  if (OWN_OPTION.test(name)) return `Tenure controls ${name}`;
+  if (/^repo(?!1-)|^repo1-host/.test(name))
+    return `${name} is not supported: use repo1, without a repository host`;
+  if (!inFile && SECRET_OPTION.test(name)) return `${name} is a secret: use option_files`;
+  if (typeof value === 'object' || !/^\P{Cc}+$/u.test(String(value)))
+    return `${name} needs one line of text`;
+  return inFile && !String(value).startsWith('/') ? `${name} needs ${PATH}` : null;
+}
+
+/** Faults are reported on the whole map, so that the message does not repeat a misplaced secret. */
+function optionMap(allowed: string, inFile: boolean) {
+  return z
+    .record(z.string(), z.unknown(), { error: allowed })
+    .superRefine((options, context) => {
+      for (const [name, value] of Object.entries(options)) {
+        const fault = optionFault(name, value, inFile);
+        if (fault !== null) context.addIssue({ code: 'custom', message: `${allowed} (${fault})` });
+      }
+    })
+    .meta({ allowed })
+    .optional();
+}
+
+const interval = (what: string, days: number) =>
+  duration(0)
+    .default(days * DAY_MS)
+    .meta({ description: `Interval between ${what}; 0 disables them. Default: ${days}d.` });
+
+export const backupSchema = z
+  .looseObject(
+    {
+      repository: path().meta({
+        description: 'A directory that all members mount, or the path inside a bucket.',
+      }),
+      stanza: matching(STANZA, (value) => STANZA_NAME.test(value))
+        .optional()
+        .meta({ description: 'Name of this cluster in the repository. Default: scope.' }),
+      options: optionMap('a map of pgBackRest options', false).meta({
+        description: 'Further pgBackRest options, such as repo1-type or process-max. No secrets.',
+      }),
+      option_files: optionMap('a map from pgBackRest option to file', true).meta({
+        description: 'Options whose values are read from files, such as repo1-s3-key-secret.',
+      }),
+      schedule: z
+        .looseObject(
+          {
+            full: interval('full backups', 7),
+            incremental: interval('incremental backups', 1),
+            verify: interval('test restores', 7),
+            start: matching(START, (value) => parseStart(value) !== null)
+              .default('Sun 01:00')
+              .meta({ description: 'The intervals count from this time. Default: Sun 01:00.' }),
+          },
+          { error: 'a map' },
+        )
+        .prefault({})
+        .meta({ description: 'When backups run. The schedule of the current leader applies.' }),
+      retention: integer(1, 9_999_999).default(2).meta({
+        description: 'Full backups to keep, with their incremental backups and WAL. Default: 2.',
+      }),
+      from_replica: boolean().default(true).meta({
+        description: 'Take backups from a healthy replica if there is one. Default: on.',
+      }),
+      port: integer(1, 65_535).default(8432).meta({
+        description:
+          "Port of pgBackRest's TLS server, which runs on the primary during a backup from a replica. Default: 8432.",
+      }),
+      create_replicas: boolean().default(false).meta({
+        description:
+          'Build replicas from the repository, with pg_basebackup as the fallback, unless create_replica_methods is set. Default: off.',
+      }),
+      verify_dir: path().optional().meta({
+        description:
+          'Where test restores are made. Needs room for the whole database. Default: backup in state_dir.',
+      }),
+    },
+    { error: 'a map' },
+  )
+  .meta({ description: 'Backups and WAL archiving with pgBackRest.' });
+
+export type BackupSection = z.output<typeof backupSchema>;
