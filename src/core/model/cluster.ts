@@ -2,6 +2,7 @@
 import type { ArchiveReport } from './archive.ts';
 import type { HistoryEntry } from './history.ts';
 import type { Tags } from './settings.ts';
+import type { RecentTakeover, Vote } from './takeover.ts';
 
 /** State words of member keys and REST answers, exactly as contract section 4 has them. */
 export type MemberState =
@@ -72,6 +73,8 @@ export interface TenureRecord {
   readonly crashLoop?: true;
   /** Whether it runs as a member of a standby cluster. Absent: its version cannot. */
   readonly standbyCluster?: boolean;
+  /** It supports takeovers, and has read `tenure.takeover_after`. */
+  readonly takeover?: true;
 }
 
 export interface Member extends MemberRecord {
@@ -139,6 +142,8 @@ export interface Elected {
   readonly leaseId: string;
   /** Where to ask it when its member key is gone too; absent: an older daemon wrote this. */
   readonly apiUrl?: string;
+  /** The ttl that the lease was granted with; absent: an older daemon wrote this. */
+  readonly ttlMs?: number;
   readonly modRevision: number;
 }
 
@@ -243,6 +248,9 @@ export interface ClusterView {
   /** `tenure/demotion`: where the primary's WAL ended when this cluster last became a standby cluster. */
   readonly demotion?: Handover;
   readonly unconfirmed: Unconfirmed | null;
+  /** Both are absent when empty. */
+  readonly votes?: readonly Vote[];
+  readonly takeovers?: readonly RecentTakeover[];
   /** How often this daemon has seen the store become another one, restored or replaced; not there: never. */
   readonly replaced?: number;
   /** The store takes no writes for want of space: no key can be given away or taken. Not there: it does. */

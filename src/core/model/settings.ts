@@ -1,6 +1,7 @@
 /**
  * Policy: what operators configured, in the units that rules calculate with.
  */
+import type { TakeoverSettings } from './takeover.ts';
 import { textOf } from './text.ts';
 
 export interface Tags {
@@ -48,6 +49,8 @@ export interface Settings {
   readonly primaryStartTimeoutMs: number;
   /** Longest delay of the leader race while WAL still arrives; absent or 0: none. */
   readonly primaryRaceBackoffMs?: number;
+  /** Absent: `tenure.takeover_after` is not set. */
+  readonly takeover?: TakeoverSettings;
   readonly maximumTimelinesHistory: number;
   /** How long the slot of a member that is gone is kept. */
   readonly memberSlotsTtlMs: number;
@@ -75,6 +78,8 @@ export interface Settings {
   readonly synchronousModeStrict: boolean;
   /** Standbys that have to confirm, at most; at least 1. */
   readonly synchronousNodeCount: number;
+  /** `tenure.synchronous_cross_zone`. */
+  readonly synchronousCrossZone?: true;
   /** Bytes that a synchronous standby may be behind; 0 or less: no bound. */
   readonly maximumLagOnSyncnode: number;
   /** The primary's synchronous_commit is remote_apply: commits wait for replay. */

@@ -1,0 +1,47 @@
+/** Types for a takeover: the replacement of an unreachable leader before its lease expires (rule S13). */
+
+export interface TakeoverSettings {
+  readonly afterMs: number;
+  /** At most `limit` takeovers within `windowMs`. */
+  readonly limit: number;
+  readonly windowMs: number;
+}
+
+/** `tenure/votes/<name>`: while it exists, the standby does not reconnect to this leader. */
+export interface Vote {
+  readonly name: string;
+  /** mod_revision of the leader key. Under any other the vote is void. */
+  readonly leaderRevision: number;
+  /** The standby has confirmed nothing above this. Null: it is still disconnecting, and the vote does not count. */
+  readonly lsn: number | null;
+  /** Its failover_priority; 0: it cannot be promoted. */
+  readonly priority: number;
+  readonly leaseId: string | null;
+  readonly modRevision: number;
+}
+
+/** `tenure/takeovers/<timeline>`, which expires after `takeover_window`. */
+export interface RecentTakeover {
+  readonly timeline: number;
+  /** The deposed leader. */
+  readonly from: string;
+}
+
+/** What the transaction that replaces the leader key compares and records. */
+export interface Takeover {
+  readonly from: string;
+  readonly leaderRevision: number;
+  readonly configRevision: number;
+  readonly votes: readonly Pick<Vote, 'name' | 'modRevision'>[];
+  /** Lifetime of its {@link RecentTakeover}. */
+  readonly recordMs: number;
+}
+
+/** This standby reaches neither the leader's daemon nor its PostgreSQL. */
+export interface Unreachable {
+  readonly leaderRevision: number;
+  readonly how: 'refused' | 'silent';
+  /** The leader's last answer, or the start of the probes. */
+  readonly heardAt: number;
+  readonly detectedAt: number;
+}
