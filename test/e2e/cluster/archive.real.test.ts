@@ -217,9 +217,12 @@ it('an upgraded daemon archives the histories and the backlog that the first rel
   await switchOver(old, next);
   await cluster.healthy();
   const [segment = ''] = await fill(next, 1);
-  await archived([segment]);
+  const [last] = await next.query('SELECT pg_walfile_name(pg_current_wal_insert_lsn()) AS name');
   await switchOver(next, old);
   await cluster.healthy();
+  // The spools are deleted below, and may hold the segment that the shutdown completed.
+  await archived([segment, last?.name]);
+  await untilNothingIsKeptAside(cluster.nodes);
   await old.rest('/config', { method: 'PATCH', body: { pause: true } });
   for (const node of cluster.nodes) {
     await until('the pause', async () => (await node.rest('/patroni')).text.includes('"pause"'));
