@@ -21,6 +21,7 @@ export interface MonitorOptions extends LocalSources {
   readonly tls: () => PeerTls;
   readonly leaseRemaining: LeaseRemaining;
   readonly failovers: () => Collected['failovers'];
+  readonly backup?: () => ClusterStatus['backup'];
   readonly onError: (error: unknown) => void;
 }
 
@@ -126,7 +127,8 @@ export class Monitor {
       previous: this.#previous,
     });
     this.#previous = { at, members: status.members };
-    return status;
+    const backup = this.#options.backup?.();
+    return backup === undefined ? status : { ...status, backup };
   }
 
   async #refreshLease(): Promise<void> {

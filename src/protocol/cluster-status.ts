@@ -4,6 +4,7 @@
  *
  * Null means unknown unless a field says otherwise. Times are ISO 8601, and LSNs are `X/Y`.
  */
+import type { BackupStatus } from './backup-status.ts';
 import type { FailoverRecord } from './failover-record.ts';
 
 export type ClusterState =
@@ -35,6 +36,8 @@ export interface ClusterStatus {
   readonly members: readonly MemberStatus[];
   /** Newest first, switchovers included. */
   readonly failovers: readonly FailoverRecord[];
+  /** Absent without `tenure.backup`, and until the backup state has been read from etcd. */
+  readonly backup?: BackupStatus | undefined;
   readonly totals: {
     /** Unplanned changes of the primary. */
     readonly failovers: number;

@@ -1,5 +1,6 @@
 /** Schemas of the status model, for peers' reports and the OpenAPI document. An idle daemon builds none. */
 import { z } from 'zod';
+import { backupStatus } from './backup-schema.ts';
 import type { Statistics } from '../core/model/statistics.ts';
 import type {
   ArchiveStatus,
@@ -172,6 +173,7 @@ export const clusterStatus = (): z.ZodType<ClusterStatus> =>
     failoverCandidate: text(),
     members: z.array(member()),
     failovers: z.array(failoverRecord()),
+    backup: backupStatus().optional(),
     totals: z.object({
       failovers: z.number(),
       switchovers: z.number(),

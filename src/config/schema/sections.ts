@@ -1,5 +1,6 @@
 /** Local sections other than `postgresql`. */
 import * as z from 'zod';
+import { backupSchema } from './backup.ts';
 import { dynamicSchema } from './dynamic.ts';
 import { unsupported, withoutEffect } from './unsupported-keys.ts';
 import {
@@ -207,6 +208,7 @@ export const tenureSchema = z
         description:
           'Maximum duration of each replica creation method, even if it makes progress. Default: no limit.',
       }),
+      backup: backupSchema.optional(),
       guard: oneOf('required', 'off').default('required').meta({
         description:
           'Run the fencing process, which kills the primary before the leader key expires if the daemon has died or hangs. Default: required.',

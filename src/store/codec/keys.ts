@@ -33,6 +33,8 @@ export interface Keys {
   readonly unconfirmed: string;
   /** The last changes of the primary, for monitoring only. */
   readonly failovers: string;
+  /** The current backup job and the last results. No HA rule reads it. */
+  readonly backup: string;
   /** Name of the agent whose bootstrap `initialize` = "" stands for. */
   readonly bootstrap: string;
 }
@@ -60,6 +62,7 @@ export function keysOf(namespace: string, scope: string): Keys {
     demotion: `${base}/tenure/demotion`,
     unconfirmed: `${base}/tenure/unconfirmed`,
     failovers: `${base}/tenure/failovers`,
+    backup: `${base}/tenure/backup`,
     bootstrap: `${base}/tenure/bootstrap`,
   };
 }
