@@ -190,17 +190,19 @@ export async function collectAncestors(
 /**
  * Until the first segment of a timeline is archived, recovery reads that segment of the parent instead. If the
  * former primary completed and archived it, a restore would replay the commits that the failover discarded.
+ * @param unreported the former primary may archive that segment without being able to report it
  */
 export async function supersedeDivergedWal(
   { parts, knowledge, segmentSize }: ArchiveState,
   timeline: number,
   timeoutMs: number,
+  unreported = false,
 ): Promise<void> {
   const { entries } = await readHistory(parts.places.wal, timeline);
   const switchLsn = entries.at(-1)?.switchLsn ?? 0;
   const from = switchLsn - (switchLsn % segmentSize);
   const has = (number: number): boolean => knowledge.isArchived([number, from, from + segmentSize]);
-  if (has(timeline) || !entries.some((entry) => has(entry.timeline))) return;
+  if (has(timeline) || !(unreported || entries.some((entry) => has(entry.timeline)))) return;
   const end = formatLsn(from + segmentSize);
   await parts.session.query(
     `SELECT pg_switch_wal() WHERE pg_current_wal_lsn() < '${end}'`,

@@ -55,6 +55,8 @@ interface Server {
 type State = ArchiveState & { readonly sender: SpoolSender };
 
 export class ArchiveKeeper {
+  /** The latest timeline that began with a takeover, which may have left the old primary running. */
+  takeoverTimeline: number | null = null;
   readonly #parts: Parts;
   readonly #closed = new AbortController();
   #state: State | null = null;
@@ -254,7 +256,8 @@ export class ArchiveKeeper {
     await this.#learnOwnRange(state);
     await this.#collect(state, server);
     if (!(await spool.names()).some(isHistory)) knowledge.learn({ contiguousBelow: timeline });
-    await supersedeDivergedWal(state, timeline, QUERY_MS).catch(() => undefined);
+    const unreported = timeline === this.takeoverTimeline;
+    await supersedeDivergedWal(state, timeline, QUERY_MS, unreported).catch(() => undefined);
     await this.#checkArchiver(state, timeline);
   }
 
