@@ -12,6 +12,7 @@ import type { Config } from './config.ts';
 import { type Dynamic, readDynamic } from './dynamic.ts';
 import type { Tree } from './merge.ts';
 import { remoteServers } from './schema/standby-cluster.ts';
+import { takeoverPolicy } from './schema/takeover.ts';
 import { serverSettings } from './server-settings.ts';
 import { ignoredSlots, permanentSlots, withLogicalSlots } from './slots.ts';
 import { effectiveTags } from './tags.ts';
@@ -56,6 +57,7 @@ export function effectiveSettings(
     ...permanentSlots(read.values, warnings, asksForStandbyCluster(read.raw.standby_cluster)),
     ...(dropsUnknownSlots(config, read) && { dropUnknownSlots: true }),
     ...synchronousPolicy(read),
+    ...takeoverPolicy(read.values.tenure),
     ...(server.standbyLeader && {
       remoteServers: remoteServers(read.values.standby_cluster ?? {}),
     }),
@@ -147,6 +149,7 @@ function synchronousPolicy({ values, raw }: Dynamic) {
     synchronousModeStrict: values.synchronous_mode_strict ?? false,
     synchronousNodeCount: values.synchronous_node_count ?? 1,
     maximumLagOnSyncnode: values.maximum_lag_on_syncnode ?? -1,
+    ...(values.tenure?.synchronous_cross_zone === true && { synchronousCrossZone: true as const }),
   };
 }
 

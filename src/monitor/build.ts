@@ -1,5 +1,7 @@
 /** Builds the cluster status from what was collected. Pure. */
+
 import { upstreamOf } from '../core/situation.ts';
+import { takeoverObstacle } from '../core/takeover/conditions.ts';
 import type {
   ClusterStatus,
   MemberStatus,
@@ -33,6 +35,7 @@ export function buildStatus(collected: Collected): ClusterStatus {
     paused: snapshot.paused,
     synchronousMode: snapshot.settings.synchronousMode,
     failoverCandidate: forecast.winner,
+    ...takeoverOf(snapshot, reachable),
     members: collected.members
       .toSorted((a, b) => (a.name < b.name ? -1 : 1))
       .map((member) => memberStatus(collected, member, promotions.get(member.name) ?? null)),
@@ -48,6 +51,18 @@ export function readsEtcd(
 ): boolean {
   if (clusterReadAt === null || readFailed) return false;
   return now - clusterReadAt < settings.loopWaitMs + ETCD_OVERDUE_MS;
+}
+
+function takeoverOf(
+  { cluster, settings, failsafeActive }: Snapshot,
+  reachable: boolean,
+): Pick<ClusterStatus, 'takeover'> {
+  if (settings.takeover === undefined) return {};
+  const obstacle =
+    reachable && cluster !== null
+      ? takeoverObstacle(cluster, settings, failsafeActive)
+      : 'etcd is unreachable';
+  return { takeover: { afterMs: settings.takeover.afterMs, obstacle } };
 }
 
 function isoTime({ wallMs, snapshot }: Collected, at: number | null): string | null {

@@ -32,6 +32,8 @@ export interface ClusterStatus {
   readonly synchronousMode: 'off' | 'on' | 'quorum';
   /** The standby that would win a failover now. Null: none could. */
   readonly failoverCandidate: string | null;
+  /** Present with `tenure.takeover_after`. `obstacle`: why a failover would wait for the lease all the same. */
+  readonly takeover?: { readonly afterMs: number; readonly obstacle: string | null } | undefined;
   /** Sorted by name. A member whose key has expired stays listed for a while. */
   readonly members: readonly MemberStatus[];
   /** Newest first, switchovers included. */

@@ -171,6 +171,7 @@ export const clusterStatus = (): z.ZodType<ClusterStatus> =>
     paused: z.boolean(),
     synchronousMode: z.enum(['off', 'on', 'quorum']),
     failoverCandidate: text(),
+    takeover: z.object({ afterMs: z.number(), obstacle: text() }).optional(),
     members: z.array(member()),
     failovers: z.array(failoverRecord()),
     backup: backupStatus().optional(),

@@ -3,6 +3,7 @@ import * as z from 'zod';
 import { slotMap, slotMatchers } from '../slots.ts';
 import { sharedPostgresql } from './shared-postgresql.ts';
 import { standbyClusterSchema } from './standby-cluster.ts';
+import { takeoverSettings } from './takeover.ts';
 import { boolean, bytes, duration, integer, oneOf } from './values.ts';
 
 /** `postgresql` of the dynamic configuration: what may be set there and is acted on. */
@@ -79,6 +80,19 @@ export const dynamicSchema = z.looseObject(
         'Maximum lag at which a standby can become synchronous; 0 or less means no limit. Default: -1.',
     }),
     standby_cluster: standbyClusterSchema.optional(),
+    tenure: z
+      .looseObject(
+        {
+          ...takeoverSettings,
+          synchronous_cross_zone: boolean().optional().meta({
+            description:
+              'Confirm every commit outside the zone of the leader (tags.zone) while a standby exists there. Needs synchronous_mode. Default: off.',
+          }),
+        },
+        { error: 'a map' },
+      )
+      .optional()
+      .meta({ description: 'Cluster-wide settings that Patroni does not have and ignores.' }),
     primary_stop_timeout: duration(0).optional().meta({
       description:
         'In synchronous mode, time allowed for a fast shutdown of the primary before an immediate shutdown. With 0, or without synchronous mode, the daemon waits while the shutdown makes progress. Default: 0.',
