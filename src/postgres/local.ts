@@ -43,6 +43,7 @@ import { cloneServer } from './provision/clone.ts';
 import { Markers, type WorkMarker } from './provision/markers.ts';
 import { finishSwap, lostMarker, removeLeftovers } from './provision/swap.ts';
 import { emptyUnused } from './provision/tablespaces.ts';
+import { disconnectStandby } from './replication/disconnect.ts';
 import { LogicalSlotsWorker } from './replication/logical-worker.ts';
 import { changeSlots, type SlotChange } from './replication/slots.ts';
 import { endSender, setSynchronousNames } from './replication/synchronous.ts';
@@ -251,6 +252,14 @@ export class LocalPostgres implements Postgres {
 
   async follow(upstream: Upstream | null): Promise<boolean> {
     return await followUpstream(this.#parts, upstream);
+  }
+
+  async disconnect(): Promise<void> {
+    await disconnectStandby(this.#parts);
+  }
+
+  noteTakeover(timeline: number): void {
+    this.archive.takeoverTimeline = timeline;
   }
 
   async clone(...how: Parameters<Postgres['clone']>): Promise<void> {
