@@ -4,6 +4,7 @@ import { Etcd, type EtcdOptions } from './etcd.ts';
 import { HAProxy } from './haproxy.ts';
 import type { Lab } from './lab.ts';
 import { Node, type NodeOptions } from './node.ts';
+import { PgBouncer } from './pgbouncer.ts';
 import { LOOPBACK, type Place } from './place.ts';
 import { WaitedInVain, waitFor } from './wait.ts';
 
@@ -22,6 +23,8 @@ export interface ClusterOptions
   readonly reach?: (node: string, etcd: Etcd) => Promise<string>;
   /** Default true. */
   readonly haproxy?: boolean;
+  /** PgBouncer in front of HAProxy, listed in every node's `tenure.poolers`. Default false. */
+  readonly pgbouncer?: boolean;
   /** Default: demo */
   readonly scope?: string;
 }
@@ -51,6 +54,7 @@ export class Cluster {
   readonly etcd: Etcd;
   readonly nodes: readonly Node[];
   readonly #haproxy: HAProxy | undefined;
+  #pgbouncer: PgBouncer | undefined;
 
   private constructor(
     scope: string,
@@ -78,7 +82,13 @@ export class Cluster {
       nodes.push(await Node.create(lab, { ...options, ...own }));
     }
     const haproxy = proxied ? await HAProxy.start(lab, nodes) : undefined;
-    return new Cluster(scope, etcd, nodes, haproxy);
+    const cluster = new Cluster(scope, etcd, nodes, haproxy);
+    if (options.pgbouncer === true) {
+      const pooler = await PgBouncer.start(lab, cluster.haproxy.ports.primary);
+      for (const node of nodes) node.configure({ tenure: { poolers: [pooler.adminUrl] } });
+      cluster.#pgbouncer = pooler;
+    }
+    return cluster;
   }
 
   /** As create, then starts all daemons and waits until one node leads and the others stream from it. */
@@ -96,6 +106,11 @@ export class Cluster {
   get haproxy(): HAProxy {
     if (this.#haproxy === undefined) throw new Error('this cluster was made without HAProxy');
     return this.#haproxy;
+  }
+
+  get pgbouncer(): PgBouncer {
+    if (this.#pgbouncer === undefined) throw new Error('this cluster was made without PgBouncer');
+    return this.#pgbouncer;
   }
 
   node(name: string): Node {

@@ -195,6 +195,15 @@ export class Node {
     this.#theDaemon().signal('SIGCONT');
   }
 
+  /** SIGSTOP to the daemon, its helpers and its PostgreSQL. Returns the function that lets them continue. */
+  freeze(): () => void {
+    const stopped = processesIn(this.folder);
+    for (const one of stopped) signalProcess(one, 'SIGSTOP');
+    return () => {
+      for (const one of stopped) signalProcess(one, 'SIGCONT');
+    };
+  }
+
   #theDaemon(): LabProcess {
     if (this.#daemon === undefined) throw new Error(`the daemon of ${this.name} was never started`);
     return this.#daemon;
@@ -247,6 +256,13 @@ export class Node {
       ...(body === undefined ? {} : { body: JSON.stringify(body) }),
     });
     return { status, text, json: parsed(text) };
+  }
+
+  /** POST /switchover away from this node; throws unless it succeeds. */
+  async switchOver(deadlineMs: number): Promise<void> {
+    const body = { leader: this.name };
+    const { status, text } = await this.rest('/switchover', { method: 'POST', body, deadlineMs });
+    if (status !== 200) throw new Error(`POST /switchover: ${status} ${text.trim()}`);
   }
 
   #speaksTls(): boolean {

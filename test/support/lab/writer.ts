@@ -9,12 +9,16 @@ import { pause, waitFor } from './wait.ts';
 const CONNECT_MS = 300;
 /** A statement without an answer after this time is abandoned; what became of it is unknown. */
 const STATEMENT_MS = 1000;
+/** PgBouncer holds logins and statements back while it is paused. */
+const POOLED_MS = 30_000;
 /** Between two failed attempts, so that a refused connection does not become a busy loop. */
 const RETRY_MS = 10;
 
 export interface WriterOptions {
   /** Where to write: HAProxy's port for the primary. */
   readonly port: number;
+  /** The port is PgBouncer's: wait out its pauses, and prepare no named statement. */
+  readonly pooled?: boolean;
   /** Default: the loopback, and the lab's own password. */
   readonly host?: string;
   readonly password?: string;
@@ -121,18 +125,19 @@ export class SteadyWriter {
 
   /** One attempt: a connection when there is none, then one row. */
   async #insert(): Promise<boolean> {
+    const { pooled = false } = this.#options;
     let sent: number | undefined;
     try {
       this.#client ??= await connect({
         ...this.#options,
-        connectMs: CONNECT_MS,
-        statementMs: STATEMENT_MS,
+        connectMs: pooled ? POOLED_MS : CONNECT_MS,
+        statementMs: pooled ? POOLED_MS : STATEMENT_MS,
         applicationName: 'steady-writer',
       });
       sent = this.#nextId;
       this.#nextId += 1;
       const answer = await this.#client.query<{ server: number }>({
-        name: 'steady',
+        ...(!pooled && { name: 'steady' }),
         text: `INSERT INTO ${this.table} (id) VALUES ($1) RETURNING inet_server_port() AS server`,
         values: [sent],
       });
