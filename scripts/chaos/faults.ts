@@ -7,7 +7,6 @@ import {
   identify,
   type Node,
   type ProcessId,
-  processesIn,
   signalProcess,
 } from '../../test/support/lab/index.ts';
 import { empty, fill } from './disk.ts';
@@ -66,11 +65,10 @@ const APPLY: Readonly<Record<Kind, (target: Target) => Promise<Undo> | Undo>> = 
     return () => restart(node);
   },
   'node stopped': ({ scene, node }) => {
-    const stopped = processesIn(node.folder);
-    for (const one of stopped) signalProcess(one, 'SIGSTOP');
+    const thaw = node.freeze();
     return () => {
       const from = performance.now();
-      for (const one of stopped) signalProcess(one, 'SIGCONT');
+      thaw();
       scene.thaws.push({ node: node.name, from, until: performance.now() });
     };
   },
@@ -174,7 +172,7 @@ function signalled(processes: readonly ProcessId[], signal: 'SIGKILL' | 'SIGSTOP
   };
 }
 
-const guards = ({ dataDir }: Node): readonly ProcessId[] =>
+export const guards = ({ dataDir }: Node): readonly ProcessId[] =>
   findGuards({ dataDir, stateDir: `${dataDir}.tenure`, commands: [] }).flatMap(
     ({ pid }) => identify(pid) ?? [],
   );

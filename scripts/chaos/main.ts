@@ -3,13 +3,13 @@
  * network, disks and clocks, with clients that write all the time. At the end the first base backup is
  * restored from the WAL archive and compared with the leader. Exit code 1 when a promise was broken.
  */
-import { copyFileSync, mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { WalArchive } from '../../test/support/lab/archive.ts';
 import type { Lab } from '../../test/support/lab/index.ts';
 import { runScript } from '../../test/support/lab/script.ts';
 import { appendResult, mustBeWritable } from '../lib/output.ts';
+import { showDaemonLogs } from './logs.ts';
 import { MODES, type Mode } from './modes.ts';
 import { Network } from './network.ts';
 import { checkRestore } from './restore.ts';
@@ -77,10 +77,6 @@ const mode: Mode =
 const { out } = values;
 const namespaces = process.env.TENURE_CHAOS_NETWORK === 'namespaces';
 
-const LOG_LINES = 30;
-/** PostgreSQL has a point before the milliseconds. */
-const OWN_LINE = /^[\d-]+ [\d:]+,\d/;
-
 async function chaos(lab: Lab, stopped: AbortSignal): Promise<number> {
   const kinds = kindsFor(namespaces ? 'namespaces' : 'loopback');
   const network = namespaces ? await Network.create(Scene.members()) : null;
@@ -128,12 +124,6 @@ function tell(one: Played): void {
   );
 }
 
-/** Without those of its PostgreSQL, which are in the same file. */
-const ownLines = (log: string): readonly string[] =>
-  readFileSync(log, 'utf8')
-    .split('\n')
-    .filter((line) => OWN_LINE.test(line));
-
 function showLogs(
   scene: Scene,
   { violations, number: which }: Pick<Played, 'violations' | 'number'>,
@@ -141,15 +131,7 @@ function showLogs(
   for (const violation of violations) {
     console.error(`VIOLATION (${mode}, seed ${seed}, fault ${which}): ${violation}`);
   }
-  for (const { name, log } of scene.cluster.nodes) {
-    console.error(
-      `--- ${name}, end of its daemon's log:\n${ownLines(log).slice(-LOG_LINES).join('\n')}`,
-    );
-    if (values.logs === undefined) continue;
-    const folder = join(values.logs, `${mode}-${seed}-${which}`);
-    mkdirSync(folder, { recursive: true });
-    copyFileSync(log, join(folder, `${name}.log`));
-  }
+  showDaemonLogs(scene.cluster, values.logs && join(values.logs, `${mode}-${seed}-${which}`));
 }
 
 if (out !== undefined) mustBeWritable('--out', out);

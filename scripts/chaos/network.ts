@@ -7,8 +7,10 @@ import { run } from '../../test/support/lab/run.ts';
 
 const BRIDGE = 'chaos';
 const SUBNET = '10.77.0';
-/** The script's own address: its writers and HAProxy are here, and no fault is between them and a node. */
+/** The script's own address: its writers and HAProxy are here. */
 const OWN = `${SUBNET}.1`;
+/** Names the writers and HAProxy in {@link Network.isolate}. */
+export const CLIENTS = 'clients';
 /** The members' programs keep none of the rights that the script has in its namespaces. */
 const WITHOUT_RIGHTS = ['setpriv', '--inh-caps=-all', '--ambient-caps=-all', '--'];
 
@@ -50,6 +52,13 @@ export class Network {
     await this.cut(other, one);
   }
 
+  /** Drops all packets between this member and the others, starting for all of them at once. */
+  async isolate(name: string, others: readonly string[]): Promise<void> {
+    const addresses = others.map((one) => (one === CLIENTS ? OWN : this.#address(one))).join(',');
+    await this.#inside(name, ['iptables', '-w', '-A', 'OUTPUT', '-d', addresses, '-j', 'DROP']);
+    await this.#rule(name, ['-s', addresses, '-j', 'DROP']);
+  }
+
   /** Of what other members send to this one, the share `probability` is lost. */
   async lossy(name: string, probability: number): Promise<void> {
     const chance = ['-m', 'statistic', '--mode', 'random', '--probability', probability.toFixed(3)];
@@ -67,7 +76,7 @@ export class Network {
   /** All links are as at the beginning. */
   async mend(): Promise<void> {
     for (const name of this.#hosts.keys()) {
-      await this.#inside(name, ['iptables', '-w', '-F', 'INPUT']);
+      await this.#inside(name, ['iptables', '-w', '-F']);
       // It fails where there is none to remove.
       await this.#inside(name, ['tc', 'qdisc', 'del', 'dev', 'eth0', 'root']).catch(() => '');
     }

@@ -85,7 +85,7 @@ const cancelledWaits = ({ writers }: Scene): number =>
   writers.reduce((sum, writer) => sum + writer.cancelledWaits, 0);
 
 /** Whether the cluster has a write that was acknowledged in this history, as its primary sees it. */
-async function rowsOf(
+export async function rowsOf(
   scene: Scene,
   { acknowledged }: History,
 ): Promise<(writer: string, id: number) => boolean> {

@@ -54,6 +54,7 @@ export class Scene {
     mode: Mode,
     network: Network | null,
     archive: WalArchive,
+    dcs: Readonly<Record<string, unknown>> = {},
   ): Promise<Scene> {
     const disks = new Map<string, string>();
     for (const name of network === null ? [] : NODES) {
@@ -76,7 +77,9 @@ export class Scene {
             members.map(({ name, clientPort: port }) => ({ name, host: '127.0.0.1', port })),
           ),
       }),
-      dcs: merge(dynamicConfiguration(mode), { postgresql: { parameters: archive.parameters } }),
+      dcs: merge(merge(dynamicConfiguration(mode), dcs), {
+        postgresql: { parameters: archive.parameters },
+      }),
       // Each promotion begins a segment; PostgreSQL keeps those of all timelines until WAL has gone on far enough.
       config: {
         bootstrap: { initdb: [{ encoding: 'UTF8' }, 'data-checksums', { 'wal-segsize': 1 }] },

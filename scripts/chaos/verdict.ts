@@ -38,13 +38,15 @@ export interface Verdict {
 }
 
 export function judge({ mode, kind, history, present, healedMs, load }: Evidence): Verdict {
+  const verdict = judgeWrites(mode, history, present);
+  return { ...verdict, violations: [...verdict.violations, ...healing(kind, healedMs, load)] };
+}
+
+/** Checks for lost writes and for two primaries. */
+export function judgeWrites(mode: Mode, history: History, present: Evidence['present']): Verdict {
   const loss = lost(history, present);
   const overlaps = [...twoPrimaries(history), ...withoutLease(history)];
-  const violations = [
-    ...losses(mode, loss),
-    ...doubles(mode, overlaps),
-    ...healing(kind, healedMs, load),
-  ];
+  const violations = [...losses(mode, loss), ...doubles(mode, overlaps)];
   const afterThaw = new Set(overlaps.filter((one) => one.afterThaw).map(({ write }) => write)).size;
   return { loss, afterThaw, violations };
 }

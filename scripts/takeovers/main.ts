@@ -1,0 +1,134 @@
+/**
+ * npm run takeovers: provokes takeovers on the cluster of `npm run chaos`, with writers on HAProxy and
+ * on every node. Exit code 1 if an acknowledged commit is lost, two primaries acknowledge writes, a
+ * fault repeatedly causes no takeover, or the WAL archive cannot be restored at the end.
+ */
+import { join } from 'node:path';
+import { parseArgs } from 'node:util';
+import { WalArchive } from '../../test/support/lab/archive.ts';
+import type { Lab } from '../../test/support/lab/index.ts';
+import { runScript } from '../../test/support/lab/script.ts';
+import { summary } from '../bench/statistics.ts';
+import { showDaemonLogs } from '../chaos/logs.ts';
+import { Network } from '../chaos/network.ts';
+import { checkRestore } from '../chaos/restore.ts';
+import { Scene } from '../chaos/scene.ts';
+import { appendResult, mustBeWritable } from '../lib/output.ts';
+import { table } from '../lib/table.ts';
+import { QUORUM_WITH_TAKEOVER, waitForVoters } from '../lib/takeover.ts';
+import { type Fault, faultsFor } from './faults.ts';
+import { DEADLINE_MS, playRound, type Round } from './round.ts';
+
+const HELP = `usage: npm run takeovers -- [OPTIONS]
+  --count N       takeovers; half with synchronous_mode: quorum, then half with on (default 100)
+  --out FILE      append the result of each round to FILE as a line of JSON
+  --logs FOLDER   after a violation, copy the daemons' logs there`;
+
+const SETTINGS = { ttl: 30, loop_wait: 10, retry_timeout: 10, ...QUORUM_WITH_TAKEOVER };
+/** A leader that still reaches etcd may change /sync first, which rightly prevents a takeover. */
+const ATTEMPTS = 3;
+
+function parseOptions(): { count: number; out?: string; logs?: string } {
+  try {
+    const { values } = parseArgs({
+      options: {
+        count: { type: 'string', default: '100' },
+        out: { type: 'string' },
+        logs: { type: 'string' },
+        help: { type: 'boolean' },
+      },
+    });
+    if (values.help === true) {
+      console.log(HELP);
+      process.exit(0);
+    }
+    if (!/^[1-9]\d*$/.test(values.count)) {
+      throw new Error(`--count: found "${values.count}"; allowed: a whole number greater than 0`);
+    }
+    return { ...values, count: Number(values.count) };
+  } catch (error) {
+    console.error(`${(error as Error).message}\n${HELP}`);
+    return process.exit(2);
+  }
+}
+
+const { count, out, logs } = parseOptions();
+const inQuorumMode = Math.ceil(count / 2);
+const rounds: Round[] = [];
+
+async function campaign(lab: Lab, stopped: AbortSignal): Promise<number> {
+  const namespaces = process.env.TENURE_CHAOS_NETWORK === 'namespaces';
+  const network = namespaces ? await Network.create(Scene.members()) : null;
+  const archive = new WalArchive(lab);
+  const scene = await Scene.start(lab, 'quorum', network, archive, SETTINGS);
+  const faults = faultsFor(scene);
+  if (!namespaces) console.log('no network namespaces: partitions are not tested');
+  try {
+    for (let index = 0; index < count; index += 1) {
+      if (index === inQuorumMode) await usePriorityMode(scene);
+      const endEarly = Math.floor(index / faults.length) % 2 === 1;
+      await provoke(scene, faults[index % faults.length] as Fault, index, endEarly);
+    }
+    console.log(await checkRestore(scene, archive));
+    return 0;
+  } catch (error) {
+    if (stopped.aborted) return 1;
+    console.error(`VIOLATION: ${(error as Error).message}`);
+    showDaemonLogs(scene.cluster, logs && join(logs, 'takeovers'));
+    return 1;
+  } finally {
+    console.log(totals().join('\n'));
+  }
+}
+
+async function usePriorityMode(scene: Scene): Promise<void> {
+  const primary = await scene.primary();
+  const body = { synchronous_mode: true };
+  const { status, text } = await primary.rest('/config', { method: 'PATCH', body });
+  if (status !== 200) throw new Error(`PATCH /config: ${status} ${text}`);
+}
+
+/** Repeats the fault until it causes a takeover. The writes of every attempt are checked. */
+async function provoke(
+  scene: Scene,
+  fault: Fault,
+  index: number,
+  endEarly: boolean,
+): Promise<void> {
+  const mode = index < inQuorumMode ? 'quorum' : 'synchronous';
+  for (let attempt = 0; attempt < ATTEMPTS; attempt += 1) {
+    await waitForVoters(scene.cluster, DEADLINE_MS, mode);
+    const round = await playRound(scene, fault, endEarly);
+    rounds.push(round);
+    if (out !== undefined) appendResult(out, { mode, ...round });
+    const outcome =
+      round.takeoverMs === null
+        ? 'no takeover, not counted'
+        : `${round.newLeader} took over after ${round.takeoverMs} ms`;
+    console.log(
+      `${index + 1} ${mode}, ${round.oldLeader} ${fault.title}${endEarly ? ', ended early' : ''}: ${outcome}; outage ${round.outageMs} ms`,
+    );
+    if (round.violations.length > 0) throw new Error(round.violations.join('; '));
+    if (round.takeoverMs !== null) return;
+  }
+  throw new Error(`no takeover in ${ATTEMPTS} attempts: ${mode}, primary ${fault.title}`);
+}
+
+function totals(): string[] {
+  const takeovers = rounds.filter(({ takeoverMs }) => takeoverMs !== null);
+  const rows = [...new Set(takeovers.map(({ fault }) => fault))].map((title) => {
+    const own = takeovers.filter(({ fault }) => fault === title);
+    // Ending a fault early can shorten its outage.
+    const found = summary(own.filter((one) => !one.endedEarly).map((one) => one.outageMs));
+    const outage = found === undefined ? '–' : `${found.median} ms (${found.min}–${found.max})`;
+    return [title, String(own.length), outage];
+  });
+  const { acknowledged = 0, lost = 0 } = rounds.at(-1) ?? {};
+  return [
+    ...table([['primary', 'takeovers', 'outage through HAProxy: median (min–max)'], ...rows], [1]),
+    `${takeovers.length} takeovers in ${rounds.length} rounds; ${acknowledged} writes acknowledged, ${lost} lost`,
+  ];
+}
+
+if (out !== undefined) mustBeWritable('--out', out);
+await runScript(campaign);
