@@ -35,6 +35,12 @@ const LOWEST: Timing = { ttl: 3, loop_wait: 1, retry_timeout: 1 };
  */
 const LOWEST_OF_PATRONI: Timing = { ttl: 3, loop_wait: 1, retry_timeout: 3 };
 
+export const isPatroni = ({ version }: DaemonUnderTest): boolean => version.startsWith('patroni');
+
+/** Patroni has quorum mode from version 4. */
+export const hasQuorumMode = ({ version }: DaemonUnderTest): boolean =>
+  !/^patroni\S* [0-3]\./.test(version);
+
 /**
  * `LABEL=TTL/LOOP_WAIT/RETRY_TIMEOUT`, seconds.
  * @throws BadDaemon
@@ -74,14 +80,17 @@ export async function findDaemon(
   lowest: ReadonlyMap<string, Timing> = new Map(),
 ): Promise<DaemonUnderTest> {
   const { label, command } = parseDaemon(text);
-  const version = await versionOf(label, command[0] ?? '');
+  const version = await versionOf(label, command);
   const usual = version.startsWith('patroni') ? LOWEST_OF_PATRONI : LOWEST;
   return { label, command, version, lowest: lowest.get(label) ?? usual };
 }
 
-async function versionOf(label: string, program: string): Promise<string> {
+async function versionOf(label: string, command: readonly string[]): Promise<string> {
+  const [program = '', script = ''] = command;
+  // `python3 patroni.py` is asked for the version of the script.
+  const start = script.endsWith('.py') ? [program, script] : [program];
   try {
-    const said = await run([program, '--version'], { deadlineMs: 20_000 });
+    const said = await run([...start, '--version'], { deadlineMs: 20_000 });
     return said.trim().split('\n')[0] || 'unknown';
   } catch (error) {
     const why = error instanceof Error ? error.message : String(error);

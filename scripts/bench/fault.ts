@@ -13,11 +13,15 @@ import { DEADLINE_MS, type Stage } from './stage.ts';
 /** Rows before the fault, and after it. */
 const ROWS_BEFORE = 200;
 const ROWS_AFTER = 100;
+/** Fewer through PgBouncer, where each row queues behind the load's transactions. */
+const ROWS_POOLED = 30;
 
 export interface Fault {
   readonly row: RowId;
-  /** Before the writer starts: load, for example. Returns what ends it. */
-  prepare?(stage: Stage, primary: Node): Promise<() => Promise<void>>;
+  /** Before the writer starts: load, for example. Returns what ends it, which may count aborted clients. */
+  prepare?(stage: Stage, primary: Node): Promise<() => Promise<number> | Promise<void>>;
+  /** The writer goes through PgBouncer. */
+  readonly pooled?: boolean;
   /** What is done to the primary; need not have ended for the outage to be over. */
   inject(primary: Node, cluster: Cluster): Promise<unknown>;
   /** The outage may end on the same node, with another postmaster. */
@@ -35,21 +39,22 @@ export interface FaultRound {
 
 export async function playFault(stage: Stage, fault: Fault): Promise<FaultRound> {
   const { cluster } = stage;
-  const primary = await stage.settled();
+  const primary = await stage.ready();
   const endLoad = await fault.prepare?.(stage, primary);
-  const port = cluster.haproxy.ports.primary;
-  const writer = await SteadyWriter.start({ port, table: stage.nextTable() });
+  const { pooled = false } = fault;
+  const port = pooled ? cluster.pgbouncer.port : cluster.haproxy.ports.primary;
+  const writer = await SteadyWriter.start({ port, pooled, table: stage.nextTable() });
   try {
-    await writer.acknowledges(ROWS_BEFORE);
+    await writer.acknowledges(pooled ? ROWS_POOLED : ROWS_BEFORE);
     const before = postmasterPid(primary);
     const from = performance.now();
     const injected = fault.inject(primary, cluster);
     injected.catch(() => undefined); // awaited below
     const server = await serverAfter(writer, primary, before, from, fault.mayStay ?? false);
-    await writer.acknowledges(ROWS_AFTER, DEADLINE_MS);
+    await writer.acknowledges(pooled ? ROWS_POOLED : ROWS_AFTER, DEADLINE_MS);
     const gap = writer.longestGap(from);
     await injected;
-    await endLoad?.();
+    const abortedClients = (await endLoad?.()) ?? 0;
     await writer.stop();
     const leader = cluster.nodes.find((node) => node.postgresPort === server) ?? primary;
     await fault.after?.(stage, primary, leader);
@@ -58,7 +63,11 @@ export async function playFault(stage: Stage, fault: Fault): Promise<FaultRound>
     const sample = {
       value: gap.ms / 1000,
       lost,
-      details: { acknowledged: writer.acknowledged.length },
+      details: {
+        acknowledged: writer.acknowledged.length,
+        failedStatements: writer.unknown.length,
+        abortedClients,
+      },
     };
     const story = storyOf(fault.row, cluster, { primary, leader, from, gap });
     return { sample, story, gapTo: gap.to };

@@ -1,5 +1,6 @@
 /** A cluster that nobody asks for anything: no clients, no health checks. */
-import { pause } from '../../test/support/lab/index.ts';
+import { type Node, pause } from '../../test/support/lab/index.ts';
+import { guards } from '../chaos/faults.ts';
 import { growth, requestsReceived } from './etcd-metrics.ts';
 import type { Measurement, Outcome } from './measurement.ts';
 import { ChildCounter, memory, usage } from './proc.ts';
@@ -16,6 +17,30 @@ export function idleFor(seconds: number): Measurement {
     settings: 'default',
     round: (stage) => idle(stage, seconds),
   };
+}
+
+/** Standbys are measured too, because they are the ones that watch the leader. */
+export function idleWithTakeover(seconds: number): Measurement {
+  return {
+    rows: ['takeover-memory'],
+    settings: 'takeover',
+    round: async (stage) => {
+      await stage.ready();
+      stage.freezeChecks();
+      await pause(CALM_MS);
+      let value = 0;
+      for (let part = 0; part < PARTS; part += 1) {
+        await pause((seconds * 1000) / PARTS);
+        value = Math.max(value, ...stage.cluster.nodes.map(rssWithGuard));
+      }
+      return { samples: { 'takeover-memory': { value } } };
+    },
+  };
+}
+
+function rssWithGuard(node: Node): number {
+  if (node.daemon === undefined) throw new Error(`the daemon of ${node.name} does not run`);
+  return [node.daemon, ...guards(node)].reduce((sum, { pid }) => sum + memory(pid).rss, 0);
 }
 
 async function idle(stage: Stage, seconds: number): Promise<Outcome> {

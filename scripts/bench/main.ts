@@ -11,10 +11,10 @@ import { nodeDeath, nodeDeathLowest, postmasterKilled, returnRewound } from './c
 import { BadDaemon, type DaemonUnderTest, findDaemon, parseTiming } from './daemons.ts';
 import { measureFloor } from './floor.ts';
 import { health } from './health.ts';
-import { idleFor } from './idle.ts';
+import { idleFor, idleWithTakeover } from './idle.ts';
 import type { Measurement } from './measurement.ts';
 import { BadOption, type BenchOptions, parseOptions, USAGE } from './options.ts';
-import { idleSwitchover, loadedSwitchover, terminated } from './planned.ts';
+import { idleSwitchover, loadedSwitchover, pooledSwitchover, terminated } from './planned.ts';
 import { play } from './play.ts';
 import { failureLines, json, loadNow, pageLines, phasesLines, type Run } from './print.ts';
 import { crashWithMuchWal } from './replay.ts';
@@ -22,6 +22,7 @@ import { misses, NoComparison, ratio } from './report.ts';
 import { Results } from './results.ts';
 import { RoundLogs } from './round-logs.ts';
 import { ROWS } from './rows.ts';
+import { frozenInQuorumMode, killedInQuorumMode } from './takeover.ts';
 
 const EXIT = { failed: 1, badArguments: 2, noRatio: 3, stopped: 130 } as const;
 
@@ -44,6 +45,10 @@ function measurements(): readonly Measurement[] {
     nodeDeathLowest,
     returnRewound,
     crashWithMuchWal,
+    idleWithTakeover(options.idleSeconds),
+    killedInQuorumMode,
+    frozenInQuorumMode,
+    pooledSwitchover,
   ];
   return all.filter(({ rows }) => rows.some((row) => options.rows.includes(row)));
 }

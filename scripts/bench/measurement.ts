@@ -40,6 +40,8 @@ export interface Measurement {
   readonly settings: SettingsName;
   /** Each round gets a cluster whose daemons are not started, and which is thrown away. */
   readonly fresh?: boolean;
+  /** Plays this many times the requested number of rounds; default 1. */
+  readonly roundsFactor?: number;
   round(stage: Stage): Promise<Outcome>;
 }
 

@@ -25,7 +25,7 @@ export const USAGE = `usage: npm run bench -- [OPTIONS]
   --lowest LABEL=TTL/LOOP_WAIT/RETRY_TIMEOUT
                            that daemon's lowest settings (default: 3/1/1; Patroni: 3/1/3)
   --rows A,B,…             only these rows: ${ROW_IDS.join(', ')}
-  --rounds N               rounds of each row and daemon (default 5)
+  --rounds N               rounds of each row and daemon (default 5; switchover-pooler plays 4 × N)
   --idle N                 seconds that an idle round lasts (default 60)
   --ratio                  a table without ratios is an error (exit code 3)
   --phases                 where the time goes, from the daemons' own logs

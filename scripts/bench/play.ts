@@ -24,7 +24,8 @@ export async function play(options: PlayOptions): Promise<void> {
   try {
     for (const measurement of options.measurements) {
       await stages.keepOnly(measurement);
-      for (let round = 1; round <= options.rounds; round += 1) {
+      const rounds = options.rounds * (measurement.roundsFactor ?? 1);
+      for (let round = 1; round <= rounds; round += 1) {
         // Neither daemon always has the other's just finished work behind it.
         const order = round % 2 === 1 ? options.daemons : options.daemons.toReversed();
         for (const daemon of order) {

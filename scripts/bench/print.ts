@@ -1,7 +1,7 @@
 /** What the bench prints and writes: the table, notes, phases, JSON. */
 
 import { cpus, loadavg } from 'node:os';
-import type { DaemonUnderTest } from './daemons.ts';
+import { type DaemonUnderTest, hasQuorumMode } from './daemons.ts';
 import type { Floor } from './floor.ts';
 import { phaseLines, phases } from './phases.ts';
 import type { Memory } from './proc.ts';
@@ -36,7 +36,11 @@ export function pageLines(run: Run, results: Results): string[] {
     '',
     ...markdown(rows, labels, results),
     '',
-    ...[...floorNotes(run), ...notes(daemons, results)].map((note) => `- ${note}`),
+    ...[
+      ...floorNotes(run),
+      ...notes(daemons, results),
+      ...daemons.flatMap((daemon) => takeoverAndPoolerNotes(daemon, results)),
+    ].map((note) => `- ${note}`),
   ];
 }
 
@@ -82,6 +86,24 @@ function notes(daemons: readonly DaemonUnderTest[], results: Results): string[] 
     }
     return lines;
   });
+}
+
+function takeoverAndPoolerNotes(daemon: DaemonUnderTest, results: Results): string[] {
+  const { label } = daemon;
+  const lines: string[] = [];
+  const rows = ['takeover-killed', 'takeover-frozen'] as const;
+  if (!hasQuorumMode(daemon) && rows.some((row) => results.summary(label, row) !== undefined)) {
+    lines.push(`${label} has no quorum mode and ran with synchronous_mode: on instead`);
+  }
+  const { samples } = results.cell(label, 'switchover-pooler');
+  const total = (name: string): number =>
+    samples.reduce((sum, { details }) => sum + (details?.[name] ?? 0), 0);
+  if (samples.length > 0) {
+    lines.push(
+      `${label}, ${samples.length} switchovers through PgBouncer: ${total('abortedClients')} pgbench clients aborted, ${total('failedStatements')} statements of the measuring client failed`,
+    );
+  }
+  return lines;
 }
 
 export function phasesLines(

@@ -3,17 +3,21 @@
 export const ROW_IDS = [
   'switchover',
   'switchover-load',
+  'switchover-pooler',
   'sigterm',
   'postmaster',
   'crash-replay',
   'death',
   'death-lowest',
+  'takeover-killed',
+  'takeover-frozen',
   'return',
   'return-rewound',
   'bootstrap',
   'health',
   'idle-cpu',
   'idle-memory',
+  'takeover-memory',
   'idle-children',
   'etcd-requests',
 ] as const;
@@ -37,11 +41,17 @@ const fault = { unit: 's', better: 'lower', losesRows: true } as const;
 const idle = { better: 'lower', losesRows: false } as const;
 
 export const ROWS: readonly Row[] = [
-  { id: 'switchover', title: 'switchover, idle', target: { median: 0.35 }, ...fault },
+  { id: 'switchover', title: 'switchover, idle', target: { median: 0.15 }, ...fault },
   {
     id: 'switchover-load',
     title: 'switchover under `pgbench -c 32`',
     target: { median: 0.6 },
+    ...fault,
+  },
+  {
+    id: 'switchover-pooler',
+    title: 'switchover under `pgbench -c 32` through PgBouncer',
+    target: { median: 0.5 },
     ...fault,
   },
   { id: 'sigterm', title: "SIGTERM of the leader's daemon", target: { median: 0.35 }, ...fault },
@@ -67,6 +77,18 @@ export const ROWS: readonly Row[] = [
     id: 'death-lowest',
     title: 'node death at the lowest settings',
     target: { median: 3.9 },
+    ...fault,
+  },
+  {
+    id: 'takeover-killed',
+    title: "all of the primary's processes killed, quorum mode",
+    target: { median: 0.5 },
+    ...fault,
+  },
+  {
+    id: 'takeover-frozen',
+    title: "primary's node frozen, quorum mode",
+    target: { median: 2 },
     ...fault,
   },
   {
@@ -110,6 +132,13 @@ export const ROWS: readonly Row[] = [
     title: 'idle leader: memory (RSS)',
     unit: 'MB',
     target: { median: 100 },
+    ...idle,
+  },
+  {
+    id: 'takeover-memory',
+    title: 'idle daemon and guard with takeover on: memory (RSS) of the largest member',
+    unit: 'MB',
+    target: { median: 98 },
     ...idle,
   },
   {

@@ -1,11 +1,12 @@
 /** A cluster of one of the daemons under test, in a lab of its own. */
 import { Cluster, Lab, type Node, waitFor } from '../../test/support/lab/index.ts';
-import type { DaemonUnderTest, Timing } from './daemons.ts';
+import { QUORUM_WITH_TAKEOVER, waitForVoters } from '../lib/takeover.ts';
+import { type DaemonUnderTest, hasQuorumMode, isPatroni, type Timing } from './daemons.ts';
 
 /** What Patroni and this project have without any settings; the lowest differ by daemon. */
 export const DEFAULT: Timing = { ttl: 30, loop_wait: 10, retry_timeout: 10 };
 
-export type SettingsName = 'default' | 'lowest' | 'synchronous';
+export type SettingsName = 'default' | 'lowest' | 'synchronous' | 'takeover' | 'pooler';
 
 /** No checkpoint comes between, whatever is written. */
 const SYNCHRONOUS = {
@@ -17,14 +18,18 @@ const SYNCHRONOUS = {
 /** For anything that a cluster of either daemon has to get done at `loop_wait` 10, ms. */
 export const DEADLINE_MS = 150_000;
 
+const WAKE_EVERY_MS = 300;
+
 export class Stage {
   readonly daemon: DaemonUnderTest;
   readonly cluster: Cluster;
   readonly #lab: Lab;
+  readonly #settings: SettingsName;
   #rounds = 0;
   #frozen = false;
 
-  private constructor(daemon: DaemonUnderTest, lab: Lab, cluster: Cluster) {
+  private constructor(daemon: DaemonUnderTest, lab: Lab, cluster: Cluster, settings: SettingsName) {
+    this.#settings = settings;
     this.daemon = daemon;
     this.#lab = lab;
     this.cluster = cluster;
@@ -34,10 +39,24 @@ export class Stage {
   static async create(daemon: DaemonUnderTest, settings: SettingsName): Promise<Stage> {
     const lab = Lab.open();
     try {
-      const named = { default: DEFAULT, lowest: daemon.lowest, synchronous: SYNCHRONOUS };
+      const takeover = {
+        ...DEFAULT,
+        ...(hasQuorumMode(daemon) ? QUORUM_WITH_TAKEOVER : { synchronous_mode: true }),
+      };
+      const named = {
+        default: DEFAULT,
+        lowest: daemon.lowest,
+        synchronous: SYNCHRONOUS,
+        takeover,
+        pooler: DEFAULT,
+      };
       const dcs = { ...named[settings] };
-      const cluster = await Cluster.create(lab, { daemon: daemon.command, dcs });
-      return new Stage(daemon, lab, cluster);
+      const cluster = await Cluster.create(lab, {
+        daemon: daemon.command,
+        dcs,
+        pgbouncer: settings === 'pooler',
+      });
+      return new Stage(daemon, lab, cluster, settings);
     } catch (error) {
       await lab.close();
       throw error;
@@ -81,6 +100,36 @@ export class Stage {
   /** Waits until one node leads, the others stream, and HAProxy has found both out. */
   async settled(): Promise<Node> {
     this.thawChecks();
+    return this.#hurried(this.#routed());
+  }
+
+  /** As settled; with the takeover settings, also waits until /sync names the standbys. */
+  async ready(): Promise<Node> {
+    const primary = await this.settled();
+    if (this.#settings === 'takeover') {
+      const mode = hasQuorumMode(this.daemon) ? 'quorum' : 'synchronous';
+      await this.#hurried(waitForVoters(this.cluster, DEADLINE_MS, mode));
+    }
+    return primary;
+  }
+
+  /**
+   * Between rounds, Patroni needs several HA cycles of 10 s to rejoin a node. A PATCH that changes
+   * nothing starts a cycle at once. The other settings have rows that measure the wait for a cycle.
+   */
+  #hurried<T>(waiting: Promise<T>): Promise<T> {
+    if (!isPatroni(this.daemon) || !['takeover', 'pooler'].includes(this.#settings)) return waiting;
+    const timer = setInterval(() => {
+      for (const node of this.cluster.nodes) {
+        node
+          .rest('/config', { method: 'PATCH', body: { ttl: DEFAULT.ttl } })
+          .catch(() => undefined);
+      }
+    }, WAKE_EVERY_MS);
+    return waiting.finally(() => clearInterval(timer));
+  }
+
+  async #routed(): Promise<Node> {
     const primary = await this.cluster.healthy(DEADLINE_MS);
     await waitFor('HAProxy to see the cluster as it is', DEADLINE_MS, async (seen) => {
       const [primaries, replicas] = await Promise.all([

@@ -51,7 +51,7 @@ describe('the table', () => {
     expect(markdown([rowOf('switchover')], ['ours', 'theirs'], made)).toEqual([
       '| measured | target | ours: median (min–max) | rows lost | theirs: median (min–max) | rows lost | theirs ÷ ours |',
       '| --- | --- | --- | --- | --- | --- | --- |',
-      '| switchover, idle | ≤ 0.35 s | 0.25 s (0.20–0.30) | 3 | 2.50 s (2.00–3.00) | 3 | 10 |',
+      '| switchover, idle | ≤ 0.15 s | 0.25 s (0.20–0.30) | 3 | 2.50 s (2.00–3.00) | 3 | 10 |',
     ]);
   });
 
@@ -74,8 +74,8 @@ describe('the table', () => {
 
 describe('targets', () => {
   it.each([
-    { row: 'switchover', values: [0.3, 0.35, 0.4], missed: false, because: 'the median counts' },
-    { row: 'switchover', values: [0.3, 0.36, 0.4], missed: true, because: 'it is above' },
+    { row: 'switchover', values: [0.1, 0.15, 0.4], missed: false, because: 'the median counts' },
+    { row: 'switchover', values: [0.1, 0.16, 0.4], missed: true, because: 'it is above' },
     {
       row: 'death',
       values: [0.3, 0.4, 0.95],
