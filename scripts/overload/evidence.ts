@@ -8,6 +8,8 @@ export interface Evidence {
   readonly fenceShots: number;
   /** The leader key was deleted or expired, by etcd. */
   readonly leaderChanges: number;
+  /** Another member overwrote the leader key, by etcd. */
+  readonly takeovers: number;
 }
 
 /** The rules by which a primary is stopped, or its lease given away, without anybody asking for it. */
@@ -31,7 +33,10 @@ const DEMOTION = new RegExp(
 const FENCE =
   /the lease could not be renewed in time|processes of PostgreSQL because the lease is expiring/g;
 
-/** @param logs text of each daemon's log; @param watched output of `etcdctl watch` on the leader key */
+/** The key with its previous value, then the key with a different value. */
+const OVERWRITTEN = /^PUT\n(.+)\n(.+)\n\1\n(?!\2$)./gm;
+
+/** @param logs text of each daemon's log; @param watched output of `etcdctl watch --prev-kv` on the leader key */
 export function evidence(logs: readonly string[], watched: string): Evidence {
   const count = (pattern: RegExp): number =>
     logs.reduce((sum, text) => sum + [...text.matchAll(pattern)].length, 0);
@@ -39,6 +44,7 @@ export function evidence(logs: readonly string[], watched: string): Evidence {
     demotions: count(DEMOTION),
     fenceShots: count(FENCE),
     leaderChanges: [...watched.matchAll(/^DELETE$/gm)].length,
+    takeovers: [...watched.matchAll(OVERWRITTEN)].length,
   };
 }
 
@@ -52,10 +58,11 @@ export function difference(before: Evidence, after: Evidence): Evidence {
     demotions: after.demotions - before.demotions,
     fenceShots: after.fenceShots - before.fenceShots,
     leaderChanges: after.leaderChanges - before.leaderChanges,
+    takeovers: after.takeovers - before.takeovers,
   };
 }
 
-/** None of the three is zero by another name: a demotion shows in at least one of them. */
-export function anyOf({ demotions, fenceShots, leaderChanges }: Evidence): boolean {
-  return demotions + fenceShots + leaderChanges > 0;
+/** A demotion shows in at least one of the counts. */
+export function anyOf({ demotions, fenceShots, leaderChanges, takeovers }: Evidence): boolean {
+  return demotions + fenceShots + leaderChanges + takeovers > 0;
 }

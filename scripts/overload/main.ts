@@ -8,6 +8,7 @@ import { runScript } from '../../test/support/lab/script.ts';
 import { Options } from '../lib/options.ts';
 import { appendResult, mustBeWritable } from '../lib/output.ts';
 import { table } from '../lib/table.ts';
+import { QUORUM_WITH_TAKEOVER, waitForVoters } from '../lib/takeover.ts';
 import { anyOf, difference, type Evidence, readEvidence } from './evidence.ts';
 import { makeTables, startBurners, startPgbench } from './load.ts';
 
@@ -20,11 +21,13 @@ const options = Options.parse(
     burners: 'string',
     rate: 'string',
     loaded: 'boolean',
+    takeover: 'boolean',
   },
   `  --minutes N        duration (default 5)
   --seed N           seed of the load (default 1)
   --burners N        busy processes (default two for each processor)
   --loaded           start no busy processes: the machine is already loaded
+  --takeover         use quorum mode with takeover_after: 1s
   --rate N           pgbench transactions per second (default: unlimited)
   --out FILE         append the result of each minute to FILE as a line of JSON
   here ttl defaults to 10, and loop_wait and retry_timeout to a third of ttl`,
@@ -40,6 +43,7 @@ const timing = {
   retry_timeout: options.number('retry-timeout') ?? third,
 };
 const out = options.text('out');
+const takeover = options.flag('takeover');
 const rate = options.number('rate');
 const burners = options.flag('loaded') ? 0 : (options.number('burners') ?? 2 * cpus().length);
 
@@ -55,7 +59,7 @@ interface Watched {
 async function watchLeader(lab: Lab, cluster: Cluster): Promise<string> {
   const key = `/service/${cluster.scope}/leader`;
   const endpoints = `--endpoints=${cluster.etcd.urls.join(',')}`;
-  const { log } = await lab.spawn(['etcdctl', endpoints, 'watch', key], {
+  const { log } = await lab.spawn(['etcdctl', endpoints, 'watch', '--prev-kv', key], {
     name: 'leader-key',
     cwd: lab.path('watch'),
     env: { ETCDCTL_API: '3' },
@@ -66,10 +70,12 @@ async function watchLeader(lab: Lab, cluster: Cluster): Promise<string> {
 const read = ({ logs, watch }: Watched): Evidence => readEvidence(logs, watch);
 
 async function overload(lab: Lab): Promise<number> {
-  const cluster = await Cluster.create(lab, { ...options.cluster(), dcs: timing });
+  const dcs = { ...timing, ...(takeover && QUORUM_WITH_TAKEOVER) };
+  const cluster = await Cluster.create(lab, { ...options.cluster(), dcs });
   await cluster.startDaemons();
   let primary = await cluster.healthy(DEADLINE_MS);
   await makeTables(primary);
+  if (takeover) await waitForVoters(cluster, DEADLINE_MS);
   const watched = {
     logs: cluster.nodes.map(({ log }) => log),
     watch: await watchLeader(lab, cluster),
@@ -109,10 +115,10 @@ async function overload(lab: Lab): Promise<number> {
   return anyOf(all) ? 1 : 0;
 }
 
-function totals({ demotions, fenceShots, leaderChanges }: Evidence): string[] {
-  const row = [ttl, minutes, demotions, fenceShots, leaderChanges].map(String);
-  const head = ['ttl', 'minutes', 'demotions', 'fencing events', 'leader changes'];
-  return table([head, row], [0, 1, 2, 3, 4]);
+function totals({ demotions, fenceShots, leaderChanges, takeovers }: Evidence): string[] {
+  const row = [ttl, minutes, demotions, fenceShots, leaderChanges, takeovers].map(String);
+  const head = ['ttl', 'minutes', 'demotions', 'fencing events', 'leader changes', 'takeovers'];
+  return table([head, row], [0, 1, 2, 3, 4, 5]);
 }
 
 if (out !== undefined) mustBeWritable('--out', out);

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { anyOf, DEMOTING_RULES, difference, evidence } from '../../../scripts/overload/evidence.ts';
 
-const NOTHING = { demotions: 0, fenceShots: 0, leaderChanges: 0 };
+const NOTHING = { demotions: 0, fenceShots: 0, leaderChanges: 0, takeovers: 0 };
 
 describe('evidence of a demotion', () => {
   it.each([
@@ -34,6 +34,14 @@ describe('evidence of a demotion', () => {
     expect(evidence([], watched)).toEqual({ ...NOTHING, leaderChanges: 1 });
   });
 
+  it('in the leader key: a takeover overwrites the name of another member', () => {
+    const put = (...values: string[]) =>
+      `PUT\n${values.map((value) => `/service/demo/leader\n${value}\n`).join('')}`;
+    const found = evidence([], put('n1') + put('n1', 'n1') + put('n1', 'n10'));
+    expect(found).toEqual({ ...NOTHING, takeovers: 1 });
+    expect(anyOf(found)).toBe(true);
+  });
+
   it('knows rules that exist', () => {
     const folder = join(import.meta.dirname, '../../../src/core');
     const text = readdirSync(folder, { recursive: true, encoding: 'utf8' })
@@ -44,8 +52,13 @@ describe('evidence of a demotion', () => {
   });
 
   it('counts from a beginning', () => {
-    const before = { demotions: 1, fenceShots: 2, leaderChanges: 3 };
-    const after = { demotions: 2, fenceShots: 2, leaderChanges: 5 };
-    expect(difference(before, after)).toEqual({ demotions: 1, fenceShots: 0, leaderChanges: 2 });
+    const before = { demotions: 1, fenceShots: 2, leaderChanges: 3, takeovers: 1 };
+    const after = { demotions: 2, fenceShots: 2, leaderChanges: 5, takeovers: 4 };
+    expect(difference(before, after)).toEqual({
+      demotions: 1,
+      fenceShots: 0,
+      leaderChanges: 2,
+      takeovers: 3,
+    });
   });
 });
