@@ -1,7 +1,10 @@
 /** Checkpoints, promotions and stops of a real server are judged by their progress (rule S11). */
+
+import { spawn } from 'node:child_process';
 import { symlinkSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, expect, test } from 'vitest';
+import { afterAll, expect, onTestFinished, test } from 'vitest';
+import { binDir } from '../../support/lab/binaries.ts';
 import { granted, Lab, never, noProgress, primary, settings, standby, until } from '../lab.ts';
 
 const lab = new Lab();
@@ -40,23 +43,30 @@ test('a frozen checkpointer stalls a checkpoint, and a stop ends at its limit', 
   await expect(stop).rejects.toThrow('did not stop in 1000 ms, the limit for this shutdown');
 });
 
-test('a reader that stalls unnoticed is disconnected during the stop, and the candidate is not', async () => {
-  const node = await primary(lab, 'd');
+// A logical walsender always delays the shutdown checkpoint until it has sent everything. A physical
+// one does so only while its socket has no room at all, which a test cannot arrange.
+test('a subscriber that stalls is disconnected during the stop, and the candidate is not', async () => {
+  const node = await lab.node('d');
+  await node.postgres.configure(settings({ parameters: { wal_level: 'logical' } }));
+  await node.postgres.bootstrap(noProgress, never);
   const candidate = await standby(lab, 'e', node);
-  const [receiver] = await lab.ask(
-    await standby(lab, 'f', node),
-    'SELECT pid FROM pg_stat_wal_receiver',
+  await lab.ask(node, "SELECT pg_create_logical_replication_slot('f', 'test_decoding')");
+  const source = `host=127.0.0.1 port=${node.port} user=postgres dbname=postgres`;
+  const subscriber = spawn(
+    join(binDir(), 'pg_recvlogical'),
+    [`--dbname=${source}`, '--slot=f', '--start', '--no-loop', '--file=-'],
+    { stdio: 'ignore' },
   );
-  process.kill(Number(receiver?.pid), 'SIGSTOP');
-  await lab.ask(node, "SELECT pg_logical_emit_message(true, 'x', repeat('x', 60000000))");
-  // Only a walsender whose socket is already full delays the shutdown checkpoint.
-  await until('the reader has stalled and the candidate has caught up', async () => {
-    const behind = await lab.ask(
+  onTestFinished(() => void subscriber.kill('SIGKILL'));
+  await until('the subscriber streams', async () => {
+    const senders = await lab.ask(
       node,
-      'SELECT application_name FROM pg_stat_replication WHERE sent_lsn < pg_current_wal_flush_lsn()',
+      "SELECT FROM pg_stat_replication WHERE state = 'streaming'",
     );
-    return behind.length === 1 && behind[0]?.application_name === 'f';
+    return senders.length === 2;
   });
+  subscriber.kill('SIGSTOP');
+  await lab.ask(node, "SELECT pg_logical_emit_message(true, 'x', repeat('x', 60000000))");
   let endLsn = 0;
   await node.postgres.stop('fast', {
     becomeStandby: true,
