@@ -72,8 +72,11 @@ function sum(status, containers, ...reports) {
     for (const one of failedFiles(report)) {
       const found = failuresIn(one);
       const other = repeated.get(pathOf(one));
-      if (other === undefined || hasFailed(other)) failures.push(...found);
-      else {
+      if (other === undefined) failures.push(...found);
+      else if (hasFailed(other)) {
+        failures.push(...found);
+        for (const failure of failuresIn(other)) console.log(`AT THE SECOND TRY ${failure}`);
+      } else {
         passed += found.length;
         for (const failure of found) console.log(`PASSED ONLY AT THE SECOND TRY ${failure}`);
       }
