@@ -1,5 +1,5 @@
 #!/bin/sh
-# Installs the programs that tests, demo and drill start by themselves: PostgreSQL >= 13, etcd, HAProxy.
+# Installs the programs that tests, demo and drill start by themselves: PostgreSQL >= 13, etcd, HAProxy, PgBouncer.
 # With names (wrk, patroni), these too. Does nothing when they are there. Their services stay off: we only want the binaries.
 # --optional NAME...: fails rather than ask for a password.
 set -eu
@@ -17,6 +17,7 @@ missing() {
   command -v etcd > /dev/null || echo etcd-server
   command -v etcdctl > /dev/null || echo etcd-client
   command -v haproxy > /dev/null || [ -x /usr/sbin/haproxy ] || echo haproxy
+  command -v pgbouncer > /dev/null || [ -x /usr/sbin/pgbouncer ] || echo pgbouncer
   command -v setpriv > /dev/null || echo util-linux
   for program in $also; do command -v "$program" > /dev/null || echo "$program"; done
   # Patroni's package is content with the client of any store.
@@ -29,6 +30,7 @@ why() {
     etcd-server) echo "etcd, which holds the leader key" ;;
     etcd-client) echo "etcdctl, with which tests look into etcd" ;;
     haproxy) echo "HAProxy, which sends clients to the primary" ;;
+    pgbouncer) echo "PgBouncer, which holds clients during a switchover" ;;
     patroni) echo "Patroni, beside which a cluster is tested while it changes over" ;;
     python3-etcd) echo "what Patroni needs for etcd" ;;
     pgbackrest) echo "pgBackRest, with which WAL archiving is tested" ;;
