@@ -238,6 +238,12 @@ export interface Postgres {
    */
   follow(upstream: Upstream | null): Promise<boolean>;
 
+  /** Like `follow(null)`, but returns only once no walreceiver runs and none can start. @throws as {@link configure} */
+  disconnect?(): Promise<void>;
+
+  /** This timeline began with a takeover, so the old primary may still be archiving (rule S12). */
+  noteTakeover?(timeline: number): void;
+
   /**
    * pg_basebackup into a marked folder, swapped in when complete. The server must be stopped or absent.
    * @param basebackup no other method; default: as `create_replica_methods` has it
