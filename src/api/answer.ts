@@ -9,6 +9,8 @@ export interface Answer {
    * as it is, anything else as JSON.
    */
   readonly body: (() => unknown) | null;
+  /** Names in lower case. Sent only with health checks. */
+  readonly headers?: Readonly<Record<string, string>>;
 }
 
 export interface Question {

@@ -6,7 +6,8 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import type { Clock } from '../../base/clock.ts';
 import type { StatusSource } from '../../status/status.ts';
-import { comesBack, maySoonLead } from '../facts.ts';
+import type { View } from '../answer.ts';
+import { comesBack, maySoonLead, servingPostgres, withLastHeard } from '../facts.ts';
 import { asksForPrimary } from '../health.ts';
 import { healthCheck, ROUTES } from '../routes.ts';
 import { Answers, type SerializedAnswer } from './serialize.ts';
@@ -24,6 +25,17 @@ const MOST_BALANCERS = 1000;
 
 /** What needs nobody to decode it, nor a bound on its length. */
 const PLAIN = /^\/([a-z_-]{0,40})(?:\?[\w=&.-]{0,80})?$/;
+
+/** With this parameter, a failing primary check is always held, and a passing one reports the timeline. */
+const WATCH = /[?&]watch(?:[=&]|$)/;
+
+/** The timeline lets a load balancer tell the new primary from a replaced one whose lease has not ended. */
+const checkWithTimeline: View = (snapshot, question) => {
+  const answer = healthCheck(snapshot, question);
+  if (answer.status !== 200 || !question.query.has('watch')) return answer;
+  const timeline = servingPostgres(withLastHeard(snapshot))?.timeline;
+  return timeline ? { ...answer, headers: { 'tenure-timeline': String(timeline) } } : answer;
+};
 
 /** Paths that have their own GET handler, without the leading slash. */
 const ROUTED: ReadonlySet<string> = new Set(
@@ -49,7 +61,7 @@ export class HealthChecks {
 
   constructor(options: ChecksOptions) {
     this.#options = options;
-    this.#answers = new Answers(options.status, healthCheck);
+    this.#answers = new Answers(options.status, checkWithTimeline);
   }
 
   /** The answer that can be sent at once. Null: it is no plain check, or one to be held. */
@@ -78,7 +90,7 @@ export class HealthChecks {
   #unlessHeld(method: string, url: string, path: string, socket: Socket): SerializedAnswer | null {
     const answer = this.#answers.to(method, url);
     const mayWait = answer.status !== 200 && this.#held.size < MOST_HELD;
-    const held = mayWait && this.#isForLater(path, socket);
+    const held = mayWait && this.#isForLater(url, path, socket);
     const news = answer.status !== 200 || this.#refused.size > 0;
     if (news && asksForPrimary(path)) this.#remember(socket, answer.status);
     return held ? null : answer;
@@ -93,9 +105,10 @@ export class HealthChecks {
    * Whoever still sends clients to a leader that has crashed is told at once: each that tries would cost it a process
    * while it recovers. When it is back is what the next check waits for.
    */
-  #isForLater(path: string, socket: Socket): boolean {
+  #isForLater(url: string, path: string, socket: Socket): boolean {
     const { status, onChange } = this.#options;
     if (onChange === undefined || !asksForPrimary(path)) return false;
+    if (WATCH.test(url)) return this.#answers.to('OPTIONS', url).status !== 200;
     const snapshot = status.snapshot();
     return maySoonLead(snapshot) || (comesBack(snapshot) && this.#refused.has(addressOf(socket)));
   }
@@ -124,14 +137,14 @@ export class HealthChecks {
     };
     this.#held.add(end);
     const forget = onChange?.(() => {
-      if (!this.#isForLater(path, socket)) end();
+      if (!this.#isForLater(url, path, socket)) end();
     });
     const cancel = clock.after(HOLD_MS, end);
     response.once('close', end);
   }
 
-  #send(response: ServerResponse, { status, type, text }: SerializedAnswer): void {
-    const own = this.#options.headers();
+  #send(response: ServerResponse, { status, type, text, headers }: SerializedAnswer): void {
+    const own = { ...this.#options.headers(), ...headers };
     for (const name in own) response.setHeader(name, own[name] as string);
     response.statusCode = status;
     if (type !== null) response.setHeader('content-type', type);

@@ -1,6 +1,6 @@
 /** What is sent for a question: a view of the latest snapshot, written out once as long as nothing changes. */
 import type { Snapshot, StatusSource } from '../../status/status.ts';
-import type { View } from '../answer.ts';
+import type { Answer, View } from '../answer.ts';
 import { jsonText } from '../json.ts';
 import { AnswerCache } from './answer-cache.ts';
 
@@ -13,6 +13,7 @@ export interface SerializedAnswer {
   /** Null where there is none. */
   readonly type: string | null;
   readonly text: string | undefined;
+  readonly headers?: Answer['headers'];
 }
 
 export class Answers {
@@ -37,12 +38,12 @@ export class Answers {
 
 function written(view: View, snapshot: Snapshot, url: string, wordless: boolean): SerializedAnswer {
   const mark = url.indexOf('?');
-  const { status, body } = view(snapshot, {
+  const { status, body, headers } = view(snapshot, {
     path: mark < 0 ? url : url.slice(0, mark),
     query: new URLSearchParams(mark < 0 ? '' : url.slice(mark + 1)),
   });
-  if (body === null || wordless) return { status, type: null, text: undefined };
+  if (body === null || wordless) return { status, type: null, text: undefined, headers };
   const content = body();
-  if (typeof content === 'string') return { status, type: PLAIN_TEXT, text: content };
-  return { status, type: JSON_TEXT, text: jsonText(content) };
+  if (typeof content === 'string') return { status, type: PLAIN_TEXT, text: content, headers };
+  return { status, type: JSON_TEXT, text: jsonText(content), headers };
 }

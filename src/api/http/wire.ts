@@ -121,13 +121,14 @@ function questionOf(text: string): Question | null {
 
 function bytesOf(
   { method, keepAlive }: Question,
-  { status, type, text = '' }: SerializedAnswer,
+  { status, type, text = '', headers: ofAnswer }: SerializedAnswer,
   { headers, keepAliveMs }: WireOptions,
 ): Buffer {
   const body = Buffer.from(text);
   const fields = {
     date: new Date().toUTCString(),
     ...headers(),
+    ...ofAnswer,
     ...(type !== null && { 'content-type': type }),
     ...(method !== 'HEAD' && { 'content-length': body.length }),
     connection: keepAlive ? 'keep-alive' : 'close',

@@ -194,3 +194,16 @@ test('with the headers of the configuration', async () => {
   const { ask } = await listen(made, { headers: () => ({ 'x-own': 'yes' }) });
   expect((await ask('GET', '/primary')).headers.get('x-own')).toBe('yes');
 });
+
+test('/primary?watch waits on any standby, and reports the timeline after the promotion', async () => {
+  const { made, url } = await scene(replica());
+  const answer = fetch(`${url}/primary?watch`, { method: 'OPTIONS' });
+  await held(made, url);
+  made.change({});
+  expect(made.listeners).toBe(1);
+  made.snapshot = primary({ postgres: postgres(primarySql({ timeline: 7 })) });
+  made.change({});
+  for (const { status, headers } of [await answer, await fetch(`${url}/primary?watch=1`)])
+    expect([status, headers.get('tenure-timeline')]).toEqual([200, '7']);
+  expect((await fetch(`${url}/primary`)).headers.has('tenure-timeline')).toBe(false);
+});

@@ -1,13 +1,14 @@
-/** The shipped HAProxy configuration, on a real HAProxy. */
+/** The shipped HAProxy configurations, on a real HAProxy. */
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { createServer as createHttpServer } from 'node:http';
-import { type AddressInfo, connect, createServer, type Server } from 'node:net';
+import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it, onTestFinished, vi } from 'vitest';
 import { listen, Scene } from '../../api/operating.ts';
-import { primary } from '../../api/snapshots.ts';
-import { DEPLOYED_CONFIG, HAProxy } from '../../support/lab/haproxy.ts';
+import { postgres, primary, primarySql, replica } from '../../api/snapshots.ts';
+import { Authority } from '../../support/lab/certificates.ts';
+import { type Backend, DEPLOYED_CONFIG, HAProxy } from '../../support/lab/haproxy.ts';
 import { Lab, waitFor } from '../../support/lab/index.ts';
 
 vi.setConfig({ testTimeout: 60_000 });
@@ -26,52 +27,174 @@ async function portOf(server: Server): Promise<number> {
   return (server.address() as AddressInfo).port;
 }
 
-async function proxyFor(restPort: number): Promise<HAProxy> {
-  const postgresPort = await portOf(
-    createServer((socket) => socket.on('error', ignore).pipe(socket)),
+/** In place of PostgreSQL, a server that answers every message with the node's name. */
+async function backend(name: string, restPort: number): Promise<Backend> {
+  const server = createServer((socket) =>
+    socket.on('error', ignore).on('data', () => socket.write(name)),
   );
-  return HAProxy.start(lab, [{ name: 'n1', postgresPort, restPort }]);
+  return { name, restPort, postgresPort: await portOf(server) };
 }
 
-it('a session survives a lost check, and is closed when the node is no longer primary', async () => {
-  const checks = { answered: 0, toLose: 0, status: 200 };
+/** A node whose answers to primary checks the test controls. Like Patroni, it may report no timeline. */
+async function member(name: string, status: number | 'silent' | 'reset', timeline?: number) {
+  const checks = { status, timeline, received: 0, toLose: 0 };
   const rest = createHttpServer(({ url }, response) => {
-    if (url !== '/primary') response.writeHead(503).end();
-    else if (checks.toLose > 0) checks.toLose -= 1;
-    else {
-      checks.answered += 1;
-      response.writeHead(checks.status).end();
-    }
+    if (!url?.startsWith('/primary')) return void response.writeHead(503).end();
+    checks.received += 1;
+    if (checks.timeline !== undefined) response.setHeader('tenure-timeline', checks.timeline);
+    if (checks.toLose > 0) checks.toLose -= 1;
+    else if (checks.status === 'reset') response.destroy();
+    else if (checks.status !== 'silent') response.writeHead(checks.status).end();
   });
-  const proxy = await proxyFor(await portOf(rest));
-  await waitFor('checks', DEADLINE_MS, () => checks.answered >= 3);
-  const session = connect(proxy.ports.primary, '127.0.0.1').on('error', ignore).resume();
-  session.write('hello');
-  await once(session, 'data');
-  Object.assign(checks, { answered: 0, toLose: 1 });
-  await waitFor('more checks', DEADLINE_MS, () => checks.answered >= 3);
-  expect(session.closed).toBe(false);
-  checks.status = 503;
-  await waitFor('the end of the session', DEADLINE_MS, () => session.closed);
+  return Object.assign(checks, await backend(name, await portOf(rest)));
+}
+
+async function moreChecks(node: { readonly received: number }, count: number): Promise<void> {
+  const wanted = node.received + count;
+  await waitFor(`${count} more checks`, DEADLINE_MS, () => node.received >= wanted);
+}
+
+const open = (proxy: HAProxy): Socket =>
+  connect(proxy.ports.primary, '127.0.0.1').on('error', ignore).resume();
+
+/** The node at the other end; null if HAProxy closes the session. */
+function nodeOf(session: Socket): Promise<string | null> {
+  return new Promise((resolve) => {
+    if (session.closed) resolve(null);
+    session.once('data', (name) => resolve(String(name))).once('close', () => resolve(null));
+    session.write('?');
+  });
+}
+
+async function sessionTo(proxy: HAProxy, name: string): Promise<Socket> {
+  await waitFor(
+    `${name} alone to be up`,
+    DEADLINE_MS,
+    async () => String(await proxy.up('primary')) === name,
+  );
+  return waitFor(`a session to ${name}`, DEADLINE_MS, async () => {
+    const session = open(proxy);
+    return (await nodeOf(session)) === name ? session : undefined;
+  });
+}
+
+const closing = (session: Socket) =>
+  waitFor('the end of the session', DEADLINE_MS, () => session.closed);
+
+it('httpchk.cfg keeps a session through a lost check, and closes it after a demotion', async () => {
+  const n1 = await member('n1', 200);
+  const proxy = await HAProxy.start(lab, [n1], { httpchk: true });
+  await moreChecks(n1, 3);
+  const session = await sessionTo(proxy, 'n1');
+  n1.toLose = 1;
+  await moreChecks(n1, 3);
+  expect(await nodeOf(session)).toBe('n1');
+  n1.status = 503;
+  await closing(session);
 });
 
-it('checks of a crashed primary are held only once HAProxy has it down', async () => {
-  const scene = new Scene();
-  scene.snapshot = primary();
-  const proxy = await proxyFor((await listen(scene)).port);
-  await waitFor('a passed check', DEADLINE_MS, async () => {
-    const stats = await fetch(`http://127.0.0.1:${proxy.ports.stats}/;csv`);
-    return /^primary,n1,.*,UP,.*L7OK/m.test(await stats.text());
-  });
-  scene.snapshot = primary({ state: 'starting', postgres: null });
-  await waitFor('a held check', DEADLINE_MS, () => scene.listeners > 0);
-  expect(await proxy.up('primary')).toEqual([]);
+it('keeps sessions but admits no new ones while the daemon is away', async () => {
+  const n1 = await member('n1', 200, 1);
+  const proxy = await HAProxy.start(lab, [n1, await member('n2', 503)]);
+  const session = await sessionTo(proxy, 'n1');
+  n1.status = 'reset';
+  await moreChecks(n1, 10);
+  expect(await nodeOf(open(proxy))).toBeNull();
+  n1.status = 200;
+  await sessionTo(proxy, 'n1');
+  expect(await nodeOf(session)).toBe('n1');
 });
 
-it('the containers have the same checks', () => {
-  const checks = (file: string): unknown =>
-    readFileSync(file, 'utf8').match(/default-server .* shutdown-sessions|http-check .*/g);
-  expect(checks(join(DEPLOYED_CONFIG, '../../containers/haproxy.cfg'))).toEqual(
-    checks(DEPLOYED_CONFIG),
+it.each([
+  ['is frozen', 'silent', 9, 10],
+  ['is cut off and still answers 200', 200, 9, 10],
+  ['is replaced by a node that reports no timeline', 503, 9, undefined],
+  ['reported no timeline', 503, undefined, 10],
+  ['belonged to a cluster that has been recreated', 'reset', 9, 1],
+] as const)('moves all clients when the old primary %s', async (_what, status, before, after) => {
+  const n1 = await member('n1', 200, before);
+  const n2 = await member('n2', 503, after);
+  // An overloaded test process must not look like a failure of the new primary.
+  const proxy = await HAProxy.start(lab, [n1, n2], {
+    serverOptions: status === 200 ? 'fall 10' : '',
+  });
+  const old = await sessionTo(proxy, 'n1');
+  n1.status = status;
+  n2.status = 200;
+  await closing(old);
+  const session = await sessionTo(proxy, 'n2');
+  await moreChecks(n2, 3);
+  for (const one of [session, open(proxy), open(proxy)]) expect(await nodeOf(one)).toBe('n2');
+});
+
+it('sends no client to an unchecked node after a start', async () => {
+  const n2 = await member('n2', 'silent', 1);
+  const proxy = await HAProxy.start(lab, [await member('n1', 'silent'), n2]);
+  expect(await nodeOf(open(proxy))).toBeNull();
+  n2.status = 200;
+  await sessionTo(proxy, 'n2');
+});
+
+it('follows a takeover through the REST API with TLS', async () => {
+  const authority = new Authority(lab.path('tls'));
+  const { certfile, keyfile } = authority.issue('api');
+  const tls = {
+    cert: readFileSync(certfile),
+    key: readFileSync(keyfile),
+    verifyClient: 'none',
+  } as const;
+  const onTimeline = (timeline: number) =>
+    primary({ postgres: postgres(primarySql({ timeline })) });
+  const [n1, n2] = [new Scene(), new Scene()];
+  n1.snapshot = onTimeline(1);
+  n2.snapshot = replica();
+  const backends = [
+    await backend('n1', (await listen(n1, { tls })).port),
+    await backend('n2', (await listen(n2, { tls })).port),
+  ];
+  const proxy = await HAProxy.start(lab, backends, {
+    serverOptions: `check-ssl ca-file ${authority.file}`,
+  });
+  const old = await sessionTo(proxy, 'n1');
+  await waitFor('a held check', DEADLINE_MS, () => n2.listeners > 0);
+  n2.snapshot = onTimeline(2);
+  n2.change({});
+  await closing(old);
+  await waitFor('n1 to fail its check', DEADLINE_MS, async () =>
+    /^leader,n1,.*,DOWN,.*later timeline/m.test(await statistics(proxy)),
+  );
+  expect(await nodeOf(await sessionTo(proxy, 'n2'))).toBe('n2');
+});
+
+async function statistics(proxy: HAProxy): Promise<string> {
+  return (await fetch(`http://127.0.0.1:${proxy.ports.stats}/;csv`)).text();
+}
+
+it.each([false, true])(
+  'checks of a crashed primary are held only once HAProxy has it down (httpchk.cfg: %s)',
+  async (httpchk) => {
+    const scene = new Scene();
+    scene.snapshot = primary();
+    const proxy = await HAProxy.start(lab, [await backend('n1', (await listen(scene)).port)], {
+      httpchk,
+    });
+    await waitFor('a passed check', DEADLINE_MS, async () =>
+      /^(primary|leader),n1,.*,UP,.*L7OK/m.test(await statistics(proxy)),
+    );
+    scene.snapshot = primary({ state: 'starting', postgres: null });
+    await waitFor('a held check', DEADLINE_MS, () => scene.listeners > 0);
+    expect(await proxy.up('primary')).toEqual([]);
+  },
+);
+
+it('the containers have the same checks and rules', () => {
+  const rules = (file: string): unknown =>
+    readFileSync(file, 'utf8')
+      .replace(/ resolvers docker .*/, '')
+      .match(
+        /^ +(default-server|option|http-|tcp-|use-server|force-persist|maxconn).*|agent-send .*/gm,
+      );
+  expect(rules(join(DEPLOYED_CONFIG, '../../containers/haproxy.cfg'))).toEqual(
+    rules(DEPLOYED_CONFIG),
   );
 });

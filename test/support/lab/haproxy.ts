@@ -1,4 +1,4 @@
-/** HAProxy for a lab, with the very settings of deploy/haproxy/haproxy.cfg; only addresses differ. */
+/** HAProxy for a lab, with the very settings of a file in deploy/haproxy; only addresses differ. */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { join } from 'node:path';
@@ -8,6 +8,9 @@ import { run } from './run.ts';
 import { waitFor } from './wait.ts';
 
 export const DEPLOYED_CONFIG = join(CHECKOUT, 'deploy', 'haproxy', 'haproxy.cfg');
+const HTTPCHK_CONFIG = join(CHECKOUT, 'deploy', 'haproxy', 'httpchk.cfg');
+/** A server with only an agent check shows "no check" while it is up. */
+const SERVING = /^(UP|no check)/;
 
 export interface Backend {
   readonly name: string;
@@ -21,6 +24,18 @@ export interface ProxyPorts {
   readonly primary: number;
   readonly replicas: number;
   readonly stats: number;
+  readonly agent: number;
+}
+
+export interface HAProxyOptions {
+  /** Uses httpchk.cfg instead of haproxy.cfg. */
+  readonly httpchk?: boolean;
+  /** Enables the file's optional rules that drop cancel requests. */
+  readonly dropCancels?: boolean;
+  /** Appended to the `default-server` line of the `defaults` section. */
+  readonly serverOptions?: string;
+  /** A second address for the primary's port, for clients in other network namespaces. */
+  readonly alsoOn?: string;
 }
 
 /** The deployed configuration with these servers and listening ports. */
@@ -29,30 +44,31 @@ export function labConfig(
   backends: readonly Backend[],
   ports: ProxyPorts,
 ): string {
-  const servers = backends.map(
-    (one) =>
-      `    server ${one.name} ${one.address ?? LOOPBACK.address}:${one.postgresPort} check port ${one.restPort}`,
-  );
-  const lines: string[] = [];
-  let section = '';
-  for (const line of deployed.split('\n')) {
-    const listen = /^listen (\w+)/.exec(line);
-    if (listen?.[1] !== undefined) section = listen[1];
-    if (/^\s+server /.test(line)) continue;
-    if (/^\s+bind /.test(line)) {
-      const port = ports[section as keyof ProxyPorts];
-      if (port === undefined) {
-        throw new Error(
-          `${DEPLOYED_CONFIG}: section "listen ${section}" has no port in a lab; allowed: ${Object.keys(ports).join(', ')}`,
-        );
-      }
-      lines.push(`    bind 127.0.0.1:${port}`);
-      if (section !== 'stats') lines.push(...servers);
-      continue;
-    }
-    lines.push(line);
-  }
-  return lines.join('\n');
+  const listeners: Readonly<Record<string, number>> = {
+    5000: ports.primary,
+    5001: ports.replicas,
+    7000: ports.stats,
+    7001: ports.agent,
+  };
+  return deployed
+    .replaceAll(/^( +server .*\n)(?: +server .*\n)*/gm, (_all, first: string) =>
+      backends.map((backend) => serverLine(first, backend)).join(''),
+    )
+    .replaceAll(/^ +bind .*:(\d+)$/gm, (_line, port: string) => {
+      if (listeners[port] === undefined)
+        throw new Error(`the lab has no replacement for HAProxy's port ${port}`);
+      return `    bind 127.0.0.1:${listeners[port]}`;
+    })
+    .replace(/agent-port \d+/, `agent-port ${ports.agent}`);
+}
+
+function serverLine(example: string, backend: Backend): string {
+  return example
+    .replace('10.0.0.11', backend.address ?? LOOPBACK.address)
+    .replaceAll(/\b(5432|8008)\b/g, (port) =>
+      String(port === '5432' ? backend.postgresPort : backend.restPort),
+    )
+    .replaceAll('node1', backend.name);
 }
 
 /** Throws with HAProxy's own words when the file is not valid. */
@@ -69,22 +85,30 @@ export class HAProxy {
     this.process = process;
   }
 
-  /** Starts it and waits until it listens. `dropCancels`: with that option of the deployed file. */
+  /** Starts it and waits until it listens. */
   static async start(
     lab: Lab,
     backends: readonly Backend[],
-    { dropCancels = false } = {},
+    { httpchk = false, dropCancels = false, serverOptions = '', alsoOn }: HAProxyOptions = {},
   ): Promise<HAProxy> {
-    const folder = lab.path(dropCancels ? 'haproxy-cancels' : 'haproxy');
+    const folder = lab.path(`haproxy${httpchk ? '-httpchk' : ''}${dropCancels ? '-cancels' : ''}`);
     const ports = {
       primary: await lab.port(),
       replicas: await lab.port(),
       stats: await lab.port(),
+      agent: await lab.port(),
     };
     const file = join(folder, 'haproxy.cfg');
-    const deployed = readFileSync(DEPLOYED_CONFIG, 'utf8');
+    const deployed = readFileSync(httpchk ? HTTPCHK_CONFIG : DEPLOYED_CONFIG, 'utf8').replace(
+      /default-server .*/,
+      (line) => `${line} ${serverOptions}`,
+    );
     const chosen = dropCancels ? deployed.replaceAll('# tcp-request', 'tcp-request') : deployed;
-    writeFileSync(file, labConfig(chosen, backends, ports));
+    const bind = alsoOn === undefined ? '' : `    bind ${alsoOn}:${ports.primary}\n`;
+    writeFileSync(
+      file,
+      labConfig(chosen, backends, ports).replace('listen primary\n', `$&${bind}`),
+    );
     await validate(file);
     const running = await lab.spawn([program(), '-db', '-f', file], {
       name: 'haproxy',
@@ -97,15 +121,19 @@ export class HAProxy {
     return new HAProxy(ports, running);
   }
 
-  /** The servers that pass their check in a section. */
+  /** The servers that pass their check in a section. A primary must also pass in `leader`, if there is one. */
   async up(section: 'primary' | 'replicas'): Promise<readonly string[]> {
     const response = await fetch(`http://127.0.0.1:${this.ports.stats}/;csv`, {
       signal: AbortSignal.timeout(2000),
     });
     const rows = (await response.text()).split('\n').map((line) => line.split(','));
     const status = rows[0]?.indexOf('status') ?? -1;
+    const notLeading = rows
+      .filter((row) => row[0] === 'leader' && !row[status]?.startsWith('UP'))
+      .map((row) => row[1]);
     return rows
-      .filter((row) => row[0] === section && row[status]?.startsWith('UP'))
+      .filter((row) => row[0] === section && SERVING.test(row[status] ?? ''))
+      .filter((row) => section !== 'primary' || !notLeading.includes(row[1]))
       .map((row) => row[1] ?? '')
       .filter((name) => name !== 'BACKEND' && name !== 'FRONTEND');
   }
