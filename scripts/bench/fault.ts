@@ -1,6 +1,6 @@
 /**
  * One fault under a steady writer through HAProxy. The number is the longest time between two
- * acknowledgements: detection, decision, PostgreSQL's own time, HAProxy's next check (every 200 ms),
+ * acknowledgements: detection, decision, PostgreSQL's own time, HAProxy's check,
  * and the writer's new connection with its first commit.
  */
 import { readFileSync } from 'node:fs';

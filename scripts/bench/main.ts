@@ -1,6 +1,7 @@
 /**
  * npm run bench: the table of docs/design/performance.md for one or two daemons, given by command, with the
- * same configuration and the same haproxy.cfg. Exit codes: 0 all rows measured; 1 a round failed;
+ * same configuration. Patroni gets HAProxy's httpchk.cfg, any other daemon haproxy.cfg.
+ * Exit codes: 0 all rows measured; 1 a round failed;
  * 2 bad arguments; 3 a ratio was asked for and there is none. Stopped early, it prints what it has.
  */
 import { writeFileSync } from 'node:fs';

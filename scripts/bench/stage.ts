@@ -54,6 +54,7 @@ export class Stage {
       const cluster = await Cluster.create(lab, {
         daemon: daemon.command,
         dcs,
+        haproxyOptions: { httpchk: isPatroni(daemon) },
         pgbouncer: settings === 'pooler',
       });
       return new Stage(daemon, lab, cluster, settings);

@@ -1,7 +1,7 @@
 /** A whole cluster in a lab: etcd, nodes with their daemons, HAProxy. */
 import { z } from 'zod';
 import { Etcd, type EtcdOptions } from './etcd.ts';
-import { HAProxy } from './haproxy.ts';
+import { HAProxy, type HAProxyOptions } from './haproxy.ts';
 import type { Lab } from './lab.ts';
 import { Node, type NodeOptions } from './node.ts';
 import { PgBouncer } from './pgbouncer.ts';
@@ -23,6 +23,7 @@ export interface ClusterOptions
   readonly reach?: (node: string, etcd: Etcd) => Promise<string>;
   /** Default true. */
   readonly haproxy?: boolean;
+  readonly haproxyOptions?: HAProxyOptions;
   /** PgBouncer in front of HAProxy, listed in every node's `tenure.poolers`. Default false. */
   readonly pgbouncer?: boolean;
   /** Default: demo */
@@ -81,7 +82,7 @@ export class Cluster {
       const own = { scope, name, etcdHosts, place: place(name) };
       nodes.push(await Node.create(lab, { ...options, ...own }));
     }
-    const haproxy = proxied ? await HAProxy.start(lab, nodes) : undefined;
+    const haproxy = proxied ? await HAProxy.start(lab, nodes, options.haproxyOptions) : undefined;
     const cluster = new Cluster(scope, etcd, nodes, haproxy);
     if (options.pgbouncer === true) {
       const pooler = await PgBouncer.start(lab, cluster.haproxy.ports.primary);
