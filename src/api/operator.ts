@@ -1,4 +1,5 @@
 /** What requests that change something need of the agent. The composition root gives it to the API. */
+
 import type { Clock } from '../base/clock.ts';
 import type { PeerTls } from '../base/net/http.ts';
 import type { Diagnostics } from '../core/model/diagnostics.ts';
@@ -9,6 +10,7 @@ import type {
   RequestAnswer,
   ScheduledRestart,
 } from '../core/model/model.ts';
+import type { Pool, PoolerReport } from '../core/model/poolers.ts';
 import type { Settings } from '../core/model/settings.ts';
 import type { ClusterStatus } from '../protocol/cluster-status.ts';
 import type { Snapshot } from '../status/status.ts';
@@ -49,6 +51,8 @@ export interface StatusMonitor {
 
 export interface Operator {
   readonly monitor?: StatusMonitor;
+  /** About a second old at most. Undefined: no pooler is configured. */
+  readonly pools?: () => Promise<readonly PoolerReport<readonly Pool[]>[]> | undefined;
   readonly clock: Clock;
   readonly store: Pick<Store, 'read' | 'writeFailover' | 'deleteFailover' | 'replaceConfig'>;
   readonly peers: {

@@ -22,10 +22,12 @@ export function isSecretPath(path: readonly PropertyKey[]): boolean {
   return path.some((part) => SECRET_NAME.test(String(part)));
 }
 
-/** A secret, or a login that was written as one value in place of its map. */
+/** A secret, a pooler's URL, or a login that was written as one value in place of its map. */
 export function mayHoldSecret(path: readonly PropertyKey[]): boolean {
   return (
-    isSecretPath(path) || /authentication(\.(superuser|replication|rewind))?$/.test(pathText(path))
+    isSecretPath(path) ||
+    path.includes('poolers') ||
+    /authentication(\.(superuser|replication|rewind))?$/.test(pathText(path))
   );
 }
 

@@ -90,6 +90,17 @@ const endpoint = (): z.ZodType<EtcdEndpointFacts> =>
     ),
   });
 
+const pooler = () =>
+  z.object({
+    admin: z.boolean(),
+    loginRetrySeconds: z.number(),
+    waitTimeoutTooShort: z.boolean(),
+    paused: names(),
+    databases: z
+      .object({ sessionMode: names(), uncheckedRoute: names(), unidentified: names() })
+      .nullable(),
+  });
+
 export function diagnosticsSchema(): z.ZodType<Diagnostics> {
   const certificates = z.array(z.object({ setting: z.string(), ...dates() }));
   const ranges = z.array(z.tuple([z.number(), z.number(), z.number()]));
@@ -131,5 +142,6 @@ export function diagnosticsSchema(): z.ZodType<Diagnostics> {
       }),
     ),
     etcd: z.array(endpoint()),
+    poolers: z.array(z.object({ address: z.string(), result: known(pooler()) })).optional(),
   });
 }

@@ -40,12 +40,20 @@ export const MONITORING_ROUTES: readonly Route[] = [
     views.replicationLag,
     schemas.replicationLag,
   ),
-  report(
-    '/api/db/connections',
-    'Count the connections of each member',
-    views.connections,
-    schemas.connections,
-  ),
+  {
+    kind: 'read',
+    path: '/api/db/connections',
+    summary: 'Count the connections of each member and pooler',
+    handle: async ({ operator }) => {
+      if (operator?.monitor === undefined) return reply(501, NO_MONITOR);
+      const [status, pools] = await Promise.all([
+        operator.monitor.clusterStatus(),
+        operator.pools?.(),
+      ]);
+      return reply(200, views.connections(status, pools));
+    },
+    responses: inAnyState(schemas.connections),
+  },
   report(
     '/api/db/failover/status',
     'The same as /failover/status',

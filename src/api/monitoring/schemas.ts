@@ -63,6 +63,19 @@ export const replicationLag = () =>
     ),
   });
 
+export const pool = () =>
+  z.object({
+    database: z.string(),
+    user: z.string(),
+    pool_mode: z.string(),
+    paused: z.boolean(),
+    cl_active: z.number(),
+    cl_waiting: z.number(),
+    sv_active: z.number(),
+    sv_idle: z.number(),
+    maxwait: z.number().describe('How long the oldest waiting client has waited, in seconds.'),
+  });
+
 export const connections = () =>
   envelope().extend({
     nodes: z.array(
@@ -73,6 +86,10 @@ export const connections = () =>
         by_state: z.record(z.string(), z.number()).nullable(),
       }),
     ),
+    poolers: z
+      .array(z.object({ address: z.string(), error: text(), pools: z.array(pool()).nullable() }))
+      .optional()
+      .describe('The PgBouncers in tenure.poolers of the answering member, if it has any.'),
   });
 
 export const node = () =>

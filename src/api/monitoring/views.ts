@@ -1,4 +1,5 @@
 /** The bodies of the monitoring routes: pure functions of the cluster status. Null means unknown. */
+import type { Pool, PoolerReport } from '../../core/model/poolers.ts';
 import type { ClusterStatus, MemberStatus } from '../../protocol/cluster-status.ts';
 import { totalMs } from '../../protocol/failover-record.ts';
 import { isAnswering, isPrimaryHealthy, leaderOf, standbysOf } from './members.ts';
@@ -67,7 +68,24 @@ export function replicationLag(status: ClusterStatus): Body<typeof schemas.repli
   };
 }
 
-export function connections(status: ClusterStatus): Body<typeof schemas.connections> {
+function pool(one: Pool): Body<typeof schemas.pool> {
+  return {
+    database: one.database,
+    user: one.user,
+    pool_mode: one.mode,
+    paused: one.paused,
+    cl_active: one.clientsActive,
+    cl_waiting: one.clientsWaiting,
+    sv_active: one.serversActive,
+    sv_idle: one.serversIdle,
+    maxwait: one.maxWaitSeconds,
+  };
+}
+
+export function connections(
+  status: ClusterStatus,
+  poolers: readonly PoolerReport<readonly Pool[]>[] = [],
+): Body<typeof schemas.connections> {
   return {
     nodes: status.members.map((member) => ({
       ...identity(member),
@@ -76,6 +94,13 @@ export function connections(status: ClusterStatus): Body<typeof schemas.connecti
       maximum: member.server?.connections?.max ?? null,
       by_state: member.server?.connections?.byState ?? null,
     })),
+    ...(poolers.length > 0 && {
+      poolers: poolers.map(({ address, result }) => ({
+        address,
+        error: result.known ? null : result.why,
+        pools: result.known ? result.value.map(pool) : null,
+      })),
+    }),
     ...envelope(status),
   };
 }

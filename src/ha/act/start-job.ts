@@ -32,6 +32,7 @@ import type { LeaseKeeper } from '../lease/renewal.ts';
 import { freshView } from '../observe/fresh-view.ts';
 import type { Requests } from '../requests.ts';
 import type { Jobs } from './jobs.ts';
+import { type PoolerControl, withPoolers } from './poolers.ts';
 import { checkpoint, type SwitchoverOptions, switchOver } from './switchover.ts';
 
 export interface JobStarterOptions {
@@ -45,6 +46,8 @@ export interface JobStarterOptions {
   readonly fence: Pick<Fence, 'ready' | 'readyToLead' | 'during' | 'limit'>;
   /** The operator's own programs. */
   readonly scripts: Scripts;
+  /** Undefined: no pooler is configured. */
+  readonly poolers?: (() => PoolerControl | undefined) | undefined;
   readonly name: string;
   /** As the loop, which goes on during a job, has last read it; null: not yet. */
   readonly lastView: () => ClusterView | null;
@@ -288,7 +291,9 @@ export class JobStarter {
     const cluster = clusterOf(seen);
     const candidates = upstreamsOf(cluster, job.candidates);
     const { timeoutMs, limitMs } = this.#fastStopLimits(seen);
-    const work = async (progress: Progress): Promise<string> => {
+    // Without a candidate, clients would wait for a primary that does not come.
+    const control = candidates.length > 0 ? this.#poolersOf(seen) : undefined;
+    const work = withPoolers(control, async (progress, _signal, poolers) => {
       // Not the same as nobody to hand over to: then the key is released without asking anybody (F4).
       if (candidates.length === 0 && job.candidates.length > 0)
         throw new NotBegun(`no usable conn_url for ${job.candidates.join(', ')}`);
@@ -308,7 +313,11 @@ export class JobStarter {
           ...this.#checkpointLimits(),
           stopTimeoutMs: timeoutMs,
           stopLimitMs: limitMs,
-          onReleased: () => this.#options.onReleased?.(),
+          pausePoolers: poolers?.pause,
+          onReleased: () => {
+            this.#options.onReleased?.();
+            poolers?.release();
+          },
           keepsArchiver: () => this.#keepsArchiver(job, seen),
           isNeeded: (afterMs) => afterMs >= ELECTION_MS && writesNeed(seen, lastView() ?? cluster),
           whyCancelled: () => this.#whyCancelled(job, seen),
@@ -319,9 +328,14 @@ export class JobStarter {
         },
         progress,
       );
-    };
+    });
     const detail = `to ${job.candidates.join(', ') || 'nobody'}`;
     jobs.begin('handover', detail, work, job.request ?? undefined);
+  }
+
+  /** Only a running primary has clients to hold. */
+  #poolersOf({ postgres: { sql } }: Observation): PoolerControl | undefined {
+    return sql.known && !sql.value.inRecovery ? this.#options.poolers?.() : undefined;
   }
 
   /** The postmaster archives its backlog only where the daemon cannot, and writes do not wait for it. */
@@ -371,7 +385,7 @@ export class JobStarter {
         ? this.#startLimit(job.as, seen, true)
         : { timeoutMs: job.timeoutMs, whileAdvancing: false };
     const before = { clock, postgres, log, canWait: primary, ...this.#checkpointLimits() };
-    jobs.begin('restart', START_DETAIL[job.as], (progress, signal) =>
+    const work = withPoolers(this.#poolersOf(seen), (progress, signal, poolers) =>
       this.#answering(job.request, 'restart', 'restarted successfully', async () => {
         if (seen.postgres.postmaster.kind !== 'none') {
           progress(BEFORE_STOP);
@@ -381,6 +395,7 @@ export class JobStarter {
           });
           await postgres.prepareStop?.({ stopArchiver: true });
           await scripts.beforeStop();
+          if (poolers) await poolers.pause();
         }
         if (signal.aborted) throw new PostgresError('the restart was cancelled');
         progress(PHASE_STOPPING);
@@ -409,6 +424,7 @@ export class JobStarter {
         return `PostgreSQL is up again as ${job.as}`;
       }),
     );
+    jobs.begin('restart', START_DETAIL[job.as], work);
     if (job.request !== null) this.#options.requests.begun(job.request);
   }
 

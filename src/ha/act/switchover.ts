@@ -63,6 +63,8 @@ export interface SwitchoverOptions {
   readonly isNeeded?: (afterMs: number) => boolean;
   /** The operator's script, while PostgreSQL still serves. Never rejects. */
   readonly beforeStop: () => Promise<void>;
+  /** Makes the connection poolers hold their clients. Never rejects. */
+  readonly pausePoolers?: ((cancelled: AbortSignal) => Promise<void>) | undefined;
   /** A candidate of another cluster is none. */
   readonly systemIdentifier: string;
   /** As last published: a Patroni that takes over drops at once whatever member's slot is not named there. */
@@ -102,7 +104,22 @@ async function prepare(
   if (canWait) await mustFollow(options);
   refuseIfCancelled(options);
   if (canWait) await options.beforeStop();
+  if (options.pausePoolers) await pausePoolers(options);
   return { stopArchiver };
+}
+
+/** @throws NotBegun the switchover was cancelled while transactions were finishing */
+async function pausePoolers(options: SwitchoverOptions): Promise<void> {
+  const over = new AbortController();
+  void options.pausePoolers?.(over.signal).then(() => over.abort());
+  try {
+    while (!over.signal.aborted) {
+      await options.clock.wait(ASK_EVERY_MS, over.signal);
+      refuseIfCancelled(options);
+    }
+  } finally {
+    over.abort();
+  }
 }
 
 function refuseIfCancelled({ whyCancelled }: SwitchoverOptions): void {

@@ -4,6 +4,7 @@ import type { Diagnostics } from '../../core/model/diagnostics.ts';
 import type { Known, Upstream } from '../../core/model/model.ts';
 import type { ArchiveKeeper } from '../archive/keeper.ts';
 import type { Parts } from '../parts.ts';
+import type { Row } from '../sql/session.ts';
 import { readHba } from './hba-rules.ts';
 import { tryLogin } from './logins.ts';
 import { diagnosticsSession } from './query.ts';
@@ -16,6 +17,8 @@ import {
 } from './server-facts.ts';
 
 const LIMIT_MS = 4500;
+const BACKENDS = `SELECT json_agg(a) AS backends
+  FROM (SELECT pid::text, usename, datname FROM pg_stat_activity WHERE client_port IS NOT NULL) a`;
 
 type ServerDiagnostics = Pick<
   Diagnostics,
@@ -55,6 +58,12 @@ export class DiagnosticsReader {
       ]);
     close();
     return { settings, hba, rewind, collations, archive, postgresCertificates, logins };
+  }
+
+  /** `pid`, `usename` and `datname` of each client session. @throws as Session.query */
+  async backends(): Promise<readonly Row[]> {
+    const { select, close } = diagnosticsSession(this.#parts);
+    return (await select<{ backends: Row[] }>(BACKENDS).finally(close)).backends;
   }
 
   /** A part that hangs is not begun again: on a hung disk, each try would block another thread of libuv's pool. */
