@@ -1,4 +1,4 @@
-# Three images from Debian's packages: tenure (the daemon with PostgreSQL 17), etcd, haproxy.
+# Four images from Debian's packages: tenure (the daemon with PostgreSQL 17), etcd, haproxy, pgbouncer.
 #   docker build --target tenure -t tenure .      docs/guide/containers.md has the rest.
 # Works with the legacy builder too: no RUN --mount, COPY --chmod or heredocs.
 ARG DEBIAN=debian:trixie-slim
@@ -30,6 +30,18 @@ EXPOSE 5000 5001 7000
 STOPSIGNAL SIGUSR1
 ENTRYPOINT ["tini", "--", "haproxy", "-W", "-db"]
 CMD ["-f", "/etc/haproxy/haproxy.cfg"]
+
+FROM ${DEBIAN} AS pgbouncer
+RUN apt-get update \
+ && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends pgbouncer tini \
+ && rm -rf /var/lib/apt/lists/* /var/cache/apt/archives/*.deb /var/log/*.log /var/log/apt \
+ && install -o postgres -g postgres -m 0600 /dev/null /etc/pgbouncer/userlist.txt
+USER postgres
+EXPOSE 6432
+# SIGINT waits for open transactions; SIGTERM would wait for every client to disconnect.
+STOPSIGNAL SIGINT
+ENTRYPOINT ["tini", "--"]
+CMD ["/usr/sbin/pgbouncer", "/etc/pgbouncer/pgbouncer.ini"]
 
 FROM ${NODE} AS build
 WORKDIR /build

@@ -1,4 +1,4 @@
-# Three nodes with etcd and HAProxy on one machine (docs/guide/containers.md).
+# Three nodes with etcd, HAProxy and PgBouncer on one machine (docs/guide/containers.md).
 #   sh deploy/containers/secrets.sh     generates the passwords, once
 #   docker compose up --build -d        docker-compose 1.29 also works
 #   docker compose --profile monitoring up -d     adds Prometheus and Grafana
@@ -34,6 +34,8 @@ x-node: &node
     TENURE_REWIND_PASSWORD_FILE: /run/secrets/rewind
     TENURE_RESTAPI_USERNAME: operator
     TENURE_RESTAPI_PASSWORD_FILE: /run/secrets/restapi
+    TENURE_POOLERS: postgresql://tenure@pgbouncer:6432/pgbouncer
+    TENURE_POOLER_PASSWORD_FILE: /run/secrets/restapi
   secrets: [superuser, replication, rewind, restapi]
   healthcheck:
     # A node is ready when it leads or streams. The image's default check is only /liveness.
@@ -111,6 +113,24 @@ services:
       retries: 3
     # 5000: the primary; 5001: a replica; 7000: the statistics page. Loopback only.
     ports: ["127.0.0.1:5000:5000", "127.0.0.1:5001:5001", "127.0.0.1:7000:7000"]
+
+  pgbouncer:
+    image: ${PGBOUNCER_IMAGE:-tenure-pgbouncer}
+    build:
+      context: .
+      target: pgbouncer
+    restart: unless-stopped
+    networks: [cluster]
+    command: ["sh", "/deploy/start-container.sh"]
+    volumes: ["./deploy/pgbouncer:/deploy:ro"]
+    secrets: [superuser, restapi]
+    healthcheck:
+      test: ["CMD", "bash", "-c", "exec 3<> /dev/tcp/127.0.0.1/6432"]
+      interval: 5s
+      timeout: 5s
+      retries: 3
+    ports: ["127.0.0.1:6432:6432"]
+    depends_on: [haproxy]
 
   prometheus:
     profiles: [monitoring]

@@ -52,7 +52,7 @@ cleanup() {
   if [ -n "${own:-}" ]; then
     engine_stop
   else
-    for one in tenure etcd haproxy lab "$postgres" next; do docker rmi -f "$images/$one" > /dev/null 2>&1 || true; done
+    for one in tenure etcd haproxy pgbouncer lab "$postgres" next; do docker rmi -f "$images/$one" > /dev/null 2>&1 || true; done
     for one in $fetched; do docker rmi "$one" > /dev/null 2>&1 || true; done
   fi
   [ -n "$cache" ] || rm -rf "$engine_work"
@@ -131,14 +131,14 @@ our_images() {
     compose="docker compose"
     say "building with $(docker buildx version), $(docker compose version)"
     builds=
-    for one in etcd haproxy tenure; do
+    for one in etcd haproxy pgbouncer tenure; do
       image "$one" &
       builds="$builds $!"
     done
     for one in $builds; do wait "$one"; done
   else
     # This builder makes every stage before its target, and what another build has not ended is not in its cache.
-    for one in etcd haproxy tenure; do image "$one"; done
+    for one in etcd haproxy pgbouncer tenure; do image "$one"; done
   fi
   build lab --build-arg BASE="$images/tenure" -f test/e2e/containers/lab.Dockerfile
 }
@@ -166,7 +166,7 @@ fi
 run_tests() {
   set -- vitest run --configLoader native --project containers "$@"
   [ -z "$own" ] || set -- nsenter --net="/proc/$engine_pid/ns/net" "$@"
-  env TENURE_IMAGE="$images/tenure" ETCD_IMAGE="$images/etcd" HAPROXY_IMAGE="$images/haproxy" \
+  env TENURE_IMAGE="$images/tenure" ETCD_IMAGE="$images/etcd" HAPROXY_IMAGE="$images/haproxy" PGBOUNCER_IMAGE="$images/pgbouncer" \
     TENURE_TEST_NEXT="$images/next" TENURE_TEST_LAB="$images/lab" TENURE_TEST_BASE="$debian" TENURE_TEST_COMPOSE="$compose" \
     TESTCONTAINERS_RYUK_DISABLED=true TENURE_TEST_REPORT="${report:+$report.tests$try}" \
     PATH="$PWD/node_modules/.bin:$PATH" "$@"

@@ -232,6 +232,8 @@ export function secretsOf(config: Config): readonly string[] {
     restapi.keyfile_password,
     ctl.authentication?.password,
     ctl.keyfile_password,
+    config.tenure.pooler_password,
+    ...(config.tenure.poolers ?? []).map(({ user }) => user.password),
     ...users.flatMap((user) => [user?.password, user?.sslpassword]),
   ];
   return found.filter((value): value is string => typeof value === 'string' && value !== '');

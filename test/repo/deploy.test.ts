@@ -92,7 +92,7 @@ describe('docker-compose.yml', () => {
     const ports = Object.values<{ ports?: string[] }>(compose.services).flatMap(
       (service) => service.ports ?? [],
     );
-    expect(ports).toHaveLength(5);
+    expect(ports).toHaveLength(6);
     expect(ports.filter((port) => !port.startsWith('127.0.0.1:'))).toEqual([]);
   });
 

@@ -32,6 +32,9 @@ export type LogEvent =
   | 'fence.stopping'
   | 'fence.killed'
   | 'fence.failed'
+  | 'pooler.paused'
+  | 'pooler.resumed'
+  | 'pooler.failed'
   | 'postgres.crashed'
   | 'postgres.crash_loop'
   | 'postgres.stopped_externally';

@@ -2,6 +2,7 @@
 import * as z from 'zod';
 import { backupSchema } from './backup.ts';
 import { dynamicSchema } from './dynamic.ts';
+import { poolerKeys } from './poolers.ts';
 import { unsupported, withoutEffect } from './unsupported-keys.ts';
 import {
   boolean,
@@ -209,6 +210,7 @@ export const tenureSchema = z
           'Maximum duration of each replica creation method, even if it makes progress. Default: no limit.',
       }),
       backup: backupSchema.optional(),
+      ...poolerKeys,
       guard: oneOf('required', 'off').default('required').meta({
         description:
           'Run the fencing process, which kills the primary before the leader key expires if the daemon has died or hangs. Default: required.',

@@ -33,6 +33,8 @@ export interface Keys {
   readonly unconfirmed: string;
   /** The last changes of the primary, for monitoring only. */
   readonly failovers: string;
+  /** Prefix of the markers of paused poolers. */
+  readonly poolers: string;
   /** The current backup job and the last results. No HA rule reads it. */
   readonly backup: string;
   /** Name of the agent whose bootstrap `initialize` = "" stands for. */
@@ -62,6 +64,7 @@ export function keysOf(namespace: string, scope: string): Keys {
     demotion: `${base}/tenure/demotion`,
     unconfirmed: `${base}/tenure/unconfirmed`,
     failovers: `${base}/tenure/failovers`,
+    poolers: `${base}/tenure/poolers/`,
     backup: `${base}/tenure/backup`,
     bootstrap: `${base}/tenure/bootstrap`,
   };
