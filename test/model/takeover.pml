@@ -1,0 +1,191 @@
+/*
+ * A takeover from the leader A by one of the standbys 0 and 1 (docs/design/takeover-model.md).
+ * There is no clock: a standby may suspect A at any time, and A never learns that it was replaced.
+ * Define QUORUM_MODE as 0 or 1, and optionally BUG as one of the names below.
+ */
+#define NO_CUT          1
+#define CUT_NOT_ON_DISK 2
+#define NO_INTENT       3
+#define NO_HOLD         4
+#define LOW_LSN         5
+#define NO_VOTE_COMPARE 6
+#define NO_SYNC_COMPARE 7
+#define TOO_FEW_VOTES   8
+#ifndef BUG
+#define BUG 0
+#endif
+
+/* One commit stands for any: all that matters about a WAL position is whether it includes that commit. */
+#ifndef COMMITS
+#define COMMITS 1
+#endif
+#define A       2
+/* A vote key holds an LSN from 0 to COMMITS, or one of these. */
+#define INTENT  8
+#define NONE    9
+
+/* Sets of standbys are bit masks. */
+#define BOTH         3
+#define ONLY(v)      (1 << (v))
+#define SIZE(set)    (((set) & 1) + ((set) >> 1))
+#define HOLDERS(lsn) ((flushed[0] >= (lsn)) + 2 * (flushed[1] >= (lsn)))
+#define VOTES(lsn)   (voters & ((vote[0] <= (lsn)) + 2 * (vote[1] <= (lsn))))
+/* `keeps` of src/core/sync/quorum.ts: ANY k (set) upholds a /sync with these voters and this quorum. */
+#define KEEPS(set, k, vs, q) ((vs) == 0 || SIZE(vs) - (k) + SIZE((set) & ~(vs)) <= (q))
+
+/* etcd. After a takeover, `voters` and `quorum` stay as A last wrote them. */
+byte leader = A;
+byte voters, quorum;
+byte vote[2] = NONE;
+
+/* A's PostgreSQL: synchronous_standby_names is ANY count (names), since the LSN namesSince. */
+byte written, acknowledged;
+byte names, count, namesSince;
+
+/* The standbys' PostgreSQL. `conninfo`: the file on disk points at A. */
+byte flushed[2];
+bool conninfo[2] = true;
+bool receiver[2];
+
+/*
+ * Transactions on their way to etcd, which outlive their sender. Revisions are not stored: a write
+ * cancels the transactions that compare the revision of its key.
+ */
+byte sentVote[2] = NONE;
+byte sentAcquire[2];      /* the set of votes that it counted */
+bool intentUnchanged[2];
+
+inline putVote(v, value) {
+  vote[v] = value;
+  intentUnchanged[v] = false;
+#if BUG != NO_INTENT
+  sentVote[v] = NONE;
+#endif
+#if BUG != NO_VOTE_COMPARE
+  sentAcquire[0] = (sentAcquire[0] & ONLY(v) -> 0 : sentAcquire[0]);
+  sentAcquire[1] = (sentAcquire[1] & ONLY(v) -> 0 : sentAcquire[1]);
+#endif
+}
+
+inline setNames(set, k) {
+  d_step { KEEPS(set, k, voters, quorum) -> names = set; count = k; namesSince = written }
+}
+
+/* The guard is `mayPromise` of src/core/sync/quorum.ts. */
+inline writeSync(vs, q) {
+  d_step {
+    leader == A && (vs == 0 || q - SIZE(vs & ~voters) >= quorum ||
+      (KEEPS(names, count, vs, q) && SIZE(vs & ~HOLDERS(namesSince)) <= q)) ->
+    voters = vs;
+    quorum = q;
+#if BUG != NO_SYNC_COMPARE
+    sentAcquire[0] = 0;
+    sentAcquire[1] = 0;
+#endif
+  }
+}
+
+/* A's WAL and settings are on disk, so its crash and restart is a pause of this process. */
+proctype primary() {
+  do
+  :: d_step { written < COMMITS -> written++ }
+  /* No connection is needed: a confirmation may have been in transit. */
+  :: d_step {
+       acknowledged < written && SIZE(names & HOLDERS(acknowledged + 1)) >= count -> acknowledged++
+     }
+#ifndef FIXED_SYNC
+  :: setNames(0, 0)
+  :: setNames(ONLY(0), 1)
+  :: setNames(ONLY(1), 1)
+  :: setNames(BOTH, 2)
+  :: writeSync(0, 0)
+  :: writeSync(ONLY(0), 0)
+  :: writeSync(ONLY(1), 0)
+  :: writeSync(BOTH, 0)
+#if QUORUM_MODE
+  :: setNames(BOTH, 1)
+  :: writeSync(BOTH, 1)
+#endif
+#endif
+  od
+}
+
+proctype standby(byte me) {
+  do
+  :: d_step { receiver[me] && leader != me && flushed[me] < written -> flushed[me]++ }
+  :: receiver[me] = false         /* crash, or lost connection */
+  :: receiver[me] = conninfo[me]  /* restart, or reconnect */
+  od
+}
+
+mtype = { idle, following, voting, cutting, readingLsn };
+
+proctype daemon(byte me) {
+  mtype step = idle;
+  do
+  /* Crash and restart, or a failed step. */
+  :: d_step { step = idle; intentUnchanged[me] = false }
+
+  /* Follow A, on a read that may be outdated by the time of the step. */
+  :: d_step { step == idle && leader == A && (vote[me] == NONE || BUG == NO_HOLD) -> step = following }
+  :: d_step { step == following -> conninfo[me] = true; step = idle }
+
+  /* Vote. The intent is written in parallel with the cut. */
+  :: d_step { step == idle && leader == A && (voters & ONLY(me)) -> step = voting }
+#if BUG != NO_INTENT
+  :: d_step { step != idle && step != following -> putVote(me, INTENT); intentUnchanged[me] = true }
+#endif
+  :: d_step { step == voting -> conninfo[me] = (BUG == CUT_NOT_ON_DISK); step = cutting }
+  :: d_step { step == cutting && (!receiver[me] || BUG == NO_CUT) -> step = readingLsn }
+  :: d_step {
+       step == readingLsn && (intentUnchanged[me] || BUG == NO_INTENT) ->
+       sentVote[me] = (BUG == LOW_LSN -> 0 : flushed[me]);
+       intentUnchanged[me] = false;
+       step = idle
+     }
+
+  /* Acquire the leader key. */
+  :: d_step {
+       step == idle && leader == A && (VOTES(flushed[me]) & ONLY(me)) &&
+       SIZE(VOTES(flushed[me])) + (BUG == TOO_FEW_VOTES) > quorum ->
+       sentAcquire[me] = VOTES(flushed[me])
+     }
+  od
+}
+
+/* What etcd does, after any delay, with the requests of one member. */
+proctype etcd(byte me) {
+  do
+  :: d_step { putVote(me, NONE) }    /* withdrawal, lease expiry, or deletion by the winner */
+  :: d_step { putVote(me, INTENT) }  /* the intent of an earlier attempt */
+  :: d_step { sentVote[me] != NONE -> putVote(me, sentVote[me]); sentVote[me] = NONE }
+  :: d_step { sentAcquire[me] && leader == A -> leader = me; sentAcquire[0] = 0; sentAcquire[1] = 0 }
+  od
+}
+
+init {
+  atomic {
+#ifdef FIXED_SYNC
+    /* Shortens the search for a bug that needs no change of /sync. */
+    voters = BOTH; quorum = QUORUM_MODE; names = BOTH; count = 2 - QUORUM_MODE;
+#endif
+    run primary();
+    run standby(0); run daemon(0); run etcd(0);
+    run standby(1); run daemon(1); run etcd(1)
+  }
+}
+
+/* Checked in every state, so commits that A acknowledges after the takeover count too. */
+active proctype invariants() {
+  do
+  :: d_step {
+       assert(leader == A || flushed[leader] >= acknowledged);
+       /* /sync is true. The winner's /sync has the same members and quorum. */
+       assert(SIZE(voters & ~HOLDERS(acknowledged)) <= quorum);
+#ifdef FIND_TAKEOVER
+       /* Must fail, or the assertions above would hold for lack of takeovers. */
+       assert(leader == A || acknowledged < COMMITS || quorum != QUORUM_MODE);
+#endif
+     }
+  od
+}

@@ -1,0 +1,48 @@
+/** Exhaustive searches of takeover.pml. They need Debian's spin and gcc. */
+import { copyFile, mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { run } from '../support/lab/run.ts';
+
+const DEADLINE_MS = 900_000;
+const LOST_COMMIT = /assertion violated .*flushed\[leader\]>=acknowledged/;
+
+/** Returns the verifier's report. Optimizing pays only for a search that visits every state. */
+async function search(definitions: readonly string[], optimization = '-O0'): Promise<string> {
+  const cwd = await mkdtemp(join(tmpdir(), 'tenure-model-'));
+  onTestFinished(() => rm(cwd, { recursive: true, force: true }));
+  const tool = (...command: string[]): Promise<string> =>
+    run(['nice', ...command], { cwd, deadlineMs: DEADLINE_MS });
+  await copyFile(join(import.meta.dirname, 'takeover.pml'), join(cwd, 'takeover.pml'));
+  await tool('spin', ...definitions.map((one) => `-D${one}`), '-a', 'takeover.pml');
+  await tool('gcc', optimization, '-w', '-DSAFETY', '-DNOREDUCE', '-o', 'pan', 'pan.c');
+  return await tool('./pan', '-m200000', '-w20');
+}
+
+describe('the model of a takeover', { timeout: DEADLINE_MS }, () => {
+  it.each([0, 1])('loses no acknowledged commit with QUORUM_MODE=%i', async (mode) => {
+    const report = await search([`QUORUM_MODE=${mode}`], '-O1');
+    expect(report).toContain('errors: 0');
+    expect(report).not.toMatch(/Search not completed|depth too small|out of memory/);
+  });
+
+  it.each([0, 1])('reaches a takeover after a commit with QUORUM_MODE=%i', async (mode) => {
+    const report = await search([`QUORUM_MODE=${mode}`, 'FIXED_SYNC', 'FIND_TAKEOVER']);
+    expect(report).toMatch(/assertion violated .*acknowledged<1/);
+  });
+
+  it.each([
+    'NO_CUT',
+    'CUT_NOT_ON_DISK',
+    'NO_INTENT',
+    'NO_HOLD',
+    'LOW_LSN',
+    'NO_VOTE_COMPARE',
+    'NO_SYNC_COMPARE',
+    'TOO_FEW_VOTES',
+  ])('loses a commit with the bug %s', async (bug) => {
+    const setup = bug === 'NO_SYNC_COMPARE' ? ['QUORUM_MODE=0'] : ['QUORUM_MODE=1', 'FIXED_SYNC'];
+    expect(await search([...setup, `BUG=${bug}`])).toMatch(LOST_COMMIT);
+  });
+});
