@@ -27,6 +27,11 @@ export function staysOutOfRace(tags: Tags): boolean {
   return tags.nofailover || tags.failoverPriority <= 0 || Boolean(tags.raw.nofailover);
 }
 
+/** The `zone` tag, in lower case so that two spellings do not pass for two zones. Null: unknown. */
+export function zoneOf({ zone }: Tags['raw']): string | null {
+  return typeof zone === 'string' || typeof zone === 'number' ? word(zone) || null : null;
+}
+
 function priority(never: unknown, value: unknown): number {
   const parsed = Number.parseInt(word(value), 10);
   const given = Number.isSafeInteger(parsed) ? parsed : 1;

@@ -43,6 +43,13 @@ import {
 } from './quorum.ts';
 import { commitsComeFirst, isStalled, lookedAt } from './streaming.ts';
 import { confirmedLsn } from './unconfirmed-commits.ts';
+import {
+  confirmsLocally,
+  inOtherZone,
+  requireOneOf,
+  selectAcrossZones,
+  selectsByZone,
+} from './zones.ts';
 
 /** From look to look while standbys have to be watched: PostgreSQL has no event for their end (F1), ms. */
 export const WATCH_MS = 250;
@@ -147,6 +154,7 @@ function synchronize(s: Situation, sql: SqlFacts): Next | null {
   const { inForce } = seen.memory.streaming;
   const state = { promised, required, inForce: inForce !== null, holders: holders(s, sql) };
   const first = nextStep(state, wanted);
+  if (first.do === 'nothing' && wanted.waiting) return { why: wanted.why, step: null };
   const next = carriedOut(s, first, wanted.why);
   if (next !== null && first.do === 'promise') {
     const second = carriedOut(s, nextStep({ ...state, promised: first.next }, wanted), wanted.why);
@@ -282,12 +290,19 @@ function confirming(s: Situation, sql: SqlFacts): readonly Member[] {
   const flushed = (member: Member): number => senderOf(s, sql, member)?.flushLsn ?? 0;
   const bound = seen.settings.maximumLagOnSyncnode;
   const yes = (one: boolean): number => (one ? 1 : 0);
-  const streaming = cluster.members
-    .filter((member) => mayConfirm(s, member) && member.state === 'running')
+  const connected = cluster.members
+    .filter((member) => mayConfirm(s, member))
     .filter((member) => senderOf(s, sql, member) !== null)
-    .filter(({ name }) => !isStalled(seen.memory.streaming, name, lookedAt(seen)))
+    .filter(({ name }) => !isStalled(seen.memory.streaming, name, lookedAt(seen)));
+  const streaming = connected
+    .filter(({ state }) => state === 'running')
     .filter((member) => bound <= 0 || (sql.currentLsn ?? 0) - flushed(member) <= bound);
-  return withoutReplayLag(s, sql, streaming).toSorted(
+  const current = withoutReplayLag(s, sql, streaming);
+  const isRemote = (member: Member): boolean => inOtherZone(member, seen.settings);
+  // Lag is no reason to give up the last standby in another zone.
+  const needed =
+    selectsByZone(seen.settings) && !current.some(isRemote) ? connected.filter(isRemote) : [];
+  return [...current, ...needed].toSorted(
     (a, b) =>
       yes(a.tags.nofailover) - yes(b.tags.nofailover) ||
       b.tags.syncPriority - a.tags.syncPriority ||
@@ -317,24 +332,47 @@ function withoutReplayLag(
 /** Alive, and not away for long: nobody is given up who may confirm again in a moment. */
 function comingBack(s: Situation): readonly Pick<Member, 'name'>[] {
   const { seen, cluster } = s;
+  const away = cluster.members.filter(
+    (member) => mayConfirm(s, member) && member.state !== 'stopped' && isRecent(seen, member),
+  );
+  return [...away, ...keyless(seen, cluster)];
+}
+
+/** The member last streamed, or this server became the primary, less than half a ttl ago. */
+function isRecent(seen: Observation, { name }: Member): boolean {
   const { streaming } = seen.memory;
   const at = lookedAt(seen);
-  const away = cluster.members.filter((member) => {
-    if (!mayConfirm(s, member) || member.state === 'stopped') return false;
-    const last = streaming.standbys[nameKey(member.name)]?.streamingAt;
-    return at - Math.max(last ?? 0, streaming.primarySince ?? seen.now) < seen.settings.ttlMs / 2;
-  });
-  return [...away, ...keyless(seen, cluster)];
+  const last = streaming.standbys[nameKey(name)]?.streamingAt;
+  return at - Math.max(last ?? 0, streaming.primarySince ?? seen.now) < seen.settings.ttlMs / 2;
+}
+
+/**
+ * Members in another zone that should stream from this one. Those in `named` count even while they are stopped, as
+ * the old primary is right after a switchover.
+ */
+export function remoteStandbys(s: Situation, named: readonly string[]): readonly Member[] {
+  const { seen, cluster } = s;
+  if (!selectsByZone(seen.settings)) return [];
+  const running = cluster.members.filter(({ state }) => state === 'running');
+  const cascades = ({ name: own, tags }: Member): boolean =>
+    running.some(({ name }) => name === tags.replicatefrom && name !== seen.name && name !== own);
+  return cluster.members
+    .filter((member) => mayConfirm(s, member) && inOtherZone(member, seen.settings))
+    .filter((one) => includesName(named, one.name) || (running.includes(one) && !cascades(one)));
 }
 
 interface Wanted {
   readonly promised: Promised;
   readonly required: Requirement;
   readonly why: string;
+  /** `why` is reported even if nothing has to change. */
+  readonly waiting?: true;
 }
 
 function wantedGuarantee(s: Situation, sql: SqlFacts): Wanted {
   const { settings } = s.seen;
+  const zoned = selectsByZone(settings) ? acrossZones(s, sql) : null;
+  if (zoned !== null) return zoned;
   const able = confirming(s, sql).map(({ name }) => name);
   if (able.length === 0) return withNobody(s, sql);
   if (settings.synchronousMode !== 'quorum') {
@@ -353,6 +391,35 @@ function wantedGuarantee(s: Situation, sql: SqlFacts): Wanted {
   const voters = enough ? patient : able;
   const count = Math.min(settings.synchronousNodeCount, voters.length);
   return guarantee({ voters, quorum: voters.length - count }, s);
+}
+
+/** Null: no standby in another zone streams or is worth waiting for, so the ordinary selection applies. */
+function acrossZones(s: Situation, sql: SqlFacts): Wanted | null {
+  const { seen, cluster } = s;
+  const promised = { voters: cluster.sync?.standbys ?? [], quorum: cluster.sync?.quorum ?? 0 };
+  const expected = remoteStandbys(s, promised.voters).filter(
+    (member) => isRecent(seen, member) && !streamsWithoutOwnSlot(s, sql, member),
+  );
+  const absent = expected.filter(({ name }) => includesName(promised.voters, name));
+  const selected = selectAcrossZones(seen.settings, confirming(s, sql), absent);
+  if (selected !== null) return guarantee(selected, s);
+  // The zone of a standby whose member key is briefly missing is unknown.
+  const awaited = [...expected, ...keyless(seen, cluster)].map(({ name }) => name);
+  const present = parseRequirement(sql.synchronousStandbyNames);
+  if (awaited.length === 0 || present === null) return null;
+  if (confirmsLocally(present, seen.settings, cluster.members)) return null;
+  const remote = expected.map(({ name }) => name);
+  const required = keeps(present, promised)
+    ? present
+    : requireOneOf(remote, requirementOf(promised));
+  const why = `waiting up to half of ttl for a standby in another zone (${awaited.join(', ')})`;
+  return { promised, required, why, waiting: true };
+}
+
+/** Such a member is never selected, and waiting for it would never time out. */
+function streamsWithoutOwnSlot(s: Situation, sql: SqlFacts, member: Member): boolean {
+  const streams = sendersOf(sql, member.name).some(({ state }) => state === 'streaming');
+  return streams && senderOf(s, sql, member) === null;
 }
 
 function guarantee(promised: Promised, { cluster }: Situation): Wanted {
