@@ -20,6 +20,7 @@ missing() {
   command -v pgbouncer > /dev/null || [ -x /usr/sbin/pgbouncer ] || echo pgbouncer
   command -v setpriv > /dev/null || echo util-linux
   for program in $also; do command -v "$program" > /dev/null || echo "$program"; done
+  case " $also " in *' gcc '*) [ -e /usr/include/stdio.h ] || echo libc6-dev ;; esac
   # Patroni's package is content with the client of any store.
   case " $also " in *' patroni '*) [ -d /usr/lib/python3/dist-packages/etcd ] || echo python3-etcd ;; esac
 }
@@ -33,7 +34,11 @@ why() {
     pgbouncer) echo "PgBouncer, which holds clients during a switchover" ;;
     patroni) echo "Patroni, beside which a cluster is tested while it changes over" ;;
     python3-etcd) echo "what Patroni needs for etcd" ;;
-    pgbackrest) echo "pgBackRest, with which WAL archiving is tested" ;;
+    pgbackrest) echo "pgBackRest, with which WAL archiving and backups are tested" ;;
+    openssl) echo "OpenSSL, which creates certificates" ;;
+    pgloader) echo "pgloader, which imports SQLite databases" ;;
+    spin) echo "Spin, which checks the model of a takeover" ;;
+    gcc | libc6-dev) echo "the C compiler that Spin needs" ;;
     wrk) echo "wrk, with which the bench asks for health checks" ;;
     chromium) echo "Chromium, in which the dashboard is tested" ;;
     prometheus) echo "Prometheus, with which the alert rules are tested" ;;

@@ -9,7 +9,7 @@ sh scripts/env/setup.sh
 if [ "${TENURE_TEST_PART:-}" = quick ]; then
   sh scripts/env/system-packages.sh
 else
-  sh scripts/env/system-packages.sh pgbackrest chromium prometheus
+  sh scripts/env/system-packages.sh pgbackrest openssl chromium prometheus spin gcc pgloader
   sh scripts/env/system-packages.sh --optional patroni || echo "test: Patroni is not available; the migration tests are skipped" >&2
 fi
 PATH=$PWD/node_modules/.bin:$PATH
