@@ -172,7 +172,8 @@ export const tagsSchema = z
   )
   .prefault({})
   .meta({
-    description: 'Tags of this member. Custom tags are allowed and are published unchanged.',
+    description:
+      'Tags of this member. Custom tags are allowed and are published unchanged. The tag zone is used by tenure.synchronous_cross_zone.',
     open: true,
   });
 
