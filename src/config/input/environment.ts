@@ -118,6 +118,7 @@ function targets(): Map<string, Target> {
   add(['etcd3'], 'ETCD3_', ['USE_PROXIES'], 'yaml');
   map.set('STATE_DIR', [['tenure', 'state_dir'], 'text']);
   map.set('DROP_UNKNOWN_SLOTS', [['tenure', 'drop_unknown_slots'], 'text']);
+  add(['tenure', 'backup'], 'BACKUP_', ['REPOSITORY', 'STANZA']);
   map.set('GUARD', [['tenure', 'guard'], 'text']);
   return map;
 }
