@@ -116,6 +116,10 @@ function targets(): Map<string, Target> {
   add(['etcd3'], 'ETCD3_', ETCD3);
   add(['etcd3'], 'ETCD3_', ['HOSTS'], 'list');
   add(['etcd3'], 'ETCD3_', ['USE_PROXIES'], 'yaml');
+  add(['tenure'], '', ['POOLERS'], 'list');
+  add(['tenure'], '', ['POOLER_PASSWORD', 'POOLER_ROUTE_DELAY']);
+  add(['tenure'], '', ['POOLER_DRAIN_TIMEOUT', 'POOLER_PAUSE_TIMEOUT']);
+  add(['tags'], 'TAGS_', ['ZONE']);
   map.set('STATE_DIR', [['tenure', 'state_dir'], 'text']);
   map.set('DROP_UNKNOWN_SLOTS', [['tenure', 'drop_unknown_slots'], 'text']);
   add(['tenure', 'backup'], 'BACKUP_', ['REPOSITORY', 'STANZA']);
