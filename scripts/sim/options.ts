@@ -148,6 +148,7 @@ const MODES: Readonly<Record<keyof Modes, readonly unknown[]>> = {
   tagged: YES_OR_NO,
   watchdog: YES_OR_NO,
   device: SETUPS,
+  takeover: YES_OR_NO,
   standbyCluster: YES_OR_NO,
 };
 

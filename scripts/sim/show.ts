@@ -36,7 +36,7 @@ export function showTotals(totals: Totals, seconds: number): void {
     `${schedules} schedules in ${seconds.toFixed(1)} s: ${(schedules / seconds).toFixed(1)}/s, ${Math.round(virtualMs / 1000)} virtual s (${times} times real time), ${events} events`,
   );
   console.log(
-    `${promotions} promotions; ${acknowledged} writes acknowledged, ${lost} of them lost in failovers, ${unguarded} acknowledged by a primary without fencing`,
+    `${promotions} promotions; ${totals.takeovers} takeovers; ${acknowledged} writes acknowledged, ${lost} of them lost in failovers, ${unguarded} acknowledged by a primary without fencing`,
   );
   console.log(
     `${totals.shots} kills by the fencing process; two servers acknowledged writes at once for ${(totals.unfencedMs / 1000).toFixed(1)} s in excused cases (docs/design/simulation.md)`,

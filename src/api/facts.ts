@@ -51,6 +51,7 @@ export function withLastHeard(snapshot: Snapshot): Snapshot {
  */
 export function holdsLeadership(snapshot: Snapshot): boolean {
   const { leaderDeadline, now, paused, cluster, name } = snapshot;
+  if (snapshot.deposed) return false;
   if (leaderDeadline !== null && now < leaderDeadline) return true;
   if (!paused) return false;
   return cluster === null || cluster.leader?.name === name;
@@ -74,7 +75,8 @@ export function maySoonLead(snapshot: Snapshot): boolean {
   if (settings.standbyCluster) return false;
   if (leaderDeadline !== null) return now < leaderDeadline;
   if (settings.tags.nofailover) return false;
-  if (leaderlessSince !== null) return now - leaderlessSince < VACANT_MS;
+  const vacantSince = leaderlessSince ?? snapshot.unreachableSince;
+  if (vacantSince !== undefined) return now - vacantSince < VACANT_MS;
   const request = cachedView(snapshot)?.failover ?? null;
   return request?.scheduledAt === null && (request.candidate ?? name) === name;
 }

@@ -33,6 +33,8 @@ import { unknownConfig, withPendingSync } from './standby-cluster/promotion.ts';
 import { catchUp } from './standby-cluster/rejoin.ts';
 import { opening } from './sync/client-gate.ts';
 import { synchronizing, whileServing } from './sync/synchronous.ts';
+import { stopDeposed } from './takeover/deposed.ts';
+import { firstStandbyMs, takingOver } from './takeover/rules.ts';
 
 /** A rule of this situation only while the given condition holds. */
 function only(condition: (s: Situation) => boolean, rules: readonly Rule[]): readonly Rule[] {
@@ -45,8 +47,10 @@ const inStandbyCluster = ({ seen }: Situation): boolean => seen.settings.standby
 export const rules: readonly Rule[] = [
   ...promoting,
   ...withoutDisk,
+  { id: 'takeover.deposed', when: stopDeposed },
   ...leaving,
   ...unfit,
+  ...takingOver,
   ...requesting,
   ...only(inStandbyCluster, [{ id: 'standby.catch-up', when: catchUp }]),
   ...busy,
@@ -93,7 +97,10 @@ function inTime(decided: Decision, s: Situation): Decision {
   const { silence, diskSilence } = seen.memory;
   const heard = silence.since === null && diskSilence.since === null;
   const heardMs = heard && !leavesAfterCrashes(s) ? decided.wakeInMs : SILENT_LOOK_MS;
-  return { ...decided, wakeInMs: Math.min(decided.wakeInMs, heardMs, ...times) };
+  return {
+    ...decided,
+    wakeInMs: Math.min(decided.wakeInMs, heardMs, firstStandbyMs(seen), ...times),
+  };
 }
 
 /**

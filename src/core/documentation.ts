@@ -27,6 +27,18 @@ export const RULES_BY_SUBJECT: Readonly<Record<string, Readonly<Record<string, E
       levels: ['warning'],
     },
   },
+  Takeover: {
+    'takeover.vote':
+      'A synchronous standby that cannot reach the leader disconnects from it and publishes its LSN as a vote.',
+    'takeover.wait':
+      'The standby stays disconnected while votes are missing or another candidate is better.',
+    'takeover.acquire':
+      'With enough votes, the standby replaces the leader key before its lease expires and is promoted.',
+    'takeover.withdraw': 'The standby deletes its vote before it reconnects or does other work.',
+    'takeover.unavailable':
+      'The leader is unreachable, but a condition of a takeover does not hold, so failover waits for the lease.',
+    'takeover.deposed': 'The old primary is stopped immediately after a takeover.',
+  },
   'Standby cluster': {
     'standby.bootstrap': {
       text: 'With no leader, a member without data clones the remote cluster or restores a backup.',

@@ -64,6 +64,10 @@ const WARNINGS: ReadonlySet<string> = new Set([
   'paused.release',
   'standby.diverged',
   'standby.raise',
+  'takeover.acquire',
+  'takeover.deposed',
+  'takeover.unavailable',
+  'takeover.vote',
 ]);
 
 /** Normal for a moment, and worth a warning when they last. */
@@ -76,6 +80,7 @@ const WAITS: ReadonlySet<string> = new Set([
   'lead.door',
   'lead.unproven',
   'lead.wait-for-server',
+  'takeover.wait',
 ]);
 
 export function levelOf({ rule, steps, level }: Logged): LogLevel {

@@ -162,6 +162,16 @@ function summary({ caveat }: MemberList, status: ClusterStatus | null): string[]
     ...warnings,
     `Failover candidate: ${failoverCandidate ?? 'none'}`,
     ...others.map(({ name }) => `  ${name} is ${failoverChance(status, name)}`),
+    ...takeoverLine(status),
+  ];
+}
+
+function takeoverLine({ takeover }: ClusterStatus): string[] {
+  if (takeover === undefined) return [];
+  return [
+    takeover.obstacle === null
+      ? `Takeover: possible (takeover_after ${takeover.afterMs} ms)`
+      : `Takeover: not possible, so failover waits for the lease: ${takeover.obstacle}`,
   ];
 }
 

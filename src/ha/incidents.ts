@@ -2,7 +2,12 @@
 
 import type { Log } from '../base/log/log.ts';
 import { WarnOnce } from '../base/warn-once.ts';
-import { type LeaderLoss, leaderLoss, whyNoPrimary } from '../core/election/outage.ts';
+import {
+  type LeaderLoss,
+  leaderLoss,
+  takeoverLoss,
+  whyNoPrimary,
+} from '../core/election/outage.ts';
 import { requestedFailover } from '../core/election/requested-candidate.ts';
 import { alsoCrashed, hadCrashLoop } from '../core/leader/crashes.ts';
 import { isWait } from '../core/log-level.ts';
@@ -90,6 +95,7 @@ export class Incidents {
   /** After each step that succeeded: of the members that race, only the winner reports a failover. */
   carriedOut(step: Step, seen: Observation): void {
     if (step.do === 'killEverything') this.#killed = true;
+    this.#loss = takeoverLoss(seen, step) ?? this.#loss;
     if (step.do !== 'startJob') return;
     const { job } = step;
     if (job.kind === 'start') this.#killed = false;

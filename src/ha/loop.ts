@@ -84,6 +84,7 @@ export interface LoopOptions {
   readonly onSeen: (seen: Seen) => Promise<string | null>;
   /** Called with the settings that this cycle's decision will use. */
   readonly beforeDecision?: (seen: Seen, settings: Settings) => void;
+  readonly unreachable?: () => Observation['unreachable'];
   readonly observer?: LoopObserver | undefined;
   readonly log: Log;
 }
@@ -252,6 +253,7 @@ export class Loop {
       scheduledRestart: this.#options.requests.scheduled,
       promise: this.#options.failsafe.standing,
       cascadePositions: this.#options.failsafe.cascadePositions,
+      unreachable: this.#options.unreachable?.(),
       stopping: this.#stopping,
       watchdogFailure: this.#options.fence.watchdog.failure,
       memory: this.#memory,

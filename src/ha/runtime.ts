@@ -25,6 +25,7 @@ import {
 } from '../core/replica/identity.ts';
 import { jobName } from '../core/situation.ts';
 import { idleSlots } from '../core/slots/idle-slots.ts';
+import { wasDeposed } from '../core/takeover/deposed.ts';
 import { Fence } from '../fence/fence.ts';
 import type { Guard } from '../fence/guard.ts';
 import type { Watchdog } from '../fence/watchdog.ts';
@@ -50,6 +51,7 @@ import type { Seen } from './observe/partial-observation.ts';
 import type { PolicySource } from './policy-source.ts';
 import { Publisher } from './publish.ts';
 import { Requests } from './requests.ts';
+import { TakeoverWatches } from './takeover/watches.ts';
 
 export interface RuntimeOptions {
   readonly identity: Identity;
@@ -94,6 +96,7 @@ export class Runtime {
   readonly #fence: Fence;
   readonly #measures: Measures;
   readonly #recorder: FailoverRecorder | undefined;
+  readonly #watches: TakeoverWatches;
   #loop: Loop | null = null;
   readonly #fresh = new FreshProbe(() => this.#lookAtPostgres());
   #stopRequested = false;
@@ -117,12 +120,7 @@ export class Runtime {
     this.#callbacks = new CallbackTracker((event) => options.tell?.(event));
     this.#measures = options.measures ?? new Measures();
     this.requests = new Requests((why) => this.hint(why));
-    const onEnd = (job: JobState): void => {
-      const ok = job.outcome?.ok !== false;
-      this.#measures.worked(job);
-      say(ok ? 'info' : 'warning', `${jobName(job)}: ${loggedOutcome(job)}`, jobFields(job));
-      this.hint(`${job.kind} has ended`);
-    };
+    const onEnd = (job: JobState): void => this.#jobEnded(job);
     this.#jobs = new Jobs(clock, onEnd, () => {
       this.status.changed();
       this.hint('PostgreSQL is being stopped');
@@ -174,6 +172,7 @@ export class Runtime {
         this.#loop?.hint(`PostgreSQL was fenced: ${stage}`, 'fenced');
       },
     });
+    this.#watches = this.#newWatches();
     const job = (): ReturnType<Status['snapshot']>['job'] => this.#jobs.state;
     this.status = new Status(identity, policy.settings, {
       clock,
@@ -183,6 +182,7 @@ export class Runtime {
       watchdog: () => this.#fence.watchdog,
       scheduledRestart: () => this.requests.scheduled,
       failsafe: this.failsafe,
+      takeover: this.#watches,
       mask: options.mask,
       measures: this.#measures,
     });
@@ -237,6 +237,7 @@ export class Runtime {
       return await loop.run();
     } finally {
       watch.stop();
+      this.#watches.stop();
       await this.failsafe.end();
       await this.#lease.end();
       this.#fence.close(this.status.snapshot().paused || !this.#mayTakeWrites());
@@ -320,6 +321,28 @@ export class Runtime {
     return this.#fresh.take();
   }
 
+  #jobEnded(job: JobState): void {
+    const ok = job.outcome?.ok !== false;
+    this.#measures.worked(job);
+    this.#options.say(
+      ok ? 'info' : 'warning',
+      `${jobName(job)}: ${loggedOutcome(job)}`,
+      jobFields(job),
+    );
+    this.hint(`${job.kind} has ended`);
+  }
+
+  #newWatches(): TakeoverWatches {
+    return new TakeoverWatches({
+      ...this.#options,
+      name: this.#options.identity.name,
+      onChange: (why) => {
+        this.hint(why);
+        this.status.changed();
+      },
+    });
+  }
+
   #assemble(): Loop {
     const { identity, clock, store, postgres, peers, journal, policy, say } = this.#options;
     const { requests, failsafe } = this;
@@ -380,7 +403,11 @@ export class Runtime {
       },
       memory: newMemory(clock.now(), journal.node, journal.boot),
       settings: () => policy.settings,
-      beforeDecision: (seen, settings) => this.#reviewFence(seen, settings),
+      beforeDecision: (seen, settings) => {
+        this.#reviewFence(seen, settings);
+        this.#reviewTakeover(seen, settings);
+      },
+      unreachable: () => this.#watches.unreachable,
       onSeen: (seen) => this.#onSeen(seen),
       log: say,
     });
@@ -440,6 +467,18 @@ export class Runtime {
     if (unfenced) this.#fence.disarm();
     else if (!paused && deadline !== null && (mayWrite || deadline > this.#options.clock.now()))
       this.#fence.extend(deadline, ttlMs);
+  }
+
+  #reviewTakeover({ cluster }: Seen, settings: Settings): void {
+    if (!cluster.known) return;
+    const { identity, postgres } = this.#options;
+    this.#watches.see(cluster.value, settings);
+    const { takeovers } = cluster.value;
+    if (takeovers === undefined) return;
+    postgres.noteTakeover?.(Math.max(...takeovers.map(({ timeline }) => timeline)));
+    // Only a renewal tells the lease keeper that the key is lost.
+    if (this.#lease.leadership !== null && wasDeposed(identity.name, cluster.value))
+      this.#lease.hurry();
   }
 
   /** A loop that is stuck decides nothing: its node must not keep the lease (rule F2). */

@@ -2,6 +2,7 @@
  * Asks the other agents for their state over REST: in parallel, bounded in time and size, never
  * twice. What cannot be understood is an unknown fact, never a position of zero (rule S4).
  */
+
 import type { IncomingMessage } from 'node:http';
 import { handleWhen, retry } from 'cockatiel';
 import { z } from 'zod';
@@ -11,6 +12,7 @@ import { tlsName } from '../base/net/tls.ts';
 import { cutToDepth } from '../core/model/input-limits.ts';
 import type { PeerFacts } from '../core/model/model.ts';
 import { parseTags } from '../core/model/tags.ts';
+import { type LeaderProbe, type ProbeTarget, SocketProbe } from './leader-probe.ts';
 
 export type { PeerTls } from '../base/net/http.ts';
 
@@ -36,6 +38,8 @@ export interface Peers {
   ): Promise<FailsafeAnswer[]>;
   /** True when anything at that address answers in HTTP, whatever it says, in `timeoutMs`. */
   liveness(apiUrl: string, timeoutMs: number): Promise<boolean>;
+  /** @param onClosed a hint that the leader's daemon may have died */
+  probe(target: ProbeTarget, onClosed: () => void): LeaderProbe;
 }
 
 export interface FailsafeAnswer {
@@ -88,6 +92,10 @@ export class HttpPeers implements Peers {
     const { tls, credentials } = this.#access();
     const post = { method: 'POST', body: JSON.stringify(body), credentials };
     return Promise.all(members.map((member) => askToGoOn(member, post, timeoutMs, tls)));
+  }
+
+  probe(target: ProbeTarget, onClosed: () => void): LeaderProbe {
+    return new SocketProbe(target, () => this.#access().tls, onClosed);
   }
 
   async liveness(apiUrl: string, timeoutMs: number): Promise<boolean> {

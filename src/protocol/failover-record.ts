@@ -10,7 +10,7 @@ export interface FailoverRecord {
   /** When the new primary began to accept writes, ISO 8601. */
   readonly at: string | null;
   /**
-   * Consecutive; the last one ends at `at`. One of `lease expiry`, `shutdown` and `primary down`, then
+   * Consecutive; the last one ends at `at`. One of `lease expiry`, `detection`, `shutdown` and `primary down`, then
    * `election` and `promotion`. Leading phases that nobody observed are left out.
    */
   readonly phases: readonly { readonly name: string; readonly ms: number }[];
@@ -20,7 +20,7 @@ export interface FailoverRecord {
   readonly bytesLostExact: boolean;
 }
 
-const FIRST_PHASES: readonly string[] = ['lease expiry', 'shutdown', 'primary down'];
+const FIRST_PHASES: readonly string[] = ['lease expiry', 'detection', 'shutdown', 'primary down'];
 
 /** The duration of the whole change. Null: its start was not observed. */
 export function totalMs(phases: FailoverRecord['phases']): number | null {

@@ -31,6 +31,8 @@ import type {
 import { pendingReasons, scheduledFields } from '../core/model/published.ts';
 import { replicationState } from '../core/model/replication-state.ts';
 import type { Settings } from '../core/model/settings.ts';
+import type { Unreachable } from '../core/model/takeover.ts';
+import { wasDeposed } from '../core/takeover/deposed.ts';
 import { knownElections } from '../core/timeline/timeline-owner.ts';
 import type { DecisionSummary, JobProgress } from '../protocol/cluster-status.ts';
 
@@ -55,6 +57,10 @@ export interface Snapshot {
   readonly paused: boolean;
   /** Rule S1 deadline while this agent holds the leader key; null otherwise. */
   readonly leaderDeadline: number | null;
+  /** Despite that deadline, a takeover has replaced this leader or may have. */
+  readonly deposed?: boolean;
+  /** Monotonic ms since when this synchronous standby has found the leader unreachable. */
+  readonly unreachableSince?: number | undefined;
   /** False only on proof: the server is stopped or a standby, or has been killed at its deadline (rule S1). */
   readonly mayTakeWrites: boolean;
   /** Monotonic ms since when nobody holds the leader key, as far as is known; null: somebody does. */
@@ -99,6 +105,11 @@ interface FailsafeFacts {
   readonly standing: FailsafePromise | null;
 }
 
+interface TakeoverFacts {
+  readonly isolated: boolean;
+  readonly unreachable: Unreachable | undefined;
+}
+
 export interface Identity {
   readonly scope: string;
   readonly name: string;
@@ -120,6 +131,7 @@ export class Status implements StatusSource {
   readonly #watchdog: () => WatchdogFacts;
   readonly #scheduledRestart: () => ScheduledRestart | null;
   readonly #failsafe: FailsafeFacts;
+  readonly #takeover: TakeoverFacts | undefined;
   readonly #measures: Measures;
   readonly #listeners = new Set<() => void>();
   readonly #mask: (text: string) => string;
@@ -157,6 +169,7 @@ export class Status implements StatusSource {
       readonly watchdog: () => WatchdogFacts;
       readonly scheduledRestart: () => ScheduledRestart | null;
       readonly failsafe: FailsafeFacts;
+      readonly takeover?: TakeoverFacts;
       readonly measures: Measures;
       readonly mask?: ((text: string) => string) | undefined;
     },
@@ -170,6 +183,7 @@ export class Status implements StatusSource {
     this.#watchdog = sources.watchdog;
     this.#scheduledRestart = sources.scheduledRestart;
     this.#failsafe = sources.failsafe;
+    this.#takeover = sources.takeover;
     this.#measures = sources.measures;
     this.#mask = sources.mask ?? ((text) => text);
     this.#nextTickDue = sources.clock.now();
@@ -316,6 +330,8 @@ export class Status implements StatusSource {
       role: memberRole(member),
       paused: this.#settings.paused,
       leaderDeadline: lease.holdsLeaderKey ? lease.deadline : null,
+      deposed: this.#isDeposed(lease),
+      unreachableSince: this.#takeover?.unreachable?.detectedAt,
       mayTakeWrites: this.#mayTakeWrites(postgres, now),
       leaderlessSince: this.#memory?.leaderlessSince ?? null,
       decision: this.#decision,
@@ -334,6 +350,15 @@ export class Status implements StatusSource {
       watchdog: this.#watchdog(),
       measures: this.#measures,
     };
+  }
+
+  #isDeposed({ leaderModRevision }: LeaseFacts): boolean {
+    const cluster = this.#cluster;
+    if (leaderModRevision === null || cluster === null) return false;
+    const replaced = (cluster.leader?.modRevision ?? 0) > leaderModRevision;
+    return (
+      (replaced && wasDeposed(this.#identity.name, cluster)) || this.#takeover?.isolated === true
+    );
   }
 
   /** Beside a disk that hangs nothing proves a server to be gone, and others would wait for its word (simulator, hand-2). */
@@ -378,6 +403,7 @@ export class Status implements StatusSource {
       tenure: {
         version: TENURE_VERSION,
         standbyCluster: now.settings.standbyCluster,
+        ...(now.settings.takeover && { takeover: true }),
         incarnation: now.postgres?.incarnation ?? null,
         ...(this.#memory !== null && hadCrashLoop(this.#memory, now.now) && { crashLoop: true }),
       },

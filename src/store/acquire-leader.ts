@@ -2,7 +2,9 @@
  * The transactions that make this agent the leader. Their answer may be lost although they took
  * effect; each can be recognised afterwards by what it leaves behind.
  */
+
 import type { SyncWrite, TimelineClaims } from '../core/model/model.ts';
+import type { Takeover } from '../core/model/takeover.ts';
 import type { Budget, Calls, Transaction } from './calls.ts';
 import { encodeSync } from './codec/codecs.ts';
 import { type Claim, decodeClaims, encodeClaims, encodeElected } from './codec/tenure-keys.ts';
@@ -11,12 +13,15 @@ import { guard } from './lease-renewal.ts';
 import { settled } from './repeatable-txn.ts';
 import { withoutNewest } from './reset/returned-reservations.ts';
 import type { CampaignResult, Leadership } from './store.ts';
+import { takeoverTerms } from './takeover.ts';
 
 /** Who wants the leader key, and under which lease. */
 export interface Contender {
   readonly name: string;
   readonly leaseId: string;
   readonly apiUrl: string | null;
+  /** As the lease was granted; absent: unknown. */
+  readonly ttlSeconds?: number | undefined;
 }
 
 /**
@@ -24,14 +29,14 @@ export interface Contender {
  * S6). Claims that changed since the caller looked, or that are not below the new one, make it fail.
  * A null claim promises to promote nothing; the claims are written anew all the same, so that somebody
  * led since then is noticed by whoever looked before, even if the key is free again (rule S1). What is
- * to be written to `/sync` is, or the key is not ours.
+ * to be written to `/sync` is, or the key is not ours. A takeover replaces a key that is not free.
  * @throws StoreUnavailable when the outcome stays unknown; StoreRefused; LeaseGone
  */
 export async function campaign(
   calls: Calls,
   contender: Contender,
   claim: number | null,
-  seen: SeenClaims & { readonly sync: SyncWrite | null },
+  seen: SeenClaims & { readonly sync: SyncWrite | null; readonly takeover?: Takeover | undefined },
   budget: Budget,
 ): Promise<CampaignResult> {
   const { leader, timeline, handover, sync } = calls.keys;
@@ -39,10 +44,14 @@ export async function campaign(
   if ('why' in reserved) return { won: false, why: reserved.why };
   const { value } = reserved;
   const write = seen.sync;
+  const terms =
+    seen.takeover && claim !== null
+      ? await takeoverTerms(calls, contender.name, claim, seen.takeover)
+      : null;
   if (claim !== null && calls.isUnread) return ANOTHER_STORE;
   const result = await settle(calls, contender, budget, {
     compare: [
-      { key: leader, createRevision: 0 },
+      ...(terms?.compare ?? [{ key: leader, createRevision: 0 }]),
       { key: timeline, modRevision: seen.revision },
       ...(write === null ? [] : [{ key: sync, modRevision: write.modRevision }]),
     ],
@@ -51,6 +60,7 @@ export async function campaign(
       { delete: handover },
       { put: timeline, value },
       ...(write === null ? [] : [replaceSync(sync, write.content)]),
+      ...(terms?.effects ?? []),
     ],
     witness: timeline,
     didIt: (_leader, witness) => witness?.value === value,
@@ -159,10 +169,10 @@ export async function finishBootstrap(
   });
 }
 
-function putLeader({ keys }: Calls, { name, leaseId, apiUrl }: Contender): Operation[] {
+function putLeader({ keys }: Calls, { name, leaseId, apiUrl, ttlSeconds }: Contender): Operation[] {
   return [
     { put: keys.leader, value: name, leaseId },
-    { put: keys.elected, value: encodeElected(name, leaseId, apiUrl) },
+    { put: keys.elected, value: encodeElected(name, leaseId, apiUrl, ttlSeconds) },
   ];
 }
 

@@ -1,4 +1,5 @@
 /** {@link Store} over a {@link KeyValueStore}: named operations, each with its guard (rule S2). */
+
 import type { Clock } from '../base/clock.ts';
 import type { HistoryEntry } from '../core/model/history.ts';
 import type {
@@ -9,6 +10,7 @@ import type {
   TimelineClaims,
   Unconfirmed,
 } from '../core/model/model.ts';
+import type { Takeover } from '../core/model/takeover.ts';
 import * as winning from './acquire-leader.ts';
 import { Calls } from './calls.ts';
 import { encodeHistory, encodeStatus, NO_FAILOVER, type StatusContent } from './codec/codecs.ts';
@@ -36,6 +38,7 @@ import type {
   Store,
 } from './store.ts';
 import { writeSync } from './sync.ts';
+import { deleteVote, type NewVote, writeVote } from './takeover.ts';
 import { WriteCache, writeOnce } from './write-cache.ts';
 
 export interface ClusterStoreOptions {
@@ -52,6 +55,9 @@ export interface ClusterStoreOptions {
   readonly written?: KeptSync;
 }
 
+/** A daemon uses two leases at most, while `ttl` changes; a few more may be granted and dropped. */
+const KEPT_GRANTS = 8;
+
 export class ClusterStore implements Store {
   readonly failovers: FailoversKey;
   readonly #store: KeyValueStore;
@@ -62,6 +68,7 @@ export class ClusterStore implements Store {
   readonly #sync: FormerSync;
   readonly #heard: LastElection;
   #apiUrl: string | null;
+  #grants: readonly Awaited<ReturnType<Store['grantLease']>>[] = [];
 
   constructor(store: KeyValueStore, options: ClusterStoreOptions) {
     const keys = keysOf(options.namespace, options.scope);
@@ -119,8 +126,10 @@ export class ClusterStore implements Store {
     return Object.freeze({ ...view, ...store, timelines, sync });
   }
 
-  grantLease(ttlSeconds: number): ReturnType<Store['grantLease']> {
-    return grantLease(this.#calls, ttlSeconds);
+  async grantLease(ttlSeconds: number): ReturnType<Store['grantLease']> {
+    const granted = await grantLease(this.#calls, ttlSeconds);
+    this.#grants = [...this.#grants, granted].slice(-KEPT_GRANTS);
+    return granted;
   }
 
   async keepAlive(leaseId: string): Promise<{ readonly ttlSeconds: number }> {
@@ -153,9 +162,10 @@ export class ClusterStore implements Store {
     claim: number | null,
     seenTimelinesRevision: number,
     sync: SyncWrite | null = null,
+    takeover?: Takeover,
   ): Promise<CampaignResult> {
-    const seen = { revision: seenTimelinesRevision, remembered: this.#claims.last, sync };
-    const contender = { name, leaseId, apiUrl: this.#apiUrl };
+    const seen = { revision: seenTimelinesRevision, remembered: this.#claims.last, sync, takeover };
+    const contender = this.#contender(name, leaseId);
     const budget = this.#calls.budget();
     const { revision } = this.#calls;
     this.#calls.electionUnheard = true;
@@ -163,6 +173,14 @@ export class ClusterStore implements Store {
     if (result.won) this.#claims.won(name, claim);
     if (result.won && sync !== null) this.#sync.wrote(sync.content, revision, claim);
     return result;
+  }
+
+  writeVote(vote: NewVote, modRevision: number | null): Promise<number | null> {
+    return writeVote(this.#calls, vote, modRevision);
+  }
+
+  deleteVote(name: string): Promise<void> {
+    return deleteVote(this.#calls, name);
   }
 
   async claimTimeline(
@@ -190,7 +208,7 @@ export class ClusterStore implements Store {
     leaseId: string,
     seen: { readonly modRevision: number },
   ): Promise<CampaignResult> {
-    const contender = { name, leaseId, apiUrl: this.#apiUrl };
+    const contender = this.#contender(name, leaseId);
     return winning.takeOver(this.#calls, contender, seen.modRevision, this.#calls.budget());
   }
 
@@ -200,7 +218,7 @@ export class ClusterStore implements Store {
     systemIdentifier: string,
     config: Readonly<Record<string, unknown>>,
   ): Promise<CampaignResult> {
-    const contender = { name, leaseId, apiUrl: this.#apiUrl };
+    const contender = this.#contender(name, leaseId);
     const text = compactJson(config);
     const budget = this.#calls.budget();
     return winning.finishBootstrap(this.#calls, contender, systemIdentifier, text, budget);
@@ -394,6 +412,11 @@ export class ClusterStore implements Store {
 
   close(): void {
     this.#store.close();
+  }
+
+  #contender(name: string, leaseId: string): winning.Contender {
+    const ttlSeconds = this.#grants.find((grant) => grant.leaseId === leaseId)?.ttlSeconds;
+    return { name, leaseId, apiUrl: this.#apiUrl, ttlSeconds };
   }
 
   #writeAsLeader(leadership: Leadership, key: string, value: string): Promise<boolean> {

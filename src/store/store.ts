@@ -12,9 +12,11 @@ import type {
   TimelineClaims,
   Unconfirmed,
 } from '../core/model/model.ts';
+import type { Takeover } from '../core/model/takeover.ts';
 import type { StatusContent } from './codec/codecs.ts';
 import type { PublishedMember } from './codec/members.ts';
 import type { NewFailover } from './operators.ts';
+import type { NewVote } from './takeover.ts';
 
 export type { StatusContent } from './codec/codecs.ts';
 export type { PublishedMember } from './codec/members.ts';
@@ -103,7 +105,11 @@ export interface Store {
     claim: number | null,
     seenTimelinesRevision: number,
     sync?: SyncWrite,
+    takeover?: Takeover,
   ): Promise<CampaignResult>;
+  /** Returns the vote's new mod_revision; null: it no longer has `modRevision`, if one is given. */
+  writeVote(vote: NewVote, modRevision: number | null): Promise<number | null>;
+  deleteVote(name: string): Promise<void>;
   /** Takes the newest claim back, which nobody was told to promote to; guarded in the same way. */
   unclaimTimeline(leadership: Leadership, seenTimelinesRevision: number): Promise<boolean>;
   /** Reserves a timeline while the key is already ours; guarded by leadership and by the revision seen. */

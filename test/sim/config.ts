@@ -60,6 +60,7 @@ export function configOf(
       maximum_lag_on_failover: maximumLag,
       ...(modes.failsafe ? { failsafe_mode: true } : {}),
       ...(modes.synchronous === 'off' ? {} : synchronous(modes)),
+      ...(modes.takeover && { tenure: { takeover_after: '1s' } }),
       postgresql: {
         use_pg_rewind: usePgRewind,
         remove_data_directory_on_rewind_failure: mayRemove,

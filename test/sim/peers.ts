@@ -1,4 +1,5 @@
 /** Asking the other agents over the simulated network, through the real body and the real parser. */
+
 import { lookTime, withoutAnswers } from '../../src/api/facts.ts';
 import type { Reply } from '../../src/api/operator.ts';
 import { patroniBody } from '../../src/api/patroni.ts';
@@ -6,6 +7,7 @@ import { agree } from '../../src/api/write/failsafe.ts';
 import { type Clock, within } from '../../src/base/clock.ts';
 import type { PeerFacts } from '../../src/core/model/model.ts';
 import type { Runtime } from '../../src/ha/runtime.ts';
+import type { LeaderProbe, ProbeTarget, Reach } from '../../src/peers/leader-probe.ts';
 import {
   type FailsafeAnswer,
   type PeerAddress,
@@ -14,7 +16,7 @@ import {
 } from '../../src/peers/peers.ts';
 import type { StatusSource } from '../../src/status/status.ts';
 import type { DaemonProcess } from './process.ts';
-import type { World } from './world.ts';
+import type { Machine, World } from './world.ts';
 
 /** What answers at a node's REST address. */
 export interface Api {
@@ -99,6 +101,45 @@ export class SimPeers implements Peers {
         return { name, accepted, why: accepted ? '' : why, position };
       }),
     );
+  }
+
+  /** No connection is kept, so a dead daemon is noticed by the next probe. */
+  probe({ host }: ProbeTarget): LeaderProbe {
+    return {
+      daemon: (timeoutMs) =>
+        this.#reach(host, timeoutMs, (_machine, reply) => {
+          const api = this.#api(host);
+          if (api === null) reply('refused');
+          else api.process.deliver(() => reply('answered'));
+        }),
+      postgres: (timeoutMs) =>
+        this.#reach(host, timeoutMs, ({ server }, reply) => {
+          if (!server.alive) reply('refused');
+          else if (!server.deaf) reply('answered');
+        }),
+      close: () => undefined,
+    };
+  }
+
+  #reach(
+    host: string,
+    timeoutMs: number,
+    serve: (machine: Machine, reply: (reach: Reach) => void) => void,
+  ): Promise<Reach> {
+    const { network } = this.#world;
+    return new Promise((resolve) => {
+      const cancel = this.#clock.after(timeoutMs, () => resolve('silent'));
+      const end = (reach: Reach): void =>
+        this.#process.deliver(() => {
+          cancel();
+          resolve(reach);
+        });
+      network.send(this.#node, host, () => {
+        const machine = this.#world.machine(host);
+        if (machine?.up && !machine.frozen)
+          serve(machine, (reach) => network.send(host, this.#node, () => end(reach)));
+      });
+    });
   }
 
   #get(host: string, timeoutMs: number): Promise<string | null> {

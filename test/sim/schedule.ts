@@ -59,6 +59,8 @@ export interface Modes {
   readonly watchdog?: boolean;
   /** Of what kind that is; absent: `tight`. */
   readonly device?: Setup;
+  /** `tenure.takeover_after` is set. When requested, a synchronous mode is drawn with it. */
+  readonly takeover?: boolean;
   /** The members form a standby cluster of a second cluster. Never drawn by seed. */
   readonly standbyCluster?: boolean;
 }
@@ -90,6 +92,8 @@ const TIMINGS: readonly (Timing & { readonly weight: number })[] = [
 /** Shares of schedules in these modes. */
 const FAILSAFE = 0.05;
 const SYNCHRONOUS = 0.04;
+/** Of the synchronous ones. */
+const TAKEOVER = 0.5;
 const UNGUARDED = 0.03;
 const KEEPS_DATA = 0.3;
 const TAGGED = 0.1;
@@ -113,11 +117,12 @@ export function nodeNames(count: number): readonly string[] {
 }
 
 /** By a stream of its own: the same seed has the same faults in whatever mode. */
-function drawModes(seed: string): Modes {
+function drawModes(seed: string, takeover: boolean | undefined): Modes {
   const chance = new Random(`modes ${seed}`);
   const failsafe = chance.chance(FAILSAFE);
   // A primary looks at its standbys four times a second: such a schedule takes three times as long.
-  const synchronous = !chance.chance(SYNCHRONOUS) ? 'off' : chance.chance(0.5) ? 'on' : 'quorum';
+  const synchronous =
+    !chance.chance(SYNCHRONOUS) && !takeover ? 'off' : chance.chance(0.5) ? 'on' : 'quorum';
   const strict = synchronous !== 'off' && chance.chance(0.3);
   const standbys = synchronous !== 'off' && chance.chance(0.3) ? 2 : 1;
   const unguarded = chance.chance(UNGUARDED);
@@ -135,6 +140,7 @@ function drawModes(seed: string): Modes {
     tagged,
     watchdog,
     device,
+    ...(synchronous !== 'off' && (takeover ?? chance.chance(TAKEOVER)) && { takeover: true }),
   };
 }
 
@@ -155,7 +161,11 @@ export function generate(
   const wanted = mixed ? MIXED : new Set(kinds);
   const usable = wanted.size === 0 ? KINDS : ALL.filter(({ kind }) => wanted.has(kind));
   const spread = Math.max(LEAST_MS - SETTLED_MS - 4 * ttl * 1000, 4 * ttl * 1000);
-  const drawn = { ...drawModes(seed), ...modes, ...(mixed && PLAIN) };
+  const drawn = {
+    ...drawModes(seed, modes.takeover ?? (asked ? false : undefined)),
+    ...modes,
+    ...(mixed && PLAIN),
+  };
   const usual = Array.from({ length: chance.whole(5, 9) }, () =>
     fault(chance, weighted(chance, usable), names, ttl * 1000, spread),
   );

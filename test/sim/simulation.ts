@@ -28,6 +28,8 @@ export interface Outcome {
   readonly faults: Readonly<Record<string, number>>;
   readonly rules: Readonly<Record<string, number>>;
   readonly promotions: number;
+  /** Leader keys that were replaced before their lease ended. Absent: none. */
+  readonly takeovers?: number;
   readonly acknowledged: number;
   readonly lost: number;
   readonly unguarded: number;
@@ -347,6 +349,7 @@ export class Simulation {
       faults: this.#counts,
       rules: Object.fromEntries(rules),
       promotions,
+      takeovers: this.#checks.takeovers?.count ?? 0,
       acknowledged: losses.acknowledgedCount,
       lost: losses.lostCount,
       unguarded: losses.unguardedCount,

@@ -27,7 +27,9 @@ const UNSEATING: readonly FaultKind[] = [
 
 export function swarm(seed: string, nodes: readonly [number, number]): Schedule {
   const chance = new Random(`swarm ${seed}`);
-  const modes = drawModes(chance);
+  const drawn = drawModes(chance);
+  const takeover = drawn.synchronous !== 'off' && new Random(`takeover ${seed}`).chance(0.5);
+  const modes = { ...drawn, ...(takeover && { takeover }) };
   const all: readonly (Weighted & { readonly mode?: keyof Modes })[] = [...KINDS, ...SELDOM];
   const usable = all
     .filter(({ kind }) => !LEFT_OUT.includes(kind))

@@ -10,6 +10,7 @@ export interface Totals {
   faults: Record<string, number>;
   rules: Record<string, number>;
   promotions: number;
+  takeovers: number;
   acknowledged: number;
   lost: number;
   unguarded: number;
@@ -27,6 +28,7 @@ export function newTotals(): Totals {
     faults: {},
     rules: {},
     promotions: 0,
+    takeovers: 0,
     acknowledged: 0,
     lost: 0,
     unguarded: 0,
@@ -44,6 +46,7 @@ export function count(totals: Totals, schedule: Schedule, outcome: Outcome): voi
   add(totals, {
     ...newTotals(),
     ...sum,
+    takeovers: outcome.takeovers ?? 0,
     unfencedMs,
     shots,
     faults: { ...outcome.faults },
@@ -69,6 +72,7 @@ const NUMBERS = [
   'virtualMs',
   'events',
   'promotions',
+  'takeovers',
   'acknowledged',
   'lost',
   'unguarded',

@@ -97,7 +97,7 @@ export function describeCluster(name: string, subject: () => Subject, clock: () 
       const leaseId = leases[results[0].won ? 0 : 1];
       const { modRevision } = view.leader ?? {};
       const apiUrl = results[0].won ? API_URL : undefined;
-      expect(view.elected).toEqual({ name: winner, leaseId, apiUrl, modRevision });
+      expect(view.elected).toEqual({ name: winner, leaseId, apiUrl, ttlMs: 30_000, modRevision });
       await current().remove('leader');
       expect((await one.read()).elected).toEqual(view.elected);
       const loser = results.find(({ won }) => !won);

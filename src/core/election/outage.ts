@@ -1,8 +1,9 @@
 /** Whether the cluster has lost its leader or has no primary, and why, as far as this member can tell. */
 
 import { reportedHandover } from '../dcs-reset/overtaken-read.ts';
-import type { ClusterView, Member, Observation } from '../model/model.ts';
+import type { ClusterView, Member, Observation, Step } from '../model/model.ts';
 import { memberNamed } from '../situation.ts';
+import { describeUnreachable } from '../takeover/rules.ts';
 import { requestedFailover } from './requested-candidate.ts';
 
 export interface LeaderLoss {
@@ -19,6 +20,16 @@ export function leaderLoss(seen: Observation, cluster: ClusterView): LeaderLoss 
   if (leader === undefined) return null;
   const cause = causeOfLoss(seen, cluster, leader);
   return cause === null ? null : { leader, cause };
+}
+
+/** For the member that is about to take the leader key from an unreachable leader. */
+export function takeoverLoss(
+  { unreachable }: Observation,
+  step: Step | undefined,
+): LeaderLoss | null {
+  if (step?.do !== 'campaign' || !step.takeover || !unreachable) return null;
+  const { from } = step.takeover;
+  return { leader: from, cause: `takeover: ${describeUnreachable(from, unreachable)}` };
 }
 
 function causeOfLoss(seen: Observation, cluster: ClusterView, leader: string): string | null {

@@ -86,7 +86,8 @@ export function withElected(
 ): FormerMembers {
   const { elected } = cluster;
   if (elected?.apiUrl === undefined || elected.name === members.leader?.name) return members;
-  if (now - (leaderlessSince ?? now) >= ttlMs || ledSince(elected, cluster)) return members;
+  const leaseMs = Math.max(ttlMs, elected.ttlMs ?? 0);
+  if (now - (leaderlessSince ?? now) >= leaseMs || ledSince(elected, cluster)) return members;
   return { ...members, leader: { name: elected.name, apiUrl: elected.apiUrl } };
 }
 

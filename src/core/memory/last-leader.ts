@@ -41,7 +41,8 @@ export function rememberLeader(earlier: Vacancy, look: LeaderLook, replaced: boo
     const tenure = led.tenure || elected?.leaseId === leader.leaseId;
     // A lease keeps the ttl that it was granted with: once it is revoked, the store cannot tell (simulator, dec29-93609).
     const grantedMs = last?.leaseId === leader.leaseId ? (last.ttlMs ?? 0) : 0;
-    const lasts = ttlMs !== undefined && { ttlMs: Math.max(ttlMs, grantedMs) };
+    const recordedMs = elected?.leaseId === leader.leaseId ? (elected.ttlMs ?? 0) : 0;
+    const lasts = ttlMs !== undefined && { ttlMs: Math.max(ttlMs, grantedMs, recordedMs) };
     return {
       lastLeader: { ...led, tenure, ...lasts },
       leaderlessSince: null,
@@ -51,7 +52,11 @@ export function rememberLeader(earlier: Vacancy, look: LeaderLook, replaced: boo
   const newer = elected !== null && elected.modRevision > (last?.modRevision ?? 0);
   if (newer && !ledSince(elected, cluster.value))
     return {
-      lastLeader: { ...ledBy(elected, members, last), tenure: true },
+      lastLeader: {
+        ...ledBy(elected, members, last),
+        tenure: true,
+        ...(elected.ttlMs && { ttlMs: elected.ttlMs }),
+      },
       leaderlessSince: now,
     };
   const lastLeader = last ?? presumedLeader(name, members);

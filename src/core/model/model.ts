@@ -26,6 +26,7 @@ import type { Memory } from './memory.ts';
 import type { LocalRequest, RequestAnswer, ScheduledRestart } from './requests.ts';
 import type { PostgresFacts, UpstreamFacts } from './server.ts';
 import type { Settings, Tags } from './settings.ts';
+import type { Takeover, Unreachable } from './takeover.ts';
 
 export type * from './cluster.ts';
 export type * from './known.ts';
@@ -169,6 +170,8 @@ export interface Observation {
   readonly promise: FailsafePromise | null;
   /** A leader in failsafe mode: the LSNs that cascading members last reported, by slot name. */
   readonly cascadePositions?: Readonly<Record<string, number>> | undefined;
+  /** Only with `tenure.takeover_after`. */
+  readonly unreachable?: Unreachable | undefined;
   /** The agent has been told to stop. */
   readonly stopping: boolean;
   /** `watchdog.mode` is required and the watchdog cannot be used, and why; null: nothing bars this member. */
@@ -189,7 +192,16 @@ export type Step =
   /** Publishes the end of the shutdown checkpoint with which this cluster stopped accepting writes. */
   | { readonly do: 'writeDemotion'; readonly timeline: number; readonly lsn: number }
   /** Null claim: a primary that takes its key back and promotes nothing. `sync` is written with the key. */
-  | { readonly do: 'campaign'; readonly claim: number | null; readonly sync?: SyncWrite }
+  | {
+      readonly do: 'campaign';
+      readonly claim: number | null;
+      readonly sync?: SyncWrite;
+      /** Replaces the leader key instead of requiring it to be free. */
+      readonly takeover?: Takeover;
+    }
+  /** Disconnects from the leader, then publishes a vote for a takeover. */
+  | { readonly do: 'vote'; readonly leaderRevision: number; readonly priority: number }
+  | { readonly do: 'withdrawVote' }
   /** Reserves a timeline while the leader key is already ours. */
   | { readonly do: 'claim'; readonly claim: number }
   /** Gives the newest claim back; `modRevision` is that of the claims as they were seen. */

@@ -1,10 +1,12 @@
 /** Whom a standby streams from: the leader, or the member that its tags name (contract 5.10.3). */
+
 import { answeredFor } from '../memory/leader-answers.ts';
 import { LOST_ITS_WAY } from '../model/job-texts.ts';
 import type { ClusterView, Known, Member, Observation, Upstream } from '../model/model.ts';
 import { syncNameProblem } from '../model/names.ts';
 import { memberNamed, type Situation, upstreamOf } from '../situation.ts';
 import { isSynchronous } from '../sync/eligibility.ts';
+import { isDeposedPrimary } from '../takeover/deposed.ts';
 import { isTakenTwice } from '../timeline/timeline-owner.ts';
 
 /** Where to stream from under this leader; null: from nobody. Unknown: that member has no address. */
@@ -25,6 +27,7 @@ export function followTarget(s: Situation, leader: Member): Member | null {
   if (replicatefrom === null || replicatefrom === seen.name) return leader;
   const member = memberNamed(cluster, replicatefrom);
   if (member === null || member.state !== 'running') return leader;
+  if (isDeposedPrimary(member, cluster)) return leader;
   if (staysToConfirm(s, seen.name)) return leader;
   if (startsAnew(seen) || lacksHistories(s, member) || givesNothing(s, member, leader))
     return leader;

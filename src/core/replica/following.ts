@@ -19,6 +19,7 @@ import {
 } from '../situation.ts';
 import { wantedSlots } from '../slots/slots.ts';
 import { withdraw } from '../sync/leave-sync.ts';
+import { whyNoVote } from '../takeover/rules.ts';
 import { cloneJob, cloneSource, pauseAfterFailure } from './bootstrap.ts';
 import { followTarget, followUpstream } from './cascading.ts';
 import { compare, isStranded, lacksWal } from './compare-wal.ts';
@@ -40,6 +41,7 @@ export const following: readonly Rule[] = [
   { id: 'follow.diverged', when: divergedWhileRunning },
   { id: 'follow.lost-way', when: lostWay },
   { id: 'follow.wal-gone', when: walGone },
+  { id: 'takeover.unavailable', when: awaitLease },
   { id: 'follow.not-streaming', when: cannotStream },
   { id: 'follow.steady', when: steady },
   { id: 'follow.wait-for-server', when: waitForServer },
@@ -330,6 +332,13 @@ function walGone(s: Situation): Decision | null {
     rule: 'follow.wal-gone',
     why: `this standby is stuck at ${formatLsn(stranded.lsn)}: ${otherLeader?.name} has removed the WAL that it needs next; reinitialize it, or enable remove_data_directory_on_diverged_timelines`,
   };
+}
+
+function awaitLease(s: Situation): Decision | null {
+  const why = whyNoVote(s);
+  if (why === null) return null;
+  const decided = steady(s);
+  return decided && { ...decided, rule: 'takeover.unavailable', why };
 }
 
 function cannotStream(s: Situation): Decision | null {

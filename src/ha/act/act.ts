@@ -21,6 +21,7 @@ import {
   refuseUnless,
   StepRefused,
 } from './start-job.ts';
+import { castVote } from './vote.ts';
 
 export { StepRefused } from './start-job.ts';
 
@@ -73,6 +74,10 @@ export class Act {
       case 'claim':
       case 'takeOver':
         return this.#takeKey(step, clusterOf(seen), seen);
+      case 'vote':
+        return castVote(this.#options, step);
+      case 'withdrawVote':
+        return store.deleteVote(name);
       case 'dropLeaderKey':
         return refuseUnless(await store.dropLeaderKey(step), 'the leader key has changed');
       case 'unclaim':
@@ -118,13 +123,16 @@ export class Act {
       case 'answer':
         return this.#options.requests.settle(step.request, step);
       case 'dropSchedule':
-        this.#options.log('info', `removed the scheduled restart: ${step.why}`);
-        this.#options.requests.unschedule();
-        return;
+        return this.#dropSchedule(step.why);
       case 'withdraw':
       case 'exit':
         return; // The loop's to carry out: the member key says the one, the process ends with the other.
     }
+  }
+
+  #dropSchedule(why: string): void {
+    this.#options.log('info', `removed the scheduled restart: ${why}`);
+    this.#options.requests.unschedule();
   }
 
   async #follow({ upstream }: Extract<Step, { do: 'follow' }>): Promise<void> {
@@ -266,10 +274,12 @@ export class Act {
             seenTimelines,
             () => this.#recordWin(step.claim, seen),
             step.sync,
+            step.takeover,
           )
         : await lease.takeOver(step);
     if (!result.won) throw new StepRefused(`Could not take out TTL lock: ${result.why}`);
-    if (step.do === 'campaign') measures.elected(seen.memory.leaderlessSince, clock.now());
+    if (step.do === 'campaign')
+      measures.elected(seen.unreachable?.detectedAt ?? seen.memory.leaderlessSince, clock.now());
     // A promotion waits for its record just before it is asked for; what is prepared until then need not.
     if (step.do === 'campaign' && step.claim !== null) return;
     await journal.leading(lease.facts().leaseId);

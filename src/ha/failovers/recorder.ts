@@ -33,6 +33,7 @@ import {
   MAX_CAUSE_LENGTH,
   type Promotion,
   promotionOf,
+  takeoverVacancy,
   trackVacancy,
   type Vacancy,
 } from './vacancy.ts';
@@ -97,11 +98,13 @@ export class FailoverRecorder implements LoopObserver {
     this.#seen = seen;
     if (!seen.cluster.known) this.#readFailedAt = seen.now;
     this.#contained(() => {
-      this.#vacancy = trackVacancy(this.#vacancy, seen, {
-        ...this.#options.key.events,
-        wasHeld,
-        readFailedAt: this.#readFailedAt,
-      });
+      this.#vacancy =
+        takeoverVacancy(seen, steps[0]) ??
+        trackVacancy(this.#vacancy, seen, {
+          ...this.#options.key.events,
+          wasHeld,
+          readFailedAt: this.#readFailedAt,
+        });
       this.#ownWal = trackOwnWal(this.#ownWal, seen);
     });
     if (

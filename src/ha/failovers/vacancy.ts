@@ -1,9 +1,9 @@
 /** Derives the kind, cause and phases of a change of the primary from a member's observations. Pure. */
 
 import { reportedHandover } from '../../core/dcs-reset/overtaken-read.ts';
-import { leaderLoss } from '../../core/election/outage.ts';
+import { leaderLoss, takeoverLoss } from '../../core/election/outage.ts';
 import { clusterTimeline } from '../../core/model/history.ts';
-import type { ClusterView, Handover, Observation } from '../../core/model/model.ts';
+import type { ClusterView, Handover, Observation, Step } from '../../core/model/model.ts';
 import { memberNamed } from '../../core/situation.ts';
 import type { FailoverRecord } from '../../protocol/failover-record.ts';
 import type { LeaderEvents } from '../../store/failovers-key.ts';
@@ -54,6 +54,22 @@ export function trackVacancy(
   if (cluster.leader === null) return open ?? newVacancy(seen, cluster, events, timeline);
   const leader = memberNamed(cluster, cluster.leader.name);
   return leader?.role === 'primary' && leader.state === 'running' ? null : open;
+}
+
+/** In a takeover the leader key is never free. Null: `step` is no takeover. */
+export function takeoverVacancy(seen: Observation, step: Step | undefined): Vacancy | null {
+  const { cluster, unreachable } = seen;
+  const loss = takeoverLoss(seen, step);
+  if (loss === null || !cluster.known || unreachable === undefined) return null;
+  return {
+    kind: 'failover',
+    from: loss.leader,
+    cause: loss.cause.slice(0, MAX_CAUSE_LENGTH),
+    timeline: clusterTimeline(cluster.value.history) ?? 1,
+    since: unreachable.detectedAt,
+    firstPhase: phase('detection', unreachable.detectedAt - unreachable.heardAt),
+    oldWal: oldWal(seen, cluster.value, null),
+  };
 }
 
 function newVacancy(

@@ -5,11 +5,13 @@
  * PostgreSQL may take writes only until the earliest end of any lease that the leader key is on, or may come
  * to be on: the one in use and, while a new ttl is on its way into force, the next. Both are kept alive.
  */
+
 import { type Clock, within } from '../../base/clock.ts';
 import { messageOf } from '../../base/errors.ts';
 import type { Log } from '../../base/log/log.ts';
 import type { Measures } from '../../base/measures.ts';
 import type { Handover, LeaseFacts, SyncWrite } from '../../core/model/model.ts';
+import type { Takeover } from '../../core/model/takeover.ts';
 import {
   leaderRenewalMs,
   leaseDeadline,
@@ -168,12 +170,13 @@ export class LeaseKeeper {
     seenTimelinesRevision: number,
     onWon: () => void = () => undefined,
     sync?: SyncWrite,
+    takeover?: Takeover,
   ): Promise<CampaignResult> {
     const { store, name } = this.#options;
     this.#campaigning = true;
     try {
       const result = await this.#withLease((leaseId) =>
-        store.campaign(name, leaseId, claim, seenTimelinesRevision, sync),
+        store.campaign(name, leaseId, claim, seenTimelinesRevision, sync, takeover),
       );
       if (!result.won) return result;
       onWon();

@@ -104,6 +104,7 @@ export interface Frame {
   readonly request: LocalRequest | null;
   readonly scheduledRestart: ScheduledRestart | null;
   readonly promise: FailsafePromise | null;
+  readonly unreachable?: Observation['unreachable'];
   readonly stopping: boolean;
   readonly watchdogFailure: string | null;
   readonly memory: Memory;
@@ -250,6 +251,8 @@ async function askUpstream(
     !(hasToCompare(facts, frame) || strandedAt(clock.now(), frame) !== null)
   )
     return NOT_ASKED;
+  // Waiting for its answer would delay the takeover.
+  if (frame.unreachable) return { known: false, why: `${leader.name} is unreachable` };
   const member = memberNamed(cluster, leader.name);
   const upstream = member === null ? null : upstreamOf(member);
   if (upstream === null)

@@ -54,6 +54,7 @@ function encodeTenure({ tenure, archive }: MemberRecord, extra: unknown): Fields
     incarnation: tenure.incarnation ?? undefined,
     archive,
     standby_cluster: tenure.standbyCluster,
+    takeover: tenure.takeover,
     ...(tenure.crashLoop && { crash_loop: true }),
     ...(isObject(extra) ? extra : {}),
   };
@@ -124,6 +125,7 @@ function decodeTenure(value: unknown): TenureRecord | null {
     incarnation,
     ...(typeof standbyCluster === 'boolean' && { standbyCluster }),
     ...(crashLoop && { crashLoop }),
+    ...(value.takeover === true && { takeover: true }),
   };
 }
 

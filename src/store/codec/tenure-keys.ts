@@ -49,18 +49,29 @@ function isClaim(row: unknown): row is Claim {
   return isTimeline(timeline) && typeof member === 'string';
 }
 
-export function encodeElected(name: string, leaseId: string, apiUrl: string | null): string {
-  return compactJson({ leader: name, lease: leaseId, api_url: apiUrl ?? undefined });
+export function encodeElected(
+  name: string,
+  leaseId: string,
+  apiUrl: string | null,
+  ttlSeconds?: number,
+): string {
+  return compactJson({
+    leader: name,
+    lease: leaseId,
+    api_url: apiUrl ?? undefined,
+    ttl: ttlSeconds,
+  });
 }
 
 /** Null also for a value that cannot be read: then what was seen of the leader key has to do. */
 export function decodeElected(kv: KeyValue | undefined, report: Report): Elected | null {
   if (!kv) return null;
   const parsed = parseJson(kv.value);
-  const { leader, lease, api_url: apiUrl } = isObject(parsed) ? parsed : {};
+  const { leader, lease, api_url: apiUrl, ttl } = isObject(parsed) ? parsed : {};
   const address = typeof apiUrl === 'string' && { apiUrl };
+  const granted = isWhole(ttl) && ttl > 0 && { ttlMs: ttl * 1000 };
   if (typeof leader === 'string' && typeof lease === 'string' && /^\d{1,20}$/.test(lease))
-    return { name: leader, leaseId: lease, ...address, modRevision: kv.modRevision };
+    return { name: leader, leaseId: lease, ...address, ...granted, modRevision: kv.modRevision };
   report(kv.value, '{"leader","lease"}');
   return null;
 }

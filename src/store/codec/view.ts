@@ -1,4 +1,5 @@
 /** From the keys of one read to a {@link ClusterView}. Never throws, whatever stands there. */
+
 import type {
   ClusterView,
   Handover,
@@ -21,6 +22,7 @@ import { deepFreeze } from './json.ts';
 import { type Keys, memberName } from './keys.ts';
 import { decodeMember } from './members.ts';
 import { Problems, type Report } from './problems.ts';
+import { decodeTakeoverKeys } from './takeover-keys.ts';
 import { decodeClaims, decodeElected, decodeHandover, decodeUnconfirmed } from './tenure-keys.ts';
 
 /** What is kept from one view to the next: most of it stands as it stood. */
@@ -78,6 +80,7 @@ export function decodeView(
     floor: before.floor.readOne(...at(keys.floor), decodeHandover) ?? null,
     ...demotionOf(decodeHandover(...at(keys.demotion))),
     unconfirmed: decodeUnconfirmed(...at(keys.unconfirmed)),
+    ...decodeTakeoverKeys(keys, kvs, problems),
     // The last: all others have reported by now.
     problems: [...(wentBack === null ? [] : [wentBack]), ...problems.lines()],
   });

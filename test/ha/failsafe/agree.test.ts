@@ -75,7 +75,12 @@ function member({ promised, leader, readAgo }: Given): Failsafe {
         cluster: leader === undefined ? null : { leader: { name: leader } },
         clusterReadAt: readAgo === undefined ? null : NOW - readAgo,
       }) as Snapshot,
-    peers: { ask: async () => [], liveness: async () => true, failsafe: async () => [] },
+    peers: {
+      probe: () => expect.unreachable(),
+      ask: async () => [],
+      liveness: async () => true,
+      failsafe: async () => [],
+    },
     identity: { scope: 'demo', name: 'n1', connUrl: '', apiUrl: '' },
     healthy: () => true,
     hint: () => undefined,

@@ -129,7 +129,7 @@ export const agentVariants: readonly Variant[] = [
     slow: true,
     edits: [
       {
-        find: `      { key: leader, createRevision: 0 },
+        find: `      ...(terms?.compare ?? [{ key: leader, createRevision: 0 }]),
       { key: timeline, modRevision: seen.revision },`,
         replace: '',
       },

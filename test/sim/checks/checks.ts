@@ -2,6 +2,7 @@
  * What must hold in every run, watched from outside of all agents with the truth about every disk,
  * lease and clock at hand. The first violation ends a run.
  */
+
 import { isDeepStrictEqual } from 'node:util';
 import { decide } from '../../../src/core/decide.ts';
 import type { Decision, Observation } from '../../../src/core/model/model.ts';
@@ -17,6 +18,7 @@ import { canTell, isWanted, Losses } from './losses.ts';
 import { KeptWal } from './retained-wal.ts';
 import { SynchronousPromises } from './synchronous.ts';
 import { Tagged } from './tags.ts';
+import { Takeovers } from './takeovers.ts';
 
 export interface Violation {
   readonly kind: string;
@@ -59,6 +61,7 @@ export class Checks implements Witness {
   readonly promises: SynchronousPromises;
   readonly waits: CancelledWaits;
   readonly keptWal: KeptWal;
+  readonly takeovers: Takeovers | null;
   readonly #tagged: Tagged | null;
   readonly #writes: GuardedWrites;
   readonly #world: World;
@@ -103,6 +106,7 @@ export class Checks implements Witness {
     this.keptWal = new KeptWal({ world, truth, violate });
     this.#writes = new GuardedWrites({ world, truth, violate });
     this.#tagged = modes.tagged ? new Tagged({ world, nodes, truth, violate }) : null;
+    this.takeovers = modes.takeover ? new Takeovers({ world, nodes, truth, violate }) : null;
     truth.onElection = (name) => this.#elected(name);
   }
 
@@ -113,6 +117,7 @@ export class Checks implements Witness {
 
   #elected(name: string): void {
     this.losses.elected(name);
+    this.takeovers?.elected(name);
     const leader = this.#nodes.find((node) => node.name === name);
     // A primary that has run all the time, without its daemon, begins with the key (test-566732).
     if (leader?.server.serves === true && !this.#showsLater(leader)) this.losses.begun(leader);
@@ -159,11 +164,12 @@ export class Checks implements Witness {
         unguarded = true;
         continue;
       }
-      if (guarded !== null) {
+      const deposed = this.takeovers?.isDeposed(node) === true;
+      if (guarded !== null && !deposed) {
         this.violate('two primaries', `${guarded.name} and ${node.name} both acknowledge writes`);
         return;
       }
-      guarded = node;
+      if (!deposed) guarded = node;
       if (!this.#truth.leased(node.name) && !this.#promised(node))
         this.violate('no lease', `${node.name} acknowledges writes after its lease has ended`);
     }
@@ -264,6 +270,7 @@ export class Checks implements Witness {
   acknowledged(machine: Machine, record: WalRecord): void {
     // No client has an account there yet.
     if (machine.disk.marker?.kind === 'bootstrap') return;
+    this.takeovers?.acknowledged(machine, record);
     const writer = this.#writers.get(record.timeline);
     if (writer === undefined) this.#writers.set(record.timeline, machine.name);
     else if (writer !== machine.name && !this.#unkept.has(record.timeline))

@@ -271,6 +271,13 @@ export class SimPostgres implements Postgres {
     });
   }
 
+  async disconnect(): Promise<void> {
+    await this.follow(null);
+    await this.#looker.answers('disconnecting');
+    if (this.#machine.server.replication.source !== null)
+      throw new PostgresError('the walreceiver does not exit');
+  }
+
   async clone(from: Upstream, progress: Progress, signal: AbortSignal): Promise<void> {
     this.#tidy();
     await this.#work(() =>

@@ -1,0 +1,113 @@
+/** Runs the watch that this member's role needs while `tenure.takeover_after` is set, and none otherwise. */
+import type { Clock } from '../../base/clock.ts';
+import type { Log } from '../../base/log/log.ts';
+import type { ClusterView } from '../../core/model/model.ts';
+import type { Settings } from '../../core/model/settings.ts';
+import type { Unreachable } from '../../core/model/takeover.ts';
+import { memberNamed, upstreamOf } from '../../core/situation.ts';
+import { isSynchronous } from '../../core/sync/eligibility.ts';
+import type { ProbeTarget } from '../../peers/leader-probe.ts';
+import type { Peers } from '../../peers/peers.ts';
+import type { Postgres } from '../../postgres/postgres.ts';
+import type { Store } from '../../store/store.ts';
+import { IsolationWatch } from './isolation-watch.ts';
+import { LeaderWatch } from './leader-watch.ts';
+
+export interface WatchesOptions {
+  readonly name: string;
+  readonly clock: Clock;
+  readonly peers: Peers;
+  readonly store: Pick<Store, 'read'>;
+  readonly postgres: Pick<Postgres, 'observe'>;
+  readonly onChange: (why: string) => void;
+  readonly say: Log;
+}
+
+interface Wanted {
+  readonly afterMs: number;
+  readonly leaderRevision: number;
+  /** Null: this member is the leader. */
+  readonly target: ProbeTarget | null;
+}
+
+export class TakeoverWatches {
+  readonly #options: WatchesOptions;
+  #wanted = '';
+  #lastRead: { readonly cluster: ClusterView; readonly at: number } | null = null;
+  #leader: LeaderWatch | null = null;
+  #isolation: IsolationWatch | null = null;
+
+  constructor(options: WatchesOptions) {
+    this.#options = options;
+  }
+
+  get unreachable(): Unreachable | undefined {
+    return this.#leader?.unreachable ?? undefined;
+  }
+
+  /** This leader has to assume that it has been replaced. */
+  get isolated(): boolean {
+    return this.#isolation?.isolated === true;
+  }
+
+  /** After each successful read of the HA loop. */
+  see(cluster: ClusterView, settings: Settings): void {
+    const { name, clock, peers, store, onChange } = this.#options;
+    const read = { cluster, at: clock.now() };
+    this.#lastRead = read;
+    const wanted = wantedWatch(name, cluster, settings);
+    const text = wanted === null ? '' : JSON.stringify(wanted);
+    if (text === this.#wanted) return;
+    this.stop();
+    this.#wanted = text;
+    if (wanted === null) return;
+    const { target } = wanted;
+    const common = { ...wanted, clock, readEtcd: () => store.read() };
+    if (target === null)
+      this.#isolation = new IsolationWatch({
+        ...common,
+        peers,
+        lastRead: () => this.#lastRead ?? read,
+        onChange: (isolated) => this.#reportIsolation(isolated),
+      });
+    else
+      this.#leader = new LeaderWatch({
+        ...common,
+        connect: (onClosed) => peers.probe(target, onClosed),
+        streamedLsn: () => this.#streamedLsn(),
+        onChange,
+      });
+  }
+
+  stop(): void {
+    this.#leader?.stop();
+    this.#isolation?.stop();
+    this.#leader = null;
+    this.#isolation = null;
+  }
+
+  #reportIsolation(isolated: boolean): void {
+    const text = isolated
+      ? 'failing the health checks of the primary: the synchronous standbys are unreachable or have left, and etcd does not confirm this leader'
+      : 'passing the health checks of the primary again: etcd or the synchronous standbys answer';
+    this.#options.say(isolated ? 'warning' : 'info', text);
+    this.#options.onChange(text);
+  }
+
+  async #streamedLsn(): Promise<number | null> {
+    const { sql } = await this.#options.postgres.observe({ searchWalEnd: false });
+    return sql.known && sql.value.walReceiver !== null ? sql.value.receiveLsn : null;
+  }
+}
+
+function wantedWatch(name: string, cluster: ClusterView, settings: Settings): Wanted | null {
+  const { takeover, synchronousMode, paused } = settings;
+  const { leader } = cluster;
+  if (takeover === undefined || synchronousMode === 'off' || paused || leader === null) return null;
+  const common = { afterMs: takeover.afterMs, leaderRevision: leader.modRevision };
+  if (leader.name === name) return { ...common, target: null };
+  const member = isSynchronous(name, cluster) ? memberNamed(cluster, leader.name) : null;
+  const upstream = member && upstreamOf(member);
+  if (!upstream || !member.apiUrl || !URL.canParse(member.apiUrl)) return null;
+  return { ...common, target: { apiUrl: member.apiUrl, host: upstream.host, port: upstream.port } };
+}

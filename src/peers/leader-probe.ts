@@ -1,0 +1,148 @@
+/** Checks whether the leader's daemon and PostgreSQL answer at all. No login is needed, and any byte counts. */
+import { createConnection, isIP, type Socket } from 'node:net';
+import { connect as connectTls } from 'node:tls';
+import { sharedLookup } from '../base/net/dns.ts';
+import type { PeerTls } from '../base/net/http.ts';
+
+/** `unknown`: the probe failed for a local reason, such as a lack of file descriptors. */
+export type Reach = 'answered' | 'refused' | 'silent' | 'unknown';
+
+export interface ProbeTarget {
+  readonly apiUrl: string;
+  /** Of PostgreSQL. */
+  readonly host: string;
+  readonly port: number;
+}
+
+/** Calls may overlap, and never reject. */
+export interface LeaderProbe {
+  daemon(timeoutMs: number): Promise<Reach>;
+  postgres(timeoutMs: number): Promise<Reach>;
+  close(): void;
+}
+
+/** PostgreSQL answers a GSSENCRequest before authentication, and does not log it. */
+const GSSENC_REQUEST = Buffer.from([0, 0, 0, 8, 4, 210, 22, 48]);
+const LOCAL_ERRORS = ['EMFILE', 'ENFILE', 'ENOBUFS', 'ENOMEM', 'EADDRNOTAVAIL'];
+
+const lookup = sharedLookup();
+
+export class SocketProbe implements LeaderProbe {
+  readonly #target: ProbeTarget;
+  readonly #url: URL;
+  readonly #tls: () => PeerTls;
+  readonly #onClosed: () => void;
+  readonly #sockets = new Set<Socket>();
+  /** The connection to the daemon, between two probes. */
+  #idle: Socket | null = null;
+  /** The last one that answered twice. A proxy may close each connection after one answer. */
+  #established: Socket | null = null;
+
+  /** @param onClosed the daemon's connection has ended, as it does when the daemon dies */
+  constructor(target: ProbeTarget, tls: () => PeerTls, onClosed: () => void) {
+    this.#target = target;
+    this.#url = new URL(target.apiUrl);
+    this.#tls = tls;
+    this.#onClosed = onClosed;
+  }
+
+  async daemon(timeoutMs: number): Promise<Reach> {
+    const kept = this.#idle;
+    this.#idle = null;
+    const socket = kept ?? this.#open(() => this.#connectToDaemon());
+    if (socket === null) return 'unknown';
+    const request = `OPTIONS /health HTTP/1.1\r\nhost: ${this.#url.host}\r\n\r\n`;
+    const reach = await ask(socket, request, timeoutMs);
+    if (reach !== 'answered' || this.#idle !== null || socket.destroyed) {
+      if (this.#established === socket) this.#established = null;
+      socket.destroy();
+    } else [this.#idle, this.#established] = [socket, kept];
+    return reach;
+  }
+
+  async postgres(timeoutMs: number): Promise<Reach> {
+    const { host, port } = this.#target;
+    const socket = this.#open(() => createConnection({ host, port, lookup }));
+    if (socket === null) return 'unknown';
+    const reach = await ask(socket, GSSENC_REQUEST, timeoutMs);
+    socket.destroy();
+    return reach;
+  }
+
+  close(): void {
+    this.#established = null;
+    for (const socket of this.#sockets) socket.destroy();
+  }
+
+  #connectToDaemon(): Socket {
+    const { protocol, hostname, port } = this.#url;
+    const host = hostname.replace(/^\[|\]$/g, '');
+    if (protocol !== 'https:') return createConnection({ host, port: Number(port || 80), lookup });
+    const { names: _names, insecure: _insecure, ...material } = this.#tls();
+    const address = {
+      host,
+      port: Number(port || 443),
+      lookup,
+      ...(!isIP(host) && { servername: host }),
+    };
+    // A daemon with an expired certificate is alive. Nothing secret is sent, and no content is read.
+    return connectTls({ ...address, ...material, rejectUnauthorized: false });
+  }
+
+  /** Null: the address or the TLS files are unusable. */
+  #open(connect: () => Socket): Socket | null {
+    try {
+      const socket = connect().setNoDelay().resume();
+      this.#sockets.add(socket);
+      // 'close' follows every error.
+      socket.on('error', () => undefined);
+      return socket.on('close', () => {
+        this.#sockets.delete(socket);
+        if (this.#idle === socket) this.#idle = null;
+        if (this.#established === socket) this.#onClosed();
+      });
+    } catch {
+      return null;
+    }
+  }
+}
+
+function ask(socket: Socket, request: string | Buffer, timeoutMs: number): Promise<Reach> {
+  return new Promise((resolve) => {
+    let reach: Reach = 'silent';
+    const end = (): void => {
+      clearTimeout(timer);
+      socket
+        .off('data', onData)
+        .off('secureConnect', onHandshake)
+        .off('error', onError)
+        .off('close', end);
+      resolve(reach);
+    };
+    const onHandshake = (): void => {
+      reach = 'answered';
+    };
+    const onData = (): void => {
+      reach = 'answered';
+      end();
+    };
+    const onError = (error: Error): void => {
+      if (reach === 'silent') reach = reachOf(error);
+    };
+    const timer = setTimeout(end, timeoutMs);
+    socket
+      .on('data', onData)
+      .on('secureConnect', onHandshake)
+      .on('error', onError)
+      .on('close', end);
+    socket.write(request);
+  });
+}
+
+function reachOf(error: Error): Reach {
+  const errors: NodeJS.ErrnoException[] = error instanceof AggregateError ? error.errors : [error];
+  const codes = errors.map(({ code }) => code ?? '').filter((code) => !LOCAL_ERRORS.includes(code));
+  if (codes.length === 0) return 'unknown';
+  if (codes.some((code) => code === 'EPROTO' || code.startsWith('ERR_SSL_'))) return 'answered';
+  return codes.every((code) => code === 'ECONNREFUSED') ? 'refused' : 'silent';
+}

@@ -1,0 +1,66 @@
+/** Names and values of `tenure/votes/<name>` and `tenure/takeovers/<timeline>`. */
+import { isObject } from '../../base/objects.ts';
+import { parseJson } from '../../core/model/input-limits.ts';
+import type { ClusterView } from '../../core/model/model.ts';
+import type { RecentTakeover, Vote } from '../../core/model/takeover.ts';
+import type { KeyValue } from '../keyvalue.ts';
+import { compactJson, isPosition, isTimeline, isWhole } from './json.ts';
+import type { Keys } from './keys.ts';
+import type { Problems, Report } from './problems.ts';
+
+export function voteKey({ base }: Keys, name: string): string {
+  return `${base}/tenure/votes/${name}`;
+}
+
+export function takeoverKey({ base }: Keys, timeline: number | ''): string {
+  return `${base}/tenure/takeovers/${timeline}`;
+}
+
+export function encodeVote(vote: Pick<Vote, 'leaderRevision' | 'lsn' | 'priority'>): string {
+  const { leaderRevision, lsn, priority } = vote;
+  return compactJson({ leader_revision: leaderRevision, lsn, priority });
+}
+
+export function encodeTakeover(from: string, to: string): string {
+  return compactJson({ from, to });
+}
+
+/** Invalid keys are reported and left out. */
+export function decodeTakeoverKeys(
+  keys: Keys,
+  kvs: readonly KeyValue[],
+  problems: Problems,
+): Pick<ClusterView, 'votes' | 'takeovers'> {
+  const below = <T>(
+    prefix: string,
+    decode: (id: string, kv: KeyValue, report: Report) => T[],
+  ): T[] =>
+    kvs
+      .filter(({ key }) => key.startsWith(prefix))
+      .flatMap((kv) => decode(kv.key.slice(prefix.length), kv, problems.about(kv.key)));
+  const votes = below(voteKey(keys, ''), decodeVote);
+  const takeovers = below(takeoverKey(keys, ''), decodeTakeover);
+  return { ...(votes.length > 0 && { votes }), ...(takeovers.length > 0 && { takeovers }) };
+}
+
+function decodeVote(
+  name: string,
+  { value, leaseId, modRevision }: KeyValue,
+  report: Report,
+): Vote[] {
+  const parsed = parseJson(value);
+  const { leader_revision: leaderRevision, lsn, priority } = isObject(parsed) ? parsed : {};
+  if (isWhole(leaderRevision) && (lsn === null || isPosition(lsn)) && typeof priority === 'number')
+    return [{ name, leaderRevision, lsn, priority, leaseId, modRevision }];
+  report(value, '{"leader_revision","lsn","priority"}');
+  return [];
+}
+
+function decodeTakeover(id: string, { value }: KeyValue, report: Report): RecentTakeover[] {
+  const parsed = parseJson(value);
+  const timeline = Number(id);
+  if (isObject(parsed) && typeof parsed.from === 'string' && isTimeline(timeline))
+    return [{ timeline, from: parsed.from }];
+  report(value, '{"from","to"} under the number of a timeline');
+  return [];
+}
