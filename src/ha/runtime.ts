@@ -37,6 +37,7 @@ import { type Identity, Status } from '../status/status.ts';
 import type { Store } from '../store/store.ts';
 import { Act } from './act/act.ts';
 import { Jobs } from './act/jobs.ts';
+import type { PoolerControl } from './act/poolers.ts';
 import { CallbackTracker } from './callbacks.ts';
 import { checkDuplicateName } from './duplicate-name.ts';
 import { type FailoverHistory, failoverHistory } from './failovers/list.ts';
@@ -68,6 +69,8 @@ export interface RuntimeOptions {
   readonly watchdog?: Watchdog;
   /** The operator's own programs around promotions and stops; absent: none. */
   readonly scripts?: Scripts;
+  /** Paused around a planned stop of the primary; undefined: none. */
+  readonly poolers?: () => PoolerControl | undefined;
   /** Told of what becomes of PostgreSQL; returns at once. Absent: nobody is told. */
   readonly tell?: (event: CallbackEvent) => void;
   readonly say: Log;
@@ -362,6 +365,7 @@ export class Runtime {
       store,
       postgres,
       scripts: this.#options.scripts ?? noScripts,
+      poolers: this.#options.poolers,
       policy,
       log: say,
       lastView: () => this.status.snapshot().cluster,

@@ -51,6 +51,10 @@ export function configOf(
 ): Config {
   const base = baseConfig();
   const mayRemove = !(modes.keepsData === true && usePgRewind);
+  const tenure = {
+    ...(modes.takeover && { takeover_after: '1s' }),
+    ...(tags?.[name]?.zone !== undefined && { synchronous_cross_zone: true }),
+  };
   return {
     ...base,
     name,
@@ -60,7 +64,7 @@ export function configOf(
       maximum_lag_on_failover: maximumLag,
       ...(modes.failsafe ? { failsafe_mode: true } : {}),
       ...(modes.synchronous === 'off' ? {} : synchronous(modes)),
-      ...(modes.takeover && { tenure: { takeover_after: '1s' } }),
+      ...(Object.keys(tenure).length > 0 && { tenure }),
       postgresql: {
         use_pg_rewind: usePgRewind,
         remove_data_directory_on_rewind_failure: mayRemove,

@@ -1,6 +1,7 @@
 /** What a member reports for `tenurectl doctor`. It holds no password, command or pg_hba option. */
 import type { WalRange } from './archive.ts';
 import type { Known } from './known.ts';
+import type { PoolerDiagnostics, PoolerReport } from './poolers.ts';
 import type { Settings } from './settings.ts';
 
 export interface Diagnostics {
@@ -23,6 +24,7 @@ export interface Diagnostics {
   readonly collations: Known<CollationFacts>;
   readonly archive: Known<ArchiveFacts>;
   readonly etcd: readonly EtcdEndpointFacts[];
+  readonly poolers?: readonly PoolerReport<PoolerDiagnostics>[] | undefined;
 }
 
 export interface MemberPolicy {
@@ -31,6 +33,7 @@ export interface MemberPolicy {
   readonly rewindUser: string;
   readonly database: string;
   readonly usePgRewind: boolean;
+  readonly synchronousCrossZone?: boolean | undefined;
   readonly clonesWhenDiverged: boolean;
   /** Which of use_pg_rewind, pg_hba and pg_hba_primary the local file sets, overriding the dynamic configuration. */
   readonly localKeys: readonly string[];

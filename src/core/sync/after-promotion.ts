@@ -15,7 +15,8 @@ import {
   sameNames,
   union,
 } from './quorum.ts';
-import { mayConfirm } from './synchronous.ts';
+import { mayConfirm, remoteStandbys } from './synchronous.ts';
+import { requireOneOf } from './zones.ts';
 
 /**
  * Before a promotion: this node takes the old leader's place in `/sync`, and PostgreSQL requires
@@ -49,7 +50,9 @@ export function beforePromotion(s: Situation): {
       !member.tags.nostream,
   );
   const nobody = settings.synchronousModeStrict || others ? NOBODY : NO_REQUIREMENT;
-  const required = promised.voters.length > 0 ? firstRequirement(s, promised) : nobody;
+  const remote = remoteStandbys(s, promised.voters).map((member) => member.name);
+  const required =
+    promised.voters.length > 0 ? requireOneOf(remote, firstRequirement(s, promised)) : nobody;
   const text = formatRequirement(required, settings.synchronousMode === 'quorum');
   // Shown is not in force for every process yet, if waiting for that failed (see rememberStreaming).
   const known = text === '' || s.seen.memory.streaming.inForce?.names === text;

@@ -7,6 +7,7 @@ import type { Decision } from '../model/model.ts';
 import { decision, memberNamed, type Situation } from '../situation.ts';
 import { activeSync } from './eligibility.ts';
 import { includesName } from './quorum.ts';
+import { inOtherZone } from './zones.ts';
 
 const SOON_MS = 200;
 
@@ -42,11 +43,17 @@ export function withdraw(
 }
 
 /** Whether the leader could name another standby, and a failover candidate, in this member's place. */
-export function hasReplacement({ cluster }: Situation): boolean {
+export function hasReplacement({
+  cluster,
+  otherLeader: leader,
+  seen: { settings },
+}: Situation): boolean {
+  const remote = settings.synchronousCrossZone && leader !== null && inOtherZone(settings, leader);
   const named = cluster.sync?.standbys ?? [];
   return cluster.members.some(({ name, leaseId, replicationState, tags }) => {
     if (leaseId === null || replicationState !== 'streaming' || includesName(named, name))
       return false;
+    if (remote && !inOtherZone({ tags }, leader)) return false;
     return (
       !tags.nosync && !tags.nofailover && [null, cluster.leader?.name].includes(tags.replicatefrom)
     );

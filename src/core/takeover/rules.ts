@@ -137,7 +137,9 @@ function ownTally(voter: Voter): Tally {
 function acquire(voter: Voter): Decision | null {
   const { seen, cluster, sql, leader, unreachable } = voter;
   const result = ownTally(voter);
-  const { sync, names } = beforePromotion(voter);
+  // The transaction deletes the old leader's member key.
+  const members = cluster.members.filter(({ name }) => name !== leader);
+  const { sync, names } = beforePromotion({ ...voter, cluster: { ...cluster, members } });
   if ('waitFor' in result || sync === null || cluster.config.kind !== 'valid') return null;
   const claim = nextTimeline(cluster, sql.timeline ?? 0);
   const ttlMs = Math.max(seen.settings.ttlMs, cluster.elected?.ttlMs ?? 0);
