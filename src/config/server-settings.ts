@@ -4,6 +4,7 @@ import { asksForStandbyCluster } from '../core/model/settings.ts';
 import { BASEBACKUP_OWN, REWIND_OWN } from '../postgres/exec/tool-options.ts';
 import type { OwnMethod } from '../postgres/options.ts';
 import type { MakingSettings, RoleSettings, ServerSettings } from '../postgres/postgres.ts';
+import { archiveDefaults, repositoryMethod } from './backup.ts';
 import type { Config } from './config.ts';
 import { methodOf } from './custom-methods.ts';
 import type { Dynamic } from './dynamic.ts';
@@ -25,6 +26,8 @@ export function serverSettings(
   const standby = asksForStandbyCluster(read.raw.standby_cluster)
     ? (read.values.standby_cluster ?? {})
     : null;
+  const { backup } = config.tenure;
+  const preferred = backup?.create_replicas && standby === null ? [repositoryMethod(config)] : [];
   return {
     ...shared,
     parameters: effectiveParameters(dynamic.parameters ?? {}, local.parameters ?? {}, warnings),
@@ -34,6 +37,7 @@ export function serverSettings(
       ...effectiveRecovery(dynamic, local, warnings),
       ...archiveCommands(standby ?? {}),
     },
+    ...(backup && { archiveDefaults: archiveDefaults(config, standby !== null) }),
     ...(standby && {
       standbyLeader: {
         ...roleSettings([local, dynamic], 'standby_leader', warnings),
@@ -45,7 +49,12 @@ export function serverSettings(
       primary: roleSettings([local, dynamic], 'primary', warnings),
       replica: roleSettings([local, dynamic], 'replica', warnings),
     },
-    making: makingSettings([local, dynamic], standby?.create_replica_methods ?? [], warnings),
+    making: makingSettings(
+      [local, dynamic],
+      standby?.create_replica_methods ?? [],
+      preferred,
+      warnings,
+    ),
     timeouts: {
       stallMs: config.tenure.stall_timeout,
       stopMs: config.tenure.stop_timeout,
@@ -87,17 +96,19 @@ function roleSettings(
   };
 }
 
+/** @param preferred tried before pg_basebackup, unless the operator lists the methods */
 function makingSettings(
   [local, dynamic]: Layers,
   ofStandbyCluster: readonly string[],
+  preferred: readonly OwnMethod[],
   warnings: string[],
 ): MakingSettings {
   const names =
     ofStandbyCluster.length > 0
       ? ofStandbyCluster
-      : (local.create_replica_methods ?? dynamic.create_replica_methods ?? ['basebackup']);
+      : (local.create_replica_methods ?? dynamic.create_replica_methods);
   const sections: Readonly<Record<string, unknown>> = { ...dynamic, ...local };
-  const methods = names.map((name): 'basebackup' | OwnMethod =>
+  const methods = names?.map((name): 'basebackup' | OwnMethod =>
     name === 'basebackup' ? name : methodOf(name, sections[name]),
   );
   const options = (key: 'basebackup' | 'rewind', own: ReadonlySet<string>) =>
@@ -105,7 +116,7 @@ function makingSettings(
       allowedOptions(`postgresql.${key}`, local[key] ?? dynamic[key] ?? [], own, warnings),
     );
   return {
-    replicaMethods: methods,
+    replicaMethods: methods ?? [...preferred, 'basebackup'],
     basebackup: options('basebackup', BASEBACKUP_OWN),
     rewind: options('rewind', REWIND_OWN),
   };

@@ -16,6 +16,8 @@ export interface ServerSettings {
   readonly pgIdent: readonly string[] | null;
   /** restore_command, archive_cleanup_command, recovery_min_apply_delay and the like. */
   readonly recoveryConf: Readonly<Record<string, string>>;
+  /** From `tenure.backup`. The operator's settings override them, whichever file those are in. */
+  readonly archiveDefaults?: Readonly<Record<string, string>>;
   readonly useSlots: boolean;
   /** Logical slots to copy from the primary when a standby starts without them. */
   readonly copiedSlots?: readonly LogicalSlot[];

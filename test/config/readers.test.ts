@@ -32,6 +32,7 @@ const WHOLE: readonly string[] = [
   'postgresql.bin_name',
   'restapi.authentication',
   'ctl.authentication',
+  'tenure.backup',
 ];
 
 /**

@@ -32,6 +32,10 @@ const KINDS: readonly Kind[] = [
   { says: /^text or a list$/, good: '%(message)s', bad: [] },
   { says: /^a map$/, good: { a: 'b' }, bad: [3, 'text', ['a list']] },
   { says: /^a map from logger/, good: { patroni: 'INFO' }, bad: [3, 'text', ['a']] },
+  { says: /^a map .*pgBackRest/, good: { 'log-path': '/srv/log' }, bad: [3, ['a'], { a: [1] }] },
+  { says: /^an absolute path/, good: '/srv/somewhere', bad: ['relative', true, ...LISTS] },
+  { says: /^letters, digits/, good: 'main-2', bad: ['a/b', true, ...LISTS] },
+  { says: /^a time in UTC/, good: 'Sat 22:30', bad: ['25:00', 1350, true, ...LISTS] },
   { says: /^a DNS name/, good: 'db.test', bad: ['http://db.test', 'db.test:53', 'a b', true] },
   { says: /^a map of settings$/, good: { work_mem: '1MB' }, bad: [3, 'text', ['a'], { a: [1] }] },
   {

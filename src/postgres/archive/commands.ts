@@ -20,12 +20,13 @@ export interface ArchiveSettings {
 
 /** The settings that this member has as a primary. Works while PostgreSQL is stopped. */
 export async function archiveSettings(parts: Parts): Promise<ArchiveSettings> {
-  const { parameters, byRole, recoveryConf } = parts.configuration.settings;
+  const { parameters, byRole, recoveryConf, archiveDefaults } = parts.configuration.settings;
   const setting = async (name: string): Promise<string> =>
     byRole?.primary.parameters[name] ??
     recoveryConf[name] ??
     (await settingInFiles(parts, name).catch(() => null)) ??
     parameters[name] ??
+    archiveDefaults?.[name] ??
     '';
   return {
     mode: await setting('archive_mode'),

@@ -224,7 +224,10 @@ export class Configuration {
       this.#asStandbyLeader(as.role === 'standby' ? as.upstream : null),
     );
     await keepOriginal(this.#places);
-    const defaults = await this.#defaults(as, before);
+    const defaults = {
+      ...(await this.#defaults(as, before)),
+      ...(await this.#archiveDefaults(settings)),
+    };
     const directory = await directorySetting(this.#places, this.#options.customConf ?? null);
     await this.#sayOverridden(settings.parameters);
     const confirms = as.role === 'standby' && as.takesWrites !== true ? 'standby' : 'primary';
@@ -256,6 +259,21 @@ export class Configuration {
       ...ownDefaults(version, release(), 'primary'),
       ...(running && keptAfterPromotion(before, version)),
     };
+  }
+
+  async #archiveDefaults({ archiveDefaults, parameters }: ServerSettings): Promise<Values> {
+    if (archiveDefaults === undefined) return {};
+    const defaults = this.#inForce({ recoveryConf: archiveDefaults });
+    const { baseConf, configDir, dataDir } = this.#places;
+    const libraryIn = async (path: string): Promise<string | null> =>
+      readSetting((await readIfThere(path)) ?? '', 'archive_library');
+    const library =
+      (await libraryIn(join(dataDir, 'postgresql.auto.conf'))) ??
+      parameters.archive_library ??
+      (await libraryIn(resolve(configDir, this.#options.customConf ?? baseConf)));
+    // From version 16 on, the archiver fails if both a library and a command are set.
+    const { archive_command: _command, ...others } = defaults;
+    return library ? others : defaults;
   }
 
   /** The file with a primary's rules of who may connect. */
@@ -321,7 +339,7 @@ export class Configuration {
     return upstream?.remote === 'leader' ? this.#standby?.standbyLeader : undefined;
   }
 
-  #inForce({ recoveryConf }: ServerSettings): Values {
+  #inForce({ recoveryConf }: Pick<ServerSettings, 'recoveryConf'>): Values {
     if (this.#options.clock.now() >= this.#archiveAt) return recoveryConf;
     const kept = Object.entries(recoveryConf).filter(
       ([name]) => !RECOVERY_COMMANDS.includes(name.toLowerCase()),

@@ -36,6 +36,9 @@ export interface RunRequest {
   readonly locale?: 'C' | 'inherited';
   /** An open file that it gets as its standard input; else it gets none. */
   readonly stdin?: number;
+  /** How much of the end of stdout is kept; default 256 kB. */
+  readonly keptBytes?: number;
+  readonly onStart?: (pid: number) => void;
   /** Each line of stderr as it comes. */
   readonly onLine?: (line: string) => void;
   /**
@@ -131,13 +134,16 @@ export async function run(request: RunRequest): Promise<RunResult> {
   const { pid } = child;
   const killGroup = groupKiller(pid);
   const events = child.nodeChildProcess;
-  if (pid !== undefined) running.add(pid);
+  if (pid !== undefined) {
+    running.add(pid);
+    request.onStart?.(pid);
+  }
   started += 1;
   const { onLine } = request;
   const redactor = new Redactor();
   if (request.own) redactor.add(secretsAmong(request.args));
-  const stdout = new Tail();
-  const stderr = new Tail(onLine && ((line) => onLine(redactor.text(line))));
+  const stdout = new Tail(request.keptBytes ?? KEPT_BYTES);
+  const stderr = new Tail(KEPT_BYTES, onLine && ((line) => onLine(redactor.text(line))));
   child.stdout.on('data', (chunk: Buffer) => stdout.push(chunk));
   child.stderr.on('data', (chunk: Buffer) => stderr.push(chunk));
   let notStarted: string | null = null;
@@ -240,8 +246,10 @@ class Tail {
   #size = 0;
   #line = '';
   readonly #onLine: ((line: string) => void) | undefined;
+  readonly #limit: number;
 
-  constructor(onLine?: (line: string) => void) {
+  constructor(limit: number, onLine?: (line: string) => void) {
+    this.#limit = limit;
     this.#onLine = onLine;
   }
 
@@ -250,7 +258,7 @@ class Tail {
     this.#size += chunk.length;
     while (
       this.#chunks.length > 1 &&
-      this.#size - (this.#chunks[0] as Buffer).length >= KEPT_BYTES
+      this.#size - (this.#chunks[0] as Buffer).length >= this.#limit
     ) {
       this.#size -= (this.#chunks.shift() as Buffer).length;
     }
@@ -261,7 +269,7 @@ class Tail {
   }
 
   text(): string {
-    return Buffer.concat(this.#chunks).toString('utf8').slice(-KEPT_BYTES);
+    return Buffer.concat(this.#chunks).toString('utf8').slice(-this.#limit);
   }
 }
 

@@ -22,7 +22,7 @@ import { toolLogin } from '../sql/conninfo.ts';
 import { type BasebackupRequest, backupOptions, copyFiles } from './basebackup.ts';
 import { leftoverTargets } from './clone-leftovers.ts';
 import { newIncarnation, type WorkMarker } from './markers.ts';
-import { runMethod } from './methods.ts';
+import { pgbackrestPercent, runMethod } from './methods.ts';
 import {
   emptyInPlace,
   emptyWithoutLinks,
@@ -243,7 +243,11 @@ async function withOwnMethod(request: CopyRequest, method: OwnMethod): Promise<v
       signal,
       limits: { ...methodLimits(parts), timeoutMs: timeoutsOf(parts).cloneMs },
       env,
-      onLine: (line) => progress(`${method.name}: ${line}`),
+      onLine: (line) => {
+        const percent = pgbackrestPercent(line);
+        if (percent === undefined) progress(`${method.name}: ${line}`);
+        else progress(`${method.name}: restoring files (${percent}%)`, percent);
+      },
     },
   );
   await refuseOtherFuture(request);

@@ -11,6 +11,12 @@ import { liftNestedCopy, withoutDirectory } from './script-directory.ts';
 /** What the program is told beside its options, in this order; null values are left out. */
 export type Parameters = readonly (readonly [name: string, value: string | null])[];
 
+/** The progress in a line such as `DETAIL: restore file /data/base/1/1255 (768KB, 3.45%)`. */
+export function pgbackrestPercent(line: string): number | undefined {
+  const percent = /DETAIL: .*B, (\d+)(?:\.\d+)?%\)/.exec(line)?.[1];
+  return percent === undefined ? undefined : Number(percent);
+}
+
 /** How programs say that they wanted to create a directory. mkdir's reason may be translated. */
 const FOUND_DIRECTORY = /(?:file|directory|already) ?exists|EEXIST|^mkdir: /i;
 

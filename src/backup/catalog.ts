@@ -1,0 +1,119 @@
+/** What a stanza holds, according to `pgbackrest info`. */
+import * as z from 'zod';
+import type { HistoryEntry } from '../core/model/history.ts';
+import { parseLsn } from '../core/model/lsn.ts';
+import { parseHistory } from '../postgres/wal/history.ts';
+import type { PgBackRest } from './pgbackrest.ts';
+import type { Task } from './task.ts';
+
+const INFO = { timeoutMs: 5 * 60_000, keptBytes: 16 * 1024 ** 2 };
+/** Status codes: ok and no valid backups; missing stanza path and missing stanza data. */
+const READABLE = [0, 2];
+const MISSING = [1, 3];
+
+export interface Backup {
+  readonly label: string;
+  readonly type: string;
+  /** When it ended, epoch ms, rounded down to a second. */
+  readonly at: number;
+  readonly timeline: number;
+  readonly startLsn: number;
+  readonly stopLsn: number;
+  readonly firstSegment: string;
+  readonly databaseBytes: number;
+  readonly repositoryBytes: number;
+}
+
+export interface Catalog {
+  /** Rounded, because JSON numbers have 53 bits. */
+  readonly systemIdentifier: number;
+  readonly version: number;
+  /** Oldest first. */
+  readonly backups: readonly Backup[];
+  /** Null: no WAL has been archived. */
+  readonly archive: { readonly id: string; readonly lastSegment: string } | null;
+}
+
+const database = z.object({ id: z.number() });
+const range = z.object({ start: z.string().nullable(), stop: z.string().nullable() });
+const status = z.object({ code: z.number(), message: z.string() });
+const infoSchema = z.tuple([
+  z.object({
+    status,
+    repo: z.array(z.object({ status })).default([]),
+    db: z.array(database.extend({ 'system-id': z.number(), version: z.string() })),
+    archive: z
+      .array(z.object({ database, id: z.string(), max: z.string().nullable() }))
+      .default([]),
+    backup: z.array(
+      z.object({
+        database,
+        label: z.string(),
+        type: z.string(),
+        archive: range,
+        lsn: range.optional(),
+        timestamp: z.object({ stop: z.number() }),
+        info: z.object({ size: z.number(), repository: z.object({ delta: z.number() }) }),
+      }),
+    ),
+  }),
+]);
+
+export const timelineOf = (segment: string): number => Number.parseInt(segment.slice(0, 8), 16);
+
+/** Null: the stanza does not exist. Offline backups and those from before a stanza-upgrade are left out. */
+export async function readCatalog(task: Task, tool: PgBackRest): Promise<Catalog | null> {
+  const [info] = infoSchema.parse(
+    JSON.parse(await tool.run(task, ['info'], { output: 'json' }, INFO)),
+  );
+  const { code, message } = info.repo[0]?.status ?? info.status;
+  if (MISSING.includes(code)) return null;
+  const current = info.db.at(-1);
+  if (!READABLE.includes(code) || current === undefined) {
+    const cause = message.split('\n', 2).join(' ');
+    throw new Error(`cannot read the backup repository: ${tool.mask(cause)}`);
+  }
+  const wal = info.archive.find((one) => one.database.id === current.id);
+  return {
+    systemIdentifier: current['system-id'],
+    version: Number(current.version),
+    archive: wal?.max ? { id: wal.id, lastSegment: wal.max } : null,
+    backups: info.backup.flatMap(({ label, type, archive, lsn, ...one }) => {
+      if (one.database.id !== current.id || !archive.start || !lsn?.start || !lsn.stop) return [];
+      return {
+        label,
+        type,
+        at: one.timestamp.stop * 1000,
+        timeline: timelineOf(archive.start),
+        startLsn: parseLsn(lsn.start),
+        stopLsn: parseLsn(lsn.stop),
+        firstSegment: archive.start,
+        databaseBytes: one.info.size,
+        repositoryBytes: one.info.repository.delta,
+      };
+    }),
+  };
+}
+
+/** The newest timeline with archived WAL, and its ancestors. */
+export interface Lineage {
+  readonly timeline: number;
+  readonly history: readonly HistoryEntry[];
+  readonly lastSegment: string;
+}
+
+export const historyFile = ({ lastSegment }: Pick<Lineage, 'lastSegment'>): string =>
+  `${lastSegment.slice(0, 8)}.history`;
+
+export async function readLineage(
+  task: Task,
+  tool: PgBackRest,
+  { archive }: Catalog,
+): Promise<Lineage> {
+  if (archive === null) throw new Error(`the WAL archive of ${tool.stanza} is empty`);
+  const timeline = timelineOf(archive.lastSegment);
+  const path = `archive/${tool.stanza}/${archive.id}/${historyFile(archive)}`;
+  const history =
+    timeline === 1 ? [] : parseHistory(await tool.run(task, ['repo-get', path], {}, INFO));
+  return { timeline, history, lastSegment: archive.lastSegment };
+}

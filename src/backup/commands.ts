@@ -1,0 +1,166 @@
+/** `tenurectl backup`. `list` and `restore` read the repository themselves, so they work when the cluster is gone. */
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join, resolve } from 'node:path';
+import { RealClock } from '../base/clock.ts';
+import { type ClientOptions, loadClient } from '../config/client.ts';
+import type { Config } from '../config/config.ts';
+import type { Environment } from '../config/input/file-variables.ts';
+import { readSource } from '../config/input/read.ts';
+import { loadTree } from '../config/load.ts';
+import { overlay } from '../config/merge.ts';
+import { STANZA_NAME } from '../config/schema/backup.ts';
+import { formatLsn } from '../core/model/lsn.ts';
+import type { BackupCommands, JobOptions, RestoreOptions } from '../ctl/backup.ts';
+import { type Format, printRows } from '../ctl/formats.ts';
+import { NoClusterName, type Terminal } from '../ctl/session.ts';
+import type { Progress } from '../postgres/postgres.ts';
+import { type Keys, keysOf } from '../store/codec/keys.ts';
+import { EtcdKeyValueStore } from '../store/etcd/etcd.ts';
+import { readCatalog } from './catalog.ts';
+import { PgBackRest } from './pgbackrest.ts';
+import { cancelJob, requestJob } from './request.ts';
+import { restoreCluster } from './restore.ts';
+import { StateKey } from './state-key.ts';
+import { parseTarget } from './target.ts';
+import type { Task } from './task.ts';
+
+const ETCD_MS = 10_000;
+const PROGRESS_MS = 2000;
+
+/** Unused here. In a container only the daemon has them, from the entry point. */
+const PLACEHOLDERS = {
+  name: 'tenurectl',
+  restapi: { connect_address: 'unused.invalid:1' },
+  postgresql: { connect_address: 'unused.invalid:1' },
+};
+
+const COLUMNS = [
+  ...['Backup', 'Type', 'Finished'].map((title) => ({ title })),
+  ...['TL', 'End LSN', 'Database MB', 'Stored MB'].map((title) => ({ title, right: true })),
+];
+
+export class Commands implements BackupCommands {
+  readonly #options: ClientOptions;
+  readonly #env: Environment;
+  readonly #terminal: Terminal;
+  readonly #stop = new AbortController();
+  readonly #task: Task;
+
+  constructor(options: ClientOptions, env: Environment, terminal: Terminal) {
+    this.#options = options;
+    this.#env = env;
+    this.#terminal = terminal;
+    this.#task = { clock: new RealClock(), signal: this.#stop.signal, progress: this.#progress() };
+  }
+
+  async request(cluster: string | undefined, options: JobOptions): Promise<void> {
+    checkName('backup label', options.backup);
+    this.#terminal.say(await requestJob(this.#task, new StateKey(...this.#etcd(cluster)), options));
+  }
+
+  async cancel(cluster: string | undefined): Promise<void> {
+    this.#terminal.say(await cancelJob(this.#task, new StateKey(...this.#etcd(cluster))));
+  }
+
+  async list(given: string | undefined, format: Format): Promise<void> {
+    checkName('stanza', given);
+    await this.#withRepository(async (tool) => {
+      const stanza = given ?? tool.stanza;
+      const catalog = await readCatalog(this.#task, tool.withStanza(stanza));
+      if (catalog === null) throw new Error(`the repository has no stanza ${stanza}`);
+      const rows = catalog.backups.map((backup) => [
+        backup.label,
+        backup.type,
+        new Date(backup.at).toISOString().replace('.000', ''),
+        backup.timeline,
+        formatLsn(backup.stopLsn),
+        Math.ceil(backup.databaseBytes / 1024 ** 2),
+        Math.ceil(backup.repositoryBytes / 1024 ** 2),
+      ]);
+      printRows(this.#terminal, format, COLUMNS, rows, `Backups: ${stanza}`);
+    });
+  }
+
+  async restore(options: RestoreOptions): Promise<void> {
+    const { from, backup: label, tablespaceDir } = options;
+    const target = parseTarget(options);
+    checkName('stanza', from);
+    checkName('backup label', label);
+    if (process.geteuid?.() === 0)
+      throw new Error(
+        'cannot restore as root; run this as the user of the daemon (sudo -u postgres tenurectl …)',
+      );
+    await this.#withRepository(async (tool, config) => {
+      const [etcd, keys] = this.#etcd(config.scope);
+      if ((await etcd.range(keys.prefix, { timeoutMs: ETCD_MS })).kvs.length > 0)
+        throw new Error(
+          `cluster ${config.scope} already exists in etcd; restore with the configuration file of a new cluster`,
+        );
+      const tablespaces = resolve(tablespaceDir || `${config.postgresql.data_dir}.tablespaces`);
+      const register = (value: string): Promise<unknown> =>
+        etcd.transact(
+          [{ key: keys.initialize, modRevision: 0 }],
+          [{ put: keys.initialize, value }],
+          [],
+          { timeoutMs: ETCD_MS },
+        );
+      const lines = await restoreCluster(this.#task, {
+        register,
+        config,
+        tool,
+        from,
+        target,
+        label,
+        tablespaces,
+      });
+      this.#terminal.say(
+        [
+          ...lines,
+          `Start Tenure on this member, then on the other members of ${config.scope}.`,
+        ].join('\n'),
+      );
+    });
+  }
+
+  #etcd(cluster: string | undefined): [EtcdKeyValueStore, Keys] {
+    const { store, namespace, scope } = loadClient(this.#options, this.#env);
+    const name = cluster ?? scope;
+    if (!name) throw new NoClusterName();
+    return [new EtcdKeyValueStore(store, this.#task.clock), keysOf(namespace, name)];
+  }
+
+  async #withRepository(work: (tool: PgBackRest, config: Config) => Promise<void>): Promise<void> {
+    const source = readSource(this.#options.path, this.#env);
+    if (source.tree.postgresql === undefined)
+      throw new Error(
+        "this command reads the repository and needs a member's configuration file; use -c FILE",
+      );
+    const { config } = loadTree({ ...source, tree: overlay(PLACEHOLDERS, source.tree) }, this.#env);
+    // The secrets and an unfinished restore must be removed before the process ends.
+    for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'])
+      process.once(signal, () => this.#stop.abort(new Error(`interrupted by ${signal}`)));
+    const folder = await mkdtemp(join(tmpdir(), 'tenure-'));
+    try {
+      await work(await PgBackRest.open(config, folder), config);
+    } finally {
+      await rm(folder, { recursive: true, force: true });
+    }
+  }
+
+  #progress(): Progress {
+    let last = { phase: '', line: '', at: 0 };
+    return (phase, percent) => {
+      const line = percent === undefined ? phase : `${phase} (${percent}%)`;
+      const at = this.#task.clock.now();
+      if (line === last.line || (phase === last.phase && at - last.at < PROGRESS_MS)) return;
+      last = { phase, line, at };
+      this.#terminal.warn(line);
+    };
+  }
+}
+
+function checkName(what: string, name: string | undefined): void {
+  if (name !== undefined && (!STANZA_NAME.test(name) || name.length > 200))
+    throw new Error(`${JSON.stringify(name)} is not a valid ${what}`);
+}

@@ -1,0 +1,79 @@
+/** The leader's part: keeps the state in line with the repository, and applies {@link plan}. */
+import { randomUUID } from 'node:crypto';
+import { isDeepStrictEqual } from 'node:util';
+import { messageOf } from '../base/errors.ts';
+import type { AttemptContext } from './attempt.ts';
+import { type PlanFacts, plan } from './plan.ts';
+import { initialState, KIND_NAMES, resultKey, type State, shortened } from './state.ts';
+
+const INSPECT_MS = 10 * 60_000;
+const INSPECT_AFTER_PROBLEM_MS = 15_000;
+
+export interface LeaderFacts extends Omit<PlanFacts, 'now' | 'silentMs' | 'id'> {
+  /** archive_mode waits for a restart of PostgreSQL. */
+  readonly needsRestart: boolean;
+}
+
+/** One for each term as the leader, and a new one after each reload. */
+export class Coordinator {
+  readonly #context: AttemptContext;
+  readonly #signal: AbortSignal;
+  #inspectedAt = Number.NEGATIVE_INFINITY;
+  #inspectedFor: string | undefined;
+  #heard = { beat: '', at: 0 };
+
+  constructor(context: AttemptContext, signal: AbortSignal) {
+    this.#context = context;
+    this.#signal = signal;
+  }
+
+  /** Makes at most one change. */
+  async step(state: State | null, facts: LeaderFacts): Promise<void> {
+    if (state === null || this.#shouldInspect(state)) return await this.#inspect(state, facts);
+    const { clock, key, log } = this.#context;
+    const attempt = state.job?.attempt;
+    const beat = `${attempt?.id} ${attempt?.beat}`;
+    if (beat !== this.#heard.beat) this.#heard = { beat, at: clock.now() };
+    const silentMs = clock.now() - this.#heard.at;
+    const next = plan(state, { ...facts, silentMs, now: clock.wall().getTime(), id: randomUUID() });
+    if (next === state) return;
+    const written = await key.update((current) =>
+      isDeepStrictEqual(current, state) ? next : current,
+    );
+    if (written !== next || state.job === null || next.job !== null) return;
+    const { kind } = state.job;
+    log('error', `${KIND_NAMES[kind]} failed: ${next.results[resultKey(kind)]?.text}`, {
+      event: 'backup.failed',
+    });
+  }
+
+  #shouldInspect({ job, problem }: State): boolean {
+    // An operator who has just repaired the repository must not be refused for the old problem.
+    if (job !== null) return job.attempt === null && job.id !== this.#inspectedFor;
+    const interval = problem === null ? INSPECT_MS : INSPECT_AFTER_PROBLEM_MS;
+    return this.#context.clock.now() - this.#inspectedAt >= interval;
+  }
+
+  async #inspect(before: State | null, { needsRestart }: LeaderFacts): Promise<void> {
+    const { clock, key, work, log } = this.#context;
+    const restart =
+      'archive_mode needs a restart of PostgreSQL; run tenurectl restart with --pending';
+    const found = await work
+      .inspect({ clock, signal: this.#signal, progress: () => undefined })
+      .then(
+        (backups) => ({ ...backups, problem: needsRestart ? restart : null }),
+        (error: unknown) => ({ problem: shortened(messageOf(error)) }),
+      );
+    if (this.#signal.aborted) return;
+    await key.update((state) => {
+      const next = { ...state, ...found };
+      // A backup that ended meanwhile may be missing from the listing.
+      const isOutdated = state.results.backup?.id !== before?.results.backup?.id;
+      return isOutdated || isDeepStrictEqual(next, state) ? state : next;
+    }, initialState(clock.wall().getTime()));
+    if (found.problem !== null && found.problem !== before?.problem)
+      log('error', `backups cannot run: ${found.problem}`, { event: 'backup.failed' });
+    this.#inspectedAt = clock.now();
+    this.#inspectedFor = before?.job?.id;
+  }
+}

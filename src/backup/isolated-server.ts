@@ -1,0 +1,152 @@
+/**
+ * Runs PostgreSQL on a restored directory without any of the source's configuration: no TCP port,
+ * no archiving, no replication connection, no subscription workers and no preloaded libraries.
+ */
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { readIfThere, writeAtomically } from '../base/files.ts';
+import { identify, type ProcessIdentity, signalProcess } from '../base/proc.ts';
+import { settingLine } from '../postgres/conf/conftext.ts';
+import { failureOf, type RunResult } from '../postgres/exec/run.ts';
+import { DEFAULT_LOGIN_MS, Session } from '../postgres/sql/session.ts';
+import { runChild, type Task } from './task.ts';
+
+/** Recovery logs a line for each WAL file. */
+const SILENCE_MS = 3_600_000;
+/** Overrides what ALTER ROLE and ALTER DATABASE have set. */
+const SESSION_OPTIONS =
+  '-c search_path=pg_catalog -c statement_timeout=0 -c default_transaction_read_only=off -c role=none';
+
+const ISOLATION = {
+  listen_addresses: '',
+  archive_mode: 'off',
+  autovacuum: 'off',
+  hot_standby: 'off',
+  max_logical_replication_workers: '0',
+  huge_pages: 'off',
+  lc_messages: 'C',
+  log_line_prefix: '',
+};
+
+/** Runs `work` on a connection as the superuser. */
+export type Connect = <T>(database: string, work: (session: Session) => Promise<T>) => Promise<T>;
+
+export interface ServerRequest {
+  readonly postgres: string;
+  readonly dataDir: string;
+  readonly superuser: string;
+  /** Only a part of the socket's name. */
+  readonly port: number;
+  readonly settings: Readonly<Record<string, string>>;
+  readonly onLine: (line: string) => void;
+}
+
+/** Waits for the end of recovery, runs `work`, and shuts down cleanly. */
+export async function withIsolatedServer(
+  task: Task,
+  request: ServerRequest,
+  work: (connect: Connect) => Promise<void>,
+): Promise<void> {
+  const auto = join(request.dataDir, 'postgresql.auto.conf');
+  const alterSystem = (await readIfThere(auto)) ?? '';
+  // Private, because it has trust authentication; short, because a socket's path is limited.
+  const folder = await mkdtemp(join(tmpdir(), 'tenure-'));
+  try {
+    const settings = {
+      ...request.settings,
+      ...ISOLATION,
+      port: String(request.port),
+      unix_socket_directories: folder,
+      hba_file: join(folder, 'pg_hba.conf'),
+      ident_file: '/dev/null',
+    };
+    const lines = Object.entries(settings).map(([name, value]) => `${settingLine(name, value)}\n`);
+    await writeFile(join(folder, 'postgresql.conf'), lines.join(''));
+    await writeFile(settings.hba_file, 'local all all trust\n');
+    await rm(auto, { force: true });
+    await serve(task, request, folder, () => work(connector(task, request, folder)));
+    await writeAtomically(auto, alterSystem, 0o600);
+  } finally {
+    await rm(folder, { recursive: true, force: true });
+  }
+}
+
+async function serve(
+  task: Task,
+  request: ServerRequest,
+  folder: string,
+  work: () => Promise<void>,
+): Promise<void> {
+  const ready = Promise.withResolvers<null>();
+  let postmaster: ProcessIdentity | null = null;
+  let lines = 0;
+  const stop = (signal: NodeJS.Signals): void =>
+    void (postmaster && signalProcess(postmaster, signal));
+  // The SIGTERM that a cancelled program gets would only start a smart shutdown.
+  const quit = (): void => stop('SIGQUIT');
+  task.signal.addEventListener('abort', quit);
+  const exit = runChild(
+    task,
+    {
+      file: request.postgres,
+      args: ['-D', request.dataDir, `--config-file=${join(folder, 'postgresql.conf')}`],
+      own: true,
+      stallMs: SILENCE_MS,
+      measure: () => lines,
+      onStart: (pid) => {
+        postmaster = identify(pid);
+      },
+      onLine: (line) => {
+        lines += 1;
+        if (line.endsWith('database system is ready to accept connections')) ready.resolve(null);
+        request.onLine(line);
+      },
+    },
+    'QUIT',
+  );
+  try {
+    const early = await Promise.race([ready.promise, exit]);
+    if (early !== null) throw new Error(`recovery failed: ${causeOf(early)}`);
+    await work();
+    stop('SIGINT');
+    const result = await exit;
+    if (result.exitCode !== 0)
+      throw new Error(`the shutdown after recovery failed: ${causeOf(result)}`);
+  } finally {
+    quit();
+    task.signal.removeEventListener('abort', quit);
+    await exit.catch(() => undefined);
+  }
+}
+
+function causeOf(result: RunResult): string {
+  return /(?:ERROR|FATAL|PANIC): +(.*)/.exec(result.stderr)?.[1] ?? failureOf(result);
+}
+
+function connector(
+  { clock }: Task,
+  { port, superuser: user }: ServerRequest,
+  host: string,
+): Connect {
+  return async (database, work) => {
+    const session = new Session({
+      clock,
+      loginMs: () => DEFAULT_LOGIN_MS,
+      target: async () => ({
+        host,
+        port,
+        user,
+        database,
+        ssl: false,
+        sslnegotiation: 'postgres',
+        options: SESSION_OPTIONS,
+      }),
+    });
+    try {
+      return await work(session);
+    } finally {
+      session.close();
+    }
+  };
+}

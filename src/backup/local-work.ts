@@ -1,0 +1,147 @@
+/** The pgBackRest operations that a daemon performs on its own member. */
+import { rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { backupFolder } from '../config/backup.ts';
+import { postgresOptions } from '../config/component-options.ts';
+import type { Config } from '../config/config.ts';
+import { parseListen, placesOf } from '../postgres/options.ts';
+import { dataVersion, localTarget } from '../postgres/sql/connect.ts';
+import { parseConninfo, toolLogin } from '../postgres/sql/conninfo.ts';
+import { glanceAtControl } from '../postgres/wal/controlfile.ts';
+import { type Backup, readCatalog } from './catalog.ts';
+import { type Options, PgBackRest } from './pgbackrest.ts';
+import {
+  type AskPrimary,
+  keysFolder,
+  type ServeRequest,
+  servePrimary,
+  withPrimaryAccess,
+} from './primary-access.ts';
+import type { BackupMark, BackupType, State } from './state.ts';
+import type { Task } from './task.ts';
+import { removeScratch, verifyBackup } from './verify.ts';
+
+export interface Work {
+  /** Writes pgBackRest's configuration, with the current contents of the secret files. */
+  configure(): Promise<unknown>;
+  /** Removes what a killed daemon left behind. */
+  cleanUp(): Promise<void>;
+  /** On the primary. Creates the stanza if it is missing. */
+  inspect(task: Task): Promise<Pick<State, 'newest' | 'newestFull'>>;
+  /** @param askPrimary null on the primary */
+  backUp(task: Task, type: BackupType, askPrimary: AskPrimary | null): Promise<BackupMark>;
+  verify(task: Task, label: string | undefined): Promise<BackupMark>;
+  serve(task: Task, request: ServeRequest): Promise<void>;
+}
+
+const markOf = ({ label, at }: Backup): BackupMark => ({ label, at });
+
+export class LocalWork implements Work {
+  readonly #config: () => Config;
+  #writing: Promise<PgBackRest> | null = null;
+
+  constructor(config: () => Config) {
+    this.#config = config;
+  }
+
+  configure(): Promise<PgBackRest> {
+    this.#writing ??= PgBackRest.open(this.#config(), backupFolder(this.#config())).finally(() => {
+      this.#writing = null;
+    });
+    return this.#writing;
+  }
+
+  async cleanUp(): Promise<void> {
+    await rm(keysFolder(this.#config()), { recursive: true, force: true });
+    await removeScratch(this.#config());
+  }
+
+  async inspect(task: Task): ReturnType<Work['inspect']> {
+    const { data_dir: dataDir } = this.#config().postgresql;
+    const tool = await this.configure();
+    const catalog = await readCatalog(task, tool);
+    if (catalog === null) {
+      await tool.run(task, ['stanza-create', '--no-online'], { 'pg1-path': dataDir });
+      return { newest: null, newestFull: null };
+    }
+    if (catalog.systemIdentifier !== Number((await glanceAtControl(dataDir)).systemIdentifier))
+      throw new Error(
+        `stanza ${tool.stanza} belongs to another database system; set tenure.backup.stanza to an unused name`,
+      );
+    const last = (backups: readonly Backup[]): BackupMark | null =>
+      backups.map(markOf).at(-1) ?? null;
+    return {
+      newest: last(catalog.backups),
+      newestFull: last(catalog.backups.filter(({ type }) => type === 'full')),
+    };
+  }
+
+  async backUp(task: Task, type: BackupType, askPrimary: AskPrimary | null): Promise<BackupMark> {
+    const config = this.#config();
+    const { data_dir, listen, authentication, database } = config.postgresql;
+    const tool = await this.configure();
+    if ((await readCatalog(task, tool)) === null)
+      throw new Error(
+        `this member sees no stanza ${tool.stanza}; all members must share the repository`,
+      );
+    const env = await loginVariables(task, config);
+    const local = {
+      type,
+      'pg1-path': data_dir,
+      'pg1-port': listen.port,
+      'pg1-user': authentication.superuser.username,
+      'pg1-database': database,
+    };
+    // As a variable, backup-standby has the same syntax in all versions of pgBackRest.
+    const extras = { env: { ...env, PGBACKREST_BACKUP_STANDBY: askPrimary ? 'y' : 'n' } };
+    const copy = (remote: Options): Promise<void> =>
+      tool.copy(task, 'copying files', ['backup'], { ...local, ...remote }, extras);
+    await (askPrimary ? withPrimaryAccess(task, config, askPrimary, copy) : copy({}));
+    const backup = (await readCatalog(task, tool))?.backups.at(-1);
+    if (backup === undefined) throw new Error('the repository does not list the new backup');
+    return markOf(backup);
+  }
+
+  async verify(task: Task, label: string | undefined): Promise<BackupMark> {
+    return markOf(await verifyBackup(task, this.#config(), label));
+  }
+
+  async serve(task: Task, request: ServeRequest): Promise<void> {
+    const config = this.#config();
+    await servePrimary(
+      task,
+      config,
+      await this.configure(),
+      await loginVariables(task, config),
+      request,
+    );
+  }
+}
+
+/** pgBackRest has no options for a host or a password, so libpq's variables make it log in as the daemon does. */
+async function loginVariables({ clock }: Task, config: Config): Promise<Record<string, string>> {
+  const options = postgresOptions(config);
+  const places = placesOf({ ...options, clock, log: () => undefined });
+  const target = await localTarget(
+    places,
+    parseListen(options.listen),
+    options.useUnixSocket,
+    undefined,
+  );
+  const { dsn, env } = await toolLogin(
+    join(backupFolder(config), 'pgpass'),
+    options.database,
+    options.superuser,
+    target,
+  );
+  const variables = [...parseConninfo(dsn)]
+    .filter(([word]) => /^(host|service|ssl.*|gssencmode|channel_binding)$/.test(word))
+    .map(([word, value]) => [`PG${word.replace('_', '').toUpperCase()}`, value]);
+  // The session that starts a backup is idle until its end.
+  const idle = (await dataVersion(places)) >= 14 ? ' -c idle_session_timeout=0' : '';
+  return {
+    ...Object.fromEntries(variables),
+    ...env,
+    PGOPTIONS: `-c statement_timeout=0${idle}`,
+  };
+}

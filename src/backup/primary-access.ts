@@ -1,0 +1,155 @@
+/**
+ * A backup from a standby also needs a few files of the primary, which pgBackRest's TLS server provides.
+ * Each side makes a key for this one backup and trusts only the other's certificate. The certificates
+ * travel through etcd; the keys stay on their hosts.
+ */
+import { once } from 'node:events';
+import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { connect, isIP } from 'node:net';
+import { join } from 'node:path';
+import { backupFolder } from '../config/backup.ts';
+import type { Config } from '../config/config.ts';
+import { isWildcard } from '../config/schema/address.ts';
+import { failureOf } from '../postgres/exec/run.ts';
+import { type Options, type PgBackRest, sectionOf } from './pgbackrest.ts';
+import type { Endpoint } from './state.ts';
+import { runChild, type Task } from './task.ts';
+
+const CLIENT_NAME = 'tenure-replica';
+const PROBE_MS = 100;
+/** A certificate is valid from its creation, by a clock that may be ahead of the other host's. */
+const CLOCK_SKEW_MS = 1000;
+
+/** Sends the replica's certificate to the primary and waits for its server. */
+export type AskPrimary = (certificate: string) => Promise<Endpoint>;
+
+export const keysFolder = (config: Config): string => join(backupFolder(config), 'tls');
+
+type KeyFiles = Readonly<Record<'key' | 'cert' | 'ca', string>>;
+
+/** @param host the server's name or address; null for the client */
+async function withKey(
+  task: Task,
+  config: Config,
+  host: string | null,
+  work: (files: KeyFiles, certificate: string) => Promise<void>,
+): Promise<void> {
+  await mkdir(keysFolder(config), { recursive: true, mode: 0o700 });
+  const folder = await mkdtemp(`${keysFolder(config)}/`);
+  const files = {
+    key: join(folder, 'key.pem'),
+    cert: join(folder, 'cert.pem'),
+    ca: join(folder, 'peer.pem'),
+  };
+  // Older versions of pgBackRest compare an address with the DNS names only.
+  const names =
+    host === null
+      ? []
+      : ['-addext', `subjectAltName=DNS:${host}${isIP(host) ? `,IP:${host}` : ''}`];
+  try {
+    const result = await runChild(task, {
+      file: 'openssl',
+      args: [
+        ...'req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 30'.split(' '),
+        ...['-subj', `/CN=${host === null ? CLIENT_NAME : 'tenure-primary'}`, ...names],
+        ...['-keyout', files.key, '-out', files.cert],
+      ],
+    });
+    if (result.exitCode !== 0) throw new Error(failureOf(result));
+    await work(files, await readFile(files.cert, 'utf8'));
+  } finally {
+    await rm(folder, { recursive: true, force: true });
+  }
+}
+
+/** On the replica: runs `work` with the options that describe the primary as pg2. */
+export function withPrimaryAccess(
+  task: Task,
+  config: Config,
+  ask: AskPrimary,
+  work: (options: Options) => Promise<void>,
+): Promise<void> {
+  return withKey(task, config, null, async (files, certificate) => {
+    task.progress("waiting for the primary's TLS server");
+    const endpoint = await ask(certificate);
+    await writeFile(files.ca, endpoint.certificate);
+    await task.clock.wait(CLOCK_SKEW_MS, task.signal);
+    await work({
+      'pg2-host': endpoint.host,
+      'pg2-host-type': 'tls',
+      'pg2-host-port': endpoint.port,
+      'pg2-host-config': endpoint.configFile,
+      'pg2-host-ca-file': files.ca,
+      'pg2-host-cert-file': files.cert,
+      'pg2-host-key-file': files.key,
+      'pg2-path': endpoint.dataDir,
+      'pg2-port': endpoint.postgresPort,
+      'pg2-user': config.postgresql.authentication.superuser.username,
+      'pg2-database': config.postgresql.database,
+    });
+  });
+}
+
+export interface ServeRequest {
+  /** The replica's. */
+  readonly certificate: string;
+  readonly onListening: (endpoint: Endpoint) => Promise<unknown>;
+}
+
+/** On the primary: runs the server until the task is cancelled. @param env how libpq reaches the local server */
+export function servePrimary(
+  task: Task,
+  config: Config,
+  tool: PgBackRest,
+  env: Readonly<Record<string, string>>,
+  request: ServeRequest,
+): Promise<void> {
+  const { connect_address, listen, data_dir: dataDir } = config.postgresql;
+  const { host } = connect_address;
+  const { port } = sectionOf(config);
+  const [everywhere, loopback] =
+    isIP(host) === 6 || listen.hosts.includes('::') ? ['::', '::1'] : ['0.0.0.0', '127.0.0.1'];
+  const isOpen = listen.hosts.some(isWildcard);
+  return withKey(task, config, host, async (files, certificate) => {
+    const isListening = (): Promise<boolean> =>
+      accepts(isOpen ? loopback : host, port, task.signal);
+    if (await isListening()) throw new Error(`port ${port} is in use; change tenure.backup.port`);
+    await writeFile(files.ca, request.certificate);
+    const options = {
+      'tls-server-address': isOpen ? everywhere : host,
+      'tls-server-port': port,
+      'tls-server-auth': `${CLIENT_NAME}=${tool.stanza}`,
+      'tls-server-ca-file': files.ca,
+      'tls-server-cert-file': files.cert,
+      'tls-server-key-file': files.key,
+    };
+    const announce = async (): Promise<void> => {
+      while (!(await isListening())) await task.clock.wait(PROBE_MS);
+      await request.onListening({
+        host,
+        port,
+        certificate,
+        configFile: tool.file,
+        dataDir,
+        postgresPort: listen.port,
+      });
+    };
+    await Promise.all([
+      tool.run(task, ['server'], options, { env, stallMs: undefined }),
+      announce(),
+    ]);
+  });
+}
+
+async function accepts(host: string, port: number, signal: AbortSignal): Promise<boolean> {
+  signal.throwIfAborted();
+  const socket = connect({ host, port });
+  try {
+    await once(socket, 'connect', { signal });
+    return true;
+  } catch {
+    return false;
+  } finally {
+    socket.destroy();
+  }
+}

@@ -1,0 +1,81 @@
+/** Submits a job through etcd and follows it. The job goes on if this process ends. */
+import { randomUUID } from 'node:crypto';
+import type { JobOptions } from '../ctl/backup.ts';
+import { SILENCE_MS } from './plan.ts';
+import { endJob, type Job, KIND_NAMES, resultKey, type State, submit } from './state.ts';
+import type { StateKey } from './state-key.ts';
+import type { Task } from './task.ts';
+
+const POLL_MS = 300;
+/** Covers a failover, and the reassignment of a dead member's job. */
+const STUCK_MS = 3 * SILENCE_MS;
+
+function required(state: State | null): State {
+  if (state !== null) return state;
+  throw new Error(
+    'backups are not set up in this cluster: it needs a running primary with a tenure.backup section',
+  );
+}
+
+/** Returns the line that reports the success. */
+export async function requestJob(
+  task: Task,
+  key: StateKey,
+  { type: kind, backup: label, wait }: JobOptions,
+): Promise<string> {
+  const id = randomUUID();
+  for (;;) {
+    const at = task.clock.wall().getTime();
+    const { job } = required(await key.update((state) => submit(state, { id, kind, label, at })));
+    if (job === null || job.id === id) break;
+    if (!wait) throw new Error(`another job is running: ${KIND_NAMES[job.kind]}`);
+    await follow(task, key, job.id, 'waiting for the running ');
+  }
+  if (!wait) return `The ${KIND_NAMES[kind]} is submitted`;
+  const result = (await follow(task, key, id, '')).results[resultKey(kind)];
+  if (result?.id !== id)
+    throw new Error(`the result of the ${KIND_NAMES[kind]} is no longer in etcd`);
+  if (!result.ok) throw new Error(`the ${KIND_NAMES[kind]} failed: ${result.text}`);
+  return result.text;
+}
+
+async function follow(
+  { clock, progress }: Task,
+  key: StateKey,
+  id: string,
+  prefix: string,
+): Promise<State> {
+  let last = { text: '', at: clock.now() };
+  while (clock.now() - last.at < STUCK_MS) {
+    await clock.wait(POLL_MS);
+    // An etcd election must not end the command.
+    const read = await key.read().catch(() => undefined);
+    if (read === undefined) continue;
+    const state = required(read);
+    if (state.job?.id !== id) return state;
+    progress(prefix + describe(state.job), state.job.attempt?.percent ?? undefined);
+    const text = JSON.stringify(state.job);
+    if (text !== last.text) last = { text, at: clock.now() };
+  }
+  throw new Error(
+    `no member has worked on the job for ${STUCK_MS / 1000} s; it stays submitted, and needs etcd and a running primary with tenure.backup`,
+  );
+}
+
+function describe({ kind, attempt }: Job): string {
+  return (
+    KIND_NAMES[kind] +
+    (attempt ? ` on ${attempt.member}: ${attempt.phase}` : ': waiting for the leader')
+  );
+}
+
+export async function cancelJob({ clock }: Pick<Task, 'clock'>, key: StateKey): Promise<string> {
+  const { job } = required(await key.read());
+  if (job === null) return 'No backup or verification is running';
+  await key.update((state) =>
+    state.job?.id === job.id
+      ? endJob(state, clock.wall().getTime(), false, 'cancelled by an operator')
+      : state,
+  );
+  return `The ${KIND_NAMES[job.kind]} is cancelled`;
+}

@@ -1,0 +1,132 @@
+/** Restores a cluster's backup into the empty data directory of a new cluster's first member. */
+import { chmod, mkdir, readdir, rename, rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { messageOf } from '../base/errors.ts';
+import { exists, isMissing, syncFolder } from '../base/files.ts';
+import { postgresOptions } from '../config/component-options.ts';
+import type { Config } from '../config/config.ts';
+import { formatLsn } from '../core/model/lsn.ts';
+import { restoreCopies } from '../postgres/conf/files.ts';
+import { placesOf } from '../postgres/options.ts';
+import { createRoles, setSuperuser } from '../postgres/sql/roles.ts';
+import { glanceAtControl } from '../postgres/wal/controlfile.ts';
+import { readCatalog } from './catalog.ts';
+import { detachFiles, detachSubscriptions } from './detach.ts';
+import type { PgBackRest } from './pgbackrest.ts';
+import { planRecovery, replay, restoreFiles } from './recover.ts';
+import { type Target, targetText } from './target.ts';
+import type { Task } from './task.ts';
+
+export interface RestoreRequest {
+  /** Of the new member. */
+  readonly config: Config;
+  readonly tool: PgBackRest;
+  /** The source's stanza. */
+  readonly from: string;
+  readonly target: Target;
+  readonly label: string | undefined;
+  readonly tablespaces: string;
+  /** Writes /initialize, so that no other member creates an empty cluster and this one need not wait. */
+  readonly register: (systemIdentifier: string) => Promise<unknown>;
+}
+
+/** Returns lines for the operator. After an error the directories are as they were. */
+export async function restoreCluster(task: Task, request: RestoreRequest): Promise<string[]> {
+  const { config, tool, from, target, tablespaces } = request;
+  const options = postgresOptions(config);
+  const { dataDir, database } = options;
+  await refuseUsedPlaces(task, request);
+  const plan = await planRecovery(task, config, tool.withStanza(from), target, request.label);
+  const lines = [`Restored ${from} to ${targetText(target)} from backup ${plan.backup.label}.`];
+  // Inside the data directory, which may be a mount point. No daemon starts an unfinished restore there.
+  const folder = join(dataDir, 'unfinished-restore');
+  const copy = join(folder, 'data');
+  const hadTablespaces = await exists(tablespaces);
+  const filled = [tablespaces];
+  const created = await mkdir(dataDir, { recursive: true, mode: 0o700 });
+  // Fails if another restore is at work.
+  await mkdir(folder, { mode: 0o700 });
+  try {
+    await restoreFiles(task, plan, copy, tablespaces);
+    await detachFiles(config, copy);
+    await replay(task, plan, {
+      dataDir: copy,
+      folder,
+      allowTablespace: async ({ location, lsn }) => {
+        if (!(await exists(location)) || (await entriesOf(location)).length > 0)
+          throw new Error(
+            `the WAL creates a tablespace in ${location}; restore on a host where that is an empty directory, or stop before it with --lsn ${formatLsn(lsn)}`,
+          );
+        filled.push(location);
+      },
+      work: async (connect) => {
+        await connect(database, async (session) => {
+          await setSuperuser(session, options);
+          await createRoles(session, options);
+        });
+        lines.push(...(await detachSubscriptions(connect, database)));
+      },
+    });
+    await chmod(dataDir, 0o700);
+  } catch (error) {
+    for (const path of filled)
+      for (const name of await entriesOf(path)) await remove(join(path, name));
+    if (!hadTablespaces) await remove(tablespaces);
+    await remove(created ?? folder);
+    throw error;
+  }
+  await moveUp(copy, dataDir);
+  await remove(folder);
+  await restoreCopies(placesOf({ ...options, clock: task.clock, log: () => undefined }));
+  try {
+    await request.register((await glanceAtControl(dataDir)).systemIdentifier);
+    await tool.run(task, ['stanza-create', '--no-online'], { 'pg1-path': dataDir });
+  } catch (error) {
+    lines.push(`Registering the new cluster is left to the daemon: ${messageOf(error)}`);
+  }
+  return lines;
+}
+
+async function refuseUsedPlaces(
+  task: Task,
+  { config, tool, from, tablespaces }: RestoreRequest,
+): Promise<void> {
+  const { data_dir, config_dir } = config.postgresql;
+  const places = {
+    'the data directory': data_dir,
+    // Files in these two would bring back another cluster's archive_command and unarchived WAL.
+    'the configuration directory': config_dir,
+    'the state directory': config.tenure.state_dir,
+    'the tablespace directory': tablespaces,
+  };
+  for (const [what, path] of Object.entries(places))
+    if ((await entriesOf(path)).length > 0) throw new Error(`${what} ${path} is not empty`);
+  if (`${tablespaces}/`.startsWith(`${data_dir}/`))
+    throw new Error('--tablespace-dir must be outside the data directory');
+  if (tool.stanza === from || (await readCatalog(task, tool)) !== null)
+    throw new Error(
+      `the new cluster would write to the existing archive of ${tool.stanza}; give it another scope or tenure.backup.stanza`,
+    );
+}
+
+async function entriesOf(path: string): Promise<string[]> {
+  try {
+    return (await readdir(path)).filter((name) => name !== 'lost+found');
+  } catch (error) {
+    if (isMissing(error) && !(await exists(path))) return [];
+    throw error;
+  }
+}
+
+function remove(path: string): Promise<void> {
+  return rm(path, { recursive: true, force: true, maxRetries: 5 });
+}
+
+/** PG_VERSION moves last, so that PostgreSQL refuses a directory that a crash left incomplete. */
+async function moveUp(copy: string, dataDir: string): Promise<void> {
+  for (const name of await entriesOf(copy))
+    if (name !== 'PG_VERSION') await rename(join(copy, name), join(dataDir, name));
+  await syncFolder(dataDir);
+  await rename(join(copy, 'PG_VERSION'), join(dataDir, 'PG_VERSION'));
+  await syncFolder(dataDir);
+}

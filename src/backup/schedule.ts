@@ -1,0 +1,66 @@
+/** What the schedule asks for, and what is overdue. Pure. */
+import { type BackupSection, parseStart } from '../config/schema/backup.ts';
+import type { BackupStatus } from '../protocol/backup-status.ts';
+import { KIND_NAMES, type Kind, resultKey, type State } from './state.ts';
+
+export type Schedule = BackupSection['schedule'];
+
+const FIRST_SUNDAY = Date.UTC(1970, 0, 4);
+/** A verification is retried less often: it is expensive, and a damaged backup stays damaged. */
+const RETRY_MS = { backup: 10 * 60_000, verify: 6 * 3_600_000 };
+const OVERDUE_INTERVALS = 1.5;
+
+/** A job is due when its last success precedes the latest scheduled time, so a missed one runs once. */
+export function dueJob(state: State, schedule: Schedule, now: number): Kind | null {
+  const origin = FIRST_SUNDAY + (parseStart(schedule.start) ?? 0);
+  const isDue = (kind: Kind, interval: number, last = Number.NEGATIVE_INFINITY): boolean => {
+    if (interval === 0) return false;
+    const result = state.results[resultKey(kind)];
+    const pause = Math.min(interval, RETRY_MS[resultKey(kind)]);
+    if (result?.ok === false && now - result.at < pause) return false;
+    return last < origin + Math.floor((now - origin) / interval) * interval;
+  };
+  const backupAt = state.newest?.at;
+  const verify =
+    backupAt !== undefined && isDue('verify', schedule.verify, state.verified?.verifiedAt);
+  // Backups that take longer than their interval must not keep a verification from ever running.
+  if (verify && isOverdue(state.verified?.verifiedAt ?? state.since, schedule.verify, now)) {
+    if ((state.results.verify?.at ?? 0) < backupAt) return 'verify';
+  }
+  if (isDue('full', schedule.full, state.newestFull?.at)) return 'full';
+  if (isDue('incr', schedule.incremental, backupAt)) return 'incr';
+  return verify ? 'verify' : null;
+}
+
+function isOverdue(last: number, interval: number, now: number): boolean {
+  return interval > 0 && now - last > OVERDUE_INTERVALS * interval;
+}
+
+export function statusOf(state: State, schedule: Schedule, now: number): BackupStatus {
+  const { newest, newestFull, verified, job, results, since } = state;
+  const iso = (at: number): string => new Date(at).toISOString();
+  const errorOf = (result: State['results']['backup']): string | null =>
+    result?.ok === false ? result.text : null;
+  return {
+    last: newest && { label: newest.label, at: iso(newest.at) },
+    verified: verified && {
+      label: verified.label,
+      at: iso(verified.at),
+      verifiedAt: iso(verified.verifiedAt),
+    },
+    backupOverdue:
+      isOverdue(newestFull?.at ?? since, schedule.full, now) ||
+      isOverdue(newest?.at ?? since, schedule.incremental, now),
+    verificationOverdue: isOverdue(verified?.verifiedAt ?? since, schedule.verify, now),
+    backupError: state.problem ?? errorOf(results.backup),
+    verificationError: errorOf(results.verify),
+    running: job?.attempt
+      ? {
+          kind: KIND_NAMES[job.kind],
+          member: job.attempt.member,
+          phase: job.attempt.phase,
+          percent: job.attempt.percent,
+        }
+      : null,
+  };
+}

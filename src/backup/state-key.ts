@@ -1,0 +1,68 @@
+/** Reads and changes `tenure/backup`. Every write compares the revision, so only one member gets a job. */
+import type { Keys } from '../store/codec/keys.ts';
+import type { KeyValueStore } from '../store/keyvalue.ts';
+import { type State, stateSchema } from './state.ts';
+
+const CALL = { timeoutMs: 10_000 };
+const MAX_CONFLICTS = 10;
+
+export class StateKey {
+  readonly #store: KeyValueStore;
+  readonly #keys: Keys;
+
+  constructor(store: KeyValueStore, keys: Keys) {
+    this.#store = store;
+    this.#keys = keys;
+  }
+
+  /** Null: the key is absent or invalid, and the leader will write a new one. */
+  read(): Promise<State | null> {
+    return this.update((state) => state);
+  }
+
+  /**
+   * @param change returns its argument to write nothing; called again after a conflict
+   * @param initial used when there is no state; without it the result is then null
+   */
+  async update(change: (state: State) => State, initial?: State): Promise<State | null> {
+    const { backup: key, initialize } = this.#keys;
+    for (let conflicts = 0; conflicts < MAX_CONFLICTS; conflicts++) {
+      const { reads } = await this.#store.transact(
+        [],
+        [{ get: key }, { get: initialize }],
+        [],
+        CALL,
+      );
+      const [found, cluster] = reads;
+      const stored = decode(found?.value);
+      const before = stored ?? initial;
+      // A removed cluster must not get a key again.
+      if (before === undefined || !cluster) return null;
+      const after = change(before);
+      if (after === stored) return stored;
+      const { succeeded } = await this.#store.transact(
+        [
+          { key, modRevision: found?.modRevision ?? 0 },
+          { key: initialize, value: cluster.value },
+        ],
+        [{ put: key, value: JSON.stringify(after) }],
+        [],
+        CALL,
+      );
+      if (succeeded) return after;
+    }
+    throw new Error(`${key} keeps changing in etcd`);
+  }
+
+  watch(onChange: () => void): { stop(): void } {
+    return this.#store.watch(this.#keys.backup, onChange, onChange);
+  }
+}
+
+function decode(value: string | undefined): State | undefined {
+  try {
+    return stateSchema.parse(JSON.parse(value ?? ''));
+  } catch {
+    return undefined;
+  }
+}

@@ -1,0 +1,138 @@
+/** The value of `tenure/backup` in etcd, and its transitions. Times are epoch ms. Pure. */
+import * as z from 'zod';
+
+export const BACKUP_TYPES = ['full', 'diff', 'incr'] as const;
+export type BackupType = (typeof BACKUP_TYPES)[number];
+
+const kind = z.enum([...BACKUP_TYPES, 'verify']);
+const backup = z.object({ label: z.string(), at: z.number() });
+
+/** How a replica reaches the primary's files. */
+const endpoint = z.object({
+  host: z.string(),
+  port: z.number(),
+  certificate: z.string(),
+  configFile: z.string(),
+  dataDir: z.string(),
+  postgresPort: z.number(),
+});
+
+const attempt = z.object({
+  id: z.string(),
+  member: z.string(),
+  primary: z.string(),
+  why: z.string(),
+  /** Counts the member's signs of life. 0: it has not accepted the job yet. */
+  beat: z.number(),
+  phase: z.string(),
+  percent: z.number().nullable(),
+  /** The replica's certificate. It asks the primary to start the TLS server. */
+  certificate: z.string().optional(),
+  endpoint: endpoint.optional(),
+});
+
+const failure = z.object({
+  member: z.string(),
+  onPrimary: z.boolean(),
+  /** The member stopped or was not heard from, which says nothing about the backup. */
+  interrupted: z.boolean(),
+  error: z.string(),
+});
+
+const job = z.object({
+  id: z.string(),
+  kind,
+  at: z.number(),
+  /** The backup to verify. Absent: the newest. */
+  label: z.string().optional(),
+  failures: z.array(failure),
+  attempt: attempt.nullable(),
+});
+
+const result = z.object({ id: z.string(), at: z.number(), ok: z.boolean(), text: z.string() });
+
+export const stateSchema = z.object({
+  /** When backups were first configured. */
+  since: z.number(),
+  /** Why no job can start. */
+  problem: z.string().nullable(),
+  newest: backup.nullable(),
+  newestFull: backup.nullable(),
+  verified: backup.extend({ verifiedAt: z.number() }).nullable(),
+  job: job.nullable(),
+  results: z.object({ backup: result.optional(), verify: result.optional() }),
+});
+
+export type State = z.infer<typeof stateSchema>;
+export type Job = z.infer<typeof job>;
+export type Kind = Job['kind'];
+export type Attempt = z.infer<typeof attempt>;
+export type Endpoint = z.infer<typeof endpoint>;
+export type BackupMark = z.infer<typeof backup>;
+
+export const KIND_NAMES: Readonly<Record<Kind, string>> = {
+  full: 'full backup',
+  diff: 'differential backup',
+  incr: 'incremental backup',
+  verify: 'verification',
+};
+
+/** Every HA cycle reads the key, so its texts stay short. */
+const TEXT_LENGTH = 600;
+export const shortened = (text: string): string => text.slice(0, TEXT_LENGTH);
+
+export const resultKey = (of: Kind): keyof State['results'] =>
+  of === 'verify' ? 'verify' : 'backup';
+
+export function initialState(since: number): State {
+  return {
+    since,
+    problem: null,
+    newest: null,
+    newestFull: null,
+    verified: null,
+    job: null,
+    results: {},
+  };
+}
+
+/** Changes nothing while there is a job. */
+export function submit(state: State, request: Pick<Job, 'id' | 'kind' | 'at' | 'label'>): State {
+  return state.job ? state : { ...state, job: { ...request, failures: [], attempt: null } };
+}
+
+export function endJob(state: State, at: number, ok: boolean, text: string): State {
+  if (state.job === null) return state;
+  const ended = { id: state.job.id, at, ok, text: shortened(text) };
+  return { ...state, job: null, results: { ...state.results, [resultKey(state.job.kind)]: ended } };
+}
+
+/** Like the two transitions below, this changes nothing once the attempt has been replaced. */
+export function changeAttempt(state: State, id: string, change: Partial<Attempt>): State {
+  if (state.job?.attempt?.id !== id) return state;
+  return { ...state, job: { ...state.job, attempt: { ...state.job.attempt, ...change } } };
+}
+
+export function failAttempt(state: State, id: string, error: string, interrupted: boolean): State {
+  if (state.job?.attempt?.id !== id) return state;
+  const { member, primary } = state.job.attempt;
+  const failed = { member, onPrimary: member === primary, interrupted, error: shortened(error) };
+  return {
+    ...state,
+    job: { ...state.job, attempt: null, failures: [...state.job.failures, failed] },
+  };
+}
+
+export function finishAttempt(state: State, id: string, mark: BackupMark, now: number): State {
+  if (state.job?.attempt?.id !== id) return state;
+  const { member, why } = state.job.attempt;
+  // With a slow clock on this member the job would be due again at once.
+  const at = Math.max(now, state.job.at);
+  const verb = state.job.kind === 'verify' ? 'verified' : 'created';
+  const ended = endJob(state, at, true, `Backup ${mark.label} ${verb} on ${member} (${why})`);
+  if (state.job.kind !== 'verify')
+    // The label decides, because pgBackRest makes a full backup when there is none to build on.
+    return { ...ended, newest: mark, ...(mark.label.endsWith('F') && { newestFull: mark }) };
+  const isOlder = mark.at < (state.verified?.at ?? 0);
+  return isOlder ? ended : { ...ended, verified: { ...mark, verifiedAt: at } };
+}

@@ -1,0 +1,101 @@
+/** Recovery targets, and the backup and WAL segments that lead to one. Pure. */
+import { sharedUntil } from '../core/model/history.ts';
+import { formatLsn, parseLsn } from '../core/model/lsn.ts';
+import { parseInstant } from '../core/model/schedule.ts';
+import { segmentName } from '../postgres/wal/wal-math.ts';
+import type { Backup, Lineage } from './catalog.ts';
+
+export type Target =
+  | { readonly kind: 'end' }
+  | { readonly kind: 'lsn'; readonly lsn: number }
+  | { readonly kind: 'time'; readonly epochMs: number; readonly iso: string };
+
+/** Largest first: 1 GB to 1 MB. */
+const SEGMENT_SIZES = Array.from({ length: 11 }, (_, index) => 2 ** (30 - index));
+
+export function parseTarget(given: {
+  readonly time?: string;
+  readonly lsn?: string;
+  readonly end?: boolean;
+}): Target {
+  const { time, lsn, end } = given;
+  if ([time, lsn, end].filter((value) => value !== undefined).length !== 1)
+    throw new Error('give exactly one of --time, --lsn and --end');
+  if (lsn !== undefined) return { kind: 'lsn', lsn: parseLsn(lsn) };
+  if (time === undefined) return { kind: 'end' };
+  const instant = parseInstant(time);
+  if (instant.kind === 'instant') return { ...instant, kind: 'time' };
+  throw new Error(
+    `--time needs a time with a zone, such as "2026-03-01 14:05:00+01", not ${JSON.stringify(time)}`,
+  );
+}
+
+export function targetText(target: Target): string {
+  if (target.kind === 'end') return 'the end of the archive';
+  return target.kind === 'lsn' ? formatLsn(target.lsn) : target.iso;
+}
+
+export function afterArchive(target: Target, detail: string): Error {
+  return new Error(
+    `${targetText(target)} is after the end of the archive: ${detail}; use --end to restore everything that is archived`,
+  );
+}
+
+/** pgBackRest rounds the end of a backup down to a second. */
+const consistentAt = ({ at }: Backup): number => at + 1000;
+
+/**
+ * The newest backup that ended before the target. One that ended in WAL which a failover discarded
+ * does not lead to the newest timeline.
+ * @throws Error there is none, or the target is certainly after the archive
+ */
+export function chooseBackup(
+  backups: readonly Backup[],
+  lineage: Lineage,
+  target: Target,
+  now: number,
+): Backup {
+  const usable = backups.filter(
+    ({ timeline, stopLsn }) => stopLsn <= (sharedUntil(timeline, lineage) ?? 0),
+  );
+  const [oldest] = usable;
+  if (oldest === undefined)
+    throw new Error(
+      `no such backup is in the history of timeline ${lineage.timeline}, the newest in the archive`,
+    );
+  const chosen = usable.findLast((backup) => {
+    if (target.kind === 'time') return consistentAt(backup) <= target.epochMs;
+    return target.kind === 'end' || backup.stopLsn <= target.lsn;
+  });
+  if (chosen === undefined)
+    throw new Error(
+      `${targetText(target)} is before the oldest backup; the earliest target is ${new Date(consistentAt(oldest)).toISOString()} or ${formatLsn(oldest.stopLsn)}`,
+    );
+  if (target.kind === 'time' && target.epochMs > now)
+    throw afterArchive(target, 'it is in the future');
+  // The segment size is certain only after the files are restored. The largest that fits gives an upper bound.
+  const size = SEGMENT_SIZES.find(
+    (one) => segmentName(chosen.timeline, chosen.startLsn, one) === chosen.firstSegment,
+  );
+  if (target.kind === 'lsn' && size !== undefined && target.lsn >= archiveEnd(lineage, size))
+    throw afterArchive(target, `its last file is ${lineage.lastSegment}`);
+  return chosen;
+}
+
+export function archiveEnd({ lastSegment }: Lineage, segmentSize: number): number {
+  const part = (from: number): number => Number.parseInt(lastSegment.slice(from, from + 8), 16);
+  return part(8) * 2 ** 32 + (part(16) + 1) * segmentSize;
+}
+
+/** The file that recovery reads for the segment at `start`. A segment with a switch point belongs to the new timeline. */
+export function segmentAt({ history, timeline }: Lineage, start: number, size: number): string {
+  const ancestor = history.find(({ switchLsn }) => switchLsn >= start + size);
+  return segmentName(ancestor?.timeline ?? timeline, start, size);
+}
+
+/** An LSN is exclusive, so that a value of pg_current_wal_lsn() gives the data of that moment. */
+export function targetSettings(target: Target): Readonly<Record<string, string>> {
+  if (target.kind === 'end') return {};
+  if (target.kind === 'time') return { recovery_target_time: target.iso.replace('T', ' ') };
+  return { recovery_target_lsn: formatLsn(target.lsn), recovery_target_inclusive: 'off' };
+}

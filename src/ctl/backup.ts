@@ -1,0 +1,86 @@
+/** The arguments of `tenurectl backup`. The commands themselves are in src/backup. */
+import { type Command, Option } from 'commander';
+import { FORMATS, type Format } from './formats.ts';
+
+export interface JobOptions {
+  readonly type: 'full' | 'diff' | 'incr' | 'verify';
+  readonly backup?: string;
+  readonly wait: boolean;
+}
+
+export interface RestoreOptions {
+  readonly from: string;
+  readonly time?: string;
+  readonly lsn?: string;
+  readonly end?: boolean;
+  readonly backup?: string;
+  readonly tablespaceDir?: string;
+}
+
+export interface BackupCommands {
+  request(cluster: string | undefined, options: JobOptions): Promise<void>;
+  cancel(cluster: string | undefined): Promise<void>;
+  list(stanza: string | undefined, format: Format): Promise<void>;
+  restore(options: RestoreOptions): Promise<void>;
+}
+
+const NO_WAIT = ['--no-wait', 'return as soon as the job is submitted'] as const;
+
+export function addBackup(program: Command, load: () => Promise<BackupCommands>): void {
+  const backup = program.command('backup').description('create, list, verify and restore backups');
+  backup
+    .command('create')
+    .description('take a backup, on a healthy replica if there is one')
+    .argument('[cluster]')
+    .addOption(
+      new Option('--type <type>', 'backup type').choices(['full', 'diff', 'incr']).default('full'),
+    )
+    .option(...NO_WAIT)
+    .action(async (cluster: string | undefined, options: JobOptions) =>
+      (await load()).request(cluster, options),
+    );
+  backup
+    .command('verify')
+    .description(
+      'restore a backup into a scratch directory, replay the archive and start the server',
+    )
+    .argument('[cluster]')
+    .option('--backup <label>', 'the backup to verify (default: the newest)')
+    .option(...NO_WAIT)
+    .action(async (cluster: string | undefined, options: Omit<JobOptions, 'type'>) =>
+      (await load()).request(cluster, { ...options, type: 'verify' }),
+    );
+  backup
+    .command('cancel')
+    .description('stop the running backup or verification')
+    .argument('[cluster]')
+    .action(async (cluster: string | undefined) => (await load()).cancel(cluster));
+  backup
+    .command('list')
+    .description("list the backups in the repository; needs a member's configuration file")
+    .argument('[stanza]')
+    .addOption(
+      new Option('-f, --format <format>', 'output format').choices(FORMATS).default('pretty'),
+    )
+    .action(async (stanza: string | undefined, { format }: { format: Format }) =>
+      (await load()).list(stanza, format),
+    );
+  backup
+    .command('restore')
+    .description(
+      "restore into a new cluster; run it with the first new member's configuration file",
+    )
+    .requiredOption('--from <stanza>', 'the cluster whose backups are restored')
+    .option(
+      '--time <time>',
+      'include transactions that committed up to this time (ISO 8601 with a zone)',
+    )
+    .option('--lsn <lsn>', 'replay the WAL before this LSN')
+    .option('--end', 'replay the whole archive')
+    .option('--backup <label>', 'start from this backup (default: the newest before the target)')
+    .option(
+      '--tablespace-dir <directory>',
+      'where tablespaces go (default: data_dir with .tablespaces appended)',
+    )
+    .action(async (options: RestoreOptions) => (await load()).restore(options));
+}

@@ -1,0 +1,89 @@
+/** Loads and runs the backup service while `tenure.backup` is configured. */
+import type { BackupService } from '../backup/service.ts';
+import { type Clock, within } from '../base/clock.ts';
+import { messageOf } from '../base/errors.ts';
+import type { Log } from '../base/log/log.ts';
+import type { Config } from '../config/index.ts';
+import type { BackupStatus } from '../protocol/backup-status.ts';
+import type { StatusSource } from '../status/status.ts';
+import { keysOf } from '../store/codec/keys.ts';
+import type { KeyValueStore } from '../store/keyvalue.ts';
+
+const FIRST_WRITE_MS = 5000;
+
+export interface BackupsOptions {
+  /** As at the start of the daemon. */
+  readonly config: Config;
+  readonly clock: Clock;
+  readonly etcd: KeyValueStore;
+  readonly status: StatusSource;
+  readonly log: Log;
+}
+
+export class Backups {
+  readonly #options: BackupsOptions;
+  #config: Config;
+  #wanted = false;
+  #closed = false;
+  #service: BackupService | null = null;
+
+  constructor(options: BackupsOptions) {
+    this.#options = options;
+    this.#config = options.config;
+  }
+
+  /** Waits only if the first HA cycle may need pgBackRest's configuration for a clone. Never rejects. */
+  async start(): Promise<void> {
+    const { config, clock } = this.#options;
+    const started = this.apply(config);
+    if (config.tenure.backup?.create_replicas)
+      await within(clock, FIRST_WRITE_MS, 'pgbackrest.conf', started).catch(() => undefined);
+  }
+
+  /** Never rejects. */
+  async apply(config: Config): Promise<void> {
+    this.#wanted = config.tenure.backup !== undefined && !this.#closed;
+    if (!this.#wanted) {
+      this.#service?.close();
+      this.#service = null;
+      return;
+    }
+    // Addresses and paths of PostgreSQL do not follow a reload.
+    const { authentication } = config.postgresql;
+    this.#config = {
+      ...config,
+      postgresql: { ...this.#options.config.postgresql, authentication },
+    };
+    if (this.#service !== null) return this.#service.reload();
+    await this.#load().catch((error: unknown) =>
+      this.#options.log('error', `cannot set up backups: ${messageOf(error)}`),
+    );
+  }
+
+  async #load(): Promise<void> {
+    const { BackupService, LocalWork, StateKey, sectionOf } = await import('../backup/index.ts');
+    if (!this.#wanted || this.#service !== null) return;
+    const { config, clock, etcd, status, log } = this.#options;
+    const work = new LocalWork(() => this.#config);
+    this.#service = new BackupService({
+      clock,
+      log,
+      work,
+      key: new StateKey(etcd, keysOf(config.namespace, config.scope)),
+      section: () => sectionOf(this.#config),
+      snapshot: () => status.snapshot(),
+    });
+    void this.#service.run();
+    await work.configure();
+  }
+
+  status(): BackupStatus | undefined {
+    return this.#service?.status();
+  }
+
+  close(): void {
+    this.#closed = true;
+    this.#wanted = false;
+    this.#service?.close();
+  }
+}

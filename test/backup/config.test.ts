@@ -1,0 +1,56 @@
+import { readFileSync, statSync } from 'node:fs';
+import { dirname } from 'node:path';
+import { expect, it } from 'vitest';
+import { detachFiles } from '../../src/backup/detach.ts';
+import { PgBackRest } from '../../src/backup/pgbackrest.ts';
+import { effectiveSettings, loadConfig } from '../../src/config/index.ts';
+import { file, folder, MINIMAL } from '../config/files.ts';
+
+function load(backup: object, { postgresql = '', tenure = {} } = {}) {
+  const section = JSON.stringify({ ...tenure, backup: { repository: '/backups', ...backup } });
+  return loadConfig(file(`${MINIMAL}${postgresql}tenure: ${section}\n`), {}).config;
+}
+const server = (...args: Parameters<typeof load>) =>
+  effectiveSettings(load(...args), {}, { allMembersRunTenure: true }).server;
+
+it.each([
+  [{ repository: 's3://bucket' }, 'an absolute path'],
+  [{ stanza: '../other' }, 'letters, digits'],
+  [{ schedule: { start: 'Son 01:00' } }, 'a time in UTC'],
+  [{ options: { 'pg1-path': '/data' } }, 'Tenure controls pg1-path'],
+  [{ options: { 'repo2-path': '/more' } }, 'use repo1'],
+  [{ options: { 'process-max': '2\nstanza=x' } }, 'one line of text'],
+  [{ options: { 'repo1-s3-key-secret': 'hunter2' } }, /^(?!.*hunter2).*use option_files/s],
+  [{ option_files: { 'repo1-cipher-pass': 'hunter2' } }, /^(?!.*hunter2).*absolute path/s],
+])('refuses %j', (backup, error) => {
+  expect(() => load(backup)).toThrow(error);
+});
+
+it('quotes paths for the shell and for PostgreSQL', () => {
+  expect(
+    server({}, { tenure: { state_dir: "/it's 100%p" } }).archiveDefaults?.archive_command,
+  ).toContain(`'--config=/it'\\''s 100%%p/backup/pgbackrest.conf'`);
+});
+
+it('builds replicas from the repository, unless the operator lists the methods', () => {
+  const methods = (postgresql: string) =>
+    server({ create_replicas: true }, { postgresql }).making?.replicaMethods;
+  expect(methods('')).toMatchObject([{ name: 'pgbackrest' }, 'basebackup']);
+  expect(methods('  create_replica_methods: [basebackup]\n')).toEqual(['basebackup']);
+});
+
+it('puts secrets into a private file and masks them in errors', async () => {
+  const tool = await PgBackRest.open(
+    load({ option_files: { 'repo1-s3-key': file('hunter2\n') } }),
+    folder(),
+  );
+  expect(readFileSync(tool.file, 'utf8')).toContain('\nrepo1-s3-key=hunter2\n');
+  expect(statSync(tool.file).mode & 0o777).toBe(0o600);
+  expect(tool.mask('unknown key hunter2')).toBe('unknown key ***');
+});
+
+it("refuses to restore into a cluster with the source's archive_command", async () => {
+  const config = load({}, { postgresql: '  parameters: {archive_command: push %p}\n' });
+  const restored = dirname(file("archive_command = 'push %p'\n", 'postgresql.conf'));
+  await expect(detachFiles(config, restored)).rejects.toThrow('would write to its archive');
+});

@@ -1,0 +1,115 @@
+import { expect, it } from 'vitest';
+import { type PlanFacts, plan } from '../../src/backup/plan.ts';
+import { dueJob, statusOf } from '../../src/backup/schedule.ts';
+import { initialState, type Job, type State } from '../../src/backup/state.ts';
+import { DAY, member, SCHEDULE } from './fixtures.ts';
+
+function planned(job: Partial<Job>, facts: Partial<PlanFacts> = {}): State {
+  return plan(
+    {
+      ...initialState(0),
+      job: { id: 'job', kind: 'full', at: 0, failures: [], attempt: null, ...job },
+    },
+    {
+      primary: 'n1',
+      members: ['n1', 'n2', 'n3', 'n4'].map((name) => member(name)),
+      synchronous: [],
+      schedule: SCHEDULE,
+      fromReplica: true,
+      now: 0,
+      silentMs: 0,
+      id: 'new',
+      ...facts,
+    },
+  );
+}
+
+const failed = (name: string, interrupted = false) => ({
+  member: name,
+  onPrimary: name === 'n1',
+  interrupted,
+  error: 'disk full',
+});
+
+it.each<[string, Partial<Job>, Partial<PlanFacts>, string]>([
+  ['a healthy replica', {}, {}, 'n2'],
+  ['an asynchronous replica first', {}, { synchronous: ['n2'] }, 'n3'],
+  ['a synchronous replica before the primary', {}, { synchronous: ['n2', 'n3', 'n4'] }, 'n2'],
+  ['the primary without from_replica', {}, { fromReplica: false }, 'n1'],
+  ['a replica to verify without from_replica', { kind: 'verify' }, { fromReplica: false }, 'n2'],
+  ['another replica after a failure', { failures: [failed('n2')] }, {}, 'n3'],
+  ['the primary after two failures', { failures: [failed('n2'), failed('n3')] }, {}, 'n1'],
+  [
+    'a new primary that failed as a replica',
+    { failures: ['n2', 'n3', 'n1'].map((name) => failed(name)) },
+    { primary: 'n2' },
+    'n2',
+  ],
+  [
+    'another replica after an interrupted verification',
+    { kind: 'verify', failures: [failed('n2', true)] },
+    {},
+    'n3',
+  ],
+])('chooses %s', (_, job, facts, expected) => {
+  expect(planned(job, facts).job?.attempt?.member).toBe(expected);
+});
+
+it.each([
+  ['runs Patroni', { tenure: undefined }],
+  ['has the tag nobackup', { tags: { nobackup: true } }],
+  ['is not streaming', { replication_state: 'in archive recovery' }],
+  ['is on another timeline', { timeline: 1 }],
+  ['has an unknown lag', { replay_lsn: undefined }],
+  ['lags by 512 MB', { replay_lsn: 2 ** 29 }],
+])('falls back to the primary when the replica %s', (why, fields) => {
+  const { job } = planned({}, { members: [member('n1'), member('n2', fields)] });
+  expect(job?.attempt).toMatchObject({ member: 'n1', why: `the primary, because n2 ${why}` });
+});
+
+it.each<[string, Partial<Job>]>([
+  ['a failure on the primary', { failures: [failed('n1')] }],
+  ['a failed verification', { kind: 'verify', failures: [failed('n2')] }],
+  ['five interruptions', { failures: Array(5).fill(failed('n1', true)) }],
+])('gives up after %s', (_, job) => {
+  expect(Object.values(planned(job).results)).toMatchObject([
+    { ok: false, text: expect.stringContaining('disk full') },
+  ]);
+});
+
+const SUNDAY = Date.parse('2026-03-01T01:00Z');
+const at = (days: number) => ({ label: 'x', at: SUNDAY + days * DAY });
+const done: State = {
+  ...initialState(SUNDAY),
+  newest: at(0),
+  newestFull: at(0),
+  verified: { ...at(0), verifiedAt: SUNDAY },
+};
+const failure = { backup: { id: '', ok: false, text: '', at: at(1).at } };
+
+it.each<[string, Partial<State>, number, string | null]>([
+  ['an empty repository', initialState(SUNDAY), 0.5, 'full'],
+  ['an unverified first backup', { verified: null }, 0.5, 'verify'],
+  ['just before 01:00', {}, 0.999, null],
+  ['Monday 01:00', {}, 1, 'incr'],
+  ['after catching up on missed days', { newest: at(4.5) }, 4.6, null],
+  ['the next Sunday', { newest: at(6) }, 7, 'full'],
+  ["after Sunday's backup", { newest: at(7), newestFull: at(7) }, 7.1, 'verify'],
+  ['backups that leave no time', { newest: at(10), newestFull: at(7) }, 11, 'verify'],
+  ['right after a failure', { results: failure }, 1.001, null],
+  ['a while after a failure', { results: failure }, 1.01, 'incr'],
+])('schedule: %s', (_, state, days, expected) => {
+  expect(dueJob({ ...done, ...state }, SCHEDULE, at(days).at)).toBe(expected);
+});
+
+it.each<[Partial<State>, number, boolean, boolean]>([
+  [{}, 1.4, false, false],
+  [{}, 1.6, true, false],
+  [initialState(SUNDAY), 1.6, true, false],
+  [{ newest: at(11) }, 11, true, true],
+])('overdue, case %#', (state, days, backupOverdue, verificationOverdue) => {
+  expect(statusOf({ ...done, ...state }, SCHEDULE, at(days).at)).toMatchObject({
+    backupOverdue,
+    verificationOverdue,
+  });
+});

@@ -1,0 +1,158 @@
+/** Three backup services on one in-memory etcd, with backups that end when the test says so. */
+import { setImmediate } from 'node:timers/promises';
+import { expect, it } from 'vitest';
+import type { Work } from '../../src/backup/local-work.ts';
+import { cancelJob } from '../../src/backup/request.ts';
+import { BackupService } from '../../src/backup/service.ts';
+import type { BackupMark } from '../../src/backup/state.ts';
+import { StateKey } from '../../src/backup/state-key.ts';
+import { backupSchema } from '../../src/config/schema/backup.ts';
+import type { ClusterView } from '../../src/core/model/model.ts';
+import { keysOf } from '../../src/store/codec/keys.ts';
+import { ManualClock } from '../store/manual-clock.ts';
+import { MemoryStore } from '../store/memory.ts';
+import { member } from './fixtures.ts';
+
+const NAMES = ['n1', 'n2', 'n3'];
+const KEYS = keysOf('service', 'demo');
+const SECTION = backupSchema.parse({ repository: '/backups', schedule: { verify: 0 } });
+
+class Scene {
+  readonly clock = new ManualClock();
+  readonly store = new MemoryStore(this.clock);
+  readonly key = new StateKey(this.store.client(), KEYS);
+  readonly services = new Map<string, BackupService>();
+  readonly events: string[] = [];
+  readonly cutOff = new Set<string>();
+  /** The members that believe they lead. */
+  leaders = ['n1'];
+  newest: BackupMark | null = null;
+  problem: Error | null = null;
+  finish = () => {};
+
+  async begin(names = NAMES) {
+    void this.store
+      .client()
+      .transact([], [{ put: KEYS.initialize, value: '1' }], [], { timeoutMs: 1000 });
+    for (const name of names) this.start(name);
+    await this.pass(10);
+    return this;
+  }
+
+  start(name: string) {
+    const service = new BackupService({
+      clock: this.clock,
+      log: () => undefined,
+      key: new StateKey(
+        this.store.client(() => (this.cutOff.has(name) ? 'lost request' : null)),
+        KEYS,
+      ),
+      work: this.#work(name),
+      section: () => SECTION,
+      snapshot: () => ({
+        name,
+        role: this.leaders.includes(name) ? 'primary' : 'replica',
+        state: 'running',
+        pendingRestart: [],
+        cluster: {
+          leader: { name },
+          initialize: { kind: 'initialized' },
+          members: NAMES.map((one) => member(one)),
+        } as unknown as ClusterView,
+      }),
+    });
+    this.services.set(name, service);
+    void service.run();
+  }
+
+  #work(name: string): Work {
+    const unexpected = () => Promise.reject(new Error('unexpected'));
+    return {
+      configure: async () => undefined,
+      cleanUp: async () => undefined,
+      verify: unexpected,
+      serve: unexpected,
+      inspect: async () =>
+        this.problem
+          ? Promise.reject(this.problem)
+          : { newest: this.newest, newestFull: this.newest },
+      backUp: ({ signal }) =>
+        new Promise<BackupMark>((resolve, reject) => {
+          this.events.push(`${name} starts`);
+          signal.addEventListener('abort', () => reject(signal.reason));
+          this.finish = () => {
+            this.newest = { label: 'F', at: this.clock.now() };
+            resolve(this.newest);
+          };
+        }).finally(() => this.events.push(`${name} ends`)),
+    };
+  }
+
+  async pass(seconds: number) {
+    for (let step = 0; step < seconds * 4; step++) {
+      this.clock.advance(250);
+      await setImmediate();
+    }
+  }
+}
+
+it('runs a long backup once, also if etcd is unreachable at its end and the leader changes', async () => {
+  const scene = await new Scene().begin();
+  await scene.pass(200);
+  scene.cutOff.add('n2');
+  scene.finish();
+  await scene.pass(15);
+  scene.cutOff.clear();
+  await scene.pass(20);
+  scene.leaders = ['n3'];
+  await scene.pass(100);
+  expect(scene.events).toEqual(['n2 starts', 'n2 ends']);
+  expect(scene.services.get('n3')?.status()).toMatchObject({ last: { label: 'F' }, running: null });
+});
+
+it('stops a member that is cut off before another one takes over', async () => {
+  const scene = await new Scene().begin();
+  scene.cutOff.add('n2');
+  await scene.pass(80);
+  expect(scene.events).toEqual(['n2 starts', 'n2 ends', 'n3 starts']);
+});
+
+it('reassigns the job as soon as a killed daemon is back', async () => {
+  const scene = await new Scene().begin();
+  scene.cutOff.add('n2');
+  scene.services.get('n2')?.close();
+  await scene.pass(12);
+  scene.cutOff.clear();
+  scene.start('n2');
+  await scene.pass(10);
+  expect(scene.events).toEqual(['n2 starts', 'n2 ends', 'n3 starts']);
+});
+
+it('starts the backup again after a failover', async () => {
+  const scene = await new Scene().begin();
+  scene.leaders = ['n3'];
+  await scene.pass(10);
+  expect(scene.events).toEqual(['n2 starts', 'n2 ends', 'n1 starts']);
+});
+
+it('passes over a member that has no backup service', async () => {
+  const scene = await new Scene().begin(['n1', 'n3']);
+  await scene.pass(30);
+  expect(scene.events).toEqual(['n3 starts']);
+});
+
+it('reports an unusable repository, and starts when it is repaired', async () => {
+  const scene = new Scene();
+  scene.problem = new Error('permission denied');
+  await scene.begin();
+  expect(scene.services.get('n3')?.status()?.backupError).toBe('permission denied');
+  scene.problem = null;
+  await scene.pass(20);
+  expect(scene.events).toEqual(['n2 starts']);
+});
+
+it('cancels a job', async () => {
+  const scene = await new Scene().begin();
+  await Promise.all([cancelJob(scene, scene.key), scene.pass(30)]);
+  expect(scene.events).toEqual(['n2 starts', 'n2 ends']);
+});
