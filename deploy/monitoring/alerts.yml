@@ -156,6 +156,27 @@ groups:
           summary: In {{ $labels.cluster }}, {{ $value }} of the daemons cannot read etcd.
           runbook_url: docs/guide/alerts.md#tenureetcdunreachable
 
+      # min() ignores a member that has lost etcd and so misses the latest success.
+      - alert: TenureBackupOverdue
+        expr: |
+          min by (cluster, task) (tenure_backup_overdue{job="tenure"}) == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: The scheduled {{ $labels.task }} of {{ $labels.cluster }} is overdue.
+          runbook_url: docs/guide/alerts.md#tenurebackupoverdue
+
+      - alert: TenureBackupFailing
+        expr: |
+          min by (cluster, task) (tenure_backup_failing{job="tenure"}) == 1
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: The last {{ $labels.task }} of {{ $labels.cluster }} failed.
+          runbook_url: docs/guide/alerts.md#tenurebackupfailing
+
       - alert: TenureScrapeMisconfigured
         expr: |
           sum(absent(up{job="tenure"})) or count(up{job="tenure", cluster=""})

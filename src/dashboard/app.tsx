@@ -2,6 +2,7 @@ import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { type Action, Actions } from './actions/actions.tsx';
 import { label } from './model/format.ts';
+import { Backups } from './panels/backups.tsx';
 import { Disconnected, Problems } from './panels/banners.tsx';
 import { Decisions } from './panels/decisions.tsx';
 import { Failovers } from './panels/failovers.tsx';
@@ -42,6 +43,7 @@ export function App(): VNode {
         {live ? <Problems status={status} /> : <Disconnected status={status} error={error} />}
         <div class={live ? 'grid' : 'grid outdated'}>
           <Summary status={status} />
+          <Backups status={status} />
           <Topology status={status} />
           <Forecast status={status} />
           <Lag status={status} history={history} />

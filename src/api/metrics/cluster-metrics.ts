@@ -8,6 +8,7 @@ import {
   leaderOf,
   standbysOf,
 } from '../monitoring/members.ts';
+import { BACKUP_METRICS } from './backup-metrics.ts';
 import { flag, type Metric, number, type Sample } from './exposition.ts';
 
 type Samples = Metric<ClusterStatus>['samples'];
@@ -121,6 +122,7 @@ export const CLUSTER_METRICS: readonly Metric<ClusterStatus>[] = [
     help: 'When the cluster status behind these metrics was collected, in seconds since the epoch.',
     samples: ({ collectedAt }) => number(Date.parse(collectedAt) / 1000),
   },
+  ...BACKUP_METRICS,
 ];
 
 /** Each daemon reports these for its own PostgreSQL only, so that no series is duplicated. */

@@ -10,7 +10,7 @@ interface FigureProps {
   readonly children: ComponentChildren;
 }
 
-function Figure({ name, value, alarm, children }: FigureProps): VNode {
+export function Figure({ name, value, alarm, children }: FigureProps): VNode {
   return (
     <div>
       <dt class="note">{name}</dt>

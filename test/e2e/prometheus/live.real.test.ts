@@ -68,7 +68,10 @@ it('every query of the dashboard returns data with the labels of its legend', as
 });
 
 it('the daemons report every metric of the rules and the dashboard', async () => {
-  const selectors = [...RULES, ...QUERIES].flatMap(({ expr }) => selectorsOf(expr));
+  const selectors = [...RULES, ...QUERIES]
+    .flatMap(({ expr }) => selectorsOf(expr))
+    // This cluster has no backups; test/backup covers their metrics.
+    .filter((one) => !one.startsWith('tenure_backup_'));
   for (const metric of new Set(selectors.map((one) => one.replace(/\{.*/, ''))))
     await expect.poll(() => query(metric), { ...POLL, message: metric }).not.toEqual([]);
 });

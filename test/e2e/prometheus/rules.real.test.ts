@@ -21,6 +21,8 @@ const MINUTES = 45;
 const SCRAPES_PER_MINUTE = 4;
 const DOWN = { up: 0 };
 const SLOT = 'tenure_slot_retained_bytes slot="cdc"';
+const OVERDUE = 'tenure_backup_overdue task="backup"';
+const FAILING = 'tenure_backup_failing task="verification"';
 const RENEWALS = 'tenure_lease_renewal_seconds_bucket';
 
 const healthy = (name: string, minute: number): Scrape => ({
@@ -38,6 +40,8 @@ const healthy = (name: string, minute: number): Scrape => ({
   tenure_replication_lag_seconds: 1,
   [SLOT]: 2e7,
   tenure_wal_disk_free_bytes: 1e10,
+  [OVERDUE]: 0,
+  [FAILING]: 0,
   tenure_archive_failing: 0,
   tenure_archive_failed_files: 0,
   tenure_lease_renewals_missed_total: 9,
@@ -175,6 +179,14 @@ const INCIDENTS: [string, Incident, Alert[]][] = [
     ['SlowLeaseRenewals'],
   ],
   ['one renewal fails', lasting(MINUTES, { tenure_lease_renewals_missed_total: 10 }, 'n1'), []],
+  [
+    'a backup is overdue and a verification has failed',
+    lasting(16, { [OVERDUE]: 1, [FAILING]: 1 }),
+    [
+      ['BackupOverdue', 'cluster="a",task="backup"'],
+      ['BackupFailing', 'cluster="a",task="verification"'],
+    ],
+  ],
   ['etcd is unreachable', lasting(3, { patroni_dcs_last_seen: 1200 }), ['EtcdUnreachable']],
 ];
 
