@@ -64,10 +64,11 @@ RUN groupadd --system --gid 999 postgres \
 RUN mkdir -p /etc/postgresql-common/createcluster.d \
  && echo 'create_main_cluster = false' > /etc/postgresql-common/createcluster.d/tenure.conf \
  && apt-get update \
- && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends postgresql-17 tini \
+ && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends postgresql-17 pgbackrest openssl ca-certificates tini \
  && rm -rf /var/lib/apt/lists/* /var/cache/apt/archives/*.deb /var/log/*.log /var/log/apt \
  && install -d -o postgres -g postgres -m 2775 /run/postgresql \
- && install -d -o postgres -g postgres -m 0700 /var/lib/postgresql
+ && install -d -o postgres -g postgres -m 0700 /var/lib/postgresql \
+ && install -d -o postgres -g postgres -m 0750 /var/lib/pgbackrest
 ENV LANG=C.UTF-8 PATH=/usr/lib/postgresql/17/bin:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 COPY --from=build /usr/local/bin/node /usr/local/bin/node
 COPY --from=build /build/dist /usr/lib/tenure/dist

@@ -27,6 +27,7 @@ x-node: &node
   networks: [cluster]
   environment:
     TENURE_SCOPE: demo
+    TENURE_BACKUP_REPOSITORY: /var/lib/pgbackrest
     TENURE_ETCD3_HOSTS: etcd1:2379,etcd2:2379,etcd3:2379
     TENURE_SUPERUSER_PASSWORD_FILE: /run/secrets/superuser
     TENURE_REPLICATION_PASSWORD_FILE: /run/secrets/replication
@@ -88,15 +89,15 @@ services:
   node1:
     <<: *node
     hostname: node1
-    volumes: ["node1:/var/lib/postgresql"]
+    volumes: ["node1:/var/lib/postgresql", "backups:/var/lib/pgbackrest"]
   node2:
     <<: *node
     hostname: node2
-    volumes: ["node2:/var/lib/postgresql"]
+    volumes: ["node2:/var/lib/postgresql", "backups:/var/lib/pgbackrest"]
   node3:
     <<: *node
     hostname: node3
-    volumes: ["node3:/var/lib/postgresql"]
+    volumes: ["node3:/var/lib/postgresql", "backups:/var/lib/pgbackrest"]
 
   haproxy:
     image: ${HAPROXY_IMAGE:-tenure-haproxy}
@@ -171,6 +172,7 @@ volumes:
   node1: {}
   node2: {}
   node3: {}
+  backups: {}
   prometheus: {}
   grafana: {}
 

@@ -2,6 +2,7 @@
 import { parseArgs } from 'node:util';
 import { Command, InvalidArgumentError, Option } from 'commander';
 import { TENURE_VERSION } from '../base/version.ts';
+import { addBackup, type BackupCommands } from './backup.ts';
 import { type EditTools, editConfig, showConfig } from './config-commands.ts';
 import { FORMATS, type Format } from './formats.ts';
 import {
@@ -39,6 +40,7 @@ export interface Globals {
 export interface Wiring {
   readonly terminal: Terminal;
   readonly runSql: RunSql;
+  readonly backup?: (globals: Globals) => Promise<BackupCommands>;
   readonly editTools: () => Promise<EditTools>;
   /** One session for each cluster; for that of the configuration when none is named. */
   readonly open: (globals: Globals, clusters: readonly string[]) => Promise<readonly Session[]>;
@@ -72,6 +74,11 @@ export async function run(args: readonly string[], wiring: Wiring): Promise<numb
   addMemberCommands(program, commands);
   addConfiguration(program, commands);
   addQuery(program, commands);
+  addBackup(program, async () => {
+    if (wiring.backup === undefined) throw new CtlError('the backup commands are not available');
+    const { dcs, ...globals } = program.opts<Globals & { readonly dcs?: string }>();
+    return await wiring.backup({ dcsUrl: dcs, ...globals });
+  });
   addClusterRoles(program, commands);
   addSiteSwitchover(program, commands);
   for (const command of program.commands)

@@ -49,6 +49,7 @@ import { NodeStateFile } from '../state/node-state.ts';
 import type { Identity } from '../status/status.ts';
 import { ClusterStore } from '../store/cluster.ts';
 import { EtcdKeyValueStore, type EtcdOptions } from '../store/etcd/etcd.ts';
+import { Backups } from './backups.ts';
 import { Credentials } from './credentials.ts';
 import { diagnoser } from './diagnostics.ts';
 import { named } from './loggers.ts';
@@ -70,6 +71,7 @@ export class Daemon {
   readonly #etcdMembers: EtcdMembersFile;
   readonly #callbacks: Callbacks;
   readonly #runtime: Runtime;
+  readonly #backups: Backups;
   readonly #measures: Measures = new Measures(toolCounts, () => this.#postgres.archive.backlog());
   readonly #clock: Clock = new RealClock((ms) => this.#measures.lateness.observe(ms));
   readonly #heard = new HeardAddresses(this.#clock);
@@ -155,6 +157,8 @@ export class Daemon {
       measures: this.#measures,
       onSeen: () => this.#onSeen(),
     });
+    const { status } = this.#runtime;
+    this.#backups = new Backups({ config, clock, etcd: this.#etcd, status, log: say });
   }
 
   /** Adds leader, timeline and LSN to events. None is logged before the runtime exists. */
@@ -254,7 +258,7 @@ export class Daemon {
     const unwatch = this.#credentials.watch();
     monitor.start();
     try {
-      await this.#runtime.lookFirst();
+      await Promise.all([this.#runtime.lookFirst(), this.#backups.start()]);
       onStarted();
       const [exit] = await Promise.all([
         this.#runtime.run(),
@@ -267,6 +271,7 @@ export class Daemon {
       return { code: 1, message: `unexpected error, please report it as a bug: ${String(error)}` };
     } finally {
       unwatch();
+      this.#backups.close();
       monitor.close();
       await api.close();
       await this.#postgres.close();
@@ -284,6 +289,7 @@ export class Daemon {
       patroniBody,
       activity: () => ({ job: status.jobProgress(), decisions: status.recentDecisions() }),
       failovers: () => this.#runtime.failovers(),
+      backup: () => this.#backups.status(),
       leaseRemaining: (leaseId) => this.#store.leaseRemaining(leaseId),
       tls: () => this.#credentials.access.peers.tls,
       onError: (error) => this.#say('error', `monitoring error: ${String(error)}`),
@@ -338,6 +344,7 @@ export class Daemon {
   /** SIGTERM, SIGINT. */
   stop(): void {
     this.#runtime.stop();
+    this.#backups.close();
   }
 
   /**
@@ -372,6 +379,7 @@ export class Daemon {
       await this.#credentials.reload(tls, users);
       allowedNetworks(this.#operator().access(), null);
       this.#postgres.askAgain();
+      void this.#backups.apply(config);
       this.#policy.reload(config);
       await this.#runtime.applyPolicy();
       this.#runtime.hint('reload');

@@ -43,6 +43,7 @@ const LIBRARY: Record<string, string[]> = {
   ha: [...SHARED, 'store', 'postgres', 'peers', 'fence', 'state', 'status', 'protocol types'],
   api: [...SHARED, 'status', 'protocol', 'store types'],
   ctl: [...SHARED, 'protocol', 'store'],
+  backup: [...SHARED, 'config', 'postgres', 'store', 'ctl', 'status types', 'protocol types'],
   doctor: [...SHARED, 'config', 'postgres'],
 };
 const MAY_IMPORT: Record<string, string[]> = {

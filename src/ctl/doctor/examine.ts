@@ -1,6 +1,7 @@
 /** Runs every check over the facts. Pure. */
 import { checkApi } from './checks/api.ts';
 import { checkArchive } from './checks/archive.ts';
+import { backupAges, backupOf, checkBackup } from './checks/backup.ts';
 import { checkCertificates } from './checks/certificates.ts';
 import { checkCollations } from './checks/collations.ts';
 import { checkEtcd } from './checks/etcd.ts';
@@ -37,6 +38,8 @@ export interface Report {
   readonly passed: readonly string[];
   /** The checks that found nothing and lack only the members whose daemons gave no answer. */
   readonly partlyPassed: readonly string[];
+  /** The ages of the last backups. Absent without `tenure.backup`. */
+  readonly backups?: string;
 }
 
 /** As errors, these prevent a failover and are the likely cause of other findings. */
@@ -49,7 +52,9 @@ export function examine(facts: Facts): Report {
   const passed: string[] = [];
   const partlyPassed: string[] = [];
   const anyDiagnosed = facts.members.some(({ diagnostics }) => diagnostics.known);
-  for (const [name, check] of Object.entries(CHECKS)) {
+  const backup = backupOf(facts);
+  const checks = { ...CHECKS, ...(backup && { backup: checkBackup }) };
+  for (const [name, check] of Object.entries(checks)) {
     // One reason for a silent member, so that it is listed once.
     const results = [...check(facts)].map((result) =>
       'id' in result
@@ -84,5 +89,6 @@ export function examine(facts: Facts): Report {
     unchecked: [...unchecked.values()],
     passed: passed.filter(holds),
     partlyPassed: partlyPassed.filter(holds),
+    ...(backup && { backups: backupAges(backup, facts.now) }),
   };
 }
