@@ -1,0 +1,38 @@
+{{- define "tenure.config" -}}
+{{ mergeOverwrite (include "tenure.baseConfig" . | fromYaml) .Values.config | toYaml }}
+{{- end }}
+
+{{- define "tenure.baseConfig" -}}
+scope: {{ quote .Release.Name }}
+# Releases with the same name in different namespaces may share an external etcd.
+namespace: /kubernetes/{{ .Release.Namespace }}
+restapi:
+  listen: 0.0.0.0:8008
+etcd3:
+  hosts: {{ include "tenure.etcdHosts" . | splitList "," | toJson }}
+  {{- if .Values.etcd.external.tlsSecret }}
+  protocol: https
+  cacert: /etc/etcd-tls/ca.crt
+  cert: /etc/etcd-tls/tls.crt
+  key: /etc/etcd-tls/tls.key
+  {{- end }}
+postgresql:
+  listen: 0.0.0.0:5432
+  data_dir: /var/lib/postgresql/data
+  pgpass: /run/postgresql/pgpass
+  parameters:
+    unix_socket_directories: /run/postgresql
+watchdog:
+  mode: "off"
+tenure:
+  state_dir: /var/lib/postgresql/data.tenure
+  {{- if .Values.pgbouncer.enabled }}
+  poolers:
+    {{- range until (int .Values.haproxy.replicas) }}
+    - postgresql://pgbouncer_admin@{{ $.Release.Name }}-proxy-{{ . }}:6432/pgbouncer
+    {{- end }}
+  {{- end }}
+  {{- if .Values.backup.enabled }}
+  backup: {{ toJson .Values.backup.settings }}
+  {{- end }}
+{{- end }}

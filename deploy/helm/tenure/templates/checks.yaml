@@ -1,0 +1,25 @@
+{{- /* Rules that values.schema.json cannot express or explain. */}}
+{{- if not .Values.image }}
+{{- fail "image is not set: build and push the image (docs/guide/kubernetes.md), then pass --set image=REPOSITORY:TAG" }}
+{{- end }}
+{{- if not (regexMatch "^[a-z][a-z0-9-]{0,39}$" .Release.Name) }}
+{{- fail "the release name becomes part of Service names: use at most 40 letters, digits and hyphens, starting with a letter" }}
+{{- end }}
+{{- with .Values.etcd.external }}
+{{- if and (or .tlsSecret .authSecret) (not .hosts) }}
+{{- fail "etcd.external.tlsSecret and authSecret need etcd.external.hosts" }}
+{{- end }}
+{{- end }}
+{{- with .Values.backup }}
+{{- if and .enabled (not .existingClaim) (not (dig "options" "repo1-type" "" .settings)) }}
+{{- fail "backup.enabled needs a repository: set backup.existingClaim, or repo1-type in backup.settings.options" }}
+{{- end }}
+{{- end }}
+{{- $fixed := dict "restapi" (list "listen" "connect_address" "authentication" "certfile") "postgresql" (list "listen" "connect_address" "authentication" "data_dir") }}
+{{- range $section, $keys := $fixed }}
+{{- range $keys }}
+{{- if hasKey (get $.Values.config $section | default dict) . }}
+{{- fail (printf "config.%s.%s cannot be set: the chart's probes, Services and volumes depend on it" $section .) }}
+{{- end }}
+{{- end }}
+{{- end }}

@@ -1,0 +1,132 @@
+# docs/guide/kubernetes.md explains how to install and operate the chart.
+
+# Required: the image built from deploy/helm/Dockerfile, with its tag or digest.
+image: ""
+imagePullPolicy: IfNotPresent
+imagePullSecrets: []
+
+# The PostgreSQL pods.
+replicas: 3
+resources:
+  requests: {cpu: 250m, memory: 512Mi}
+# Fixed after installation. An empty className selects the default storage class.
+storage: {size: 10Gi, className: ""}
+# Size of /dev/shm, which parallel queries use.
+sharedMemory: 256Mi
+# A stopping primary needs time for its checkpoint and the switchover.
+terminationGracePeriodSeconds: 3600
+# Added to the PostgreSQL container, in the format of a pod specification.
+extraEnv: []
+extraVolumes: []
+extraVolumeMounts: []
+
+# Merged into tenure.yml (docs/reference/configuration.md), which is stored in a ConfigMap.
+config:
+  # Used once, to create the cluster. Later, change the dcs settings with tenurectl edit-config.
+  bootstrap:
+    dcs:
+      ttl: 30
+      loop_wait: 10
+      retry_timeout: 10
+      synchronous_mode: quorum
+      tenure:
+        takeover_after: 1s
+        # Has no effect without zoneTags.
+        synchronous_cross_zone: true
+      postgresql:
+        use_pg_rewind: true
+    initdb:
+      - encoding: UTF8
+      - data-checksums
+  postgresql:
+    pg_hba:
+      - local all all peer
+      - host all all all scram-sha-256
+      - host replication replicator all scram-sha-256
+
+# A Secret with the keys superuser, replication, rewind, restapi and, if enabled, pgbouncer.
+# If empty, the chart generates the passwords.
+existingSecret: ""
+
+# These apply to all pods.
+# required: pods of one component never share a node. preferred: they may if nodes are short.
+antiAffinity: required
+# ScheduleAnyway or DoNotSchedule: what happens to a pod that would unbalance the zones.
+zoneSpread: ScheduleAnyway
+nodeSelector: {}
+tolerations: []
+priorityClassName: ""
+podAnnotations: {}
+clusterDomain: cluster.local
+
+# Set each member's zone tag from its node's label. Creates a ClusterRole that may get nodes.
+zoneTags: false
+
+# The read-write and read-only Services.
+service:
+  type: ClusterIP
+  annotations: {}
+
+haproxy:
+  replicas: 2
+  # If empty, the top-level image. PgBouncer uses it too.
+  image: ""
+  maxConnections: 1000
+  # How long a stopping pod waits for its sessions to end.
+  drainSeconds: 25
+  resources:
+    requests: {cpu: 50m, memory: 64Mi}
+
+etcd:
+  # If empty, the top-level image.
+  image: ""
+  storage: {size: 4Gi, className: ""}
+  resources:
+    requests: {cpu: 100m, memory: 128Mi}
+  external:
+    # The members of your own etcd as host:port. If empty, the chart runs three members.
+    hosts: []
+    # A Secret with the keys ca.crt, tls.crt and tls.key.
+    tlsSecret: ""
+    # A Secret with the keys username and password.
+    authSecret: ""
+
+# PgBouncer in each HAProxy pod, on port 6432 of the read-write Service.
+pgbouncer:
+  enabled: false
+  # Added to the [pgbouncer] section. deploy/pgbouncer/pgbouncer.ini explains these values.
+  settings:
+    pool_mode: transaction
+    default_pool_size: 20
+    max_client_conn: 1000
+    min_pool_size: 1
+    server_login_retry: 0.1
+    ignore_startup_parameters: extra_float_digits
+    log_connections: 0
+    log_disconnections: 0
+  resources:
+    requests: {cpu: 50m, memory: 32Mi}
+
+backup:
+  enabled: false
+  # The repository: a ReadWriteMany claim, which all PostgreSQL pods mount at /backup.
+  existingClaim: ""
+  # The tenure.backup section: schedule, retention, and options for an object store instead of a claim.
+  settings:
+    repository: /backup
+  # A Secret with variables such as PGBACKREST_REPO1_S3_KEY_SECRET.
+  existingSecret: ""
+
+networkPolicy:
+  enabled: true
+  # NetworkPolicy peers that may use the two Services. The default is every pod of the namespace.
+  clients:
+    - podSelector: {}
+  # Peers that may reach the REST API, such as Prometheus.
+  monitoring: []
+
+# Needs the Prometheus Operator.
+podMonitor:
+  enabled: false
+  interval: 15s
+  labels: {}
