@@ -35,7 +35,7 @@ function user<T extends z.ZodType>(what: string, username: T) {
   );
 }
 
-const authenticationSchema = z
+export const authenticationSchema = z
   .looseObject(
     {
       superuser: user('superuser', text().default('postgres'))

@@ -8,6 +8,8 @@ export type ToolName =
   | 'initdb'
   | 'pg_controldata'
   | 'pg_basebackup'
+  | 'pg_dump'
+  | 'pg_restore'
   | 'pg_rewind'
   | 'pg_waldump';
 

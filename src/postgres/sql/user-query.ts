@@ -7,8 +7,8 @@ import { clientConfig } from './connect.ts';
 import { abandon, type Destination, Dial, newClient, refusalOf, sqlState } from './session.ts';
 
 const CONNECT_MS = 5000;
-const SSL_MODES = ['disable', 'allow', 'prefer', 'require', 'verify-ca', 'verify-full'];
-const VARIABLES = {
+export const SSL_MODES = ['disable', 'allow', 'prefer', 'require', 'verify-ca', 'verify-full'];
+export const VARIABLES = {
   password: 'PGPASSWORD',
   sslmode: 'PGSSLMODE',
   sslcert: 'PGSSLCERT',

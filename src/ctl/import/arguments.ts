@@ -1,0 +1,85 @@
+/** The arguments and options of `tenurectl import`. No message repeats one that may hold a password. */
+import { type Command, Option } from 'commander';
+import type { ImportRequest } from '../../core/model/import.ts';
+import type { Session, Terminal } from '../session.ts';
+import type { RunImport } from './command.ts';
+
+interface Commands {
+  readonly wiring: { readonly terminal: Terminal; readonly runImport: RunImport };
+  on(cluster: string | undefined, work: (session: Session) => Promise<unknown>): Promise<void>;
+}
+
+interface Given extends Pick<ImportRequest, 'dbname' | 'owner' | 'binDir' | 'dryRun' | 'cleanup'> {
+  readonly method?: 'dump' | 'logical';
+  readonly cutoverTimeout: number;
+  readonly password?: boolean;
+  readonly force?: boolean;
+}
+
+const POSTGRES_URL = /^postgres(ql)?:\/\//;
+const CONNECTION_STRING = /:\/\/|:.*@|\b(host|dbname|password)\s*=/s;
+const WITH_PASSWORD = /\/\/[^@]*:.*@|password=/s;
+
+export function addImport(
+  program: Command,
+  commands: Commands,
+  seconds: (text: string) => number,
+): void {
+  const method = new Option('--method <method>', 'how to copy from PostgreSQL (default: dump)');
+  program
+    .command('import')
+    .description('copy a PostgreSQL or SQLite database into the cluster and compare the rows')
+    .usage('[options] [cluster] <postgresql://user@host:port/database | file>')
+    .argument('<source...>')
+    .addOption(method.choices(['dump', 'logical']))
+    .option('--dbname <name>', 'target database (default: the name of the source)')
+    .option('--owner <role>', 'owner of the database and tables imported from SQLite')
+    .option('--password', 'prompt for the password of the source')
+    .option('--bin-dir <directory>', 'location of pg_dump and pg_restore')
+    .option(
+      '--cutover-timeout <seconds>',
+      'reopen the source and fail after this time',
+      seconds,
+      30,
+    )
+    .option('--force', 'cut over as soon as logical replication has caught up')
+    .option('--dry-run', 'run the checks and change nothing')
+    .addOption(new Option('--cleanup', 'remove what an unfinished import left').conflicts('dryRun'))
+    .action(async (words: string[], given: Given, command: Command) => {
+      const { terminal, runImport } = commands.wiring;
+      const [source = '', cluster] = words.toReversed();
+      const problem = usageProblem(words, given);
+      if (problem !== null) command.error(`error: ${problem}`);
+      if (WITH_PASSWORD.test(source)) {
+        // Overwrites the arguments that ps shows.
+        process.title = 'tenurectl import';
+        terminal.warn(
+          'Warning: a password in the URL is visible to other users while tenurectl starts; prefer --password, PGPASSWORD or ~/.pgpass',
+        );
+      }
+      const request: ImportRequest = {
+        ...given,
+        source,
+        method: POSTGRES_URL.test(source) ? (given.method ?? 'dump') : 'sqlite',
+        password: given.password ? await terminal.secret('Password of the source') : undefined,
+        cutoverTimeoutMs: given.cutoverTimeout * 1000,
+      };
+      const { importCommand } = await import('./command.ts');
+      await commands.on(cluster, (session) =>
+        importCommand(session, runImport, request, given.force === true),
+      );
+    });
+}
+
+function usageProblem(words: readonly string[], given: Given): string | null {
+  const [source = '', cluster = ''] = words.toReversed();
+  if (words.length > 2 || CONNECTION_STRING.test(cluster))
+    return 'expected one source, optionally preceded by the cluster name';
+  if (POSTGRES_URL.test(source))
+    return given.owner === undefined ? null : '--owner applies only to an SQLite source';
+  if (source === '' || CONNECTION_STRING.test(source))
+    return 'the source must be a postgresql:// URL or the path of an SQLite file';
+  if (given.method || given.password || given.binDir)
+    return '--method, --password and --bin-dir apply only to a PostgreSQL source';
+  return null;
+}

@@ -1,0 +1,56 @@
+/** `import`: connects the work in src/postgres/import to the cluster's leader, the terminal and signals. */
+import type { Clock } from '../../base/clock.ts';
+import type { ImportRequest } from '../../core/model/import.ts';
+import type { Upstream } from '../../core/model/model.ts';
+import { addressOf } from '../member-selection.ts';
+import { CtlError, type Session, type Terminal } from '../session.ts';
+
+export type RunImport = (request: ImportRequest, operator: TerminalOperator) => Promise<void>;
+
+const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
+
+class TerminalOperator {
+  readonly clock: Clock;
+  readonly terminal: Terminal;
+  readonly stop = new AbortController();
+  readonly #session: Session;
+  readonly #force: boolean;
+
+  constructor(session: Session, force: boolean) {
+    this.clock = session.clock;
+    this.terminal = session.terminal;
+    this.#session = session;
+    this.#force = force;
+  }
+
+  async leader(): Promise<Upstream> {
+    const leader = addressOf(await this.#session.store.read(), {});
+    if (leader === null) throw new CtlError(`cluster ${this.#session.scope} has no leader`);
+    return leader;
+  }
+
+  /** A typing error must neither start an outage nor discard hours of copying. */
+  async cutoverApproved(): Promise<void> {
+    const question = 'Type "cutover" to close the source database, or press Ctrl-C to cancel';
+    let approved = this.#force;
+    while (!approved) approved = (await this.terminal.ask(question)) === 'cutover';
+  }
+}
+
+export async function importCommand(
+  session: Session,
+  runImport: RunImport,
+  request: ImportRequest,
+  force: boolean,
+): Promise<void> {
+  const operator = new TerminalOperator(session, force);
+  // Further signals are ignored: the cleanup that follows has its own time limit.
+  const cancel = (signal: string): void =>
+    operator.stop.abort(new CtlError(`cancelled by ${signal}`));
+  for (const signal of SIGNALS) process.on(signal, cancel);
+  try {
+    await runImport(request, operator);
+  } finally {
+    for (const signal of SIGNALS) process.off(signal, cancel);
+  }
+}

@@ -1,0 +1,74 @@
+/** Runs one `tenurectl import`, and undoes it if it fails. */
+import { parse } from 'node:path';
+import { messageOf } from '../../base/errors.ts';
+import type { ImportRequest } from '../../core/model/import.ts';
+import type { Credentials } from '../options.ts';
+import { cleanUp, cleanUpAfterFailure, keptNotice } from './cleanup.ts';
+import type { Endpoint } from './connection.ts';
+import { importPostgres } from './from-postgres.ts';
+import { Job, type Operator, printable } from './job.ts';
+import { parseSourceUrl } from './source-url.ts';
+import { Target } from './target.ts';
+
+export async function runImport(
+  request: ImportRequest,
+  operator: Operator,
+  { superuser, binDir }: { readonly superuser: Credentials; readonly binDir: string },
+): Promise<void> {
+  const source =
+    request.method === 'sqlite'
+      ? null
+      : parseSourceUrl(request.source, process.env, request.password);
+  // It is the source's. The driver would also send it to the target.
+  delete process.env.PGPASSWORD;
+  const database = request.dbname ?? source?.database ?? parse(request.source).name;
+  if (/^(template[01])?$/.test(database) || Buffer.byteLength(database) > 63)
+    throw new Error(
+      'the target database needs a name of 1 to 63 bytes and must not be a template; use --dbname',
+    );
+  const job = new Job(operator);
+  let target: Target | undefined;
+  try {
+    target = await Target.lock(job, superuser, database);
+    if (!request.cleanup) return await importInto(job, { binDir, ...request }, source, target);
+    const discarded = await cleanUp(job, target, source);
+    job.say(
+      discarded
+        ? 'The unfinished import was removed'
+        : `Database "${database}" holds no unfinished import`,
+    );
+  } catch (error) {
+    job.close();
+    const logical = request.method === 'logical';
+    const sentences = [messageOf(error)];
+    if (target?.state === 'finished') sentences.push(keptNotice(logical));
+    else if (target !== undefined && target.state !== 'untouched')
+      sentences.push(await cleanUpAfterFailure(operator, target, logical ? source : null));
+    throw new Error(printable(sentences.join('. ')), { cause: error });
+  } finally {
+    job.close();
+  }
+}
+
+async function importInto(
+  job: Job,
+  request: ImportRequest,
+  source: Endpoint | null,
+  target: Target,
+): Promise<void> {
+  const started = job.clock.now();
+  const { admin, database } = target;
+  await target.requireEmpty();
+  const { host, port } = admin.endpoint;
+  job.say(
+    `Target: database "${database}" at ${host}:${port}, PostgreSQL ${await admin.majorVersion()}`,
+  );
+  if (source !== null) await importPostgres(job, request, source, target);
+  // Node.js 22 prints a warning when node:sqlite is loaded.
+  else await (await import('./sqlite/from-sqlite.ts')).importSqlite(job, request, target);
+  if (request.dryRun) return job.say('The checks passed; nothing was changed');
+  await job.step('Waiting for the replicas', () => target.replicated());
+  job.say(
+    `Imported database "${database}" in ${job.secondsSince(started)}; all rows are identical`,
+  );
+}

@@ -1,0 +1,75 @@
+/** The requirements of logical replication, reported together and before anything is changed. */
+import type { Connection } from '../connection.ts';
+import type { Job } from '../job.ts';
+import type { Table } from '../tables.ts';
+import type { Target } from '../target.ts';
+import { connectBeside } from './source-access.ts';
+
+const SOURCE_PROBLEMS = {
+  'the source needs wal_level = logical, which takes a restart':
+    "SELECT WHERE current_setting('wal_level') <> 'logical'",
+  'the source is a standby; connect to its primary': 'SELECT WHERE pg_is_in_recovery()',
+  'the source has no free replication slot; raise max_replication_slots':
+    "SELECT FROM pg_replication_slots HAVING count(*) >= current_setting('max_replication_slots')::int",
+  'the source user must be a superuser, or own the database and be a member of pg_signal_backend': `
+    SELECT FROM pg_database WHERE datname = current_database()
+      AND NOT (pg_has_role(datdba, 'USAGE') AND pg_has_role('pg_signal_backend', 'USAGE'))`,
+  "the cut-over would lock the source's HA daemon out of this database; pause that cluster and stop its daemons": `
+    SELECT FROM pg_stat_activity WHERE datname = current_database() AND datname = 'postgres'
+      AND application_name ~ '^(Tenure|Patroni)'`,
+};
+
+export async function checkLogical(
+  job: Job,
+  source: Connection,
+  target: Target,
+  tables: readonly Table[],
+): Promise<void> {
+  const problems = await identityProblems(
+    source,
+    tables.filter(({ publishable }) => publishable),
+  );
+  for (const [problem, sql] of Object.entries(SOURCE_PROBLEMS))
+    if (await source.exists(sql)) problems.push(problem);
+  if (await source.exists('SELECT FROM pg_publication WHERE pubname = $1', [target.importName]))
+    problems.push('an earlier import left its publication; run the same command with --cleanup');
+  if (problems.length > 0)
+    throw new Error(`cannot import by logical replication: ${problems.join('. Also, ')}`);
+  (await connectBeside(job, source.endpoint)).close();
+  (await job.connect({ ...source.endpoint, replication: 'database' })).close();
+
+  const recopied = tables.filter(({ publishable }) => !publishable).map(({ name }) => name);
+  if (recopied.length > 0)
+    job.warn(
+      `these tables are not replicated, so the cut-over copies them again: ${recopied.join(', ')}`,
+    );
+  if (await source.exists('SELECT FROM pg_largeobject_metadata'))
+    job.warn(
+      'large objects are not replicated; the import fails if one changes before the cut-over',
+    );
+}
+
+async function identityProblems(source: Connection, tables: readonly Table[]): Promise<string[]> {
+  const problems: string[] = [];
+  const missing = tables.filter(({ identity }) => identity === 'none').map(({ name }) => name);
+  if (missing.length > 0)
+    problems.push(
+      `publishing tables without a replica identity would break UPDATE and DELETE on the source; add a primary key or set REPLICA IDENTITY FULL on ${missing.join(', ')}`,
+    );
+  for (const { name, identity, columns } of tables) {
+    if (identity !== 'full' || columns === '') continue;
+    // The subscriber finds such rows by comparing every column.
+    const rejection = await source.rejection(`SELECT DISTINCT * FROM ONLY ${name} LIMIT 0`);
+    if (rejection === null) continue;
+    if (
+      !(await source.exists(
+        'SELECT FROM pg_index WHERE indrelid = $1::regclass AND indisprimary AND indimmediate',
+        [name],
+      ))
+    )
+      problems.push(
+        `${name} needs a primary key, because REPLICA IDENTITY FULL cannot match its rows (${rejection})`,
+      );
+  }
+  return problems;
+}

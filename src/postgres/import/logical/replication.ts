@@ -1,0 +1,149 @@
+/** The publication, slot and subscription of an import. All three have the same name. */
+import { escapeLiteral } from 'pg';
+import { formatConninfo } from '../../sql/conninfo.ts';
+import type { Connection } from '../connection.ts';
+import type { Job } from '../job.ts';
+import { beginSnapshot, type Table } from '../tables.ts';
+import { flushedLsn } from '../target.ts';
+
+/** PostgreSQL restarts a failing apply worker for ever. Without progress, these limits stop the import. */
+const MAX_RESTARTS = 5;
+const MAX_DISCONNECTED_MS = 60_000;
+
+export class Replication {
+  readonly #job: Job;
+  readonly #source: Connection;
+  readonly #copy: Connection;
+  readonly #name: string;
+  readonly #sendersSinceProgress = new Set<string>();
+  #confirmed = '';
+  #connectedAt = 0;
+  /** As of the last check, for progress messages. */
+  lag = 'unknown';
+
+  constructor(job: Job, source: Connection, copy: Connection, name: string) {
+    this.#job = job;
+    this.#source = source;
+    this.#copy = copy;
+    this.#name = name;
+  }
+
+  /** Leaves the source connection in the snapshot at which the slot starts, and returns its name. */
+  publish(tables: readonly Table[]): Promise<string> {
+    const work = async (): Promise<string> => {
+      await this.#source.query(`CREATE PUBLICATION ${this.#name}`);
+      // A trial while the publication is empty finds a network or login problem before the long copy.
+      const rejection = await this.#copy.rejection(
+        `BEGIN; ${this.#createSubscription()}; ROLLBACK`,
+      );
+      if (rejection !== null)
+        throw new Error(
+          `the leader cannot subscribe to the source; the URL must also work from the leader's machine (${rejection})`,
+        );
+      // FOR ALL TABLES would break UPDATE on a table that is created later without a key.
+      for (const { name, publishable } of tables)
+        if (publishable)
+          await this.#source.query(`ALTER PUBLICATION ${this.#name} ADD TABLE ONLY ${name}`);
+      const sender = await this.#job.connect({ ...this.#source.endpoint, replication: 'database' });
+      const [slot] = await sender.query(
+        `CREATE_REPLICATION_SLOT ${this.#name} LOGICAL pgoutput EXPORT_SNAPSHOT`,
+      );
+      if (!slot?.snapshot_name)
+        throw new Error('the source exported no snapshot for the replication slot');
+      return await beginSnapshot(this.#source, tables, slot.snapshot_name).finally(() =>
+        sender.close(),
+      );
+    };
+    return this.#job.step(
+      `Creating publication and slot ${this.#name}`,
+      work,
+      () => 'waiting for open transactions on the source',
+    );
+  }
+
+  async subscribe(): Promise<void> {
+    await this.#copy.query(this.#createSubscription());
+    this.#connectedAt = this.#job.clock.now();
+  }
+
+  #createSubscription(): string {
+    const { host, port, database, user } = this.#source.endpoint;
+    const { username, ...login } = user;
+    const options = '-c DateStyle=ISO -c IntervalStyle=postgres -c extra_float_digits=3';
+    const conninfo = formatConninfo(
+      Object.entries({
+        host,
+        port: String(port),
+        dbname: database,
+        user: username,
+        connect_timeout: '20',
+        options,
+        ...login,
+      }),
+    );
+    return `CREATE SUBSCRIPTION ${this.#name} CONNECTION ${escapeLiteral(conninfo)}
+      PUBLICATION ${this.#name} WITH (create_slot = false, copy_data = false)`;
+  }
+
+  /** Waits until the target has flushed everything that the source has committed so far. */
+  async catchUp(): Promise<void> {
+    const lsn = await flushedLsn(this.#source);
+    await this.#job.until(() => this.check(lsn), 50);
+  }
+
+  /** Whether the target has confirmed `lsn`. @throws Error replication is broken */
+  async check(lsn = '0/0'): Promise<boolean> {
+    // After a failover the subscription would resume, but skip the changes that the old leader alone had.
+    await this.#copy.query('SELECT');
+    const [slot] = await this.#source.query<{
+      pid: string | null;
+      confirmed: string;
+      reached: string;
+      lag: string;
+    }>(
+      `SELECT active_pid AS pid, confirmed_flush_lsn AS confirmed, confirmed_flush_lsn >= $2 AS reached,
+              pg_size_pretty(pg_current_wal_lsn() - confirmed_flush_lsn) AS lag
+         FROM pg_replication_slots WHERE slot_name = $1 AND restart_lsn IS NOT NULL`,
+      [this.#name, lsn],
+    );
+    if (slot === undefined)
+      throw new Error(`replication slot ${this.#name} was dropped or invalidated on the source`);
+    const now = this.#job.clock.now();
+    if (slot.confirmed !== this.#confirmed) this.#sendersSinceProgress.clear();
+    if (slot.confirmed !== this.#confirmed || slot.pid !== null) this.#connectedAt = now;
+    if (slot.pid !== null) this.#sendersSinceProgress.add(slot.pid);
+    this.#confirmed = slot.confirmed;
+    this.lag = slot.lag;
+    if (
+      this.#sendersSinceProgress.size > MAX_RESTARTS ||
+      now - this.#connectedAt > MAX_DISCONNECTED_MS
+    )
+      throw new Error(
+        "the subscription cannot apply changes, for example after a schema change; the leader's PostgreSQL log has the cause",
+      );
+    return slot.reached === 't';
+  }
+
+  async drop(): Promise<void> {
+    await dropSubscription(this.#copy, this.#name);
+    await dropSlot(this.#job, this.#source, this.#name);
+    await this.#source.query(`DROP PUBLICATION ${this.#name}`);
+  }
+}
+
+/** Works without a connection to the source. */
+export async function dropSubscription(copy: Connection, name: string): Promise<void> {
+  await copy.query(`ALTER SUBSCRIPTION ${name} DISABLE`);
+  await copy.query(`ALTER SUBSCRIPTION ${name} SET (slot_name = NONE)`);
+  await copy.query(`DROP SUBSCRIPTION ${name}`);
+}
+
+export async function dropSlot(job: Job, source: Connection, name: string): Promise<void> {
+  const slot = `FROM pg_replication_slots WHERE slot_name = ${escapeLiteral(name)}`;
+  await job.until(async () => {
+    await source.query(`SELECT pg_terminate_backend(active_pid) ${slot}`);
+    // A subscriber that is still running can take the slot again at any moment.
+    await source.rejection(`SELECT pg_drop_replication_slot(slot_name) ${slot} AND NOT active`);
+    return !(await source.exists(`SELECT ${slot}`));
+  });
+}

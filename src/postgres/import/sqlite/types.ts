@@ -1,0 +1,108 @@
+/**
+ * Chooses PostgreSQL types for SQLite columns. SQLite stores any value in any column, so a column
+ * gets the first candidate for its declared type that holds all its values exactly.
+ */
+import { hash } from 'node:crypto';
+
+/** An INTEGER is a bigint, a REAL is a number. */
+export type Value = bigint | number | string | Uint8Array;
+
+export interface ColumnType {
+  readonly name: string;
+  holds(value: Value): boolean;
+  /** The text that `comparedSql` must return for the imported value. */
+  compared(value: Value): string;
+  comparedSql(column: string): string;
+}
+
+const DAY = /^(?!0000)\d{4}-(0[1-9]|1[0-2])-(?!00)\d\d$/;
+const TIMESTAMP =
+  /^(\d{4}-\d\d-\d\d)(?:[ T]((?:[01]\d|2[0-3]):[0-5]\d)(?:(:[0-5]\d)(?:\.(\d{1,6})0*)?)? ?(Z|[+-](?:0\d|1[0-4]):[0-5]\d)?)?$/;
+
+function isDate(value: Value): boolean {
+  if (typeof value !== 'string' || !DAY.test(value)) return false;
+  const day = Number(value.slice(8));
+  return day <= 28 || new Date(value).getUTCDate() === day;
+}
+
+/** Like SQLite's date functions, takes a time without a zone as UTC. */
+function utcTimestamp(value: Value): string | null {
+  if (typeof value !== 'string') return null;
+  const [, day = '', time = '00:00', seconds = ':00', fraction = '', zone = 'Z'] =
+    TIMESTAMP.exec(value) ?? [];
+  if (!isDate(day)) return null;
+  const local = `${day}T${time}${seconds}`;
+  const utc = zone === 'Z' ? local : new Date(local + zone).toISOString();
+  return isDate(utc.slice(0, 10)) ? `${utc.slice(0, 19)}.${fraction.padEnd(6, '0')}` : null;
+}
+
+function asText(value: Value): string {
+  return Object.is(value, -0) ? '-0' : String(value);
+}
+
+function asBytes(value: Value): Uint8Array {
+  return value instanceof Uint8Array ? value : Buffer.from(asText(value));
+}
+
+function plain(name: string, holds: ColumnType['holds']): ColumnType {
+  return { name, holds, compared: asText, comparedSql: (column) => `${column}::text` };
+}
+
+const BIGINT = plain('bigint', (value) => typeof value === 'bigint');
+const NUMERIC = plain(
+  'numeric',
+  (value) =>
+    typeof value === 'bigint' ||
+    (typeof value === 'number' && /^(?!-0$)[-.\d]+$/.test(asText(value))),
+);
+const TEXT = plain('text', (value) => !(value instanceof Uint8Array));
+const BOOLEAN: ColumnType = {
+  ...plain('boolean', (value) => value === 0n || value === 1n),
+  comparedSql: (column) => `${column}::int::text`,
+};
+const DATE = plain('date', isDate);
+const TIMESTAMPTZ: ColumnType = {
+  name: 'timestamptz',
+  holds: (value) => utcTimestamp(value) !== null,
+  compared: (value) => String(utcTimestamp(value)),
+  comparedSql: (column) => `to_char(${column}, 'YYYY-MM-DD"T"HH24:MI:SS.US')`,
+};
+const DOUBLE: ColumnType = {
+  name: 'double precision',
+  holds: (value) =>
+    typeof value === 'number' || (typeof value === 'bigint' && Number.isSafeInteger(Number(value))),
+  compared: (value) => {
+    const bits = Buffer.allocUnsafe(8);
+    bits.writeDoubleBE(Number(value));
+    return bits.toString('hex');
+  },
+  comparedSql: (column) => `encode(float8send(${column}), 'hex')`,
+};
+export const BYTEA: ColumnType = {
+  name: 'bytea',
+  holds: () => true,
+  compared: (value) => hash('sha256', asBytes(value)),
+  comparedSql: (column) => `encode(sha256(${column}), 'hex')`,
+};
+
+const BY_DECLARATION: readonly (readonly [RegExp, ...ColumnType[]])[] = [
+  [/BOOL/i, BOOLEAN, BIGINT],
+  [/DATETIME|TIMESTAMP/i, TIMESTAMPTZ, BIGINT, DOUBLE],
+  [/DATE/i, DATE, TIMESTAMPTZ, BIGINT, DOUBLE],
+  [/INT|^LONG$/i, BIGINT, NUMERIC, DOUBLE],
+  [/BLOB|BINARY/i, BYTEA],
+  [/REAL|FLOA|DOUB/i, DOUBLE],
+  [/^(NUM|DEC|MONEY)/i, NUMERIC, DOUBLE],
+  [/^(ANY)?$/i, plain('text', (value) => typeof value === 'string'), BIGINT, DOUBLE],
+];
+
+/** In order of preference. The last one holds everything. */
+export function candidateTypes(declared: string): ColumnType[] {
+  const [, ...preferred] = BY_DECLARATION.find(([pattern]) => pattern.test(declared)) ?? [null];
+  return [...preferred, TEXT, BYTEA];
+}
+
+/** The value in PostgreSQL's input syntax. */
+export function inputText(type: ColumnType, value: Value): string {
+  return type === BYTEA ? `\\x${Buffer.from(asBytes(value)).toString('hex')}` : asText(value);
+}

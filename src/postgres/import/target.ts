@@ -1,0 +1,203 @@
+/**
+ * The target database. While an import is unfinished the database carries a marker, which survives
+ * a crash of tenurectl and a failover. Only a database with that marker is ever dropped or emptied.
+ */
+import { hash } from 'node:crypto';
+import { escapeIdentifier, escapeLiteral } from 'pg';
+import type { Credentials } from '../options.ts';
+import type { Connection } from './connection.ts';
+import type { Job } from './job.ts';
+
+interface Marker {
+  /** The import created the database. */
+  readonly created: boolean;
+  readonly connectionLimit: number;
+  /** Name of the source database, if the import may have closed it. */
+  readonly replicates?: string | undefined;
+}
+
+const MARKER = 'tenure.unfinished_import';
+/** The daemon and pg_rewind connect to this database, so it must stay open. */
+export const MAINTENANCE_DATABASE = 'postgres';
+
+const CATALOGS = [
+  'event_trigger',
+  'publication',
+  'foreign_server',
+  'foreign_data_wrapper',
+  'cast',
+  'language',
+];
+
+/** Top-level objects that belong neither to PostgreSQL nor to an extension. */
+const USER_OBJECTS = `
+  SELECT i.type, i.identity FROM (
+    ${CATALOGS.map((name) => `SELECT tableoid, oid FROM pg_${name} UNION ALL`).join('\n')}
+    SELECT tableoid, oid FROM pg_namespace WHERE nspname !~ '^(pg_|public$)' UNION ALL
+    SELECT classid, objid FROM pg_depend
+     WHERE refclassid = 'pg_namespace'::regclass AND refobjid = to_regnamespace('public')
+       AND deptype = 'n' AND classid <> 'pg_extension'::regclass
+  ) o (class, id), pg_identify_object(class, id, 0) i
+  WHERE id >= 16384
+    AND NOT EXISTS (SELECT FROM pg_depend
+      WHERE classid = class AND objid = id AND objsubid = 0 AND deptype IN ('e', 'i'))
+  ORDER BY i.type <> 'event trigger', i.type <> 'table', i.identity`;
+
+const DROP_KEYWORDS: Readonly<Record<string, string>> = {
+  'foreign-data wrapper': 'foreign data wrapper',
+  'statistics object': 'statistics',
+};
+
+export class Target {
+  /** Connected to the maintenance database of the leader. */
+  readonly admin: Connection;
+  readonly database: string;
+  /** Names the sessions, slot, publication and subscription. Every run for this database gets the same. */
+  readonly importName: string;
+  /** `finishing`: the marker may or may not have been removed. */
+  state: 'untouched' | 'unfinished' | 'finishing' | 'finished' = 'untouched';
+  readonly #job: Job;
+  readonly #quoted: string;
+
+  private constructor(job: Job, admin: Connection, database: string, systemId: string) {
+    this.#job = job;
+    this.admin = admin;
+    this.database = database;
+    this.#quoted = escapeIdentifier(database);
+    this.importName = `tenure_import_${hash('sha256', `${systemId}/${database}`).slice(0, 12)}`;
+  }
+
+  /** Connects to the leader and excludes other imports into the same database. */
+  static async lock(job: Job, user: Credentials, database: string): Promise<Target> {
+    const { host, port } = await job.operator.leader();
+    const admin = await job.connect({
+      side: 'target',
+      host,
+      port,
+      user,
+      database: MAINTENANCE_DATABASE,
+    });
+    if (await admin.exists('SELECT WHERE pg_is_in_recovery()'))
+      throw new Error(`the leader at ${host}:${port} is in recovery and accepts no writes`);
+    const systemId = await admin.value('SELECT system_identifier FROM pg_control_system()');
+    const target = new Target(job, admin, database, systemId);
+    const lock = 'SELECT WHERE pg_try_advisory_lock(hashtextextended($1, 0))';
+    if (!(await admin.exists(lock, [target.importName])))
+      throw new Error(`another import into database ${target.#quoted} is running`);
+    return target;
+  }
+
+  connect(): Promise<Connection> {
+    const { database, importName: applicationName } = this;
+    return this.#job.connect({ ...this.admin.endpoint, database, applicationName });
+  }
+
+  exists(): Promise<boolean> {
+    return this.admin.exists('SELECT FROM pg_database WHERE datname = $1', [this.database]);
+  }
+
+  async written(): Promise<string> {
+    const size = 'SELECT pg_size_pretty(pg_database_size($1::name))';
+    return `${await this.admin.value(size, [this.database])} written`;
+  }
+
+  async marker(): Promise<Marker | null> {
+    const [json] = await this.admin.column(
+      `SELECT option_value
+         FROM pg_db_role_setting JOIN pg_database d ON d.oid = setdatabase, pg_options_to_table(setconfig)
+        WHERE datname = $1 AND setrole = 0 AND option_name = $2`,
+      [this.database, MARKER],
+    );
+    return json === undefined ? null : (JSON.parse(json) as Marker);
+  }
+
+  async requireEmpty(): Promise<void> {
+    if (!(await this.exists())) return;
+    if ((await this.marker()) !== null)
+      throw new Error(
+        `database ${this.#quoted} holds an unfinished import; run the same command with --cleanup first`,
+      );
+    const connection = await this.connect();
+    const [object] = await connection.column(
+      `SELECT type || ' ' || identity FROM (${USER_OBJECTS}) o
+       UNION ALL SELECT 'large object ' || oid FROM pg_largeobject_metadata LIMIT 1`,
+    );
+    connection.close();
+    if (object !== undefined)
+      throw new Error(
+        `the target database ${this.#quoted} is not empty: it contains ${object}; choose another with --dbname`,
+      );
+  }
+
+  /** Creates the database if needed, marks it, and closes it to all but superusers. */
+  async begin(createOptions: string, replicates?: string): Promise<void> {
+    const created = !(await this.exists());
+    const rejection = created
+      ? await this.admin.rejection(
+          `CREATE DATABASE ${this.#quoted} TEMPLATE template0 ${createOptions}`,
+        )
+      : null;
+    if (rejection !== null)
+      throw new Error(
+        `${rejection}; to use other settings than ${createOptions}, create the empty database ${this.#quoted} yourself`,
+      );
+    const limit = 'SELECT datconnlimit FROM pg_database WHERE datname = $1';
+    const connectionLimit = Number(await this.admin.value(limit, [this.database]));
+    const marker: Marker = { created, connectionLimit, replicates };
+    this.state = 'unfinished';
+    await this.#alter(`SET ${MARKER} = ${escapeLiteral(JSON.stringify(marker))}`, 0);
+  }
+
+  /** Removes the marker and admits clients. From here on the data are the user's. */
+  async finish(connectionLimit = -1): Promise<void> {
+    const marker = await this.marker();
+    this.state = 'finishing';
+    await this.#alter(
+      `RESET ${MARKER}`,
+      marker?.created === false ? marker.connectionLimit : connectionLimit,
+    );
+    this.state = 'finished';
+  }
+
+  /** Waits until a failover to any streaming replica would keep everything committed so far. */
+  async replicated(): Promise<void> {
+    const lsn = await flushedLsn(this.admin);
+    const behind = `SELECT FROM pg_stat_replication
+      WHERE state IN ('catchup', 'streaming') AND replay_lsn IS NOT NULL AND flush_lsn < $1
+        AND pid NOT IN (SELECT pid FROM pg_stat_activity WHERE datid IS NOT NULL)`;
+    await this.#job.until(async () => !(await this.admin.exists(behind, [lsn])));
+  }
+
+  async discard(marker: Marker): Promise<void> {
+    if (marker.created) {
+      await this.admin.query(`DROP DATABASE ${this.#quoted} WITH (FORCE)`);
+      return;
+    }
+    const connection = await this.connect();
+    for (const { type, identity } of await connection.query<Record<'type' | 'identity', string>>(
+      USER_OBJECTS,
+    ))
+      await connection.query(`DROP ${DROP_KEYWORDS[type] ?? type} IF EXISTS ${identity} CASCADE`);
+    // Each large object takes a lock until the end of the transaction.
+    const unlink = 'SELECT lo_unlink(oid) FROM pg_largeobject_metadata LIMIT 500';
+    await this.#job.until(async () => (await connection.query(unlink)).length === 0, 0);
+    await this.#alter(`RESET ${MARKER}`, marker.connectionLimit);
+  }
+
+  async #alter(markerChange: string, connectionLimit: number): Promise<void> {
+    const limit =
+      this.database === MAINTENANCE_DATABASE ? [] : [`CONNECTION LIMIT ${Number(connectionLimit)}`];
+    await this.admin.query(
+      [markerChange, ...limit]
+        .map((change) => `ALTER DATABASE ${this.#quoted} ${change}`)
+        .join(';'),
+    );
+  }
+}
+
+/** A position after every commit so far. Flushes them, including those with synchronous_commit off. */
+export function flushedLsn(connection: Connection): Promise<string> {
+  return connection.value(
+    "SET LOCAL synchronous_commit = local; SELECT pg_logical_emit_message(true, 'tenure_import', '')",
+  );
+}
