@@ -15,7 +15,7 @@ const part = process.env.TENURE_TEST_PART;
 const unit: Project = {
   name: 'unit',
   include: part === 'rest' ? [] : ['test/**/*.test.ts'],
-  exclude: ['test/**/*.{real,sim,install,container}.test.ts', '**/node_modules/**'],
+  exclude: ['test/**/*.{real,sim,install,container,kubernetes}.test.ts', '**/node_modules/**'],
   maxWorkers: 3,
   testTimeout: 60_000,
   sequence: { groupOrder: 0 },
@@ -65,7 +65,18 @@ const containers: Project = {
   hookTimeout: 300_000,
 };
 
-const prepared = [install, containers].filter(({ name }) => process.argv.includes(String(name)));
+/** Needs the cluster that scripts/kubernetes/test.sh starts. Each test builds on the previous one. */
+const kubernetes: Project = {
+  name: 'kubernetes',
+  include: ['test/**/*.kubernetes.test.ts'],
+  bail: 1,
+  testTimeout: 900_000,
+  hookTimeout: 900_000,
+};
+
+const prepared = [install, containers, kubernetes].filter(({ name }) =>
+  process.argv.includes(String(name)),
+);
 
 export default defineConfig({
   cacheDir: join(tmpdir(), `tenure-vitest-${userInfo().uid}`),

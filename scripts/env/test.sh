@@ -11,6 +11,7 @@ if [ "${TENURE_TEST_PART:-}" = quick ]; then
 else
   sh scripts/env/system-packages.sh pgbackrest openssl chromium prometheus spin gcc pgloader
   sh scripts/env/system-packages.sh --optional patroni || echo "test: Patroni is not available; the migration tests are skipped" >&2
+  sh scripts/kubernetes/tools.sh helm > /dev/null || echo "test: helm is not available; the chart tests will fail" >&2
 fi
 PATH=$PWD/node_modules/.bin:$PATH
 report=${TENURE_TEST_REPORT:-}
