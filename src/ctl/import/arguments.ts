@@ -1,11 +1,11 @@
 /** The arguments and options of `tenurectl import`. No message repeats one that may hold a password. */
 import { type Command, Option } from 'commander';
 import type { ImportRequest } from '../../core/model/import.ts';
-import type { Session, Terminal } from '../session.ts';
+import { CtlError, type Session, type Terminal } from '../session.ts';
 import type { RunImport } from './command.ts';
 
 interface Commands {
-  readonly wiring: { readonly terminal: Terminal; readonly runImport: RunImport };
+  readonly wiring: { readonly terminal: Terminal; readonly runImport?: RunImport };
   on(cluster: string | undefined, work: (session: Session) => Promise<unknown>): Promise<void>;
 }
 
@@ -50,6 +50,7 @@ export function addImport(
       const [source = '', cluster] = words.toReversed();
       const problem = usageProblem(words, given);
       if (problem !== null) command.error(`error: ${problem}`);
+      if (runImport === undefined) throw new CtlError('the import command is not available');
       if (WITH_PASSWORD.test(source)) {
         // Overwrites the arguments that ps shows.
         process.title = 'tenurectl import';
