@@ -5,6 +5,8 @@ import { TENURE_VERSION } from '../base/version.ts';
 import { addBackup, type BackupCommands } from './backup.ts';
 import { type EditTools, editConfig, showConfig } from './config-commands.ts';
 import { FORMATS, type Format } from './formats.ts';
+import { addImport } from './import/arguments.ts';
+import type { RunImport } from './import/command.ts';
 import {
   flush,
   type MemberOptions,
@@ -41,6 +43,7 @@ export interface Wiring {
   readonly terminal: Terminal;
   readonly runSql: RunSql;
   readonly backup?: (globals: Globals) => Promise<BackupCommands>;
+  readonly runImport?: RunImport;
   readonly editTools: () => Promise<EditTools>;
   /** One session for each cluster; for that of the configuration when none is named. */
   readonly open: (globals: Globals, clusters: readonly string[]) => Promise<readonly Session[]>;
@@ -79,6 +82,7 @@ export async function run(args: readonly string[], wiring: Wiring): Promise<numb
     const { dcs, ...globals } = program.opts<Globals & { readonly dcs?: string }>();
     return await wiring.backup({ dcsUrl: dcs, ...globals });
   });
+  addImport(program, commands, seconds);
   addClusterRoles(program, commands);
   addSiteSwitchover(program, commands);
   for (const command of program.commands)
