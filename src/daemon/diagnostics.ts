@@ -23,6 +23,7 @@ interface Sources {
   readonly policy: Policy;
   readonly credentials: Credentials;
   readonly postgres: DiagnosticsReader;
+  readonly poolers?: () => Promise<Diagnostics['poolers']> | undefined;
 }
 
 /** Concurrent callers share one collection. Nothing is cached, so a repair shows at once. */
@@ -43,15 +44,17 @@ async function collect({
   policy,
   credentials,
   postgres,
+  poolers: readPoolers,
 }: Sources): Promise<Diagnostics> {
   const snapshot = status.snapshot();
   const { scope, name, cluster } = snapshot;
   const others = (cluster?.members ?? [])
     .filter((member) => member.name !== name)
     .flatMap((member) => upstreamOf(member) ?? []);
-  const [server, etcd] = await Promise.all([
+  const [server, etcd, poolers] = await Promise.all([
     postgres.read(others),
     inspectEtcd(credentials.tls.store, { namespace: local().namespace, scope, clock }),
+    readPoolers?.(),
   ]);
   const { rest } = credentials.access;
   return {
@@ -66,6 +69,7 @@ async function collect({
     certificates: loadedCertificates(credentials.tls, local()),
     ...server,
     etcd,
+    poolers,
   };
 }
 
@@ -80,6 +84,7 @@ function policyOf(config: Config, { settings, cluster }: Snapshot, policy: Polic
     rewindUser: rewind.username,
     database: config.postgresql.database,
     usePgRewind: settings.usePgRewind,
+    ...(settings.synchronousCrossZone && { synchronousCrossZone: true }),
     clonesWhenDiverged: settings.removeDataDirectoryOnDivergedTimelines,
     localKeys: (['use_pg_rewind', 'pg_hba', 'pg_hba_primary'] as const).filter(
       (key) => config.postgresql[key] !== undefined,

@@ -30,6 +30,7 @@ const policy = (): z.ZodType<MemberPolicy> =>
     rewindUser: z.string(),
     database: z.string(),
     usePgRewind: z.boolean(),
+    synchronousCrossZone: z.boolean().optional(),
     clonesWhenDiverged: z.boolean(),
     localKeys: names(),
     localParameters: names(),
@@ -97,7 +98,12 @@ const pooler = () =>
     waitTimeoutTooShort: z.boolean(),
     paused: names(),
     databases: z
-      .object({ sessionMode: names(), uncheckedRoute: names(), unidentified: names() })
+      .object({
+        sessionMode: names(),
+        uncheckedRoute: names(),
+        ownMinPoolSize: names(),
+        unidentified: names(),
+      })
       .nullable(),
   });
 

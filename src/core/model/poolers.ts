@@ -37,6 +37,7 @@ export interface PoolerDiagnostics {
   readonly databases: {
     readonly sessionMode: readonly string[];
     readonly uncheckedRoute: readonly string[];
+    readonly ownMinPoolSize: readonly string[];
     readonly unidentified: readonly string[];
   } | null;
 }

@@ -1,0 +1,112 @@
+/** Whether the PgBouncers in `tenure.poolers` can hold their clients during a switchover. */
+import type { PoolerDiagnostics } from '../../../core/model/poolers.ts';
+import { diagnosed, type Facts, type Finding, mayBePrimary, type Results, step } from '../facts.ts';
+import { editLocalFile } from '../remedies.ts';
+
+const MAX_LOGIN_RETRY_SECONDS = 1;
+
+export function hasPoolers({ members }: Facts): boolean {
+  return members.some(({ diagnostics }) => diagnostics.known && diagnostics.value.poolers?.length);
+}
+
+export function* checkPoolers(facts: Facts): Results {
+  for (const { name, poolers = [] } of yield* diagnosed(facts)) {
+    const cannotPause = (id: string, problem: string, change: string): Finding => ({
+      id,
+      severity: 'warning',
+      member: name,
+      problem,
+      impact: 'A switchover from this member disconnects the clients of the pooler.',
+      remedy: [editLocalFile(facts, name, change)],
+    });
+    if (poolers.length === 0 && mayBePrimary(facts, name))
+      yield cannotPause(
+        'poolers.not-configured',
+        'Other members have tenure.poolers, but this one does not.',
+        'set tenure.poolers as on the other members',
+      );
+    for (const { address, result } of poolers) {
+      if (!result.known) {
+        yield cannotPause(
+          'poolers.unreachable',
+          `The admin console of ${address} cannot be used: ${result.why}.`,
+          'correct the URL or password in tenure.poolers if PgBouncer is running',
+        );
+        continue;
+      }
+      if (!result.value.admin)
+        yield cannotPause(
+          'poolers.not-admin',
+          `The user for ${address} is not allowed to run PAUSE.`,
+          "put a user from PgBouncer's admin_users into tenure.poolers",
+        );
+      yield* checkPooler(address, result.value);
+    }
+  }
+}
+
+function* checkPooler(address: string, pooler: PoolerDiagnostics): Results {
+  const {
+    sessionMode = [],
+    uncheckedRoute = [],
+    ownMinPoolSize = [],
+    unidentified = [],
+  } = pooler.databases ?? {};
+  const warning = (id: string, problem: string, impact: string, remedy: string): Finding => ({
+    id,
+    severity: 'warning',
+    member: null,
+    problem: `On pooler ${address}, ${problem}.`,
+    impact,
+    remedy: [step(remedy)],
+  });
+  if (pooler.paused.length > 0)
+    yield warning(
+      'poolers.paused',
+      `these databases are paused: ${pooler.paused.join(', ')}`,
+      'Their clients wait. Tenure resumes only what it has paused itself.',
+      'Unless a switchover or maintenance is in progress, run RESUME for each on the admin console',
+    );
+  if (pooler.loginRetrySeconds > MAX_LOGIN_RETRY_SECONDS)
+    yield warning(
+      'poolers.login-retry',
+      `server_login_retry is ${pooler.loginRetrySeconds} s`,
+      'After a failover, PgBouncer rejects clients for up to that long.',
+      'Set server_login_retry = 0.1 in pgbouncer.ini and reload PgBouncer',
+    );
+  if (pooler.waitTimeoutTooShort)
+    yield warning(
+      'poolers.wait-timeout',
+      'query_wait_timeout is shorter than the longest pause',
+      'PgBouncer disconnects waiting clients during a slow switchover.',
+      'Raise query_wait_timeout above tenure.pooler_drain_timeout plus tenure.pooler_pause_timeout',
+    );
+  if (sessionMode.length > 0)
+    yield warning(
+      'poolers.session-mode',
+      `these databases use session pooling: ${sessionMode.join(', ')}`,
+      'A switchover waits for tenure.pooler_drain_timeout and then disconnects their clients.',
+      'Set pool_mode = transaction if the applications allow it',
+    );
+  if (uncheckedRoute.length > 0)
+    yield warning(
+      'poolers.route-unchecked',
+      `the primary's daemon cannot check the route of ${uncheckedRoute.join(', ')}`,
+      'The pause lasts tenure.pooler_route_delay longer, and clients fail if the route is slower.',
+      'Add a database named tenure_probe with the same host and port to pgbouncer.ini',
+    );
+  if (ownMinPoolSize.length > 0)
+    yield warning(
+      'poolers.min-pool-size',
+      `these databases have their own min_pool_size: ${ownMinPoolSize.join(', ')}`,
+      'After a pause, PgBouncer rejects new queries until it has a server connection.',
+      'Move min_pool_size to the [pgbouncer] section, or remove it',
+    );
+  if (unidentified.length > 0)
+    yield warning(
+      'poolers.unidentified',
+      `no server connection shows which cluster these databases belong to: ${unidentified.join(', ')}`,
+      'They are not paused, so a client that becomes active during a switchover gets an error.',
+      "Name this cluster's databases with ?database= in tenure.poolers",
+    );
+}

@@ -1,0 +1,110 @@
+/**
+ * Selects the databases of a pooler that lead to the local primary. A route's address does not say
+ * where it leads, so the pooler's server connections are looked up in pg_stat_activity.
+ */
+import type { RouteCheck } from '../core/model/poolers.ts';
+import type { Row } from '../postgres/sql/session.ts';
+import type { Context } from './context.ts';
+import { addressOf } from './endpoints.ts';
+import type { Database, PgBouncer } from './pgbouncer.ts';
+import { isProbe, leadsToPrimary } from './route-check.ts';
+
+/** The databases of a pooler that have the same host and port. */
+export interface Route {
+  readonly address: string;
+  readonly databases: readonly string[];
+  readonly check: RouteCheck;
+}
+
+export interface Discovery {
+  readonly routes: readonly Route[];
+  /** Databases whose route may or may not lead here. */
+  readonly unidentified: readonly string[];
+}
+
+export interface Connections {
+  /** Rows of SHOW SERVERS. */
+  readonly servers: readonly Row[];
+  readonly backends: readonly Row[];
+}
+
+/** @param pausedBefore whether a member has paused the route with this address in an earlier move */
+export async function discover(
+  context: Context,
+  pooler: PgBouncer,
+  pausedBefore: (address: string) => boolean,
+): Promise<Discovery> {
+  const named = pooler.endpoint.url.databases;
+  const all = (await pooler.databases()).filter(
+    ({ name }) => named.length === 0 || named.includes(name),
+  );
+  const connections = named.length === 0 ? await readConnections(context, pooler) : null;
+  const routes: Route[] = [];
+  const unidentified: string[] = [];
+  await Promise.all(
+    [...Map.groupBy(all, addressOf)].map(async ([address, group]) => {
+      const databases = group.filter((one) => !isProbe(one)).map(({ name }) => name);
+      if (databases[0] === undefined) return;
+      const ours =
+        connections === null ||
+        (leadsHere(group, connections) ??
+          (pausedBefore(address) || (await identifyIdle(context, pooler, group))));
+      if (ours === null) unidentified.push(...databases);
+      // The superuser's password must not reach a server of another cluster.
+      if (!ours) return;
+      const check = await chooseCheck(context, pooler, databases[0]);
+      if (check !== null) routes.push({ address, databases, check });
+    }),
+  );
+  return { routes, unidentified };
+}
+
+/** Whether all server connections of the databases end at the local server. Null: they have none. */
+export function leadsHere(
+  databases: readonly Pick<Database, 'name' | 'dbname'>[],
+  { servers, backends }: Connections,
+): boolean | null {
+  const byPid = new Map(backends.map((backend) => [backend.pid, backend]));
+  const dbnames = new Map(databases.map(({ name, dbname }) => [name, dbname]));
+  const own = servers.filter(
+    ({ database, state }) => dbnames.has(database ?? '') && state !== 'new',
+  );
+  if (own.length === 0) return null;
+  return own.every(({ remote_pid: pid, user, database }) => {
+    const backend = byPid.get(pid);
+    return backend?.usename === user && backend?.datname === dbnames.get(database ?? '');
+  });
+}
+
+/** Leaves out the server connections that opened or closed while PostgreSQL was queried. */
+async function readConnections(context: Context, pooler: PgBouncer): Promise<Connections> {
+  const idOf = ({ ptr, remote_pid: pid }: Row): string => `${ptr} ${pid}`;
+  const before = await pooler.show('SERVERS');
+  const backends = await context.backends();
+  const after = new Set((await pooler.show('SERVERS')).map(idOf));
+  return { backends, servers: before.filter((server) => after.has(idOf(server))) };
+}
+
+/** Makes the pooler open a server connection, which works if PostgreSQL knows the admin user. */
+async function identifyIdle(
+  context: Context,
+  pooler: PgBouncer,
+  group: readonly Database[],
+): Promise<boolean | null> {
+  const open = group.find(isProbe) ?? group.find(({ paused }) => !paused);
+  if (open !== undefined) await pooler.queryThrough(open.name, 'SELECT 1').catch(() => undefined);
+  return leadsHere(group, await readConnections(context, pooler));
+}
+
+/** The first check that works now. Null: the route also leads to other servers. */
+async function chooseCheck(
+  context: Context,
+  pooler: PgBouncer,
+  database: string,
+): Promise<RouteCheck | null> {
+  for (const check of ['probe', 'direct'] as const) {
+    const leads = await leadsToPrimary(context, pooler, database, check).catch(() => null);
+    if (leads !== null) return leads ? check : null;
+  }
+  return 'delay';
+}

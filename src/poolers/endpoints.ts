@@ -1,0 +1,49 @@
+/** Resolves the configured URLs to PgBouncer processes: one for each address of a host name. */
+import type { LookupFunction } from 'node:net';
+import { attempt } from '../base/attempt.ts';
+import type { Clock } from '../base/clock.ts';
+import { sharedLookup } from '../base/net/dns.ts';
+import type { PoolerUrl } from '../config/schema/poolers.ts';
+import type { PoolerReport } from '../core/model/poolers.ts';
+import { COMMAND_MS, type Endpoint } from './pgbouncer.ts';
+
+const systemLookup = sharedLookup();
+
+export async function resolveEndpoints(
+  clock: Clock,
+  urls: readonly PoolerUrl[],
+  lookup: LookupFunction = systemLookup,
+): Promise<PoolerReport<Endpoint>[]> {
+  const resolved = await Promise.all(
+    urls.map(async (url): Promise<PoolerReport<Endpoint>[]> => {
+      const hosts = await attempt(clock, COMMAND_MS, 'DNS', addressesOf(url.host, lookup));
+      if (!hosts.known) return [{ address: addressOf(url), result: hosts }];
+      return hosts.value.map((host) => {
+        const address = addressOf({ host, port: url.port });
+        return { address, result: { known: true, value: { url, host, address } } };
+      });
+    }),
+  );
+  return [...new Map(resolved.flat().map((one) => [one.address, one])).values()];
+}
+
+export function addressOf({ host, port }: Pick<PoolerUrl, 'host' | 'port'>): string {
+  return `${host.includes(':') ? `[${host}]` : host}:${port}`;
+}
+
+/** Whether the host means another server on each machine. */
+export function isLocal(host: string): boolean {
+  return /^(\/|127\.|::1$|localhost$)/.test(host);
+}
+
+function addressesOf(host: string, lookup: LookupFunction): Promise<string[]> {
+  if (host.startsWith('/')) return Promise.resolve([host]);
+  return new Promise((resolve, reject) => {
+    lookup(host, { all: true }, (error, found) => {
+      if (error !== null || !Array.isArray(found)) return reject(error);
+      // A host with both families runs one pooler, not two.
+      const ipv4 = found.filter(({ family }) => family === 4);
+      resolve((ipv4.length > 0 ? ipv4 : found).map(({ address }) => address));
+    });
+  });
+}

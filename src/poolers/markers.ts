@@ -1,0 +1,150 @@
+/**
+ * The keys under `tenure/poolers/`: one for each paused pooler, written before PAUSE and deleted
+ * after RESUME. They have no lease, because they must outlive their writer.
+ */
+import { z } from 'zod';
+import type { Clock } from '../base/clock.ts';
+import { parseJson } from '../core/model/input-limits.ts';
+import { ROUTE_CHECKS } from '../core/model/poolers.ts';
+import type { Change, Compare, KeyValueStore, Operation } from '../store/keyvalue.ts';
+import type { Route } from './discovery.ts';
+
+/** A shorter timeout would count against an etcd endpoint that the HA loop also uses. */
+const CALL = { timeoutMs: 10_000 };
+const REREAD_MS = 1000;
+const REMEMBERED_ROUTES = 1000;
+
+export interface PausePlan {
+  readonly routes: readonly Route[];
+  /** The pooler's setting. It is 0 during the pause, because it starts logins even in a paused database. */
+  readonly minPoolSize: number;
+}
+
+export interface Marker extends PausePlan {
+  /** The member that is to resume the pooler. */
+  readonly member: string;
+  readonly pooler: string;
+  /** The host name of the machine, if `pooler` is a loopback address or a socket. */
+  readonly machine: string | null;
+}
+
+export interface StoredMarker {
+  readonly key: string;
+  readonly marker: Marker;
+  readonly modRevision: number;
+  /** When this daemon first saw this revision, monotonic ms. */
+  readonly seenAt: number;
+}
+
+const schema: z.ZodType<Marker> = z.object({
+  member: z.string(),
+  pooler: z.string(),
+  machine: z.string().nullable(),
+  minPoolSize: z.int().nonnegative(),
+  routes: z.array(
+    z.object({ address: z.string(), databases: z.array(z.string()), check: z.enum(ROUTE_CHECKS) }),
+  ),
+});
+
+export type MarkerStore = Pick<KeyValueStore, 'range' | 'transact' | 'watch'>;
+
+export class Markers {
+  readonly #store: MarkerStore;
+  readonly #prefix: string;
+  readonly #clock: Clock;
+  readonly #stored = new Map<string, StoredMarker>();
+  readonly #routes = new Set<string>();
+  #onMarker: () => void = () => undefined;
+
+  constructor(store: MarkerStore, prefix: string, clock: Clock) {
+    this.#store = store;
+    this.#prefix = prefix;
+    this.#clock = clock;
+  }
+
+  /** Keeps {@link all} current until `signal`. */
+  watch(onMarker: () => void, signal: AbortSignal): void {
+    this.#onMarker = onMarker;
+    let gaps = 0;
+    const catchUp = async (gap: number): Promise<void> => {
+      while (gap === gaps && !signal.aborted) {
+        if (await this.read().catch(() => null)) return;
+        await this.#clock.wait(REREAD_MS, signal);
+      }
+    };
+    const watch = this.#store.watch(
+      this.#prefix,
+      (changes) => {
+        for (const change of changes) this.#apply(change);
+      },
+      () => void catchUp(++gaps),
+    );
+    signal.addEventListener('abort', () => watch.stop());
+  }
+
+  /** As last seen, so that a pooler can be resumed while etcd is unreachable. */
+  all(): StoredMarker[] {
+    return [...this.#stored.values()];
+  }
+
+  async read(): Promise<StoredMarker[]> {
+    const before = this.all();
+    const { kvs } = await this.#store.range(this.#prefix, CALL);
+    for (const { key } of before) if (!kvs.some((kv) => kv.key === key)) this.#stored.delete(key);
+    for (const kv of kvs) this.#apply(kv);
+    return this.all();
+  }
+
+  /** Whether a marker has named this route since the daemon started. */
+  hasNamed(pooler: string, route: string): boolean {
+    return this.#routes.has(`${pooler} ${route}`);
+  }
+
+  newKey(): string {
+    return `${this.#prefix}${crypto.randomUUID()}`;
+  }
+
+  /** False: the key is not at `modRevision`, which is 0 for a new one. */
+  write(key: string, marker: Marker, modRevision: number): Promise<boolean> {
+    return this.#transact([{ key, modRevision }], { put: key, value: JSON.stringify(marker) });
+  }
+
+  /** Shows that the member is still at work. False: another member has taken over. */
+  refresh(key: string, marker: Marker): Promise<boolean> {
+    const value = JSON.stringify(marker);
+    return this.#transact([{ key, value }], { put: key, value });
+  }
+
+  async remove(key: string): Promise<void> {
+    await this.#transact([], { delete: key });
+    this.#stored.delete(key);
+  }
+
+  async #transact(compare: readonly Compare[], operation: Operation): Promise<boolean> {
+    const { succeeded, revision } = await this.#store.transact(compare, [operation], [], CALL);
+    if (succeeded && 'put' in operation)
+      this.#apply({ key: operation.put, value: operation.value, modRevision: revision });
+    return succeeded;
+  }
+
+  #apply({ key, value, modRevision }: Change): void {
+    if (this.#stored.get(key)?.modRevision === modRevision) return;
+    const marker = value === null ? null : decode(value);
+    if (marker === null) {
+      this.#stored.delete(key);
+      return;
+    }
+    this.#stored.set(key, { key, marker, modRevision, seenAt: this.#clock.now() });
+    if (this.#routes.size >= REMEMBERED_ROUTES) this.#routes.clear();
+    for (const { address } of marker.routes) this.#routes.add(`${marker.pooler} ${address}`);
+    this.#onMarker();
+  }
+}
+
+function decode(value: string): Marker | null {
+  try {
+    return schema.parse(parseJson(value));
+  } catch {
+    return null;
+  }
+}

@@ -1,0 +1,164 @@
+/** The pause of one pooler while this daemon is responsible for it and refreshes its marker. */
+import { hostname } from 'node:os';
+import { attempt } from '../base/attempt.ts';
+import { TimeoutError } from '../base/clock.ts';
+import { messageOf } from '../base/errors.ts';
+import type { Context } from './context.ts';
+import type { Route } from './discovery.ts';
+import { isLocal } from './endpoints.ts';
+import type { Marker, Markers, PausePlan } from './markers.ts';
+import { COMMAND_MS, type Endpoint, type PgBouncer } from './pgbouncer.ts';
+import { leadsToPrimary, poll } from './route-check.ts';
+import { retryLogins } from './server-logins.ts';
+
+const REFRESH_MS = 500;
+/** Any member may take over a marker that has not been refreshed for this long, ms. */
+export const ABANDONED_MS = 3000;
+
+const machineOf = ({ host }: Endpoint): string | null => (isLocal(host) ? hostname() : null);
+
+export function isAbout({ pooler, machine }: Marker, endpoint: Endpoint): boolean {
+  return pooler === endpoint.address && machine === machineOf(endpoint);
+}
+
+export class Pause {
+  readonly key: string;
+  readonly pooler: PgBouncer;
+  readonly #context: Context;
+  readonly #markers: Markers;
+  readonly #marker: Marker;
+  readonly #ended = new AbortController();
+  #since: number;
+  #refreshedAt: number;
+  #takenOver = false;
+  /** PAUSE may have reached the pooler after another member took over and resumed it. */
+  #pausedLate = false;
+
+  constructor(
+    context: Context,
+    markers: Markers,
+    pooler: PgBouncer,
+    plan: PausePlan,
+    key: string = markers.newKey(),
+  ) {
+    const { endpoint } = pooler;
+    this.key = key;
+    this.pooler = pooler;
+    this.#context = context;
+    this.#markers = markers;
+    const member = context.status.snapshot().name;
+    this.#marker = { ...plan, member, pooler: endpoint.address, machine: machineOf(endpoint) };
+    this.#since = context.clock.now();
+    this.#refreshedAt = this.#since;
+  }
+
+  /**
+   * Writes the marker over `modRevision`. False: another member was first.
+   * @throws Error etcd did not confirm the write
+   */
+  async claim(modRevision: number): Promise<boolean> {
+    const writing = this.#markers.write(this.key, this.#marker, modRevision);
+    const written = await attempt(this.#context.clock, COMMAND_MS, 'etcd', writing);
+    if (!written.known) throw new Error(`could not record the pause (${written.why})`);
+    if (written.value) void this.#keepFresh();
+    return written.value;
+  }
+
+  /** Sends PAUSE and waits for open transactions. Never rejects. */
+  async drain(signal: AbortSignal): Promise<void> {
+    const { clock, log, settings } = this.#context;
+    const { pooler, routes, minPoolSize } = this.#marker;
+    const names = routes.flatMap(({ databases }) => databases);
+    this.#since = clock.now();
+    try {
+      if (minPoolSize > 0) await this.pooler.set('min_pool_size', 0);
+      await this.pooler.pause(names, settings().drainTimeoutMs, signal, () => {
+        this.#pausedLate ||= this.#isOverdue();
+      });
+      log('info', `paused ${names.join(', ')} on pooler ${pooler}`, {
+        event: 'pooler.paused',
+        duration_ms: Math.round(clock.now() - this.#since),
+      });
+    } catch (error) {
+      const why = signal.aborted
+        ? 'the operation was cancelled'
+        : error instanceof TimeoutError
+          ? 'tenure.pooler_drain_timeout has passed; clients that still hold a server connection will be disconnected'
+          : messageOf(error);
+      log('warning', `PAUSE did not complete on pooler ${pooler}: ${why}`, {
+        event: 'pooler.failed',
+      });
+    }
+  }
+
+  /**
+   * Resumes each route when it leads to the primary, or on `deadline`.
+   * @returns false if another member has taken over
+   * @throws Error the pooler may still be paused
+   */
+  async resume(deadline: AbortSignal): Promise<boolean> {
+    const routes = this.#marker.routes.map((route) => this.#resumeRoute(route, deadline));
+    await Promise.allSettled(routes).finally(() => this.#ended.abort());
+    await Promise.all(routes);
+    const { minPoolSize } = this.#marker;
+    if (minPoolSize > 0 && (await this.pooler.config()).min_pool_size === '0')
+      await this.pooler.set('min_pool_size', minPoolSize);
+    if (this.#takenOver)
+      this.#context.log('info', `another member has taken over pooler ${this.#marker.pooler}`);
+    return !this.#takenOver;
+  }
+
+  async #resumeRoute(route: Route, deadline: AbortSignal): Promise<void> {
+    const { clock, log } = this.#context;
+    const ready = await this.#waitForRoute(route, deadline);
+    // After a freeze of this daemon, the pooler may be paused for another reason.
+    if (this.#isOverdue()) await this.#refresh();
+    if (this.#takenOver && !this.#pausedLate) return;
+    await this.pooler.resume(route.databases);
+    await retryLogins(this.pooler, route.databases);
+    const text = `resumed ${route.databases.join(', ')} on pooler ${this.#marker.pooler}`;
+    log(
+      ready ? 'info' : 'warning',
+      ready ? text : `${text}, although ${route.address} did not lead to a primary in time`,
+      { event: 'pooler.resumed', duration_ms: Math.round(clock.now() - this.#since) },
+    );
+  }
+
+  async #waitForRoute({ check, databases }: Route, deadline: AbortSignal): Promise<boolean> {
+    const context = this.#context;
+    if (check === 'delay') {
+      await context.clock.wait(context.settings().routeDelayMs, deadline);
+      return !deadline.aborted;
+    }
+    return poll(context, AbortSignal.any([deadline, this.#ended.signal]), () =>
+      leadsToPrimary(context, this.pooler, databases[0] ?? '', check),
+    );
+  }
+
+  #isOverdue(): boolean {
+    return this.#context.clock.now() - this.#refreshedAt >= ABANDONED_MS;
+  }
+
+  async #keepFresh(): Promise<void> {
+    const { signal } = this.#ended;
+    for (;;) {
+      await this.#context.clock.wait(REFRESH_MS, signal);
+      if (signal.aborted) return;
+      await this.#refresh();
+    }
+  }
+
+  async #refresh(): Promise<void> {
+    const { clock } = this.#context;
+    const sentAt = clock.now();
+    const refreshing = this.#markers.refresh(this.key, this.#marker);
+    const held = await attempt(clock, COMMAND_MS, 'etcd', refreshing);
+    if (!held.known) return;
+    // A marker that is lost before it was overdue was deleted by hand, and no other member resumes.
+    if (held.value || !this.#isOverdue()) this.#refreshedAt = sentAt;
+    else {
+      this.#takenOver = true;
+      this.#ended.abort();
+    }
+  }
+}

@@ -1,0 +1,169 @@
+/** One PgBouncer process and the commands of its admin console. */
+import { readFile } from 'node:fs/promises';
+import { type Clock, TimeoutError } from '../base/clock.ts';
+import type { PoolerUrl } from '../config/schema/poolers.ts';
+import type { Pool } from '../core/model/poolers.ts';
+import { clientConfig } from '../postgres/sql/connect.ts';
+import { PoolerConnection } from '../postgres/sql/pooler-connection.ts';
+import type { Row } from '../postgres/sql/session.ts';
+
+/** For a login and a command that does not wait for clients, ms. */
+export const COMMAND_MS = 2000;
+const CONSOLE = 'pgbouncer';
+/** PAUSE takes one database and blocks its connection, so several connections are used. */
+const MAX_PAUSE_CONNECTIONS = 16;
+
+export interface Endpoint {
+  readonly url: PoolerUrl;
+  /** One IP address of the URL's host, or its socket directory. */
+  readonly host: string;
+  /** host:port */
+  readonly address: string;
+}
+
+export interface Database {
+  readonly name: string;
+  /** Its name in PostgreSQL. */
+  readonly dbname: string;
+  readonly host: string;
+  readonly port: number;
+  readonly paused: boolean;
+  readonly minPoolSize: number;
+}
+
+export class PgBouncer {
+  readonly endpoint: Endpoint;
+  readonly #clock: Clock;
+  readonly #console: PoolerConnection;
+
+  constructor(clock: Clock, endpoint: Endpoint) {
+    this.#clock = clock;
+    this.endpoint = endpoint;
+    this.#console = this.#connection(CONSOLE);
+  }
+
+  show(what: 'CONFIG' | 'DATABASES' | 'POOLS' | 'SERVERS'): Promise<Row[]> {
+    return this.#console.query(`SHOW ${what}`, COMMAND_MS);
+  }
+
+  async config(): Promise<Row> {
+    return Object.fromEntries((await this.show('CONFIG')).map(({ key, value }) => [key, value]));
+  }
+
+  async set(key: 'min_pool_size' | 'server_login_retry', value: number): Promise<void> {
+    await this.#console.query(`SET ${key} = '${value}'`, COMMAND_MS);
+  }
+
+  async databases(): Promise<Database[]> {
+    const rows = await this.show('DATABASES');
+    return rows
+      .filter(({ name }) => name !== CONSOLE)
+      .map((row) => ({
+        name: row.name ?? '',
+        dbname: row.database ?? '',
+        host: row.host ?? '',
+        port: Number(row.port),
+        paused: row.paused === '1',
+        minPoolSize: Number(row.min_pool_size),
+      }));
+  }
+
+  /** The names of the databases that are paused. */
+  async paused(): Promise<string[]> {
+    return (await this.databases()).filter(({ paused }) => paused).map(({ name }) => name);
+  }
+
+  /** Only those of the URL's databases, if it names any. */
+  async pools(): Promise<Pool[]> {
+    const { databases } = this.endpoint.url;
+    const paused = await this.paused();
+    const pools = (await this.show('POOLS')).map((row) => ({
+      database: row.database ?? '',
+      user: row.user ?? '',
+      mode: row.pool_mode ?? '',
+      paused: paused.includes(row.database ?? ''),
+      clientsActive: Number(row.cl_active),
+      clientsWaiting: Number(row.cl_waiting),
+      serversActive: Number(row.sv_active),
+      serversIdle: Number(row.sv_idle) + Number(row.sv_used),
+      maxWaitSeconds: Number(row.maxwait) + Number(row.maxwait_us) / 1e6,
+    }));
+    return pools.filter(({ database }) =>
+      databases.length === 0 ? database !== CONSOLE : databases.includes(database),
+    );
+  }
+
+  /**
+   * Waits until the databases have no server connections. No PAUSE is sent after this has settled.
+   * @throws TimeoutError some are still in use; the databases stay paused
+   */
+  async pause(
+    names: readonly string[],
+    timeoutMs: number,
+    signal: AbortSignal,
+    onSend: () => void,
+  ): Promise<void> {
+    signal.throwIfAborted();
+    const deadline = this.#clock.now() + timeoutMs;
+    const connections = names.slice(0, MAX_PAUSE_CONNECTIONS).map(() => this.#connection(CONSOLE));
+    const close = (): void => {
+      for (const connection of connections) connection.close();
+    };
+    signal.addEventListener('abort', close);
+    const queue = names.values();
+    const results = await Promise.allSettled(
+      connections.map(async (connection) => {
+        for (const name of queue) {
+          const leftMs = deadline - this.#clock.now();
+          if (leftMs <= 0) throw new TimeoutError(`no time is left to pause ${name}`);
+          await connection.query(`PAUSE ${quoted(name)}`, leftMs, onSend);
+        }
+      }),
+    );
+    signal.removeEventListener('abort', close);
+    close();
+    for (const result of results) if (result.status === 'rejected') throw result.reason;
+  }
+
+  /** Skips those that are not paused. */
+  async resume(names: readonly string[]): Promise<void> {
+    for (const name of await this.paused())
+      if (names.includes(name)) await this.#console.query(`RESUME ${quoted(name)}`, COMMAND_MS);
+  }
+
+  async reconnect(name: string): Promise<void> {
+    await this.#console.query(`RECONNECT ${quoted(name)}`, COMMAND_MS);
+  }
+
+  /** Runs a query as a client of the pooler. */
+  queryThrough(database: string, sql: string): Promise<Row[]> {
+    const connection = this.#connection(database);
+    return connection.query(sql, COMMAND_MS).finally(() => connection.close());
+  }
+
+  close(): void {
+    this.#console.close();
+  }
+
+  #connection(database: string): PoolerConnection {
+    const { url, host } = this.endpoint;
+    return new PoolerConnection(this.#clock, async () => ({
+      // The certificate is checked against the name in the URL.
+      ...clientConfig(url, url.user, database),
+      host,
+      // A function keeps pg from sending PGPASSWORD, which is meant for PostgreSQL.
+      password: (await passwordOf(url)) || missingPassword,
+    }));
+  }
+}
+
+async function passwordOf({ user, passwordFile }: PoolerUrl): Promise<string | undefined> {
+  if (passwordFile === null) return user.password;
+  return (await readFile(passwordFile, 'utf8')).replace(/\r?\n$/, '');
+}
+
+function missingPassword(): never {
+  throw new Error('PgBouncer requires a password; set tenure.pooler_password');
+}
+
+const quoted = (name: string): string => `"${name.replaceAll('"', '""')}"`;

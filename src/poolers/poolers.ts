@@ -1,0 +1,162 @@
+/** Pauses all configured poolers around a planned stop of the primary, and reports on them. */
+import { attempt } from '../base/attempt.ts';
+import { within } from '../base/clock.ts';
+import { messageOf } from '../base/errors.ts';
+import type { Pool, PoolerDiagnostics, PoolerReport } from '../core/model/poolers.ts';
+import { SharedRead } from '../monitor/shared-read.ts';
+import type { Context } from './context.ts';
+import { diagnose } from './diagnostics.ts';
+import { type Discovery, discover } from './discovery.ts';
+import { resolveEndpoints } from './endpoints.ts';
+import { type MarkerStore, Markers, type PausePlan } from './markers.ts';
+import { isAbout, Pause } from './pause.ts';
+import { COMMAND_MS, type Endpoint, PgBouncer } from './pgbouncer.ts';
+import { Recovery } from './recovery.ts';
+import { poll, waitForPrimary } from './route-check.ts';
+import { noLoginInProgress } from './server-logins.ts';
+
+/** For all that precedes PAUSE on one pooler, ms. Clients are served meanwhile. */
+const PREPARE_MS = 10_000;
+/** For the previous move to resume a pooler, ms. */
+const PREVIOUS_PAUSE_MS = 5000;
+/** For a growing pool to finish its server logins, ms. */
+const LOGINS_MS = 1000;
+const DIAGNOSE_MS = 5000;
+const CACHE_MS = 950;
+
+export class Poolers {
+  readonly #context: Context;
+  readonly #markers: Markers;
+  readonly #recovery: Recovery;
+  readonly #pools: SharedRead<PoolerReport<Pool[]>[]>;
+  readonly #closed = new AbortController();
+  readonly #moves = new Set<Promise<void>>();
+
+  /** @param prefix of the markers in etcd */
+  constructor(context: Context, store: MarkerStore, prefix: string) {
+    this.#context = context;
+    this.#markers = new Markers(store, prefix, context.clock);
+    this.#recovery = new Recovery(context, this.#markers, this.#closed.signal);
+    this.#recovery.start();
+    const read = (): Promise<PoolerReport<Pool[]>[]> =>
+      this.#report(COMMAND_MS, (pooler) => pooler.pools());
+    this.#pools = new SharedRead(context.clock, CACHE_MS, read, () => '');
+  }
+
+  /**
+   * Returns when the poolers are paused, their time is up or `signal` aborts. Never rejects.
+   * @param over resolves when the next primary to be found is the one to resume on
+   */
+  pause(over: Promise<void>, signal: AbortSignal): Promise<void> {
+    if (signal.aborted) return Promise.resolve();
+    return new Promise((proceed) => {
+      signal.addEventListener('abort', () => proceed());
+      const move = this.#move(over, signal, proceed).finally(() => this.#moves.delete(move));
+      this.#moves.add(move);
+    });
+  }
+
+  pools(): Promise<PoolerReport<Pool[]>[]> {
+    return this.#pools.get();
+  }
+
+  diagnostics(): Promise<PoolerReport<PoolerDiagnostics>[]> {
+    const { status, settings } = this.#context;
+    const primary = status.snapshot().role === 'primary';
+    return this.#report(DIAGNOSE_MS, async (pooler) =>
+      diagnose(pooler, settings(), primary ? await this.#discover(pooler) : null),
+    );
+  }
+
+  /** Waits until the poolers that this daemon has paused are resumed. */
+  async close(): Promise<void> {
+    await Promise.all(this.#moves);
+    this.#closed.abort();
+  }
+
+  async #move(over: Promise<void>, signal: AbortSignal, onDrained: () => void): Promise<void> {
+    const { clock, settings } = this.#context;
+    const endpoints = await resolveEndpoints(clock, settings().urls);
+    // All are prepared first, so that an unreachable pooler does not lengthen the pause of the others.
+    const pauses = (await Promise.all(endpoints.map((one) => this.#prepare(one)))).flat();
+    await Promise.all(pauses.map((pause) => pause.drain(signal)));
+    onDrained();
+    if (pauses.length === 0) return;
+    const deadline = new AbortController();
+    const expired = clock
+      .wait(settings().pauseTimeoutMs, deadline.signal)
+      .then(() => deadline.abort());
+    await Promise.race([over, expired]);
+    await waitForPrimary(this.#context, deadline.signal);
+    await Promise.all(pauses.map((pause) => this.#recovery.finish(pause, deadline.signal)));
+    deadline.abort();
+  }
+
+  /** Empty: the pooler is not to be paused. */
+  async #prepare({ address, result }: PoolerReport<Endpoint>): Promise<Pause[]> {
+    const { clock, log } = this.#context;
+    let pooler: PgBouncer | undefined;
+    try {
+      if (!result.known) throw new Error(result.why);
+      pooler = new PgBouncer(clock, result.value);
+      const plan = await within(clock, PREPARE_MS, 'its databases', this.#plan(pooler));
+      const pause = new Pause(this.#context, this.#markers, pooler, plan);
+      if (plan.routes.length > 0 && (await pause.claim(0))) return [pause];
+      log('info', `pooler ${address} has no active database that leads to this primary`);
+    } catch (error) {
+      log('warning', `continuing without pausing pooler ${address}: ${messageOf(error)}`, {
+        event: 'pooler.failed',
+      });
+    }
+    pooler?.close();
+    return [];
+  }
+
+  async #plan(pooler: PgBouncer): Promise<PausePlan> {
+    const { endpoint } = pooler;
+    // Otherwise the previous move's pause would pass for an operator's, and end during this move.
+    await poll(this.#context, AbortSignal.timeout(PREVIOUS_PAUSE_MS), async () =>
+      this.#markers.all().every(({ marker }) => !isAbout(marker, endpoint)),
+    );
+    const { routes, unidentified } = await this.#discover(pooler);
+    const minPoolSize = Number((await pooler.config()).min_pool_size);
+    const ours = routes.flatMap(({ databases }) => databases);
+    await poll(this.#context, AbortSignal.timeout(LOGINS_MS), () =>
+      noLoginInProgress(pooler, ours),
+    );
+    const paused = await pooler.paused();
+    const active = (names: readonly string[]): string[] =>
+      names.filter((name) => !paused.includes(name));
+    if (active(unidentified).length > 0)
+      this.#context.log(
+        'info',
+        `not pausing ${active(unidentified).join(', ')} on pooler ${endpoint.address}: no server connection shows which cluster they belong to`,
+      );
+    const toPause = routes
+      .map((route) => ({ ...route, databases: active(route.databases) }))
+      .filter(({ databases }) => databases.length > 0);
+    return { routes: toPause, minPoolSize };
+  }
+
+  #discover(pooler: PgBouncer): Promise<Discovery> {
+    const { address } = pooler.endpoint;
+    return discover(this.#context, pooler, (route) => this.#markers.hasNamed(address, route));
+  }
+
+  async #report<T>(
+    timeoutMs: number,
+    read: (pooler: PgBouncer) => Promise<T>,
+  ): Promise<PoolerReport<T>[]> {
+    const { clock, settings } = this.#context;
+    const endpoints = await resolveEndpoints(clock, settings().urls);
+    return Promise.all(
+      endpoints.map(async ({ address, result: endpoint }) => {
+        if (!endpoint.known) return { address, result: endpoint };
+        const pooler = new PgBouncer(clock, endpoint.value);
+        const result = await attempt(clock, timeoutMs, 'PgBouncer', read(pooler));
+        pooler.close();
+        return { address, result };
+      }),
+    );
+  }
+}

@@ -1,0 +1,114 @@
+/** Resumes the poolers whose marker nobody refreshes: the daemon died or froze, or its RESUME failed. */
+import { attempt } from '../base/attempt.ts';
+import { messageOf } from '../base/errors.ts';
+import type { Context } from './context.ts';
+import { resolveEndpoints } from './endpoints.ts';
+import type { Markers, StoredMarker } from './markers.ts';
+import { ABANDONED_MS, isAbout, Pause } from './pause.ts';
+import { COMMAND_MS, type Endpoint, PgBouncer } from './pgbouncer.ts';
+import { waitForPrimary } from './route-check.ts';
+
+const RETRY_MS = 500;
+/** For a move that is nearly complete, ms. A failover would keep the clients waiting for a ttl. */
+const ROUTE_MS = 2000;
+/** A pooler that no member has reached for this long no longer exists, ms. */
+const EXPIRY_MS = 3_600_000;
+
+export class Recovery {
+  readonly #context: Context;
+  readonly #markers: Markers;
+  readonly #closed: AbortSignal;
+  readonly #followed = new Set<string>();
+  /** By key. The pooler may have left the configuration or DNS since this daemon paused it. */
+  readonly #unresumed = new Map<string, Endpoint>();
+  /** Keys that only remain to be deleted. */
+  readonly #resumed = new Set<string>();
+
+  constructor(context: Context, markers: Markers, closed: AbortSignal) {
+    this.#context = context;
+    this.#markers = markers;
+    this.#closed = closed;
+  }
+
+  start(): void {
+    this.#markers.watch(() => {
+      for (const { key } of this.#markers.all())
+        if (!this.#followed.has(key)) void this.#follow(key);
+    }, this.#closed);
+  }
+
+  /** Resumes the pooler and deletes its marker. Never rejects: what fails is retried later. */
+  async finish(pause: Pause, deadline: AbortSignal): Promise<void> {
+    const { key, pooler } = pause;
+    try {
+      if (await pause.resume(deadline)) await this.#remove(key);
+    } catch (error) {
+      if (this.#followed.has(key)) this.#unresumed.set(key, pooler.endpoint);
+      const text = `could not resume pooler ${pooler.endpoint.address}: ${messageOf(error)}; retrying`;
+      this.#context.log('error', text, { event: 'pooler.failed' });
+    } finally {
+      pooler.close();
+    }
+  }
+
+  async #follow(key: string): Promise<void> {
+    const { clock, log } = this.#context;
+    this.#followed.add(key);
+    for (;;) {
+      await clock.wait(RETRY_MS, this.#closed);
+      const stored = this.#markers.all().find((one) => one.key === key);
+      if (stored === undefined || this.#closed.aborted) break;
+      const ageMs = clock.now() - stored.seenAt;
+      if (ageMs < ABANDONED_MS) continue;
+      if (!this.#resumed.has(key))
+        await this.#recover(stored).catch((error: unknown) =>
+          log('debug', `could not resume pooler ${stored.marker.pooler}: ${messageOf(error)}`),
+        );
+      if (this.#resumed.has(key) || ageMs > EXPIRY_MS) await this.#remove(key);
+    }
+    for (const keys of [this.#followed, this.#unresumed, this.#resumed]) keys.delete(key);
+  }
+
+  async #remove(key: string): Promise<void> {
+    if (this.#followed.has(key)) this.#resumed.add(key);
+    await attempt(this.#context.clock, COMMAND_MS, 'etcd', this.#markers.remove(key));
+  }
+
+  async #recover(stored: StoredMarker): Promise<void> {
+    const { key, marker, modRevision } = stored;
+    const context = this.#context;
+    const endpoint = await this.#endpointOf(stored);
+    if (endpoint === undefined) return;
+    const pooler = new PgBouncer(context.clock, endpoint);
+    try {
+      // A member that cannot reach the pooler leaves the marker to the others.
+      await pooler.databases();
+      const pause = new Pause(context, this.#markers, pooler, marker, key);
+      // Without etcd several members may send RESUME, which is better than none.
+      if (!(await pause.claim(modRevision).catch(() => true))) {
+        await this.#markers.read();
+        return;
+      }
+      context.log(
+        'warning',
+        `resuming pooler ${marker.pooler}, which ${marker.member} left paused`,
+      );
+      const deadline = new AbortController();
+      const cancel = context.clock.after(ROUTE_MS, () => deadline.abort());
+      await waitForPrimary(context, deadline.signal);
+      await this.finish(pause, deadline.signal);
+      cancel();
+    } finally {
+      pooler.close();
+    }
+  }
+
+  /** Only a configured pooler gets the password, whatever address a marker names. */
+  async #endpointOf({ key, marker }: StoredMarker): Promise<Endpoint | undefined> {
+    const { clock, settings } = this.#context;
+    const configured = (await resolveEndpoints(clock, settings().urls))
+      .flatMap(({ result }) => (result.known ? [result.value] : []))
+      .find((endpoint) => isAbout(marker, endpoint));
+    return configured ?? this.#unresumed.get(key);
+  }
+}

@@ -1,0 +1,111 @@
+/**
+ * Finds out whether a route leads to the primary. RESUME must not come earlier: after one failed
+ * server login PgBouncer rejects clients, and it keeps connections that it has opened to a standby.
+ */
+import { exchange } from '../base/net/http.ts';
+import type { RouteCheck } from '../core/model/poolers.ts';
+import { clientConfig } from '../postgres/sql/connect.ts';
+import { PoolerConnection } from '../postgres/sql/pooler-connection.ts';
+import type { Row } from '../postgres/sql/session.ts';
+import type { Context } from './context.ts';
+import { addressOf, isLocal } from './endpoints.ts';
+import { COMMAND_MS, type Database, type PgBouncer } from './pgbouncer.ts';
+
+const IDENTIFY =
+  'SELECT pg_catalog.pg_is_in_recovery() AS standby, system_identifier FROM pg_catalog.pg_control_system()';
+/** A load balancer may alternate between the old and the new primary for a while. */
+const SAMPLES = 3;
+const POLL_MS = { first: 10, longest: 200 };
+
+/** Such a database is never paused, so the daemon can query through it. */
+export const isProbe = ({ name }: Database): boolean => name.startsWith('tenure_probe');
+
+/** @throws Error the route cannot be checked in this way, or leads nowhere */
+export async function leadsToPrimary(
+  context: Context,
+  pooler: PgBouncer,
+  database: string,
+  check: Exclude<RouteCheck, 'delay'>,
+): Promise<boolean> {
+  // Read each time, because a script may change the route and reload PgBouncer.
+  const all = await pooler.databases();
+  const route = all.find(({ name }) => name === database);
+  if (route === undefined) throw new Error(`the pooler has no database ${database}`);
+  const answers = await (check === 'probe'
+    ? sampleProbe(pooler, route, all)
+    : sampleDirectly(context, pooler, route));
+  const { cluster, systemIdentifier: local } = context.status.snapshot();
+  const { initialize } = cluster ?? {};
+  const systemIdentifier = initialize?.kind === 'initialized' ? initialize.systemIdentifier : local;
+  return answers.every(
+    ([row]) => row?.standby === 'f' && row.system_identifier === systemIdentifier,
+  );
+}
+
+async function sampleProbe(
+  pooler: PgBouncer,
+  route: Database,
+  all: readonly Database[],
+): Promise<Row[][]> {
+  const probe = all.find((one) => isProbe(one) && addressOf(one) === addressOf(route));
+  if (probe === undefined) throw new Error('the route has no probe database');
+  const answers: Row[][] = [];
+  while (answers.length < SAMPLES) {
+    await pooler.reconnect(probe.name);
+    answers.push(await pooler.queryThrough(probe.name, IDENTIFY));
+  }
+  return answers;
+}
+
+function sampleDirectly(context: Context, pooler: PgBouncer, route: Database): Promise<Row[][]> {
+  const host = hostFromHere(route.host, pooler.endpoint.host);
+  if (host === null) throw new Error('only the pooler can reach the route');
+  const { superuser, database } = context.settings();
+  const destination = clientConfig({ host, port: route.port }, superuser, database);
+  const sample = (): Promise<Row[]> => {
+    const connection = new PoolerConnection(context.clock, async () => destination);
+    return connection.query(IDENTIFY, COMMAND_MS).finally(() => connection.close());
+  };
+  return Promise.all(Array.from({ length: SAMPLES }, sample));
+}
+
+/** The daemon's address for a route's host. A loopback address means the pooler's machine. */
+export function hostFromHere(routeHost: string, poolerHost: string): string | null {
+  if (routeHost === '' || /[,@]/.test(routeHost)) return null;
+  if (!isLocal(routeHost) || isLocal(poolerHost)) return routeHost;
+  return routeHost.startsWith('/') ? null : poolerHost;
+}
+
+/**
+ * Returns when a member passes `/primary`, or on `signal`. A login does not show that: the
+ * superuser gets in while a new primary still refuses other clients.
+ */
+export async function waitForPrimary(context: Context, signal: AbortSignal): Promise<void> {
+  const found = new AbortController();
+  const members = context.status.snapshot().cluster?.members ?? [];
+  const asking = members.flatMap(({ apiUrl }) => {
+    const url = URL.parse('/primary', apiUrl ?? '');
+    if (url === null) return [];
+    const over = AbortSignal.any([signal, found.signal]);
+    const question = { url, tls: context.peerTls(), signal: over };
+    return poll(context, over, () =>
+      exchange(question, COMMAND_MS, async ({ statusCode }) => statusCode === 200),
+    );
+  });
+  if (asking.length > 0) await Promise.race(asking);
+  found.abort();
+}
+
+/** Repeats `test` until it is true, less often as time passes. False: `signal` came first. */
+export async function poll(
+  { clock }: Pick<Context, 'clock'>,
+  signal: AbortSignal,
+  test: () => Promise<boolean>,
+): Promise<boolean> {
+  const since = clock.now();
+  while (!signal.aborted) {
+    if (await test().catch(() => false)) return true;
+    await clock.wait(Math.min(POLL_MS.first + (clock.now() - since) / 20, POLL_MS.longest), signal);
+  }
+  return false;
+}

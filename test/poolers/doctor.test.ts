@@ -1,0 +1,35 @@
+import { readFileSync } from 'node:fs';
+import { expect, it } from 'vitest';
+import type { PoolerDiagnostics } from '../../src/core/model/poolers.ts';
+import { examine } from '../../src/ctl/doctor/examine.ts';
+import { factsWith, known, UNKNOWN } from '../ctl/doctor/facts.ts';
+
+const GUIDE = readFileSync(new URL('../../docs/guide/pgbouncer.md', import.meta.url), 'utf8');
+const databases = { sessionMode: [], uncheckedRoute: [], ownMinPoolSize: [], unidentified: [] };
+const SOUND = {
+  admin: true,
+  loginRetrySeconds: 1,
+  waitTimeoutTooShort: false,
+  paused: [],
+  databases,
+};
+const pooler = (changes: Partial<PoolerDiagnostics>) => [
+  { address: 'p:1', result: known({ ...SOUND, ...changes }) },
+];
+
+it.each([
+  ['poolers.not-configured', []],
+  ['poolers.unreachable', [{ address: 'p:1', result: UNKNOWN }]],
+  ['poolers.not-admin', pooler({ admin: false })],
+  ['poolers.paused', pooler({ paused: ['app'] })],
+  ['poolers.login-retry', pooler({ loginRetrySeconds: 15 })],
+  ['poolers.wait-timeout', pooler({ waitTimeoutTooShort: true })],
+  ['poolers.session-mode', pooler({ databases: { ...databases, sessionMode: ['app'] } })],
+  ['poolers.route-unchecked', pooler({ databases: { ...databases, uncheckedRoute: ['app'] } })],
+  ['poolers.min-pool-size', pooler({ databases: { ...databases, ownMinPoolSize: ['app'] } })],
+  ['poolers.unidentified', pooler({ databases: { ...databases, unidentified: ['app'] } })],
+])('reports %s', (id, poolers) => {
+  const { findings } = examine(factsWith({ n1: { poolers }, n2: { poolers: pooler({}) } }));
+  expect(findings).toMatchObject([{ id }]);
+  expect(GUIDE).toContain(`\`${id}\``);
+});

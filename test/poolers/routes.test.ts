@@ -1,0 +1,47 @@
+import { expect, it } from 'vitest';
+import { RealClock } from '../../src/base/clock.ts';
+import { leadsHere } from '../../src/poolers/discovery.ts';
+import { resolveEndpoints } from '../../src/poolers/endpoints.ts';
+import { hostFromHere } from '../../src/poolers/route-check.ts';
+
+it('finds each pooler behind a name once, and reports a name that does not resolve', async () => {
+  const url = { port: 1, user: { username: 'u' }, passwordFile: null, databases: [] };
+  const pods = [
+    { address: '127.0.0.2', family: 4 },
+    { address: '::1', family: 6 },
+    { address: '127.0.0.3', family: 4 },
+  ];
+  const found = await resolveEndpoints(
+    new RealClock(),
+    ['pods', 'alias', 'gone'].map((host) => ({ ...url, host })),
+    (host, _options, answer) => answer(host === 'gone' ? new Error('ENOTFOUND') : null, pods),
+  );
+  expect(found.map(({ address, result }) => `${address} ${result.known}`)).toEqual([
+    '127.0.0.2:1 true',
+    '127.0.0.3:1 true',
+    'gone:1 false',
+  ]);
+});
+
+it.each([
+  ['haproxy', '192.0.2.1', 'haproxy'],
+  ['127.0.0.1', '192.0.2.1', '192.0.2.1'],
+  ['localhost', '/run', 'localhost'],
+  ['/run', '192.0.2.1', null],
+  ['a,b', '192.0.2.1', null],
+])('reaches route %s of a pooler on %s at %s', (route, pooler, expected) => {
+  expect(hostFromHere(route, pooler)).toBe(expected);
+});
+
+it.each([
+  ['all connections end here', [{}], true],
+  ['one ends elsewhere', [{}, { remote_pid: '8' }], false],
+  ['another server has the same pid', [{ user: 'other' }], false],
+  ['the only one is logging in', [{ state: 'new', remote_pid: '0' }], null],
+  ['only another route has one', [{ database: 'other' }], null],
+])('identifies a route when %s', (_case, changes, expected) => {
+  const server = { database: 'alias', user: 'u', state: 'idle', remote_pid: '7' };
+  const servers = changes.map((change) => ({ ...server, ...change }));
+  const backends = [{ pid: '7', usename: 'u', datname: 'app' }];
+  expect(leadsHere([{ name: 'alias', dbname: 'app' }], { servers, backends })).toBe(expected);
+});
