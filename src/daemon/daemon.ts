@@ -26,7 +26,7 @@ import {
 import { addressText } from '../config/schema/address.ts';
 import type { Settings } from '../core/model/settings.ts';
 import { demotionFaults } from '../core/standby-cluster/section.ts';
-import { GuardError, noGuard } from '../fence/guard.ts';
+import { type Guard, GuardError, noGuard } from '../fence/guard.ts';
 import { GuardKeeper } from '../fence/guard-keeper.ts';
 import { noWatchdog, type Watchdog } from '../fence/watchdog.ts';
 import { linuxWatchdog, testingWatchdog } from '../fence/watchdog-device.ts';
@@ -54,6 +54,7 @@ import { Credentials } from './credentials.ts';
 import { diagnoser } from './diagnostics.ts';
 import { named } from './loggers.ts';
 import { Policy } from './policy.ts';
+import { PoolerLoader } from './poolers.ts';
 import { recordDaemon, replacePreviousDaemon } from './previous-daemon.ts';
 import { RestListener } from './rest-listener.ts';
 
@@ -72,6 +73,7 @@ export class Daemon {
   readonly #callbacks: Callbacks;
   readonly #runtime: Runtime;
   readonly #backups: Backups;
+  readonly #poolerLoader: PoolerLoader;
   readonly #measures: Measures = new Measures(toolCounts, () => this.#postgres.archive.backlog());
   readonly #clock: Clock = new RealClock((ms) => this.#measures.lateness.observe(ms));
   readonly #heard = new HeardAddresses(this.#clock);
@@ -122,11 +124,6 @@ export class Daemon {
       written: this.#journal.sync,
       apiUrl: apiUrl(config),
     });
-    if (config.tenure.guard === 'off')
-      say(
-        'warning',
-        'tenure.guard is off: nothing stops PostgreSQL while the daemon is dead or stopped',
-      );
     this.#callbacks = new Callbacks({
       commands: () => this.#policy.scripts.callbacks,
       scope: config.scope,
@@ -144,7 +141,7 @@ export class Daemon {
       failovers: { key: this.#store.failovers, file: new FailoversFile(state) },
       mask,
       policy: this.#policy,
-      guard: config.tenure.guard === 'off' ? noGuard : this.#guard(),
+      guard: this.#guard(),
       watchdog: this.#watchdog(),
       tell: (event) => this.#callbacks.tell(event),
       scripts: localScripts(
@@ -155,10 +152,25 @@ export class Daemon {
       ),
       say: named('ha', say),
       measures: this.#measures,
+      poolers: () => this.#poolerLoader.poolers,
       onSeen: () => this.#onSeen(),
     });
     const { status } = this.#runtime;
     this.#backups = new Backups({ config, clock, etcd: this.#etcd, status, log: say });
+    this.#poolerLoader = this.#newPoolerLoader();
+  }
+
+  #newPoolerLoader(): PoolerLoader {
+    return new PoolerLoader(
+      {
+        clock: this.#clock,
+        log: named('ha', this.#say),
+        status: this.#runtime.status,
+        peerTls: () => this.#credentials.access.peers.tls,
+        backends: () => this.#postgres.diagnostics.backends(),
+      },
+      this.#etcd,
+    );
   }
 
   /** Adds leader, timeline and LSN to events. None is logged before the runtime exists. */
@@ -178,8 +190,15 @@ export class Daemon {
     return within(this.#clock, CACHE_MS, 'the copy of /config', saving).catch(() => undefined);
   }
 
-  #guard(): GuardKeeper {
+  #guard(): Guard {
     const { postgresql, tenure } = this.#config;
+    if (tenure.guard === 'off') {
+      this.#say(
+        'warning',
+        'tenure.guard is off: nothing stops PostgreSQL while the daemon is dead or stopped',
+      );
+      return noGuard;
+    }
     return new GuardKeeper({
       clock: this.#clock,
       ward: {
@@ -259,6 +278,7 @@ export class Daemon {
     monitor.start();
     try {
       await Promise.all([this.#runtime.lookFirst(), this.#backups.start()]);
+      await this.#poolerLoader.configure(this.#local);
       onStarted();
       const [exit] = await Promise.all([
         this.#runtime.run(),
@@ -270,6 +290,7 @@ export class Daemon {
       // Without a loop this process would stay, and look alive to whoever is to start it again.
       return { code: 1, message: `unexpected error, please report it as a bug: ${String(error)}` };
     } finally {
+      await this.#poolerLoader.poolers?.close();
       unwatch();
       this.#backups.close();
       monitor.close();
@@ -317,7 +338,9 @@ export class Daemon {
       plainConfig: plainly,
       lastConfig: () => this.#policy.seenConfig,
       agree: (request) => this.#runtime.failsafe.agree(request),
+      pools: () => this.#poolerLoader.poolers?.pools(),
       diagnose: diagnoser({
+        poolers: () => this.#poolerLoader.poolers?.diagnostics(),
         clock: this.#clock,
         local: () => this.#local,
         status: this.#runtime.status,
@@ -378,6 +401,7 @@ export class Daemon {
       this.#local = config;
       await this.#credentials.reload(tls, users);
       allowedNetworks(this.#operator().access(), null);
+      await this.#poolerLoader.configure(config);
       this.#postgres.askAgain();
       void this.#backups.apply(config);
       this.#policy.reload(config);

@@ -42,6 +42,7 @@ const LIBRARY: Record<string, string[]> = {
   monitor: [...SHARED, 'peers', 'protocol', 'status'],
   ha: [...SHARED, 'store', 'postgres', 'peers', 'fence', 'state', 'status', 'protocol types'],
   api: [...SHARED, 'status', 'protocol', 'store types'],
+  poolers: [...SHARED, 'postgres', 'monitor', 'config types', 'status types', 'store types'],
   ctl: [...SHARED, 'protocol', 'store'],
   backup: [...SHARED, 'config', 'postgres', 'store', 'ctl', 'status types', 'protocol types'],
   doctor: [...SHARED, 'config', 'postgres'],

@@ -7,6 +7,7 @@ import { checkCollations } from './checks/collations.ts';
 import { checkEtcd } from './checks/etcd.ts';
 import { checkFailover } from './checks/failover.ts';
 import { checkHba } from './checks/hba.ts';
+import { checkPoolers, hasPoolers } from './checks/poolers.ts';
 import { checkRewind } from './checks/rewind.ts';
 import { checkSettings } from './checks/settings.ts';
 import { checkSlots } from './checks/slots.ts';
@@ -53,7 +54,11 @@ export function examine(facts: Facts): Report {
   const partlyPassed: string[] = [];
   const anyDiagnosed = facts.members.some(({ diagnostics }) => diagnostics.known);
   const backup = backupOf(facts);
-  const checks = { ...CHECKS, ...(backup && { backup: checkBackup }) };
+  const checks = {
+    ...CHECKS,
+    ...(backup && { backup: checkBackup }),
+    ...(hasPoolers(facts) && { poolers: checkPoolers }),
+  };
   for (const [name, check] of Object.entries(checks)) {
     // One reason for a silent member, so that it is listed once.
     const results = [...check(facts)].map((result) =>
