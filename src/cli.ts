@@ -31,6 +31,11 @@ const wiring: Wiring = {
   open,
   runSql: async (request) =>
     (await import('./postgres/sql/user-query.ts')).runUserQuery(request, env),
+  backup: async (globals) => {
+    const { Commands } = await import('./backup/commands.ts');
+    const { dcsUrl: storeUrl = env.DCS_URL || undefined, insecure = false } = globals;
+    return new Commands({ path: configFile(globals), storeUrl, insecure }, env, terminal);
+  },
   editTools: async () => {
     const [{ parseYaml }, { dynamicFaults, dynamicWarnings }, { plainly }] = await Promise.all([
       import('./config/input/yaml.ts'),

@@ -9,10 +9,7 @@ import { initialState, KIND_NAMES, resultKey, type State, shortened } from './st
 const INSPECT_MS = 10 * 60_000;
 const INSPECT_AFTER_PROBLEM_MS = 15_000;
 
-export interface LeaderFacts extends Omit<PlanFacts, 'now' | 'silentMs' | 'id'> {
-  /** archive_mode waits for a restart of PostgreSQL. */
-  readonly needsRestart: boolean;
-}
+export type LeaderFacts = Omit<PlanFacts, 'now' | 'silentMs' | 'id'>;
 
 /** One for each term as the leader, and a new one after each reload. */
 export class Coordinator {
@@ -29,7 +26,7 @@ export class Coordinator {
 
   /** Makes at most one change. */
   async step(state: State | null, facts: LeaderFacts): Promise<void> {
-    if (state === null || this.#shouldInspect(state)) return await this.#inspect(state, facts);
+    if (state === null || this.#shouldInspect(state)) return await this.#inspect(state);
     const { clock, key, log } = this.#context;
     const attempt = state.job?.attempt;
     const beat = `${attempt?.id} ${attempt?.beat}`;
@@ -41,8 +38,8 @@ export class Coordinator {
       isDeepStrictEqual(current, state) ? next : current,
     );
     if (written !== next || state.job === null || next.job !== null) return;
-    const { kind } = state.job;
-    log('error', `${KIND_NAMES[kind]} failed: ${next.results[resultKey(kind)]?.text}`, {
+    const { kind, label } = state.job;
+    log('error', `${KIND_NAMES[kind]} failed: ${next.results[resultKey(kind, label)]?.text}`, {
       event: 'backup.failed',
     });
   }
@@ -54,19 +51,20 @@ export class Coordinator {
     return this.#context.clock.now() - this.#inspectedAt >= interval;
   }
 
-  async #inspect(before: State | null, { needsRestart }: LeaderFacts): Promise<void> {
+  async #inspect(before: State | null): Promise<void> {
     const { clock, key, work, log } = this.#context;
-    const restart =
-      'archive_mode needs a restart of PostgreSQL; run tenurectl restart with --pending';
     const found = await work
       .inspect({ clock, signal: this.#signal, progress: () => undefined })
       .then(
-        (backups) => ({ ...backups, problem: needsRestart ? restart : null }),
+        (backups) => ({ ...backups, problem: null }),
         (error: unknown) => ({ problem: shortened(messageOf(error)) }),
       );
     if (this.#signal.aborted) return;
     await key.update((state) => {
       const next = { ...state, ...found };
+      // A backup that was refused for a problem which is now solved must not delay the next one.
+      if (found.problem === null && state.results.backup?.text === state.problem)
+        next.results = { ...state.results, backup: undefined };
       // A backup that ended meanwhile may be missing from the listing.
       const isOutdated = state.results.backup?.id !== before?.results.backup?.id;
       return isOutdated || isDeepStrictEqual(next, state) ? state : next;

@@ -1,14 +1,10 @@
 /** The pgBackRest operations that a daemon performs on its own member. */
 import { rm } from 'node:fs/promises';
-import { join } from 'node:path';
 import { backupFolder } from '../config/backup.ts';
-import { postgresOptions } from '../config/component-options.ts';
 import type { Config } from '../config/config.ts';
-import { parseListen, placesOf } from '../postgres/options.ts';
-import { dataVersion, localTarget } from '../postgres/sql/connect.ts';
-import { parseConninfo, toolLogin } from '../postgres/sql/conninfo.ts';
 import { glanceAtControl } from '../postgres/wal/controlfile.ts';
 import { type Backup, readCatalog } from './catalog.ts';
+import { loginVariables, requireArchiving } from './local-server.ts';
 import { type Options, PgBackRest } from './pgbackrest.ts';
 import {
   type AskPrimary,
@@ -26,7 +22,7 @@ export interface Work {
   configure(): Promise<unknown>;
   /** Removes what a killed daemon left behind. */
   cleanUp(): Promise<void>;
-  /** On the primary. Creates the stanza if it is missing. */
+  /** On the primary. Creates the stanza if it is missing. @throws Error no backup can start */
   inspect(task: Task): Promise<Pick<State, 'newest' | 'newestFull'>>;
   /** @param askPrimary null on the primary */
   backUp(task: Task, type: BackupType, askPrimary: AskPrimary | null): Promise<BackupMark>;
@@ -60,19 +56,19 @@ export class LocalWork implements Work {
     const { data_dir: dataDir } = this.#config().postgresql;
     const tool = await this.configure();
     const catalog = await readCatalog(task, tool);
-    if (catalog === null) {
+    if (catalog === null)
       await tool.run(task, ['stanza-create', '--no-online'], { 'pg1-path': dataDir });
-      return { newest: null, newestFull: null };
-    }
-    if (catalog.systemIdentifier !== Number((await glanceAtControl(dataDir)).systemIdentifier))
+    else if (catalog.systemIdentifier !== Number((await glanceAtControl(dataDir)).systemIdentifier))
       throw new Error(
         `stanza ${tool.stanza} belongs to another database system; set tenure.backup.stanza to an unused name`,
       );
+    await requireArchiving(task, this.#config());
+    const all = catalog?.backups ?? [];
     const last = (backups: readonly Backup[]): BackupMark | null =>
       backups.map(markOf).at(-1) ?? null;
     return {
-      newest: last(catalog.backups),
-      newestFull: last(catalog.backups.filter(({ type }) => type === 'full')),
+      newest: last(all),
+      newestFull: last(all.filter(({ type }) => type === 'full')),
     };
   }
 
@@ -116,32 +112,4 @@ export class LocalWork implements Work {
       request,
     );
   }
-}
-
-/** pgBackRest has no options for a host or a password, so libpq's variables make it log in as the daemon does. */
-async function loginVariables({ clock }: Task, config: Config): Promise<Record<string, string>> {
-  const options = postgresOptions(config);
-  const places = placesOf({ ...options, clock, log: () => undefined });
-  const target = await localTarget(
-    places,
-    parseListen(options.listen),
-    options.useUnixSocket,
-    undefined,
-  );
-  const { dsn, env } = await toolLogin(
-    join(backupFolder(config), 'pgpass'),
-    options.database,
-    options.superuser,
-    target,
-  );
-  const variables = [...parseConninfo(dsn)]
-    .filter(([word]) => /^(host|service|ssl.*|gssencmode|channel_binding)$/.test(word))
-    .map(([word, value]) => [`PG${word.replace('_', '').toUpperCase()}`, value]);
-  // The session that starts a backup is idle until its end.
-  const idle = (await dataVersion(places)) >= 14 ? ' -c idle_session_timeout=0' : '';
-  return {
-    ...Object.fromEntries(variables),
-    ...env,
-    PGOPTIONS: `-c statement_timeout=0${idle}`,
-  };
 }

@@ -2,7 +2,7 @@
 import { randomUUID } from 'node:crypto';
 import type { JobOptions } from '../ctl/backup.ts';
 import { SILENCE_MS } from './plan.ts';
-import { endJob, type Job, KIND_NAMES, resultKey, type State, submit } from './state.ts';
+import { CANCELLED, endJob, type Job, KIND_NAMES, resultKey, type State, submit } from './state.ts';
 import type { StateKey } from './state-key.ts';
 import type { Task } from './task.ts';
 
@@ -32,7 +32,7 @@ export async function requestJob(
     await follow(task, key, job.id, 'waiting for the running ');
   }
   if (!wait) return `The ${KIND_NAMES[kind]} is submitted`;
-  const result = (await follow(task, key, id, '')).results[resultKey(kind)];
+  const result = (await follow(task, key, id, '')).results[resultKey(kind, label)];
   if (result?.id !== id)
     throw new Error(`the result of the ${KIND_NAMES[kind]} is no longer in etcd`);
   if (!result.ok) throw new Error(`the ${KIND_NAMES[kind]} failed: ${result.text}`);
@@ -73,9 +73,7 @@ export async function cancelJob({ clock }: Pick<Task, 'clock'>, key: StateKey): 
   const { job } = required(await key.read());
   if (job === null) return 'No backup or verification is running';
   await key.update((state) =>
-    state.job?.id === job.id
-      ? endJob(state, clock.wall().getTime(), false, 'cancelled by an operator')
-      : state,
+    state.job?.id === job.id ? endJob(state, clock.wall().getTime(), false, CANCELLED) : state,
   );
   return `The ${KIND_NAMES[job.kind]} is cancelled`;
 }

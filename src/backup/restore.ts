@@ -7,11 +7,11 @@ import { postgresOptions } from '../config/component-options.ts';
 import type { Config } from '../config/config.ts';
 import { formatLsn } from '../core/model/lsn.ts';
 import { restoreCopies } from '../postgres/conf/files.ts';
-import { placesOf } from '../postgres/options.ts';
 import { createRoles, setSuperuser } from '../postgres/sql/roles.ts';
 import { glanceAtControl } from '../postgres/wal/controlfile.ts';
 import { readCatalog } from './catalog.ts';
 import { detachFiles, detachSubscriptions } from './detach.ts';
+import { localPlaces } from './local-server.ts';
 import type { PgBackRest } from './pgbackrest.ts';
 import { planRecovery, replay, restoreFiles } from './recover.ts';
 import { type Target, targetText } from './target.ts';
@@ -77,7 +77,7 @@ export async function restoreCluster(task: Task, request: RestoreRequest): Promi
   }
   await moveUp(copy, dataDir);
   await remove(folder);
-  await restoreCopies(placesOf({ ...options, clock: task.clock, log: () => undefined }));
+  await restoreCopies(localPlaces(task, config));
   try {
     await request.register((await glanceAtControl(dataDir)).systemIdentifier);
     await tool.run(task, ['stanza-create', '--no-online'], { 'pg1-path': dataDir });

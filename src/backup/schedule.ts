@@ -1,7 +1,7 @@
 /** What the schedule asks for, and what is overdue. Pure. */
 import { type BackupSection, parseStart } from '../config/schema/backup.ts';
 import type { BackupStatus } from '../protocol/backup-status.ts';
-import { KIND_NAMES, type Kind, resultKey, type State } from './state.ts';
+import { CANCELLED, KIND_NAMES, type Kind, resultKey, type State } from './state.ts';
 
 export type Schedule = BackupSection['schedule'];
 
@@ -16,7 +16,7 @@ export function dueJob(state: State, schedule: Schedule, now: number): Kind | nu
   const isDue = (kind: Kind, interval: number, last = Number.NEGATIVE_INFINITY): boolean => {
     if (interval === 0) return false;
     const result = state.results[resultKey(kind)];
-    const pause = Math.min(interval, RETRY_MS[resultKey(kind)]);
+    const pause = Math.min(interval, kind === 'verify' ? RETRY_MS.verify : RETRY_MS.backup);
     if (result?.ok === false && now - result.at < pause) return false;
     return last < origin + Math.floor((now - origin) / interval) * interval;
   };
@@ -40,7 +40,7 @@ export function statusOf(state: State, schedule: Schedule, now: number): BackupS
   const { newest, newestFull, verified, job, results, since } = state;
   const iso = (at: number): string => new Date(at).toISOString();
   const errorOf = (result: State['results']['backup']): string | null =>
-    result?.ok === false ? result.text : null;
+    result?.ok === false && result.text !== CANCELLED ? result.text : null;
   return {
     last: newest && { label: newest.label, at: iso(newest.at) },
     verified: verified && {

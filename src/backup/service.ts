@@ -15,7 +15,7 @@ const REFRESH_MS = 10_000;
 
 export interface ServiceOptions extends AttemptContext {
   readonly section: () => BackupSection;
-  readonly snapshot: () => Pick<Snapshot, 'name' | 'role' | 'state' | 'cluster' | 'pendingRestart'>;
+  readonly snapshot: () => Pick<Snapshot, 'name' | 'role' | 'state' | 'cluster'>;
 }
 
 interface Activity {
@@ -111,7 +111,7 @@ export class BackupService {
   }
 
   #leaderFacts(): LeaderFacts | null {
-    const { name, role, state, cluster, pendingRestart } = this.#options.snapshot();
+    const { name, role, state, cluster } = this.#options.snapshot();
     if (cluster?.leader?.name !== name || cluster.initialize.kind !== 'initialized') return null;
     if (role !== 'primary' || state !== 'running') return null;
     const { schedule, from_replica: fromReplica } = this.#options.section();
@@ -121,7 +121,6 @@ export class BackupService {
       synchronous: cluster.sync?.standbys ?? [],
       schedule,
       fromReplica,
-      needsRestart: pendingRestart.some((setting) => setting.name === 'archive_mode'),
     };
   }
 

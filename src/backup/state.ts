@@ -60,7 +60,11 @@ export const stateSchema = z.object({
   newestFull: backup.nullable(),
   verified: backup.extend({ verifiedAt: z.number() }).nullable(),
   job: job.nullable(),
-  results: z.object({ backup: result.optional(), verify: result.optional() }),
+  results: z.object({
+    backup: result.optional(),
+    verify: result.optional(),
+    named: result.optional(),
+  }),
 });
 
 export type State = z.infer<typeof stateSchema>;
@@ -81,8 +85,13 @@ export const KIND_NAMES: Readonly<Record<Kind, string>> = {
 const TEXT_LENGTH = 600;
 export const shortened = (text: string): string => text.slice(0, TEXT_LENGTH);
 
-export const resultKey = (of: Kind): keyof State['results'] =>
-  of === 'verify' ? 'verify' : 'backup';
+/** The verification of a named backup says nothing about the newest one, so it raises no alert. */
+export function resultKey(of: Kind, label?: string): keyof State['results'] {
+  if (of !== 'verify') return 'backup';
+  return label === undefined ? 'verify' : 'named';
+}
+
+export const CANCELLED = 'cancelled by an operator';
 
 export function initialState(since: number): State {
   return {
@@ -104,7 +113,11 @@ export function submit(state: State, request: Pick<Job, 'id' | 'kind' | 'at' | '
 export function endJob(state: State, at: number, ok: boolean, text: string): State {
   if (state.job === null) return state;
   const ended = { id: state.job.id, at, ok, text: shortened(text) };
-  return { ...state, job: null, results: { ...state.results, [resultKey(state.job.kind)]: ended } };
+  return {
+    ...state,
+    job: null,
+    results: { ...state.results, [resultKey(state.job.kind, state.job.label)]: ended },
+  };
 }
 
 /** Like the two transitions below, this changes nothing once the attempt has been replaced. */

@@ -77,6 +77,13 @@ it.each<[string, Partial<Job>]>([
   ]);
 });
 
+it('raises no alert for a mistyped label', () => {
+  const errorAfter = (label?: string) =>
+    statusOf(planned({ kind: 'verify', label, failures: [failed('n2')] }), SCHEDULE, 0)
+      .verificationError;
+  expect([errorAfter(), errorAfter('typo')]).toEqual(['n2: disk full', null]);
+});
+
 const SUNDAY = Date.parse('2026-03-01T01:00Z');
 const at = (days: number) => ({ label: 'x', at: SUNDAY + days * DAY });
 const done: State = {

@@ -53,7 +53,6 @@ class Scene {
         name,
         role: this.leaders.includes(name) ? 'primary' : 'replica',
         state: 'running',
-        pendingRestart: [],
         cluster: {
           leader: { name },
           initialize: { kind: 'initialized' },
@@ -154,5 +153,6 @@ it('reports an unusable repository, and starts when it is repaired', async () =>
 it('cancels a job', async () => {
   const scene = await new Scene().begin();
   await Promise.all([cancelJob(scene, scene.key), scene.pass(30)]);
+  expect(scene.services.get('n1')?.status()).toMatchObject({ running: null, backupError: null });
   expect(scene.events).toEqual(['n2 starts', 'n2 ends']);
 });

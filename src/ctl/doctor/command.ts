@@ -32,6 +32,7 @@ export function reportText({
   unchecked,
   passed,
   partlyPassed,
+  backups,
 }: Report): string {
   const incomplete = new Set(unchecked.flatMap(({ checks }) => checks)).size;
   return [
@@ -41,6 +42,7 @@ export function reportText({
       `  Reason:  ${reason}`,
       '',
     ]),
+    ...(backups === undefined ? [] : [backups]),
     ...passedLines(passed, partlyPassed),
     `Cluster ${cluster}: ${count(errors, 'error')}, ${count(warnings, 'warning')}, ${count(incomplete, 'incomplete check')}`,
   ]

@@ -1,0 +1,55 @@
+/** Logins to this member's PostgreSQL, made the way the daemon makes its own. */
+import { join } from 'node:path';
+import { backupFolder } from '../config/backup.ts';
+import { postgresOptions } from '../config/component-options.ts';
+import type { Config } from '../config/config.ts';
+import { type Places, parseListen, placesOf } from '../postgres/options.ts';
+import {
+  clientConfig,
+  dataVersion,
+  type LocalTarget,
+  localTarget,
+} from '../postgres/sql/connect.ts';
+import { parseConninfo, toolLogin } from '../postgres/sql/conninfo.ts';
+import { DEFAULT_LOGIN_MS, Session } from '../postgres/sql/session.ts';
+import type { Task } from './task.ts';
+
+export function localPlaces({ clock }: Task, config: Config): Places {
+  return placesOf({ ...postgresOptions(config), clock, log: () => undefined });
+}
+
+function addressOf(task: Task, config: Config): Promise<LocalTarget> {
+  const { listen, useUnixSocket } = postgresOptions(config);
+  return localTarget(localPlaces(task, config), parseListen(listen), useUnixSocket, undefined);
+}
+
+export async function requireArchiving(task: Task, config: Config): Promise<void> {
+  const options = postgresOptions(config);
+  const session = new Session({
+    clock: task.clock,
+    loginMs: () => DEFAULT_LOGIN_MS,
+    target: async () =>
+      clientConfig(await addressOf(task, config), options.superuser, options.database, options),
+  });
+  const [row] = await session
+    .query('SHOW archive_mode', DEFAULT_LOGIN_MS)
+    .finally(() => session.close());
+  if (row?.archive_mode === 'off')
+    throw new Error(
+      'archive_mode is off; remove any setting that turns it off, and run tenurectl restart with --pending',
+    );
+}
+
+/** pgBackRest has no options for a host or a password, but libpq reads these variables. */
+export async function loginVariables(task: Task, config: Config): Promise<Record<string, string>> {
+  const { database, superuser } = postgresOptions(config);
+  const pgpass = join(backupFolder(config), 'pgpass');
+  const { dsn, env } = await toolLogin(pgpass, database, superuser, await addressOf(task, config));
+  const variables = [...parseConninfo(dsn)]
+    .filter(([word]) => /^(host|service|ssl.*|gssencmode|channel_binding)$/.test(word))
+    .map(([word, value]) => [`PG${word.replace('_', '').toUpperCase()}`, value]);
+  // The session that starts a backup is idle until its end.
+  const version = await dataVersion(localPlaces(task, config));
+  const idle = version >= 14 ? ' -c idle_session_timeout=0' : '';
+  return { ...Object.fromEntries(variables), ...env, PGOPTIONS: `-c statement_timeout=0${idle}` };
+}
