@@ -5,12 +5,18 @@
  */
 import type { Config } from '../../src/config/index.ts';
 import { Random } from './random.ts';
-import type { Fault } from './schedule.ts';
+import type { Fault, Schedule } from './schedule.ts';
 
 /** As in the local configuration. */
 export type MemberTags = Pick<
   Config['tags'],
-  'nofailover' | 'failover_priority' | 'replicatefrom' | 'clonefrom' | 'nosync' | 'nostream'
+  | 'nofailover'
+  | 'failover_priority'
+  | 'replicatefrom'
+  | 'clonefrom'
+  | 'nosync'
+  | 'nostream'
+  | 'zone'
 >;
 
 export type TagsOfAll = Readonly<Record<string, MemberTags>>;
@@ -55,6 +61,22 @@ export function withTags(
     const tags = { ...others, ...(!synchronous && { nofailover, failover_priority }) };
     return { ...fault, who, tags };
   });
+}
+
+/** Puts the members into two or three zones, which they keep when other tags change. */
+export function withZones(schedule: Schedule): Schedule {
+  const chance = new Random(`zones ${schedule.seed}`);
+  const tags: TagsOfAll = Object.fromEntries(
+    Array.from({ length: schedule.nodes }, (_, index) => {
+      const name = `n${index + 1}`;
+      const zone = ['a', 'b'][index] ?? chance.pick(['a', 'a', 'b', 'c']);
+      return [name, { ...schedule.tags?.[name], zone }];
+    }),
+  );
+  const faults = schedule.faults.map((fault) =>
+    fault.tags ? { ...fault, tags: { ...fault.tags, zone: tags[fault.who]?.zone } } : fault,
+  );
+  return { ...schedule, tags, faults };
 }
 
 /** One that streams from nobody: here it has no archive either, and whoever were to stream from it got nothing new. */

@@ -14,6 +14,7 @@ import {
   whySilent,
 } from '../facts.ts';
 import { askWhy, editLocalFile, tenurectl } from '../remedies.ts';
+import { checkZones } from './zones.ts';
 
 export function* checkFailover(facts: Facts): Results {
   if (facts.members.length === 0 && !facts.leader.known)
@@ -49,6 +50,7 @@ export function* checkFailover(facts: Facts): Results {
   const status = yield* need(null, facts.status);
   if (status === null) return;
   for (const member of status.members) yield* checkMember(facts, member);
+  yield* checkZones(facts, status.members);
   for (const { name } of status.members)
     if (status.problems.includes(`${name}: ${NO_REMOTE_STREAM}`))
       yield {
