@@ -14,6 +14,7 @@ import {
   whySilent,
 } from '../facts.ts';
 import { askWhy, editLocalFile, tenurectl } from '../remedies.ts';
+import { checkTakeover } from './takeover.ts';
 import { checkZones } from './zones.ts';
 
 export function* checkFailover(facts: Facts): Results {
@@ -65,6 +66,7 @@ export function* checkFailover(facts: Facts): Results {
           askWhy(facts, name),
         ],
       };
+  yield* checkTakeover(facts, status);
   if (status.paused) {
     yield {
       id: 'failover.paused',
