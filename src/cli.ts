@@ -36,6 +36,11 @@ const wiring: Wiring = {
     const { dcsUrl: storeUrl = env.DCS_URL || undefined, insecure = false } = globals;
     return new Commands({ path: configFile(globals), storeUrl, insecure }, env, terminal);
   },
+  runImport: async (request, operator) => {
+    const { importTarget } = await import('./config/import-target.ts');
+    const { runImport } = await import('./postgres/import/import.ts');
+    await runImport(request, operator, importTarget(localPostgresql));
+  },
   editTools: async () => {
     const [{ parseYaml }, { dynamicFaults, dynamicWarnings }, { plainly }] = await Promise.all([
       import('./config/input/yaml.ts'),
