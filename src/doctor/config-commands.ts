@@ -13,6 +13,7 @@ import {
   restOptions,
   sampleConfig,
 } from '../config/index.ts';
+import { autostartWarnings } from '../postgres/conf/start-conf.ts';
 import { Tools } from '../postgres/exec/tools.ts';
 import { parseListen, placesOf } from '../postgres/options.ts';
 import { PostgresError } from '../postgres/postgres.ts';
@@ -66,6 +67,7 @@ async function machineWarnings(config: Config, ignorePorts: boolean): Promise<re
     ['postgres', 'pg_controldata', 'pg_waldump', 'pg_basebackup', 'initdb'],
     version,
   );
+  warnings.push(...(await autostartWarnings(places.configDir)));
   if (ignorePorts) return warnings;
   const rest = restOptions(config).listen;
   const postgres = parseListen(options.listen);
@@ -101,7 +103,12 @@ export async function writeConfigOf(
   path: string | undefined,
   dsn: string | undefined,
 ): Promise<number> {
-  return hand(configOf(await takeInventory(new RealClock(), dsn)), path);
+  const server = await takeInventory(new RealClock(), dsn);
+  if (server.settings.wal_level === 'minimal')
+    process.stderr.write(
+      'warning: wal_level is minimal, so Tenure cannot start this server once it is stopped; start Tenure while it runs, or first restart it with wal_level = replica\n',
+    );
+  return hand(configOf(server), path);
 }
 
 /** Passwords will stand in it; one that is there is somebody's work. */

@@ -15,6 +15,7 @@ import {
 import type { Places } from '../options.ts';
 import { type ConfFile, confText, HEADER, isGenerated } from './conffile.ts';
 import { readSetting, withoutRecoverySettings } from './conftext.ts';
+import { preventAutostart } from './start-conf.ts';
 
 type Parameters = Readonly<Record<string, string>>;
 
@@ -188,6 +189,7 @@ async function keepCopies(places: Places): Promise<void> {
  */
 export async function restoreCopies(places: Places): Promise<void> {
   await mkdir(places.configDir, { recursive: true, mode: 0o700 });
+  await preventAutostart(places.configDir);
   for (const path of [places.baseConf, places.hba, places.ident]) {
     if (await exists(path)) continue;
     const copy = join(places.dataDir, `${basename(path)}.backup`);

@@ -27,7 +27,9 @@ export interface Inventory {
   readonly clusterName: string;
   /** As whom it was asked. */
   readonly user: string;
-  /** Set in a file, and not the default. */
+  /** It was asked over a Unix socket, where the superuser may need no password. */
+  readonly overSocket?: boolean;
+  /** Set in a file or on the command line. */
   readonly settings: Readonly<Record<string, string>>;
   readonly hba: readonly string[];
   readonly ident: readonly string[];
@@ -39,12 +41,22 @@ const ASK_MS = DEFAULT_LOGIN_MS;
 const WHO = `SELECT current_setting('server_version') AS version, current_setting('data_directory') AS data,
   current_setting('config_file') AS config, current_setting('hba_file') AS hba,
   current_setting('ident_file') AS ident, current_setting('listen_addresses') AS listen,
-  current_setting('port') AS port, current_setting('cluster_name') AS cluster`;
+  current_setting('port') AS port, current_setting('cluster_name') AS cluster,
+  (inet_server_addr() IS NULL)::text AS socket`;
 
 const ASKER = `SELECT current_user AS who, current_setting('is_superuser') AS super`;
 
-const SETTINGS = `SELECT name, current_setting(name) AS value FROM pg_settings
-  WHERE source IN ('configuration file', 'command line') AND boot_val IS DISTINCT FROM setting
+/**
+ * A clone lacks included files such as conf.d, so a default value counts if it overrides another line. Only the files
+ * have custom settings, values that this session overrides, and an archive_command that is shown as disabled.
+ */
+const SETTINGS = `WITH files AS (SELECT lower(name) AS name, setting, applied FROM pg_file_settings),
+  running AS (SELECT name, setting, boot_val FROM pg_settings
+    WHERE source IN ('configuration file', 'command line') AND setting <> '(disabled)')
+  SELECT name, current_setting(name) AS value FROM running
+    WHERE boot_val IS DISTINCT FROM setting OR lower(name) IN (SELECT name FROM files WHERE NOT applied)
+  UNION ALL
+  SELECT name, setting FROM files WHERE applied AND name NOT IN (SELECT lower(name) FROM running)
   ORDER BY name`;
 
 /**
@@ -101,6 +113,8 @@ function targetOf(dsn: string | undefined): ClientConfig {
 
 async function described(who: Row, rows: readonly Row[]): Promise<Inventory> {
   const dataDir = who.data ?? '';
+  // From PostgreSQL 14 on, a backslash continues a line.
+  const continues = Number.parseInt(who.version ?? '', 10) >= 14;
   return {
     version: who.version ?? '',
     dataDir,
@@ -110,9 +124,10 @@ async function described(who: Row, rows: readonly Row[]): Promise<Inventory> {
     port: Number(who.port),
     clusterName: who.cluster ?? '',
     user: who.who ?? 'postgres',
+    overSocket: who.socket === 'true',
     settings: Object.fromEntries(rows.map(({ name, value }) => [name ?? '', value ?? ''])),
-    hba: await rulesIn(who.hba),
-    ident: await rulesIn(who.ident),
+    hba: await rulesIn(who.hba, continues),
+    ident: await rulesIn(who.ident, continues),
   };
 }
 
@@ -125,11 +140,16 @@ async function binDirOf(dataDir: string): Promise<string | null> {
   return await readlink(`/proc/${pid}/exe`).then(dirname, () => null);
 }
 
-/** Lines that say something; none where the file cannot be read. */
-async function rulesIn(path: string | null | undefined): Promise<readonly string[]> {
+/** One line per rule, without comments and with quoted text intact; none if the file cannot be read. */
+async function rulesIn(
+  path: string | null | undefined,
+  continues: boolean,
+): Promise<readonly string[]> {
   const text = await readFile(path ?? '', 'utf8').catch(() => '');
-  return text
+  return (continues ? text.replace(/\\\r?\n/g, '') : text)
     .split('\n')
-    .map((line) => line.replace(/#.*$/, '').trim().replace(/\s+/g, ' '))
+    .map((line) =>
+      line.replace(/("[^"]*")|#.*|\s+/g, (_all, quoted?: string) => quoted ?? ' ').trim(),
+    )
     .filter((line) => line !== '');
 }

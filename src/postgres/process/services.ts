@@ -22,8 +22,8 @@ function serviceOf(pid: number): string | null {
 
 /** What to do about a service, as a sentence's end. */
 function advice(service: string): string {
-  const [version, cluster] = service.replace('postgresql@', '').split('-', 2);
-  return `disable the service: run systemctl disable --now ${service}, and set "manual" in /etc/postgresql/${version}/${cluster}/start.conf`;
+  const folder = service.replace('postgresql@', '').replace('-', '/');
+  return `disable the service: run systemctl disable --now ${service}, and set "manual" in /etc/postgresql/${folder}/start.conf`;
 }
 
 /** Of a PostgreSQL that was found running; null: Debian's service has not started it. */
