@@ -8,6 +8,7 @@ import * as given from './observations.ts';
 import { servers } from './servers.ts';
 import { all } from './situations.ts';
 import { cases as standbyCases } from './standby-cluster/cases.ts';
+import { cases as takeoverCases } from './takeover/cases.ts';
 
 const KILLS = new Set(['killEverything', 'killOrphans']);
 /** Somebody here may acknowledge commits when the key is free, now or once it is promoted (S1). */
@@ -25,7 +26,7 @@ function* situations(): Generator<Observation> {
     settings: given.settings({ logicalSlots: [{ name: 'a', database: 'b', plugin: 'c' }] }),
     postgres: given.running(given.standbySql(), { copyableSlots: { names: ['a'], since: 0 } }),
   });
-  yield* standbyCases.map(({ observation }) => observation);
+  yield* [...standbyCases, ...takeoverCases].map(({ observation }) => observation);
 }
 
 describe('every situation', () => {

@@ -349,7 +349,7 @@ export class Simulation {
       faults: this.#counts,
       rules: Object.fromEntries(rules),
       promotions,
-      takeovers: this.#checks.takeovers?.count ?? 0,
+      takeovers: this.#checks.takeovers.count,
       acknowledged: losses.acknowledgedCount,
       lost: losses.lostCount,
       unguarded: losses.unguardedCount,

@@ -1,6 +1,9 @@
 /** Takeovers on three real nodes (rule S13). The ttl outlasts the file, so no failover here is due to a lease. */
+
+import { readdirSync } from 'node:fs';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { ClusterStatus } from '../../../src/protocol/cluster-status.ts';
+import { flushArchiver, WalArchive } from '../../support/lab/archive.ts';
 import { Cluster, Lab, type Node, SteadyWriter, waitFor } from '../../support/lab/index.ts';
 import { type ProcessId, processesIn, signalProcess } from '../../support/lab/processes.ts';
 import { everyRow } from './rows.ts';
@@ -9,11 +12,14 @@ const DEADLINE_MS = 90_000;
 const PREFIX = '/service/takeover';
 let lab: Lab;
 let cluster: Cluster;
+let archive: WalArchive;
 
 beforeAll(async () => {
   lab = Lab.open();
   const tenure = { takeover_after: '2s', takeover_limit: 3 };
-  const dcs = { ttl: 600, retry_timeout: 10, synchronous_mode: 'quorum', tenure };
+  archive = new WalArchive(lab);
+  const postgresql = { parameters: archive.parameters };
+  const dcs = { ttl: 600, retry_timeout: 10, synchronous_mode: 'quorum', tenure, postgresql };
   cluster = await Cluster.start(lab, { scope: 'takeover', dcs });
 }, 180_000);
 afterAll(() => lab.close());
@@ -93,8 +99,7 @@ it('replaces a frozen leader, which then acknowledges nothing and rejoins', {
   timeout: 300_000,
 }, async () => {
   const old = await ready(2);
-  const frozen = processesIn(old.folder);
-  const next = await replace(old, 'frozen', () => signalAll(frozen, 'SIGSTOP'));
+  const next = await replace(old, 'frozen', () => signalAll(processesIn(old.folder), 'SIGSTOP'));
   signalAll(old.postgresProcesses(), 'SIGCONT');
   const client = await old.connect({ statementMs: DEADLINE_MS, applicationName: 'late' });
   client.on('error', () => undefined);
@@ -109,7 +114,12 @@ it('replaces a frozen leader, which then acknowledges nothing and rejoins', {
     DEADLINE_MS,
     async () => (await old.query(waiting)).length > 0,
   );
-  signalAll(frozen, 'SIGCONT');
+  // Its daemon cannot report this segment, which a restore would replay for want of a newer one.
+  await flushArchiver(old);
+  await waitFor('a segment of the new timeline in the archive', DEADLINE_MS, () =>
+    readdirSync(archive.folder).some((name) => /^00000003[\dA-F]{16}$/.test(name)),
+  );
+  signalAll(processesIn(old.folder), 'SIGCONT');
   expect(await commit).toBe('failed');
   expect((await ready(2)).name).toBe(next.name);
   expect(await old.query('SELECT FROM frozen WHERE id = -1')).toEqual([]);

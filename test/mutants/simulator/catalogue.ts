@@ -1,4 +1,5 @@
 /** The broken variants, each with the number of schedules within which it has to be caught. */
+
 import { agentVariants } from './agent.ts';
 import { coreVariants } from './core.ts';
 import { failsafeVariants } from './failsafe.ts';
@@ -9,6 +10,7 @@ import { rareVariants } from './rare.ts';
 import { slotVariants } from './slots.ts';
 import { synchronousVariants } from './synchronous.ts';
 import { tagVariants } from './tags.ts';
+import { takeoverVariants } from './takeover.ts';
 import type { Variant } from './variant.ts';
 
 export const catalogue: readonly Variant[] = [
@@ -22,4 +24,5 @@ export const catalogue: readonly Variant[] = [
   ...slotVariants,
   ...tagVariants,
   ...rareVariants,
+  ...takeoverVariants,
 ];

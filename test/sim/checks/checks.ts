@@ -61,7 +61,7 @@ export class Checks implements Witness {
   readonly promises: SynchronousPromises;
   readonly waits: CancelledWaits;
   readonly keptWal: KeptWal;
-  readonly takeovers: Takeovers | null;
+  readonly takeovers: Takeovers;
   readonly #tagged: Tagged | null;
   readonly #writes: GuardedWrites;
   readonly #world: World;
@@ -106,7 +106,7 @@ export class Checks implements Witness {
     this.keptWal = new KeptWal({ world, truth, violate });
     this.#writes = new GuardedWrites({ world, truth, violate });
     this.#tagged = modes.tagged ? new Tagged({ world, nodes, truth, violate }) : null;
-    this.takeovers = modes.takeover ? new Takeovers({ world, nodes, truth, violate }) : null;
+    this.takeovers = new Takeovers({ world, nodes, truth, violate }, modes.takeover === true);
     truth.onElection = (name) => this.#elected(name);
   }
 
@@ -117,7 +117,7 @@ export class Checks implements Witness {
 
   #elected(name: string): void {
     this.losses.elected(name);
-    this.takeovers?.elected(name);
+    this.takeovers.elected(name);
     const leader = this.#nodes.find((node) => node.name === name);
     // A primary that has run all the time, without its daemon, begins with the key (test-566732).
     if (leader?.server.serves === true && !this.#showsLater(leader)) this.losses.begun(leader);
@@ -164,7 +164,7 @@ export class Checks implements Witness {
         unguarded = true;
         continue;
       }
-      const deposed = this.takeovers?.isDeposed(node) === true;
+      const deposed = this.takeovers.isDeposed(node);
       if (guarded !== null && !deposed) {
         this.violate('two primaries', `${guarded.name} and ${node.name} both acknowledge writes`);
         return;
@@ -270,7 +270,7 @@ export class Checks implements Witness {
   acknowledged(machine: Machine, record: WalRecord): void {
     // No client has an account there yet.
     if (machine.disk.marker?.kind === 'bootstrap') return;
-    this.takeovers?.acknowledged(machine, record);
+    this.takeovers.acknowledged(machine, record);
     const writer = this.#writers.get(record.timeline);
     if (writer === undefined) this.#writers.set(record.timeline, machine.name);
     else if (writer !== machine.name && !this.#unkept.has(record.timeline))

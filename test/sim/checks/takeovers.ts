@@ -13,10 +13,12 @@ const UNDISTURBED_MS = 30_000;
 export class Takeovers {
   count = 0;
   readonly #watched: Watched;
+  readonly #enabled: boolean;
   /** By the name of the deposed leader: its timeline, and where the winner's WAL ended. */
   readonly #deposed = new Map<string, { readonly timeline: number; readonly end: number }>();
 
-  constructor(watched: Watched) {
+  constructor(watched: Watched, enabled: boolean) {
+    this.#enabled = enabled;
     this.#watched = watched;
   }
 
@@ -28,6 +30,8 @@ export class Takeovers {
     const winner = nodes.find((node) => node.name === name);
     if (old === undefined || winner === undefined) return;
     this.count += 1;
+    // Without the setting nothing is excused.
+    if (!this.#enabled) return;
     this.#deposed.set(old.name, { timeline: old.disk.wal.timeline, end: winner.disk.wal.end });
     if (this.#wasReachable(old, winner))
       violate('needless takeover', `${name} deposed ${old.name}, whose daemon it could reach`);

@@ -1,0 +1,162 @@
+import { setImmediate } from 'node:timers/promises';
+import { beforeEach, describe, expect, it } from 'vitest';
+import type { ClusterView, PeerFacts } from '../../../src/core/model/model.ts';
+import { IsolationWatch } from '../../../src/ha/takeover/isolation-watch.ts';
+import { LeaderWatch } from '../../../src/ha/takeover/leader-watch.ts';
+import type { Reach } from '../../../src/peers/leader-probe.ts';
+import { peer, silent } from '../../core/observations.ts';
+import { cluster } from '../../core/takeover/cases.ts';
+import { ManualClock } from '../../store/manual-clock.ts';
+
+class StallingClock extends ManualClock {
+  /** Time that passed while no timer ran. */
+  stalledMs = 0;
+
+  override now(): number {
+    return super.now() + this.stalledMs;
+  }
+}
+
+let clock: StallingClock;
+let etcdAnswers: boolean;
+beforeEach(() => {
+  clock = new StallingClock();
+  etcdAnswers = true;
+});
+
+const readEtcd = (): Promise<ClusterView> =>
+  etcdAnswers ? Promise.resolve(cluster()) : Promise.reject(new Error('no etcd'));
+
+async function pass(ms: number): Promise<void> {
+  for (let passed = 0; passed < ms; passed += 5) {
+    await setImmediate();
+    clock.advance(5);
+  }
+  await setImmediate();
+}
+
+describe('a standby', () => {
+  let leader: { daemon: Reach; postgres: Reach; sendsWal?: true };
+  let watch: LeaderWatch;
+  let closeConnection: () => void;
+  let postgresProbes: number;
+  let changes: string[];
+  const SILENT = { daemon: 'silent', postgres: 'silent' } as const;
+
+  beforeEach(async () => {
+    leader = { daemon: 'answered', postgres: 'answered' };
+    postgresProbes = 0;
+    changes = [];
+    watch = new LeaderWatch({
+      clock,
+      leaderRevision: 5,
+      afterMs: 1000,
+      readEtcd,
+      connect: (onClosed) => {
+        closeConnection = onClosed;
+        const postgres = async (): Promise<Reach> => {
+          postgresProbes += 1;
+          return leader.postgres;
+        };
+        return { daemon: async () => leader.daemon, postgres, close: () => undefined };
+      },
+      streamedLsn: async () => (leader.sendsWal ? clock.now() : 1),
+      onChange: (why) => changes.push(why),
+    });
+    await pass(1000);
+  });
+
+  it('does not probe PostgreSQL while the daemon answers', () => {
+    expect(postgresProbes).toBe(0);
+  });
+
+  it('finds refusals without waiting for a round, also if PostgreSQL dies second', async () => {
+    leader.daemon = 'refused';
+    closeConnection();
+    await pass(20);
+    leader.postgres = 'refused';
+    await pass(30);
+    expect(watch.unreachable?.how).toBe('refused');
+  });
+
+  it('finds silence after takeover_after, until the leader answers', async () => {
+    leader = SILENT;
+    await pass(1200);
+    expect(watch.unreachable).toBeNull();
+    await pass(50);
+    expect(watch.unreachable?.how).toBe('silent');
+    leader = { ...SILENT, postgres: 'answered' };
+    await pass(250);
+    expect([watch.unreachable, changes.length]).toEqual([null, 2]);
+  });
+
+  it.each<typeof leader>([
+    { daemon: 'refused', postgres: 'answered' },
+    { daemon: 'silent', postgres: 'answered' },
+    { daemon: 'answered', postgres: 'refused' },
+    { daemon: 'unknown', postgres: 'unknown' },
+    { ...SILENT, sendsWal: true },
+  ])('keeps a leader with %j', async (state) => {
+    leader = state;
+    await pass(5000);
+    expect(changes).toEqual([]);
+  });
+
+  it('does not count rounds in which it was stalled', async () => {
+    leader = SILENT;
+    for (let round = 0; round < 10; round += 1) {
+      clock.stalledMs += 200;
+      await pass(250);
+    }
+    expect(changes).toEqual([]);
+  });
+
+  it('drops a verdict from before a long stall', async () => {
+    leader = SILENT;
+    await pass(1250);
+    clock.stalledMs += 5000;
+    expect([watch.unreachable, changes.length]).toEqual([null, 1]);
+  });
+
+  it.each(['silent', 'refused'] as const)(
+    'keeps the leader after its own network was down (%s)',
+    async (reach) => {
+      leader = { daemon: reach, postgres: reach };
+      etcdAnswers = false;
+      await pass(5000);
+      etcdAnswers = true;
+      await pass(200);
+      leader = { daemon: 'answered', postgres: 'answered' };
+      await pass(1000);
+      expect(changes).toEqual([]);
+    },
+  );
+});
+
+it.each<[string, boolean, boolean, PeerFacts[]]>([
+  ['without etcd and both standbys', true, false, [silent('n2'), silent('n3')]],
+  [
+    'whose standbys know a later election',
+    true,
+    false,
+    [peer('n2', 1, { claimed: 2 }), silent('n3')],
+  ],
+  ['with one standby', false, false, [peer('n2', 1), silent('n3')]],
+  ['with etcd', false, true, [silent('n2'), silent('n3')]],
+])('a leader %s is isolated: %s', async (_name, isolated, etcd, answers) => {
+  etcdAnswers = etcd;
+  let readAt: number | null = clock.now();
+  const watch = new IsolationWatch({
+    clock,
+    afterMs: 1000,
+    readEtcd,
+    peers: { ask: async () => answers },
+    lastRead: () => ({ cluster: cluster(), at: readAt ?? clock.now() }),
+    onChange: () => undefined,
+  });
+  await pass(1500);
+  expect(watch.isolated).toBe(isolated);
+  readAt = null;
+  await pass(400);
+  expect(watch.isolated).toBe(false);
+});
