@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { hostname, networkInterfaces } from 'node:os';
 import { stringify } from 'yaml';
 import { ownFile } from '../base/assets.ts';
-import { isControlled } from '../postgres/conf/commandline.ts';
+import { controlledProblem, isControlled } from '../postgres/conf/commandline.ts';
 import type { Inventory } from '../postgres/probe/inventory.ts';
 import { REWIND_FUNCTIONS } from '../postgres/sql/roles.ts';
 
@@ -30,14 +30,17 @@ export function sampleConfig(): string {
 
 /** Set by the daemon, or found again when the server is started. */
 const LEFT_OUT =
-  /^(?:data_directory|config_file|hba_file|ident_file|external_pid_file|primary_|recovery_|restore_command|archive_cleanup_command|promote_trigger_file|listen_addresses|port|cluster_name|hot_standby)/;
+  /^(?:data_directory|config_file|hba_file|ident_file|external_pid_file|primary_\w+|recovery_(?:target\w*|end_command|min_apply_delay)|restore_command|archive_cleanup_command|promote_trigger_file|listen_addresses|port|cluster_name|hot_standby)$/;
 
 /** A configuration with which Tenure would run this server as it is; passwords have to be filled in. */
 export function configOf(server: Inventory): string {
   const listen = server.listenAddresses === '' ? '127.0.0.1' : server.listenAddresses;
   const host = ownAddress();
   const settings = Object.entries(server.settings).filter(([name]) => !LEFT_OUT.test(name));
-  const shared = settings.filter(([name]) => isControlled(name));
+  // Values that rule out replication, such as wal_level = minimal, give way to the defaults.
+  const shared = settings.filter(
+    ([name, value]) => isControlled(name) && controlledProblem(name, value) === null,
+  );
   const own = settings.filter(([name]) => !isControlled(name));
   const tree = {
     // Debian has 15/main: a folder more in etcd, and in the names of files that patronictl edit-config makes.
@@ -59,6 +62,7 @@ export function configOf(server: Inventory): string {
       data_dir: server.dataDir,
       ...(server.configDir !== server.dataDir && { config_dir: server.configDir }),
       ...(server.binDir !== null && { bin_dir: server.binDir }),
+      ...(server.overSocket && { use_unix_socket: true }),
       authentication: {
         superuser: { username: server.user, password: 'change-me-1' },
         replication: { username: 'replicator', password: 'change-me-2' },
@@ -71,6 +75,7 @@ export function configOf(server: Inventory): string {
   };
   const head = `# Generated from PostgreSQL ${server.version} in ${server.dataDir}.
 # Fill in the etcd hosts and the passwords, and review the other settings.
+# postgresql.listen must include the address in connect_address, or replicas cannot connect.
 # Use the same scope and a different name on each node. Start the daemon on the primary first.
 # Tenure creates roles only in a new cluster. Run this once on the primary, with the passwords below:
 #   CREATE ROLE replicator LOGIN REPLICATION PASSWORD '…';
