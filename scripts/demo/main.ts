@@ -24,7 +24,7 @@ const options = Options.parse(
 );
 
 const seconds = options.number('seconds');
-const clusterOptions = options.cluster();
+const clusterOptions = options.demoCluster();
 
 /** Milliseconds the cluster may take to come up. */
 const START_DEADLINE_MS = 60_000;
@@ -46,6 +46,7 @@ function introduction(cluster: Cluster, lab: Lab): string[] {
       .join(' or ')}`,
     'Connect (from another terminal):',
     commented(`  ${psql(primary)}`, 'the primary', 62),
+    commented(`  ${psql(cluster.pgbouncer.port)}`, 'via PgBouncer', 62),
     commented(`  ${psql(replicas)}`, 'any standby', 62),
     commented(
       `  curl http://127.0.0.1:${cluster.nodes[0]?.restPort}/cluster`,
@@ -60,7 +61,11 @@ function introduction(cluster: Cluster, lab: Lab): string[] {
 async function live(lab: Lab, cluster: Cluster, stopped: AbortSignal): Promise<void> {
   const end = seconds === undefined ? Infinity : performance.now() + seconds * 1000;
   const keeper = new Keeper(cluster);
-  const writer = await SteadyWriter.start({ port: cluster.haproxy.ports.primary, everyMs: 20 });
+  const writer = await SteadyWriter.start({
+    port: cluster.pgbouncer.port,
+    pooled: true,
+    everyMs: 20,
+  });
   const where = introduction(cluster, lab);
   let shown: Node | undefined;
   if (!process.stdout.isTTY) for (const line of where) screen.say(line);
@@ -115,7 +120,9 @@ async function comeUp(cluster: Cluster, stopped: AbortSignal): Promise<void> {
 }
 
 async function demo(lab: Lab, stopped: AbortSignal): Promise<number> {
-  screen.say('Starting etcd, three nodes (each PostgreSQL with its daemon) and HAProxy …');
+  screen.say(
+    'Starting etcd, three nodes (each PostgreSQL with its daemon), HAProxy and PgBouncer …',
+  );
   const started = performance.now();
   const cluster = await Cluster.create(lab, clusterOptions);
   await cluster.startDaemons();

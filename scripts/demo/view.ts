@@ -99,7 +99,7 @@ export function leaseLine(view: View): string {
   return `leader key: held by ${view.lease.holder}${time}`;
 }
 
-/** How the demo's own client fares, which writes a row every 20 ms through HAProxy. */
+/** How the demo's own client fares, which writes a row every 20 ms through PgBouncer. */
 export function writerLine(writer: SteadyWriter): string {
   const now = performance.now();
   const last = writer.acknowledged.at(-1);
@@ -108,7 +108,7 @@ export function writerLine(writer: SteadyWriter): string {
   const state = silence > 0.5 ? `WAITING for ${silence.toFixed(1)} s` : 'succeeding';
   const pause = `longest outage in the last minute ${longest.toFixed(2)} s`;
   // The first 80 characters are seen on every terminal.
-  return `writes: ${state}; ${pause}; ${writer.acknowledged.length} rows`;
+  return `writes: ${state}; ${writer.unknown.length} failed; ${pause}; ${writer.acknowledged.length} rows`;
 }
 
 /** A command and what it means, as a shell would read it; `width` is where the comment begins. */
@@ -123,13 +123,15 @@ export function hints(cluster: Cluster, view: View): string[] {
   const postmaster = primary.postmaster()?.pid;
   const daemon = primary.isRunning() ? primary.daemon?.pid : undefined;
   const standby = cluster.others(primary.name).find((one) => one.isRunning())?.daemon?.pid;
-  const lines: Array<readonly [number | undefined, string, string]> = [
+  const both = daemon && postmaster && `${daemon} ${postmaster}`;
+  const lines: Array<readonly [number | string | undefined, string, string]> = [
     [postmaster, '-9', `the primary's PostgreSQL crashes (${primary.name})`],
     [daemon, '-9', `its daemon crashes`],
+    [both, '-9', 'both crash, and a standby takes over'],
     [daemon, '-TERM', `its daemon shuts down, with a switchover`],
     [standby, '-STOP', `a standby's daemon freezes (kill -CONT resumes it)`],
   ];
   return lines
     .filter(([pid]) => pid !== undefined)
-    .map(([pid, signal, meaning]) => commented(`  kill ${signal} ${pid}`, meaning, 24));
+    .map(([pid, signal, meaning]) => commented(`  kill ${signal} ${pid}`, meaning, 26));
 }

@@ -13,6 +13,8 @@ export interface Fault {
   readonly sparesPostgres: boolean;
   /** When its daemon is started again: never (it runs), at once, or when another node is primary. */
   readonly restart: 'never' | 'at once' | 'after failover';
+  /** The writer goes through PgBouncer, and none of its statements may fail. */
+  readonly pooled?: boolean;
 }
 
 export const FAULTS: readonly Fault[] = [
@@ -54,5 +56,13 @@ export const FAULTS: readonly Fault[] = [
     sparesPostgres: false,
     restart: 'after failover',
     inject: (primary) => primary.kill(),
+  },
+  {
+    title: 'switchover through PgBouncer',
+    planned: 'yes',
+    sparesPostgres: false,
+    restart: 'never',
+    pooled: true,
+    inject: (primary) => primary.switchOver(60_000),
   },
 ];

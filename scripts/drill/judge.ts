@@ -10,14 +10,18 @@ export interface Counts {
   readonly unknown: readonly string[];
 }
 
-/** @param stayed the node that was primary before the fault is primary after it */
+/**
+ * @param stayed the node that was primary before the fault is primary after it
+ * @param synchronous commits wait for a standby, so no fault may lose one
+ */
 export function judge(
   planned: Fault['planned'],
   stayed: boolean,
   counts: Counts,
+  synchronous = false,
 ): readonly string[] {
   if (counts.lost === 0) return [];
-  if (planned === 'yes' || (planned === 'unless failed over' && stayed)) {
+  if (synchronous || planned === 'yes' || (planned === 'unless failed over' && stayed)) {
     return [`${counts.lost} acknowledged rows were lost; this fault must lose none`];
   }
   if (counts.lostThoughReceived > 0) {

@@ -20,17 +20,26 @@ const options = Options.parse(
 
 const deadlineMs = (options.number('deadline') ?? 60) * 1000;
 const only = options.number('only');
-const clusterOptions = options.cluster();
+const clusterOptions = options.demoCluster();
 
 /** With --json, standard output is for the results alone. */
 const tell = options.flag('json') ? console.error : console.log;
 
 function format(results: readonly Result[]): string {
-  const head = ['fault', 'outage', 'acknowledged', 'lost', 'leader', 'old primary streams again'];
+  const head = [
+    'fault',
+    'outage',
+    'acknowledged',
+    'failed',
+    'lost',
+    'leader',
+    'old primary streams again',
+  ];
   const rows = results.map((one) => [
     one.fault,
     `${one.outageMs} ms`,
     String(one.acknowledged),
+    String(one.failedStatements),
     String(one.lost),
     one.newLeader === one.oldLeader
       ? `${one.newLeader} (unchanged)`
@@ -39,12 +48,15 @@ function format(results: readonly Result[]): string {
       ? 'stayed primary'
       : `after ${(one.streamsAgainMs / 1000).toFixed(2)} s`,
   ]);
-  return table([head, ...rows], [1, 2, 3]).join('\n');
+  return table([head, ...rows], [1, 2, 3, 4]).join('\n');
 }
 
 async function drill(lab: Lab): Promise<number> {
-  const faults = FAULTS.filter((_, index) => only === undefined || index + 1 === only);
-  tell('Starting etcd, three nodes and HAProxy …');
+  // Another daemon is not expected to pause PgBouncer.
+  const faults = FAULTS.filter(({ pooled }, index) =>
+    only === undefined ? options.ownDaemon || !pooled : index + 1 === only,
+  );
+  tell('Starting etcd, three nodes, HAProxy and PgBouncer …');
   const started = performance.now();
   const cluster = await Cluster.create(lab, clusterOptions);
   await cluster.startDaemons();
@@ -55,7 +67,7 @@ async function drill(lab: Lab): Promise<number> {
     tell(`Up after ${seconds} s: ${primary.name} is the primary and the standbys are streaming.`);
     for (const [index, fault] of faults.entries()) {
       tell(`${index + 1}. ${fault.title} …`);
-      results.push(await playRound(cluster, fault, index + 1, deadlineMs));
+      results.push(await playRound(cluster, fault, index + 1, deadlineMs, options.ownDaemon));
     }
   } catch (error) {
     const title = faults[results.length]?.title ?? 'start';

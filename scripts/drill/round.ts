@@ -6,6 +6,7 @@ import {
   SteadyWriter,
   waitFor,
 } from '../../test/support/lab/index.ts';
+import { waitForVoters } from '../lib/takeover.ts';
 import { equalContents, type Received, receivedBy, type Witness, witnesses } from './contents.ts';
 import type { Fault } from './faults.ts';
 import { type Counts, judge } from './judge.ts';
@@ -15,6 +16,7 @@ export interface Result {
   /** Longest time between two acknowledgements, in milliseconds. */
   readonly outageMs: number;
   readonly acknowledged: number;
+  readonly failedStatements: number;
   readonly lost: number;
   /** Lost rows that a living standby had received. */
   readonly lostThoughReceived: number;
@@ -36,10 +38,14 @@ export async function playRound(
   fault: Fault,
   number: number,
   deadlineMs: number,
+  quorumMode: boolean,
 ): Promise<Result> {
   const primary = await cluster.healthy(deadlineMs);
+  if (quorumMode) await waitForVoters(cluster, deadlineMs);
+  const { pooled = false } = fault;
+  const port = pooled ? cluster.pgbouncer.port : cluster.haproxy.ports.primary;
   const table = `drill_${number}`;
-  const writer = await SteadyWriter.start({ port: cluster.haproxy.ports.primary, table });
+  const writer = await SteadyWriter.start({ port, pooled, table });
   const standbys = await settledWitnesses(cluster, primary, writer);
   try {
     const postmaster = primary.postmaster();
@@ -55,7 +61,11 @@ export async function playRound(
     const healed = await heal(cluster, writer, deadlineMs);
     const counts = await count(back.primary, writer, await receiving);
     const stayed = back.primary === primary;
-    const failures = [...healed, ...judge(fault.planned, stayed, counts)];
+    const failures = [...healed, ...judge(fault.planned, stayed, counts, quorumMode)];
+    const failedStatements = writer.unknown.length;
+    if (pooled && failedStatements > 0) {
+      failures.push(`${failedStatements} statements failed; last error: ${writer.lastError}`);
+    }
     if (stayed && fault.sparesPostgres && !(postmaster && isAlive(postmaster))) {
       failures.push('PostgreSQL was restarted, though only its daemon was killed');
     }
@@ -63,6 +73,7 @@ export async function playRound(
       fault: fault.title,
       outageMs,
       acknowledged: writer.acknowledged.length,
+      failedStatements,
       lost: counts.lost,
       lostThoughReceived: counts.lostThoughReceived,
       oldLeader: primary.name,

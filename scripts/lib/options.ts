@@ -1,6 +1,7 @@
 /** The command-line options that demo, drill and overload share. */
 import { parseArgs } from 'node:util';
 import type { ClusterOptions } from '../../test/support/lab/index.ts';
+import { QUORUM_WITH_TAKEOVER } from './takeover.ts';
 
 type Kinds = Readonly<Record<string, 'string' | 'boolean'>>;
 
@@ -61,6 +62,18 @@ export class Options {
   text(name: string): string | undefined {
     const value = this.#values[name];
     return typeof value === 'string' ? value : undefined;
+  }
+
+  /** False with --daemon: another daemon may support neither quorum mode nor takeover. */
+  get ownDaemon(): boolean {
+    return this.text('daemon') === undefined;
+  }
+
+  /** For the demo and the drill: with PgBouncer and, for bin/tenure, quorum mode with takeover. */
+  demoCluster(): ClusterOptions {
+    const plain = this.cluster();
+    const dcs = { ...plain.dcs, ...(this.ownDaemon && QUORUM_WITH_TAKEOVER) };
+    return { ...plain, dcs, pgbouncer: true, haproxyOptions: { httpchk: !this.ownDaemon } };
   }
 
   cluster(): ClusterOptions {

@@ -97,6 +97,10 @@ export class SteadyWriter {
     return writer;
   }
 
+  get lastError(): string {
+    return this.#lastError;
+  }
+
   /** Waits for `count` more acknowledgements. */
   async acknowledges(count = 1, deadlineMs = 60_000): Promise<void> {
     const wanted = this.acknowledged.length + count;

@@ -9,6 +9,11 @@ describe('a round of the drill fails', () => {
     lostThoughReceived,
     unknown,
   });
+  test('in quorum mode, also if a crash loses rows that no standby had', () => {
+    expect(judge('no', false, counts(3), true)).toEqual([
+      '3 acknowledged rows were lost; this fault must lose none',
+    ]);
+  });
   test.each([
     {
       given: 'a crash, nothing lost',
