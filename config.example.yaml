@@ -52,7 +52,7 @@ etcd3:
 bootstrap:
   # Initial dynamic configuration, stored in etcd for all members. Change it later with tenurectl edit-config.
   dcs:
-    # Seconds until an unreachable leader is replaced. A lower value fails over sooner but tolerates shorter outages.
+    # Seconds until the leader key expires. A lower value fails over sooner but tolerates shorter outages.
     ttl: 30
     # Maximum seconds between HA cycles. Events start a cycle immediately.
     loop_wait: 10
@@ -63,7 +63,11 @@ bootstrap:
     # Seconds allowed for a crashed primary to restart before failover.
     primary_start_timeout: 300
     # With on or quorum, commits wait for a standby. See docs/design/guarantees.md.
-    synchronous_mode: off
+    synchronous_mode: quorum
+    tenure:
+      # Replace a dead leader at once, and an unresponsive one after this time, without waiting for ttl.
+      # Requires synchronous_mode. See docs/guide/fast-takeover.md.
+      takeover_after: 1s
     postgresql:
       # Rejoin a former primary with pg_rewind instead of a full clone.
       use_pg_rewind: true
