@@ -72,6 +72,7 @@ describe('leadership', () => {
   const rows: [string, Partial<Snapshot>][] = [
     ['the deadline is now', { leaderDeadline: NOW }],
     ['D12: cut off, and the deadline has passed', { leaderDeadline: NOW - 1 }],
+    ['a takeover may have replaced it', { deposed: true }],
     ['leadership was never proven', { leaderDeadline: null }],
     [
       'not promoted yet',

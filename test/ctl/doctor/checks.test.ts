@@ -77,6 +77,12 @@ const TABLE: Record<string, readonly Row[]> = {
       'resume demo',
     ],
     [
+      'an impossible takeover',
+      { status: { takeover: { afterMs: 1000, obstacle: 'n2 runs Patroni' } } },
+      'warning failover.no-takeover',
+      'edit-config demo',
+    ],
+    [
       'no etcd',
       { status: { failoverCandidate: null, etcd: { reachable: false } } },
       'unchecked failover',

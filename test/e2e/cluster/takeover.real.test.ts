@@ -1,11 +1,20 @@
 /** Takeovers on three real nodes (rule S13). The ttl outlasts the file, so no failover here is due to a lease. */
 
 import { readdirSync } from 'node:fs';
+import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { ClusterStatus } from '../../../src/protocol/cluster-status.ts';
 import { flushArchiver, WalArchive } from '../../support/lab/archive.ts';
-import { Cluster, Lab, type Node, SteadyWriter, waitFor } from '../../support/lab/index.ts';
+import {
+  CHECKOUT,
+  Cluster,
+  Lab,
+  type Node,
+  SteadyWriter,
+  waitFor,
+} from '../../support/lab/index.ts';
 import { type ProcessId, processesIn, signalProcess } from '../../support/lab/processes.ts';
+import { run } from '../../support/lab/run.ts';
 import { everyRow } from './rows.ts';
 
 const DEADLINE_MS = 90_000;
@@ -132,7 +141,9 @@ it('replaces a killed leader in strict priority mode, which uses up the budget',
   await (await ready(2)).rest('/config', { method: 'PATCH', body, deadlineMs: DEADLINE_MS });
   const old = await ready(1);
   const next = await replace(old, 'strict', () => old.killEverything());
+  const why = (): Promise<string> =>
+    run([join(CHECKOUT, 'bin', 'tenurectl'), '-c', next.configFile, 'why', next.name]);
   await expect
-    .poll(async () => (await statusOf(next)).takeover?.obstacle, { timeout: DEADLINE_MS })
-    .toContain('takeover_limit is reached');
+    .poll(why, { timeout: DEADLINE_MS })
+    .toMatch(/Takeover: not possible.*takeover_limit is reached/);
 });
