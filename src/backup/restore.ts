@@ -1,6 +1,6 @@
 /** Restores a cluster's backup into the empty data directory of a new cluster's first member. */
-import { chmod, mkdir, readdir, rename, rm } from 'node:fs/promises';
-import { join } from 'node:path';
+import { chmod, mkdir, readdir, rename, rm, rmdir } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
 import { messageOf } from '../base/errors.ts';
 import { exists, isMissing, syncFolder } from '../base/files.ts';
 import { postgresOptions } from '../config/component-options.ts';
@@ -72,7 +72,10 @@ export async function restoreCluster(task: Task, request: RestoreRequest): Promi
     for (const path of filled)
       for (const name of await entriesOf(path)) await remove(join(path, name));
     if (!hadTablespaces) await remove(tablespaces);
-    await remove(created ?? folder);
+    await remove(folder);
+    // Only while they are empty: a new parent may have got other files meanwhile.
+    for (let path = dataDir; created && path.startsWith(created); path = dirname(path))
+      await rmdir(path).catch(() => undefined);
     throw error;
   }
   await moveUp(copy, dataDir);
