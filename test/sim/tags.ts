@@ -10,14 +10,8 @@ import type { Fault, Schedule } from './schedule.ts';
 /** As in the local configuration. */
 export type MemberTags = Pick<
   Config['tags'],
-  | 'nofailover'
-  | 'failover_priority'
-  | 'replicatefrom'
-  | 'clonefrom'
-  | 'nosync'
-  | 'nostream'
-  | 'zone'
->;
+  'nofailover' | 'failover_priority' | 'replicatefrom' | 'clonefrom' | 'nosync' | 'nostream'
+> & { readonly zone?: unknown };
 
 export type TagsOfAll = Readonly<Record<string, MemberTags>>;
 
