@@ -21,6 +21,8 @@ export async function runImport(
       : parseSourceUrl(request.source, process.env, request.password);
   // It is the source's. The driver would also send it to the target.
   delete process.env.PGPASSWORD;
+  // The driver prints a notice for programmers when it reads ~/.pgpass.
+  process.noDeprecation = true;
   const database = request.dbname ?? source?.database ?? parse(request.source).name;
   if (/^(template[01])?$/.test(database) || Buffer.byteLength(database) > 63)
     throw new Error(

@@ -19,6 +19,13 @@ const SOURCE_PROBLEMS = {
       AND application_name ~ '^(Tenure|Patroni)'`,
 };
 
+/** PostgreSQL 18 rejects UPDATE on such a published table. Older versions cannot apply it, unless the identity is FULL. */
+const GENERATED_IDENTITIES = `SELECT DISTINCT attrelid::regclass
+  FROM pg_attribute JOIN pg_class c ON c.oid = attrelid
+  LEFT JOIN pg_index ON indexrelid = pg_get_replica_identity_index(c.oid)
+  WHERE c.oid = ANY ($1::regclass[]) AND attgenerated <> '' AND (attnum = ANY (indkey[:indnkeyatts - 1])
+    OR relreplident = 'f' AND current_setting('server_version_num')::int >= 180000)`;
+
 export async function checkLogical(
   job: Job,
   source: Connection,
@@ -55,6 +62,11 @@ async function identityProblems(source: Connection, tables: readonly Table[]): P
   if (missing.length > 0)
     problems.push(
       `publishing tables without a replica identity would break UPDATE and DELETE on the source; add a primary key or set REPLICA IDENTITY FULL on ${missing.join(', ')}`,
+    );
+  const generated = await source.column(GENERATED_IDENTITIES, [tables.map(({ name }) => name)]);
+  if (generated.length > 0)
+    problems.push(
+      `generated columns are not replicated; choose a replica identity without them for ${generated.join(', ')}`,
     );
   for (const { name, identity, columns } of tables) {
     if (identity !== 'full' || columns === '') continue;
