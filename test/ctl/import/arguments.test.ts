@@ -1,0 +1,15 @@
+import { expect, it } from 'vitest';
+import { Scene } from '../scene.ts';
+
+it.each([
+  [['postgresql://u:hunter2@h/db', 'demo'], 'expected one source'],
+  [['demo', 'postgresql://u:a', 'hunter2@h/db'], 'expected one source'],
+  [['mysql://u:hunter2@h/db'], 'must be a postgresql:// URL'],
+  [['host=h password=hunter2'], 'must be a postgresql:// URL'],
+  [['a.sqlite', '--method', 'logical'], 'only to a PostgreSQL source'],
+  [['postgresql://h/db', '--owner', 'app'], 'only to an SQLite source'],
+])('import refuses %j without repeating it', async (args, message) => {
+  const running = (await Scene.of()).run('import', ...args);
+  await expect(running).rejects.toThrow(message);
+  await expect(running).rejects.not.toThrow('hunter2');
+});
