@@ -107,6 +107,16 @@ export const tagQuery = (): z.ZodObject =>
       .describe('Any number of tag_<name>=<value> parameters. All must match.'),
   });
 
+export const primaryQuery = (): z.ZodType =>
+  z.object({
+    watch: z
+      .string()
+      .optional()
+      .describe(
+        'If present, a failing check waits up to 900 ms for a promotion, and a passing one has the header Tenure-Timeline.',
+      ),
+  });
+
 export const replicaQuery = (): z.ZodType =>
   tagQuery().extend({
     lag: maxLag(),
