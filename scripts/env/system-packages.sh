@@ -32,6 +32,8 @@ why() {
     etcd-client) echo "etcdctl, with which tests look into etcd" ;;
     haproxy) echo "HAProxy, which sends clients to the primary" ;;
     pgbouncer) echo "PgBouncer, which holds clients during a switchover" ;;
+    keepalived) echo "keepalived, which moves a virtual IP address in the routing benchmark" ;;
+    curl) echo "curl, with which tenure-vip checks the daemon" ;;
     patroni) echo "Patroni, beside which a cluster is tested while it changes over" ;;
     python3-etcd) echo "what Patroni needs for etcd" ;;
     pgbackrest) echo "pgBackRest, with which WAL archiving and backups are tested" ;;

@@ -43,7 +43,11 @@ const CONFIG_CHANGE: Responses = {
 };
 
 export const ROUTES: readonly Route[] = [
-  ...health(['/', '/primary', '/master', '/read-write', '/leader'], 'the writable leader'),
+  ...health(
+    ['/', '/primary', '/master', '/read-write', '/leader'],
+    'the writable leader',
+    schemas.primaryQuery,
+  ),
   ...health(['/standby-leader'], 'the leader of a standby cluster'),
   ...health(['/replica'], 'a replica', schemas.replicaQuery),
   ...health(['/read-only'], 'the primary or a replica', schemas.replicaQuery),

@@ -9,6 +9,6 @@ RUN mkdir -p /etc/postgresql-common/createcluster.d \
  && echo 'create_main_cluster = false' > /etc/postgresql-common/createcluster.d/tenure.conf \
  && apt-get update \
  && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends \
-      etcd-server etcd-client haproxy pgbackrest pgbouncer systemd procps iproute2 util-linux ${ALSO} \
+      etcd-server etcd-client haproxy pgbackrest pgbouncer curl systemd procps iproute2 util-linux ${ALSO} \
  && rm -rf /var/lib/apt/lists/* /var/cache/apt/archives/*.deb \
  && systemctl mask etcd haproxy postgresql
