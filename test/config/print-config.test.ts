@@ -54,6 +54,12 @@ describe('a configuration that is made', () => {
     expect(loadConfig(file(sampleConfig()), {}).warnings).toEqual([]);
   });
 
+  it('for this machine uses quorum mode with takeover', () => {
+    expect(parse(sampleConfig())).toMatchObject({
+      bootstrap: { dcs: { synchronous_mode: 'quorum', tenure: { takeover_after: '1s' } } },
+    });
+  });
+
   it('of a server has its settings where they belong', () => {
     const text = configOf({
       version: '15.1',
