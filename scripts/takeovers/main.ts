@@ -99,7 +99,7 @@ async function provoke(
   for (let attempt = 0; attempt < ATTEMPTS; attempt += 1) {
     await waitForVoters(scene.cluster, DEADLINE_MS, mode);
     const round = await playRound(scene, fault, endEarly);
-    rounds.push(round);
+    rounds.push({ ...round, fault: `${mode}, ${round.fault}` });
     if (out !== undefined) appendResult(out, { mode, ...round });
     const outcome =
       round.takeoverMs === null
@@ -125,7 +125,7 @@ function totals(): string[] {
   });
   const { acknowledged = 0, lost = 0 } = rounds.at(-1) ?? {};
   return [
-    ...table([['primary', 'takeovers', 'outage through HAProxy: median (min–max)'], ...rows], [1]),
+    ...table([['fault', 'takeovers', 'outage through HAProxy: median (min–max)'], ...rows], [1]),
     `${takeovers.length} takeovers in ${rounds.length} rounds; ${acknowledged} writes acknowledged, ${lost} lost`,
   ];
 }
