@@ -77,6 +77,30 @@ describe('docker-compose.yml', () => {
     expect(output).not.toContain(cluster.secret('restapi'));
   });
 
+  it('verifies its first backup, and backs up from a replica in another container', async () => {
+    const leader = await cluster.whole();
+    await expect
+      .poll(async () => (await cluster.rest(leader, '/api/db/status')).json, {
+        timeout: 180_000,
+        interval: 500,
+      })
+      .toMatchObject({ backup: { running: null, verified: { label: expect.any(String) } } });
+    const { output } = await cluster.exec(leader, 'tenurectl', 'backup', 'create', '--type=incr');
+    expect(output).toMatch(/created on node\d \(a healthy replica\)/);
+  });
+
+  it('pauses PgBouncer for a switchover, and its client stays connected', async () => {
+    const before = await cluster.whole();
+    const client = await cluster.connect('pgbouncer', 6432);
+    const server = async () => (await client.query('SELECT inet_server_addr() AS a')).rows[0].a;
+    expect(await server()).toBe(await cluster.address(before));
+    const moved = await cluster.exec(before, 'tenurectl', 'switchover', '--force');
+    expect(moved.output).toContain('Successfully switched over');
+    expect(await server()).toBe(await cluster.address(await cluster.primary(before)));
+    await client.end();
+    await expect.poll(() => cluster.logs(before), { timeout: 30_000 }).toMatch(/resumed .*6432/);
+  });
+
   it('goes on when the primary’s container is killed', async () => {
     const before = await cluster.whole();
     await cluster.kill(before);
