@@ -133,6 +133,8 @@ describe('the local configuration', () => {
   const keys = keysOf().filter(
     (key) =>
       isActedOn(key) &&
+      // Read only after the pooler module has been loaded.
+      !/^tenure\.pooler_\w+_(timeout|delay)$/.test(key.path) &&
       // Becomes /config as it is written; its keys are looked at below.
       !key.path.startsWith('bootstrap.dcs.') &&
       !WHOLE.some((path) => key.path.startsWith(`${path}.`)),
@@ -164,7 +166,9 @@ describe('the dynamic configuration', () => {
 
   const keys = keysOf(jsonSchema(dynamicSchema)).filter(isActedOn);
   it.each(keys.map((key) => [key.path, key] as const))('%s changes something', (path, key) => {
-    const base = path.includes('standby_') ? [['standby_cluster.host', 'remote'] as const] : [];
+    const base: [string, unknown][] = [];
+    if (path.includes('standby_')) base.push(['standby_cluster.host', 'remote']);
+    if (path.includes('takeover_')) base.push(['tenure.takeover_after', 1]);
     expect(told(treeOf([...base, [path, OTHER[path] ?? goodValue(key)]]))).not.toBe(
       told(treeOf(base)),
     );
