@@ -2,6 +2,7 @@
 import { join } from 'node:path';
 import type { OwnMethod } from '../postgres/options.ts';
 import type { Config } from './config.ts';
+import { FETCH_TIMEOUT_MS } from './schema/backup.ts';
 
 export const backupFolder = ({ tenure }: Config): string => join(tenure.state_dir, 'backup');
 export const pgbackrestFile = (folder: string): string => join(folder, 'pgbackrest.conf');
@@ -31,6 +32,21 @@ function pgbackrest(config: Config): readonly string[] {
   ];
 }
 
+/**
+ * A promotion waits for several runs, so after one timeout the command fails at once for a minute.
+ * Every failure becomes exit code 1: one above 125, as for a missing program, would stop the standby.
+ */
+function restoreCommand(config: Config): string {
+  const marker = walCommand([join(backupFolder(config), 'timed-out')]);
+  const seconds = (config.tenure.backup?.fetch_timeout ?? FETCH_TIMEOUT_MS) / 1000;
+  return [
+    `test -e ${marker} && test -n "$(find ${marker} -mmin -1)" && exit 1`,
+    `timeout --foreground -v -s KILL ${seconds} ${walCommand(pgbackrest(config))} archive-get %f "%p"`,
+    `case $? in 0) exit 0;; 124|137) touch ${marker};; esac`,
+    'exit 1',
+  ].join('; ');
+}
+
 /** A standby cluster gets no restore_command: its own stanza is empty until it is promoted. */
 export function archiveDefaults(
   config: Config,
@@ -41,7 +57,7 @@ export function archiveDefaults(
     archive_mode: 'on',
     archive_timeout: '60s',
     archive_command: `${command} archive-push %p`,
-    ...(!isStandbyCluster && { restore_command: `${command} archive-get %f "%p"` }),
+    ...(!isStandbyCluster && { restore_command: restoreCommand(config) }),
   };
 }
 

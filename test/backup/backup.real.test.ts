@@ -44,6 +44,7 @@ const config = (schedule: object) => ({
       port,
       schedule,
       retention: 9,
+      fetch_timeout: 60,
       create_replicas: true,
       options: { 'repo1-cipher-type': 'aes-256-cbc' },
       option_files: { 'repo1-cipher-pass': join(lab.folder, 'passphrase') },
@@ -276,4 +277,12 @@ it('fails a verification on a gap in the archive, and removes the scratch direct
     `the archive lacks WAL file ${/\w{24}/.exec(segment)}`,
   );
   expect(existsSync(`${copy.dataDir}.tenure/backup/verify-copy-copy`)).toBe(false);
+});
+
+it('archives until the restart when the section is removed', async () => {
+  copy.configure({ tenure: { backup: undefined } });
+  copy.daemon?.signal('SIGHUP');
+  const setting = async (name: string) => (await copy.query(`SHOW ${name}`))[0]?.[name];
+  await until('the reload', async () => (await setting('restore_command')) === '');
+  expect(await setting('archive_command')).toContain('archive-push');
 });

@@ -1,4 +1,5 @@
-import { readFileSync, statSync } from 'node:fs';
+import { spawnSync } from 'node:child_process';
+import { chmodSync, mkdirSync, readFileSync, statSync, utimesSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { expect, it } from 'vitest';
 import { detachFiles } from '../../src/backup/detach.ts';
@@ -37,6 +38,31 @@ it('builds replicas from the repository, unless the operator lists the methods',
     server({ create_replicas: true }, { postgresql }).making?.replicaMethods;
   expect(methods('')).toMatchObject([{ name: 'pgbackrest' }, 'basebackup']);
   expect(methods('  create_replica_methods: [basebackup]\n')).toEqual(['basebackup']);
+});
+
+/** Runs the default restore_command with `script` in the place of pgbackrest. */
+function fetchWith(script: string, state_dir: string, fetch_timeout = 60) {
+  const program = file(`#!/bin/sh\n${script}\n`, 'pgbackrest');
+  chmodSync(program, 0o700);
+  mkdirSync(`${state_dir}/backup`, { recursive: true });
+  const command = server({ fetch_timeout }, { tenure: { state_dir } }).archiveDefaults
+    ?.restore_command;
+  const env = { PATH: `${dirname(program)}:${process.env.PATH}` };
+  return spawnSync('sh', ['-c', String(command)], { env, timeout: 60_000 }).status;
+}
+
+it('hides exit codes that would stop a standby', () => {
+  const state = folder();
+  expect([127, 1, 0].map((code) => fetchWith(`exit ${code}`, state))).toEqual([1, 1, 0]);
+});
+
+it('skips the repository for a minute after it hung', () => {
+  const state = folder();
+  expect(fetchWith('exec sleep 5', state, 0.1)).toBe(1);
+  expect(fetchWith('exit 0', state)).toBe(1);
+  const earlier = new Date(Date.now() - 65_000);
+  utimesSync(`${state}/backup/timed-out`, earlier, earlier);
+  expect(fetchWith('exit 0', state)).toBe(0);
 });
 
 it('puts secrets into a private file and masks them in errors', async () => {

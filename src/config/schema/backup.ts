@@ -8,6 +8,7 @@ const START = 'a time in UTC with an optional weekday, in quotes: "01:00" or "Su
 const PATH = 'an absolute path';
 const STANZA = 'letters, digits, _ and -';
 
+export const FETCH_TIMEOUT_MS = 5000;
 export const STANZA_NAME = /^[\w-]+$/;
 export const SECRET_OPTION = /-(key|key-secret|token|pass|passphrase)$/;
 const OWN_OPTION =
@@ -100,6 +101,10 @@ export const backupSchema = z
       create_replicas: boolean().default(false).meta({
         description:
           'Build replicas from the repository, with pg_basebackup as the fallback, unless create_replica_methods is set. Default: off.',
+      }),
+      fetch_timeout: duration(0.1).default(FETCH_TIMEOUT_MS).meta({
+        description:
+          'Limit for a standby to fetch one WAL file. After a timeout it does without the repository for a minute. Default: 5.',
       }),
       verify_dir: path().optional().meta({
         description:

@@ -24,6 +24,7 @@ import {
   followedBy,
   gateFileIn,
   hasRecovery,
+  isGenerated,
   keptAfterPromotion,
   ownDefaults,
   type RecoverySection,
@@ -226,7 +227,7 @@ export class Configuration {
     await keepOriginal(this.#places);
     const defaults = {
       ...(await this.#defaults(as, before)),
-      ...(await this.#archiveDefaults(settings)),
+      ...(await this.#archiveDefaults(settings, before)),
     };
     const directory = await directorySetting(this.#places, this.#options.customConf ?? null);
     await this.#sayOverridden(settings.parameters);
@@ -261,9 +262,13 @@ export class Configuration {
     };
   }
 
-  async #archiveDefaults({ archiveDefaults, parameters }: ServerSettings): Promise<Values> {
-    if (archiveDefaults === undefined) return {};
-    const defaults = this.#inForce({ recoveryConf: archiveDefaults });
+  async #archiveDefaults(
+    { archiveDefaults, parameters }: ServerSettings,
+    before: string,
+  ): Promise<Values> {
+    const wanted = archiveDefaults ?? (await this.#formerArchiveCommand(before));
+    if (wanted === null) return {};
+    const defaults = this.#inForce({ recoveryConf: wanted });
     const { baseConf, configDir, dataDir } = this.#places;
     const libraryIn = async (path: string): Promise<string | null> =>
       readSetting((await readIfThere(path)) ?? '', 'archive_library');
@@ -274,6 +279,14 @@ export class Configuration {
     // From version 16 on, the archiver fails if both a library and a command are set.
     const { archive_command: _command, ...others } = defaults;
     return library ? others : defaults;
+  }
+
+  /** archive_mode stays on until a restart, and without a command the WAL would fill the disk. */
+  async #formerArchiveCommand(before: string): Promise<Values | null> {
+    const [defaults = ''] = isGenerated(before) ? before.split('\ninclude ', 1) : [];
+    const command = readSetting(defaults, 'archive_command');
+    if (command === null || !(await exists(this.#places.postmasterPid))) return null;
+    return { archive_command: command };
   }
 
   /** The file with a primary's rules of who may connect. */
