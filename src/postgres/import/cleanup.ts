@@ -1,6 +1,7 @@
 /** Undoes an unfinished import. Uses new connections, because the old ones may be lost or busy. */
 import { messageOf } from '../../base/errors.ts';
 import type { Connection, Endpoint } from './connection.ts';
+import { ForeignContents } from './contents.ts';
 import { Job, type Operator } from './job.ts';
 import { dropSlot, dropSubscription } from './logical/replication.ts';
 import { allowConnections, connectBeside } from './logical/source-access.ts';
@@ -53,6 +54,7 @@ export async function cleanUpAfterFailure(
       ? 'The import was undone and can be run again'
       : keptNotice(source !== null);
   } catch (error) {
+    if (error instanceof ForeignContents) return error.message;
     return `The cleanup failed too (${messageOf(error)}); run the same command with --cleanup`;
   }
 }
@@ -69,6 +71,7 @@ async function retried<T>(operator: Operator, work: (job: Job) => Promise<T>): P
       try {
         return await work(job).finally(() => job.close());
       } catch (error) {
+        if (error instanceof ForeignContents) throw error;
         job.signal.throwIfAborted();
         if (messageOf(error) !== problem) job.say(`Cleaning up: ${messageOf(error)}; retrying`);
         problem = messageOf(error);

@@ -6,6 +6,7 @@ import type { ImportRequest } from '../../core/model/import.ts';
 import { checkSource } from './checks.ts';
 import { compareDatabases } from './compare.ts';
 import type { Endpoint } from './connection.ts';
+import { contentsOf } from './contents.ts';
 import { dumpAndRestore, findDumpTools } from './dump.ts';
 import { copyGlobals, localeOptions } from './globals.ts';
 import type { Job } from './job.ts';
@@ -39,7 +40,11 @@ export async function importPostgres(
   const connectionLimit = Number(
     await source.value('SELECT datconnlimit FROM pg_database WHERE datname = current_database()'),
   );
-  await target.begin(locale + provider, logical ? from.database : undefined);
+  await target.begin(
+    locale + provider,
+    await contentsOf(source),
+    logical ? from.database : undefined,
+  );
   await copyGlobals(job, source, target);
   const copy = await target.connect();
   const replication = new Replication(job, source, copy, target.importName);

@@ -6,12 +6,15 @@ import { hash } from 'node:crypto';
 import { escapeIdentifier, escapeLiteral } from 'pg';
 import type { Credentials } from '../options.ts';
 import type { Connection } from './connection.ts';
+import { contentKey, contentsOf, ForeignContents } from './contents.ts';
 import type { Job } from './job.ts';
 
 interface Marker {
   /** The import created the database. */
   readonly created: boolean;
   readonly connectionLimit: number;
+  /** The `contentKey` of everything that the import creates. */
+  readonly contents: readonly string[];
   /** Name of the source database, if the import may have closed it. */
   readonly replicates?: string | undefined;
 }
@@ -130,7 +133,11 @@ export class Target {
   }
 
   /** Creates the database if needed, marks it, and closes it to all but superusers. */
-  async begin(createOptions: string, replicates?: string): Promise<void> {
+  async begin(
+    createOptions: string,
+    contents: readonly string[],
+    replicates?: string,
+  ): Promise<void> {
     const created = !(await this.exists());
     const rejection = created
       ? await this.admin.rejection(
@@ -143,7 +150,12 @@ export class Target {
       );
     const limit = 'SELECT datconnlimit FROM pg_database WHERE datname = $1';
     const connectionLimit = Number(await this.admin.value(limit, [this.database]));
-    const marker: Marker = { created, connectionLimit, replicates };
+    const marker: Marker = {
+      created,
+      connectionLimit,
+      replicates,
+      contents: contents.map(contentKey),
+    };
     this.state = 'unfinished';
     await this.#alter(`SET ${MARKER} = ${escapeLiteral(JSON.stringify(marker))}`, 0);
   }
@@ -169,11 +181,21 @@ export class Target {
   }
 
   async discard(marker: Marker): Promise<void> {
+    const connection = await this.connect();
+    const own = new Set(marker.contents);
+    const foreign = (await contentsOf(connection)).filter((name) => !own.has(contentKey(name)));
+    const alter = `ALTER DATABASE ${this.#quoted}`;
+    if (foreign.length > 0)
+      throw new ForeignContents(
+        `Database ${this.#quoted} is kept, because the import did not create ${foreign.join(', ')}. ` +
+          'Move or drop these and run the same command with --cleanup, or keep everything with: ' +
+          `${alter} RESET ${MARKER}; ${alter} CONNECTION LIMIT ${marker.connectionLimit}`,
+      );
     if (marker.created) {
+      connection.close();
       await this.admin.query(`DROP DATABASE ${this.#quoted} WITH (FORCE)`);
       return;
     }
-    const connection = await this.connect();
     for (const { type, identity } of await connection.query<Record<'type' | 'identity', string>>(
       USER_OBJECTS,
     ))

@@ -293,11 +293,15 @@ describe('by logical replication', () => {
     await expectUndone('keyless');
   });
 
-  it('empties an existing database again after Ctrl-C', async () => {
+  it('empties an existing database after Ctrl-C, unless somebody has added a table', async () => {
     const running = await replicating('shop', '--dbname', 'postgres');
+    await onTarget('postgres', 'CREATE TABLE theirs AS SELECT 1 AS n');
     running.child.kill('SIGINT');
-    expect(await running.exits(1)).toContain('cancelled by SIGINT. The import was undone');
+    expect(await running.exits(1)).toMatch(/cancelled by SIGINT.* did not create public.theirs\. /);
     await expectUndone('shop');
+    expect(await onTarget('postgres', 'TABLE theirs')).toEqual([{ n: 1 }]);
+    await onTarget('postgres', 'DROP TABLE theirs');
+    await start([url('shop'), '--dbname', 'postgres', '--cleanup']).exits(0);
     expect(await start([url('shop'), '--dbname', 'postgres', '--dry-run']).exits(0)).toContain(
       'checks passed',
     );

@@ -26,7 +26,14 @@ export async function importSqlite(
   await withScratch(async (directory) => {
     const { tables, definitions } = await read(job, request, directory);
     if (request.dryRun) return;
-    await target.begin(`ENCODING 'UTF8'${owner === undefined ? '' : ` OWNER ${quote(owner)}`}`);
+    const contents = tables.flatMap(({ name }, index) => [
+      `public.${name}`,
+      `public.${stagingName(index)}`,
+    ]);
+    await target.begin(
+      `ENCODING 'UTF8'${owner === undefined ? '' : ` OWNER ${quote(owner)}`}`,
+      contents,
+    );
     const copy = await target.connect();
     for (const [index, { columns }] of tables.entries()) {
       const list = columns.map(({ type }, at) => `${stagingName(at)} ${type.name}`);
