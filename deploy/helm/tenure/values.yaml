@@ -20,7 +20,7 @@ extraEnv: []
 extraVolumes: []
 extraVolumeMounts: []
 
-# Merged into tenure.yml (docs/reference/configuration.md), which is stored in a ConfigMap.
+# Merged into tenure.yml (docs/reference/configuration.md). Whoever can read the pods can read it.
 config:
   # Used once, to create the cluster. Later, change the dcs settings with tenurectl edit-config.
   bootstrap:
@@ -116,6 +116,12 @@ backup:
     repository: /backup
   # A Secret with variables such as PGBACKREST_REPO1_S3_KEY_SECRET.
   existingSecret: ""
+  # Create this release from the backups of another one. Needs replicas: 1 while it is set.
+  restore:
+    # The source's stanza, which by default is its release name.
+    from: ""
+    # A time with its zone, an LSN, or end.
+    target: end
 
 networkPolicy:
   enabled: true

@@ -29,7 +29,7 @@ securityContext:
   capabilities: {drop: [ALL]}
 {{- end }}
 
-{{/* The start of a StatefulSet. Takes the root context, the component, replicas and the pods' configuration. */}}
+{{/* The start of a StatefulSet. Takes the root context, the component, replicas and files for tenure.configVolume. */}}
 {{- define "tenure.statefulSet" -}}
 {{- $root := first . }}
 {{- $selector := include "tenure.selector" . | fromYaml }}
@@ -49,7 +49,8 @@ spec:
   template:
     metadata:
       labels: {{ toJson $selector }}
-      annotations: {{ merge (dict "checksum/config" (sha256sum (last .))) $root.Values.podAnnotations | toJson }}
+      annotations:
+        {{- merge (dict) (last .) $root.Values.podAnnotations | toYaml | nindent 8 }}
     spec:
       {{- include "tenure.pod" $root | nindent 6 }}
       affinity:
@@ -68,6 +69,19 @@ spec:
           whenUnsatisfiable: {{ $root.Values.zoneSpread }}
           labelSelector:
             matchLabels: {{ toJson $selector }}
+{{- end }}
+
+{{/*
+Configuration files are annotations of the pod. With a ConfigMap, a container that restarts during a rolling
+update would read the new files in a pod that still has the old image and volumes.
+*/}}
+{{- define "tenure.configVolume" -}}
+- name: config
+  downwardAPI:
+    items:
+      {{- range $name, $_ := . }}
+      - {path: {{ $name }}, fieldRef: {fieldPath: "metadata.annotations['{{ $name }}']"}}
+      {{- end }}
 {{- end }}
 
 {{- define "tenure.dataClaim" -}}

@@ -11,6 +11,9 @@
 {{- end }}
 {{- end }}
 {{- with .Values.backup }}
+{{- if and .restore.from (or (not .enabled) (gt (int $.Values.replicas) 1)) }}
+{{- fail "backup.restore.from needs backup.enabled and replicas=1; clear it after the restore to add members" }}
+{{- end }}
 {{- if and .enabled (not .existingClaim) (not (dig "options" "repo1-type" "" .settings)) }}
 {{- fail "backup.enabled needs a repository: set backup.existingClaim, or repo1-type in backup.settings.options" }}
 {{- end }}

@@ -3,7 +3,7 @@
 {{- range until 3 }}
 {{- $peers = append $peers (printf "%[1]s-etcd-%[2]d=http://%[1]s-etcd-%[2]d:2380" $.Release.Name .) }}
 {{- end }}
-{{- include "tenure.statefulSet" (list . "etcd" 3 "") }}
+{{- include "tenure.statefulSet" (list . "etcd" 3 (dict)) }}
       containers:
         - name: etcd
           {{- include "tenure.container" (list . .Values.etcd) | nindent 10 }}

@@ -1,32 +1,16 @@
-{{- $config := include "tenure.config" . }}
+{{- $files := dict "tenure.yml" (include "tenure.config" .) }}
+{{- $restore := .Values.backup.restore }}
 {{- $etcd := .Values.etcd.external -}}
-apiVersion: v1
-kind: ConfigMap
-metadata:
-  {{- include "tenure.metadata" (list . "postgres") | nindent 2 }}
-data:
-  {{- dict "tenure.yml" $config | toYaml | nindent 2 }}
----
-{{ include "tenure.statefulSet" (list . "postgres" .Values.replicas $config) }}
+{{ include "tenure.statefulSet" (list . "postgres" .Values.replicas $files) }}
       terminationGracePeriodSeconds: {{ int .Values.terminationGracePeriodSeconds }}
       {{- if .Values.zoneTags }}
       serviceAccountName: {{ .Release.Name }}-postgres
-      initContainers:
-        - name: zone
-          {{- include "tenure.container" (list . .Values) | nindent 10 }}
-          command: [node, --input-type=module, --eval, {{ .Files.Get "files/read-zone.mjs" | toJson }}]
-          env:
-            - {name: NODE_EXTRA_CA_CERTS, value: /etc/kubernetes/ca.crt}
-            - {name: NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
-          volumeMounts:
-            - {name: api-access, mountPath: /etc/kubernetes}
-            - {name: run, mountPath: /run/postgresql}
       {{- end }}
       containers:
         - name: postgres
           {{- include "tenure.container" (list . .Values) | nindent 10 }}
           command: [tini, --, sh, -euc, {{ .Files.Get "files/start-tenure.sh" | toJson }}]
-          env:
+          env: &env
             - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
             - {name: TENURE_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
             # Members use pod addresses, so that replication and failover do not depend on DNS.
@@ -48,7 +32,7 @@ data:
             - {{ toJson . }}
             {{- end }}
           {{- with .Values.backup.existingSecret }}
-          envFrom:
+          envFrom: &envFrom
             - secretRef: {name: {{ quote . }}}
           {{- end }}
           ports:
@@ -62,14 +46,16 @@ data:
             terminationGracePeriodSeconds: 30
           livenessProbe:
             httpGet: {path: /liveness, port: api}
-            timeoutSeconds: 5
+            # Failover does not wait for this probe, and a restart would not help an overloaded node.
+            timeoutSeconds: 10
+            failureThreshold: 12
             # A hung daemon cannot use the pod's long grace period.
             terminationGracePeriodSeconds: 30
           readinessProbe:
             httpGet: {path: /readiness, port: api}
             periodSeconds: 2
             timeoutSeconds: 5
-          volumeMounts:
+          volumeMounts: &mounts
             - {name: data, mountPath: /var/lib/postgresql}
             - {name: config, mountPath: /etc/tenure}
             - {name: passwords, mountPath: /etc/passwords}
@@ -88,8 +74,39 @@ data:
             {{- range .Values.extraVolumeMounts }}
             - {{ toJson . }}
             {{- end }}
+      {{- if or .Values.zoneTags $restore.from }}
+      initContainers:
+      {{- end }}
+        {{- if .Values.zoneTags }}
+        - name: zone
+          {{- include "tenure.container" (list . .Values) | nindent 10 }}
+          command: [node, --input-type=module, --eval, {{ .Files.Get "files/read-zone.mjs" | toJson }}]
+          env:
+            - {name: NODE_EXTRA_CA_CERTS, value: /etc/kubernetes/ca.crt}
+            - {name: NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
+          volumeMounts:
+            - {name: api-access, mountPath: /etc/kubernetes}
+            - {name: run, mountPath: /run/postgresql}
+        {{- end }}
+        {{- if $restore.from }}
+        - name: restore
+          {{- include "tenure.container" (list . .Values) | nindent 10 }}
+          command: [tini, --, sh, -euc, {{ .Files.Get "files/restore.sh" | toJson }}, restore]
+          args:
+            - {{ print "--from=" $restore.from | toJson }}
+            {{- if eq $restore.target "end" }}
+            - --end
+            {{- else }}
+            - {{ print (regexMatch "^[[:xdigit:]]+/" $restore.target | ternary "--lsn=" "--time=") $restore.target | toJson }}
+            {{- end }}
+          env: *env
+          {{- if .Values.backup.existingSecret }}
+          envFrom: *envFrom
+          {{- end }}
+          volumeMounts: *mounts
+        {{- end }}
       volumes:
-        - {name: config, configMap: {name: {{ .Release.Name }}-postgres}}
+        {{- include "tenure.configVolume" $files | nindent 8 }}
         - {name: passwords, secret: {secretName: {{ include "tenure.secretName" . }}}}
         - {name: run, emptyDir: {medium: Memory}}
         - {name: tmp, emptyDir: {}}

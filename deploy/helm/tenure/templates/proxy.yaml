@@ -4,15 +4,8 @@
 {{- $_ := set $files "pgbouncer.ini" (include "tenure.pgbouncer" .) }}
 {{- $_ := set $ports "pgbouncer" 6432 }}
 {{- end -}}
-apiVersion: v1
-kind: ConfigMap
-metadata:
-  {{- include "tenure.metadata" (list . "proxy") | nindent 2 }}
-data:
-  {{- toYaml $files | nindent 2 }}
----
 # A StatefulSet, because the daemons address each PgBouncer by name.
-{{ include "tenure.statefulSet" (list . "proxy" .Values.haproxy.replicas (toYaml $files)) }}
+{{ include "tenure.statefulSet" (list . "proxy" .Values.haproxy.replicas $files) }}
       terminationGracePeriodSeconds: {{ add 5 .Values.haproxy.drainSeconds }}
       containers:
         - name: haproxy
@@ -57,7 +50,7 @@ data:
             - {name: run, mountPath: /run/pgbouncer}
         {{- end }}
       volumes:
-        - {name: config, configMap: {name: {{ .Release.Name }}-proxy}}
+        {{- include "tenure.configVolume" $files | nindent 8 }}
         {{- if .Values.pgbouncer.enabled }}
         - {name: run, emptyDir: {medium: Memory}}
         - name: passwords
