@@ -22,6 +22,8 @@ isolated_run() {
     for file in cpuset.cpus cpuset.mems; do
       [ ! -f "$directory/../$file" ] || cat "$directory/../$file" > "$directory/$file"
     done
+    # By default, all eight pods and the control plane together would get the CPU share of one process.
+    [ ! -f "$directory/cpu.shares" ] || echo 8192 > "$directory/cpu.shares"
   done
   setpriv --pdeathsig KILL unshare --mount --net --uts --ipc --pid --fork --kill-child --mount-proc \
     sh -euc 'for directory in $0; do echo 0 > "$directory/cgroup.procs"; done; exec "$@"' "$(cgroup_directories)" \
