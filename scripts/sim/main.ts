@@ -53,8 +53,8 @@ function say(text: string): number {
 }
 
 function batch(): Batch {
-  const { seed, nodes, kinds, modes, swarm } = options;
-  return { seed, nodes, kinds, modes, swarm, mostViolations: 5 };
+  const { seed, nodes, kinds, modes, swarm, takeovers } = options;
+  return { seed, nodes, kinds, modes, swarm, takeovers, mostViolations: 5 };
 }
 
 async function story(schedule: Schedule): Promise<number> {

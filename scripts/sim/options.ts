@@ -16,6 +16,7 @@ export const USAGE = `usage: npm run sim -- [options]
   --modes JSON      override the random modes, such as '{"failsafe":true,"synchronous":"quorum"}'
   --kinds LIST      inject only these faults, such as 'node crash,switchover'
   --swarm           inject a few kinds of fault per seed, close together (not with --modes or --kinds)
+  --takeovers       run short schedules with faults around one takeover (likewise)
   --workers N       threads, at most 2 (default 2)
   --out DIR         where to save failing schedules and their traces (default ./sim-violations)
   --coverage        report which rules and branches of src/core the schedules reach
@@ -44,6 +45,7 @@ export interface Options {
   readonly modes: Partial<Modes>;
   readonly kinds: readonly FaultKind[];
   readonly swarm: boolean;
+  readonly takeovers: boolean;
   readonly workers: number;
   readonly out: string;
   /** Obsolete, like `summary`: accepted so that existing command lines still run. */
@@ -65,6 +67,7 @@ const KINDS = {
   modes: { type: 'string' },
   kinds: { type: 'string' },
   swarm: { type: 'boolean', default: false },
+  takeovers: { type: 'boolean', default: false },
   workers: { type: 'string', default: '2' },
   out: { type: 'string', default: 'sim-violations' },
   replay: { type: 'string' },
@@ -93,9 +96,9 @@ function given(args: readonly string[]): Given {
 export function parseOptions(args: readonly string[]): Options {
   const values = given(args);
   refuseMixture(values);
-  const { seed, nodes, out, ledger, summary, coverage, variants, swarm, help } = values;
+  const { seed, nodes, out, ledger, summary, coverage, variants, swarm, takeovers, help } = values;
   return {
-    ...{ seed, out, ledger, summary, coverage, variants, swarm, help },
+    ...{ seed, out, ledger, summary, coverage, variants, swarm, takeovers, help },
     schedules: whole('schedules', values.schedules, 1),
     first: whole('first', values.first, 0),
     nodes: sizes(nodes),
@@ -109,9 +112,10 @@ export function parseOptions(args: readonly string[]): Options {
 }
 
 function refuseMixture(values: Given): void {
-  const other = (['kinds', 'modes'] as const).find((name) => values[name] !== undefined);
-  if (values.swarm && other !== undefined)
-    throw BadOption.of('swarm', `it together with --${other}`, 'either of them');
+  const [preset, second] = (['swarm', 'takeovers'] as const).filter((name) => values[name]);
+  const other = (['kinds', 'modes'] as const).find((name) => values[name] !== undefined) ?? second;
+  if (preset !== undefined && other !== undefined)
+    throw BadOption.of(preset, `it together with --${other}`, 'either of them');
 }
 
 function whole(option: string, text: string, least: number): number {

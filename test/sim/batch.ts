@@ -6,6 +6,7 @@ import { type Outcome, Simulation } from './simulation.ts';
 import { TwoSites } from './standby-cluster/two-sites.ts';
 import { swarm } from './swarm.ts';
 import { count, newTotals, type Totals } from './totals.ts';
+import { takeoverSchedule } from './takeover-schedules.ts';
 
 export interface Batch {
   /** Schedule number i has the seed `<seed>-<i>`. */
@@ -15,6 +16,8 @@ export interface Batch {
   readonly modes?: Partial<Modes>;
   /** In place of kinds and modes: a few kinds that each seed draws for itself. */
   readonly swarm?: boolean;
+  /** In place of kinds and modes: short schedules around one takeover. */
+  readonly takeovers?: boolean;
   /** Ends after this many violations. */
   readonly mostViolations: number;
 }
@@ -41,6 +44,7 @@ export async function simulate(schedule: Schedule, recording = false): Promise<O
 /** The one with exactly this seed. */
 export function scheduleOf(batch: Batch, seed: string): Schedule {
   const { nodes, kinds, modes } = batch;
+  if (batch.takeovers === true) return takeoverSchedule(seed, nodes);
   return batch.swarm === true ? swarm(seed, nodes) : generate(seed, nodes, kinds, modes);
 }
 

@@ -80,6 +80,8 @@ export interface Schedule {
   readonly faults: readonly Fault[];
   /** From here on nothing is disturbed any more, virtual ms. */
   readonly quietAt: number;
+  /** A cluster that has recovered is watched until then, virtual ms. Default: two minutes. */
+  readonly leastMs?: number;
 }
 
 const TIMINGS: readonly (Timing & { readonly weight: number })[] = [

@@ -162,7 +162,7 @@ export class Simulation {
     const { now, events } = this.#world.scheduler;
     if (events > MOST_EVENTS) this.#checks.violate('runaway', `${events} events by ${now} ms`);
     if (this.#checks.violations.length > 0) return true;
-    if (this.#healedAt !== null && now >= LEAST_MS) return true;
+    if (this.#healedAt !== null && now >= (this.#schedule.leastMs ?? LEAST_MS)) return true;
     const strandedMs = this.#checks.keptWal.stranded ? STRANDED_MS + LONGEST_BACKOFF_MS : 0;
     if (now > this.#deadline + strandedMs && this.#healedAt === null) {
       this.#checks.violate(

@@ -71,6 +71,7 @@ test.each([
   ['--modes {"synchronous":true}', 'found "synchronous": true; allowed: off, on, quorum'],
   ['--variant none', '--variant: found "none"; allowed: no-deadline, '],
   ['--replay /none.json', '--replay: found no file "/none.json"; allowed: a schedule file saved'],
+  ['--swarm --takeovers', '--swarm: found it together with --takeovers; allowed: either of them'],
   ['--swarm --modes {}', '--swarm: found it together with --modes; allowed: either of them'],
   ['--nodes 99', '--nodes: found "99"; allowed: a number of members up to 9'],
   ['--rain', "'--rain'"],

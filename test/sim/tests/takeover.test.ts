@@ -1,6 +1,6 @@
 /** Whole takeovers in virtual time, where their number is exact. */
 import { expect, it } from 'vitest';
-import { simulate } from '../batch.ts';
+import { firstNumbers, runBatch, simulate } from '../batch.ts';
 import type { FaultKind } from '../fault-kinds.ts';
 import { generate, type Modes, type Schedule } from '../schedule.ts';
 
@@ -41,4 +41,11 @@ it.each<[string, number, Schedule]>([
   ['a dead leader without the setting', 0, schedule('node crash', [30_000], { takeover: false })],
 ])('%s: %i takeovers', { timeout: 120_000 }, async (_name, takeovers, given) => {
   expect(await simulate(given)).toMatchObject({ violations: [], lost: 0, takeovers });
+});
+
+it('loses nothing with further faults around the vote', { timeout: 120_000 }, async () => {
+  const batch = { seed: 'test', nodes: [3, 5], kinds: [], takeovers: true, mostViolations: 1 } as const;
+  const totals = await runBatch(batch, firstNumbers(20));
+  expect(totals).toMatchObject({ found: [], lost: 0 });
+  expect(totals.takeovers).toBeGreaterThan(5);
 });
