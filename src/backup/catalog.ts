@@ -2,7 +2,7 @@
 import * as z from 'zod';
 import type { HistoryEntry } from '../core/model/history.ts';
 import { parseLsn } from '../core/model/lsn.ts';
-import { parseHistory } from '../postgres/wal/history.ts';
+import { historyName, parseHistory } from '../postgres/wal/history.ts';
 import type { PgBackRest } from './pgbackrest.ts';
 import type { Task } from './task.ts';
 
@@ -95,6 +95,18 @@ export async function readCatalog(task: Task, tool: PgBackRest): Promise<Catalog
   };
 }
 
+/** Like `readCatalog`, but a missing stanza is an error that lists the existing ones. */
+export async function requireCatalog(task: Task, tool: PgBackRest): Promise<Catalog> {
+  const catalog = await readCatalog(task, tool);
+  if (catalog !== null) return catalog;
+  const known = await tool.run(task, ['repo-ls', 'backup'], {}, INFO).then(
+    (names) => `; it has ${names.trim().replaceAll('\n', ', ') || 'none'}`,
+    // A bucket's policy may forbid the listing.
+    () => '',
+  );
+  throw new Error(`the repository has no stanza ${tool.stanza}${known}`);
+}
+
 /** The newest timeline with archived WAL, and its ancestors. */
 export interface Lineage {
   readonly timeline: number;
@@ -105,15 +117,32 @@ export interface Lineage {
 export const historyFile = ({ lastSegment }: Pick<Lineage, 'lastSegment'>): string =>
   `${lastSegment.slice(0, 8)}.history`;
 
+function archiveOf(tool: PgBackRest, { archive }: Catalog): NonNullable<Catalog['archive']> {
+  if (archive === null) throw new Error(`the WAL archive of ${tool.stanza} is empty`);
+  return archive;
+}
+
+export async function readArchivedHistory(
+  task: Task,
+  tool: PgBackRest,
+  catalog: Catalog,
+  timeline: number,
+): Promise<HistoryEntry[]> {
+  if (timeline === 1) return [];
+  const path = `archive/${tool.stanza}/${archiveOf(tool, catalog).id}/${historyName(timeline)}`;
+  return parseHistory(await tool.run(task, ['repo-get', path], {}, INFO));
+}
+
 export async function readLineage(
   task: Task,
   tool: PgBackRest,
-  { archive }: Catalog,
+  catalog: Catalog,
 ): Promise<Lineage> {
-  if (archive === null) throw new Error(`the WAL archive of ${tool.stanza} is empty`);
-  const timeline = timelineOf(archive.lastSegment);
-  const path = `archive/${tool.stanza}/${archive.id}/${historyFile(archive)}`;
-  const history =
-    timeline === 1 ? [] : parseHistory(await tool.run(task, ['repo-get', path], {}, INFO));
-  return { timeline, history, lastSegment: archive.lastSegment };
+  const { lastSegment } = archiveOf(tool, catalog);
+  const timeline = timelineOf(lastSegment);
+  return {
+    timeline,
+    history: await readArchivedHistory(task, tool, catalog, timeline),
+    lastSegment,
+  };
 }

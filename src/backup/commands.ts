@@ -17,7 +17,7 @@ import { NoClusterName, type Terminal } from '../ctl/session.ts';
 import type { Progress } from '../postgres/postgres.ts';
 import { type Keys, keysOf } from '../store/codec/keys.ts';
 import { EtcdKeyValueStore } from '../store/etcd/etcd.ts';
-import { readCatalog } from './catalog.ts';
+import { requireCatalog } from './catalog.ts';
 import { PgBackRest } from './pgbackrest.ts';
 import { cancelJob, requestJob } from './request.ts';
 import { restoreCluster } from './restore.ts';
@@ -67,8 +67,7 @@ export class Commands implements BackupCommands {
     checkName('stanza', given);
     await this.#withRepository(async (tool) => {
       const stanza = given ?? tool.stanza;
-      const catalog = await readCatalog(this.#task, tool.withStanza(stanza));
-      if (catalog === null) throw new Error(`the repository has no stanza ${stanza}`);
+      const catalog = await requireCatalog(this.#task, tool.withStanza(stanza));
       const rows = catalog.backups.map((backup) => [
         backup.label,
         backup.type,

@@ -3,7 +3,7 @@ import { rm } from 'node:fs/promises';
 import { backupFolder } from '../config/backup.ts';
 import type { Config } from '../config/config.ts';
 import { glanceAtControl } from '../postgres/wal/controlfile.ts';
-import { type Backup, readCatalog } from './catalog.ts';
+import { type Backup, readCatalog, requireCatalog } from './catalog.ts';
 import { loginVariables, requireArchiving } from './local-server.ts';
 import { type Options, PgBackRest } from './pgbackrest.ts';
 import {
@@ -15,6 +15,7 @@ import {
 } from './primary-access.ts';
 import type { BackupMark, BackupType, State } from './state.ts';
 import type { Task } from './task.ts';
+import { ensureHistory } from './timeline-history.ts';
 import { removeScratch, verifyBackup } from './verify.ts';
 
 export interface Work {
@@ -63,6 +64,7 @@ export class LocalWork implements Work {
         `stanza ${tool.stanza} belongs to another database system; set tenure.backup.stanza to an unused name`,
       );
     await requireArchiving(task, this.#config());
+    if (catalog !== null) await ensureHistory(task, tool, catalog, dataDir);
     const all = catalog?.backups ?? [];
     const last = (backups: readonly Backup[]): BackupMark | null =>
       backups.map(markOf).at(-1) ?? null;
@@ -93,8 +95,10 @@ export class LocalWork implements Work {
     const copy = (remote: Options): Promise<void> =>
       tool.copy(task, 'copying files', ['backup'], { ...local, ...remote }, extras);
     await (askPrimary ? withPrimaryAccess(task, config, askPrimary, copy) : copy({}));
-    const backup = (await readCatalog(task, tool))?.backups.at(-1);
+    const catalog = await requireCatalog(task, tool);
+    const backup = catalog.backups.at(-1);
     if (backup === undefined) throw new Error('the repository does not list the new backup');
+    await ensureHistory(task, tool, catalog, data_dir);
     return markOf(backup);
   }
 

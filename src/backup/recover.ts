@@ -9,7 +9,7 @@ import { effectiveSettings } from '../config/effective.ts';
 import { controlledSettings } from '../postgres/conf/commandline.ts';
 import { parseVersion, type ToolName, Tools } from '../postgres/exec/tools.ts';
 import { parseControlData } from '../postgres/wal/controlfile.ts';
-import { type Backup, historyFile, type Lineage, readCatalog, readLineage } from './catalog.ts';
+import { type Backup, historyFile, type Lineage, readLineage, requireCatalog } from './catalog.ts';
 import { type Connect, withIsolatedServer } from './isolated-server.ts';
 import type { PgBackRest } from './pgbackrest.ts';
 import { chooseBackup, type Target, targetSettings } from './target.ts';
@@ -35,8 +35,7 @@ export async function planRecovery(
   target: Target,
   label?: string,
 ): Promise<RecoveryPlan> {
-  const catalog = await readCatalog(task, tool);
-  if (catalog === null) throw new Error(`the repository has no stanza ${tool.stanza}`);
+  const catalog = await requireCatalog(task, tool);
   const backups = catalog.backups.filter((backup) => backup.label === (label ?? backup.label));
   if (backups.length === 0)
     throw new Error(`stanza ${tool.stanza} has no backup ${label ?? 'yet'}`);

@@ -7,6 +7,7 @@ import {
   readdirSync,
   readFileSync,
   renameSync,
+  rmSync,
   writeFileSync,
 } from 'node:fs';
 import { createServer } from 'node:net';
@@ -74,6 +75,12 @@ const newMember = (scope: string) =>
   });
 const insert = (node: Node) =>
   node.query('INSERT INTO orders (item) SELECT md5(random()::text) FROM generate_series(1, 3000)');
+
+async function archivedHistory() {
+  const [{ path } = {}] = await copy.query(`SELECT format('%s-1/%s.history',
+    current_setting('server_version_num')::int / 10000, left(pg_walfile_name(pg_current_wal_lsn()), 8)) AS path`);
+  return join(repository, 'archive/copy', path);
+}
 
 async function start(node: Node) {
   await node.start();
@@ -192,6 +199,12 @@ it('changes nothing for a target outside the archive', async () => {
   expect(filesIn(copy.folder)).toEqual(['config.yml']);
 });
 
+it('lists the stanzas when the one asked for does not exist', async () => {
+  await expect(backup(copy, 'restore', '--from', 'main', '--end')).rejects.toThrow(
+    'the repository has no stanza main; it has demo',
+  );
+});
+
 it("refuses a directory that is not empty, the source's scope and its stanza", async () => {
   await expect(restore(n1, '--end')).rejects.toThrow('cluster demo already exists in etcd');
   const node = await newMember('refused');
@@ -207,16 +220,27 @@ it("refuses a directory that is not empty, the source's scope and its stanza", a
 it('restores every row of the moment before the drop, and leaves the archive alone', async () => {
   const archive = filesIn(join(repository, 'archive/demo'));
   copy.configure({ postgresql: { authentication: { superuser: { password: 'another' } } } });
+  copy.configure({ tenure: { backup: { stanza: 'former' } } });
   await restore(copy, '--time', beforeDrop.time);
   expect(await etcdctl('get', '/service/copy/initialize')).toMatch(/\d{18}/);
   appendFileSync(join(copy.dataDir, 'postgresql.base.conf'), '\narchive_timeout = 1h\n');
   await start(copy);
   expect(beforeDrop.rows).toHaveLength(12_000);
   expect(await copy.query(ROWS)).toEqual(beforeDrop.rows);
-  await until('the backup service', () => statusOf(copy));
-  await backup(copy, 'create');
+  await flushArchiver(copy);
   expect(filesIn(join(repository, 'archive/demo'))).toEqual(archive);
   expect(await etcdctl('get', '/service/copy/config')).toContain('"ttl":30');
+});
+
+it('adds the history file of a timeline that began before the stanza', async () => {
+  copy.configure({ tenure: { backup: { stanza: 'copy' } } });
+  copy.daemon?.signal('SIGHUP');
+  await until('the reload', async () =>
+    (await copy.query('SHOW archive_command'))[0]?.archive_command.includes('--stanza=copy'),
+  );
+  await until('the backup service', () => statusOf(copy));
+  await backup(copy, 'create');
+  expect(readFileSync(await archivedHistory())).not.toHaveLength(0);
 });
 
 it("leaves the operator's own setting in force", async () => {
@@ -273,6 +297,8 @@ it('fails a verification on a gap in the archive, and removes the scratch direct
       .filter((name) => /\w{24}-\w+\.zst$/.test(name))
       .at(-2) ?? '';
   renameSync(join(folder, segment), join(lab.folder, 'segment'));
+  // The leader replaces a lost history file before the job starts.
+  rmSync(await archivedHistory());
   await expect(backup(copy, 'verify')).rejects.toThrow(
     `the archive lacks WAL file ${/\w{24}/.exec(segment)}`,
   );

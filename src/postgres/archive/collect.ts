@@ -1,7 +1,7 @@
 /** Finds the files that PostgreSQL would never archive, and sets them aside in the spool (rule S12). */
 import { join } from 'node:path';
 import { messageOf } from '../../base/errors.ts';
-import { readIfThere } from '../../base/files.ts';
+import { createEmpty, exists, fileMode, readIfThere } from '../../base/files.ts';
 import type { WalRange } from '../../core/model/archive.ts';
 import { formatLsn } from '../../core/model/lsn.ts';
 import type { Parts } from '../parts.ts';
@@ -21,6 +21,7 @@ import {
   filesIn,
   isSegment,
   marked,
+  markPath,
   rangeOf,
   systemOf,
   timelineOf,
@@ -173,6 +174,7 @@ export async function collectAncestors(
   await setAside(state, segments, { onOpen });
   onOpen?.();
   if (!server.primary) return;
+  await offerOwnHistory(parts, server.timeline);
   for (let number = server.timeline - 1; number >= 2; number--) {
     const name = historyName(number);
     const needed =
@@ -185,6 +187,17 @@ export async function collectAncestors(
       (await readIfThere(join(wal, name))) ?? missingHistory(entries, number),
     );
   }
+}
+
+/** A promotion with archive_mode = off leaves its history file without a mark, so the archiver never sees it. */
+async function offerOwnHistory(parts: Parts, timeline: number): Promise<void> {
+  if (timeline <= 1) return;
+  const { wal, dataDir } = parts.places;
+  const name = historyName(timeline);
+  const ready = markPath(wal, name, 'ready');
+  // In this order, because the archiver renames the first to the second.
+  if ((await exists(ready)) || (await exists(markPath(wal, name, 'done')))) return;
+  await createEmpty(ready, await fileMode(dataDir));
 }
 
 /**

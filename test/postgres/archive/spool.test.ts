@@ -5,7 +5,11 @@ import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { RealClock } from '../../../src/base/clock.ts';
 import { archiveReportOf, mergeRanges } from '../../../src/core/model/archive.ts';
-import { saveOrphanedWal, setAside } from '../../../src/postgres/archive/collect.ts';
+import {
+  collectAncestors,
+  saveOrphanedWal,
+  setAside,
+} from '../../../src/postgres/archive/collect.ts';
 import { localTarget } from '../../../src/postgres/archive/commands.ts';
 import { ArchiveKnowledge } from '../../../src/postgres/archive/knowledge.ts';
 import { SpoolSender } from '../../../src/postgres/archive/sender.ts';
@@ -146,4 +150,17 @@ it.each([
   ['ssh host test ! -f /a/%f && scp %p host:/a/%f', null],
 ])('finds the archived file of %s', (command, path) => {
   expect(localTarget(command, 'X')).toBe(path);
+});
+
+it.each([
+  { primary: true, done: false, offered: true },
+  { primary: true, done: true, offered: false },
+  { primary: false, done: false, offered: false },
+])('offers a history file from before archiving was on: %o', async ({ primary, done, offered }) => {
+  const { state, wal } = scene('true');
+  const history = '00000002.history';
+  writeFileSync(join(wal, history), '1\t0/400000\tno recovery target specified\n');
+  if (done) writeFileSync(join(wal, 'archive_status', `${history}.done`), '');
+  await collectAncestors(state, { timeline: 2, primary, mode: 'on' });
+  expect((await marked(wal, 'ready')).includes(history)).toBe(offered);
 });
