@@ -46,6 +46,15 @@ const PASSWORD_HINTS = {
   target: "(use a member's configuration file, or set TENURE_SUPERUSER_PASSWORD)",
 };
 
+/** The daemon may log in by peer authentication, so a healthy cluster can refuse its superuser over TCP. */
+function loginAdvice({ side, user: { username } }: Endpoint, error: unknown): string {
+  if (side !== 'target') return '';
+  const password = `the role needs the password in postgresql.authentication.superuser.password (set it on the leader with psql's \\password ${username})`;
+  if (sqlState(error) === '28P01') return `; ${password}`;
+  if (!messageOf(error).includes('pg_hba.conf')) return '';
+  return `; add "host all ${username} <this host's network> md5" to postgresql.pg_hba and run tenurectl reload; ${password}`;
+}
+
 export function sessionOptions({ side }: Endpoint): string {
   const settings =
     side === 'target'
@@ -83,7 +92,7 @@ export class Connection {
     const client = await unlessAborted(signal, () =>
       dial.connect(destination).catch((error: unknown) => {
         const why = refusalOf(destination, error).replace(/\(in YAML, .*\)$/, PASSWORD_HINTS[side]);
-        throw new Error(`cannot connect to the ${side} at ${why}`);
+        throw new Error(`cannot connect to the ${side} at ${why}${loginAdvice(endpoint, error)}`);
       }),
     );
     const connection = new Connection(endpoint, client, signal);

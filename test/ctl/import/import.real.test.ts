@@ -146,7 +146,11 @@ beforeAll(async () => {
       postgresql: {
         bin_dir: process.env.TENURE_LAB_NEWER_BIN_DIR || binDir(),
         authentication: { superuser: { password: PASSWORD } },
-        pg_hba: ['host all all 127.0.0.1/32 md5', 'host replication all 127.0.0.1/32 md5'],
+        pg_hba: [
+          'host all outsider 127.0.0.1/32 reject',
+          'host all all 127.0.0.1/32 md5',
+          'host replication all 127.0.0.1/32 md5',
+        ],
       },
     },
   });
@@ -204,6 +208,13 @@ describe('by dump', () => {
     expect(await start([url('shop', SECRET)]).exits(1)).toMatch(
       /source at .* password authentication failed/,
     );
+  });
+
+  it.each([
+    [{ TENURE_SUPERUSER_USERNAME: 'outsider' }, 'to postgresql.pg_hba'],
+    [{ TENURE_SUPERUSER_PASSWORD: SECRET }, 'postgresql.authentication.superuser.password'],
+  ])('says what to do when the cluster refuses the login: %o', async (env, advice) => {
+    expect(await start([url('shop')], env).exits(1)).toContain(advice);
   });
 
   it('reports why pg_restore failed, and removes the database', async () => {
