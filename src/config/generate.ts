@@ -6,6 +6,7 @@ import { ownFile } from '../base/assets.ts';
 import { controlledProblem, isControlled } from '../postgres/conf/commandline.ts';
 import type { Inventory } from '../postgres/probe/inventory.ts';
 import { REWIND_FUNCTIONS } from '../postgres/sql/roles.ts';
+import { addressText, isWildcard } from './schema/address.ts';
 
 const EXAMPLE = 'config.example.yaml';
 
@@ -13,6 +14,14 @@ const EXAMPLE = 'config.example.yaml';
 function ownAddress(): string {
   const all = Object.values(networkInterfaces()).flatMap((one) => one ?? []);
   return all.find(({ family, internal }) => family === 'IPv4' && !internal)?.address ?? '127.0.0.1';
+}
+
+/** The first entry of listen_addresses that other machines can connect to. */
+function reachableHost(listen: string): string | undefined {
+  return listen
+    .split(',')
+    .map((host) => host.trim())
+    .find((host) => !isWildcard(host) && !/^(127\.|::1$|localhost$)/i.test(host));
 }
 
 /** A member's name goes into the store's keys and into connection strings. */
@@ -35,7 +44,8 @@ const LEFT_OUT =
 /** A configuration with which Tenure would run this server as it is; passwords have to be filled in. */
 export function configOf(server: Inventory): string {
   const listen = server.listenAddresses === '' ? '127.0.0.1' : server.listenAddresses;
-  const host = ownAddress();
+  const host = reachableHost(listen) ?? ownAddress();
+  const api = addressText({ host, port: 8008 });
   const settings = Object.entries(server.settings).filter(([name]) => !LEFT_OUT.test(name));
   // Values that rule out replication, such as wal_level = minimal, give way to the defaults.
   const shared = settings.filter(
@@ -46,7 +56,7 @@ export function configOf(server: Inventory): string {
     // Debian has 15/main: a folder more in etcd, and in the names of files that patronictl edit-config makes.
     scope: server.clusterName.replaceAll('/', '-') || 'demo',
     name: ownName(),
-    restapi: { listen: `${host}:8008`, connect_address: `${host}:8008` },
+    restapi: { listen: api, connect_address: api },
     etcd3: { hosts: ['127.0.0.1:2379'] },
     bootstrap: {
       dcs: {
@@ -58,7 +68,7 @@ export function configOf(server: Inventory): string {
     },
     postgresql: {
       listen: `${listen}:${server.port}`,
-      connect_address: `${host}:${server.port}`,
+      connect_address: addressText({ host, port: server.port }),
       data_dir: server.dataDir,
       ...(server.configDir !== server.dataDir && { config_dir: server.configDir }),
       ...(server.binDir !== null && { bin_dir: server.binDir }),
