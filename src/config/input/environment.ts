@@ -132,8 +132,9 @@ export function environmentVariables(): readonly (readonly [string, string])[] {
   return [...TARGETS].map(([name, [path]]) => [name, path.join('.')] as const);
 }
 
-/** Read by the loader and by the launcher, not settings. */
-const NOT_SETTINGS = new Set(['CONFIGURATION', 'NODE', 'VERSION', 'TEST_REPORT', 'TEST_PART']);
+/** Read by the loader, the launcher, the Compose file or the tests; not settings. */
+const NOT_SETTINGS =
+  /^(CONFIGURATION|NODE|VERSION|IMAGE|SECRETS|CHROMIUM|FUZZ|(TEST|LAB|SIM|FUZZ|CHAOS|CONTAINERS)_.+)$/;
 
 const OURS = /^(PATRONI|TENURE)_(.+)$/;
 
@@ -174,7 +175,7 @@ function readOne(name: string, environment: Environment, warnings: string[]): Tr
   const target = TARGETS.get(name) ?? otherStore(name);
   if (!target) {
     // Other variables of ours and of images (TENURE_NODE, PATRONI_VERSION) are no settings.
-    if (!NOT_SETTINGS.has(name)) warnings.push(`${variable} is unknown and has no effect`);
+    if (!NOT_SETTINGS.test(name)) warnings.push(`${variable} is unknown and has no effect`);
     return null;
   }
   if (ours && theirs)
