@@ -28,6 +28,8 @@ ln -s ../lib/tenure/bin/tenure ../lib/tenure/bin/tenurectl "$root/usr/bin/"
 install -D -m 644 deploy/systemd/tenure@.service "$root/usr/lib/systemd/system/tenure@.service"
 mv "$lib/README.md" "$lib/CHANGELOG.md" "$lib/docs" "$lib/deploy" "$doc/"
 ln -s ../../../../lib/tenure/config.example.yaml "$doc/examples/"
+# The README and the manual link to it here.
+ln -s examples/config.example.yaml "$doc/"
 {
   cat LICENSE
   printf '\nThe licences of the bundled libraries are in the *.LICENSES.txt files below /usr/lib/tenure/dist.\n\n'

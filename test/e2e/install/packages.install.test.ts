@@ -113,6 +113,16 @@ describe('the .deb', () => {
     expect(stdout).toContain('scope: "demo"');
   });
 
+  it('has the example files that its manual links to', () => {
+    const cwd = fromDeb('usr/share/doc/tenure');
+    const link = /(?<=\]\()(?:\.\.\/)*(?:deploy\/|config\.example)[^)#]*/g;
+    const targets = globSync(['README.md', 'docs/**/*.md'], { cwd }).flatMap((page) =>
+      (readFileSync(join(cwd, page), 'utf8').match(link) ?? []).map((to) => join(page, '..', to)),
+    );
+    expect(targets).toContain('config.example.yaml');
+    expect(targets.filter((target) => !existsSync(join(cwd, target)))).toEqual([]);
+  });
+
   it('owns no configuration file and no data', async () => {
     const { stdout } = await execa('dpkg-deb', ['--contents', installed('tenure.deb')]);
     expect(stdout.match(/(?<= )\.\/(?!usr\/)\S+/g)).toEqual(['./etc/', './etc/tenure/']);
