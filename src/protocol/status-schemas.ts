@@ -1,7 +1,7 @@
 /** Schemas of the status model, for peers' reports and the OpenAPI document. An idle daemon builds none. */
 import { z } from 'zod';
-import { backupStatus } from './backup-schema.ts';
 import type { Statistics } from '../core/model/statistics.ts';
+import { backupStatus } from './backup-schema.ts';
 import type {
   ArchiveStatus,
   ClusterState,

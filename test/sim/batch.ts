@@ -5,8 +5,8 @@ import { generate, type Modes, type Schedule } from './schedule.ts';
 import { type Outcome, Simulation } from './simulation.ts';
 import { TwoSites } from './standby-cluster/two-sites.ts';
 import { swarm } from './swarm.ts';
-import { count, newTotals, type Totals } from './totals.ts';
 import { takeoverSchedule } from './takeover-schedules.ts';
+import { count, newTotals, type Totals } from './totals.ts';
 
 export interface Batch {
   /** Schedule number i has the seed `<seed>-<i>`. */

@@ -13,13 +13,11 @@ export const settings = (change: Partial<Settings> = {}): Settings =>
   });
 
 export const members = (changes: Readonly<Record<string, Partial<Member>>> = {}): Member[] =>
-  given
-    .cluster()
-    .members.map((one) => ({
-      ...one,
-      tenure: { version: '1', incarnation: null, takeover: true },
-      ...changes[one.name],
-    }));
+  given.cluster().members.map((one) => ({
+    ...one,
+    tenure: { version: '1', incarnation: null, takeover: true },
+    ...changes[one.name],
+  }));
 
 export const sync = { leader: 'n1', standbys: ['n2', 'n3'], quorum: 1, modRevision: 7 };
 export const nofailover = { ...given.plainTags, nofailover: true };

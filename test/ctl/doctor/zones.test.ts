@@ -2,7 +2,10 @@ import { expect, it } from 'vitest';
 import { examine } from '../../../src/ctl/doctor/examine.ts';
 import { type Changes, factsWith } from './facts.ts';
 
-const standby = (tags: Record<string, string | boolean | string[]>, syncState = 'quorum'): Changes => ({
+const standby = (
+  tags: Record<string, string | boolean | string[]>,
+  syncState = 'quorum',
+): Changes => ({
   standby: { tags, replication: { syncState } },
 });
 

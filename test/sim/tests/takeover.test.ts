@@ -44,7 +44,13 @@ it.each<[string, number, Schedule]>([
 });
 
 it('loses nothing with further faults around the vote', { timeout: 120_000 }, async () => {
-  const batch = { seed: 'test', nodes: [3, 5], kinds: [], takeovers: true, mostViolations: 1 } as const;
+  const batch = {
+    seed: 'test',
+    nodes: [3, 5],
+    kinds: [],
+    takeovers: true,
+    mostViolations: 1,
+  } as const;
   const totals = await runBatch(batch, firstNumbers(20));
   expect(totals).toMatchObject({ found: [], lost: 0 });
   expect(totals.takeovers).toBeGreaterThan(5);
