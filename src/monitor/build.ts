@@ -8,6 +8,7 @@ import type {
   Promotion,
   ServerStatus,
 } from '../protocol/cluster-status.ts';
+import { NO_REPORT_YET } from '../protocol/problem-texts.ts';
 import type { Snapshot } from '../status/status.ts';
 import { type Collected, type CollectedMember, sampledAt } from './collected.ts';
 import { forecastOf } from './promotions.ts';
@@ -120,7 +121,7 @@ function roleByKey({ cluster }: Snapshot, { name, key }: CollectedMember): strin
 
 function staleness(now: number, { failure, report, reportedAt }: CollectedMember): string | null {
   if (failure !== null) return failure;
-  if (report === null || reportedAt === null) return 'its daemon has not answered yet';
+  if (report === null || reportedAt === null) return NO_REPORT_YET;
   const ageMs = now - reportedAt;
   return ageMs > CURRENT_MS
     ? `its last report is ${Math.round(ageMs / 1000)} s old`

@@ -9,6 +9,7 @@ import type {
 import { examine } from '../../../src/ctl/doctor/examine.ts';
 import { parseRules } from '../../../src/postgres/diagnostics/hba-rules.ts';
 import type { SlotStatus } from '../../../src/protocol/cluster-status.ts';
+import { NO_REPORT_YET } from '../../../src/protocol/problem-texts.ts';
 import {
   type Changes,
   CLIENTS,
@@ -69,6 +70,11 @@ const TABLE: Record<string, readonly Row[]> = {
       { status: { failoverCandidate: null }, standby: nofailover },
       'error failover.no-candidate',
       'reload demo n2',
+    ],
+    [
+      'a standby whose first report is late',
+      { status: { failoverCandidate: null }, standby: { server: null, stale: NO_REPORT_YET } },
+      'unchecked failover,slots,archive n2',
     ],
     [
       'paused',

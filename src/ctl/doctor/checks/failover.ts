@@ -2,7 +2,7 @@
 
 import { parseTags } from '../../../core/model/tags.ts';
 import type { ClusterStatus, MemberStatus } from '../../../protocol/cluster-status.ts';
-import { NO_REMOTE_STREAM } from '../../../protocol/problem-texts.ts';
+import { NO_REMOTE_STREAM, NO_REPORT_YET } from '../../../protocol/problem-texts.ts';
 import {
   type Facts,
   type Finding,
@@ -50,7 +50,10 @@ export function* checkFailover(facts: Facts): Results {
     if (unreachable) yield* need(name, diagnostics);
   const status = yield* need(null, facts.status);
   if (status === null) return;
-  for (const member of status.members) yield* checkMember(facts, member);
+  for (const member of status.members) {
+    if (isUnreported(member)) yield { member: member.name, reason: NO_REPORT_YET };
+    else yield* checkMember(facts, member);
+  }
   yield* checkZones(facts, status.members);
   for (const { name } of status.members)
     if (status.problems.includes(`${name}: ${NO_REMOTE_STREAM}`))
@@ -82,7 +85,13 @@ export function* checkFailover(facts: Facts): Results {
     };
   } else if (!status.etcd.reachable)
     yield { member: null, reason: 'failover candidates are unknown without etcd' };
-  else if (status.failoverCandidate === null) yield noCandidate(facts, status);
+  else if (status.failoverCandidate === null && !status.members.some(isUnreported))
+    yield noCandidate(facts, status);
+}
+
+/** No check of it has failed, so it may well be a healthy candidate. */
+function isUnreported({ stale }: MemberStatus): boolean {
+  return stale === NO_REPORT_YET;
 }
 
 function* checkMember(
