@@ -2,6 +2,7 @@
  * docker-compose.yml in real containers, under a steady writer in synchronous mode: writes go on after
  * each fault, and in the end every row that was acknowledged is there.
  */
+import pg from 'pg';
 import { GenericContainer } from 'testcontainers';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { SteadyWriter, waitFor } from '../../support/lab/index.ts';
@@ -42,9 +43,9 @@ describe('docker-compose.yml', () => {
   it('forms a cluster that takes writes through HAProxy', async () => {
     const leader = await cluster.whole();
     const changed = await cluster.rest(leader, '/config', 'PATCH', {
-      ttl: 5,
+      ttl: 10,
       loop_wait: 1,
-      retry_timeout: 2,
+      retry_timeout: 4,
       synchronous_mode: true,
     });
     expect(changed.status).toBe(200);
@@ -91,7 +92,14 @@ describe('docker-compose.yml', () => {
 
   it('pauses PgBouncer for a switchover, and its client stays connected', async () => {
     const before = await cluster.whole();
-    const client = await cluster.connect('pgbouncer', 6432);
+    // PgBouncer refuses the statement_timeout that cluster.connect() sends.
+    const client = new pg.Client({
+      host: await cluster.address('pgbouncer'),
+      port: 6432,
+      user: 'postgres',
+      password: cluster.secret('superuser'),
+    }).on('error', () => {});
+    await client.connect();
     const server = async () => (await client.query('SELECT inet_server_addr() AS a')).rows[0].a;
     expect(await server()).toBe(await cluster.address(before));
     const moved = await cluster.exec(before, 'tenurectl', 'switchover', '--force');
