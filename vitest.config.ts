@@ -25,6 +25,7 @@ const unit: Project = {
 const simulation: Project = {
   name: 'simulation',
   include: [part === 'quick' ? 'test/**/schedules.sim.test.ts' : 'test/**/*.sim.test.ts'],
+  exclude: part === 'rest' ? ['test/**/schedules.sim.test.ts'] : [],
   maxWorkers: 5,
   maxConcurrency: 2,
   sequence: { groupOrder: 1 },
