@@ -68,7 +68,8 @@ export class RealClock implements Clock {
     const seconds = uptime();
     if (Number.isInteger(seconds)) return;
     this.#lookedAt = fine;
-    const behind = seconds * 1000 - fine - this.#origin - this.#suspendedMs;
+    // Not `fine`: this process may have been preempted since that reading.
+    const behind = seconds * 1000 - performance.now() - this.#origin - this.#suspendedMs;
     if (behind > BOOT_CLOCK_STEP_MS) this.#suspendedMs += behind;
   }
 
