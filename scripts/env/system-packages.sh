@@ -75,7 +75,8 @@ quiet_install() {
   fi
   rm -f "$output"
   command -v systemctl > /dev/null || return 0
-  for pair in postgresql-common:postgresql etcd-server:etcd haproxy:haproxy docker.io:docker patroni:patroni prometheus:prometheus; do
+  for pair in postgresql-common:postgresql etcd-server:etcd haproxy:haproxy docker.io:docker patroni:patroni prometheus:prometheus \
+    pgbouncer:pgbouncer keepalived:keepalived; do
     package=${pair%:*}
     unit=${pair#*:}
     echo "$installed_before" | grep -qx "$package" && continue # a service of yours stays as it is

@@ -12,7 +12,7 @@ else
   sh scripts/env/system-packages.sh pgbackrest openssl curl chromium prometheus spin gcc pgloader
   sh scripts/env/system-packages.sh --optional patroni || echo "test: Patroni is not available; the migration tests are skipped" >&2
   sh scripts/kubernetes/tools.sh helm > /dev/null || echo "test: helm is not available; the chart tests will fail" >&2
-  export TENURE_LAB_NEWER_BIN_DIR="${TENURE_LAB_NEWER_BIN_DIR:-$(sh scripts/env/import-newer-postgres.sh)}"
+  export TENURE_LAB_NEWER_BIN_DIR="${TENURE_LAB_NEWER_BIN_DIR:-$(sh scripts/env/newer-postgres.sh)}"
 fi
 PATH=$PWD/node_modules/.bin:$PATH
 report=${TENURE_TEST_REPORT:-}
