@@ -14,6 +14,9 @@ umount -R /sys/fs/cgroup && mount -t cgroup2 none /sys/fs/cgroup
 ln -s /usr/local/bin/tenure /usr/bin/tenure
 exec /usr/lib/systemd/systemd`;
 
+/** 8008 for 5432, and so on: clear of the ports of Debian's services, such as PgBouncer's 6432. */
+const restPort = (port: number) => port - 5432 + 8008;
+
 export class Booted {
   readonly #client: ContainerRuntimeClient;
   readonly #container: Container;
@@ -88,12 +91,12 @@ export class Booted {
     return output;
   }
 
-  /** The configuration of `tenure@name`, with PostgreSQL at `port` and REST at `port + 1000`. */
+  /** The configuration of `tenure@name`, with PostgreSQL at `port` and REST at `restPort(port)`. */
   async configure(name: string, port: number, more: object = {}): Promise<void> {
     const config = {
       scope: 'booted',
       name,
-      restapi: { listen: `127.0.0.1:${port + 1000}` },
+      restapi: { listen: `127.0.0.1:${restPort(port)}` },
       etcd3: { hosts: '127.0.0.1:2379' },
       // A daemon that systemd starts again on a busy machine must be back before its lease ends.
       bootstrap: { dcs: { ttl: 40, loop_wait: 1, retry_timeout: 10 }, initdb: ['data-checksums'] },
@@ -124,7 +127,7 @@ export class Booted {
   async answers(port: number, path: string): Promise<void> {
     await waitFor(`${path} of ${port}`, 60_000, async (seen) => {
       const { code, output } = await this.exec(
-        `tenure-health ${path} http://127.0.0.1:${port + 1000}`,
+        `tenure-health ${path} http://127.0.0.1:${restPort(port)}`,
       );
       seen(output);
       return code === 0;

@@ -11,4 +11,4 @@ RUN mkdir -p /etc/postgresql-common/createcluster.d \
  && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends \
       etcd-server etcd-client haproxy pgbackrest pgbouncer curl systemd procps iproute2 util-linux ${ALSO} \
  && rm -rf /var/lib/apt/lists/* /var/cache/apt/archives/*.deb \
- && systemctl mask etcd haproxy postgresql
+ && systemctl mask etcd haproxy pgbouncer postgresql
