@@ -68,6 +68,7 @@ export class Simulation {
   #lasting = 0;
   #disturbedAt = 0;
   readonly #counts: Record<string, number> = {};
+  readonly #latestPuts = new Map<string, object>();
   readonly #traps = new Set<{
     readonly event: TrapEvent;
     readonly afterMs: number;
@@ -326,11 +327,12 @@ export class Simulation {
 
   #put(key: string, value: Readonly<Record<string, unknown>>): void {
     const { store, weather, scheduler } = this.#world;
+    this.#latestPuts.set(key, value);
     if (weather.outage) {
-      // An operator gets no answer, and tries again.
+      // The operator retries only the latest write, or a pause could overtake its own resume.
       scheduler.after(OPERATOR_TRIES_MS, () => {
         scheduler.entered = true;
-        this.#put(key, value);
+        if (this.#latestPuts.get(key) === value) this.#put(key, value);
       });
       return;
     }
