@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import type { Lab } from '../../test/support/lab/index.ts';
 import { killAllIn } from '../../test/support/lab/processes.ts';
 import { run } from '../../test/support/lab/run.ts';
+import { freeSharedMemory } from '../../test/support/lab/shared-memory.ts';
 
 /** Two copies of the data directory and its WAL, with room to spare. */
 const SIZE = '640m';
@@ -16,6 +17,7 @@ export async function mountSmall(lab: Lab, node: string): Promise<string> {
   await run(['mount', '-t', 'tmpfs', '-o', `size=${SIZE},mode=0700`, 'tmpfs', folder]);
   lab.onClose(async () => {
     await killAllIn(lab.path(node)); // its daemon too, which would start PostgreSQL again
+    freeSharedMemory(folder);
     await run(['umount', '--lazy', folder]);
   });
   return folder;

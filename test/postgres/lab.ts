@@ -9,6 +9,7 @@ import { LocalPostgres } from '../../src/postgres/local.ts';
 import type { LocalPostgresOptions } from '../../src/postgres/options.ts';
 import type { ServerSettings } from '../../src/postgres/postgres.ts';
 import { reservePort } from '../support/lab/ports.ts';
+import { freeSharedMemory } from '../support/lab/shared-memory.ts';
 
 export const clock = new RealClock();
 export const noProgress = (): void => undefined;
@@ -122,6 +123,7 @@ export class Lab {
       }
       return left.length === 0;
     });
+    freeSharedMemory(this.folder);
     rmSync(this.folder, { recursive: true, force: true });
   }
 

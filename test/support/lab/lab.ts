@@ -1,6 +1,6 @@
 /**
  * A lab: one work folder, the processes started in it and the ports reserved for them.
- * Closing it leaves no process, no port and no folder.
+ * Closing it leaves no process, no port, no shared memory and no folder.
  */
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { closeSync, mkdirSync, mkdtempSync, openSync, readFileSync, rmSync } from 'node:fs';
@@ -16,6 +16,7 @@ import {
   processesIn,
   signalProcess,
 } from './processes.ts';
+import { freeSharedMemory } from './shared-memory.ts';
 import { within } from './wait.ts';
 
 /** The checkout this file belongs to. */
@@ -74,6 +75,7 @@ export class Lab {
     // Whatever ends this process, nothing is left behind (but for its own SIGKILL).
     this.#onExit = () => {
       for (const id of processesIn(folder)) signalProcess(id, 'SIGKILL');
+      freeSharedMemory(folder);
       remove(folder);
     };
     process.on('exit', this.#onExit);
@@ -154,6 +156,7 @@ export class Lab {
     await killAllIn(this.folder);
     await Promise.all([...this.#processes].map((running) => within(2000, running.exited)));
     for (const port of this.#ports) port.release();
+    freeSharedMemory(this.folder);
     remove(this.folder);
     process.off('exit', this.#onExit);
     open.delete(this);
