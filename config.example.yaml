@@ -68,6 +68,10 @@ bootstrap:
       # Replace a dead leader at once, and an unresponsive one after this time, without waiting for ttl.
       # Requires synchronous_mode. See docs/guide/fast-takeover.md.
       takeover_after: 1s
+      # Commits wait this long for the last lost standby. Then the primary continues with one copy of the data.
+      standby_timeout: 2s
+      # Fail over when the primary's PostgreSQL or disk has been unresponsive for this long.
+      hang_timeout: 10s
     postgresql:
       # Rejoin a former primary with pg_rewind instead of a full clone.
       use_pg_rewind: true

@@ -58,6 +58,7 @@ export function effectiveSettings(
     ...(dropsUnknownSlots(config, read) && { dropUnknownSlots: true }),
     ...synchronousPolicy(read),
     ...takeoverPolicy(read.values.tenure),
+    ...timeoutPolicy(read.values.tenure),
     ...(server.standbyLeader && {
       remoteServers: remoteServers(read.values.standby_cluster ?? {}),
     }),
@@ -151,6 +152,13 @@ function synchronousPolicy({ values, raw }: Dynamic) {
     maximumLagOnSyncnode: values.maximum_lag_on_syncnode ?? -1,
     ...(values.tenure?.synchronous_cross_zone === true && { synchronousCrossZone: true as const }),
   };
+}
+
+function timeoutPolicy({
+  standby_timeout: standbyTimeoutMs,
+  hang_timeout: hangTimeoutMs,
+}: Dynamic['values']['tenure'] = {}): Pick<Settings, 'standbyTimeoutMs' | 'hangTimeoutMs'> {
+  return { ...(standbyTimeoutMs && { standbyTimeoutMs }), ...(hangTimeoutMs && { hangTimeoutMs }) };
 }
 
 /** In Patroni an empty local key hides the shared one. Here it counts as not set. */

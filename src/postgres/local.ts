@@ -43,6 +43,7 @@ import { cloneServer } from './provision/clone.ts';
 import { Markers, type WorkMarker } from './provision/markers.ts';
 import { finishSwap, lostMarker, removeLeftovers } from './provision/swap.ts';
 import { emptyUnused } from './provision/tablespaces.ts';
+import { endConflicts } from './replication/conflicts.ts';
 import { disconnectStandby } from './replication/disconnect.ts';
 import { LogicalSlotsWorker } from './replication/logical-worker.ts';
 import { changeSlots, type SlotChange } from './replication/slots.ts';
@@ -256,6 +257,10 @@ export class LocalPostgres implements Postgres {
 
   async disconnect(): Promise<void> {
     await disconnectStandby(this.#parts);
+  }
+
+  async endConflicts(when: string): Promise<void> {
+    await endConflicts(this.#parts, when);
   }
 
   noteTakeover(timeline: number): void {

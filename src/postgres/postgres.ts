@@ -243,6 +243,9 @@ export interface Postgres {
   /** Like `follow(null)`, but returns only once no walreceiver runs and none can start. @throws as {@link configure} */
   disconnect?(): Promise<void>;
 
+  /** Terminates the queries that block replay, if any do. `when` ends the log message. @throws PostgresError */
+  endConflicts?(when: string): Promise<void>;
+
   /** This timeline began with a takeover, so the old primary may still be archiving (rule S12). */
   noteTakeover?(timeline: number): void;
 

@@ -26,9 +26,12 @@ import type {
   PendingSetting,
   PostgresFacts,
   ScheduledRestart,
+  SqlFacts,
+  TenureRecord,
   WatchdogFacts,
 } from '../core/model/model.ts';
 import { pendingReasons, scheduledFields } from '../core/model/published.ts';
+import { replayObstacle } from '../core/model/replay-obstacle.ts';
 import { replicationState } from '../core/model/replication-state.ts';
 import type { Settings } from '../core/model/settings.ts';
 import type { Unreachable } from '../core/model/takeover.ts';
@@ -400,14 +403,20 @@ export class Status implements StatusSource {
       replicationState: sql && replicationState(sql),
       timeline: sql?.timeline ?? null,
       pause: now.paused || this.writesUnbounded(),
-      tenure: {
-        version: TENURE_VERSION,
-        standbyCluster: now.settings.standbyCluster,
-        ...(now.settings.takeover && { takeover: true }),
-        incarnation: now.postgres?.incarnation ?? null,
-        ...(this.#memory !== null && hadCrashLoop(this.#memory, now.now) && { crashLoop: true }),
-      },
+      tenure: this.#tenureRecord(now, sql),
       ...(this.#identity.proxyUrl && { extra: { proxy_url: this.#identity.proxyUrl } }),
+    };
+  }
+
+  #tenureRecord(now: Snapshot, sql: SqlFacts | null): TenureRecord {
+    const replay = sql && replayObstacle(sql);
+    return {
+      version: TENURE_VERSION,
+      standbyCluster: now.settings.standbyCluster,
+      ...(now.settings.takeover && { takeover: true }),
+      ...(replay && { replay }),
+      incarnation: now.postgres?.incarnation ?? null,
+      ...(this.#memory !== null && hadCrashLoop(this.#memory, now.now) && { crashLoop: true }),
     };
   }
 

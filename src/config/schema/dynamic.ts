@@ -84,6 +84,14 @@ export const dynamicSchema = z.looseObject(
       .looseObject(
         {
           ...takeoverSettings,
+          standby_timeout: duration(0.5).optional().meta({
+            description:
+              'In synchronous mode without synchronous_mode_strict, how long commits wait for the last lost standby before the primary continues alone. Also bounds the wait for a standby in another zone. Minimum 500ms. Default: half of ttl.',
+          }),
+          hang_timeout: duration(3).optional().meta({
+            description:
+              'How long the PostgreSQL server or the data disk of the leader may be unresponsive before the leader kills PostgreSQL and releases the leader key. Minimum 3s. Default: ttl, and at least 10s.',
+          }),
           synchronous_cross_zone: boolean().optional().meta({
             description:
               'Confirm every commit outside the zone of the leader (tags.zone) while a standby exists there. Needs synchronous_mode. Default: off.',

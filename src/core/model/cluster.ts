@@ -1,6 +1,7 @@
 /** What the store says about the cluster (contract section 2), decoded. Terms and units: model.ts. */
 import type { ArchiveReport } from './archive.ts';
 import type { HistoryEntry } from './history.ts';
+import type { ReplayObstacle } from './replay-obstacle.ts';
 import type { Tags } from './settings.ts';
 import type { RecentTakeover, Vote } from './takeover.ts';
 
@@ -75,6 +76,8 @@ export interface TenureRecord {
   readonly standbyCluster?: boolean;
   /** It supports takeovers, and has read `tenure.takeover_after`. */
   readonly takeover?: true;
+  /** Absent: replay runs freely, or its version does not report this. */
+  readonly replay?: ReplayObstacle;
 }
 
 export interface Member extends MemberRecord {

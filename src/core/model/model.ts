@@ -239,6 +239,8 @@ export type Step =
   | { readonly do: 'openDoor' }
   /** Ends a connection of a standby that stands in the way. */
   | { readonly do: 'endSender'; readonly pid: number; readonly startedAt: string }
+  /** Terminates the queries that block replay on this standby. `when` ends the log message. */
+  | { readonly do: 'endConflicts'; readonly when: string }
   /** Publishes that this member is not to be a synchronous standby. */
   | { readonly do: 'withdraw' }
   | { readonly do: 'killOrphans' }

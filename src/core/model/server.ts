@@ -117,6 +117,8 @@ export interface SqlFacts {
   readonly replayLsn: number | null;
   readonly replayTimestamp: string | null;
   readonly replayPaused: boolean;
+  /** Standby: replay waits for a conflicting query. */
+  readonly replayBlocked?: true;
   /** Standby: recovery_min_apply_delay; absent: none. */
   readonly applyDelayMs?: number;
   readonly walReceiver: WalReceiverFacts | null;

@@ -51,6 +51,10 @@ export interface Settings {
   readonly primaryRaceBackoffMs?: number;
   /** Absent: `tenure.takeover_after` is not set. */
   readonly takeover?: TakeoverSettings;
+  /** `tenure.standby_timeout`; absent: half of ttl. */
+  readonly standbyTimeoutMs?: number;
+  /** `tenure.hang_timeout`; absent: ttl, and at least 10 s. */
+  readonly hangTimeoutMs?: number;
   readonly maximumTimelinesHistory: number;
   /** How long the slot of a member that is gone is kept. */
   readonly memberSlotsTtlMs: number;

@@ -74,10 +74,6 @@ export class Act {
       case 'claim':
       case 'takeOver':
         return this.#takeKey(step, clusterOf(seen), seen);
-      case 'vote':
-        return castVote(this.#options, step);
-      case 'withdrawVote':
-        return store.deleteVote(name);
       case 'dropLeaderKey':
         return refuseUnless(await store.dropLeaderKey(step), 'the leader key has changed');
       case 'unclaim':
@@ -87,8 +83,11 @@ export class Act {
         return this.#starter.begin(step.job, seen);
       case 'cancelJob':
         return jobs.cancel();
+      case 'vote':
+      case 'withdrawVote':
       case 'follow':
-        return this.#follow(step);
+      case 'endConflicts':
+        return this.#asStandby(step);
       case 'slots':
         return this.#changeSlots(step);
       case 'writeSync':
@@ -133,6 +132,22 @@ export class Act {
   #dropSchedule(why: string): void {
     this.#options.log('info', `removed the scheduled restart: ${why}`);
     this.#options.requests.unschedule();
+  }
+
+  async #asStandby(
+    step: Extract<Step, { do: 'vote' | 'withdrawVote' | 'follow' | 'endConflicts' }>,
+  ): Promise<void> {
+    const { store, postgres, name } = this.#options;
+    switch (step.do) {
+      case 'vote':
+        return castVote(this.#options, step);
+      case 'withdrawVote':
+        return store.deleteVote(name);
+      case 'follow':
+        return this.#follow(step);
+      case 'endConflicts':
+        return postgres.endConflicts?.(step.when);
+    }
   }
 
   async #follow({ upstream }: Extract<Step, { do: 'follow' }>): Promise<void> {

@@ -5,6 +5,7 @@ import { SLOT_MARKS } from '../../core/model/server.ts';
 import { STANDBY_NEEDS } from '../../core/operations/restart-order.ts';
 import { isRecoverySetting } from '../conf/conftext.ts';
 import { PostgresError } from '../postgres.ts';
+import { REPLAY_BLOCKED } from '../replication/conflicts.ts';
 import { MARK_SQL } from '../replication/slot-files.ts';
 import { ACTIVITY, SENDERS, SLOTS } from '../sql/lock-free-views.ts';
 import type { RequiredSettings } from '../wal/controlfile.ts';
@@ -27,6 +28,7 @@ export const FACTS_SQL = `SELECT json_build_object(
   'replayed', CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn()::text END,
   'replayedAt', CASE WHEN pg_is_in_recovery() THEN to_char(pg_last_xact_replay_timestamp(), ${TIME}) END,
   'paused', CASE WHEN pg_is_in_recovery() THEN pg_is_wal_replay_paused() ELSE false END,
+  'blocked', pg_is_in_recovery() AND ${REPLAY_BLOCKED},
   'has', CASE WHEN pg_is_in_recovery() AND pg_is_wal_replay_paused() THEN json_build_object(
       ${STANDBY_NEEDS.map((name) => `'${name}', current_setting('${name}')::int`).join(', ')}) END,
   'delay', CASE WHEN pg_is_in_recovery()
@@ -79,6 +81,7 @@ interface Document {
   readonly replayed: string | null;
   readonly replayedAt: string | null;
   readonly paused: boolean;
+  readonly blocked?: boolean;
   /** Of a standby with its replay paused. */
   readonly has?: RequiredSettings | null;
   /** Milliseconds. */
@@ -171,6 +174,7 @@ export function parseFacts(text: string | null | undefined): ServerFacts {
       replayLsn: position(document.replayed),
       replayTimestamp: document.replayedAt,
       replayPaused: document.paused,
+      ...(document.blocked && { replayBlocked: true as const }),
       ...(document.delay && { applyDelayMs: document.delay }),
       walReceiver,
       walSenders: document.senders.map((sender) => ({

@@ -11,8 +11,8 @@ import { CHANGE_MS } from '../conf/queue.ts';
 import { type Parts, toolFor } from '../parts.ts';
 import { type Postgres, PostgresError, type ProcessId } from '../postgres.ts';
 import { namingFullDisk } from '../probe/full-disk.ts';
+import { endConflicts } from '../replication/conflicts.ts';
 import { skipLostWal } from '../replication/logical-promotion.ts';
-import { ACTIVITY } from '../sql/lock-free-views.ts';
 import { sqlState } from '../sql/session.ts';
 import { historyName, writeStubs } from '../wal/history.ts';
 import { recoveryProgress } from './children.ts';
@@ -45,17 +45,6 @@ const PREPARE = `SELECT pg_is_in_recovery() AS recovery,
 const TIMELINE = `SELECT pg_last_wal_replay_lsn()::text AS replayed,
   CASE WHEN pg_is_in_recovery() THEN NULL
     ELSE substr(pg_walfile_name(pg_current_wal_lsn()), 1, 8) END AS timeline`;
-
-/**
- * max_standby_streaming_delay lets them keep replay waiting, for ever if it is -1: no primary is a higher price.
- * Who is in no transaction holds up nothing, such as a pool's idle sessions; with track_activities off nobody knows.
- */
-const END_CONFLICTS = `SELECT count(pg_terminate_backend(client.pid)) AS ended
-  FROM ${ACTIVITY} AS startup, ${ACTIVITY} AS client
-  WHERE startup.backend_type = 'startup'
-    AND (startup.wait_event LIKE 'RecoveryConflict%' OR startup.wait_event_type IN ('Lock', 'BufferPin'))
-    AND client.backend_type = 'client backend' AND client.pid <> pg_backend_pid()
-    AND (client.xact_start IS NOT NULL OR client.state = 'disabled')`;
 
 /**
  * Null where `claim` is no longer the next timeline: a daemon that stood still hears last that its standby was led on to
@@ -206,7 +195,7 @@ async function untilWritable(
         helpAt = clock.now() + CONFLICT_MS;
       } else if (clock.now() >= helpAt) {
         helpAt = clock.now() + CONFLICT_MS;
-        await endConflicts(parts);
+        await endConflicts(parts, 'during promotion');
       }
     } catch (error) {
       // The end of recovery may fall between two functions of one query, or end the session.
@@ -264,14 +253,4 @@ function mayAskAgain(
  */
 function forgetRequest({ places }: Parts): void {
   rm(join(places.dataDir, 'promote'), { force: true }).catch(() => undefined);
-}
-
-async function endConflicts({ session, log }: Parts): Promise<void> {
-  const [row] = await session.query(END_CONFLICTS, ASK_MS);
-  const ended = Number(row?.ended ?? 0);
-  if (ended > 0)
-    log(
-      'warning',
-      `terminated ${ended} sessions: queries were blocking WAL replay during promotion`,
-    );
 }

@@ -7,6 +7,7 @@ import { isObject } from '../../base/objects.ts';
 import { archiveReportOf } from '../../core/model/archive.ts';
 import { parseJson } from '../../core/model/input-limits.ts';
 import type { MemberRecord, TenureRecord } from '../../core/model/model.ts';
+import { REPLAY_OBSTACLES } from '../../core/model/replay-obstacle.ts';
 import type { Tags } from '../../core/model/settings.ts';
 import { parseTags } from '../../core/model/tags.ts';
 import { compactJson, described, isPosition, isTimeline, POSITIONS, TIMELINES } from './json.ts';
@@ -55,6 +56,7 @@ function encodeTenure({ tenure, archive }: MemberRecord, extra: unknown): Fields
     archive,
     standby_cluster: tenure.standbyCluster,
     takeover: tenure.takeover,
+    replay: tenure.replay,
     ...(tenure.crashLoop && { crash_loop: true }),
     ...(isObject(extra) ? extra : {}),
   };
@@ -120,12 +122,14 @@ function decodeTenure(value: unknown): TenureRecord | null {
   const incarnation = typeof value.incarnation === 'string' ? value.incarnation : null;
   const crashLoop = value.crash_loop === true;
   const { standby_cluster: standbyCluster } = value;
+  const replay = REPLAY_OBSTACLES.find((one) => one === value.replay);
   return {
     version: value.version,
     incarnation,
     ...(typeof standbyCluster === 'boolean' && { standbyCluster }),
     ...(crashLoop && { crashLoop }),
     ...(value.takeover === true && { takeover: true }),
+    ...(replay && { replay }),
   };
 }
 
