@@ -1,5 +1,5 @@
 /**
- * A synchronous standby's probes of one leader. A wrong verdict costs a failover, never a commit.
+ * A standby's probes of the leader that it streams from. A wrong verdict costs a failover, never a commit.
  * While the daemon answers, a round is one request on an open connection.
  */
 import type { Clock } from '../../base/clock.ts';

@@ -106,7 +106,9 @@ function wantedWatch(name: string, cluster: ClusterView, settings: Settings): Wa
   if (takeover === undefined || synchronousMode === 'off' || paused || leader === null) return null;
   const common = { afterMs: takeover.afterMs, leaderRevision: leader.modRevision };
   if (leader.name === name) return { ...common, target: null };
-  const member = isSynchronous(name, cluster) ? memberNamed(cluster, leader.name) : null;
+  const { nostream, replicatefrom } = settings.tags;
+  const direct = !nostream && [null, name, leader.name].includes(replicatefrom);
+  const member = direct || isSynchronous(name, cluster) ? memberNamed(cluster, leader.name) : null;
   const upstream = member && upstreamOf(member);
   if (!upstream || !member.apiUrl || !URL.canParse(member.apiUrl)) return null;
   return { ...common, target: { apiUrl: member.apiUrl, host: upstream.host, port: upstream.port } };
