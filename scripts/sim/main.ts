@@ -53,8 +53,9 @@ function say(text: string): number {
 }
 
 function batch(): Batch {
-  const { seed, nodes, kinds, modes, swarm, takeovers } = options;
-  return { seed, nodes, kinds, modes, swarm, takeovers, mostViolations: 5 };
+  const { seed, nodes, kinds, modes, swarm, takeovers, survivors } = options;
+  const sampleShare = kinds.length === 0 && Object.keys(modes).length === 0;
+  return { seed, nodes, kinds, modes, swarm, takeovers, survivors, sampleShare, mostViolations: 5 };
 }
 
 async function story(schedule: Schedule): Promise<number> {

@@ -17,6 +17,7 @@ export const USAGE = `usage: npm run sim -- [options]
   --kinds LIST      inject only these faults, such as 'node crash,switchover'
   --swarm           inject a few kinds of fault per seed, close together (not with --modes or --kinds)
   --takeovers       run short schedules with faults around one takeover (likewise)
+  --survivors       run schedules in which the primary's machine stays down (likewise)
   --workers N       threads, at most 2 (default 2)
   --out DIR         where to save failing schedules and their traces (default ./sim-violations)
   --coverage        report which rules and branches of src/core the schedules reach
@@ -46,6 +47,7 @@ export interface Options {
   readonly kinds: readonly FaultKind[];
   readonly swarm: boolean;
   readonly takeovers: boolean;
+  readonly survivors: boolean;
   readonly workers: number;
   readonly out: string;
   /** Obsolete, like `summary`: accepted so that existing command lines still run. */
@@ -68,6 +70,7 @@ const KINDS = {
   kinds: { type: 'string' },
   swarm: { type: 'boolean', default: false },
   takeovers: { type: 'boolean', default: false },
+  survivors: { type: 'boolean', default: false },
   workers: { type: 'string', default: '2' },
   out: { type: 'string', default: 'sim-violations' },
   replay: { type: 'string' },
@@ -96,9 +99,10 @@ function given(args: readonly string[]): Given {
 export function parseOptions(args: readonly string[]): Options {
   const values = given(args);
   refuseMixture(values);
-  const { seed, nodes, out, ledger, summary, coverage, variants, swarm, takeovers, help } = values;
+  const { seed, nodes, out, ledger, summary, coverage, variants, help } = values;
+  const { swarm, takeovers, survivors } = values;
   return {
-    ...{ seed, out, ledger, summary, coverage, variants, swarm, takeovers, help },
+    ...{ seed, out, ledger, summary, coverage, variants, swarm, takeovers, survivors, help },
     schedules: whole('schedules', values.schedules, 1),
     first: whole('first', values.first, 0),
     nodes: sizes(nodes),
@@ -112,7 +116,9 @@ export function parseOptions(args: readonly string[]): Options {
 }
 
 function refuseMixture(values: Given): void {
-  const [preset, second] = (['swarm', 'takeovers'] as const).filter((name) => values[name]);
+  const [preset, second] = (['swarm', 'takeovers', 'survivors'] as const).filter(
+    (name) => values[name],
+  );
   const other = (['kinds', 'modes'] as const).find((name) => values[name] !== undefined) ?? second;
   if (preset !== undefined && other !== undefined)
     throw BadOption.of(preset, `it together with --${other}`, 'either of them');
@@ -153,6 +159,7 @@ const MODES: Readonly<Record<keyof Modes, readonly unknown[]>> = {
   watchdog: YES_OR_NO,
   device: SETUPS,
   takeover: YES_OR_NO,
+  timeouts: YES_OR_NO,
   standbyCluster: YES_OR_NO,
 };
 

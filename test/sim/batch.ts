@@ -1,9 +1,10 @@
 /** Runs schedules one after the other in this thread. */
 
 import type { FaultKind } from './fault-kinds.ts';
-import { generate, type Modes, type Schedule } from './schedule.ts';
+import { generate, type Modes, SAMPLE_MODES, type Schedule } from './schedule.ts';
 import { type Outcome, Simulation } from './simulation.ts';
 import { TwoSites } from './standby-cluster/two-sites.ts';
+import { survivorSchedule } from './survivor-schedules.ts';
 import { swarm } from './swarm.ts';
 import { takeoverSchedule } from './takeover-schedules.ts';
 import { count, newTotals, type Totals } from './totals.ts';
@@ -18,6 +19,10 @@ export interface Batch {
   readonly swarm?: boolean;
   /** In place of kinds and modes: short schedules around one takeover. */
   readonly takeovers?: boolean;
+  /** In place of kinds and modes: the primary's machine stays down. */
+  readonly survivors?: boolean;
+  /** Every third seed uses the mode of config.example.yaml; every second of those is a survivor schedule. */
+  readonly sampleShare?: boolean;
   /** Ends after this many violations. */
   readonly mostViolations: number;
 }
@@ -45,7 +50,11 @@ export async function simulate(schedule: Schedule, recording = false): Promise<O
 export function scheduleOf(batch: Batch, seed: string): Schedule {
   const { nodes, kinds, modes } = batch;
   if (batch.takeovers === true) return takeoverSchedule(seed, nodes);
-  return batch.swarm === true ? swarm(seed, nodes) : generate(seed, nodes, kinds, modes);
+  if (batch.survivors === true) return survivorSchedule(seed, nodes);
+  if (batch.swarm === true) return swarm(seed, nodes);
+  const turn = batch.sampleShare === true ? Number(/\d+$/.exec(seed)?.[0]) % 6 : null;
+  if (turn === 3) return survivorSchedule(seed, nodes, SAMPLE_MODES);
+  return generate(seed, nodes, kinds, turn === 0 ? SAMPLE_MODES : modes);
 }
 
 /** Null: there are no more. */

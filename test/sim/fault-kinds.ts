@@ -67,6 +67,12 @@ export type FaultKind =
   | 'watchdog fails'
   | 'watchdog alone'
   | 'setting raised'
+  | 'replay lags'
+  | 'replay paused'
+  | 'replay delayed'
+  | 'replay blocked'
+  | 'standby falls behind'
+  | 'step fails at promotion'
   | 'hangs unheard'
   | 'promisers restart'
   | 'changeover'
@@ -158,6 +164,12 @@ export const SELDOM: readonly Seldom[] = [
   { kind: 'watchdog fails', weight: 5, lasts: [0.2, 2], share: [0.4, 0.4], mode: 'watchdog' },
   { kind: 'watchdog alone', weight: 5, lasts: [0.2, 2], share: [0.4, 0.4], mode: 'watchdog' },
   { kind: 'promisers restart', weight: 5, lasts: [2, 4], share: [0.2, 0.2], mode: 'failsafe' },
+  { kind: 'replay lags', weight: 5, lasts: [1, 5], share: [0.03, 0.2] },
+  { kind: 'replay paused', weight: 5, lasts: [1, 5], share: [0.03, 0.2] },
+  { kind: 'replay delayed', weight: 5, lasts: [1, 5], share: [0.03, 0.2] },
+  { kind: 'replay blocked', weight: 5, lasts: [1, 5], share: [0.03, 0.2] },
+  { kind: 'standby falls behind', weight: 5, lasts: [0.2, 2], share: [0, 0.2] },
+  { kind: 'step fails at promotion', weight: 5, lasts: [2, 5], share: [0.02, 0.1] },
 ];
 
 /** Only where members have tags. */

@@ -61,9 +61,14 @@ export interface Modes {
   readonly device?: Setup;
   /** `tenure.takeover_after` is set. When requested, a synchronous mode is drawn with it. */
   readonly takeover?: boolean;
+  /** `tenure.standby_timeout` and `tenure.hang_timeout` are set as in config.example.yaml. */
+  readonly timeouts?: boolean;
   /** The members form a standby cluster of a second cluster. Never drawn by seed. */
   readonly standbyCluster?: boolean;
 }
+
+/** The mode of config.example.yaml. */
+export const SAMPLE_MODES = { synchronous: 'quorum', takeover: true, timeouts: true } as const;
 
 export interface Schedule {
   readonly seed: string;

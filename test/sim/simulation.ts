@@ -6,6 +6,7 @@ import { Checks, type Line, type Violation } from './checks/checks.ts';
 import { Outages } from './checks/outages.ts';
 import { Wellness } from './checks/recovery.ts';
 import { watchResets } from './checks/resets.ts';
+import { Survivors } from './checks/survivors.ts';
 import { Clients } from './clients.ts';
 import { configOf } from './config.ts';
 import type { FaultKind } from './fault-kinds.ts';
@@ -120,6 +121,7 @@ export class Simulation {
       truth: this.#truth,
       timing: schedule.timing,
       synchronous: this.#checks.promises.on,
+      hangTimeout: schedule.modes.timeouts === true,
       calm: () => this.#lasting === 0 && scheduler.now - this.#disturbedAt > CALM_MS,
       disturbed: (name) => this.#checks.losses.disturbed(name),
       violate: (kind, text) => this.#checks.violate(kind, text),
@@ -140,6 +142,7 @@ export class Simulation {
     const watched = { world: this.#world, nodes: this.#nodes, truth: this.#truth, violate };
     watchResets(watched);
     new Outages(watched).begin(this.#schedule);
+    new Survivors(watched, this.#schedule).begin();
     this.#clients.begin(this.#schedule.writers);
     scheduler.at(this.#schedule.quietAt, () => this.#quiet());
     try {

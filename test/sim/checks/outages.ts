@@ -3,10 +3,10 @@
  * is cut off from the store must not hold the others up for longer than its lease, a stop and one election.
  */
 
-import type { FaultKind } from '../fault-kinds.ts';
 import type { Node } from '../node.ts';
 import type { Schedule } from '../schedule.ts';
 import { STORE } from '../world.ts';
+import { BY_HAND, memberState, storeIsWell } from './steady.ts';
 import type { Watched } from './watched.ts';
 
 const LOOK_MS = 1000;
@@ -18,17 +18,6 @@ const RESTART_MS = 10_000;
 const UNREAD_MS = 3000;
 /** The 30 s for which a member stays out after promotions that failed (docs/guide/known-limits.md), and its election, ms. */
 const UNPROMOTED_MS = 35_000;
-
-/** Others wait for a whole ttl after these: leases live on without their keys, and a pause has no deadline. */
-const BY_HAND: ReadonlySet<FaultKind> = new Set<FaultKind>([
-  'changeover',
-  'delete at election',
-  'delete leader key',
-  'key deleted',
-  'pause',
-  'pause, then cut',
-  'store wiped',
-]);
 
 export class Outages {
   readonly #options: Watched;
@@ -60,9 +49,10 @@ export class Outages {
     const { now } = world.scheduler;
     const { ttl, retry_timeout, pause, maximum_lag_on_failover: allowed } = truth.config;
     this.#ttlMs = Math.max(this.#ttlMs, 1000 * Number(ttl ?? 30));
-    const states = nodes.map((node) => this.#stateOf(node));
+    const states = nodes.map((node) => memberState(node, this.#options));
     const served = nodes.some(({ server }) => server.acknowledges);
-    const steady = !served && pause !== true && this.#storeIsWell() && !states.includes('changes');
+    const steady =
+      !served && pause !== true && storeIsWell(this.#options) && !states.includes('changes');
     // With a new leader of the store every lease begins anew.
     // And who is back for less than a look has had the time to renew its own (v1-1-18319).
     const links = nodes.map(({ name }) => world.network.changedAt(name, STORE));
@@ -117,10 +107,13 @@ export class Outages {
   }
 
   /** Whoever answers and has more is waited for, though it may be cut off from the store (out2-223). */
-  #mayLead({ name, disk, promotedByHand, watchdog, prePromote }: Node, least: number): boolean {
+  #mayLead(
+    { name, disk, server, promotedByHand, watchdog, prePromote }: Node,
+    least: number,
+  ): boolean {
     // It may be left to an operator.
     if (promotedByHand !== null) return false;
-    if (watchdog?.bars === true) return false;
+    if (watchdog?.bars === true || server.failingStep !== null) return false;
     const { world, nodes } = this.#options;
     const { end, timeline } = disk.wal;
     // The newer timeline counts for more (b1-1141).
@@ -140,37 +133,5 @@ export class Outages {
     const { nodes, truth } = this.#options;
     const leader = nodes.find(({ name }) => name === truth.leader);
     return (leader?.daemon?.runtime.status.snapshot().leaderDeadline ?? null) !== null;
-  }
-
-  #storeIsWell(): boolean {
-    const { world, truth } = this.#options;
-    const { outage, slowMs, lossRate } = world.weather;
-    return (
-      truth.initialized &&
-      !truth.replaced &&
-      !outage &&
-      !world.store.full &&
-      slowMs + lossRate === 0
-    );
-  }
-
-  #stateOf(node: Node): 'well' | 'gone' | 'changes' {
-    const { world, nodes } = this.#options;
-    const { name, server, disk, daemon } = node;
-    if (!node.up || !world.network.connected(name, STORE)) return 'gone';
-    if (world.scheduler.now < node.prePromote.endsAt) return 'changes';
-    const runs = !node.frozen && daemon?.process.runs === true;
-    // A stop that hangs has its own time (t4-0-10133).
-    const works =
-      !server.stopped && !server.deaf && server.stopping === null && server.slowness === 1;
-    const writes = disk.hangs === null && !disk.full;
-    const hears = nodes.every(
-      (other) =>
-        other === node ||
-        !other.up ||
-        !world.network.connected(other.name, STORE) ||
-        world.network.connected(name, other.name),
-    );
-    return runs && works && writes && hears ? 'well' : 'changes';
   }
 }

@@ -33,7 +33,7 @@ export class Wellness {
       const { server, name, daemonRuns } = node;
       if (!daemonRuns) return [`no daemon on ${name}`];
       if (server.state !== 'standby') return [`${name} is ${server.state}`];
-      if (server.replication.pausedAt !== null) return [`${name} does not replay`];
+      if (server.replay.paused) return [`${name} does not replay`];
       return notStreaming(node, this.#sourceOf(node, leader), leader);
     });
     if (lame.length > 0) return lame.join(', ');

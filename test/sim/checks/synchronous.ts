@@ -16,6 +16,8 @@ import { canTell } from './losses.ts';
 
 /** Well within ttl / 2, ms for each second of ttl. */
 const SOON_PER_TTL = 300;
+/** Well within `standby_timeout: 2s`. */
+const SOON_MS = 1000;
 /** A leader looks at its standbys every 250 ms; a look for a switchover that asks a silent member takes 2 s, ms. */
 const SEEN_MS = 2500;
 /** Until every leader has heard of a change of the mode, and acts by it, ms. */
@@ -189,7 +191,8 @@ export class SynchronousPromises {
     if (sync === null || sync.leader !== before.leader || sync.standbys.length > 0) return;
     // Another mode may ask for more than those who were named have confirmed (b5-4-695).
     if (this.#now() - this.#changedAt < HEARD_MS) return;
-    const recently = this.#now() - Number(config.ttl) * SOON_PER_TTL;
+    const soonMs = Number(config.ttl) * SOON_PER_TTL;
+    const recently = this.#now() - (this.#modes.timeouts ? Math.min(soonMs, SOON_MS) : soonMs);
     const leader = this.#nodes.find(({ name }) => name === sync.leader);
     // A request to the store that is lost holds a look up for a whole retry_timeout (rvd-896).
     const { lossRate, slowMs, badUntil } = this.#world.weather;
@@ -202,7 +205,7 @@ export class SynchronousPromises {
     const back = this.#nodes.find(
       ({
         name,
-        server: { replication, hung, wentOnAt },
+        server: { replication, replay, hung, wentOnAt },
         disk: { hangs },
         frozen,
         thawedAt,
@@ -221,6 +224,8 @@ export class SynchronousPromises {
         !hung &&
         hangs === null &&
         wentOnAt < recently &&
+        // Nor who cannot connect again until replay has caught up.
+        !replay.hinderedSince(recently) &&
         replication.source === null &&
         replication.ended?.source === leader.server &&
         replication.ended.at > recently &&

@@ -11,11 +11,11 @@ import {
   mountAnother,
 } from './directories.ts';
 import {
+  failStep,
   failWatchdog,
   hangUnheard,
   hinderPromotion,
   leaveToWatchdog,
-  raiseSetting,
 } from './hindrances.ts';
 import { promoteByHand } from './manual-promotions.ts';
 import {
@@ -25,6 +25,7 @@ import {
   startByHand,
   wipe,
 } from './operators.ts';
+import { blockReplay, delayReplay, pauseReplay, raiseSetting, slowReplay } from './replay.ts';
 import { replace, restore } from './restores.ts';
 import { revokeLeases } from './revoked.ts';
 import { compactUnderWatch, staleReads } from './store-lags.ts';
@@ -33,6 +34,8 @@ import { deleteAtElection, fallInTurn, pauseAt, restartPromisers, starve } from 
 
 /** Seconds. */
 const LEAST_TTL = 5;
+/** How late WAL arrives on the present connection of a standby that falls behind. */
+const HELD_WALSENDER_MS = 1500;
 
 /** Does it; what it returns ends it. */
 export function inflict(target: FaultTarget, fault: Fault): { undo: Undo; on: string } {
@@ -134,6 +137,19 @@ const APPLY: Readonly<Record<Fault['kind'], Apply>> = {
   'watchdog fails': failWatchdog,
   'watchdog alone': leaveToWatchdog,
   'setting raised': raiseSetting,
+  'replay lags': slowReplay,
+  'replay paused': pauseReplay,
+  'replay delayed': delayReplay,
+  'replay blocked': blockReplay,
+  'standby falls behind': (_target, { server: { replication } }) => {
+    const { connection, lagMs } = replication;
+    replication.advance();
+    replication.lagMs = HELD_WALSENDER_MS;
+    return () => {
+      if (replication.connection === connection) replication.lagMs = lagMs;
+    };
+  },
+  'step fails at promotion': failStep,
   'hangs unheard': hangUnheard,
   'promisers restart': restartPromisers,
   'cut from store': (target, { name }) => cut(target, [[STORE, name]]),

@@ -44,6 +44,8 @@ export interface HangsOptions {
   readonly truth: StoreTruth;
   readonly timing: Timing;
   readonly synchronous: boolean;
+  /** `tenure.hang_timeout` is set, to {@link LEAST_SILENCE_MS}. */
+  readonly hangTimeout?: boolean;
   /** Nothing else is disturbed, nor has been for a while. */
   readonly calm: () => boolean;
   readonly disturbed: (name: string) => void;
@@ -133,7 +135,7 @@ export class Hangs {
 
   #bound({ kind }: Hang): number {
     const { ttl, loop_wait } = this.#options.timing;
-    const silence = Math.max(ttl * 1000, LEAST_SILENCE_MS);
+    const silence = Math.max(this.#options.hangTimeout ? 0 : ttl * 1000, LEAST_SILENCE_MS);
     return silence + loop_wait * 1000 + LOOKS_MS + NOTICE_MS[kind] + CHANGE_MS[kind] + SLACK_MS;
   }
 

@@ -24,6 +24,19 @@ export function hinderPromotion(target: FaultTarget, node: Node, { amount, forMs
   };
 }
 
+/** The next winner cannot set `synchronous_standby_names`, or its slots, while it is a standby. */
+export function failStep(target: FaultTarget, _node: Node, { amount }: Fault): Undo {
+  let hindered: Node | null = null;
+  const cancel = target.trap('elected', 0, (winner) => {
+    hindered = winner;
+    winner.server.failingStep = amount < 0.7 ? 'names' : 'slots';
+  });
+  return () => {
+    cancel();
+    if (hindered !== null) hindered.server.failingStep = null;
+  };
+}
+
 export function failWatchdog(_target: FaultTarget, { watchdog }: Node): Undo | undefined {
   if (watchdog === null) return undefined;
   watchdog.fails = true;
@@ -43,11 +56,6 @@ export function leaveToWatchdog(_target: FaultTarget, node: Node, { amount }: Fa
   node.killDaemon();
   node.killGuard();
   return () => node.startDaemon();
-}
-
-/** A standby's replay meets a higher `max_connections` than it runs with, and pauses until it is restarted. */
-export function raiseSetting(_target: FaultTarget, { server, disk }: Node): undefined {
-  if (server.state === 'standby') server.replication.pausedAt ??= disk.wal.end;
 }
 
 /** Seconds: the default of 300 is longer than a schedule. */

@@ -39,7 +39,7 @@ export function factsOf(
     interrupted: marker?.kind ?? null,
     incarnation: disk.incarnation,
     walEnd: walEnd(machine, ask.searchWalEnd),
-    ...(server.replication.pausedAt !== null && { replayNeeds: { max_connections: 200 } }),
+    ...(server.replay.conditions.needsSetting && { replayNeeds: { max_connections: 200 } }),
     ...(server.doorShut && server.serves && { doorShut: true }),
   };
 }
@@ -84,8 +84,11 @@ function sqlOf(machine: Machine): Known<SqlFacts> {
   // A stopped postmaster keeps no session from going on: only new ones are refused.
   if (!serves || server.stopped || server.stopping !== null)
     return { known: false, why: server.alive ? '57P03' : 'PostgreSQL does not run' };
-  const { inRecovery, replication } = server;
-  const { end, timeline } = disk.wal;
+  const { inRecovery, replication, replay } = server;
+  const { end } = disk.wal;
+  const walReceiver = receiverOf(machine);
+  const { timeline } = inRecovery && walReceiver === null ? replay.position : disk.wal;
+  const { delayMs } = replay.conditions;
   return {
     known: true,
     value: {
@@ -96,10 +99,12 @@ function sqlOf(machine: Machine): Known<SqlFacts> {
       timeline,
       currentLsn: inRecovery ? null : end,
       receiveLsn: inRecovery ? replication.received : null,
-      replayLsn: inRecovery ? (replication.pausedAt ?? end) : null,
+      replayLsn: inRecovery ? replay.position.end : null,
       replayTimestamp: null,
-      replayPaused: replication.pausedAt !== null,
-      walReceiver: receiverOf(machine),
+      replayPaused: replay.paused,
+      ...(inRecovery && replay.blocked && { replayBlocked: true }),
+      ...(inRecovery && delayMs > 0 && { applyDelayMs: delayMs }),
+      walReceiver,
       walSenders: inRecovery ? [] : server.followers().map(senderOf),
       follows: inRecovery && disk.upstream !== null,
       synchronousStandbyNames: server.commits.names,
@@ -133,7 +138,7 @@ function receiverOf({ server, disk, name }: Machine): SqlFacts['walReceiver'] {
   return {
     status: 'streaming',
     timeline: disk.wal.timeline,
-    host: disk.upstream,
+    host: replication.host ?? disk.upstream,
     port: PORT,
     slotName: slotName(name),
     latestEndLsn: disk.wal.end,

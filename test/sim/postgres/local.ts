@@ -262,7 +262,10 @@ export class SimPostgres implements Postgres {
     return await this.#queue.take('following', CHANGE_MS, async () => {
       if (!server.alive) throw new PostgresError('follow: PostgreSQL does not run');
       await this.#looker.written();
-      if (disk.upstream === (upstream?.host || null)) return false;
+      if (disk.upstream === (upstream?.host || null)) {
+        server.replication.endFormerReceiver();
+        return false;
+      }
       if (upstream !== null) await this.#makeSlot(upstream);
       disk.upstream = upstream?.host || null;
       if (this.#write()) this.#reload();
@@ -276,6 +279,17 @@ export class SimPostgres implements Postgres {
     await this.#looker.answers('disconnecting');
     if (this.#machine.server.replication.source !== null)
       throw new PostgresError('the walreceiver does not exit');
+  }
+
+  async endConflicts(): Promise<void> {
+    const { replay } = this.#machine.server;
+    await this.#looker.query('ending conflicts');
+    if (replay.blocked) replay.change({ conflict: false });
+  }
+
+  async resumeReplay(): Promise<void> {
+    await this.#looker.query('resuming replay');
+    this.#machine.server.replay.change({ paused: false });
   }
 
   async clone(from: Upstream, progress: Progress, signal: AbortSignal): Promise<void> {
@@ -295,6 +309,7 @@ export class SimPostgres implements Postgres {
   async slots(change: Parameters<Postgres['slots']>[0]): Promise<void> {
     await this.#clock.wait(this.#chance.between(1, 5));
     await this.#looker.answers('slots', true);
+    this.#mayFail('slots');
     changeSlots(this.#machine, change);
   }
 
@@ -306,6 +321,7 @@ export class SimPostgres implements Postgres {
     const deadline = this.#clock.now() + timeoutMs;
     await this.#clock.wait(this.#chance.between(1, 5));
     if (!server.alive) throw new PostgresError('synchronous_standby_names: not running');
+    this.#mayFail('names');
     await this.#queue.take('the names', CHANGE_MS, async () => {
       this.#names.set(names);
       await this.#looker.written();
@@ -385,6 +401,11 @@ export class SimPostgres implements Postgres {
     } finally {
       this.#working = false;
     }
+  }
+
+  #mayFail(step: 'names' | 'slots'): void {
+    const { failingStep, inRecovery } = this.#machine.server;
+    if (inRecovery && failingStep === step) throw new PostgresError(`cannot set the ${step}`);
   }
 
   #refuseUnfinished(): void {

@@ -94,6 +94,13 @@ export class SimLooker {
       throw new PostgresError(`${what}: no answer in time`);
   }
 
+  /** One round trip on the daemon's session. @throws PostgresError */
+  async query(what: string): Promise<void> {
+    await this.#clock.wait(1);
+    await this.answers(what);
+    if (!this.#machine.server.alive) throw new PostgresError(`${what}: PostgreSQL does not run`);
+  }
+
   /** Until what is written reaches the disk: as long as it takes, as with the real files. */
   async written(): Promise<void> {
     const { disk } = this.#machine;

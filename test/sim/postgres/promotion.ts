@@ -9,6 +9,8 @@ import { writeStubs } from './stubs.ts';
 
 /** From look to look, ms. */
 const LOOK_MS = 20;
+/** Queries may block replay for this long before they are terminated. */
+const CONFLICT_MS = 1000;
 
 interface Promoting {
   readonly world: World;
@@ -23,11 +25,11 @@ export async function promote(
   ...[claim, timeoutMs, permission, onWritable]: Parameters<Postgres['promote']>
 ): Promise<number> {
   const { server, disk } = machine;
-  const deadline = clock.now() + timeoutMs;
+  let deadline = clock.now() + timeoutMs;
   await clock.wait(chance.between(1, 5));
   await looker.answers('promote');
   if (server.state === 'standby') {
-    server.replication.advance();
+    server.replay.change({ paused: false });
     await looker.written();
     if (claim !== null) writeStubs(disk, claim);
     await permission(processOf(server));
@@ -38,7 +40,7 @@ export async function promote(
       server.replication.advance();
       taken = claim !== null && disk.histories.has(claim);
       // "recovery aborted because of insufficient parameter settings"
-      if (!taken && server.replication.pausedAt !== null) server.kill();
+      if (!taken && server.replay.conditions.needsSetting) server.kill();
       if (!taken) server.promote();
     });
     // What was asked lies in the socket: it is done when the server goes on, whoever has given up.
@@ -46,7 +48,12 @@ export async function promote(
     if (taken)
       throw new PostgresError(`not promoted: timeline ${claim} is another member's by now`);
   }
+  const helpAt = clock.now() + CONFLICT_MS;
   while (server.state !== 'primary') {
+    const { replay } = server;
+    if (replay.blocked && clock.now() >= helpAt) replay.change({ conflict: false });
+    // The time limit applies only while replay makes no progress.
+    if (server.state === 'promoting' && !replay.waitsForWal) deadline = clock.now() + timeoutMs;
     if (!server.alive) throw new PostgresError('PostgreSQL ended while it was promoted');
     if (clock.now() >= deadline) throw new PostgresError('not promoted in time');
     await clock.wait(LOOK_MS);

@@ -10,6 +10,8 @@ import { newestTimeline, timelineAt, type WalRecord } from './wal.ts';
 
 /** wal_retrieve_retry_interval as the agent sets it, ms. */
 const RETRY_MS = 500;
+/** Between checks whether replay has reached the end of the local WAL. */
+const REPLAY_LOOK_MS = 100;
 
 export class Replication {
   readonly #world: World;
@@ -22,8 +24,8 @@ export class Replication {
   lagMs = 0;
   /** Position received since the start; null before the first try to connect. */
   received: number | null = null;
-  /** Where replay waits for a setting that only a start can raise, bytes; WAL is still received. */
-  pausedAt: number | null = null;
+  /** primary_conninfo has changed, but replay has not reached the point where the walreceiver is restarted. */
+  #outdated = false;
   #advancing = false;
   #cancelTry: () => void = () => undefined;
 
@@ -76,8 +78,15 @@ export class Replication {
 
   /** primary_conninfo was changed and reloaded. */
   reload(): void {
-    this.disconnect();
+    const { replay } = this.#own;
+    this.#outdated = this.#machine().disk.upstream !== null && (replay.paused || replay.blocked);
+    if (!this.#outdated) this.disconnect();
     this.#try(10);
+  }
+
+  /** As the daemon does when it is told a second time to follow the same upstream. */
+  endFormerReceiver(): void {
+    if (this.#outdated) this.disconnect();
   }
 
   disconnect(): void {
@@ -88,7 +97,6 @@ export class Replication {
   }
 
   end(): void {
-    this.pausedAt = null;
     if (this.source !== null) this.#lose(this.source);
   }
 
@@ -98,6 +106,7 @@ export class Replication {
     this.ended = { source, since: this.#since, at: this.#world.scheduler.now };
     this.lostAt.set(source, this.ended.at);
     this.source = null;
+    this.#outdated = false;
   }
 
   /** pg_control of a standby names where recovery has to reach at least. */
@@ -123,8 +132,11 @@ export class Replication {
     const { wal, histories } = this.#machine().disk;
     const theirs = from.disk.wal.records;
     const until = scheduler.now - this.lagMs;
+    // A standby sends what it has received since its start, and otherwise what it has replayed.
+    const restarted = source.inRecovery && source.replication.received === null;
+    const sent = restarted ? source.replay.position.end : from.disk.wal.end;
     for (let next = theirs[wal.records.length]; next !== undefined; ) {
-      if (next.at > until) break;
+      if (next.at > until || next.end > sent) break;
       wal.records.push(next);
       next = theirs[wal.records.length];
     }
@@ -153,6 +165,11 @@ export class Replication {
     return from?.up === true && this.#world.network.connected(own.name, from.name);
   }
 
+  /** The host that the walreceiver is connected to, which primary_conninfo may no longer name. */
+  get host(): string | null {
+    return this.source === null ? null : (this.#machineOf(this.source)?.name ?? null);
+  }
+
   #machineOf(server: Server): Machine | null {
     return this.#world.machines.find((machine) => machine.server === server) ?? null;
   }
@@ -163,7 +180,11 @@ export class Replication {
     const { generation } = this.#own;
     this.#cancelTry = this.#machine().later(ms, () => {
       if (this.#own.generation !== generation || this.#own.state !== 'standby') return;
-      if (this.source === null && !this.#connect()) this.#try(RETRY_MS);
+      const { replay } = this.#own;
+      if (!replay.paused && !replay.blocked) this.endFormerReceiver();
+      if (this.source !== null && !this.#outdated) return;
+      if (this.source !== null || !replay.waitsForWal) this.#try(REPLAY_LOOK_MS);
+      else if (!this.#connect()) this.#try(RETRY_MS);
     });
   }
 
@@ -185,6 +206,7 @@ export class Replication {
       return false;
     }
     this.source = from.server;
+    this.#outdated = false;
     this.#since = this.#world.scheduler.now;
     this.connection += 1;
     this.#flushed = 0;

@@ -6,6 +6,7 @@
 import type { Machine, World } from '../world.ts';
 import { Backlog } from './backlog.ts';
 import { Commits } from './commits.ts';
+import { Replay } from './replay.ts';
 import { Replication } from './replication.ts';
 import { END_OF_RECOVERY_RECORD, historyAtEnd, newestTimeline, SHUTDOWN_RECORD } from './wal.ts';
 
@@ -23,6 +24,7 @@ export class Server {
   readonly #world: World;
   readonly #machine: () => Machine;
   readonly replication: Replication;
+  readonly replay: Replay;
   readonly commits: Commits;
   state: ServerState = 'down';
   /** Another for every postmaster. */
@@ -48,6 +50,8 @@ export class Server {
   doorShut = false;
   /** Multiplies the time that recovery, promotion and checkpoints take. */
   slowness = 1;
+  /** The step before a promotion that fails on this standby. */
+  failingStep: 'names' | 'slots' | null = null;
   readonly #backlog = new Backlog();
   #clientsUntil = Number.POSITIVE_INFINITY;
   #onEnd: (why: string) => void = () => undefined;
@@ -56,6 +60,7 @@ export class Server {
     this.#world = world;
     this.#machine = machine;
     this.replication = new Replication(world, machine, this);
+    this.replay = new Replay(world, machine);
     this.commits = new Commits({
       world,
       machine,
@@ -149,10 +154,11 @@ export class Server {
     const { disk } = machine;
     this.replication.advance();
     this.replication.end();
+    this.replay.change({ paused: false });
     this.#enter('promoting');
     this.#world.trap('promoting', machine);
     const chance = random(`promote ${machine.name}`);
-    this.#later(chance.between(5, 40) * this.slowness, () => {
+    this.#afterReplay(chance.between(5, 40) * this.slowness, () => {
       const before = disk.wal.head;
       const timeline = newestTimeline(this.replication.target, disk.histories) + 1;
       const history = historyAtEnd(disk.wal, disk.histories);
@@ -168,6 +174,10 @@ export class Server {
         this.#dropFollowers();
       });
     });
+  }
+
+  #afterReplay(ms: number, call: () => void): void {
+    this.#later(ms, () => (this.replay.waitsForWal ? call() : this.#afterReplay(ms, call)));
   }
 
   checkpoint(): void {
@@ -357,6 +367,7 @@ export class Server {
     this.#advance();
     this.replication.noteEnd();
     this.replication.end();
+    this.replay.serverEnded();
     this.commits.cancel();
     this.#dropFollowers();
     this.#enter('down');
