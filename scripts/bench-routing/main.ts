@@ -1,9 +1,9 @@
 /** npm run bench:routing: the write outage of every route in docs/guide/routing.md, on one cluster. */
 import { parseArgs } from 'node:util';
 import { Cluster, type Node, waitFor } from '../../test/support/lab/index.ts';
+import { CLIENTS, Network } from '../../test/support/lab/network.ts';
 import { runScript } from '../../test/support/lab/script.ts';
 import { summary } from '../bench/statistics.ts';
-import { CLIENTS, Network } from '../chaos/network.ts';
 import { plainSession, type Route, startRoutes } from './routes.ts';
 import { CREATE_TABLE, Writer } from './writer.ts';
 

@@ -12,8 +12,8 @@ if why=$($as_own sh -c "$tried" 2>&1 >/dev/null); then
   export TENURE_CHAOS_NETWORK
   exec $as_own sh -c "$inside"' && exec "$@"' sh "$@"
 fi
-echo "chaos: user $(id -un) cannot create network namespaces (requires user namespaces, iproute2, iptables): $why" >&2
-echo "chaos: using the loopback interface: network faults affect only connections to etcd, and full disks are not tested" >&2
+echo "lab: user $(id -un) cannot create network namespaces (requires user namespaces, iproute2, iptables): $why" >&2
+echo "lab: using the loopback interface: no power loss or full disk, and network faults affect only connections to etcd" >&2
 TENURE_CHAOS_NETWORK=loopback
 export TENURE_CHAOS_NETWORK
 exec "$@"

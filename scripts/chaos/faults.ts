@@ -9,9 +9,9 @@ import {
   type ProcessId,
   signalProcess,
 } from '../../test/support/lab/index.ts';
+import type { Network } from '../../test/support/lab/network.ts';
 import { empty, fill } from './disk.ts';
 import type { Cuttable } from './links.ts';
-import type { Network } from './network.ts';
 import type { Scene } from './scene.ts';
 import type { Fault, Kind } from './schedule.ts';
 

@@ -7,11 +7,11 @@ import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { WalArchive } from '../../test/support/lab/archive.ts';
 import type { Lab } from '../../test/support/lab/index.ts';
+import { hasNamespaces, Network } from '../../test/support/lab/network.ts';
 import { runScript } from '../../test/support/lab/script.ts';
 import { appendResult, mustBeWritable } from '../lib/output.ts';
 import { showDaemonLogs } from './logs.ts';
 import { MODES, type Mode } from './modes.ts';
-import { Network } from './network.ts';
 import { checkRestore } from './restore.ts';
 import { type Played, play } from './round.ts';
 import { Scene } from './scene.ts';
@@ -75,7 +75,7 @@ const mode: Mode =
   MODES.find((one) => one === values.mode) ??
   fail(`--mode: found "${values.mode}"; allowed: ${MODES.join(', ')}`);
 const { out } = values;
-const namespaces = process.env.TENURE_CHAOS_NETWORK === 'namespaces';
+const namespaces = hasNamespaces();
 
 async function chaos(lab: Lab, stopped: AbortSignal): Promise<number> {
   const kinds = kindsFor(namespaces ? 'namespaces' : 'loopback');

@@ -9,12 +9,12 @@ import {
   type Place,
   waitFor,
 } from '../../test/support/lab/index.ts';
+import type { Network } from '../../test/support/lab/network.ts';
 import { mountSmall } from './disk.ts';
 import type { Acknowledgement, History, Thaw } from './history.ts';
 import { LeaderKey } from './leader-key.ts';
 import { type Cuttable, Links } from './links.ts';
 import { dynamicConfiguration, isSynchronous, type Mode } from './modes.ts';
-import type { Network } from './network.ts';
 import { CREATE_TABLE, Writer } from './writer.ts';
 
 const NODES = ['n1', 'n2', 'n3'];

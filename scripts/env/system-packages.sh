@@ -19,7 +19,10 @@ missing() {
   command -v haproxy > /dev/null || [ -x /usr/sbin/haproxy ] || echo haproxy
   command -v pgbouncer > /dev/null || [ -x /usr/sbin/pgbouncer ] || echo pgbouncer
   command -v setpriv > /dev/null || echo util-linux
-  for program in $also; do command -v "$program" > /dev/null || echo "$program"; done
+  for package in $also; do
+    case $package in iproute2) program=ip ;; *) program=$package ;; esac
+    PATH=$PATH:/usr/sbin command -v "$program" > /dev/null || echo "$package"
+  done
   case " $also " in *' gcc '*) [ -e /usr/include/stdio.h ] || echo libc6-dev ;; esac
   # Patroni's package is content with the client of any store.
   case " $also " in *' patroni '*) [ -d /usr/lib/python3/dist-packages/etcd ] || echo python3-etcd ;; esac
@@ -33,6 +36,8 @@ why() {
     haproxy) echo "HAProxy, which sends clients to the primary" ;;
     pgbouncer) echo "PgBouncer, which holds clients during a switchover" ;;
     keepalived) echo "keepalived, which moves a virtual IP address in the routing benchmark" ;;
+    iproute2) echo "ip, which creates the network namespaces of the lab's machines" ;;
+    iptables) echo "iptables, which drops packets inside those namespaces" ;;
     curl) echo "curl, with which tenure-vip checks the daemon" ;;
     patroni) echo "Patroni, beside which a cluster is tested while it changes over" ;;
     python3-etcd) echo "what Patroni needs for etcd" ;;

@@ -1,6 +1,6 @@
 /** The faults that must lead to a takeover. Each one hits the primary. */
 import { type Node, pause } from '../../test/support/lab/index.ts';
-import { CLIENTS, type Network } from '../chaos/network.ts';
+import { CLIENTS, type Network } from '../../test/support/lab/network.ts';
 import type { Scene } from '../chaos/scene.ts';
 
 export interface Fault {

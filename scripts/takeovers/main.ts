@@ -7,10 +7,10 @@ import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { WalArchive } from '../../test/support/lab/archive.ts';
 import type { Lab } from '../../test/support/lab/index.ts';
+import { hasNamespaces, Network } from '../../test/support/lab/network.ts';
 import { runScript } from '../../test/support/lab/script.ts';
 import { summary } from '../bench/statistics.ts';
 import { showDaemonLogs } from '../chaos/logs.ts';
-import { Network } from '../chaos/network.ts';
 import { checkRestore } from '../chaos/restore.ts';
 import { Scene } from '../chaos/scene.ts';
 import { appendResult, mustBeWritable } from '../lib/output.ts';
@@ -57,7 +57,7 @@ const inQuorumMode = Math.ceil(count / 2);
 const rounds: Round[] = [];
 
 async function campaign(lab: Lab, stopped: AbortSignal): Promise<number> {
-  const namespaces = process.env.TENURE_CHAOS_NETWORK === 'namespaces';
+  const namespaces = hasNamespaces();
   const network = namespaces ? await Network.create(Scene.members()) : null;
   const archive = new WalArchive(lab);
   const scene = await Scene.start(lab, 'quorum', network, archive, SETTINGS);

@@ -1,0 +1,180 @@
+/**
+ * Network namespaces joined by a bridge, with no route to anything else. The process must run under
+ * scripts/chaos/enter.sh, which gives it a namespace of its own for the bridge.
+ */
+import type { Place } from './place.ts';
+import { run } from './run.ts';
+
+/** Names the writers and HAProxy in {@link Network.isolate}. */
+export const CLIENTS = 'clients';
+/** The members' programs keep none of the capabilities that the script has in its namespaces. */
+const WITHOUT_RIGHTS = ['setpriv', '--inh-caps=-all', '--ambient-caps=-all', '--'];
+
+export const hasNamespaces = (): boolean => process.env.TENURE_CHAOS_NETWORK === 'namespaces';
+
+interface Host {
+  readonly members: readonly string[];
+  readonly address: string;
+  /** The name of its first member. */
+  readonly namespace: string;
+  /** Unique in the script, because the kernel removes a closed network's interfaces later. */
+  readonly bridgePort: string;
+}
+
+let networksCreated = 0;
+
+export class Network {
+  readonly #bridge: string;
+  /** The script's own address: its writers and HAProxy are here. */
+  readonly #clients: string;
+  readonly #hosts: readonly Host[];
+
+  private constructor(number: number, hosts: readonly (readonly string[])[]) {
+    const subnet = `10.77.${number % 256}`;
+    this.#bridge = `lab${number}`;
+    this.#clients = `${subnet}.1`;
+    this.#hosts = hosts.map((members, index) => ({
+      members,
+      address: `${subnet}.${index + 11}`,
+      namespace: members[0] ?? '',
+      bridgePort: `lab${number}-${index + 1}`,
+    }));
+  }
+
+  /** Creates one namespace for each entry. The members in a list share a namespace and an address. */
+  static async create(hosts: readonly (string | readonly string[])[]): Promise<Network> {
+    if (!hasNamespaces()) {
+      throw new Error('no network namespaces: run the script under scripts/chaos/enter.sh');
+    }
+    const network = new Network(
+      networksCreated,
+      hosts.map((members) => [members].flat()),
+    );
+    networksCreated += 1;
+    await network.#build();
+    return network;
+  }
+
+  async #build(): Promise<void> {
+    const bridge = this.#bridge;
+    await ip([
+      `link add ${bridge} type bridge`,
+      `link set ${bridge} up`,
+      `addr add ${this.#clients}/24 dev ${bridge}`,
+      ...this.#hosts.flatMap(({ namespace, bridgePort }) => [
+        `netns add ${namespace}`,
+        `link add ${bridgePort} type veth peer name eth0 netns ${namespace}`,
+        `link set ${bridgePort} master ${bridge} up`,
+      ]),
+    ]);
+    for (const host of this.#hosts) {
+      await ip(
+        ['link set lo up', `addr add ${host.address}/24 dev eth0`, 'link set eth0 up'],
+        host,
+      );
+    }
+  }
+
+  /** Frees the names for another network. The kernel removes everything when the script ends. */
+  async close(): Promise<void> {
+    await ip([
+      `link del ${this.#bridge}`,
+      ...this.#hosts.map(({ namespace }) => `netns del ${namespace}`),
+    ]);
+  }
+
+  place(name: string): Place {
+    const host = this.#host(name);
+    return { address: host.address, enter: [...entering(host), ...WITHOUT_RIGHTS] };
+  }
+
+  /** What `from` sends does not arrive at `to`, silently. */
+  async cut(from: string, to: string): Promise<void> {
+    await filter(this.#host(to), [`-A INPUT -s ${this.#host(from).address} -j DROP`]);
+  }
+
+  /** Neither hears the other. */
+  async separate(one: string, other: string): Promise<void> {
+    await this.cut(one, other);
+    await this.cut(other, one);
+  }
+
+  /** Drops all packets between this member and the others, except those of connections to `openPorts`. */
+  async isolate(
+    name: string,
+    others: readonly string[],
+    openPorts: readonly number[] = [],
+  ): Promise<void> {
+    const addresses = others.map((one) =>
+      one === CLIENTS ? this.#clients : this.#host(one).address,
+    );
+    const accepted = openPorts.flatMap((port) =>
+      ['INPUT', 'OUTPUT'].flatMap((chain) =>
+        ['--sport', '--dport'].map((end) => `-A ${chain} -p tcp ${end} ${port} -j ACCEPT`),
+      ),
+    );
+    const dropped = addresses.flatMap((address) => [
+      `-A OUTPUT -d ${address} -j DROP`,
+      `-A INPUT -s ${address} -j DROP`,
+    ]);
+    await filter(this.#host(name), [...accepted, ...dropped]);
+  }
+
+  /** Drops every packet of this member's namespace until {@link plugIn}. Removes its other rules. */
+  async unplug(name: string): Promise<void> {
+    await filter(this.#host(name), [':INPUT DROP [0:0]', ':OUTPUT DROP [0:0]', '-F']);
+  }
+
+  async plugIn(name: string): Promise<void> {
+    await filter(this.#host(name), [':INPUT ACCEPT [0:0]', ':OUTPUT ACCEPT [0:0]']);
+  }
+
+  /** Of what other members send to this one, the share `probability` is lost. */
+  async lossy(name: string, probability: number): Promise<void> {
+    const host = this.#host(name);
+    const chance = `-m statistic --mode random --probability ${probability.toFixed(3)}`;
+    const others = this.#hosts.filter((other) => other !== host);
+    await filter(
+      host,
+      others.map(({ address }) => `-A INPUT -s ${address} ${chance} -j DROP`),
+    );
+  }
+
+  /** What this one sends, to anybody, goes out at this rate, and what waits longer than 400 ms is lost. */
+  async slow(name: string, kilobits: number): Promise<void> {
+    const rate = ['rate', `${kilobits}kbit`, 'burst', '4kb', 'latency', '400ms'];
+    const command = ['tc', 'qdisc', 'replace', 'dev', 'eth0', 'root', 'tbf', ...rate];
+    await run([...entering(this.#host(name)), ...command]);
+  }
+
+  /** Ends every cut, loss and rate limit. An unplugged member stays unplugged. */
+  async mend(): Promise<void> {
+    for (const host of this.#hosts) {
+      await filter(host, ['-F']);
+      // It fails where there is none to remove.
+      await run([...entering(host), 'tc', 'qdisc', 'del', 'dev', 'eth0', 'root']).catch(() => '');
+    }
+  }
+
+  #host(name: string): Host {
+    const host = this.#hosts.find(({ members }) => members.includes(name));
+    if (host === undefined) throw new Error(`no member ${name} in the network`);
+    return host;
+  }
+}
+
+function entering({ namespace }: Host): readonly string[] {
+  return ['nsenter', `--net=/run/netns/${namespace}`, '--'];
+}
+
+/** Runs the commands of `ip` in this host's namespace, or else in the script's. */
+async function ip(commands: readonly string[], host?: Host): Promise<void> {
+  const enter = host === undefined ? [] : entering(host);
+  await run([...enter, 'ip', '-batch', '-'], { input: `${commands.join('\n')}\n` });
+}
+
+/** Applies all lines to the host's packet filter in one step. */
+async function filter(host: Host, lines: readonly string[]): Promise<void> {
+  const input = ['*filter', ...lines, 'COMMIT', ''].join('\n');
+  await run([...entering(host), 'iptables-restore', '--wait', '--noflush'], { input });
+}
