@@ -4,6 +4,7 @@ import { defineConfig, type TestProjectInlineConfiguration } from 'vitest/config
 import { MAIN_PATHS } from './test/support/main-paths.ts';
 import { LongestFirst } from './test/support/order.ts';
 import { OutsideErrors } from './test/support/outside-errors.ts';
+import { Retries } from './test/support/retries.ts';
 
 type Project = NonNullable<TestProjectInlineConfiguration['test']>;
 
@@ -34,7 +35,7 @@ const simulation: Project = {
 /** Real PostgreSQL, etcd and HAProxy. They need an unprivileged user: scripts/env/unprivileged.sh. */
 const realServers: Project = {
   globalSetup: ['test/support/initdb-cache.ts'],
-  setupFiles: ['test/support/failure-logs.ts'],
+  setupFiles: ['test/support/violations.ts', 'test/support/failure-logs.ts'],
   // More workers than cores, because these tests mostly wait for servers and leases.
   maxWorkers: 5,
   // A last resort: each wait has its own deadline, which says what was missing.
@@ -61,6 +62,7 @@ const install: Project = {
 const containers: Project = {
   name: 'containers',
   include: ['test/**/*.container.test.ts'],
+  setupFiles: ['test/support/violations.ts'],
   maxWorkers: 2,
   testTimeout: 300_000,
   hookTimeout: 300_000,
@@ -85,7 +87,14 @@ export default defineConfig({
     silent: 'passed-only',
     sequence: { sequencer: LongestFirst },
     fsModuleCache: false, // its folder would be in the checkout, which the unprivileged user cannot write
-    reporters: report ? ['default', 'json', new OutsideErrors(`${report}.errors`)] : ['default'],
+    reporters: report
+      ? [
+          'default',
+          'json',
+          new OutsideErrors(`${report}.errors`),
+          new Retries(`${report}.harmless`),
+        ]
+      : ['default'],
     slowTestThreshold: 60_000,
     ...(report ? { outputFile: { json: report } } : {}),
     projects: [unit, simulation, integration, ...prepared].map((test) => ({ extends: true, test })),

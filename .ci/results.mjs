@@ -1,5 +1,5 @@
 /**
- * results.mjs again REPORT: the files of real servers that failed, for a second try; nothing when they are many.
+ * results.mjs again REPORT: the failed files, if they are few and all of them may be retried; otherwise nothing.
  * results.mjs sum STATUS CONTAINERS REPORT...: what every part of `.ci/run` has found, and the last line, `N passed, N failed`.
  */
 import { readFileSync } from 'node:fs';
@@ -36,12 +36,17 @@ const failedFiles = (report) => (report?.testResults ?? []).filter(hasFailed);
 /** Vitest fails because of them, whatever becomes of the tests (test/support/outside-errors.ts). */
 const errorsOutside = (name) => linesOf(`${name}.errors`);
 
-/** Real servers on a busy machine; everything else gives the same result each time. */
+/** Written by test/support/retries.ts. Without that file nothing is retried. */
+const harmless = (name) => linesOf(`${name}.harmless`);
+
+/** Only real servers depend on the machine's load; everything else gives the same result each time. */
 function again(reportFile) {
   if (errorsOutside(reportFile).length > 0) return [];
   const names = failedFiles(reportOf(reportFile)).map(pathOf);
-  const real = names.filter((name) => /\.(real|container)\.test\.ts$/.test(name));
-  return real.length === names.length && names.length <= MOST_AGAIN ? names : [];
+  const retried = names
+    .filter((name) => /\.(real|container)\.test\.ts$/.test(name))
+    .filter((name) => harmless(reportFile).includes(name));
+  return retried.length === names.length && names.length <= MOST_AGAIN ? names : [];
 }
 
 /** A file that could not be loaded, or whose hooks failed, has no failed test of its own. */
@@ -72,7 +77,7 @@ function sum(status, containers, ...reports) {
     for (const one of failedFiles(report)) {
       const found = failuresIn(one);
       const other = repeated.get(pathOf(one));
-      if (other === undefined) failures.push(...found);
+      if (other === undefined || !harmless(name).includes(pathOf(one))) failures.push(...found);
       else if (hasFailed(other)) {
         failures.push(...found);
         for (const failure of failuresIn(other)) console.log(`AT THE SECOND TRY ${failure}`);

@@ -179,7 +179,7 @@ run_postgres() {
     ${report:+-e TENURE_TEST_REPORT="/report/$(basename "$report").$postgres$try"} -e CI=1 "$images/$lab" \
     /checkout/scripts/env/unprivileged.sh vitest run --configLoader native --project integration "$@"
 }
-# Real servers on a busy machine: with a report, a few files that fail are played once more, and named there.
+# With a report, files whose failures are known to be harmless run once more (test/support/retries.ts).
 run() {
   task=$1
   try=

@@ -25,15 +25,24 @@ function write(path: string, status: 'passed' | 'failed'): void {
     assertionResults: [test],
   };
   const numPassedTests = status === 'passed' ? 1 : 0;
+  writeFileSync(`${path}.harmless`, 'test/e2e/cluster/one.real.test.ts\n');
   writeFileSync(path, JSON.stringify({ numPassedTests, numPendingTests: 0, testResults: [file] }));
 }
 
 const results = (...args: readonly string[]): string =>
   spawnSync(process.execPath, [script, ...args], { encoding: 'utf8' }).stdout;
 
-it('a file of real servers that failed is played once more', () => {
+it('a real-server file with only harmless failures is retried', () => {
   new OutsideErrors(`${report}.errors`).onTestRunEnd([], []);
   expect(results('again', report)).toBe('test/e2e/cluster/one.real.test.ts\n');
+});
+
+it('any other failed file is not retried, and a second try that passes does not count', () => {
+  rmSync(`${report}.harmless`);
+  expect(results('again', report)).toBe('');
+  write(`${report}.again`, 'passed');
+  writeFileSync(join(folder, 'containers.unavailable'), 'no');
+  expect(results('sum', '0', join(folder, 'containers'), report)).toMatch(/0 passed, 1 failed\n$/);
 });
 
 it('an error outside of tests is no matter of a second try, and is named at the end', () => {

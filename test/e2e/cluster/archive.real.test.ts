@@ -8,7 +8,7 @@ import {
   untilNothingIsKeptAside,
   WalArchive,
 } from '../../support/lab/archive.ts';
-import { Cluster, Lab, type Node, waitFor } from '../../support/lab/index.ts';
+import { Cluster, guarantee, Lab, type Node, waitFor } from '../../support/lab/index.ts';
 import { run } from '../../support/lab/run.ts';
 
 const DEADLINE_MS = 60_000;
@@ -114,7 +114,7 @@ it('skipped timeline numbers are archived, also those of an earlier promotion', 
   await old.start();
   await archived(skipped);
   await fill(await cluster.waitForPrimary(), 2);
-  expect(await restoredRows(old)).toBe(3);
+  await guarantee('bad restore', async () => expect(await restoredRows(old)).toBe(3));
   expect(readFileSync(join(archive.folder, '00000003.history'), 'utf8')).toBe(lost);
 });
 
@@ -144,7 +144,7 @@ it.each([
     await old.start();
     await archived([...shared, ...diverged]);
     await untilNothingIsKeptAside(cluster.nodes);
-    expect(await restoredRows(next)).toBe(4);
+    await guarantee('bad restore', async () => expect(await restoredRows(next)).toBe(4));
   },
 );
 
@@ -168,7 +168,7 @@ it('the new primary archives for a dead one, which does not take the duplicates 
   writeFileSync(join(archive.folder, `${last}.partial`), 'other contents');
   await cluster.waitForPrimary({ not: old.name });
   await archived(names);
-  expect(await restoredRows(next)).toBe(7);
+  await guarantee('bad restore', async () => expect(await restoredRows(next)).toBe(7));
   rmSync(join(archive.folder, `${last}.partial`));
   await old.start();
   await cluster.healthy();
@@ -195,7 +195,7 @@ it('a switchover does not wait for a backlog, and leaves no gap', async () => {
   rmSync(slow);
   await archived(names);
   await untilNothingIsKeptAside(cluster.nodes);
-  expect(await restoredRows(next)).toBe(42);
+  await guarantee('bad restore', async () => expect(await restoredRows(next)).toBe(42));
   expect(logOf(old) + logOf(next)).not.toContain('cannot archive');
 });
 
@@ -209,7 +209,9 @@ it('discarded commits stay out of a restore while the new primary is idle', asyn
   await cluster.waitForPrimary({ not: old.name });
   await old.start();
   await archived([diverged, `00000002${diverged.slice(8)}`]);
-  expect(await archive.restore('TABLE t')).toEqual([{ n: 1 }]);
+  await guarantee('bad restore', async () =>
+    expect(await archive.restore('TABLE t')).toEqual([{ n: 1 }]),
+  );
 });
 
 it('an upgraded daemon archives the histories and the backlog that the first release left', async () => {
@@ -242,7 +244,7 @@ it('an upgraded daemon archives the histories and the backlog that the first rel
   renameSync(`${mark}.done`, `${mark}.ready`);
   await cluster.startDaemons();
   await archived(missing);
-  expect(await restoredRows(old)).toBe(2);
+  await guarantee('bad restore', async () => expect(await restoredRows(old)).toBe(2));
 });
 
 it('a failing archiver is reported, and gets past a segment that was archived just before a crash', async () => {
@@ -259,7 +261,7 @@ it('a failing archiver is reported, and gets past a segment that was archived ju
   await old.query('SELECT pg_reload_conf()');
   await archived([second]);
   await untilNothingIsKeptAside([old]);
-  expect(await restoredRows(old)).toBe(3);
+  await guarantee('bad restore', async () => expect(await restoredRows(old)).toBe(3));
 });
 
 it.each(['n', 'y'])(
@@ -306,7 +308,7 @@ it.each(['n', 'y'])(
     );
     await untilNothingIsKeptAside(cluster.nodes);
     const get = `${pgbackrest(old)} --no-archive-async --pg1-path=${lab.folder}/backup archive-get %f %p`;
-    expect(await restoredRows(old, get)).toBe(6);
+    await guarantee('bad restore', async () => expect(await restoredRows(old, get)).toBe(6));
   },
 );
 
@@ -327,5 +329,5 @@ it('an archive_library gets the WAL of a dead primary through the new one', asyn
   await old.killEverything();
   await cluster.waitForPrimary({ not: old.name });
   await archived(names);
-  expect(await restoredRows(next)).toBe(5);
+  await guarantee('bad restore', async () => expect(await restoredRows(next)).toBe(5));
 });

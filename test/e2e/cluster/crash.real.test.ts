@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Cluster, Lab, type Node, SteadyWriter, waitFor } from '../../support/lab/index.ts';
 import { LONG_TTL, leaseOf } from './guarded.ts';
+import { everyRow } from './rows.ts';
 
 const DEADLINE_MS = 45_000;
 const TTL = 12;
@@ -29,18 +30,7 @@ async function timelineOf(node: Node): Promise<number> {
 async function nothingIsLost(writer: SteadyWriter): Promise<void> {
   await writer.stop();
   await cluster.healthy(DEADLINE_MS);
-  for (const node of cluster.nodes) {
-    await waitFor(`every acknowledged row on ${node.name}`, 20_000, async (seen) => {
-      const client = await node.connect();
-      try {
-        const missing = await writer.missing(client);
-        seen(`${missing.length} missing`);
-        return missing.length === 0;
-      } finally {
-        await client.end();
-      }
-    });
-  }
+  for (const node of cluster.nodes) await everyRow(writer, node, 20_000);
 }
 
 const write = (table: string): Promise<SteadyWriter> =>

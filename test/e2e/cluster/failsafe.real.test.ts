@@ -1,6 +1,13 @@
 /** Failsafe mode on a real cluster of three whose etcd goes away (contract 5.4; field D16, D22). */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { Cluster, Lab, type Node, SteadyWriter, waitFor } from '../../support/lab/index.ts';
+import {
+  Cluster,
+  guarantee,
+  Lab,
+  type Node,
+  SteadyWriter,
+  waitFor,
+} from '../../support/lab/index.ts';
 
 const DEADLINE_MS = 25_000;
 const TTL_MS = 5000;
@@ -67,7 +74,7 @@ describe('without etcd', () => {
     });
     await writer.stop();
     const client = await primary.connect();
-    expect(await writer.missing(client)).toEqual([]);
+    await guarantee('lost commit', async () => expect(await writer.missing(client)).toEqual([]));
     await client.end();
   });
 

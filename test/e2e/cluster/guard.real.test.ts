@@ -5,6 +5,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { processTitle } from '../../../src/base/proc.ts';
 import {
   Cluster,
+  guarantee,
   isAlive,
   Lab,
   type Node,
@@ -58,8 +59,10 @@ async function fenced(
   await allGone(primary, processes);
   await writer.stop();
   watch.end();
-  expect(writer.acknowledged.at(-1)?.at ?? 0, 'the last row before the lease ended').toBeLessThan(
-    lease,
+  await guarantee('two writers', () =>
+    expect(writer.acknowledged.at(-1)?.at ?? 0, 'the last row before the lease ended').toBeLessThan(
+      lease,
+    ),
   );
   // Their PostgreSQLs run on the same machine, by the same user.
   expect(others.map((node) => node.postmaster())).toEqual(before);

@@ -1,7 +1,14 @@
 /** What operators ask for over REST, on a real cluster of three. */
 import { readFileSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { Cluster, Lab, type Node, SteadyWriter, waitFor } from '../../support/lab/index.ts';
+import {
+  Cluster,
+  guarantee,
+  Lab,
+  type Node,
+  SteadyWriter,
+  waitFor,
+} from '../../support/lab/index.ts';
 
 const DEADLINE_MS = 45_000;
 let lab: Lab;
@@ -39,7 +46,7 @@ const write = (table: string): Promise<SteadyWriter> =>
 async function nothingIsLost(writer: SteadyWriter): Promise<void> {
   await writer.stop();
   await cluster.healthy(DEADLINE_MS);
-  await waitFor('every row on every node', DEADLINE_MS, async (seen) => {
+  const complete = waitFor('every row on every node', DEADLINE_MS, async (seen) => {
     const contents = await Promise.all(
       cluster.nodes.map(async (node) => {
         const client = await node.connect();
@@ -56,6 +63,7 @@ async function nothingIsLost(writer: SteadyWriter): Promise<void> {
     const same = new Set(contents.map(({ ids }) => ids)).size === 1;
     return same && contents.every(({ missing }) => missing.length === 0);
   });
+  await guarantee('lost commit', () => complete);
 }
 
 async function keyIsEmpty(): Promise<void> {

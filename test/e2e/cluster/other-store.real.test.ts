@@ -1,7 +1,7 @@
 /** A slip in the namespace, or another etcd, found by the former leader's next daemon: no second primary (S1). */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, expect, it } from 'vitest';
-import { Cluster, Lab } from '../../support/lab/index.ts';
+import { Cluster, guarantee, Lab } from '../../support/lab/index.ts';
 import { logged, logMark, pair, tellOnFailure } from '../daemon/watching.ts';
 
 const lab = Lab.open();
@@ -24,7 +24,9 @@ it('a former leader that is started with another namespace does not lead there',
   await primary.start();
   await logged(primary, mark, new RegExp(`${replica.name} replaced this member as the leader`));
   await sleep(LED_BY_THEN_MS);
-  expect(await cluster.primaries()).toEqual([replica.name]);
+  await guarantee('two writers', async () =>
+    expect(await cluster.primaries()).toEqual([replica.name]),
+  );
   await primary.stop();
 
   primary.configure({ namespace: '/service/' });

@@ -1,5 +1,5 @@
 /** What the tests of a real cluster share: that nothing which was acknowledged is missing. */
-import { type Node, type SteadyWriter, waitFor } from '../../support/lab/index.ts';
+import { guarantee, type Node, type SteadyWriter, waitFor } from '../../support/lab/index.ts';
 
 /** Waits, at most `deadlineMs`, until `node` has every row that the writer was told is committed. */
 export async function everyRow(
@@ -7,7 +7,7 @@ export async function everyRow(
   node: Node,
   deadlineMs: number,
 ): Promise<void> {
-  await waitFor(`every acknowledged row on ${node.name}`, deadlineMs, async (seen) => {
+  const complete = waitFor(`every acknowledged row on ${node.name}`, deadlineMs, async (seen) => {
     const client = await node.connect();
     try {
       const missing = await writer.missing(client);
@@ -17,4 +17,5 @@ export async function everyRow(
       await client.end();
     }
   });
+  await guarantee('lost commit', () => complete);
 }

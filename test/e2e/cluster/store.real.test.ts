@@ -1,6 +1,6 @@
 /** A real cluster of two whose etcd stalls, goes away, or is changed by hand. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { Cluster, Lab, SteadyWriter, waitFor } from '../../support/lab/index.ts';
+import { Cluster, guarantee, Lab, SteadyWriter, waitFor } from '../../support/lab/index.ts';
 
 const DEADLINE_MS = 45_000;
 let lab: Lab;
@@ -76,7 +76,7 @@ describe('etcd of three members', () => {
     await writer.stop();
     const client = await next.connect();
     try {
-      expect(await writer.missing(client)).toEqual([]);
+      await guarantee('lost commit', async () => expect(await writer.missing(client)).toEqual([]));
     } finally {
       await client.end();
     }

@@ -1,5 +1,5 @@
 import { expect, it, onTestFinished } from 'vitest';
-import { Cluster, Lab, type Node, SteadyWriter } from '../../support/lab/index.ts';
+import { Cluster, guarantee, Lab, type Node, SteadyWriter } from '../../support/lab/index.ts';
 import { tellOnFailure } from '../daemon/watching.ts';
 
 it("elects the only survivor of the leader's zone, with every commit", async () => {
@@ -40,6 +40,6 @@ it("elects the only survivor of the leader's zone, with every commit", async () 
   expect(await cluster.waitForPrimary()).toBe(remote);
   const client = await remote.connect();
   onTestFinished(() => client.end());
-  expect(await writer.missing(client)).toEqual([]);
+  await guarantee('lost commit', async () => expect(await writer.missing(client)).toEqual([]));
   await client.query('CREATE TABLE after_failover ()');
 }, 300_000);

@@ -5,7 +5,7 @@
 import pg from 'pg';
 import { GenericContainer } from 'testcontainers';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
-import { SteadyWriter, waitFor } from '../../support/lab/index.ts';
+import { guarantee, SteadyWriter, waitFor } from '../../support/lab/index.ts';
 import { Composed, NODES, told } from './composed.ts';
 
 describe('docker-compose.yml', () => {
@@ -34,7 +34,9 @@ describe('docker-compose.yml', () => {
     const client = await cluster.connect(leader);
     try {
       const there = await writer.ids(client);
-      expect(acknowledged.filter((id) => !there.has(id))).toEqual([]);
+      await guarantee('lost commit', () =>
+        expect(acknowledged.filter((id) => !there.has(id))).toEqual([]),
+      );
     } finally {
       await client.end();
     }

@@ -256,6 +256,7 @@ it('says that its node has died, and links to a member that shows the failover',
 
   await page.getByRole('link', { name: candidate.name }).click();
   await shows(card(primary), /No answer.*Stale/);
+  await cluster.waitForPrimary({ not: primary.name });
   await shows(card(candidate), 'Lease left');
   await shows(panel('Failover history'), `Failover from ${primary.name} to ${candidate.name}`);
   await shows(panel('Problems'), primary.name);

@@ -2,6 +2,7 @@
 import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { binDir } from './binaries.ts';
+import { guarantee, SafetyViolation } from './failures.ts';
 import type { Lab } from './lab.ts';
 import type { Node } from './node.ts';
 import { ACCOUNTS, query } from './postgres.ts';
@@ -58,8 +59,11 @@ export class WalArchive {
     });
     const ended = async (): Promise<boolean> =>
       !server.isAlive() || (await query({ port }, 'SELECT')).length > 0;
-    await waitFor('the end of the restore', DEADLINE_MS, ended, 200);
-    if (!server.isAlive()) throw new Error(`the restore failed:\n${server.tail()}`);
+    await guarantee('bad restore', () =>
+      waitFor('the end of the restore', DEADLINE_MS, ended, 200),
+    );
+    if (!server.isAlive())
+      throw new SafetyViolation('bad restore', `PostgreSQL exited:\n${server.tail()}`);
     return await query({ port }, sql);
   }
 }

@@ -1,12 +1,13 @@
 /** A whole cluster in a lab: etcd, nodes with their daemons, HAProxy. */
 import { z } from 'zod';
 import { Etcd, type EtcdOptions } from './etcd.ts';
+import { guarantee, SafetyViolation } from './failures.ts';
 import { HAProxy, type HAProxyOptions } from './haproxy.ts';
 import type { Lab } from './lab.ts';
 import { Node, type NodeOptions } from './node.ts';
 import { PgBouncer } from './pgbouncer.ts';
 import { LOOPBACK, type Place } from './place.ts';
-import { WaitedInVain, waitFor } from './wait.ts';
+import { waitFor } from './wait.ts';
 
 /** With what every node is made with: its daemon, its environment, changes to its configuration. */
 export interface ClusterOptions
@@ -163,23 +164,26 @@ export class Cluster {
     options: { readonly not?: string; readonly deadlineMs?: number } = {},
   ): Promise<Node> {
     const other = options.not === undefined ? '' : ` other than ${options.not}`;
+    let primaries: readonly string[] = [];
     const name = await waitFor(`a primary${other}`, options.deadlineMs ?? 60_000, async (seen) => {
-      const primaries = await this.primaries();
+      primaries = await this.primaries();
       seen(primaries.length === 0 ? 'no primary' : `primary: ${primaries.join(', ')}`);
       return primaries.length === 1 && primaries[0] !== options.not ? primaries[0] : undefined;
     }).catch(async (error: Error) => {
-      throw new WaitedInVain(`${error.message}; ${await this.#summary()}`);
+      const kind = primaries.length > 1 ? 'two writers' : 'no recovery';
+      throw new SafetyViolation(kind, `${error.message}; ${await this.#summary()}`);
     });
     return this.node(name);
   }
 
   /** Waits until `count` standbys stream from the primary, all on its timeline. */
   async waitForStreaming(count: number, deadlineMs = 60_000): Promise<void> {
-    await waitFor(`${count} streaming standbys`, deadlineMs, async (seen) => {
+    const streams = waitFor(`${count} streaming standbys`, deadlineMs, async (seen) => {
       const streaming = await this.streaming();
       seen(`streaming: ${streaming.join(', ') || 'none'}; ${await this.#summary()}`);
       return streaming.length >= count;
     });
+    await guarantee('no recovery', () => streams);
   }
 
   /** Names of the standbys that stream from the primary, by its own account and by theirs. */

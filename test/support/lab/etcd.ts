@@ -1,6 +1,7 @@
 /** etcd for a lab: one or three members, each of which can be stopped, killed, frozen and thawed. */
 import { join } from 'node:path';
 import type { Certificate } from './certificates.ts';
+import { fixture } from './failures.ts';
 import type { Lab, LabProcess } from './lab.ts';
 import { LOOPBACK, type Place } from './place.ts';
 import { ask, type Trust } from './rest.ts';
@@ -175,7 +176,7 @@ export class Etcd {
       await member.start();
     }
     const etcd = new Etcd(members, security);
-    await etcd.ready();
+    await fixture(etcd.ready());
     return etcd;
   }
 

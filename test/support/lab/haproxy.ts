@@ -2,6 +2,7 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { join } from 'node:path';
+import { fixture } from './failures.ts';
 import { CHECKOUT, type Lab, type LabProcess } from './lab.ts';
 import { LOOPBACK } from './place.ts';
 import { run } from './run.ts';
@@ -114,10 +115,11 @@ export class HAProxy {
       name: 'haproxy',
       cwd: folder,
     });
-    await waitFor('HAProxy to listen', 5000, (seen) => {
+    const listens = waitFor('HAProxy to listen', 5000, (seen) => {
       if (!running.isAlive()) seen(`it ended: ${running.tail()}`);
       return accepts(ports.stats);
     });
+    await fixture(listens);
     return new HAProxy(ports, running);
   }
 

@@ -3,6 +3,7 @@ export { binDir } from './binaries.ts';
 export { Authority, type Certificate } from './certificates.ts';
 export { Cluster, type ClusterMember, type ClusterOptions } from './cluster.ts';
 export { Etcd, type EtcdMember, type EtcdSecurity, type KeyValue } from './etcd.ts';
+export { FixtureFailure, guarantee, SafetyViolation, takeViolations } from './failures.ts';
 export { HAProxy, validate } from './haproxy.ts';
 export { CHECKOUT, type Exit, Lab, type LabProcess, withLab } from './lab.ts';
 export { commandWith, merge, Node, type NodeOptions, type RestAnswer, TENURE } from './node.ts';

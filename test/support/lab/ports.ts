@@ -6,6 +6,7 @@
  * unix socket, which the kernel gives to one process only and takes back when that process ends.
  */
 import net from 'node:net';
+import { FixtureFailure } from './failures.ts';
 
 const LOWEST = 10_000;
 const HIGHEST = 32_767;
@@ -27,7 +28,7 @@ export async function reservePort(): Promise<ReservedPort> {
     }
     lock.close();
   }
-  throw new Error(
+  throw new FixtureFailure(
     `no free loopback port found in ${ATTEMPTS} attempts (allowed: ${LOWEST}–${HIGHEST})`,
   );
 }

@@ -1,4 +1,5 @@
 /** Waiting for a condition: the only way the lab lets time pass. */
+import { SafetyViolation } from './failures.ts';
 
 /** How often a condition is looked at, unless told otherwise, in milliseconds. */
 const DEFAULT_INTERVAL_MS = 25;
@@ -13,7 +14,7 @@ export class WaitedInVain extends Error {
  * @param what completes the sentence "waited 5000 ms for …"
  * @param deadlineMs longest wait in milliseconds; a probe that hangs does not make it longer
  * @param probe may call `seen` with what it found; the last text is part of the error. A probe that
- *   throws has found its error.
+ *   throws has found its error, except that a safety violation ends the wait.
  */
 export async function waitFor<T>(
   what: string,
@@ -44,6 +45,7 @@ async function attempt<T>(
   try {
     return await probe(seen);
   } catch (error) {
+    if (error instanceof SafetyViolation) throw error;
     seen(error instanceof Error ? error.message : String(error));
     return undefined;
   }

@@ -3,6 +3,7 @@
  * were acknowledged and when. It measures an outage as a client sees it, and finds lost rows.
  */
 import type pg from 'pg';
+import { guarantee } from './failures.ts';
 import { connect } from './postgres.ts';
 import { pause, waitFor } from './wait.ts';
 
@@ -104,10 +105,11 @@ export class SteadyWriter {
   /** Waits for `count` more acknowledgements. */
   async acknowledges(count = 1, deadlineMs = 60_000): Promise<void> {
     const wanted = this.acknowledged.length + count;
-    await waitFor(`${count} acknowledged rows`, deadlineMs, (seen) => {
+    const writes = waitFor(`${count} acknowledged rows`, deadlineMs, (seen) => {
       seen(`${this.acknowledged.length} of ${wanted} rows, last error: ${this.#lastError}`);
       return this.acknowledged.length >= wanted;
     });
+    await guarantee('no recovery', () => writes);
   }
 
   /** Ends writing; a statement under way is waited for, at most its deadline. */

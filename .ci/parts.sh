@@ -1,0 +1,40 @@
+# How .ci/run runs one part, and when a part gets a second try. It sets $folder, $checks, $reports and $status.
+
+title() { echo "== $* (at $((SECONDS / 60)) min $((SECONDS % 60)) s)"; }
+
+# suite NAME COMMAND...
+# Files whose failures are all known to be harmless (test/support/retries.ts) run once more. The summary names them.
+suite() {
+  local report=$folder/$1 again
+  title "$1"
+  shift
+  reports+=("$report")
+  TENURE_TEST_REPORT=$report "$@" && return
+  again=$(node .ci/results.mjs again "$report")
+  [ -n "$again" ] || { status=1; return; }
+  title once more: $again
+  TENURE_TEST_REPORT=$report.again \
+    sh scripts/env/unprivileged.sh vitest run --configLoader native --project integration $again || status=1
+}
+
+# The exit code of a run that kept every guarantee but was too slow (scripts/chaos/exit-code.ts).
+HARMLESS=75
+
+# check NAME COMMAND...
+# Counts as one test. Only the exit code $HARMLESS earns a second try.
+check() {
+  local name=$1 log=$folder/$1.log result=passed code=0 first
+  title "$name"
+  shift
+  "$@" 2>&1 | tee "$log" || code=$?
+  if [ "$code" = "$HARMLESS" ]; then
+    first=$(cause "$log")
+    result="at the second try, after: ${first}passed"
+    code=0
+    "$@" 2>&1 | tee "$log" || code=$?
+  fi
+  [ "$code" = 0 ] || result="failed: $(cause "$log")(exit code $code)"
+  echo "$name $result" >> "$checks"
+}
+
+cause() { (grep -m 3 '^VIOLATION' "$1" || tail -n 5 "$1") | tr '\n' ' '; }
