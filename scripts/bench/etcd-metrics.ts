@@ -2,8 +2,17 @@
 
 /** By method. A stream counts once for each message that was sent on it. */
 export async function requestsReceived(etcdUrl: string): Promise<ReadonlyMap<string, number>> {
+  return parseRequests(await metrics(etcdUrl));
+}
+
+/** The number of open watch streams on this member. */
+export async function watchStreams(etcdUrl: string): Promise<number> {
+  return Number(/^etcd_debugging_mvcc_watch_stream_total (\d+)/m.exec(await metrics(etcdUrl))?.[1]);
+}
+
+async function metrics(etcdUrl: string): Promise<string> {
   const response = await fetch(`${etcdUrl}/metrics`, { signal: AbortSignal.timeout(5000) });
-  return parseRequests(await response.text());
+  return response.text();
 }
 
 /**

@@ -107,7 +107,7 @@ function postmasterPid(node: Node): string | undefined {
   }
 }
 
-async function missing(writer: SteadyWriter, primary: Node): Promise<readonly number[]> {
+export async function missing(writer: SteadyWriter, primary: Node): Promise<readonly number[]> {
   const client = await primary.connect();
   try {
     return await writer.missing(client);
@@ -116,7 +116,7 @@ async function missing(writer: SteadyWriter, primary: Node): Promise<readonly nu
   }
 }
 
-function storyOf(
+export function storyOf(
   row: RowId,
   cluster: Cluster,
   round: {

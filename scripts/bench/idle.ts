@@ -1,5 +1,5 @@
 /** A cluster that nobody asks for anything: no clients, no health checks. */
-import { type Node, pause } from '../../test/support/lab/index.ts';
+import { type Node, type ProcessId, pause } from '../../test/support/lab/index.ts';
 import { guards } from '../chaos/faults.ts';
 import { growth, requestsReceived } from './etcd-metrics.ts';
 import type { Measurement, Outcome } from './measurement.ts';
@@ -7,9 +7,9 @@ import { ChildCounter, memory, usage } from './proc.ts';
 import type { Stage } from './stage.ts';
 
 /** For what a change leaves to be done, ms: more than one loop_wait. */
-const CALM_MS = 12_000;
+export const CALM_MS = 12_000;
 /** Memory is read after each of so many parts of a round: whether it grows is seen in a long one. */
-const PARTS = 12;
+export const PARTS = 12;
 
 export function idleFor(seconds: number): Measurement {
   return {
@@ -38,9 +38,13 @@ export function idleWithTakeover(seconds: number): Measurement {
   };
 }
 
-function rssWithGuard(node: Node): number {
+export function daemonProcesses(node: Node): readonly ProcessId[] {
   if (node.daemon === undefined) throw new Error(`the daemon of ${node.name} does not run`);
-  return [node.daemon, ...guards(node)].reduce((sum, { pid }) => sum + memory(pid).rss, 0);
+  return [node.daemon, ...guards(node)];
+}
+
+export function rssWithGuard(node: Node): number {
+  return daemonProcesses(node).reduce((sum, { pid }) => sum + memory(pid).rss, 0);
 }
 
 async function idle(stage: Stage, seconds: number): Promise<Outcome> {

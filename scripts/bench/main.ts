@@ -5,15 +5,18 @@
  * 2 bad arguments; 3 a ratio was asked for and there is none. Stopped early, it prints what it has.
  */
 import { writeFileSync } from 'node:fs';
+import { hasNamespaces } from '../../test/support/lab/network.ts';
 import { runScript } from '../../test/support/lab/script.ts';
 import { mustBeWritable } from '../lib/output.ts';
 import { bootstrap } from './bootstrap.ts';
 import { nodeDeath, nodeDeathLowest, postmasterKilled, returnRewound } from './crashes.ts';
-import { BadDaemon, type DaemonUnderTest, findDaemon, parseTiming } from './daemons.ts';
+import { BadDaemon, type DaemonUnderTest, findDaemon, isPatroni, parseTiming } from './daemons.ts';
 import { measureFloor } from './floor.ts';
 import { health } from './health.ts';
 import { idleFor, idleWithTakeover } from './idle.ts';
-import type { Measurement } from './measurement.ts';
+import { machineMeasurements } from './machines/index.ts';
+import { isMachineRow } from './machines/rows.ts';
+import type { Measurement, SiteMeasurement } from './measurement.ts';
 import { BadOption, type BenchOptions, parseOptions, USAGE } from './options.ts';
 import { idleSwitchover, loadedSwitchover, pooledSwitchover, terminated } from './planned.ts';
 import { play } from './play.ts';
@@ -51,7 +54,19 @@ function measurements(): readonly Measurement[] {
     frozenInQuorumMode,
     pooledSwitchover,
   ];
-  return all.filter(({ rows }) => rows.some((row) => options.rows.includes(row)));
+  return all.filter(isRequested);
+}
+
+function isRequested({ rows }: Pick<Measurement, 'rows'>): boolean {
+  return rows.some((row) => options.rows.includes(row));
+}
+
+/** Without network namespaces they are reported as not run. */
+function onMachines(): readonly SiteMeasurement[] {
+  const requested = machineMeasurements(options.idleSeconds).filter(isRequested);
+  if (hasNamespaces() || requested.length === 0) return requested;
+  console.error('no network namespaces: the rows on machines are not measured');
+  return [];
 }
 
 async function daemonsUnderTest(): Promise<readonly DaemonUnderTest[]> {
@@ -65,13 +80,17 @@ async function bench(): Promise<number> {
   const daemons = await daemonsUnderTest();
   const rows = ROWS.filter(({ id }) => options.rows.includes(id));
   const loadBefore = loadNow();
-  const floor = rows.some(({ losesRows }) => losesRows) ? await measureFloor(options.rounds) : null;
+  const needsFloor = rows.some(({ id, losesRows }) => losesRows && !isMachineRow(id));
+  const floor = needsFloor ? await measureFloor(options.rounds) : null;
   const current: Run = { daemons, rows, rounds: options.rounds, loadBefore, floor };
   run = current;
   await play({
     daemons,
     measurements: measurements(),
+    onMachines: onMachines(),
     rounds: options.rounds,
+    compareAll: options.compareAll,
+    logs: options.logs,
     results,
     tell: (text) => console.error(text),
     onRound: ({ label }) => {
@@ -87,9 +106,10 @@ function report(current: Run): number {
   if (options.phases) console.log(`\n${phasesLines(current, results, roundLogs).join('\n')}`);
   const failed = failureLines(current, results);
   for (const line of failed) console.error(`FAILED: ${line}`);
+  const patroni = current.daemons.find(isPatroni)?.label;
   // The targets are this project's.
   for (const { label } of current.daemons.filter(({ version }) => version.startsWith('tenure'))) {
-    for (const line of misses(current.rows, label, results)) {
+    for (const line of misses(current.rows, label, results, patroni)) {
       console.error(`${label} missed its target: ${line}`);
     }
   }

@@ -1,4 +1,6 @@
 /** One way to measure one or several rows. */
+import type { Lab } from '../../test/support/lab/index.ts';
+import type { DaemonUnderTest } from './daemons.ts';
 import type { Memory } from './proc.ts';
 import type { RowId } from './rows.ts';
 import type { SettingsName, Stage } from './stage.ts';
@@ -33,6 +35,8 @@ export type Who = 'old leader' | 'new leader' | 'other';
 export interface Outcome {
   readonly samples: Readonly<Partial<Record<RowId, Sample>>>;
   readonly stories?: readonly Story[];
+  /** A broken guarantee. The samples count, and the round fails. */
+  readonly violation?: string;
 }
 
 export interface Measurement {
@@ -43,6 +47,23 @@ export interface Measurement {
   /** Plays this many times the requested number of rounds; default 1. */
   readonly roundsFactor?: number;
   round(stage: Stage): Promise<Outcome>;
+}
+
+export interface Turn {
+  readonly daemon: DaemonUnderTest;
+  /** From 1 to `rounds`. */
+  readonly round: number;
+  readonly rounds: number;
+}
+
+/** A measurement that builds its own cluster in an empty lab for each round. */
+export interface SiteMeasurement {
+  readonly rows: readonly RowId[];
+  /** Otherwise Patroni, whose rounds take a minute each, is measured only alone or with --compare-all. */
+  readonly besidePatroni?: boolean;
+  /** One round, whatever the number requested. */
+  readonly once?: boolean;
+  run(lab: Lab, turn: Turn): Promise<Outcome>;
 }
 
 /** The wall clock at an instant of performance.now(). */

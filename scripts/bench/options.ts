@@ -1,6 +1,7 @@
 /** The command line of `npm run bench`. */
 import { parseArgs } from 'node:util';
 import { DEFAULT_DAEMONS } from './daemons.ts';
+import { isMachineRow } from './machines/rows.ts';
 import { ROW_IDS, type RowId } from './rows.ts';
 
 export interface BenchOptions {
@@ -13,6 +14,8 @@ export interface BenchOptions {
   readonly json: string | undefined;
   readonly phases: boolean;
   readonly ratio: boolean;
+  readonly compareAll: boolean;
+  readonly logs: string | undefined;
 }
 
 export class BadOption extends Error {
@@ -25,7 +28,12 @@ export const USAGE = `usage: npm run bench -- [OPTIONS]
   --lowest LABEL=TTL/LOOP_WAIT/RETRY_TIMEOUT
                            that daemon's lowest settings (default: 3/1/1; Patroni: 3/1/3)
   --rows A,B,…             only these rows: ${ROW_IDS.join(', ')}
-  --rounds N               rounds of each row and daemon (default 5; switchover-pooler plays 4 × N)
+                           or a group: machines (the rows from power-loss on, which need network
+                           namespaces) or loopback (the others)
+  --rounds N               rounds of each row and daemon (default 5; switchover-pooler plays 4 × N,
+                           and the idle rows on machines play one)
+  --compare-all            measure Patroni in every row on machines, not only power-loss and idle
+  --logs FOLDER            save every round's logs there (default: failed rounds', below /var/tmp)
   --idle N                 seconds that an idle round lasts (default 60)
   --ratio                  a table without ratios is an error (exit code 3)
   --phases                 where the time goes, from the daemons' own logs
@@ -49,6 +57,8 @@ export function parseOptions(args: readonly string[]): BenchOptions | 'help' {
     json: values.json,
     phases: values.phases === true,
     ratio: values.ratio === true,
+    compareAll: values['compare-all'] === true,
+    logs: values.logs,
   };
 }
 
@@ -67,6 +77,8 @@ function read(args: readonly string[]) {
         json: { type: 'string' },
         phases: { type: 'boolean' },
         ratio: { type: 'boolean' },
+        'compare-all': { type: 'boolean' },
+        logs: { type: 'string' },
         help: { type: 'boolean' },
       },
     }).values;
@@ -75,11 +87,17 @@ function read(args: readonly string[]) {
   }
 }
 
+const GROUPS: ReadonlyMap<string, readonly string[]> = new Map([
+  ['machines', ROW_IDS.filter(isMachineRow)],
+  ['loopback', ROW_IDS.filter((id) => !isMachineRow(id))],
+]);
+
 function rowsIn(text: string): readonly RowId[] {
-  const named = text.split(',').map((name) => name.trim());
+  const named = text.split(',').flatMap((name) => GROUPS.get(name.trim()) ?? name.trim());
   const unknown = named.filter((name) => !ROW_IDS.some((id) => id === name));
   if (unknown.length > 0) {
-    throw new BadOption(`--rows: found ${unknown.join(', ')}; allowed: ${ROW_IDS.join(', ')}`);
+    const allowed = [...ROW_IDS, ...GROUPS.keys()].join(', ');
+    throw new BadOption(`--rows: found ${unknown.join(', ')}; allowed: ${allowed}`);
   }
   return ROW_IDS.filter((id) => named.includes(id));
 }

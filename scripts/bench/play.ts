@@ -1,7 +1,10 @@
 /** Plays the measurements: one at a time, the daemons' rounds in turn. */
-import type { DaemonUnderTest } from './daemons.ts';
-import type { Measurement } from './measurement.ts';
+import { type Lab, withLab } from '../../test/support/lab/index.ts';
+import { saveLogs } from '../lib/logs.ts';
+import { type DaemonUnderTest, isPatroni } from './daemons.ts';
+import type { Measurement, Outcome, SiteMeasurement, Turn } from './measurement.ts';
 import type { Results } from './results.ts';
+import type { RowId } from './rows.ts';
 import { Stage } from './stage.ts';
 
 /** A daemon that fails so often in one measurement is not tried again in it. */
@@ -10,7 +13,11 @@ const FAILURES = 2;
 export interface PlayOptions {
   readonly daemons: readonly DaemonUnderTest[];
   readonly measurements: readonly Measurement[];
+  readonly onMachines: readonly SiteMeasurement[];
   readonly rounds: number;
+  readonly compareAll: boolean;
+  /** Where to save the logs of every round. Without it, only those of failed rounds are saved. */
+  readonly logs: string | undefined;
   /** What the rounds give is added to it. */
   readonly results: Results;
   readonly tell: (text: string) => void;
@@ -19,21 +26,24 @@ export interface PlayOptions {
 }
 
 export async function play(options: PlayOptions): Promise<void> {
-  const { results } = options;
+  await playOnLoopback(options);
+  await playOnMachines(options);
+}
+
+async function playOnLoopback(options: PlayOptions): Promise<void> {
   const stages = new Stages(options.tell);
   try {
     for (const measurement of options.measurements) {
       await stages.keepOnly(measurement);
-      const rounds = options.rounds * (measurement.roundsFactor ?? 1);
-      for (let round = 1; round <= rounds; round += 1) {
-        // Neither daemon always has the other's just finished work behind it.
-        const order = round % 2 === 1 ? options.daemons : options.daemons.toReversed();
-        for (const daemon of order) {
-          const [row] = measurement.rows;
-          if (row !== undefined && results.cell(daemon.label, row).failures.length >= FAILURES)
-            continue;
-          await playRound({ ...options, stages, measurement, daemon, round });
-        }
+      const { rows, roundsFactor = 1 } = measurement;
+      for (const turn of turns(options, rows, options.rounds * roundsFactor)) {
+        let stage: Stage | undefined;
+        const measure = async (): Promise<Outcome> => {
+          stage = await stages.stage(turn.daemon, measurement);
+          return measurement.round(stage);
+        };
+        const passed = await playRound(options, { ...turn, rows, measure, lab: () => stage?.lab });
+        if (!passed || measurement.fresh) await stages.drop(turn.daemon);
       }
     }
   } finally {
@@ -41,34 +51,77 @@ export async function play(options: PlayOptions): Promise<void> {
   }
 }
 
-interface Round extends PlayOptions {
-  readonly stages: Stages;
-  readonly measurement: Measurement;
-  readonly daemon: DaemonUnderTest;
-  readonly round: number;
+async function playOnMachines(options: PlayOptions): Promise<void> {
+  const others = options.daemons.filter((daemon) => !isPatroni(daemon));
+  for (const { rows, besidePatroni, once, run } of options.onMachines) {
+    const all = besidePatroni || options.compareAll || others.length === 0;
+    const daemons = all ? options.daemons : others;
+    for (const turn of turns({ ...options, daemons }, rows, once ? 1 : options.rounds)) {
+      await withLab((lab) =>
+        playRound(options, { ...turn, rows, measure: () => run(lab, turn), lab: () => lab }),
+      );
+    }
+  }
 }
 
-async function playRound(options: Round): Promise<void> {
-  const { results, stages, measurement, daemon, round, tell } = options;
-  const what = `${measurement.rows.join(', ')}, round ${round}, ${daemon.label}`;
-  let stage: Stage | undefined;
+function* turns(
+  { daemons, results }: PlayOptions,
+  [row]: readonly RowId[],
+  rounds: number,
+): Generator<Turn> {
+  for (let round = 1; round <= rounds; round += 1) {
+    // Neither daemon always has the other's just finished work behind it.
+    for (const daemon of round % 2 === 1 ? daemons : daemons.toReversed()) {
+      const failures = row === undefined ? 0 : results.cell(daemon.label, row).failures.length;
+      if (failures < FAILURES) yield { daemon, round, rounds };
+    }
+  }
+}
+
+interface Round extends Turn {
+  readonly rows: readonly RowId[];
+  measure(): Promise<Outcome>;
+  /** Undefined if the round failed before it had one. */
+  lab(): Lab | undefined;
+}
+
+/** Records the round's samples or its failure. False: it failed. */
+async function playRound(
+  { results, tell, onRound, logs }: PlayOptions,
+  { rows, daemon, round, measure, lab }: Round,
+): Promise<boolean> {
+  const what = `${rows.join(', ')}, round ${round}, ${daemon.label}`;
+  const saved = (): string => {
+    const open = lab();
+    const name = `${rows[0]}-${daemon.label}-${round}`;
+    return open === undefined ? 'no logs' : saveLogs(open, logs, name);
+  };
   try {
-    stage = await stages.stage(daemon, measurement);
-    const outcome = await measurement.round(stage);
+    const outcome = await measure();
     results.add(daemon.label, outcome);
-    const values = Object.entries(outcome.samples).map(
-      ([row, { value, lost }]) =>
-        `${row} ${value.toFixed(3)}${lost === undefined ? '' : ` (${lost} lost)`}`,
-    );
-    tell(`${what}: ${values.join('; ')}`);
-    options.onRound(daemon);
+    tell(`${what}: ${outcomeText(outcome)}`);
+    onRound(daemon);
+    if (outcome.violation !== undefined) throw new Error(`VIOLATION: ${outcome.violation}`);
+    if (logs !== undefined) tell(saved());
+    return true;
   } catch (error) {
     const why = error instanceof Error ? error.message : String(error);
-    results.failed(daemon.label, measurement.rows, why.split('\n')[0] ?? why);
-    tell(`${what}: FAILED: ${why}\n${stage?.tail() ?? ''}`);
-    await stages.drop(daemon);
+    const where = saved();
+    results.failed(daemon.label, rows, `${why.split('\n')[0]}; ${where}`);
+    tell(`${what}: FAILED: ${why}\n${where}`);
+    return false;
   }
-  if (measurement.fresh) await stages.drop(daemon);
+}
+
+function outcomeText({ samples, stories = [] }: Outcome): string {
+  const values = Object.entries(samples).map(
+    ([row, { value, lost }]) =>
+      `${row} ${value.toFixed(3)}${lost === undefined ? '' : ` (${lost} lost)`}`,
+  );
+  const faults = stories
+    .slice(0, 1)
+    .map(({ faultAt }) => `fault at ${new Date(faultAt).toISOString()}`);
+  return [...values, ...faults].join('; ');
 }
 
 /** The clusters at hand, one for each daemon. */

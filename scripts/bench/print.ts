@@ -3,6 +3,7 @@
 import { cpus, loadavg } from 'node:os';
 import { type DaemonUnderTest, hasQuorumMode } from './daemons.ts';
 import type { Floor } from './floor.ts';
+import { MACHINE_ROW_IDS } from './machines/rows.ts';
 import { phaseLines, phases } from './phases.ts';
 import type { Memory } from './proc.ts';
 import { markdown } from './report.ts';
@@ -65,10 +66,11 @@ function notes(daemons: readonly DaemonUnderTest[], results: Results): string[] 
         `${label}, lowest settings: ttl ${ttl}, loop_wait ${loop_wait}, retry_timeout ${retry_timeout}`,
       );
     }
-    const requests = results.cell(label, 'etcd-requests').samples.at(-1)?.details;
-    if (requests !== undefined) {
+    for (const row of ['etcd-requests', 'machines-etcd-requests'] as const) {
+      const requests = results.cell(label, row).samples.at(-1)?.details;
+      if (requests === undefined) continue;
       const each = Object.entries(requests).map(([name, value]) => `${name} ${value.toFixed(1)}`);
-      lines.push(`${label}, requests per node and minute in the last round: ${each.join(', ')}`);
+      lines.push(`${label}, ${row} per node and minute in the last round: ${each.join(', ')}`);
     }
     const memory = results.cell(label, 'idle-memory').samples.at(-1);
     if (memory?.course !== undefined) lines.push(...courseLines(label, memory.course));
@@ -91,7 +93,7 @@ function notes(daemons: readonly DaemonUnderTest[], results: Results): string[] 
 function takeoverAndPoolerNotes(daemon: DaemonUnderTest, results: Results): string[] {
   const { label } = daemon;
   const lines: string[] = [];
-  const rows = ['takeover-killed', 'takeover-frozen'] as const;
+  const rows = ['takeover-killed', 'takeover-frozen', ...MACHINE_ROW_IDS] as const;
   if (!hasQuorumMode(daemon) && rows.some((row) => results.summary(label, row) !== undefined)) {
     lines.push(`${label} has no quorum mode and ran with synchronous_mode: on instead`);
   }

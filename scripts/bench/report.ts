@@ -49,6 +49,7 @@ export function markdown(
 function targetText({ target, unit, better }: Row): string {
   const sign = better === 'lower' ? '≤' : '≥';
   const text = (value: number): string => `${sign} ${value.toLocaleString('en-US')} ${unit}`;
+  if (target.timesPatroni !== undefined) return `${sign} ${target.timesPatroni} × Patroni`;
   if (target.median === undefined) return '–';
   if (target.max === undefined) return text(target.median);
   return `${text(target.median)}, at most ${target.max} ${unit}`;
@@ -80,12 +81,25 @@ function ratioText(row: Row, labels: readonly string[], results: Results): strin
   return value === undefined ? '–' : value.toFixed(value < 10 ? 1 : 0);
 }
 
-/** The rows whose target the first daemon missed, each with a sentence. */
-export function misses(rows: readonly Row[], label: string, results: Results): string[] {
+/**
+ * The rows whose target this daemon missed, each with a sentence.
+ * @param patroni its label, if it was measured in the same run
+ */
+export function misses(
+  rows: readonly Row[],
+  label: string,
+  results: Results,
+  patroni?: string,
+): string[] {
   return rows.flatMap((row) => {
     const found = results.summary(label, row.id);
-    if (found === undefined || row.target.median === undefined) return [];
-    const { median, max } = row.target;
+    const theirs = patroni === undefined ? undefined : results.summary(patroni, row.id)?.median;
+    const { timesPatroni, max } = row.target;
+    const median =
+      timesPatroni === undefined || theirs === undefined
+        ? row.target.median
+        : timesPatroni * theirs;
+    if (found === undefined || median === undefined) return [];
     const beyond = row.better === 'lower' ? found.median > median : found.median < median;
     const worst = max !== undefined && found.max > max;
     return beyond || worst

@@ -1,4 +1,5 @@
 /** The rows of the table: what is measured, in which unit, and what this project aims at. */
+import { MACHINE_ROW_IDS, MACHINE_ROWS } from './machines/rows.ts';
 
 export const ROW_IDS = [
   'switchover',
@@ -20,18 +21,23 @@ export const ROW_IDS = [
   'takeover-memory',
   'idle-children',
   'etcd-requests',
+  ...MACHINE_ROW_IDS,
 ] as const;
 
 export type RowId = (typeof ROW_IDS)[number];
 
 export type Unit = 's' | '1/s' | '%' | 'MB' | '1/min';
 
-export interface Row {
-  readonly id: RowId;
+export interface Row<Id extends string = RowId> {
+  readonly id: Id;
   readonly title: string;
   readonly unit: Unit;
-  /** In the row's unit. */
-  readonly target: { readonly median?: number; readonly max?: number };
+  /** In the row's unit, or as a multiple of Patroni's median in the same run. */
+  readonly target: {
+    readonly median?: number;
+    readonly max?: number;
+    readonly timesPatroni?: number;
+  };
   readonly better: 'lower' | 'higher';
   /** Faults: acknowledged rows that are lost are counted. */
   readonly losesRows: boolean;
@@ -155,6 +161,7 @@ export const ROWS: readonly Row[] = [
     target: { median: 20 },
     ...idle,
   },
+  ...MACHINE_ROWS,
 ];
 
 export function rowOf(id: RowId): Row {

@@ -101,7 +101,7 @@ export class Stage {
   /** Waits until one node leads, the others stream, and HAProxy has found both out. */
   async settled(): Promise<Node> {
     this.thawChecks();
-    return this.#hurried(this.#routed());
+    return this.#hurried(routedPrimary(this.cluster, DEADLINE_MS));
   }
 
   /** As settled; with the takeover settings, also waits until /sync names the standbys. */
@@ -114,44 +114,41 @@ export class Stage {
     return primary;
   }
 
-  /**
-   * Between rounds, Patroni needs several HA cycles of 10 s to rejoin a node. A PATCH that changes
-   * nothing starts a cycle at once. The other settings have rows that measure the wait for a cycle.
-   */
+  /** The other settings have rows that measure the wait for a cycle. */
   #hurried<T>(waiting: Promise<T>): Promise<T> {
     if (!isPatroni(this.daemon) || !['takeover', 'pooler'].includes(this.#settings)) return waiting;
-    const timer = setInterval(() => {
-      for (const node of this.cluster.nodes) {
-        node
-          .rest('/config', { method: 'PATCH', body: { ttl: DEFAULT.ttl } })
-          .catch(() => undefined);
-      }
-    }, WAKE_EVERY_MS);
-    return waiting.finally(() => clearInterval(timer));
-  }
-
-  async #routed(): Promise<Node> {
-    const primary = await this.cluster.healthy(DEADLINE_MS);
-    await waitFor('HAProxy to see the cluster as it is', DEADLINE_MS, async (seen) => {
-      const [primaries, replicas] = await Promise.all([
-        this.cluster.haproxy.up('primary'),
-        this.cluster.haproxy.up('replicas'),
-      ]);
-      seen(`primary ${primaries.join()}; replicas ${replicas.join()}`);
-      const others = this.cluster.nodes.length - 1;
-      return primaries.join() === primary.name && replicas.length >= others;
-    });
-    return primary;
-  }
-
-  /** The last lines of all daemons' logs, for messages. */
-  tail(lines = 15): string {
-    return this.cluster.nodes
-      .map((node) => `--- ${node.name}\n${node.daemon?.tail(lines) ?? 'never started'}`)
-      .join('\n');
+    return wakingPatroni(this.cluster, waiting);
   }
 
   async close(): Promise<void> {
     await this.#lab.close();
   }
+}
+
+/** Patroni needs several HA cycles of 10 s to add a node. A PATCH that changes nothing starts a cycle at once. */
+export function wakingPatroni<T>(cluster: Cluster, waiting: Promise<T>): Promise<T> {
+  const timer = setInterval(() => {
+    for (const node of cluster.nodes) {
+      node.rest('/config', { method: 'PATCH', body: { ttl: DEFAULT.ttl } }).catch(() => undefined);
+    }
+  }, WAKE_EVERY_MS);
+  return waiting.finally(() => clearInterval(timer));
+}
+
+/** Waits until one node leads, the others stream, and HAProxy routes to the leader and to `replicas` others. */
+export async function routedPrimary(
+  cluster: Cluster,
+  deadlineMs: number,
+  replicas = cluster.nodes.length - 1,
+): Promise<Node> {
+  const primary = await cluster.healthy(deadlineMs);
+  await waitFor('HAProxy to see the cluster as it is', deadlineMs, async (seen) => {
+    const [primaries, others] = await Promise.all([
+      cluster.haproxy.up('primary'),
+      cluster.haproxy.up('replicas'),
+    ]);
+    seen(`primary ${primaries.join()}; replicas ${others.join()}`);
+    return primaries.join() === primary.name && others.length >= replicas;
+  });
+  return primary;
 }

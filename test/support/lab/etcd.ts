@@ -110,6 +110,17 @@ export class EtcdMember {
     this.#process?.signal('SIGCONT');
   }
 
+  /** Member ids in decimal. `leader` is undefined during an election. */
+  async status(): Promise<{ readonly id: string; readonly leader: string | undefined }> {
+    const request = { method: 'POST', body: '{}', deadlineMs: 2000, trust: this.#security };
+    const { text } = await ask(`${this.url}/v3/maintenance/status`, request);
+    const { header, leader } = JSON.parse(text) as {
+      header: { member_id: string };
+      leader?: string;
+    };
+    return { id: header.member_id, leader };
+  }
+
   async isHealthy(): Promise<boolean> {
     try {
       const trust = this.#security;
@@ -223,6 +234,17 @@ export class Etcd {
         if (status.Status.leader === status.Status.header.member_id) return member;
       }
       return undefined;
+    });
+  }
+
+  /** Makes the member with this name the raft leader. */
+  async moveLeader(name: string): Promise<void> {
+    const target = this.members.find((one) => one.name === name);
+    if (target === undefined) throw new Error(`no etcd member ${name}`);
+    await waitFor(`${name} to lead etcd`, 10_000, async () => {
+      const { id, leader } = await target.status();
+      if (id !== leader) await this.etcdctl(['move-leader', BigInt(id).toString(16)]);
+      return id === leader;
     });
   }
 

@@ -1,0 +1,67 @@
+/** Reports on the standbys: long queries that hold a snapshot and a lock on a table. */
+import type pg from 'pg';
+import type { Lab } from './lab.ts';
+import type { Node } from './node.ts';
+import { pause, waitFor } from './wait.ts';
+
+const RETRY_MS = 250;
+
+/** Creates a table for a {@link Reader}. */
+export async function createReportTable(primary: Node, table: string): Promise<void> {
+  await primary.query(`CREATE TABLE ${table} AS SELECT 1 AS id`);
+}
+
+/** Runs one query after another while its node is a standby, and reconnects after any error. */
+export class Reader {
+  readonly #node: Node;
+  readonly #sql: string;
+  readonly #queryMs: number;
+  readonly #loop: Promise<void>;
+  #client: pg.Client | undefined;
+  #running = true;
+
+  /** It stops when the lab closes. */
+  constructor(lab: Lab, node: Node, table: string, queryMs: number) {
+    this.#node = node;
+    this.#sql = `SELECT pg_sleep(${queryMs / 1000}) FROM ${table} WHERE pg_is_in_recovery()`;
+    this.#queryMs = queryMs;
+    this.#loop = this.#read();
+    lab.onClose(() => this.stop());
+  }
+
+  /** Waits until a query is in progress. */
+  async reading(deadlineMs: number): Promise<void> {
+    const sql = "SELECT FROM pg_stat_activity WHERE query = $1 AND wait_event = 'PgSleep'";
+    await waitFor(
+      `a long query on ${this.#node.name}`,
+      deadlineMs,
+      async () => (await this.#node.query(sql, [this.#sql])).length > 0,
+    );
+  }
+
+  /** Disconnects. The server finishes a query in progress. */
+  async stop(): Promise<void> {
+    this.#running = false;
+    this.#disconnect();
+    await this.#loop;
+  }
+
+  async #read(): Promise<void> {
+    const options = { applicationName: 'reader', connectMs: 500, statementMs: 2 * this.#queryMs };
+    while (this.#running) {
+      try {
+        this.#client ??= await this.#node.connect(options);
+        if (this.#running) await this.#client.query(this.#sql);
+      } catch {
+        this.#disconnect();
+      }
+      if (this.#running) await pause(RETRY_MS);
+    }
+    this.#disconnect();
+  }
+
+  #disconnect(): void {
+    void this.#client?.end().catch(() => {});
+    this.#client = undefined;
+  }
+}
