@@ -87,7 +87,10 @@ export class LeaderWatch {
     const { clock } = this.#options;
     const at = clock.now();
     const hurriedMs = Math.max(SHORTEST_ROUND_MS, (at - this.#alarmAt) / ROUNDS);
-    const ms = this.#verdict === null ? Math.min(this.#roundMs, hurriedMs) : this.#roundMs;
+    const ms =
+      this.#verdict === null
+        ? Math.min(this.#roundMs, hurriedMs, this.#untilVerdictMs())
+        : this.#roundMs;
     this.#round = { at, ms, silence: this.#silence, confirms: this.#silence.etcd === 'answered' };
     this.#cancelTimer = clock.after(ms, () => this.#nextRound());
     if (this.#daemonAnswered) this.#lsn = null;
@@ -97,6 +100,12 @@ export class LeaderWatch {
     }
     this.#daemonAnswered = false;
     void this.#ask('daemon');
+  }
+
+  /** If no probe is answered from now on. */
+  #untilVerdictMs(): number {
+    const { ms, confirmedMs } = this.#silence;
+    return Math.max(SHORTEST_ROUND_MS, this.#options.afterMs - ms, this.#roundMs - confirmedMs);
   }
 
   #countRound(): void {
@@ -125,6 +134,10 @@ export class LeaderWatch {
       () => 'answered' as const,
       () => 'unasked' as const,
     );
+    // That probe is sent at once if the next round would be too late for it, as after an election in etcd.
+    const overdue =
+      this.#refusing.size === 0 && silence.ms + 2 * this.#roundMs > this.#options.afterMs;
+    if (silence === this.#silence && silence.etcd === 'answered' && overdue) this.#nextRound();
   }
 
   async #ask(service: Service): Promise<void> {

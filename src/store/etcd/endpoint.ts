@@ -75,6 +75,10 @@ export class Endpoint {
   readonly reads = new Latency();
   /** Apart from reads, because writes also wait for etcd's disks. */
   readonly writes = new Latency();
+  /** A read was late here, and the member has not answered since. */
+  silent = false;
+  /** Of its last accepted answer. */
+  raftTerm = 0;
   readonly #probes = new Latency();
   readonly #introductions = new Latency();
   /** Ends the one probe that is still listened to. */
@@ -183,6 +187,7 @@ export class Endpoint {
       );
     }
     this.#client = client;
+    this.silent = false;
     return client;
   }
 

@@ -1,7 +1,7 @@
 /**
  * Choosing among several etcd endpoints: the last good one first, each attempt with a deadline of
- * its own, the rest of the time for the others. What is tried again and what is not is decided here
- * and nowhere else.
+ * its own, the rest of the time for the others. A read that is late goes to the others at the same
+ * time. What is tried again and what is not is decided here and nowhere else.
  */
 import { handleType } from 'cockatiel';
 import type { Etcd3, IResponseHeader } from 'etcd3';
@@ -17,7 +17,15 @@ import {
 import { Histories } from '../reset/histories.ts';
 import { doubling, NO_RESULT, retry } from '../retry.ts';
 import { Endpoint, type Login, PROBE_MS, type Tls } from './endpoint.ts';
-import { type Failure, failureOf, isTimeout, OtherStore, StaleAnswer } from './failures.ts';
+import {
+  type Failure,
+  failureOf,
+  isLeaderChange,
+  isTimeout,
+  OtherStore,
+  StaleAnswer,
+} from './failures.ts';
+import { firstAnswer } from './hedge.ts';
 import { withinLimit } from './latency.ts';
 import { Logins } from './logins.ts';
 import { EtcdMembers, type Found, type IsMember, type KeptMembers } from './members.ts';
@@ -52,6 +60,8 @@ interface Call<T> {
   readonly attemptMs: number;
   /** Of the whole call, monotonic ms. Nothing extends it. */
   readonly end: number;
+  /** The caller has its result, so attempts that are still pending must change nothing. */
+  over: boolean;
 }
 
 /** Our own timer comes this much after gRPC's, which does not always fire. */
@@ -66,9 +76,12 @@ const TRIAL = { ms: 15_000, patience: 4 };
 /** For an endpoint that is not known to be slower. */
 const ATTEMPT_MS = { least: 250, most: 1000 };
 
-/** etcd rejected the token, and the endpoint is set up to log in again. */
-class LoginRenewed extends Error {}
-const LOGIN_RENEWED = handleType(LoginRenewed);
+/** How long a read waits for one endpoint alone: twice its recent latency, within these bounds. */
+const HEDGE_MS = { least: 50, most: 250 };
+
+/** The same endpoint is asked again: with a new login, or because etcd has elected a leader. */
+class AskAgain extends Error {}
+const ASK_AGAIN = handleType(AskAgain);
 
 export class Endpoints {
   readonly #clock: Clock;
@@ -84,7 +97,10 @@ export class Endpoints {
   readonly #logins: Logins;
   readonly #closing = new AbortController();
   readonly #onCall: EtcdOptions['onCall'];
+  readonly #moveListeners = new Set<() => void>();
   #preferred: Endpoint | undefined;
+  /** Of the last accepted answer. */
+  #lastHeader: Header | null = null;
   #tls: Tls;
   #login: Login | null;
 
@@ -107,6 +123,12 @@ export class Endpoints {
   /** The one that answered last. Undefined until an SRV lookup has found one. */
   get preferred(): Endpoint | undefined {
     return this.#preferred;
+  }
+
+  /** Calls back when another endpoint becomes the preferred one; the returned function ends that. */
+  onMove(listener: () => void): () => void {
+    this.#moveListeners.add(listener);
+    return () => this.#moveListeners.delete(listener);
   }
 
   /**
@@ -142,7 +164,7 @@ export class Endpoints {
     this.#members?.recall();
     const end = this.#clock.now() + options.timeoutMs;
     const attemptMs = options.attemptMs ?? this.#attemptMs(options.timeoutMs);
-    const call = { what, kind, options, attempt, attemptMs, end };
+    const call = { what, kind, options, attempt, attemptMs, end, over: false };
     const failures = new Map<Endpoint, string>();
     const { signal } = this.#closing;
     const leftMs = (): number => end - this.#clock.now();
@@ -156,7 +178,9 @@ export class Endpoints {
         },
       },
       () => this.#round(call, failures),
-    );
+    ).finally(() => {
+      call.over = true;
+    });
     if (answer === null) throw this.#unavailable(what, failures, false);
     return answer;
   }
@@ -166,23 +190,44 @@ export class Endpoints {
     call: Call<T>,
     failures: Map<Endpoint, string>,
   ): Promise<T | null> {
-    const { what, kind, options, attemptMs, end } = call;
     if (this.#closing.signal.aborted) return null;
     // An SRV lookup may have replaced the endpoints since the call began.
     this.#members?.recall();
-    for (const endpoint of this.#order()) {
-      const left = end - this.#clock.now();
-      if (left < LEAST_ATTEMPT_MS) break;
-      const outcome = await this.#attempt(endpoint, call);
-      if ('answer' in outcome) return outcome.answer;
-      this.#histories.failed(this.#endpoints.indexOf(endpoint), kind, options);
-      const unknown = kind === 'write' && outcome.failed.mayHaveHappened;
-      // What was cut short by the end of the call says less than what there was time to find out.
-      if (left >= attemptMs || unknown || !failures.has(endpoint))
-        failures.set(endpoint, withUrl(endpoint.url, outcome.failed.message));
-      if (unknown) throw this.#unavailable(what, failures, true);
-    }
-    void this.#discovery?.refresh(this.#tls);
+    // The first call is not hedged: it has to connect, and there is no answer yet to compare others with.
+    const hedges = call.kind === 'read' && this.#lastHeader !== null;
+    const answer = await firstAnswer({
+      clock: this.#clock,
+      endpoints: this.#order(),
+      patienceMs: ({ reads }) =>
+        hedges ? Math.min(reads.limit(HEDGE_MS.least), HEDGE_MS.most) : null,
+      onLate: (endpoint) => {
+        endpoint.silent = true;
+      },
+      ask: (endpoint, hedged) => this.#ask(endpoint, call, hedged, failures),
+    });
+    if (answer === null) void this.#discovery?.refresh(this.#tls);
+    return answer;
+  }
+
+  /** Null: it failed, and `failures` has the reason. @throws StoreUnavailable a write's outcome is unknown */
+  async #ask<T extends { readonly header: IResponseHeader }>(
+    endpoint: Endpoint,
+    call: Call<T>,
+    hedged: boolean,
+    failures: Map<Endpoint, string>,
+  ): Promise<T | null> {
+    const { what, kind, options, attemptMs, end } = call;
+    const left = end - this.#clock.now();
+    if (left < LEAST_ATTEMPT_MS) return null;
+    const outcome = await this.#attempt(endpoint, call, hedged);
+    if (outcome === null) return null;
+    if ('answer' in outcome) return outcome.answer;
+    this.#histories.failed(this.#endpoints.indexOf(endpoint), kind, options);
+    const unknown = kind === 'write' && outcome.failed.mayHaveHappened;
+    // What was cut short by the end of the call says less than what there was time to find out.
+    if (left >= attemptMs || unknown || !failures.has(endpoint))
+      failures.set(endpoint, withUrl(endpoint.url, outcome.failed.message));
+    if (unknown) throw this.#unavailable(what, failures, true);
     return null;
   }
 
@@ -309,45 +354,69 @@ export class Endpoints {
     return Math.max(ATTEMPT_MS.least, Math.min(ATTEMPT_MS.most, share));
   }
 
-  /** The last good one, then the others that are not suspect, then the suspect ones. */
+  /** The last good one, then the others that are connected, then the suspect ones, then the silent ones. */
   #order(): readonly Endpoint[] {
     const from = Math.max(0, this.#endpoints.indexOf(this.#preferred as Endpoint));
     const all = [...this.#endpoints.slice(from), ...this.#endpoints.slice(0, from)];
-    return [...all.filter(({ suspect }) => !suspect), ...all.filter(({ suspect }) => suspect)];
+    const rank = ({ silent, suspect }: Endpoint): number => (silent ? 2 : Number(suspect));
+    return all.sort((one, other) => rank(one) - rank(other));
   }
 
+  /** Null: another endpoint has answered meanwhile. */
   #attempt<T extends { readonly header: IResponseHeader }>(
     endpoint: Endpoint,
     call: Call<T>,
-  ): Promise<{ answer: T } | { failed: Failure & { kind: 'elsewhere' } }> {
-    const { what, attemptMs, end } = call;
-    return retry({ on: LOGIN_RENEWED }, async (logins) => {
+    hedged: boolean,
+  ): Promise<{ answer: T } | { failed: Failure & { kind: 'elsewhere' } } | null> {
+    const { what, kind, attemptMs, end } = call;
+    let logins = 0;
+    return retry({ on: ASK_AGAIN }, async (retries) => {
+      const raftTerm = this.#lastHeader?.raftTerm ?? Number.POSITIVE_INFINITY;
       let client: Etcd3 | null = null;
       try {
         const left = Math.max(1, end - this.#clock.now());
         client = await endpoint.client(Math.min(left, attemptMs, PROBE_MS));
+        if (call.over) return null;
         const answer = await this.#send(endpoint, client, call);
-        this.#check(endpoint, plainHeader(answer.header), call);
-        this.#members?.answered(endpoint.url, answer.header.member_id, client);
-        this.#preferred = endpoint;
-        this.#logins.worked();
+        endpoint.silent = false;
+        if (call.over) return null;
+        this.#check(endpoint, plainHeader(answer.header), call, hedged);
+        call.over = true;
+        this.#answered(endpoint, client, answer.header);
         return { answer };
       } catch (error) {
         const failure = failureOf(error);
         if (failure.kind === 'elsewhere') {
-          endpoint.suspectNow(client, failure.message);
+          if (kind === 'read' && retries === 0 && isLeaderChange(failure)) throw new AskAgain();
+          // A member that has answered in a later term is healthy: it had forwarded this request to a lost leader.
+          if (!(isTimeout(error) && endpoint.raftTerm > raftTerm))
+            endpoint.suspectNow(client, failure.message);
           const mayHaveHappened = failure.mayHaveHappened && client !== null;
-          return { failed: { ...failure, mayHaveHappened } };
+          return call.over ? null : { failed: { ...failure, mayHaveHappened } };
         }
+        if (call.over) return null;
         const again = this.#logins.mayHelp(failure, logins);
         if (!again || client === null || this.#clock.now() >= end) {
+          // The endpoint that was asked first may still accept the request.
+          if (hedged) return null;
           this.#logins.failed(failure);
           throw this.#final(what, failure, error);
         }
+        logins += 1;
         endpoint.renewLogin(client, failure.kind === 'login');
-        throw new LoginRenewed();
+        throw new AskAgain();
       }
     });
+  }
+
+  #answered(endpoint: Endpoint, client: Etcd3, header: IResponseHeader): void {
+    this.#lastHeader = plainHeader(header);
+    endpoint.raftTerm = this.#lastHeader.raftTerm;
+    this.#members?.answered(endpoint.url, header.member_id, client);
+    this.#logins.worked();
+    if (this.#preferred === endpoint) return;
+    this.#preferred = endpoint;
+    for (const listener of [...this.#moveListeners]) listener();
   }
 
   /** Waits for as long as this endpoint has lately needed, within the time of the call. */
@@ -375,8 +444,15 @@ export class Endpoints {
   }
 
   /** @throws OtherStore, StaleAnswer */
-  #check(endpoint: Endpoint, header: Header, { kind, options }: Call<unknown>): void {
-    if (this.#histories.isStranger(this.#endpoints.indexOf(endpoint), header, options))
+  #check(
+    endpoint: Endpoint,
+    header: Header,
+    { kind, options }: Call<unknown>,
+    hedged: boolean,
+  ): void {
+    // An etcd cluster that is merely late must not be given up for another one.
+    const premature = hedged && header.clusterId !== this.#lastHeader?.clusterId;
+    if (premature || this.#histories.isStranger(this.#endpoints.indexOf(endpoint), header, options))
       throw new OtherStore(
         'belongs to a different etcd cluster; ignored until leases in the previous cluster have expired or most endpoints report the new one; check etcd3.hosts',
       );

@@ -128,6 +128,11 @@ export function isTimeout(thrown: unknown): boolean {
   return error instanceof TimeoutError || error instanceof GRPCDeadlineExceededError;
 }
 
+/** etcd ends the reads that were waiting for its former leader in this way. The member itself is healthy. */
+export function isLeaderChange({ message }: Failure): boolean {
+  return message.includes('etcdserver: leader changed');
+}
+
 /** Neither a class of its own nor a code: seen when a connection breaks under a stream. */
 function isBareGrpcError(error: Error): boolean {
   return error.constructor === GRPCGenericError;

@@ -22,7 +22,9 @@ export class EtcdWatch {
   readonly #range: { readonly key: Buffer; readonly range_end: Buffer };
   readonly #onChange: (changes: readonly Change[]) => void;
   readonly #onGap: (why: string) => void;
-  readonly #stopping = new AbortController();
+  #stopped = false;
+  /** Ends the present stream, or the wait for the next one. */
+  #leave = new AbortController();
 
   constructor(
     endpoints: Endpoints,
@@ -40,16 +42,20 @@ export class EtcdWatch {
   }
 
   stop(): void {
-    this.#stopping.abort();
+    this.#stopped = true;
+    this.#leave.abort('stopped');
   }
 
   /** Never rejects: every failure ends in a back-off. */
   async #run(): Promise<void> {
-    const { signal } = this.#stopping;
+    // A stream on a member that has lost power stays open and reports nothing.
+    const forget = this.#endpoints.onMove(() => this.#leave.abort('moved to another etcd member'));
     let delay = BACKOFF.next();
-    while (!signal.aborted) {
-      const lived = await this.#live();
-      if (signal.aborted) return;
+    while (!this.#stopped) {
+      this.#leave = new AbortController();
+      const { signal } = this.#leave;
+      const lived = await this.#live(signal);
+      if (this.#stopped) break;
       if (lived.created) {
         this.#onGap(lived.why);
         delay = BACKOFF.next();
@@ -57,10 +63,11 @@ export class EtcdWatch {
       await this.#clock.wait(delay.duration, signal);
       delay = delay.next();
     }
+    forget();
   }
 
   /** One life of a stream, from its creation to its end. Never rejects. */
-  async #live(): Promise<{ readonly created: boolean; readonly why: string }> {
+  async #live(leave: AbortSignal): Promise<{ readonly created: boolean; readonly why: string }> {
     const refusal = this.#endpoints.refusal('watch');
     if (refusal !== null) return { created: false, why: refusal.message };
     const endpoint = this.#endpoints.preferred;
@@ -69,12 +76,18 @@ export class EtcdWatch {
     const open = async (): Promise<Stream> => {
       used.client = await endpoint.client(CREATION_MS);
       const stream = await used.client.watchClient.watch();
-      if (used.abandoned) stream.cancel();
+      if (used.abandoned) discard(stream);
       return stream;
     };
     try {
-      const stream = await within(this.#clock, CREATION_MS, 'watch', open());
-      const end = await this.#follow(stream, endpoint);
+      const opening = within(this.#clock, CREATION_MS, 'watch', open());
+      const stream = await Promise.race([opening, aborted(leave)]);
+      if (stream === null) {
+        opening.then(discard, () => undefined);
+        used.abandoned = true;
+        return { created: false, why: String(leave.reason) };
+      }
+      const end = await this.#follow(stream, endpoint, leave);
       if (end.broken) endpoint.suspectNow(used.client, end.why);
       return end;
     } catch (error) {
@@ -88,23 +101,24 @@ export class EtcdWatch {
   #follow(
     stream: Stream,
     endpoint: Endpoint,
+    leave: AbortSignal,
   ): Promise<{ readonly created: boolean; readonly broken: boolean; readonly why: string }> {
     return new Promise((resolve) => {
       let created = false;
       const finish = (why: string, broken: boolean): void => {
         cancelTimer();
         forgetEndpoint();
-        this.#stopping.signal.removeEventListener('abort', stopped);
+        leave.removeEventListener('abort', left);
         stream.cancel();
         resolve({ created, broken, why: `watch: ${why}` });
       };
-      const stopped = (): void => finish('stopped', false);
+      const left = (): void => finish(String(leave.reason), false);
       const limitMs = Math.ceil(CREATION_MS + 2 * endpoint.reads.limit(0));
       const cancelTimer = this.#clock.after(limitMs, () => {
         if (!created) finish(`not created in ${limitMs} ms`, true);
       });
       const forgetEndpoint = endpoint.onSuspect((why) => finish(why, false));
-      this.#stopping.signal.addEventListener('abort', stopped, { once: true });
+      leave.addEventListener('abort', left, { once: true });
       // A canceled stream reports an error: the listener has to be there before anything else.
       stream.on('error', (error) => finish(failureOf(error).message, true));
       stream.on('end', () => finish(new StreamEnded('the stream ended').message, true));
@@ -121,7 +135,7 @@ export class EtcdWatch {
           this.#report(answer);
         }
       });
-      if (this.#stopping.signal.aborted) stopped();
+      if (leave.aborted) left();
       else stream.write({ create_request: this.#range });
     });
   }
@@ -134,4 +148,16 @@ export class EtcdWatch {
     });
     if (changes.length > 0) this.#onChange(changes);
   }
+}
+
+function aborted(signal: AbortSignal): Promise<null> {
+  return new Promise((resolve) => {
+    signal.addEventListener('abort', () => resolve(null), { once: true });
+  });
+}
+
+/** A cancelled stream reports an error. */
+function discard(stream: Stream): void {
+  stream.on('error', () => undefined);
+  stream.cancel();
 }
