@@ -6,6 +6,7 @@
 import { PATRONI_PROTOCOL_VERSION, TENURE_VERSION } from '../base/version.ts';
 import type { JobState, MemberState, SqlFacts } from '../core/model/model.ts';
 import { pendingReasons, scheduledFields } from '../core/model/published.ts';
+import { replayObstacle } from '../core/model/replay-obstacle.ts';
 import { replicationState } from '../core/model/replication-state.ts';
 import { seenOf } from '../core/sync/eligibility.ts';
 import { syncRole } from '../protocol/cluster-body.ts';
@@ -153,7 +154,8 @@ function syncField({ cluster, settings }: Snapshot): Fields {
 function receivingFields({ postgres }: Snapshot): Fields {
   if (!postgres?.sql.known || !postgres.sql.value.inRecovery) return {};
   const { follows, walReceiver } = postgres.sql.value;
-  return { receiving: follows || walReceiver !== null };
+  const replay = replayObstacle(postgres.sql.value);
+  return { receiving: follows || walReceiver !== null, ...(replay && { replay }) };
 }
 
 function jobFields(job: JobState, now: number): Fields {

@@ -29,7 +29,9 @@ export const RULES_BY_SUBJECT: Readonly<Record<string, Readonly<Record<string, E
   },
   Takeover: {
     'takeover.vote':
-      'A synchronous standby that cannot reach the leader disconnects from it and publishes its LSN as a vote.',
+      'A synchronous standby that cannot reach the leader disconnects from it and publishes its LSN as a vote. The other standbys do so once enough have voted.',
+    'takeover.fast-forward':
+      'The best candidate streams the WAL that it lacks from another voter before it takes the leader key.',
     'takeover.wait':
       'The standby stays disconnected while votes are missing or another candidate is better.',
     'takeover.acquire':
@@ -117,6 +119,8 @@ export const RULES_BY_SUBJECT: Readonly<Record<string, Readonly<Record<string, E
       'Failover waits up to one `ttl` for a last leader that may still be paused.',
     'campaign.backoff':
       'The standby delays the leader race for up to `primary_race_backoff` while WAL still arrives.',
+    'campaign.fast-forward':
+      'The best candidate streams the WAL that it lacks from a standby that is ahead but should not lead.',
     'campaign.promise':
       'The standby disconnects from the old primary so that its quorum vote counts.',
     'campaign.stand-still':

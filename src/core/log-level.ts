@@ -35,6 +35,7 @@ const WARNINGS: ReadonlySet<string> = new Set([
   'busy.source-gone',
   'busy.upstream-gone',
   'campaign.failsafe',
+  'campaign.fast-forward',
   'campaign.keep',
   'campaign.new-store',
   'campaign.pre-promote',
@@ -66,6 +67,7 @@ const WARNINGS: ReadonlySet<string> = new Set([
   'standby.raise',
   'takeover.acquire',
   'takeover.deposed',
+  'takeover.fast-forward',
   'takeover.unavailable',
   'takeover.vote',
 ]);

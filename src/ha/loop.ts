@@ -8,6 +8,7 @@ import { messageOf } from '../base/errors.ts';
 import type { Log } from '../base/log/log.ts';
 import type { Measures } from '../base/measures.ts';
 import { decide } from '../core/decide.ts';
+import { rememberFastForward } from '../core/election/fast-forward.ts';
 import { wonByTenure } from '../core/leader/leading.ts';
 import { mayStillPromote, promotionPending } from '../core/leader/pending-promotion.ts';
 import { levelOf } from '../core/log-level.ts';
@@ -262,6 +263,7 @@ export class Loop {
     const observation = await complete(sources, seen, frame, this.#wake.signal);
     this.#memory = rememberAnswer(this.#memory, observation);
     const decision = this.#decide(observation);
+    this.#memory = rememberFastForward(this.#memory, decision, observation.now);
     this.#withdraw(decision);
     this.#incidents.observed(observation, decision);
     this.#tell(decision, observation);

@@ -11,6 +11,12 @@ import { bodyOf, type Credentials, exchange, type PeerTls, type Sent } from '../
 import { tlsName } from '../base/net/tls.ts';
 import { cutToDepth } from '../core/model/input-limits.ts';
 import type { PeerFacts } from '../core/model/model.ts';
+import {
+  lagOf,
+  REPLAY_OBSTACLES,
+  type ReplayLag,
+  type ReplayObstacle,
+} from '../core/model/replay-obstacle.ts';
 import { parseTags } from '../core/model/tags.ts';
 import { type LeaderProbe, type ProbeTarget, SocketProbe } from './leader-probe.ts';
 
@@ -179,6 +185,7 @@ const Xlog = z.object({
   location: Position.nullish(),
   received_location: Position.nullish(),
   replayed_location: Position.nullish(),
+  paused: z.boolean().nullish().catch(null),
 });
 
 /** What is used of `GET /patroni` (C-3.3); everything else is left alone. */
@@ -195,6 +202,7 @@ const Body = z.object({
   tenure: z
     .object({
       receiving: z.boolean().optional(),
+      replay: z.enum(REPLAY_OBSTACLES).optional().catch(undefined),
     })
     .optional(),
 });
@@ -277,6 +285,7 @@ function answerOf(name: string, json: unknown): Answer {
     ? furthest(xlog.received_location, xlog.replayed_location)
     : (xlog.location ?? 0); // That it is a primary matters more than where it stands (C-3.3).
   if (position === null) return unknown('the response has no position in the WAL');
+  const replay = inRecovery ? replayOf(position, xlog, tenure?.replay) : undefined;
   return {
     known: true,
     value: {
@@ -287,8 +296,17 @@ function answerOf(name: string, json: unknown): Answer {
       tags: parseTags(tags ?? {}),
       watchdogFailed: watchdog_failed === true,
       receiving: tenure?.receiving ?? replication_state === 'streaming',
+      ...(replay && { replay }),
     },
   };
+}
+
+function replayOf(
+  position: number,
+  { replayed_location: replayed, paused }: z.infer<typeof Xlog>,
+  obstacle: ReplayObstacle | undefined,
+): ReplayLag | undefined {
+  return lagOf(position - (replayed || position), obstacle ?? (paused ? 'paused' : null));
 }
 
 function furthest(...positions: readonly (number | null | undefined)[]): number | null {

@@ -46,6 +46,7 @@ import { emptyUnused } from './provision/tablespaces.ts';
 import { endConflicts } from './replication/conflicts.ts';
 import { disconnectStandby } from './replication/disconnect.ts';
 import { LogicalSlotsWorker } from './replication/logical-worker.ts';
+import { resumeReplay } from './replication/resume-replay.ts';
 import { changeSlots, type SlotChange } from './replication/slots.ts';
 import { endSender, setSynchronousNames } from './replication/synchronous.ts';
 import { abandonRecovery } from './rewind/crash-recovery.ts';
@@ -257,6 +258,10 @@ export class LocalPostgres implements Postgres {
 
   async disconnect(): Promise<void> {
     await disconnectStandby(this.#parts);
+  }
+
+  async resumeReplay(): Promise<void> {
+    await resumeReplay(this.#parts);
   }
 
   async endConflicts(when: string): Promise<void> {

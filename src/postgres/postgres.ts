@@ -243,6 +243,9 @@ export interface Postgres {
   /** Like `follow(null)`, but returns only once no walreceiver runs and none can start. @throws as {@link configure} */
   disconnect?(): Promise<void>;
 
+  /** Ends a pause of replay, if there is one. @throws PostgresError */
+  resumeReplay?(): Promise<void>;
+
   /** Terminates the queries that block replay, if any do. `when` ends the log message. @throws PostgresError */
   endConflicts?(when: string): Promise<void>;
 

@@ -414,6 +414,7 @@ export class Status implements StatusSource {
       version: TENURE_VERSION,
       standbyCluster: now.settings.standbyCluster,
       ...(now.settings.takeover && { takeover: true }),
+      fastForward: true,
       ...(replay && { replay }),
       incarnation: now.postgres?.incarnation ?? null,
       ...(this.#memory !== null && hadCrashLoop(this.#memory, now.now) && { crashLoop: true }),

@@ -11,6 +11,9 @@
 #define NO_VOTE_COMPARE 6
 #define NO_SYNC_COMPARE 7
 #define TOO_FEW_VOTES   8
+#define OUTSIDER_COUNTS 9
+#define FORWARD_FROM_A  10
+#define EARLY_ACQUIRE   11
 #ifndef BUG
 #define BUG 0
 #endif
@@ -29,7 +32,12 @@
 #define ONLY(v)      (1 << (v))
 #define SIZE(set)    (((set) & 1) + ((set) >> 1))
 #define HOLDERS(lsn) ((flushed[0] >= (lsn)) + 2 * (flushed[1] >= (lsn)))
-#define VOTES(lsn)   (voters & ((vote[0] <= (lsn)) + 2 * (vote[1] <= (lsn))))
+#define CONFIRMERS(lsn) ((confirmed[0] >= (lsn)) + 2 * (confirmed[1] >= (lsn)))
+#define CAST(lsn)    ((vote[0] <= (lsn)) + 2 * (vote[1] <= (lsn)))
+/* Any standby may vote, but only the votes of the members of /sync count. */
+#define VOTES(lsn)   ((BUG == OUTSIDER_COUNTS -> BOTH : voters) & CAST(lsn))
+#define OTHER        (1 - me)
+#define OWN_LSN      (BUG == EARLY_ACQUIRE && conninfo[me] == PEER -> flushed[OTHER] : flushed[me])
 /* `keeps` of src/core/sync/quorum.ts: ANY k (set) upholds a /sync with these voters and this quorum. */
 #define KEEPS(set, k, vs, q) ((vs) == 0 || SIZE(vs) - (k) + SIZE((set) & ~(vs)) <= (q))
 
@@ -42,10 +50,12 @@ byte vote[2] = NONE;
 byte written, acknowledged;
 byte names, count, namesSince;
 
-/* The standbys' PostgreSQL. `conninfo`: the file on disk points at A. */
-byte flushed[2];
-bool conninfo[2] = true;
-bool receiver[2];
+/* The standbys' PostgreSQL: where the file on disk and the walreceiver point, and what it has told A. */
+#define NOBODY 0
+#define PEER   1
+byte flushed[2], confirmed[2];
+byte conninfo[2] = A;
+byte receiver[2];
 
 /*
  * Transactions on their way to etcd, which outlive their sender. Revisions are not stored: a write
@@ -75,7 +85,7 @@ inline setNames(set, k) {
 inline writeSync(vs, q) {
   d_step {
     leader == A && (vs == 0 || q - SIZE(vs & ~voters) >= quorum ||
-      (KEEPS(names, count, vs, q) && SIZE(vs & ~HOLDERS(namesSince)) <= q)) ->
+      (KEEPS(names, count, vs, q) && SIZE(vs & ~CONFIRMERS(namesSince)) <= q)) ->
     voters = vs;
     quorum = q;
 #if BUG != NO_SYNC_COMPARE
@@ -91,7 +101,7 @@ proctype primary() {
   :: d_step { written < COMMITS -> written++ }
   /* No connection is needed: a confirmation may have been in transit. */
   :: d_step {
-       acknowledged < written && SIZE(names & HOLDERS(acknowledged + 1)) >= count -> acknowledged++
+       acknowledged < written && SIZE(names & CONFIRMERS(acknowledged + 1)) >= count -> acknowledged++
      }
 #ifndef FIXED_SYNC
   :: setNames(0, 0)
@@ -112,13 +122,15 @@ proctype primary() {
 
 proctype standby(byte me) {
   do
-  :: d_step { receiver[me] && leader != me && flushed[me] < written -> flushed[me]++ }
-  :: receiver[me] = false         /* crash, or lost connection */
+  /* A standby that reconnects also confirms what it got from the other one. */
+  :: d_step { receiver[me] == A && leader != me -> flushed[me] = flushed[me] + (flushed[me] < written); confirmed[me] = flushed[me] }
+  :: d_step { receiver[me] == PEER && leader != me && flushed[me] < flushed[OTHER] -> flushed[me]++ }
+  :: receiver[me] = NOBODY        /* crash, or lost connection */
   :: receiver[me] = conninfo[me]  /* restart, or reconnect */
   od
 }
 
-mtype = { idle, following, voting, cutting, readingLsn };
+mtype = { idle, following, forwarding, voting, cutting, readingLsn };
 
 proctype daemon(byte me) {
   mtype step = idle;
@@ -128,14 +140,18 @@ proctype daemon(byte me) {
 
   /* Follow A, on a read that may be outdated by the time of the step. */
   :: d_step { step == idle && leader == A && (vote[me] == NONE || BUG == NO_HOLD) -> step = following }
-  :: d_step { step == following -> conninfo[me] = true; step = idle }
+  :: d_step { step == following -> conninfo[me] = A; step = idle }
+
+  /* Fast-forward from the other standby, whatever that one does meanwhile. The own vote stays. */
+  :: d_step { step == idle && leader == A && vote[me] <= COMMITS -> step = forwarding }
+  :: d_step { step == forwarding -> conninfo[me] = (BUG == FORWARD_FROM_A -> A : PEER); step = idle }
 
   /* Vote. The intent is written in parallel with the cut. */
-  :: d_step { step == idle && leader == A && (voters & ONLY(me)) -> step = voting }
+  :: d_step { step == idle && leader == A -> step = voting }
 #if BUG != NO_INTENT
-  :: d_step { step != idle && step != following -> putVote(me, INTENT); intentUnchanged[me] = true }
+  :: d_step { step != idle && step != following && step != forwarding -> putVote(me, INTENT); intentUnchanged[me] = true }
 #endif
-  :: d_step { step == voting -> conninfo[me] = (BUG == CUT_NOT_ON_DISK); step = cutting }
+  :: d_step { step == voting -> conninfo[me] = (BUG == CUT_NOT_ON_DISK -> A : NOBODY); step = cutting }
   :: d_step { step == cutting && (!receiver[me] || BUG == NO_CUT) -> step = readingLsn }
   :: d_step {
        step == readingLsn && (intentUnchanged[me] || BUG == NO_INTENT) ->
@@ -144,11 +160,11 @@ proctype daemon(byte me) {
        step = idle
      }
 
-  /* Acquire the leader key. */
+  /* Acquire the leader key. The winner need not be in /sync. */
   :: d_step {
-       step == idle && leader == A && (VOTES(flushed[me]) & ONLY(me)) &&
-       SIZE(VOTES(flushed[me])) + (BUG == TOO_FEW_VOTES) > quorum ->
-       sentAcquire[me] = VOTES(flushed[me])
+       step == idle && leader == A && voters != 0 && (CAST(flushed[me]) & ONLY(me)) &&
+       SIZE(VOTES(OWN_LSN)) + (BUG == TOO_FEW_VOTES) > quorum ->
+       sentAcquire[me] = VOTES(OWN_LSN) | ONLY(me)
      }
   od
 }
@@ -185,6 +201,10 @@ active proctype invariants() {
 #ifdef FIND_TAKEOVER
        /* Must fail, or the assertions above would hold for lack of takeovers. */
        assert(leader == A || acknowledged < COMMITS || quorum != QUORUM_MODE);
+#endif
+#ifdef FIND_FAST_FORWARD
+       /* Must fail: the winner got an acknowledged commit from the other standby. */
+       assert(leader == A || confirmed[leader] >= acknowledged);
 #endif
      }
   od

@@ -17,7 +17,7 @@ async function search(definitions: readonly string[], optimization = '-O0'): Pro
   await copyFile(join(import.meta.dirname, 'takeover.pml'), join(cwd, 'takeover.pml'));
   await tool('spin', ...definitions.map((one) => `-D${one}`), '-a', 'takeover.pml');
   await tool('gcc', optimization, '-w', '-DSAFETY', '-DNOREDUCE', '-o', 'pan', 'pan.c');
-  return await tool('./pan', '-m200000', '-w20');
+  return await tool('./pan', '-m500000', '-w23');
 }
 
 describe('the model of a takeover', { timeout: DEADLINE_MS }, () => {
@@ -32,6 +32,11 @@ describe('the model of a takeover', { timeout: DEADLINE_MS }, () => {
     expect(report).toMatch(/assertion violated .*acknowledged<1/);
   });
 
+  it('reaches a takeover by a standby that had to fast-forward', async () => {
+    const report = await search(['QUORUM_MODE=1', 'FIXED_SYNC', 'FIND_FAST_FORWARD']);
+    expect(report).toMatch(/assertion violated .*confirmed\[leader\]>=acknowledged/);
+  });
+
   it.each([
     'NO_CUT',
     'CUT_NOT_ON_DISK',
@@ -41,8 +46,12 @@ describe('the model of a takeover', { timeout: DEADLINE_MS }, () => {
     'NO_VOTE_COMPARE',
     'NO_SYNC_COMPARE',
     'TOO_FEW_VOTES',
+    'OUTSIDER_COUNTS',
+    'FORWARD_FROM_A',
+    'EARLY_ACQUIRE',
   ])('loses a commit with the bug %s', async (bug) => {
-    const setup = bug === 'NO_SYNC_COMPARE' ? ['QUORUM_MODE=0'] : ['QUORUM_MODE=1', 'FIXED_SYNC'];
+    const changesSync = ['NO_SYNC_COMPARE', 'OUTSIDER_COUNTS'].includes(bug);
+    const setup = changesSync ? ['QUORUM_MODE=0'] : ['QUORUM_MODE=1', 'FIXED_SYNC'];
     expect(await search([...setup, `BUG=${bug}`])).toMatch(LOST_COMMIT);
   });
 });

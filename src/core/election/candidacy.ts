@@ -3,6 +3,7 @@
 import { COMING_BACK_MS } from '../memory/former-members.ts';
 import type { Position } from '../model/history.ts';
 import type { ClusterView, Handover, Member, PeerFacts } from '../model/model.ts';
+import type { ReplayLag } from '../model/replay-obstacle.ts';
 import type { Settings } from '../model/settings.ts';
 import { staysOutOfRace } from '../model/tags.ts';
 import { activeSync, isBefore } from '../sync/eligibility.ts';
@@ -15,12 +16,16 @@ export interface Candidacy {
   readonly waiting: boolean;
   /** Whoever is ahead, and waits for this member to receive nothing more. */
   readonly behind?: string;
+  /** It waits for a better candidate, which may need its vote. */
+  readonly yields?: true;
 }
 
 export interface CandidateSituation {
   readonly name: string;
   /** Where this node's own WAL ends now: received or replayed, whichever is further. Asked fresh, never from the store (field D34). */
   readonly position: Position;
+  /** Absent: this node has replayed all its WAL, and nothing holds replay back. */
+  readonly replay?: ReplayLag | undefined;
   readonly peers: readonly PeerFacts[];
   readonly cluster: ClusterView;
   readonly settings: Settings;

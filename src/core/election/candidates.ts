@@ -6,13 +6,14 @@
 import { COMING_BACK_MS } from '../memory/former-members.ts';
 import { clusterTimeline, isAhead, type Position } from '../model/history.ts';
 import { formatLsn } from '../model/lsn.ts';
-import type { ClusterView, Handover, PeerFacts } from '../model/model.ts';
+import type { ClusterView, Handover, PeerFacts, SyncKey } from '../model/model.ts';
 import { slotName } from '../model/names.ts';
+import { isHeldBack } from '../model/replay-obstacle.ts';
 import { staysOutOfRace } from '../model/tags.ts';
 import { awaitOthersMs } from '../model/timing.ts';
 import { absentSlots } from '../slots/slots.ts';
 import { withRemoteTimelines } from '../standby-cluster/promotion.ts';
-import { activeSync, ballot, electors, holdsEnd, vouched } from '../sync/eligibility.ts';
+import { activeSync, ballot, electors, holdsEnd, isBefore, vouched } from '../sync/eligibility.ts';
 import { startingHeir } from '../timeline/reservations.ts';
 import { counts, isAfterSync, unrecordedTimeline } from '../timeline/unrecorded.ts';
 import {
@@ -27,7 +28,9 @@ import {
   yes,
 } from './candidacy.ts';
 import { isLeftOut, whyLeftOut } from './failsafe-exclusion.ts';
+import { supportsFastForward, type WalSource } from './fast-forward.ts';
 import { livePrimary } from './live-primary.ts';
+import { awaitBetterCandidate, betterCandidate, furthestPeer } from './preferred.ts';
 import { successor } from './requested-candidate.ts';
 import { belowUnmetFloor } from './shutdown-lsn.ts';
 
@@ -47,8 +50,25 @@ export function candidacy(given: CandidateSituation): Candidacy {
     behindPeer(situation) ??
     behindSilentPeer(situation) ??
     behindAbsentMember(situation) ??
+    awaitBetterCandidate(situation) ??
     yes(`at ${at(situation.position)}, no reachable candidate is ahead`)
   );
+}
+
+/** The standby to fast-forward from: it is ahead, and with its WAL this member would be promoted. */
+export function fastForwardSource(situation: CandidateSituation): WalSource | null {
+  const { name, cluster, settings, requested, position, replay } = situation;
+  if (settings.standbyCluster || requested !== null || !supportsFastForward(name, cluster))
+    return null;
+  const source = furthestPeer(situation);
+  if (source === null || betterCandidate(situation) !== null) return null;
+  const bytes = (replay?.bytes ?? 0) + source.lsn - position.lsn;
+  const forwarded = {
+    ...situation,
+    position: { ...position, lsn: source.lsn },
+    replay: { bytes, obstacle: replay?.obstacle ?? null },
+  };
+  return candidacy(forwarded).eligible ? source : null;
 }
 
 /** What an operator can do who knows more than any member. */
@@ -70,7 +90,10 @@ function barred(situation: CandidateSituation): Candidacy | null {
     requested !== name || handover === null ? whyLeftOut(name, settings, cluster) : null;
   if (leftOut !== null) return no(leftOut);
   // An operator who names this member takes the loss upon himself (contract 5.9c; field D37).
-  const vouchedFor = vouched(name, situation) !== 'no' || holdsEnd(handover, situation.position);
+  const vouchedFor =
+    vouched(name, situation) !== 'no' ||
+    holdsEnd(handover, situation.position) ||
+    standsIn(situation);
   if (requested !== name && !vouchedFor && !outgrewSync(situation)) {
     // Their own records may be gone by now: nothing else tells an operator whom to look for.
     const sync = activeSync(situation);
@@ -80,6 +103,35 @@ function barred(situation: CandidateSituation): Candidacy | null {
     );
   }
   return null;
+}
+
+/**
+ * With `synchronous_mode: on`, a standby outside `/sync` holds every commit once a standby in it has disconnected and is
+ * not ahead. That one disconnects only if it will not lead itself.
+ */
+function standsIn(situation: CandidateSituation): boolean {
+  const { name: own, cluster, peers, position } = situation;
+  const sync = activeSync(situation);
+  if (sync === null || sync.unreadable === true || !supportsFastForward(own, cluster)) return false;
+  // It says nothing about the commits of a later leader.
+  if (sync.former !== undefined || isBefore(position.timeline, sync, cluster)) return false;
+  const sameTimeline = peers.filter(
+    ({ name, answer }) =>
+      answer.known &&
+      answer.value.timeline === position.timeline &&
+      supportsFastForward(name, cluster),
+  );
+  const { needed, votes } = ownBallot({ ...situation, peers: sameTimeline }, sync);
+  return votes.length >= needed && betterCandidate(situation) === null;
+}
+
+function ownBallot(
+  { name, peers, position }: CandidateSituation,
+  sync: SyncKey,
+): ReturnType<typeof ballot> {
+  return ballot(name, sync, peers, (theirs) =>
+    isAhead({ timeline: theirs.timeline ?? position.timeline, lsn: theirs.position }, position),
+  );
 }
 
 function behindPrimary({ name, peers, handover }: CandidateSituation): Candidacy | null {
@@ -192,12 +244,9 @@ function needsVotes({ name, settings, cluster, handover, position }: CandidateSi
 }
 
 function tooFewVotes(situation: CandidateSituation): Candidacy | null {
-  const { name, peers, position } = situation;
   const sync = activeSync(situation);
   if (sync === null || !needsVotes(situation)) return null;
-  const { needed, votes, missing } = ballot(name, sync, peers, (theirs) =>
-    isAhead({ timeline: theirs.timeline ?? position.timeline, lsn: theirs.position }, position),
-  );
+  const { needed, votes, missing } = ownBallot(situation, sync);
   if (votes.length >= needed) return null;
   const of = `${votes.length} of ${needed} votes${votes.length > 0 ? ` (${votes.join(', ')})` : ''}`;
   return wait(`only ${of} from members of /sync: ${missing.join('; ')}; ${OVERRIDE}`);
@@ -281,7 +330,9 @@ function behindPeer(situation: CandidateSituation): Candidacy | null {
       return wait(`${peer.name} is the switchover candidate and has the same LSN`);
     if (unheard) continue;
     // A preference alone, and that one may know of a `/sync` that keeps it from leading (simulator, a-3-3-412).
-    const preferred = tags.failoverPriority > settings.tags.failoverPriority;
+    const preferred =
+      tags.failoverPriority > settings.tags.failoverPriority &&
+      !isHeldBack(answer.replay?.obstacle);
     if (equal && name !== first && preferred && situation.leaderlessMs <= 2 * settings.ttlMs) {
       return wait(
         `${peer.name} has the same LSN and the higher failover_priority ${tags.failoverPriority}`,

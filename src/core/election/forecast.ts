@@ -7,8 +7,8 @@ import type { Settings } from '../model/settings.ts';
 import { awaitOthersMs } from '../model/timing.ts';
 import { memberNamed } from '../situation.ts';
 import { newestSync } from '../sync/eligibility.ts';
-import { answerOf, type Candidacy, type CandidateSituation, no } from './candidacy.ts';
-import { candidacy, OVERRIDE } from './candidates.ts';
+import { answerOf, type Candidacy, type CandidateSituation, no, yes } from './candidacy.ts';
+import { candidacy, fastForwardSource, OVERRIDE } from './candidates.ts';
 import { requestedFailover, requestedInPause } from './requested-candidate.ts';
 
 export interface Forecast {
@@ -78,7 +78,7 @@ function check(name: string, vacancy: Vacancy, leaderlessMs: number): Candidacy 
   const answer = vacancy.peers.find((peer) => peer.name === name)?.answer;
   if (answer === undefined) return no('this member has not been queried');
   if (!answer.known) return no(`this member does not answer: ${answer.why}`);
-  const { inRecovery, timeline, position, tags, watchdogFailed } = answer.value;
+  const { inRecovery, timeline, position, replay, tags, watchdogFailed } = answer.value;
   if (!inRecovery) return no('PostgreSQL is running as a primary without the leader key');
   if (memberNamed(vacancy.cluster, name) === null) return no('this member has no key in etcd');
   if (vacancy.cluster.full) return no('etcd is out of space and accepts no writes');
@@ -87,6 +87,7 @@ function check(name: string, vacancy: Vacancy, leaderlessMs: number): Candidacy 
   const situation: CandidateSituation = {
     name,
     position: { timeline: timeline ?? 0, lsn: position },
+    replay,
     peers,
     cluster,
     settings: { ...settings, tags },
@@ -101,7 +102,9 @@ function check(name: string, vacancy: Vacancy, leaderlessMs: number): Candidacy 
     watchdogFailure: watchdogFailed ? 'the watchdog cannot be used' : null,
   };
   const readsEtcd = answerOf(name, { ...situation, peers: vacancy.peers }) !== null;
-  return readsEtcd ? candidacy(situation) : no('this member cannot read from etcd');
+  if (!readsEtcd) return no('this member cannot read from etcd');
+  const source = fastForwardSource(situation);
+  return source ? yes(`after a fast-forward from ${source.upstream.name}`) : candidacy(situation);
 }
 
 /** The cluster once the leader's keys, the WAL streams and any failsafe agreements have ended. */
@@ -150,11 +153,16 @@ function caughtUp(cluster: ClusterView, answers: readonly PeerFacts[]): readonly
   });
 }
 
-/** Under load, the standby that answered last would otherwise appear to be ahead. */
+/** Under load, the standby that answered last would otherwise appear to be ahead, and replay a moment behind. */
 function atSameLsn(answers: readonly PeerFacts[], standbys: readonly PeerFacts[]): PeerFacts[] {
   const positions = standbys.map(({ answer }) => (answer.known ? answer.value.position : 0));
   const position = Math.max(0, ...positions);
-  return answers.map((peer) => (standbys.includes(peer) ? withAnswer(peer, { position }) : peer));
+  return answers.map((peer) => {
+    if (!standbys.includes(peer) || !peer.answer.known) return peer;
+    const { replay } = peer.answer.value;
+    const lags = replay && (replay.obstacle !== null || replay.bytes > SAMPLING_BYTES);
+    return withAnswer(peer, { position, replay: lags ? replay : undefined });
+  });
 }
 
 function withAnswer(peer: PeerFacts, change: Partial<Answer>): PeerFacts {

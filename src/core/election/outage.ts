@@ -27,7 +27,7 @@ export function takeoverLoss(
   { unreachable }: Observation,
   step: Step | undefined,
 ): LeaderLoss | null {
-  if (step?.do !== 'campaign' || !step.takeover || !unreachable) return null;
+  if (step?.do !== 'campaign' || !step.takeover) return null;
   const { from } = step.takeover;
   return { leader: from, cause: `takeover: ${describeUnreachable(from, unreachable)}` };
 }

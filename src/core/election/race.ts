@@ -6,7 +6,9 @@ import { awaitFormerLeader } from '../dcs-reset/restored.ts';
 import { wasBlind } from '../memory/former-members.ts';
 import { validHandover } from '../memory/last-leader.ts';
 import { clusterTimeline } from '../model/history.ts';
+import type { Memory } from '../model/memory.ts';
 import type { Decision, Observation } from '../model/model.ts';
+import { replayLag } from '../model/replay-obstacle.ts';
 import {
   decision,
   leaderlessMs,
@@ -19,12 +21,14 @@ import {
 import { firstSlots } from '../slots/slots.ts';
 import { firstFreeTimeline, withRemoteTimelines } from '../standby-cluster/promotion.ts';
 import { beforePromotion } from '../sync/after-promotion.ts';
-import { activeSync } from '../sync/eligibility.ts';
+import { activeSync, electors } from '../sync/eligibility.ts';
+import { includesName } from '../sync/quorum.ts';
 import { nextTimeline } from '../timeline/reservations.ts';
 import { mayHaveTakenNext } from '../timeline/unrecorded.ts';
 import { backOff, backoffMs } from './backoff.ts';
 import type { Candidacy, CandidateSituation } from './candidacy.ts';
-import { candidacy } from './candidates.ts';
+import { candidacy, fastForwardSource } from './candidates.ts';
+import { failedFastForward, fastForward } from './fast-forward.ts';
 import { primaryWithoutDaemon } from './live-primary.ts';
 import { requestedFailover, requestedInPause } from './requested-candidate.ts';
 import { endOrphans, startStandby } from './start-as-standby.ts';
@@ -32,6 +36,8 @@ import { endOrphans, startStandby } from './start-as-standby.ts';
 /** After so many failures in a row others are given the chance, for as long as they are remembered. */
 const PROMOTION_TRIES = 3;
 const SOON_MS = 250;
+/** Two members that are still replaying may each find the other one better for a moment. */
+const YIELD_MS = 50;
 /** Until the walreceiver has ended, ms. */
 const PROMISE_MS = 20;
 
@@ -48,6 +54,7 @@ export const campaigning: readonly Rule[] = [
   { id: 'campaign.restore-initialize', when: restoreInitialize },
   { id: 'campaign.unheard', when: awaitUnheard },
   { id: 'campaign.backoff', when: backOff },
+  { id: 'campaign.fast-forward', when: fetchMissingWal },
   { id: 'campaign.promise', when: promise },
   { id: 'campaign.pre-promote', when: keptBack },
   { id: 'campaign.stand-still', when: standStill },
@@ -211,6 +218,11 @@ function stillPaused(s: Situation): Decision | null {
 
 /** What this node's chances are, for the race and for whoever asks why. */
 export function ownCandidacy(s: Situation): Candidacy | null {
+  const facts = ownFacts(s);
+  return facts && candidacy(facts);
+}
+
+function ownFacts(s: Situation): CandidateSituation | null {
   const { seen, cluster, sql } = s;
   if (!runsAsStandby(s) || sql === null) return null;
   const facts: CandidateSituation = {
@@ -219,6 +231,7 @@ export function ownCandidacy(s: Situation): Candidacy | null {
       timeline: sql.timeline ?? 0,
       lsn: Math.max(sql.receiveLsn ?? 0, sql.replayLsn ?? 0),
     },
+    replay: replayLag(sql),
     peers: seen.peers,
     cluster,
     settings: seen.settings,
@@ -234,7 +247,22 @@ export function ownCandidacy(s: Situation): Candidacy | null {
     watchdogFailure: seen.watchdogFailure,
   };
   // Also for the first race after standby_cluster was removed.
-  return candidacy(seen.memory.standbyCluster === undefined ? facts : withRemoteTimelines(facts));
+  return seen.memory.standbyCluster === undefined ? facts : withRemoteTimelines(facts);
+}
+
+function failedPromotions({ memory }: Observation): Memory['failures'] {
+  return memory.failures.filter(({ kind }) => kind === 'promote');
+}
+
+/** A recent promotion was refused or kept failing. */
+function sitsOut(seen: Observation): boolean {
+  return refusalMs(seen) !== null || failedPromotions(seen).length >= PROMOTION_TRIES;
+}
+
+function fetchMissingWal(s: Situation): Decision | null {
+  const facts = sitsOut(s.seen) ? null : ownFacts(s);
+  const source = facts && fastForwardSource(facts);
+  return source && fastForward(s, 'campaign.fast-forward', source);
 }
 
 /** In pause nobody leads but the member that an operator named (contract 5.9, step 2). */
@@ -261,18 +289,19 @@ function race(s: Situation): Decision | null {
   const { seen, cluster, sql } = s;
   const chances = ownCandidacy(s);
   if (chances === null || sql === null) return null;
-  const failed = seen.memory.failures.filter((failure) => failure.kind === 'promote');
+  const failed = failedPromotions(seen);
   if (failed.length >= PROMOTION_TRIES) {
     const why = `not acquiring the leader key: promotion failed ${failed.length} times, last: ${failed.at(-1)?.why ?? ''}`;
     return decision(seen, 'campaign.race', why, [], 1000);
   }
   if (!chances.eligible) {
+    const waitMs = chances.waiting ? SOON_MS : 1000;
     return decision(
       seen,
       'campaign.race',
-      `not acquiring the leader key: ${chances.why}`,
+      `not acquiring the leader key: ${chances.why}${failedFastForward(s)}`,
       [],
-      chances.waiting ? SOON_MS : 1000,
+      chances.yields ? YIELD_MS : waitMs,
     );
   }
   if (seen.settings.standbyCluster) {
@@ -304,8 +333,10 @@ function race(s: Situation): Decision | null {
 function promise(s: Situation): Decision | null {
   const { seen, cluster, sql } = s;
   const sync = activeSync({ settings: seen.settings, cluster });
-  if (sync === null || sync.quorum === 0 || sql === null || !runsAsStandby(s)) return null;
+  if (sync === null || sql === null || !runsAsStandby(s)) return null;
   if (!sql.follows && sql.walReceiver === null) return null;
+  if (sync.quorum === 0 && !(includesName(electors(sync), seen.name) && leavesToOthers(s)))
+    return null;
   return decision(
     seen,
     'campaign.promise',
@@ -313,6 +344,13 @@ function promise(s: Situation): Decision | null {
     [{ do: 'follow', upstream: null }],
     PROMISE_MS,
   );
+}
+
+/** With quorum 0 a member of `/sync` needs no vote, but a standby outside it needs this member's. */
+function leavesToOthers(s: Situation): boolean {
+  const chances = ownCandidacy(s);
+  if (chances === null || sitsOut(s.seen)) return true;
+  return !chances.eligible && (chances.yields === true || !chances.waiting);
 }
 
 /**

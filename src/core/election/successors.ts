@@ -1,6 +1,7 @@
 /** Lists the failover candidates of a leader that is about to step down. */
 
 import type { ClusterView } from '../model/model.ts';
+import { isHeldBack } from '../model/replay-obstacle.ts';
 import type { Settings } from '../model/settings.ts';
 import { staysOutOfRace } from '../model/tags.ts';
 import { activeSync, isSynchronous } from '../sync/eligibility.ts';
@@ -20,7 +21,10 @@ export function handoverCandidates(
     .filter((member) => !bySync || isSynchronous(member.name, cluster))
     .sort(
       (a, b) =>
-        b.tags.failoverPriority - a.tags.failoverPriority || (b.position ?? 0) - (a.position ?? 0),
+        Number(isHeldBack(a.tenure?.replay)) - Number(isHeldBack(b.tenure?.replay)) ||
+        b.tags.failoverPriority - a.tags.failoverPriority ||
+        Number(a.tenure?.replay === 'blocked') - Number(b.tenure?.replay === 'blocked') ||
+        (b.position ?? 0) - (a.position ?? 0),
     )
     .map((member) => member.name);
 }
@@ -28,9 +32,24 @@ export function handoverCandidates(
 /** Is there anybody else who could take over from a leader whose PostgreSQL is down? */
 export function failoverPossible(cluster: ClusterView, leader: string, settings: Heirs): boolean {
   if (cluster.full) return false;
-  const others = handoverCandidates(cluster, leader, settings).length;
-  // One of them needs the votes of so many more, and the leader that goes may not be there.
-  return others > (activeSync({ settings, cluster })?.quorum ?? 0);
+  const candidates = handoverCandidates(cluster, leader, settings);
+  const sync = activeSync({ settings, cluster });
+  if (sync === null) return candidates.length > 0;
+  // The winner needs quorum + 1 standbys of /sync, since the leader that goes may not be there.
+  const voters = cluster.members.filter(
+    ({ name, state }) => name !== leader && state === 'running' && isSynchronous(name, cluster),
+  );
+  return voters.length > sync.quorum && candidates.length + standIns(cluster, leader).length > 0;
+}
+
+/** Standbys outside `/sync` that could lead with the votes and the WAL of those in it. */
+export function standIns(cluster: ClusterView, leader: string): readonly string[] {
+  const listed = cluster.members.filter(({ name }) => isSynchronous(name, cluster));
+  return cluster.members
+    .filter((member) => member.name !== leader && !listed.includes(member) && mayLead(member))
+    .filter(({ state, tenure }) => state === 'running' && tenure?.fastForward)
+    .filter(({ timeline }) => timeline !== null && listed.some((one) => one.timeline === timeline))
+    .map(({ name }) => name);
 }
 
 /**

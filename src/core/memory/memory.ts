@@ -17,6 +17,7 @@ import { NO_STREAMING, rememberStreaming } from '../sync/streaming.ts';
 import { isRewound } from '../timeline/manual-promotion.ts';
 import { isRemade, rememberClaim, rememberOwner } from '../timeline/timeline-owner.ts';
 import type { Look } from './cycle.ts';
+import { rememberElection } from './election.ts';
 import { NO_MEMBERS, rememberMembers } from './former-members.ts';
 import {
   answeredSince,
@@ -117,6 +118,7 @@ export function remember(before: Memory, look: Look): Memory {
     lastLeader,
     unmetFloor: rememberUnmetFloor(before.unmetFloor, look),
     leaderlessSince,
+    ...rememberElection(before, look),
     held,
     memberSince: memberSince(before, now, own),
     memberLeaseId: own?.leaseId ?? null,

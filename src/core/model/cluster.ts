@@ -76,6 +76,8 @@ export interface TenureRecord {
   readonly standbyCluster?: boolean;
   /** It supports takeovers, and has read `tenure.takeover_after`. */
   readonly takeover?: true;
+  /** It can fetch missing WAL from another standby, and takes part in elections while outside `/sync`. */
+  readonly fastForward?: true;
   /** Absent: replay runs freely, or its version does not report this. */
   readonly replay?: ReplayObstacle;
 }

@@ -47,6 +47,18 @@ interface ElectionMemory {
   readonly memberLeaseId: string | null;
   /** Whom to ask, also where the store was emptied and they have no key yet. */
   readonly members: FormerMembers;
+  /** Since when enough standbys have voted for a takeover. */
+  readonly votedSince?: number | undefined;
+  /** The latest attempt in the present election. */
+  readonly fastForward?: FastForwardAttempt | undefined;
+}
+
+export interface FastForwardAttempt {
+  readonly from: string;
+  readonly targetLsn: number;
+  readonly startedAt: number;
+  /** Absent while it runs. */
+  readonly endedAt?: number;
 }
 
 /** Also persisted, in the NodeRecord. */

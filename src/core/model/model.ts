@@ -23,6 +23,7 @@ import type { PeerWord } from './dcs-records.ts';
 import type { HistoryEntry } from './history.ts';
 import type { Known } from './known.ts';
 import type { Memory } from './memory.ts';
+import type { ReplayLag } from './replay-obstacle.ts';
 import type { LocalRequest, RequestAnswer, ScheduledRestart } from './requests.ts';
 import type { PostgresFacts, UpstreamFacts } from './server.ts';
 import type { Settings, Tags } from './settings.ts';
@@ -45,6 +46,8 @@ export interface PeerFacts {
     readonly watchdogFailed: boolean;
     /** It has, or may get back, a walreceiver: it could still acknowledge to a former leader. */
     readonly receiving: boolean;
+    /** Absent: it has replayed all its WAL, and nothing holds replay back. */
+    readonly replay?: ReplayLag | undefined;
   }>;
   /** What it has seen in the store, whatever its PostgreSQL says; not there: no answer, or a Patroni's. */
   readonly told?: PeerWord;
@@ -60,6 +63,8 @@ export interface Upstream {
   readonly port: number;
   /** It is outside this standby cluster, and is followed as the standby leader or as a replica. */
   readonly remote?: 'leader' | 'replica';
+  /** A failover candidate fetches missing WAL from it, so recovery_min_apply_delay does not apply. */
+  readonly fastForward?: true;
 }
 
 export type JobKind =
@@ -202,6 +207,8 @@ export type Step =
   /** Disconnects from the leader, then publishes a vote for a takeover. */
   | { readonly do: 'vote'; readonly leaderRevision: number; readonly priority: number }
   | { readonly do: 'withdrawVote' }
+  /** Streams from another standby, and lets replay run so that the walreceiver can start. */
+  | { readonly do: 'fastForward'; readonly from: Upstream; readonly targetLsn: number }
   /** Reserves a timeline while the leader key is already ours. */
   | { readonly do: 'claim'; readonly claim: number }
   /** Gives the newest claim back; `modRevision` is that of the claims as they were seen. */

@@ -17,3 +17,20 @@ export function replayObstacle(sql: SqlFacts): ReplayObstacle | null {
 export function isHeldBack(obstacle: ReplayObstacle | null | undefined): boolean {
   return obstacle === 'paused' || obstacle === 'delayed';
 }
+
+/** How far a standby is from accepting writes. */
+export interface ReplayLag {
+  /** Received and not replayed yet. */
+  readonly bytes: number;
+  readonly obstacle: ReplayObstacle | null;
+}
+
+/** Undefined: everything is replayed, and nothing holds replay back. */
+export function lagOf(bytes: number, obstacle: ReplayObstacle | null): ReplayLag | undefined {
+  return bytes > 0 || obstacle !== null ? { bytes: Math.max(0, bytes), obstacle } : undefined;
+}
+
+export function replayLag(sql: SqlFacts): ReplayLag | undefined {
+  const { receiveLsn, replayLsn } = sql;
+  return lagOf(receiveLsn && replayLsn ? receiveLsn - replayLsn : 0, replayObstacle(sql));
+}

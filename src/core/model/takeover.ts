@@ -1,4 +1,5 @@
 /** Types for a takeover: the replacement of an unreachable leader before its lease expires (rule S13). */
+import type { ReplayLag } from './replay-obstacle.ts';
 
 export interface TakeoverSettings {
   readonly afterMs: number;
@@ -14,6 +15,8 @@ export interface Vote {
   readonly leaderRevision: number;
   /** The standby has confirmed nothing above this. Null: it is still disconnecting, and the vote does not count. */
   readonly lsn: number | null;
+  /** Absent: it has replayed all its WAL, or its version does not report this. */
+  readonly replay?: ReplayLag | undefined;
   /** Its failover_priority; 0: it cannot be promoted. */
   readonly priority: number;
   readonly leaseId: string | null;

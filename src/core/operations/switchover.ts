@@ -3,6 +3,7 @@
  * (contract 5.11; field D27, D28, D35, D71).
  */
 
+import { bestContenders, type Contender } from '../election/ranking.ts';
 import { isOver, requestedFailover } from '../election/requested-candidate.ts';
 import { handoverCandidates } from '../election/successors.ts';
 import type {
@@ -159,13 +160,34 @@ export function candidatesFor(
     name: member.name,
     problem: candidateProblem(member, peers, from, cluster, settings, manual),
   }));
+  const able = found
+    .filter(({ problem }) => problem === null)
+    .map(({ name }) => name)
+    .sort((a, b) => rank(ordered, a) - rank(ordered, b));
   return {
-    able: found
-      .filter(({ problem }) => problem === null)
-      .map(({ name }) => name)
-      .sort((a, b) => rank(ordered, a) - rank(ordered, b)),
+    able: soonest(able, peers),
     barred: found.flatMap(({ name, problem }) => (problem === null ? [] : [`${name} ${problem}`])),
   };
+}
+
+/** While the primary writes, replay is always this close behind, bytes. */
+const USUAL_BACKLOG = 1024 * 1024;
+
+/** The switchover goes to whichever candidate has the shutdown checkpoint first, so the slower ones are left out. */
+function soonest(names: readonly string[], peers: readonly PeerFacts[]): readonly string[] {
+  const contenders = names.flatMap((name): Contender[] => {
+    const answer = peers.find((peer) => peer.name === name)?.answer;
+    if (!answer?.known) return [];
+    const { replay, tags } = answer.value;
+    const lags = replay && (replay.obstacle !== null || replay.bytes > USUAL_BACKLOG);
+    // All of them will have the same WAL, and any of them may lead with it.
+    const equal = { lsn: 0, listed: true, fastForwards: false };
+    return [{ ...equal, name, priority: tags.failoverPriority, ...(lags && { replay }) }];
+  });
+  const best = bestContenders(contenders);
+  return contenders
+    .filter((one) => one.replay === undefined || best.includes(one))
+    .map(({ name }) => name);
 }
 
 function rank(ordered: readonly string[], name: string): number {

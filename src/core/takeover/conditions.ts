@@ -1,5 +1,6 @@
 /** The conditions of a takeover, shared by the decision, `tenurectl why` and `tenurectl doctor`. */
 import { mayLead } from '../election/candidacy.ts';
+import { standIns } from '../election/successors.ts';
 import type { ClusterView } from '../model/cluster.ts';
 import type { Settings } from '../model/settings.ts';
 import { isOwn, isSynchronous } from '../sync/eligibility.ts';
@@ -53,5 +54,6 @@ function voterObstacle(cluster: ClusterView, leader: string): string | null {
   );
   if (voters.length <= sync.quorum)
     return `too few synchronous standbys are running: ${voters.length} of the ${sync.quorum + 1} needed (/sync lists ${sync.standbys.join(', ')})`;
-  return voters.some(mayLead) ? null : 'every synchronous standby has the nofailover tag';
+  const hasCandidate = voters.some(mayLead) || standIns(cluster, leader).length > 0;
+  return hasCandidate ? null : 'every running standby has the nofailover tag';
 }

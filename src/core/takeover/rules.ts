@@ -1,6 +1,7 @@
-/** A synchronous standby's rules for replacing an unreachable leader before its lease expires (rule S13). */
+/** A standby's rules for replacing an unreachable leader before its lease expires (rule S13). */
 import { isNewStore } from '../dcs-reset/restored.ts';
 import { isLeftOut } from '../election/failsafe-exclusion.ts';
+import { failedFastForward, fastForward } from '../election/fast-forward.ts';
 import type { Decision, Observation, SqlFacts } from '../model/model.ts';
 import { staysOutOfRace } from '../model/tags.ts';
 import type { Unreachable, Vote } from '../model/takeover.ts';
@@ -21,9 +22,20 @@ import { commitsComeFirst } from '../sync/streaming.ts';
 import { confirmedLsn } from '../sync/unconfirmed-commits.ts';
 import { nextTimeline, recordedTimeline } from '../timeline/reservations.ts';
 import { takeoverObstacle } from './conditions.ts';
-import { counts, openVotes, type Tally, tally } from './votes.ts';
+import {
+  type CastVote,
+  furthestVoter,
+  hasQuorumOfVotes,
+  isCast,
+  openVotes,
+  type Tally,
+  tally,
+  whyYield,
+} from './votes.ts';
 
 const RECHECK_MS = 250;
+/** While enough votes are in and only a time limit keeps the candidate waiting. */
+const YIELD_MS = 50;
 /** PostgreSQL has no event for a standby that connects. */
 const FIRST_STANDBY_MS = 10;
 
@@ -34,6 +46,7 @@ const FIRST_STANDBY_MS = 10;
 export const takingOver: readonly Rule[] = [
   { id: 'takeover.withdraw', when: withdrawVote },
   { id: 'takeover.vote', when: asVoter(vote) },
+  { id: 'takeover.fast-forward', when: asVoter(fetchMissingWal) },
   { id: 'takeover.acquire', when: asVoter(acquire) },
   { id: 'takeover.wait', when: asVoter(wait) },
 ];
@@ -41,11 +54,13 @@ export const takingOver: readonly Rule[] = [
 interface Voter extends Situation {
   readonly sql: SqlFacts;
   readonly leader: string;
-  readonly unreachable: Unreachable;
+  readonly leaderRevision: number;
 }
 
-export function describeUnreachable(leader: string, { how }: Unreachable): string {
-  return `PostgreSQL and the daemon of ${leader} ${how === 'refused' ? 'refuse connections' : 'do not answer'}`;
+/** @param unreachable absent: this member is outside `/sync` and goes by the votes of the others */
+export function describeUnreachable(leader: string, unreachable: Unreachable | undefined): string {
+  if (unreachable === undefined) return `the synchronous standbys cannot reach ${leader}`;
+  return `PostgreSQL and the daemon of ${leader} ${unreachable.how === 'refused' ? 'refuse connections' : 'do not answer'}`;
 }
 
 /** A string says why this member does not vote. */
@@ -54,16 +69,20 @@ function voterOf(s: Situation): Voter | string {
   const { unreachable, settings } = seen;
   const obstacle = takeoverObstacle(cluster, settings, seen.promise !== null);
   if (obstacle !== null) return obstacle;
-  if (!isSynchronous(seen.name, cluster)) return 'this member is not a synchronous standby';
-  if (!otherLeader || !unreachable || unreachable.leaderRevision !== cluster.leader?.modRevision)
+  if (otherLeader === null || cluster.leader === null) return 'no other member is the leader';
+  const { modRevision: leaderRevision } = cluster.leader;
+  const listed = isSynchronous(seen.name, cluster);
+  if (listed && unreachable?.leaderRevision !== leaderRevision)
     return 'the leader is no longer known to be unreachable';
+  // A vote from outside /sync does not count, but it offers this standby's WAL and its candidacy.
+  if (!listed && !hasQuorumOfVotes(cluster)) return 'too few synchronous standbys have voted';
   if (sql === null || !runsAsStandby(s) || !isOurs(seen.postgres, cluster))
     return 'PostgreSQL is not running as a standby';
   // After a restart, WAL that it has confirmed may not be replayed yet.
   if (sql.receiveLsn === null) return "the end of this standby's WAL is not known yet";
   if (seen.request !== null || runningJob(seen) !== null) return 'another operation is in progress';
   if (isNewStore(seen.memory, seen.now, settings.ttlMs)) return 'etcd was restored or replaced';
-  return { ...s, sql, leader: otherLeader.name, unreachable };
+  return { ...s, sql, leader: otherLeader.name, leaderRevision };
 }
 
 function asVoter(rule: (voter: Voter) => Decision | null): Rule['when'] {
@@ -73,9 +92,10 @@ function asVoter(rule: (voter: Voter) => Decision | null): Rule['when'] {
   };
 }
 
-/** For a standby that cannot reach the leader and keeps following it; null: it is not in that state. */
+/** For a synchronous standby that cannot reach the leader and keeps following it; null: it is not in that state. */
 export function whyNoVote(s: Situation): string | null {
-  const { seen, otherLeader } = s;
+  const { seen, cluster, otherLeader } = s;
+  if (!isSynchronous(seen.name, cluster)) return null;
   const why = voterOf(s);
   if (!seen.unreachable || otherLeader === null || typeof why !== 'string') return null;
   return `${describeUnreachable(otherLeader.name, seen.unreachable)}; failover waits for its lease because ${why}`;
@@ -94,16 +114,18 @@ function withdrawVote(s: Situation): Decision | null {
 }
 
 function vote(voter: Voter): Decision | null {
-  const { seen, sql, leader, unreachable } = voter;
+  const { seen, sql, leader, leaderRevision } = voter;
   const own = ownVote(voter);
   const cast = own !== undefined && own.lsn !== null && own.leaseId === seen.lease.leaseId;
-  if (cast && !sql.follows && sql.walReceiver === null) return null;
+  const disconnected = !sql.follows && sql.walReceiver === null;
+  // Streaming from another voter confirms nothing to the leader, so the vote stays true.
+  if (cast && (disconnected || seen.memory.fastForward !== undefined)) return null;
   const priority = whyNoCandidate(voter) === null ? seen.settings.tags.failoverPriority : 0;
   return decision(
     seen,
     'takeover.vote',
-    `disconnecting from the leader to vote for a takeover: ${describeUnreachable(leader, unreachable)}`,
-    [{ do: 'vote', leaderRevision: unreachable.leaderRevision, priority }],
+    `disconnecting from the leader to vote for a takeover: ${describeUnreachable(leader, seen.unreachable)}`,
+    [{ do: 'vote', leaderRevision, priority }],
     0,
   );
 }
@@ -123,19 +145,40 @@ function whyNoCandidate({ seen, cluster, sql, otherLeader }: Voter): string | nu
   return null;
 }
 
-function ownTally(voter: Voter): Tally {
-  const { seen, cluster, sql, unreachable } = voter;
-  const barred = whyNoCandidate(voter);
-  if (barred !== null) return { waitFor: barred };
+/** This member's vote, or why it is no candidate. */
+function ownCandidacy(voter: Voter): CastVote | string {
   const own = ownVote(voter);
-  const lsn = walPosition(sql) ?? 0;
-  if (own === undefined || !counts(own, cluster) || own.lsn > lsn || cluster.sync === null)
-    return { waitFor: "this member's own vote does not count yet" };
-  return tally({ ...own, lsn }, cluster, cluster.sync, seen.now - unreachable.detectedAt);
+  const counts = own && isCast(own, voter.cluster) && own.lsn <= (walPosition(voter.sql) ?? 0);
+  return whyNoCandidate(voter) ?? (counts ? own : "this member's own vote does not count yet");
+}
+
+function waitedMs({ seen: { memory, unreachable, now } }: Voter): number {
+  return now - (memory.votedSince ?? unreachable?.detectedAt ?? now);
+}
+
+/** Also where the candidate has enough votes without it: a standby that is ahead would have to be rewound. */
+function fetchMissingWal(voter: Voter): Decision | null {
+  const { cluster, sql } = voter;
+  const own = ownCandidacy(voter);
+  if (typeof own === 'string' || !hasQuorumOfVotes(cluster)) return null;
+  if (whyYield(own, cluster, waitedMs(voter)) !== null) return null;
+  const source = furthestVoter(walPosition(sql) ?? 0, sql.timeline, cluster);
+  return source && fastForward(voter, 'takeover.fast-forward', source);
+}
+
+function ownTally(voter: Voter): Tally {
+  const { cluster, sql } = voter;
+  const own = ownCandidacy(voter);
+  if (typeof own === 'string') return { waitFor: own };
+  if (cluster.sync === null) return { waitFor: 'there is no /sync' };
+  const result = tally({ ...own, lsn: walPosition(sql) ?? 0 }, cluster, cluster.sync);
+  if ('waitFor' in result) return result;
+  const yields = whyYield(own, cluster, waitedMs(voter));
+  return yields === null ? result : { waitFor: yields };
 }
 
 function acquire(voter: Voter): Decision | null {
-  const { seen, cluster, sql, leader, unreachable } = voter;
+  const { seen, cluster, sql, leader, leaderRevision } = voter;
   const result = ownTally(voter);
   // The transaction deletes the old leader's member key.
   const members = cluster.members.filter(({ name }) => name !== leader);
@@ -145,13 +188,16 @@ function acquire(voter: Voter): Decision | null {
   const ttlMs = Math.max(seen.settings.ttlMs, cluster.elected?.ttlMs ?? 0);
   const takeover = {
     from: leader,
-    leaderRevision: unreachable.leaderRevision,
+    leaderRevision,
     configRevision: cluster.config.modRevision,
     votes: result.votes.map(({ name, modRevision }) => ({ name, modRevision })),
     // The record also keeps standbys away from the old primary, so it must outlast that one's lease.
     recordMs: Math.max(seen.settings.takeover?.windowMs ?? 0, 2 * ttlMs),
   };
-  const voters = result.votes.map(({ name }) => name).join(', ');
+  const voters = result.votes
+    .map(({ name }) => name)
+    .filter((name) => isSynchronous(name, cluster))
+    .join(', ');
   return decision(
     seen,
     'takeover.acquire',
@@ -169,8 +215,9 @@ function acquire(voter: Voter): Decision | null {
 function wait(voter: Voter): Decision {
   const result = ownTally(voter);
   const why = 'waitFor' in result ? `; not taking the leader key: ${result.waitFor}` : '';
-  const text = `voted for a takeover from ${voter.leader}${why}`;
-  return decision(voter.seen, 'takeover.wait', text, [], RECHECK_MS);
+  const text = `voted for a takeover from ${voter.leader}${why}${failedFastForward(voter)}`;
+  const soon = hasQuorumOfVotes(voter.cluster) && waitedMs(voter) < RECHECK_MS;
+  return decision(voter.seen, 'takeover.wait', text, [], soon ? YIELD_MS : RECHECK_MS);
 }
 
 /** The longest wait of a new primary whose first commits need a change of `/sync`. */

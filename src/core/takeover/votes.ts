@@ -1,7 +1,9 @@
-/** Counts the votes for a takeover (rule S13). */
+/** Counts the votes for a takeover (rule S13), and chooses among the members that cast them. */
+import { supportsFastForward, type WalSource } from '../election/fast-forward.ts';
+import { bestContenders, type Contender, isSlow, whyPreferred } from '../election/ranking.ts';
 import type { ClusterView, SyncKey } from '../model/cluster.ts';
 import type { Vote } from '../model/takeover.ts';
-import { memberNamed } from '../situation.ts';
+import { memberNamed, upstreamOf } from '../situation.ts';
 import { isSynchronous } from '../sync/eligibility.ts';
 import { without } from '../sync/quorum.ts';
 
@@ -9,6 +11,8 @@ import { without } from '../sync/quorum.ts';
 const LATE_VOTE_MS = 250;
 /** For a better candidate, which may have failed since it voted. */
 const BETTER_CANDIDATE_MS = 1000;
+/** The same, if that candidate has to fast-forward or this member's promotion would be slow. */
+const LONG_WAIT_MS = 5000;
 
 export type CastVote = Vote & { readonly lsn: number };
 
@@ -18,10 +22,19 @@ export function openVotes({ votes = [], leader }: ClusterView): readonly Vote[] 
 }
 
 /** A vote on another lease than the member key is from a daemon that has since been replaced. */
-export function counts(vote: Vote, cluster: ClusterView): vote is CastVote {
+export function isCast(vote: Vote, cluster: ClusterView): vote is CastVote {
   const { name, lsn, leaseId } = vote;
-  if (lsn === null || leaseId === null || !isSynchronous(name, cluster)) return false;
-  return memberNamed(cluster, name)?.leaseId === leaseId;
+  return lsn !== null && leaseId !== null && memberNamed(cluster, name)?.leaseId === leaseId;
+}
+
+/** Enough standbys of `/sync` have begun to vote that the leader will acknowledge no further commit. */
+export function hasQuorumOfVotes(cluster: ClusterView): boolean {
+  const voters = openVotes(cluster).filter(({ name }) => isSynchronous(name, cluster));
+  return cluster.sync !== null && voters.length > cluster.sync.quorum;
+}
+
+function castVotes(cluster: ClusterView): readonly CastVote[] {
+  return openVotes(cluster).filter((vote) => isCast(vote, cluster));
 }
 
 export type Tally = { readonly votes: readonly CastVote[] } | { readonly waitFor: string };
@@ -30,31 +43,72 @@ export type Tally = { readonly votes: readonly CastVote[] } | { readonly waitFor
  * Every acknowledged commit was confirmed by one of any quorum + 1 standbys of `/sync`. Once that
  * many have disconnected, the leader can acknowledge no other, and the highest LSN covers them all.
  * @param own the candidate, which is on the leader's timeline, with its present LSN
- * @param waitedMs since it found the leader unreachable
+ * @returns the votes that the transaction compares, the candidate's among them
  */
-export function tally(own: CastVote, cluster: ClusterView, sync: SyncKey, waitedMs: number): Tally {
-  const cast = openVotes(cluster).filter((vote) => counts(vote, cluster));
+export function tally(own: CastVote, cluster: ClusterView, sync: SyncKey): Tally {
+  const cast = castVotes(cluster).filter(({ name }) => isSynchronous(name, cluster));
   const votes = cast.filter(({ lsn }) => lsn <= own.lsn);
-  const missing = without(
-    sync.standbys,
-    cast.map(({ name }) => name),
-  );
-  if (votes.length <= sync.quorum) {
-    const reasons = [
-      ...missing.map((name) => `${name} has not voted`),
-      ...cast.filter((vote) => !votes.includes(vote)).map(({ name }) => `${name} is ahead`),
-    ];
-    return { waitFor: `${votes.length} of ${sync.quorum + 1} votes: ${reasons.join(', ')}` };
-  }
-  if (missing.length > 0 && waitedMs < LATE_VOTE_MS)
-    return { waitFor: `${missing.join(', ')} may still vote` };
-  const better = cast.find((vote) => vote.priority > 0 && ranksAbove(vote, own));
-  if (better !== undefined && waitedMs < BETTER_CANDIDATE_MS)
-    return { waitFor: `${better.name} is the preferred candidate` };
-  return { votes };
+  if (votes.length > sync.quorum)
+    return { votes: isSynchronous(own.name, cluster) ? votes : [...votes, own] };
+  const reasons = [
+    ...without(sync.standbys, namesOf(cast)).map((name) => `${name} has not voted`),
+    ...cast.filter((vote) => !votes.includes(vote)).map(({ name }) => `${name} is ahead`),
+  ];
+  return { waitFor: `${votes.length} of ${sync.quorum + 1} votes: ${reasons.join(', ')}` };
 }
 
-function ranksAbove(one: CastVote, other: CastVote): boolean {
-  const difference = one.lsn - other.lsn || one.priority - other.priority;
-  return difference === 0 ? one.name < other.name : difference > 0;
+/**
+ * Why the candidate leaves the takeover to others for now; null: it goes ahead.
+ * @param own its vote as the others read it, so that all members arrive at the same order
+ * @param waitedMs since enough standbys have voted
+ */
+export function whyYield(own: CastVote, cluster: ClusterView, waitedMs: number): string | null {
+  const cast = castVotes(cluster);
+  const slow = isSlow(own);
+  const missing = without(expectedVoters(cluster), namesOf(cast));
+  if (missing.length > 0 && waitedMs < (slow ? BETTER_CANDIDATE_MS : LATE_VOTE_MS))
+    return `${missing.join(', ')} may still vote`;
+  const candidates = cast.filter((vote) => vote.priority > 0 || vote.name === own.name);
+  const [best] = bestContenders(candidates.map((vote) => contender(vote, cluster)));
+  if (best === undefined || best.name === own.name) return null;
+  const long = slow || cast.some(({ lsn }) => lsn > best.lsn);
+  if (waitedMs >= (long ? LONG_WAIT_MS : BETTER_CANDIDATE_MS)) return null;
+  return whyPreferred(best, contender(own, cluster));
+}
+
+/** The voter on the candidate's timeline that is furthest ahead of `lsn`; null: none is ahead. */
+export function furthestVoter(
+  lsn: number,
+  timeline: number | null,
+  cluster: ClusterView,
+): WalSource | null {
+  const leader = memberNamed(cluster, cluster.leader?.name ?? '');
+  const forbidden = leader && upstreamOf(leader);
+  const sources = castVotes(cluster).flatMap((vote): WalSource[] => {
+    const member = memberNamed(cluster, vote.name);
+    const upstream = member && upstreamOf(member);
+    if (upstream === null || member?.timeline !== timeline || vote.lsn <= lsn) return [];
+    if (!supportsFastForward(vote.name, cluster)) return [];
+    // A wrong connect_address must not lead a voter back to the leader.
+    if (upstream.host === forbidden?.host && upstream.port === forbidden.port) return [];
+    return [{ upstream, lsn: vote.lsn, receiving: false }];
+  });
+  return sources.toSorted((a, b) => b.lsn - a.lsn)[0] ?? null;
+}
+
+function expectedVoters(cluster: ClusterView): readonly string[] {
+  const others = cluster.members.filter(
+    ({ state, role, tenure }) => state === 'running' && role === 'replica' && tenure?.fastForward,
+  );
+  const names = new Set([...(cluster.sync?.standbys ?? []), ...namesOf(others)]);
+  return without([...names], [cluster.leader?.name ?? '']);
+}
+
+function contender({ name, lsn, replay, priority }: CastVote, cluster: ClusterView): Contender {
+  const fastForwards = supportsFastForward(name, cluster);
+  return { name, lsn, replay, priority, listed: isSynchronous(name, cluster), fastForwards };
+}
+
+function namesOf(some: readonly { readonly name: string }[]): readonly string[] {
+  return some.map(({ name }) => name);
 }

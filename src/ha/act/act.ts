@@ -85,6 +85,7 @@ export class Act {
         return jobs.cancel();
       case 'vote':
       case 'withdrawVote':
+      case 'fastForward':
       case 'follow':
       case 'endConflicts':
         return this.#asStandby(step);
@@ -135,7 +136,10 @@ export class Act {
   }
 
   async #asStandby(
-    step: Extract<Step, { do: 'vote' | 'withdrawVote' | 'follow' | 'endConflicts' }>,
+    step: Extract<
+      Step,
+      { do: 'vote' | 'withdrawVote' | 'fastForward' | 'follow' | 'endConflicts' }
+    >,
   ): Promise<void> {
     const { store, postgres, name } = this.#options;
     switch (step.do) {
@@ -143,6 +147,10 @@ export class Act {
         return castVote(this.#options, step);
       case 'withdrawVote':
         return store.deleteVote(name);
+      case 'fastForward':
+        await postgres.follow({ ...step.from, fastForward: true });
+        await postgres.resumeReplay?.();
+        return postgres.endConflicts?.('on the failover candidate');
       case 'follow':
         return this.#follow(step);
       case 'endConflicts':

@@ -1,5 +1,7 @@
 /** Casts this standby's vote for a takeover (rule S13). */
 import type { Step } from '../../core/model/model.ts';
+import { replayLag } from '../../core/model/replay-obstacle.ts';
+import type { Vote } from '../../core/model/takeover.ts';
 import { walPosition } from '../../core/model/wal-position.ts';
 import type { Store } from '../../store/store.ts';
 import { type JobStarterOptions, refuseUnless, StepRefused } from './start-job.ts';
@@ -21,15 +23,17 @@ export async function castVote(
   if (leaseId === null) throw new StepRefused('this member has no lease');
   const vote = { name, leaseId, leaderRevision, priority };
   const writing = store.writeVote({ ...vote, lsn: null }, null);
-  const disconnecting = finalLsn(postgres);
+  const disconnecting = finalPosition(postgres);
   // If one fails, the other must not run on into the next HA cycle.
   await Promise.allSettled([writing, disconnecting]);
-  const [revision, lsn] = await Promise.all([writing, disconnecting]);
-  const cast = revision !== null && (await store.writeVote({ ...vote, lsn }, revision)) !== null;
+  const [revision, end] = await Promise.all([writing, disconnecting]);
+  const cast = revision !== null && (await store.writeVote({ ...vote, ...end }, revision)) !== null;
   refuseUnless(cast, 'the vote was changed or deleted in etcd');
 }
 
-async function finalLsn(postgres: VoteOptions['postgres']): Promise<number> {
+async function finalPosition(
+  postgres: VoteOptions['postgres'],
+): Promise<Pick<Vote, 'lsn' | 'replay'>> {
   if (postgres.disconnect === undefined) throw new StepRefused('this server cannot disconnect');
   await postgres.disconnect();
   const { sql } = await postgres.observe({ searchWalEnd: false });
@@ -40,5 +44,5 @@ async function finalLsn(postgres: VoteOptions['postgres']): Promise<number> {
     throw new StepRefused('PostgreSQL is not a disconnected standby');
   if (receiveLsn === null || lsn === null)
     throw new StepRefused("the end of this standby's WAL is not known");
-  return lsn;
+  return { lsn, replay: replayLag(sql.value) };
 }

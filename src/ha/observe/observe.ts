@@ -34,6 +34,7 @@ import { isStranded } from '../../core/replica/compare-wal.ts';
 import { LOST_WAY_MS } from '../../core/replica/following.ts';
 import { memberNamed, upstreamOf } from '../../core/situation.ts';
 import { activeSync, vouched } from '../../core/sync/eligibility.ts';
+import { hasQuorumOfVotes } from '../../core/takeover/votes.ts';
 import type { Peers } from '../../peers/peers.ts';
 import { BRIEFLY_MS, type Postgres } from '../../postgres/postgres.ts';
 import type { Store } from '../../store/store.ts';
@@ -252,7 +253,8 @@ async function askUpstream(
   )
     return NOT_ASKED;
   // Waiting for its answer would delay the takeover.
-  if (frame.unreachable) return { known: false, why: `${leader.name} is unreachable` };
+  if (frame.unreachable || hasQuorumOfVotes(cluster))
+    return { known: false, why: `${leader.name} is unreachable` };
   const member = memberNamed(cluster, leader.name);
   const upstream = member === null ? null : upstreamOf(member);
   if (upstream === null)

@@ -411,6 +411,7 @@ export class Configuration {
     const more = {
       ...this.#inForce((remote && this.#standby) ?? this.#settings),
       ...(delay && { recovery_min_apply_delay: delay }),
+      ...(upstream?.fastForward && { recovery_min_apply_delay: '0' }),
     };
     if (!upstream?.host) return { primaryConninfo: null, slotName: null, more, remote };
     await this.#passwords.take(`writing ${pgpassPath}`, CHANGE_MS, async () => {

@@ -56,6 +56,7 @@ function encodeTenure({ tenure, archive }: MemberRecord, extra: unknown): Fields
     archive,
     standby_cluster: tenure.standbyCluster,
     takeover: tenure.takeover,
+    fast_forward: tenure.fastForward,
     replay: tenure.replay,
     ...(tenure.crashLoop && { crash_loop: true }),
     ...(isObject(extra) ? extra : {}),
@@ -129,6 +130,7 @@ function decodeTenure(value: unknown): TenureRecord | null {
     ...(typeof standbyCluster === 'boolean' && { standbyCluster }),
     ...(crashLoop && { crashLoop }),
     ...(value.takeover === true && { takeover: true }),
+    ...(value.fast_forward === true && { fastForward: true }),
     ...(replay && { replay }),
   };
 }

@@ -2,6 +2,7 @@
 import { isObject } from '../../base/objects.ts';
 import { parseJson } from '../../core/model/input-limits.ts';
 import type { ClusterView } from '../../core/model/model.ts';
+import { lagOf, REPLAY_OBSTACLES, type ReplayLag } from '../../core/model/replay-obstacle.ts';
 import type { RecentTakeover, Vote } from '../../core/model/takeover.ts';
 import type { KeyValue } from '../keyvalue.ts';
 import { compactJson, isPosition, isTimeline, isWhole } from './json.ts';
@@ -16,9 +17,11 @@ export function takeoverKey({ base }: Keys, timeline: number | ''): string {
   return `${base}/tenure/takeovers/${timeline}`;
 }
 
-export function encodeVote(vote: Pick<Vote, 'leaderRevision' | 'lsn' | 'priority'>): string {
-  const { leaderRevision, lsn, priority } = vote;
-  return compactJson({ leader_revision: leaderRevision, lsn, priority });
+export function encodeVote(
+  vote: Pick<Vote, 'leaderRevision' | 'lsn' | 'priority' | 'replay'>,
+): string {
+  const { leaderRevision, lsn, priority, replay } = vote;
+  return compactJson({ leader_revision: leaderRevision, lsn, priority, replay });
 }
 
 export function encodeTakeover(from: string, to: string): string {
@@ -49,11 +52,25 @@ function decodeVote(
   report: Report,
 ): Vote[] {
   const parsed = parseJson(value);
-  const { leader_revision: leaderRevision, lsn, priority } = isObject(parsed) ? parsed : {};
+  const {
+    leader_revision: leaderRevision,
+    lsn,
+    priority,
+    replay: lag,
+  } = isObject(parsed) ? parsed : {};
+  const replay = decodeLag(lag);
   if (isWhole(leaderRevision) && (lsn === null || isPosition(lsn)) && typeof priority === 'number')
-    return [{ name, leaderRevision, lsn, priority, leaseId, modRevision }];
+    return [
+      { name, leaderRevision, lsn, priority, ...(replay && { replay }), leaseId, modRevision },
+    ];
   report(value, '{"leader_revision","lsn","priority"}');
   return [];
+}
+
+/** It only orders the candidates, so an unreadable value is no reason to drop the vote. */
+function decodeLag(value: unknown): ReplayLag | undefined {
+  if (!isObject(value) || !isPosition(value.bytes)) return undefined;
+  return lagOf(value.bytes, REPLAY_OBSTACLES.find((one) => one === value.obstacle) ?? null);
 }
 
 function decodeTakeover(id: string, { value }: KeyValue, report: Report): RecentTakeover[] {
