@@ -4,6 +4,7 @@ import { describe, expect, it } from 'vitest';
 import { decide, rules } from '../../src/core/decide.ts';
 import { promotionPending } from '../../src/core/leader/pending-promotion.ts';
 import type { Decision, Observation } from '../../src/core/model/model.ts';
+import { cases as fastForwardCases } from './election/fast-forward-cases.ts';
 import * as given from './observations.ts';
 import { servers } from './servers.ts';
 import { all } from './situations.ts';
@@ -26,7 +27,9 @@ function* situations(): Generator<Observation> {
     settings: given.settings({ logicalSlots: [{ name: 'a', database: 'b', plugin: 'c' }] }),
     postgres: given.running(given.standbySql(), { copyableSlots: { names: ['a'], since: 0 } }),
   });
-  yield* [...standbyCases, ...takeoverCases].map(({ observation }) => observation);
+  yield* [...standbyCases, ...takeoverCases, ...fastForwardCases].map(
+    ({ observation }) => observation,
+  );
 }
 
 describe('every situation', () => {
