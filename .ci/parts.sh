@@ -17,7 +17,7 @@ suite() {
     sh scripts/env/unprivileged.sh vitest run --configLoader native --project integration $again || status=1
 }
 
-# The exit code of a run that kept every guarantee but was too slow (scripts/chaos/exit-code.ts).
+# The exit code of a run that failed but broke no guarantee (test/support/lab/failures.ts).
 HARMLESS=75
 
 # check NAME COMMAND...

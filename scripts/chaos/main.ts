@@ -1,7 +1,8 @@
 /**
  * npm run chaos: a cluster of three nodes and three etcd members under random faults of processes,
  * network, disks and clocks, with clients that write all the time. At the end the first base backup is
- * restored from the WAL archive and compared with the leader. Exit code 1 when a promise was broken.
+ * restored from the WAL archive and compared with the leader. Exit code 1 when a guarantee was broken,
+ * and 75 when the cluster only recovered late.
  */
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
@@ -16,6 +17,7 @@ import { checkRestore } from './restore.ts';
 import { type Played, play } from './round.ts';
 import { Scene } from './scene.ts';
 import { kindsFor, plan } from './schedule.ts';
+import { exitCode } from './verdict.ts';
 
 const HELP = `usage: npm run chaos -- [OPTIONS]
   --minutes M     stop injecting faults after this time (default 5)
@@ -97,8 +99,10 @@ async function chaos(lab: Lab, stopped: AbortSignal): Promise<number> {
     if (result.healedMs === null) break;
   }
   const violations = played.flatMap((one) => one.violations);
+  let restored = true;
   if (!stopped.aborted && played.at(-1)?.healedMs !== null) {
     await checkRestore(scene, archive).then(console.log, (error: Error) => {
+      restored = false;
       violations.push(error.message);
       showLogs(scene, { violations: [error.message], number: played.length });
     });
@@ -110,7 +114,7 @@ async function chaos(lab: Lab, stopped: AbortSignal): Promise<number> {
     `${sum('acknowledged')} writes acknowledged, ${sum('lost')} lost; longest outage ${outageMs} ms`,
   );
   console.log(`${played.length} faults, ${violations.length} violations (${mode}, seed ${seed})`);
-  return violations.length === 0 ? 0 : 1;
+  return exitCode(played, restored);
 }
 
 function tell(one: Played): void {

@@ -5,12 +5,13 @@ import {
   untilNothingIsKeptAside,
   type WalArchive,
 } from '../../test/support/lab/archive.ts';
+import { SafetyViolation } from '../../test/support/lab/failures.ts';
 import type { Scene } from './scene.ts';
 import { TABLE } from './writer.ts';
 
 const ROWS = `SELECT count(*)::int AS count, md5(string_agg(t::text, ',' ORDER BY writer, id)) FROM ${TABLE} t`;
 
-/** Stops the writers. @returns a line for the report @throws Error the rows differ, or the restore fails */
+/** Stops the writers. @returns a line for the report @throws SafetyViolation the rows differ, or the restore fails */
 export async function checkRestore(scene: Scene, archive: WalArchive): Promise<string> {
   await Promise.all(scene.writers.map((writer) => writer.stop()));
   const leader = await scene.cluster.healthy();
@@ -19,7 +20,8 @@ export async function checkRestore(scene: Scene, archive: WalArchive): Promise<s
   await untilNothingIsKeptAside(scene.cluster.nodes);
   const restored = await archive.restore(ROWS);
   if (!isDeepStrictEqual(restored, expected))
-    throw new Error(
+    throw new SafetyViolation(
+      'bad restore',
       `the restored backup does not have the acknowledged rows: ${JSON.stringify(restored)}; ${leader.name} has ${JSON.stringify(expected)}`,
     );
   return `restored the first base backup from the archive: the same ${expected[0]?.count} rows as on ${leader.name}`;

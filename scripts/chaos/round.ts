@@ -36,6 +36,7 @@ export interface Played extends Pick<Fault, 'number' | 'kind' | 'durationMs'> {
   /** Writes acknowledged by a second node within 50 ms of being unfrozen. */
   readonly excused: number;
   readonly violations: readonly string[];
+  readonly onlyLate: boolean;
 }
 
 export async function play(scene: Scene, fault: Fault): Promise<Played> {
@@ -57,7 +58,7 @@ export async function play(scene: Scene, fault: Fault): Promise<Played> {
   const load = loadPerProcessor();
   const { kind } = fault;
   const evidence = { mode: scene.mode, kind, history, present, healedMs: healed.ms, load };
-  const { loss, afterThaw, violations } = judge(evidence);
+  const { loss, afterThaw, violations, onlyLate } = judge(evidence);
   const times = history.acknowledged.filter(({ writer }) => writer === PROXY).map(({ at }) => at);
   return {
     mode: scene.mode,
@@ -76,6 +77,7 @@ export async function play(scene: Scene, fault: Fault): Promise<Played> {
     lostMs: Math.round(loss.ms),
     excused: afterThaw,
     violations: [...violations, ...(healed.why === null ? [] : [healed.why])],
+    onlyLate,
   };
 }
 

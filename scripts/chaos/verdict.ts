@@ -1,4 +1,5 @@
 /** When a round of chaos has failed. Pure. */
+import { HARMLESS_EXIT_CODE } from '../../test/support/lab/failures.ts';
 import { type Loss, lost, type Overlap, twoPrimaries, withoutLease } from './checker.ts';
 import type { History } from './history.ts';
 import { isSynchronous, MAXIMUM_LAG, type Mode, TTL } from './modes.ts';
@@ -35,11 +36,15 @@ export interface Verdict {
   /** Writes that a second node acknowledged right after a pause. */
   readonly afterThaw: number;
   readonly violations: readonly string[];
+  /** The only violation is that the cluster recovered late. */
+  readonly onlyLate: boolean;
 }
 
 export function judge({ mode, kind, history, present, healedMs, load }: Evidence): Verdict {
   const verdict = judgeWrites(mode, history, present);
-  return { ...verdict, violations: [...verdict.violations, ...healing(kind, healedMs, load)] };
+  const slow = healing(kind, healedMs, load);
+  const onlyLate = verdict.violations.length === 0 && healedMs !== null && slow.length > 0;
+  return { ...verdict, violations: [...verdict.violations, ...slow], onlyLate };
 }
 
 /** Checks for lost writes and for two primaries. */
@@ -48,10 +53,19 @@ export function judgeWrites(mode: Mode, history: History, present: Evidence['pre
   const overlaps = [...twoPrimaries(history), ...withoutLease(history)];
   const violations = [...losses(mode, loss), ...doubles(mode, overlaps)];
   const afterThaw = new Set(overlaps.filter((one) => one.afterThaw).map(({ write }) => write)).size;
-  return { loss, afterThaw, violations };
+  return { loss, afterThaw, violations, onlyLate: false };
 }
 
-/** .ci/run recognizes lost writes and two primaries by " acknowledged " in these messages. */
+/** @param restored the final restore gave the leader's rows */
+export function exitCode(
+  rounds: readonly Pick<Verdict, 'violations' | 'onlyLate'>[],
+  restored: boolean,
+): number {
+  const failed = rounds.filter(({ violations }) => violations.length > 0);
+  if (!restored || failed.some(({ onlyLate }) => !onlyLate)) return 1;
+  return failed.length === 0 ? 0 : HARMLESS_EXIT_CODE;
+}
+
 function losses(mode: Mode, { writes, bytes, ms }: Loss): readonly string[] {
   const [first] = writes;
   if (first === undefined) return [];

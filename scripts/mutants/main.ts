@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { execa } from 'execa';
 import { patch } from '../../test/mutants/patch.ts';
+import { shareOf } from '../../test/mutants/share.ts';
 import { mutants } from '../../test/mutants/tests/catalogue.ts';
 import type { Mutant } from '../../test/mutants/tests/mutant.ts';
 import { table } from '../lib/table.ts';
@@ -30,6 +31,7 @@ Removes each safeguard against a known failover bug from a copy of the source, a
   --only ID   run only the mutants with this id, such as D3 (repeatable)
   --unit      run only mutants whose tests need no servers
   --real      run only mutants whose tests need real servers
+  --share K/N run only every Nth mutant, starting with the Kth
   --help      show this help`;
 
 function fail(message: string): never {
@@ -44,9 +46,18 @@ function parseOptions() {
         only: { type: 'string', multiple: true, default: [] },
         unit: { type: 'boolean', default: false },
         real: { type: 'boolean', default: false },
+        share: { type: 'string' },
         help: { type: 'boolean', default: false },
       },
     }).values;
+  } catch (error) {
+    return fail((error as Error).message);
+  }
+}
+
+function chosenShare(share: string | undefined): readonly Mutant[] {
+  try {
+    return shareOf(mutants, share);
   } catch (error) {
     return fail((error as Error).message);
   }
@@ -98,12 +109,12 @@ async function verdict(copy: string, mutant: Mutant): Promise<string> {
 }
 
 async function main(): Promise<number> {
-  const { only, unit, real, help } = parseOptions();
+  const { only, unit, real, share, help } = parseOptions();
   if (help) {
     console.log(USAGE);
     return 0;
   }
-  const chosen = mutants.filter(
+  const chosen = chosenShare(share).filter(
     (mutant) =>
       (only.length === 0 || only.includes(mutant.id)) &&
       !(unit && mutant.real) &&
@@ -112,11 +123,11 @@ async function main(): Promise<number> {
   if (chosen.length === 0) fail('no mutant matches these options');
   const copy = await copyTree();
   const rows: string[][] = [['bug', 'rule', 'test', 'result']];
-  let wrong = 0;
+  const failed: string[] = [];
   try {
     for (const mutant of chosen) {
       const result = await verdict(copy, mutant);
-      if (result !== 'detected') wrong += 1;
+      if (result !== 'detected') failed.push(mutant.id);
       rows.push([mutant.id, mutant.rule, mutant.test, result]);
       process.stdout.write(`${mutant.id} ${result}\n`);
     }
@@ -124,7 +135,8 @@ async function main(): Promise<number> {
     await rm(copy, { recursive: true, force: true });
   }
   process.stdout.write(`\n${table(rows).join('\n')}\n`);
-  return wrong === 0 ? 0 : 1;
+  if (failed.length > 0) process.stdout.write(`\nfailed: ${failed.join(', ')}\n`);
+  return failed.length === 0 ? 0 : 1;
 }
 
 process.exitCode = await main();

@@ -1,11 +1,12 @@
 /**
  * npm run takeovers: provokes takeovers on the cluster of `npm run chaos`, with writers on HAProxy and
- * on every node. Exit code 1 if an acknowledged commit is lost, two primaries acknowledge writes, a
- * fault repeatedly causes no takeover, or the WAL archive cannot be restored at the end.
+ * on every node. Exit code 1 if an acknowledged commit is lost, two primaries acknowledge writes, the
+ * cluster does not recover, or the WAL archive cannot be restored; 75 if a fault repeatedly causes no takeover.
  */
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { WalArchive } from '../../test/support/lab/archive.ts';
+import { HARMLESS_EXIT_CODE } from '../../test/support/lab/failures.ts';
 import type { Lab } from '../../test/support/lab/index.ts';
 import { hasNamespaces, Network } from '../../test/support/lab/network.ts';
 import { runScript } from '../../test/support/lab/script.ts';
@@ -27,6 +28,9 @@ const HELP = `usage: npm run takeovers -- [OPTIONS]
 const SETTINGS = { ttl: 30, loop_wait: 10, retry_timeout: 10, ...QUORUM_WITH_TAKEOVER };
 /** A leader that still reaches etcd may change /sync first, which rightly prevents a takeover. */
 const ATTEMPTS = 3;
+
+/** The cluster recovered from each attempt with every write, but without a takeover. */
+class NoTakeover extends Error {}
 
 function parseOptions(): { count: number; out?: string; logs?: string } {
   try {
@@ -75,7 +79,7 @@ async function campaign(lab: Lab, stopped: AbortSignal): Promise<number> {
     if (stopped.aborted) return 1;
     console.error(`VIOLATION: ${(error as Error).message}`);
     showDaemonLogs(scene.cluster, logs && join(logs, 'takeovers'));
-    return 1;
+    return error instanceof NoTakeover ? HARMLESS_EXIT_CODE : 1;
   } finally {
     console.log(totals().join('\n'));
   }
@@ -111,7 +115,7 @@ async function provoke(
     if (round.violations.length > 0) throw new Error(round.violations.join('; '));
     if (round.takeoverMs !== null) return;
   }
-  throw new Error(`no takeover in ${ATTEMPTS} attempts: ${mode}, primary ${fault.title}`);
+  throw new NoTakeover(`no takeover in ${ATTEMPTS} attempts: ${mode}, primary ${fault.title}`);
 }
 
 function totals(): string[] {

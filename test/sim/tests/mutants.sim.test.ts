@@ -1,6 +1,6 @@
 /**
- * A simulator that does not notice a broken agent proves nothing: every variant has to be caught. Here those
- * that are caught soon, and whichever of the others TENURE_SIM_VARIANTS names (a list with commas).
+ * The simulator must notice each deliberate bug. This runs those that are caught soon, or the share of them in
+ * TENURE_MUTANT_SHARE, and the ones that TENURE_SIM_VARIANTS lists with commas.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import { execa } from 'execa';
 import { afterAll, describe, expect, it } from 'vitest';
 import { ROOT } from '../../mutants/patch.ts';
+import { shareOf } from '../../mutants/share.ts';
 import { catalogue } from '../../mutants/simulator/catalogue.ts';
 
 /** Every process loads the same hundreds of files but one or two: only the first ones compile them. */
@@ -15,9 +16,13 @@ const compiled = mkdtempSync(join(tmpdir(), 'tenure-compiled-'));
 afterAll(() => rmSync(compiled, { recursive: true, force: true }));
 
 const named = (process.env.TENURE_SIM_VARIANTS ?? '').split(',');
+const quick = shareOf(
+  catalogue.filter(({ slow }) => !slow),
+  process.env.TENURE_MUTANT_SHARE,
+);
 
 describe.concurrent('broken agents', { timeout: 600_000 }, () => {
-  it.each(catalogue.filter(({ name, slow }) => !slow || named.includes(name)))(
+  it.each(catalogue.filter((one) => quick.includes(one) || named.includes(one.name)))(
     '$name is noticed within $within schedules: $what',
     async ({ name }) => {
       const { exitCode, stdout, stderr } = await execa(

@@ -36,6 +36,9 @@ export class FixtureFailure extends Error {
   override readonly name = 'FixtureFailure';
 }
 
+/** A fault run exits with this (EX_TEMPFAIL) if it failed but broke no guarantee. CI retries no other code. */
+export const HARMLESS_EXIT_CODE = 75;
+
 /** Waits for the first start of a third-party server. */
 export async function fixture<T>(started: Promise<T>): Promise<T> {
   try {

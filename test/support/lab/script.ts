@@ -1,4 +1,5 @@
 /** A script around a lab: signals end it cleanly, whatever it is doing. */
+import { FixtureFailure, HARMLESS_EXIT_CODE } from './failures.ts';
 import { Lab } from './lab.ts';
 
 const SIGNALS = { SIGINT: 2, SIGTERM: 15, SIGHUP: 1 } as const;
@@ -32,6 +33,7 @@ export async function runScript(
     }
   } catch (error) {
     console.error(error instanceof Error ? error.message : error);
+    if (error instanceof FixtureFailure) code = HARMLESS_EXIT_CODE;
   }
   process.exit(code);
 }

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import type { Acknowledgement } from '../../../scripts/chaos/history.ts';
 import { MODES, type Mode } from '../../../scripts/chaos/modes.ts';
-import { type Evidence, healsWithinMs, judge } from '../../../scripts/chaos/verdict.ts';
+import { type Evidence, exitCode, healsWithinMs, judge } from '../../../scripts/chaos/verdict.ts';
 import { history, write } from './histories.ts';
 
 const evidence = (mode: Mode, changes: Partial<Evidence> = {}): Evidence => ({
@@ -86,5 +86,22 @@ describe('a round has failed', () => {
 
   it('gives the ttl of 5 s twice and ten seconds more', () => {
     expect(healsWithinMs('daemon killed', 1)).toBe(20_000);
+  });
+});
+
+describe('the exit code of a run', () => {
+  const late = { healedMs: 500_000 };
+  const lost = { present: () => false };
+
+  it.each<[string, number, readonly Partial<Evidence>[], boolean]>([
+    ['no violation', 0, [{}], true],
+    ['a late recovery', 75, [{}, late], true],
+    ['no recovery', 1, [{ healedMs: null }], true],
+    ['a lost write in a late round', 1, [{ ...late, ...lost }], true],
+    ['a lost write after a late round', 1, [late, lost], true],
+    ['a bad restore after a late round', 1, [late], false],
+  ])('%s: %i', (_name, code, rounds, restored) => {
+    const verdicts = rounds.map((changes) => judge(evidence('quorum', changes)));
+    expect(exitCode(verdicts, restored)).toBe(code);
   });
 });
