@@ -91,7 +91,7 @@ describe('a round has failed', () => {
 
 describe('the exit code of a run', () => {
   const late = { healedMs: 500_000 };
-  const lost = { present: () => false };
+  const lost = losing(10);
 
   it.each<[string, number, readonly Partial<Evidence>[], boolean]>([
     ['no violation', 0, [{}], true],
