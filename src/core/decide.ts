@@ -32,7 +32,7 @@ import { followWithoutEtcd, standbyLeading } from './standby-cluster/leader.ts';
 import { unknownConfig, withPendingSync } from './standby-cluster/promotion.ts';
 import { catchUp } from './standby-cluster/rejoin.ts';
 import { opening } from './sync/client-gate.ts';
-import { synchronizing, whileServing } from './sync/synchronous.ts';
+import { synchronizing, whileServing, withAwaited } from './sync/synchronous.ts';
 import { stopDeposed } from './takeover/deposed.ts';
 import { firstStandbyMs, takingOver } from './takeover/rules.ts';
 
@@ -78,7 +78,9 @@ export function decide(seen: Observation): Decision {
     const decided = rule.when(view);
     if (decided === null) continue;
     // A primary that is not demoted yet keeps its synchronous standbys, although the mode counts as off.
-    const served = inStandbyCluster(view) ? decided : whileServing(decided, view);
+    const served = inStandbyCluster(view)
+      ? decided
+      : withAwaited(whileServing(decided, view), view);
     return inTime(withAbandonedSenders(served, view), view);
   }
   return decision(seen, 'none', 'no rule applies to this situation; nothing is changed', [], 1000);

@@ -140,6 +140,10 @@ export const RULES_BY_SUBJECT: Readonly<Record<string, Readonly<Record<string, E
   },
   Replica: {
     'follow.steady': 'The standby follows the leader or its `replicatefrom` member.',
+    'follow.disk-full':
+      'The standby cannot stream because its WAL disk is full. It tries once a minute, and as soon as there is space.',
+    'follow.replaying':
+      'The standby cannot connect until it has replayed its local WAL. If commits wait for it, queries that block replay are terminated after a second.',
     'follow.not-streaming': 'The standby should be streaming and is not.',
     'follow.demote': {
       text: 'A server that is or may be a primary is stopped because another member holds the leader key.',

@@ -14,7 +14,7 @@ import { isWait } from '../core/log-level.ts';
 import type { UnplannedStop } from '../core/model/memory.ts';
 import type { Decision, Observation, Step } from '../core/model/model.ts';
 import { promotionMarginMs } from '../core/model/timing.ts';
-import { syncNameWarnings } from '../core/sync/synchronous.ts';
+import { syncNameWarnings } from '../core/sync/standbys.ts';
 
 /** An ordinary election is over sooner, and so is an ordinary restart or switchover. */
 const LEADERLESS_MS = 5000;

@@ -86,6 +86,7 @@ export interface LoopOptions {
   /** Called with the settings that this cycle's decision will use. */
   readonly beforeDecision?: (seen: Seen, settings: Settings) => void;
   readonly unreachable?: () => Observation['unreachable'];
+  readonly unreachableStandbys?: () => Observation['unreachableStandbys'];
   readonly observer?: LoopObserver | undefined;
   readonly log: Log;
 }
@@ -227,6 +228,7 @@ export class Loop {
       ...seen,
       name,
       ttlMs: settings.ttlMs,
+      standbyTimeoutMs: settings.standbyTimeoutMs,
       paused: settings.paused,
       remoteServers: remoteServersOf(settings),
       lease: lease.facts(),
@@ -255,6 +257,7 @@ export class Loop {
       promise: this.#options.failsafe.standing,
       cascadePositions: this.#options.failsafe.cascadePositions,
       unreachable: this.#options.unreachable?.(),
+      unreachableStandbys: this.#options.unreachableStandbys?.(),
       stopping: this.#stopping,
       watchdogFailure: this.#options.fence.watchdog.failure,
       memory: this.#memory,

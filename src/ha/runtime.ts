@@ -412,6 +412,7 @@ export class Runtime {
         this.#reviewTakeover(seen, settings);
       },
       unreachable: () => this.#watches.unreachable,
+      unreachableStandbys: () => this.#watches.standbys.unreachable,
       onSeen: (seen) => this.#onSeen(seen),
       log: say,
     });

@@ -34,7 +34,9 @@ import { pendingReasons, scheduledFields } from '../core/model/published.ts';
 import { replayObstacle } from '../core/model/replay-obstacle.ts';
 import { replicationState } from '../core/model/replication-state.ts';
 import type { Settings } from '../core/model/settings.ts';
+import type { StreamObstacle } from '../core/model/stream-obstacle.ts';
 import type { Unreachable } from '../core/model/takeover.ts';
+import { streamObstacle } from '../core/replica/obstacles.ts';
 import { wasDeposed } from '../core/takeover/deposed.ts';
 import { knownElections } from '../core/timeline/timeline-owner.ts';
 import type { DecisionSummary, JobProgress } from '../protocol/cluster-status.ts';
@@ -55,6 +57,8 @@ export interface Snapshot {
   readonly postgres: PostgresFacts | null;
   /** What PostgreSQL said last, while it is late with one answer; for health checks alone. Null: it is not. */
   readonly lastHeard: PostgresFacts | null;
+  /** Why this standby will not stream soon. */
+  readonly streamObstacle?: StreamObstacle | null;
   readonly state: MemberState;
   readonly role: MemberRole;
   readonly paused: boolean;
@@ -146,6 +150,7 @@ export class Status implements StatusSource {
   #storeLastSeen: number | null = null;
   #postgres: PostgresFacts | null = null;
   #decision: Pick<Decision, 'rule' | 'why'> | null = null;
+  #awaited: Decision['awaited'];
   #memory: Memory | null = null;
   #elections: readonly number[] = [];
   #nextTickDue: number;
@@ -270,7 +275,8 @@ export class Status implements StatusSource {
     return this.#seenSince;
   }
 
-  decided(decision: Pick<Decision, 'rule' | 'why'>, nextTickDue: number): void {
+  decided(decision: Pick<Decision, 'rule' | 'why' | 'awaited'>, nextTickDue: number): void {
+    this.#awaited = decision.awaited;
     this.#decision = { rule: decision.rule, why: decision.why };
     this.#nextTickDue = nextTickDue;
     this.changed();
@@ -319,6 +325,7 @@ export class Status implements StatusSource {
     const now = this.#clock.now();
     const sql = postgres?.sql.known === true ? postgres.sql.value : null;
     const member = this.#member(postgres);
+    const memory = this.#memory;
     return {
       now,
       scope: this.#identity.scope,
@@ -329,6 +336,7 @@ export class Status implements StatusSource {
       storeLastSeen: this.#storeLastSeen,
       postgres,
       lastHeard: lateAnswer(this.#lastHeard, now, this.#job()),
+      streamObstacle: postgres && memory && streamObstacle({ postgres, memory, now }),
       state: memberState(member),
       role: memberRole(member),
       paused: this.#settings.paused,
@@ -416,6 +424,8 @@ export class Status implements StatusSource {
       ...(now.settings.takeover && { takeover: true }),
       fastForward: true,
       ...(replay && { replay }),
+      ...(now.streamObstacle && { streamObstacle: now.streamObstacle }),
+      ...(this.#awaited && { awaited: this.#awaited }),
       incarnation: now.postgres?.incarnation ?? null,
       ...(this.#memory !== null && hadCrashLoop(this.#memory, now.now) && { crashLoop: true }),
     };

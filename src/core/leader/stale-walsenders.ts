@@ -18,6 +18,8 @@ const ROUTINE: readonly string[] = [
   'lead.door',
   'follow.steady',
   'follow.not-streaming',
+  'follow.replaying',
+  'follow.disk-full',
   'paused.keep',
   'paused.follow',
 ];

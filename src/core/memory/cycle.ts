@@ -15,6 +15,7 @@ export interface Look {
   readonly name: string;
   /** Time that the lease is granted for; not there: as by default. */
   readonly ttlMs?: number;
+  readonly standbyTimeoutMs?: number | undefined;
   /** Nobody takes a free leader key meanwhile; not there: the cluster is not paused. */
   readonly paused?: boolean;
   /** The configured servers of the remote cluster; absent: this is no standby cluster. */

@@ -17,6 +17,7 @@ import { NO_STREAMING, rememberStreaming } from '../sync/streaming.ts';
 import { isRewound } from '../timeline/manual-promotion.ts';
 import { isRemade, rememberClaim, rememberOwner } from '../timeline/timeline-owner.ts';
 import type { Look } from './cycle.ts';
+import { rememberDetached } from './detached.ts';
 import { rememberElection } from './election.ts';
 import { NO_MEMBERS, rememberMembers } from './former-members.ts';
 import {
@@ -129,16 +130,13 @@ export function remember(before: Memory, look: Look): Memory {
     primaryDownSince: primaryDownSince(before, look),
     lastRole: sql === null ? before.lastRole : sql.inRecovery ? 'replica' : 'primary',
     failures: failures(known, look, streaming || sql?.inRecovery === false),
-    notStreamingSince:
-      sql?.inRecovery === true &&
-      !(streaming && (before.streamed || before.notStreamingSince === null))
-        ? (before.notStreamingSince ?? now)
-        : null,
+    notStreamingSince: sql?.inRecovery ? notStreamingSince(before, now, streaming) : null,
     standbyCluster: rememberRemote(before.standbyCluster, look),
     streamed: streaming,
     receiving: receiving(before, now, sql),
     received: rememberReceived(before.received, now, sql),
     replay,
+    detached: rememberDetached(before.detached, look),
     stranded: stranded(before, look, replay),
     ...serverFailures(before, look),
     streamAttempts: before.streamAttempts ?? null,
@@ -158,6 +156,12 @@ export function remember(before: Memory, look: Look): Memory {
     silence: rememberSilence(before.silence, now, postgres, look.job?.outcome === null),
     diskSilence: rememberDisk(before.diskSilence, now, postgres),
   };
+}
+
+/** It takes two cycles with a stream to end this: one may fall into a connection that fails at once. */
+function notStreamingSince(before: Memory, now: number, streaming: boolean): number | null {
+  const { streamed, notStreamingSince: since } = before;
+  return streaming && (streamed || since === null) ? null : (since ?? now);
 }
 
 function stillParted(before: Memory['parted'], look: Look): Memory['parted'] {

@@ -27,15 +27,18 @@ export function rememberReplay(
   return before?.lsn === replayLsn ? before : { lsn: replayLsn, movedAt: now };
 }
 
-/** Whether it waits for nobody, as far as can be told: there is more here, and it will come to that by itself. */
-export function hasMoreToReplay(
-  replay: Replay | null,
-  now: number,
-  { replayPaused, receiveLsn, replayLsn, applyDelayMs = 0 }: SqlFacts,
-): boolean {
-  if (replayPaused) return true;
+/** Bytes that were received and not yet replayed; 0 if they may be no more than an incomplete record. */
+export function replayBacklog({ receiveLsn, replayLsn }: SqlFacts): number {
   const left = (receiveLsn ?? 0) - (replayLsn ?? 0);
-  if (left >= RECORD) return true;
+  return left >= RECORD ? left : 0;
+}
+
+/** Whether the standby has local WAL left to replay, and therefore does not try to connect. */
+export function hasMoreToReplay(replay: Replay | null, now: number, sql: SqlFacts): boolean {
+  if (sql.replayPaused || sql.replayBlocked || replayBacklog(sql) > 0) return true;
+  const { receiveLsn, replayLsn, applyDelayMs = 0 } = sql;
+  // After a restart, the end of the local WAL is unknown until a walreceiver has run.
+  const mayHaveMore = receiveLsn === null || receiveLsn > (replayLsn ?? 0);
   // Each commit waits for its own time, and no longer than that.
-  return left > 0 && replay !== null && now - replay.movedAt < applyDelayMs;
+  return mayHaveMore && replay !== null && now - replay.movedAt < applyDelayMs;
 }

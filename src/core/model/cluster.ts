@@ -3,6 +3,7 @@ import type { ArchiveReport } from './archive.ts';
 import type { HistoryEntry } from './history.ts';
 import type { ReplayObstacle } from './replay-obstacle.ts';
 import type { Tags } from './settings.ts';
+import type { StreamObstacle } from './stream-obstacle.ts';
 import type { RecentTakeover, Vote } from './takeover.ts';
 
 /** State words of member keys and REST answers, exactly as contract section 4 has them. */
@@ -80,6 +81,10 @@ export interface TenureRecord {
   readonly fastForward?: true;
   /** Absent: replay runs freely, or its version does not report this. */
   readonly replay?: ReplayObstacle;
+  /** Why this standby will not stream soon. Absent: it may, or its version does not report this. */
+  readonly streamObstacle?: StreamObstacle;
+  /** Of the leader: the missing standbys that its commits wait for. */
+  readonly awaited?: readonly string[];
 }
 
 export interface Member extends MemberRecord {

@@ -1,5 +1,6 @@
 /** What one HA cycle passes to the next, by subject. Only core/memory produces a Memory. */
 import type { StoreMemory } from '../dcs-reset/detection.ts';
+import type { Detached } from '../memory/detached.ts';
 import type { LeaderAnswers } from '../memory/leader-answers.ts';
 import type { Received } from '../memory/received.ts';
 import type { Replay } from '../memory/replay.ts';
@@ -142,6 +143,7 @@ interface StandbyMemory {
   readonly streamed: boolean;
   /** How far this standby has replayed, and when that last moved; null: it is none. */
   readonly replay: Replay | null;
+  readonly detached?: Detached | undefined;
   readonly received?: Received | undefined;
   /** A standby that is behind its leader and gets nothing: where it stands, and since when. */
   readonly stranded: { readonly lsn: number; readonly since: number } | null;

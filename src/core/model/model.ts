@@ -27,7 +27,7 @@ import type { ReplayLag } from './replay-obstacle.ts';
 import type { LocalRequest, RequestAnswer, ScheduledRestart } from './requests.ts';
 import type { PostgresFacts, UpstreamFacts } from './server.ts';
 import type { Settings, Tags } from './settings.ts';
-import type { Takeover, Unreachable } from './takeover.ts';
+import type { Silent, Takeover, Unreachable } from './takeover.ts';
 
 export type * from './cluster.ts';
 export type * from './known.ts';
@@ -177,6 +177,8 @@ export interface Observation {
   readonly cascadePositions?: Readonly<Record<string, number>> | undefined;
   /** Only with `tenure.takeover_after`. */
   readonly unreachable?: Unreachable | undefined;
+  /** On the leader, by name: standbys of which neither the daemon nor PostgreSQL answers. */
+  readonly unreachableStandbys?: Readonly<Record<string, Silent>> | undefined;
   /** The agent has been told to stop. */
   readonly stopping: boolean;
   /** `watchdog.mode` is required and the watchdog cannot be used, and why; null: nothing bars this member. */
@@ -324,4 +326,6 @@ export interface Decision {
   readonly wakeInMs: number;
   /** Log level, for a rule whose outcomes differ in severity; absent: see log-level.ts. */
   readonly level?: 'info' | 'warning' | 'error';
+  /** The missing standbys that this leader's commits wait for; published in its member key. */
+  readonly awaited?: readonly string[] | undefined;
 }

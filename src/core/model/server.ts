@@ -168,6 +168,8 @@ export interface PostgresFacts {
   readonly doorShut?: true;
   /** Replay is paused for settings that are lower than on the primary: the least of each that it needs to go on. */
   readonly replayNeeds?: Readonly<Record<string, number>>;
+  /** A standby whose WAL disk has no room for another segment. */
+  readonly walDiskFull?: true;
   /** Work that a former agent began and did not finish; from our state directory (rule S7). */
   readonly interrupted: InterruptedWork | null;
   /** Identity of the data directory's life, from our state directory (rule S5). */

@@ -40,6 +40,9 @@ export interface Takeover {
   readonly recordMs: number;
 }
 
+/** When a member that no longer answers its probes last did, and when that was established. */
+export type Silent = Pick<Unreachable, 'heardAt' | 'detectedAt'>;
+
 /** This standby reaches neither the leader's daemon nor its PostgreSQL. */
 export interface Unreachable {
   readonly leaderRevision: number;

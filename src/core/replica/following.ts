@@ -23,6 +23,7 @@ import { whyNoVote } from '../takeover/rules.ts';
 import { cloneJob, cloneSource, pauseAfterFailure } from './bootstrap.ts';
 import { followTarget, followUpstream } from './cascading.ts';
 import { compare, isStranded, lacksWal } from './compare-wal.ts';
+import { whileDiskFull, whileReplaying } from './obstacles.ts';
 import { standing, whyNotStreaming } from './standby-state.ts';
 
 const SOON_MS = 250;
@@ -42,6 +43,8 @@ export const following: readonly Rule[] = [
   { id: 'follow.lost-way', when: lostWay },
   { id: 'follow.wal-gone', when: walGone },
   { id: 'takeover.unavailable', when: awaitLease },
+  { id: 'follow.disk-full', when: diskFull },
+  { id: 'follow.replaying', when: replaying },
   { id: 'follow.not-streaming', when: cannotStream },
   { id: 'follow.steady', when: steady },
   { id: 'follow.wait-for-server', when: waitForServer },
@@ -256,6 +259,11 @@ function divergedWhileRunning(s: Situation): Decision | null {
       `standby at ${formatLsn(lsn)} cannot follow ${otherLeader.name}: ${verdict.why}`,
     );
   }
+  // A restart would resume replay, and with it whatever the operator paused it for.
+  if (sql.replayPaused) {
+    const why = `not stopping the standby to ${verdict.how} it while WAL replay is paused: ${verdict.why}`;
+    return decision(seen, 'follow.diverged', why, [], 1000);
+  }
   return decision(
     seen,
     'follow.diverged',
@@ -339,6 +347,16 @@ function awaitLease(s: Situation): Decision | null {
   if (why === null) return null;
   const decided = steady(s);
   return decided && { ...decided, rule: 'takeover.unavailable', why };
+}
+
+function diskFull(s: Situation): Decision | null {
+  const decided = s.seen.postgres.walDiskFull ? steady(s) : null;
+  return decided && whileDiskFull(s, decided);
+}
+
+function replaying(s: Situation): Decision | null {
+  const decided = s.seen.memory.detached === undefined ? null : steady(s);
+  return decided && s.sql && whileReplaying(s, s.sql, decided);
 }
 
 function cannotStream(s: Situation): Decision | null {

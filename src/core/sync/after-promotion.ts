@@ -15,7 +15,7 @@ import {
   sameNames,
   union,
 } from './quorum.ts';
-import { mayConfirm, remoteStandbys } from './synchronous.ts';
+import { mayConfirm, remoteStandbys } from './standbys.ts';
 import { requireOneOf } from './zones.ts';
 
 /**
@@ -82,7 +82,7 @@ function isFormer(sync: SyncKey, { cluster, sql, seen: { name } }: Situation): b
  * may are required from the first commit on, so that the first of them can at once (F4).
  */
 function firstRequirement(s: Situation, promised: Promised): Requirement {
-  if (s.seen.settings.synchronousMode === 'quorum') return requirementOf(promised);
+  if (promised.quorum > 0) return requirementOf(promised);
   const others = s.cluster.members.filter(
     (member) => mayConfirm(s, member) && member.state === 'running',
   );

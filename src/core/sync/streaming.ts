@@ -12,11 +12,20 @@ import { NO_WAITS, rememberWaits, type WaitMemory } from './unconfirmed-commits.
 
 export interface StandbyProgress {
   readonly flushLsn: number;
-  /** When `flushLsn` last moved, or had nowhere to move to. */
+  /** When `flushLsn` last moved, or when the standby was first seen behind the primary. */
   readonly movedAt: number;
-  /** When it was last seen streaming; of one that is gone, when that was first seen. */
+  readonly caughtUp?: true;
+  /** When the standby could last confirm commits. The wait for it counts from then. */
   readonly streamingAt: number;
   readonly gone?: true;
+  /** It reconnected `at`, too recently to be waited for anew; `lostAt` was its `streamingAt` before. */
+  readonly returned?: { readonly at: number; readonly lostAt: number };
+  /** Time of its last reply, by its own clock. */
+  readonly repliedAt?: string;
+  /** That reply arrived later than this, by the leader's clock. */
+  readonly repliedAfter?: number;
+  /** It has not yet replayed up to `lsn`, which another standby had replayed `at`. */
+  readonly replayBehind?: { readonly lsn: number; readonly at: number };
 }
 
 export interface NamesInForce {
@@ -92,6 +101,16 @@ export function isStalled(memory: StreamingMemory, name: string, now: number): b
   return now - waitingSince >= STALL_MS && now - progress.movedAt >= STALL_MS;
 }
 
+const REPLAY_LATE_MS = 3000;
+
+/** The standby's replay is seconds behind that of another standby, so its promotion would take longer. */
+export function replaysLate({ standbys }: StreamingMemory, name: string, now: number): boolean {
+  return now - (standbys[nameKey(name)]?.replayBehind?.at ?? now) >= REPLAY_LATE_MS;
+}
+
+/** A connection that ends sooner does not renew the wait: a standby that keeps failing would hold commits for ever. */
+const STABLE_MS = 2000;
+
 /** Commits after a promotion come before the checkpoint, and before `/history`, for so long, ms. */
 const COMMITS_FIRST_MS = 1000;
 
@@ -113,15 +132,20 @@ export function commitsComeFirst(
 const STOOD_STILL_MS = 5000;
 
 /**
- * This daemon, or its machine, stood still: who was away then may have been there in between, and who confirmed nothing
- * had nothing to confirm. That time is held against no standby (simulator, pa1-4463).
+ * The part of a gap between two HA cycles that is not held against standbys. If this machine was frozen, they had
+ * nothing to confirm. Part of a shorter gap still counts, so that the wait also ends when every cycle is slow.
  */
-function sinceThen(before: StreamingMemory, now: number, ttlMs: number): StreamingMemory {
-  const still = now - (before.lookedAt ?? now);
-  if (still < Math.max(ttlMs / 2, STOOD_STILL_MS)) return before;
+function unobservedMs(gapMs: number, { ttlMs = 30_000, standbyTimeoutMs }: StreamingLook): number {
+  if (gapMs >= Math.max(ttlMs / 2, STOOD_STILL_MS)) return gapMs;
+  return standbyTimeoutMs === undefined ? 0 : Math.max(0, gapMs - standbyTimeoutMs / 2);
+}
+
+function withoutGap(before: StreamingMemory, now: number, look: StreamingLook): StreamingMemory {
+  const still = unobservedMs(now - (before.lookedAt ?? now), look);
+  if (still === 0) return before;
   const standbys = Object.entries(before.standbys).map(([name, progress]) => {
     const { movedAt, streamingAt } = progress;
-    // Seen at that last look, it may be gone since: that is for the next one to find.
+    // A standby that streamed in the last cycle counts as streaming until this one finds otherwise.
     const at = streamingAt === before.lookedAt ? now : streamingAt + still;
     return [name, { ...progress, movedAt: movedAt + still, streamingAt: at }];
   });
@@ -137,6 +161,7 @@ interface StreamingLook {
   readonly name: string;
   /** Time that the lease is granted for; not there: as by default. */
   readonly ttlMs?: number;
+  readonly standbyTimeoutMs?: number | undefined;
   /** When all had answered; not there: at once. */
   readonly now?: number;
   /** Members by name, also those whose keys are away for a moment. */
@@ -149,12 +174,13 @@ export function rememberStreaming(
   now: number,
   postgres: Pick<PostgresFacts, 'sql' | 'postmaster'>,
   cluster: Known<ClusterView>,
-  { name, ttlMs = 30_000, now: answeredAt = now, members: known = {} }: StreamingLook,
+  look: StreamingLook,
 ): StreamingMemory {
+  const { name, now: answeredAt = now, members: known = {} } = look;
   if (postgres.postmaster.kind === 'none') return NO_STREAMING;
   // No answer says nothing about the standbys (S4).
   if (!postgres.sql.known) return earlier;
-  const before = sinceThen(earlier, now, ttlMs);
+  const before = withoutGap(earlier, now, look);
   const sql = postgres.sql.value;
   const inForce = stillInForce(before.inForce, sql);
   if (sql.inRecovery) return inForce?.lsn === null ? { ...NO_STREAMING, inForce } : NO_STREAMING;
@@ -162,13 +188,8 @@ export function rememberStreaming(
   const members = present && [...present, ...Object.keys(known)].map(nameKey);
   const kept = Object.entries(before.standbys)
     .filter(([name]) => members?.includes(name) !== false)
-    // It may have gone a moment ago: a slow store lets seconds pass from look to look (simulator, wc2-103), and this
-    // daemon may have stood still in the middle of this one (a-1-1-805).
-    .map(([name, progress]): [string, StandbyProgress] =>
-      progress.gone !== true && progress.streamingAt === before.lookedAt
-        ? [name, { ...progress, streamingAt: answeredAt, gone: true }]
-        : [name, progress],
-    );
+    .map(([name, progress]) => [name, asGone(progress, before, answeredAt)]);
+  const streaming = progressOf({ ...before, lookedAt: earlier.lookedAt ?? now }, now, sql, members);
   return {
     lookedAt: now,
     primarySince: before.primarySince ?? now,
@@ -176,7 +197,7 @@ export function rememberStreaming(
     syncUnsettled: before.syncUnsettled,
     waitingSince: sql.commitsWait ? (before.waitingSince ?? now) : null,
     recovered: recovered(before.recovered, sql),
-    standbys: { ...Object.fromEntries(kept), ...progressOf(before, now, sql, members) },
+    standbys: { ...Object.fromEntries(kept), ...streaming },
     waits: rememberWaits(waitsOf(before, sql), sql, ownUnconfirmed(name, sql, cluster)),
   };
 }
@@ -216,27 +237,69 @@ function ownUnconfirmed(
   return published?.leader === name && published.timeline === timeline ? published : null;
 }
 
+/** A standby that streamed in the last cycle may have done so until PostgreSQL answered in this one. */
+function asGone(
+  progress: StandbyProgress,
+  { lookedAt }: StreamingMemory,
+  answeredAt: number,
+): StandbyProgress {
+  if (progress.gone) return progress;
+  const { returned, ...rest } = progress;
+  if (progress.streamingAt !== lookedAt) return { ...rest, gone: true };
+  const brief = returned !== undefined && answeredAt - returned.at < STABLE_MS;
+  return { ...rest, streamingAt: brief ? returned.lostAt : answeredAt, gone: true };
+}
+
 function progressOf(
   before: StreamingMemory,
   now: number,
   sql: SqlFacts,
   members: readonly string[] | null,
 ): Record<string, StandbyProgress> {
+  const senders = sql.walSenders.filter(
+    ({ state, applicationName }) =>
+      state === 'streaming' && members?.includes(nameKey(applicationName)) !== false,
+  );
+  const bestReplayLsn = Math.max(0, ...senders.map(({ replayLsn }) => replayLsn ?? 0));
   const found: Record<string, StandbyProgress> = {};
-  for (const sender of sql.walSenders) {
-    const name = nameKey(sender.applicationName);
-    const { flushLsn } = sender;
-    if (sender.state !== 'streaming' || flushLsn === null) continue;
-    if (members !== null && !members.includes(name)) continue;
+  for (const { applicationName, flushLsn, replayLsn, repliedAt } of senders) {
+    if (flushLsn === null) continue;
+    const name = nameKey(applicationName);
     const last = before.standbys[name];
-    const moved = flushLsn !== last?.flushLsn || flushLsn >= (sql.currentLsn ?? 0);
-    const movedAt = moved ? now : last.movedAt;
-    const stalled = isStalled(
-      { ...before, standbys: { [name]: { flushLsn, movedAt, streamingAt: now } } },
-      name,
-      now,
-    );
-    found[name] = { flushLsn, movedAt, streamingAt: stalled ? (last?.streamingAt ?? now) : now };
+    const caughtUp = flushLsn >= (sql.currentLsn ?? 0);
+    const moved = flushLsn !== last?.flushLsn || caughtUp || last.caughtUp;
+    const flushing = { flushLsn, movedAt: moved ? now : last.movedAt, streamingAt: now };
+    const stalled = isStalled({ ...before, standbys: { [name]: flushing } }, name, now);
+    const replied = repliedAt !== last?.repliedAt || flushLsn !== last?.flushLsn;
+    const repliedAfter = replied ? before.lookedAt : last?.repliedAfter;
+    found[name] = {
+      ...flushing,
+      ...(stalled && { streamingAt: Math.min(last?.streamingAt ?? now, flushing.movedAt) }),
+      ...(caughtUp && { caughtUp }),
+      ...(repliedAt !== undefined && { repliedAt }),
+      ...(repliedAfter !== undefined && { repliedAfter }),
+      ...recentReturn(last, now),
+      ...replayBehind(last, now, replayLsn ?? bestReplayLsn, bestReplayLsn),
+    };
   }
   return found;
+}
+
+function recentReturn(
+  last: StandbyProgress | undefined,
+  now: number,
+): Pick<StandbyProgress, 'returned'> {
+  const returned = last?.gone ? { at: now, lostAt: last.streamingAt } : last?.returned;
+  return returned !== undefined && now - returned.at < STABLE_MS ? { returned } : {};
+}
+
+function replayBehind(
+  last: StandbyProgress | undefined,
+  now: number,
+  replayLsn: number,
+  bestLsn: number,
+): Pick<StandbyProgress, 'replayBehind'> {
+  if (replayLsn >= bestLsn) return {};
+  const pending = last?.replayBehind;
+  return { replayBehind: pending && replayLsn < pending.lsn ? pending : { lsn: bestLsn, at: now } };
 }

@@ -1,55 +1,36 @@
 /**
- * The leader's part of synchronous replication (contract 5.15; rules S2, S5; field D36, D37, D40,
- * D43): which standbys have to confirm, and the one next safe step towards it. The arithmetic is in
- * quorum.ts.
+ * The leader's rules for synchronous replication (rules S2, S5; field D36, D37, D40, D43): the next safe step
+ * towards the standbys that voters.ts selects. The arithmetic is in quorum.ts.
  *
- * A standby that is gone or stalled is replaced at once when another streams. The set is emptied
- * only when nobody is left who may come back soon, and in strict mode never.
+ * A standby that is gone or stalled is replaced at once when another streams. `/sync` is emptied only when no
+ * standby may return soon, and never in strict mode.
  */
 
 import { BEFORE_STOP } from '../leader/pending-promotion.ts';
 import { upkeep } from '../leader/upkeep.ts';
-import { keyless } from '../memory/former-members.ts';
 import type { SyncContent } from '../model/cluster.ts';
-import type {
-  ClusterView,
-  Decision,
-  Member,
-  Observation,
-  SqlFacts,
-  Step,
-  WalSenderFacts,
-} from '../model/model.ts';
-import { applicationName, nameKey, slotName, syncNameProblem } from '../model/names.ts';
+import type { Decision, SqlFacts, Step } from '../model/model.ts';
+import { nameKey, slotName } from '../model/names.ts';
 import { decision, type Rule, runningJob, runsAsPrimary, type Situation } from '../situation.ts';
+import { waitLeftMs } from './absence.ts';
 import { doorWhy, opening } from './client-gate.ts';
 import { isOwn } from './eligibility.ts';
 import {
   formatRequirement,
   type GuaranteeStep,
-  includesName,
   keeps,
-  NO_PROMISE,
-  NO_REQUIREMENT,
   NOBODY,
   nextStep,
   type Promised,
   parseRequirement,
   type Requirement,
-  requirementOf,
   sameRequirement,
   union,
-  without,
 } from './quorum.ts';
+import { senderOf, sendersOf } from './standbys.ts';
 import { commitsComeFirst, isStalled, lookedAt } from './streaming.ts';
 import { confirmedLsn } from './unconfirmed-commits.ts';
-import {
-  confirmsLocally,
-  inOtherZone,
-  requireOneOf,
-  selectAcrossZones,
-  selectsByZone,
-} from './zones.ts';
+import { wantedGuarantee } from './voters.ts';
 
 /** From look to look while standbys have to be watched: PostgreSQL has no event for their end (F1), ms. */
 export const WATCH_MS = 250;
@@ -58,6 +39,10 @@ const SOON_MS = 10;
 const WAITING_MS = 50;
 /** A connection whose standby has confirmed nothing for so long keeps the standby from coming back, ms. */
 const DEAD_SENDER_MS = 5000;
+/** After a promotion, standbys are expected to connect within this time. */
+const RECONNECTING_MS = 3000;
+/** Commits that wait this long for a missing standby are logged as a warning. */
+const LONG_WAIT_MS = 1000;
 
 export const synchronizing: readonly Rule[] = [
   { id: 'sync.end-sender', when: leads(endSender) },
@@ -78,6 +63,21 @@ export function whileServing(waiting: Decision, s: Situation): Decision {
     if (change !== null) return change;
   }
   return { ...waiting, wakeInMs: Math.min(waiting.wakeInMs, watchMs(s)) };
+}
+
+/** Adds the missing standbys that commits wait for, which the leader publishes, and the end of that wait. */
+export function withAwaited(decided: Decision, s: Situation): Decision {
+  const { seen, sql } = s;
+  if (seen.settings.synchronousMode === 'off' || !s.ours || !runsAsPrimary(s) || sql === null)
+    return decided;
+  const { awaited } = wantedGuarantee(s, sql);
+  if (awaited === undefined) return decided;
+  const { waitingSince } = seen.memory.streaming;
+  const isLong =
+    decided.rule === 'lead.steady' && seen.now - (waitingSince ?? seen.now) >= LONG_WAIT_MS;
+  const deadlines = awaited.map((name) => waitLeftMs(seen, { name })).filter((ms) => ms > 0);
+  const wakeInMs = Math.min(decided.wakeInMs, ...deadlines);
+  return { ...decided, awaited, wakeInMs, ...(isLong && { level: 'warning' }) };
 }
 
 function leads(rule: (s: Situation, sql: SqlFacts) => Decision | null): Rule['when'] {
@@ -127,10 +127,16 @@ export function waitsFor(s: Situation): string | null {
 }
 
 /** How long a leader may look away, ms. `waiting`: see {@link waitsFor}. */
-export function watchMs({ seen }: Situation, waiting: string | null = null): number {
-  const { synchronousMode, loopWaitMs } = seen.settings;
+export function watchMs(s: Situation, waiting: string | null = null): number {
+  const { synchronousMode, loopWaitMs } = s.seen.settings;
   if (synchronousMode === 'off') return loopWaitMs;
-  return Math.min(loopWaitMs, waiting === null ? WATCH_MS : WAITING_MS);
+  return Math.min(loopWaitMs, waiting !== null && endsSoon(s) ? WAITING_MS : WATCH_MS);
+}
+
+function endsSoon(s: Situation): boolean {
+  const { seen, sql } = s;
+  if (seen.now - (seen.memory.streaming.primarySince ?? seen.now) < RECONNECTING_MS) return true;
+  return sql === null || wantedGuarantee(s, sql).awaited === undefined;
 }
 
 function synchronize(s: Situation, sql: SqlFacts): Next | null {
@@ -154,7 +160,7 @@ function synchronize(s: Situation, sql: SqlFacts): Next | null {
   const { inForce } = seen.memory.streaming;
   const state = { promised, required, inForce: inForce !== null, holders: holders(s, sql) };
   const first = nextStep(state, wanted);
-  if (first.do === 'nothing' && wanted.waiting) return { why: wanted.why, step: null };
+  if (first.do === 'nothing' && wanted.awaited) return { why: wanted.why, step: null };
   const next = carriedOut(s, first, wanted.why);
   if (next !== null && first.do === 'promise') {
     const second = carriedOut(s, nextStep({ ...state, promised: first.next }, wanted), wanted.why);
@@ -238,223 +244,6 @@ function holders(s: Situation, sql: SqlFacts): readonly string[] {
   return s.cluster.members
     .filter((member) => (senderOf(s, sql, member)?.flushLsn ?? -1) >= lsn)
     .map(({ name }) => name);
-}
-
-/** The one connection of a member that counts: streaming, on the member's own slot. */
-function senderOf(s: Situation, sql: SqlFacts, member: Member): WalSenderFacts | null {
-  const found = sendersOf(sql, member.name).filter(({ state }) => state === 'streaming');
-  if (!s.seen.settings.useSlots) return found.length === 1 ? (found[0] ?? null) : null;
-  return found.find((sender) => sender.slotName === slotName(member.name)) ?? null;
-}
-
-/** pg_basebackup confirms nothing, so it is none of them. */
-function sendersOf(sql: SqlFacts, name: string): readonly WalSenderFacts[] {
-  return sql.walSenders.filter(
-    (sender) => sender.flushLsn !== null && includesName([sender.applicationName], name),
-  );
-}
-
-/** As far as its name, its tags and its lease go. */
-export function mayConfirm(s: Situation, member: Member): boolean {
-  const { tags, name, leaseId } = member;
-  if (name === s.seen.name || leaseId === null || tags.nostream) return false;
-  if (nameProblem(member, s.cluster) !== null) return false;
-  return !tags.nosync && tags.syncPriority > 0;
-}
-
-function nameProblem({ name, tenure }: Member, { members }: ClusterView): string | null {
-  // Tenure connects under a shortened name; Patroni does not.
-  if (tenure === null && applicationName(name) !== name)
-    return 'PostgreSQL keeps only 63 ASCII characters of an application_name';
-  const key = nameKey(name);
-  const twin = members.find((other) => other.name !== name && nameKey(other.name) === key);
-  return twin ? `PostgreSQL cannot tell it from "${twin.name}"` : syncNameProblem(name);
-}
-
-/** For the leader's log. */
-export function syncNameWarnings(seen: Observation, cluster: ClusterView): readonly string[] {
-  if (seen.settings.synchronousMode === 'off' || cluster.leader?.name !== seen.name) return [];
-  return cluster.members.flatMap((member) => {
-    const problem = nameProblem(member, cluster);
-    if (problem === null) return [];
-    return `member "${member.name}" is never chosen as a synchronous standby: ${problem}; rename it`;
-  });
-}
-
-/** Standbys that can confirm now, best first (contract 5.15). */
-function confirming(s: Situation, sql: SqlFacts): readonly Member[] {
-  const { seen, cluster } = s;
-  const named = cluster.sync?.standbys ?? [];
-  // Of two that stream side by side now one is ahead, now the other: whoever is asked already is soon named.
-  const asked = parseRequirement(sql.synchronousStandbyNames)?.names ?? [];
-  const flushed = (member: Member): number => senderOf(s, sql, member)?.flushLsn ?? 0;
-  const bound = seen.settings.maximumLagOnSyncnode;
-  const yes = (one: boolean): number => (one ? 1 : 0);
-  const connected = cluster.members
-    .filter((member) => mayConfirm(s, member))
-    .filter((member) => senderOf(s, sql, member) !== null)
-    .filter(({ name }) => !isStalled(seen.memory.streaming, name, lookedAt(seen)));
-  const streaming = connected
-    .filter(({ state }) => state === 'running')
-    .filter((member) => bound <= 0 || (sql.currentLsn ?? 0) - flushed(member) <= bound);
-  const current = withoutReplayLag(s, sql, streaming);
-  const isRemote = (member: Member): boolean => inOtherZone(member, seen.settings);
-  // Lag is no reason to give up the last standby in another zone.
-  const needed =
-    selectsByZone(seen.settings) && !current.some(isRemote) ? connected.filter(isRemote) : [];
-  return [...current, ...needed].toSorted(
-    (a, b) =>
-      yes(a.tags.nofailover) - yes(b.tags.nofailover) ||
-      b.tags.syncPriority - a.tags.syncPriority ||
-      yes(includesName(named, b.name)) - yes(includesName(named, a.name)) ||
-      yes(includesName(asked, b.name)) - yes(includesName(asked, a.name)) ||
-      flushed(b) - flushed(a) ||
-      (a.name < b.name ? -1 : 1),
-  );
-}
-
-/**
- * With remote_apply a standby that flushes but does not replay blocks commits. The lag is measured from the
- * best standby, so that a bulk load, which all replay late, leaves the selection as it is.
- */
-function withoutReplayLag(
-  s: Situation,
-  sql: SqlFacts,
-  standbys: readonly Member[],
-): readonly Member[] {
-  const { remoteApply, maximumLagOnSyncnode: bound } = s.seen.settings;
-  if (!remoteApply || bound <= 0) return standbys;
-  const replayed = (member: Member): number | undefined => senderOf(s, sql, member)?.replayLsn;
-  const best = Math.max(...standbys.map((member) => replayed(member) ?? 0));
-  return standbys.filter((member) => best - (replayed(member) ?? best) <= bound);
-}
-
-/** Alive, and not away for long: nobody is given up who may confirm again in a moment. */
-function comingBack(s: Situation): readonly Pick<Member, 'name'>[] {
-  const { seen, cluster } = s;
-  const away = cluster.members.filter(
-    (member) => mayConfirm(s, member) && member.state !== 'stopped' && isRecent(seen, member),
-  );
-  return [...away, ...keyless(seen, cluster)];
-}
-
-/** The member last streamed, or this server became the primary, less than half a ttl ago. */
-function isRecent(seen: Observation, { name }: Member): boolean {
-  const { streaming } = seen.memory;
-  const at = lookedAt(seen);
-  const last = streaming.standbys[nameKey(name)]?.streamingAt;
-  return at - Math.max(last ?? 0, streaming.primarySince ?? seen.now) < seen.settings.ttlMs / 2;
-}
-
-/**
- * Members in another zone that should stream from this one. Those in `named` count even while they are stopped, as
- * the old primary is right after a switchover.
- */
-export function remoteStandbys(s: Situation, named: readonly string[]): readonly Member[] {
-  const { seen, cluster } = s;
-  if (!selectsByZone(seen.settings)) return [];
-  const running = cluster.members.filter(({ state }) => state === 'running');
-  const cascades = ({ name: own, tags }: Member): boolean =>
-    running.some(({ name }) => name === tags.replicatefrom && name !== seen.name && name !== own);
-  return cluster.members
-    .filter((member) => mayConfirm(s, member) && inOtherZone(member, seen.settings))
-    .filter((one) => includesName(named, one.name) || (running.includes(one) && !cascades(one)));
-}
-
-interface Wanted {
-  readonly promised: Promised;
-  readonly required: Requirement;
-  readonly why: string;
-  /** `why` is reported even if nothing has to change. */
-  readonly waiting?: true;
-}
-
-function wantedGuarantee(s: Situation, sql: SqlFacts): Wanted {
-  const { settings } = s.seen;
-  const zoned = selectsByZone(settings) ? acrossZones(s, sql) : null;
-  if (zoned !== null) return zoned;
-  const able = confirming(s, sql).map(({ name }) => name);
-  if (able.length === 0) return withNobody(s, sql);
-  if (settings.synchronousMode !== 'quorum') {
-    const voters = able.slice(0, settings.synchronousNodeCount);
-    return guarantee({ voters, quorum: 0 }, s);
-  }
-  // Whoever is away for a moment stays as long as nobody waits for it.
-  const absent = comingBack(s).filter(({ name }) =>
-    includesName(s.cluster.sync?.standbys ?? [], name),
-  );
-  const patient = union(
-    able,
-    absent.map(({ name }) => name),
-  );
-  const enough = able.length >= Math.min(settings.synchronousNodeCount, patient.length);
-  const voters = enough ? patient : able;
-  const count = Math.min(settings.synchronousNodeCount, voters.length);
-  return guarantee({ voters, quorum: voters.length - count }, s);
-}
-
-/** Null: no standby in another zone streams or is worth waiting for, so the ordinary selection applies. */
-function acrossZones(s: Situation, sql: SqlFacts): Wanted | null {
-  const { seen, cluster } = s;
-  const promised = { voters: cluster.sync?.standbys ?? [], quorum: cluster.sync?.quorum ?? 0 };
-  const expected = remoteStandbys(s, promised.voters).filter(
-    (member) => isRecent(seen, member) && !streamsWithoutOwnSlot(s, sql, member),
-  );
-  const absent = expected.filter(({ name }) => includesName(promised.voters, name));
-  const selected = selectAcrossZones(seen.settings, confirming(s, sql), absent);
-  if (selected !== null) return guarantee(selected, s);
-  // The zone of a standby whose member key is briefly missing is unknown.
-  const awaited = [...expected, ...keyless(seen, cluster)].map(({ name }) => name);
-  const present = parseRequirement(sql.synchronousStandbyNames);
-  if (awaited.length === 0 || present === null) return null;
-  if (confirmsLocally(present, seen.settings, cluster.members)) return null;
-  const remote = expected.map(({ name }) => name);
-  const required = keeps(present, promised)
-    ? present
-    : requireOneOf(remote, requirementOf(promised));
-  const why = `waiting up to half of ttl for a standby in another zone (${awaited.join(', ')})`;
-  return { promised, required, why, waiting: true };
-}
-
-/** Such a member is never selected, and waiting for it would never time out. */
-function streamsWithoutOwnSlot(s: Situation, sql: SqlFacts, member: Member): boolean {
-  const streams = sendersOf(sql, member.name).some(({ state }) => state === 'streaming');
-  return streams && senderOf(s, sql, member) === null;
-}
-
-function guarantee(promised: Promised, { cluster }: Situation): Wanted {
-  const before = cluster.sync?.standbys ?? [];
-  const came = without(promised.voters, before);
-  const went = without(before, promised.voters);
-  const say = (verb: string, list: readonly string[]): readonly string[] =>
-    list.length === 0 ? [] : [`${list.join(', ')} ${verb}`];
-  const why = [...say('can confirm commits', came), ...say('no longer selected', went)].join(', ');
-  return { promised, required: requirementOf(promised), why: why || 'as configured' };
-}
-
-function withNobody(s: Situation, sql: SqlFacts): Wanted {
-  const { seen, cluster } = s;
-  const { synchronousModeStrict: strict } = seen.settings;
-  const kept = { voters: cluster.sync?.standbys ?? [], quorum: cluster.sync?.quorum ?? 0 };
-  const soon = comingBack(s).map(({ name }) => name);
-  const why = strict
-    ? 'no standby can confirm commits, and synchronous_mode_strict is on'
-    : `no standby can confirm commits${soon.length > 0 ? `, ${soon.join(', ')} may come back` : ''}`;
-  if (kept.voters.length > 0 && (strict || soon.length > 0))
-    return { promised: kept, required: stillRequired(sql, kept, soon), why };
-  if (strict) return { promised: NO_PROMISE, required: NOBODY, why };
-  const held =
-    soon.length > 0 && sameRequirement(parseRequirement(sql.synchronousStandbyNames), NOBODY);
-  return { promised: NO_PROMISE, required: held ? NOBODY : NO_REQUIREMENT, why };
-}
-
-/** More than is promised, as long as whoever is waited for may come: then that one can be promised at once. */
-function stillRequired(sql: SqlFacts, kept: Promised, soon: readonly string[]): Requirement {
-  const present = parseRequirement(sql.synchronousStandbyNames);
-  const awaited = union(kept.voters, soon);
-  const stays =
-    present !== null && keeps(present, kept) && without(present.names, awaited).length === 0;
-  return stays ? present : requirementOf(kept);
 }
 
 /**

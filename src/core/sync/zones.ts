@@ -25,16 +25,20 @@ export function inOtherZone(one: Pick<Member, 'tags'>, other: Pick<Member, 'tags
  * The content of `/sync` that survives the leader's zone; null: no standby is outside it.
  * @param able standbys that can confirm commits now, best first
  * @param absent members of `/sync` that may reconnect soon
+ * @param isReserve the standby is selected only when no other one will do
  */
 export function selectAcrossZones(
   settings: Settings,
   able: readonly Member[],
   absent: readonly Member[],
+  isReserve: (member: Member) => boolean,
 ): Promised | null {
   const remote = able.filter((member) => inOtherZone(member, settings));
   if (remote.length === 0) return null;
   const mayLead = ({ tags }: Member): boolean => !staysOutOfRace(tags);
-  const candidates = remote.filter(mayLead);
+  const promotable = remote.filter(mayLead);
+  const preferred = promotable.filter((member) => !isReserve(member));
+  const candidates = preferred.length > 0 ? preferred : promotable.slice(0, 1);
   // A nofailover standby alone in /sync would prevent every failover.
   const least = candidates.length === 0 && able.some(mayLead) ? 2 : 1;
   const count = Math.min(Math.max(settings.synchronousNodeCount, least), able.length);

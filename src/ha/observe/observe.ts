@@ -106,6 +106,7 @@ export interface Frame {
   readonly scheduledRestart: ScheduledRestart | null;
   readonly promise: FailsafePromise | null;
   readonly unreachable?: Observation['unreachable'];
+  readonly unreachableStandbys?: Observation['unreachableStandbys'];
   readonly stopping: boolean;
   readonly watchdogFailure: string | null;
   readonly memory: Memory;

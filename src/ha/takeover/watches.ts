@@ -1,7 +1,7 @@
 /** Runs the watch that this member's role needs while `tenure.takeover_after` is set, and none otherwise. */
 import type { Clock } from '../../base/clock.ts';
 import type { Log } from '../../base/log/log.ts';
-import type { ClusterView } from '../../core/model/model.ts';
+import type { ClusterView, Member } from '../../core/model/model.ts';
 import type { Settings } from '../../core/model/settings.ts';
 import type { Unreachable } from '../../core/model/takeover.ts';
 import { memberNamed, upstreamOf } from '../../core/situation.ts';
@@ -12,6 +12,7 @@ import type { Postgres } from '../../postgres/postgres.ts';
 import type { Store } from '../../store/store.ts';
 import { IsolationWatch } from './isolation-watch.ts';
 import { LeaderWatch } from './leader-watch.ts';
+import { StandbyWatches, type WatchedStandby } from './standby-watches.ts';
 
 export interface WatchesOptions {
   readonly name: string;
@@ -31,6 +32,7 @@ interface Wanted {
 }
 
 export class TakeoverWatches {
+  readonly standbys: StandbyWatches;
   readonly #options: WatchesOptions;
   #wanted = '';
   #lastRead: { readonly cluster: ClusterView; readonly at: number } | null = null;
@@ -39,6 +41,7 @@ export class TakeoverWatches {
 
   constructor(options: WatchesOptions) {
     this.#options = options;
+    this.standbys = new StandbyWatches(options);
   }
 
   get unreachable(): Unreachable | undefined {
@@ -57,8 +60,9 @@ export class TakeoverWatches {
     this.#lastRead = read;
     const wanted = wantedWatch(name, cluster, settings);
     const text = wanted === null ? '' : JSON.stringify(wanted);
+    this.standbys.set(wanted?.target === null ? standbysOf(name, cluster, wanted.afterMs) : []);
     if (text === this.#wanted) return;
-    this.stop();
+    this.#stopOwn();
     this.#wanted = text;
     if (wanted === null) return;
     const { target } = wanted;
@@ -80,6 +84,11 @@ export class TakeoverWatches {
   }
 
   stop(): void {
+    this.standbys.set([]);
+    this.#stopOwn();
+  }
+
+  #stopOwn(): void {
     this.#leader?.stop();
     this.#isolation?.stop();
     this.#leader = null;
@@ -109,7 +118,20 @@ function wantedWatch(name: string, cluster: ClusterView, settings: Settings): Wa
   const { nostream, replicatefrom } = settings.tags;
   const direct = !nostream && [null, name, leader.name].includes(replicatefrom);
   const member = direct || isSynchronous(name, cluster) ? memberNamed(cluster, leader.name) : null;
-  const upstream = member && upstreamOf(member);
+  const target = member && targetOf(member);
+  return target && { ...common, target };
+}
+
+function standbysOf(leader: string, { members }: ClusterView, afterMs: number): WatchedStandby[] {
+  return members.flatMap((member) => {
+    const { name, tags } = member;
+    const target = name === leader || tags.nosync || tags.nostream ? null : targetOf(member);
+    return target === null ? [] : [{ name, target, afterMs }];
+  });
+}
+
+function targetOf(member: Member): ProbeTarget | null {
+  const upstream = upstreamOf(member);
   if (!upstream || !member.apiUrl || !URL.canParse(member.apiUrl)) return null;
-  return { ...common, target: { apiUrl: member.apiUrl, host: upstream.host, port: upstream.port } };
+  return { apiUrl: member.apiUrl, host: upstream.host, port: upstream.port };
 }

@@ -12,6 +12,7 @@ import { PostgresError } from '../postgres.ts';
 const ASK_MS = 1000;
 const NO_SPACE = /ENOSPC|EDQUOT|no space left on device|disk quota exceeded/i;
 const MEGABYTE = 1024 * 1024;
+export const SEGMENT_BYTES = 16 * MEGABYTE;
 
 export interface Disk {
   readonly role: string;
@@ -57,7 +58,7 @@ export async function namingFullDisk<T>(
 async function disksOf({ places, clock }: Pick<Parts, 'places' | 'clock'>): Promise<Disk[]> {
   const wanted = [
     { role: 'data directory', path: places.dataDir, neededBytes: MEGABYTE },
-    { role: 'WAL', path: places.wal, neededBytes: 16 * MEGABYTE },
+    { role: 'WAL', path: places.wal, neededBytes: SEGMENT_BYTES },
     { role: 'state directory', path: places.stateDir, neededBytes: MEGABYTE },
   ];
   const asked = wanted.map(async (disk): Promise<Disk[]> => {

@@ -9,6 +9,7 @@ import { parseJson } from '../../core/model/input-limits.ts';
 import type { MemberRecord, TenureRecord } from '../../core/model/model.ts';
 import { REPLAY_OBSTACLES } from '../../core/model/replay-obstacle.ts';
 import type { Tags } from '../../core/model/settings.ts';
+import { STREAM_OBSTACLES } from '../../core/model/stream-obstacle.ts';
 import { parseTags } from '../../core/model/tags.ts';
 import { compactJson, described, isPosition, isTimeline, POSITIONS, TIMELINES } from './json.ts';
 import type { Report } from './problems.ts';
@@ -58,6 +59,8 @@ function encodeTenure({ tenure, archive }: MemberRecord, extra: unknown): Fields
     takeover: tenure.takeover,
     fast_forward: tenure.fastForward,
     replay: tenure.replay,
+    stream_obstacle: tenure.streamObstacle,
+    awaited: tenure.awaited,
     ...(tenure.crashLoop && { crash_loop: true }),
     ...(isObject(extra) ? extra : {}),
   };
@@ -124,6 +127,10 @@ function decodeTenure(value: unknown): TenureRecord | null {
   const crashLoop = value.crash_loop === true;
   const { standby_cluster: standbyCluster } = value;
   const replay = REPLAY_OBSTACLES.find((one) => one === value.replay);
+  const streamObstacle = STREAM_OBSTACLES.find((one) => one === value.stream_obstacle);
+  const awaited = Array.isArray(value.awaited)
+    ? value.awaited.filter((name) => typeof name === 'string')
+    : null;
   return {
     version: value.version,
     incarnation,
@@ -132,6 +139,8 @@ function decodeTenure(value: unknown): TenureRecord | null {
     ...(value.takeover === true && { takeover: true }),
     ...(value.fast_forward === true && { fastForward: true }),
     ...(replay && { replay }),
+    ...(streamObstacle && { streamObstacle }),
+    ...(awaited && { awaited }),
   };
 }
 

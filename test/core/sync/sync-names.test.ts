@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { slotName } from '../../../src/core/model/names.ts';
 import { inherited, PLACEHOLDER } from '../../../src/core/sync/quorum.ts';
-import { syncNameWarnings } from '../../../src/core/sync/synchronous.ts';
+import { syncNameWarnings } from '../../../src/core/sync/standbys.ts';
 import * as given from '../observations.ts';
 import { done, leading, named, sender } from './synchronous-scenes.ts';
 

@@ -132,9 +132,9 @@ describe('what a primary remembers of its standbys', () => {
     const first = look(alive, 1000, behind);
     const second = look(first, 2500, behind);
     expect(second.waitingSince).toBe(1000);
-    expect(second.standbys.n2).toEqual({ flushLsn: 4000, movedAt: 1000, streamingAt: 1000 });
+    expect(second.standbys.n2).toMatchObject({ flushLsn: 4000, movedAt: 1000, streamingAt: 1000 });
     const third = look(second, 3000, { ...behind, walSenders: [sender('n2', { flushLsn: 4001 })] });
-    expect(third.standbys.n2).toEqual({ flushLsn: 4001, movedAt: 3000, streamingAt: 3000 });
+    expect(third.standbys.n2).toMatchObject({ flushLsn: 4001, movedAt: 3000, streamingAt: 3000 });
     expect(look(third, 4000, { ...behind, commitsWait: false }).waitingSince).toBeNull();
   });
 

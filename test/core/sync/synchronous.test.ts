@@ -163,7 +163,7 @@ const priority: readonly Case[] = [
       sync: named(['n2']),
       names: '"n2"',
       senders: [sender('n2', { flushLsn: 4500 }), sender('n3')],
-      memory: seenAgo(60_000, 'n2'),
+      memory: seenAgo(2000, 'n2'),
     },
     does: [],
     because: 'nobody waits for it',

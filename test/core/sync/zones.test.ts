@@ -136,7 +136,7 @@ describe('the only standby in another zone', () => {
   });
 
   it('is named as the reason why commits wait', () => {
-    expect(decide(leading(away)).why).toContain('a standby in another zone (n3)');
+    expect(decide(leading(away)).why).toContain('a standby in another zone: n3 (not connected)');
   });
 });
 

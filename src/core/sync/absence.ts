@@ -1,0 +1,116 @@
+/** When the leader considers a standby lost, and how long it waits for one to return. */
+import { keyless } from '../memory/former-members.ts';
+import type { Member, Observation, SqlFacts } from '../model/model.ts';
+import { nameKey } from '../model/names.ts';
+import { describeStreamObstacle } from '../model/stream-obstacle.ts';
+import type { Silent } from '../model/takeover.ts';
+import type { Situation } from '../situation.ts';
+import { mayConfirm, senderOf, sendersOf } from './standbys.ts';
+import { isStalled, lookedAt, type StandbyProgress } from './streaming.ts';
+
+type Named = Pick<Member, 'name'>;
+
+/** How long a disconnected standby stays in `/sync` beside others that confirm, without `takeover_after`. */
+const DISCONNECTED_MS = 2000;
+/** The same for one that is connected and flushes nothing. Longer, because an overloaded standby can still vote. */
+const UNRESPONSIVE_MS = 3000;
+/** A member in one of these states does not stream again within seconds. */
+const LASTING_STATES: readonly string[] = ['start failed', 'creating replica'];
+
+function progressOf({ memory }: Observation, { name }: Named): StandbyProgress | undefined {
+  return memory.streaming.standbys[nameKey(name)];
+}
+
+/** The result of the leader's probes, unless a later reply on the replication connection contradicts it. */
+function unreachable(seen: Observation, member: Named): Silent | null {
+  const silent = seen.unreachableStandbys?.[member.name];
+  if (silent === undefined) return null;
+  const repliedAfter = progressOf(seen, member)?.repliedAfter ?? Number.NEGATIVE_INFINITY;
+  return repliedAfter > (silent.heardAt + silent.detectedAt) / 2 ? null : silent;
+}
+
+/** The member streams, is reachable, and does not hold up commits. */
+export function canConfirm(s: Situation, sql: SqlFacts, member: Member): boolean {
+  const { seen } = s;
+  if (!mayConfirm(s, member) || senderOf(s, sql, member) === null) return false;
+  const stalled = isStalled(seen.memory.streaming, member.name, lookedAt(seen));
+  return !stalled && unreachable(seen, member) === null;
+}
+
+/** The member has had WAL to flush for seconds and has flushed none, whether or not commits wait for it. */
+export function isUnresponsive(s: Situation, sql: SqlFacts, member: Member): boolean {
+  const { seen } = s;
+  const progress = progressOf(seen, member);
+  const flushLsn = senderOf(s, sql, member)?.flushLsn ?? null;
+  if (progress === undefined || flushLsn === null || flushLsn >= (sql.currentLsn ?? 0))
+    return false;
+  const limitMs = Math.max(UNRESPONSIVE_MS, seen.settings.takeover?.afterMs ?? 0);
+  return lookedAt(seen) - progress.movedAt >= limitMs;
+}
+
+/** Time since the member could last confirm commits, or since this server became the primary. */
+function absentMs(seen: Observation, member: Named): number {
+  const streamingAt = Math.min(
+    progressOf(seen, member)?.streamingAt ?? 0,
+    unreachable(seen, member)?.heardAt ?? Number.POSITIVE_INFINITY,
+  );
+  return lookedAt(seen) - Math.max(streamingAt, seen.memory.streaming.primarySince ?? seen.now);
+}
+
+/** How much longer commits may wait for the member. */
+export function waitLeftMs(seen: Observation, member: Named): number {
+  const timeoutMs = seen.settings.standbyTimeoutMs ?? seen.settings.ttlMs / 2;
+  return timeoutMs - absentMs(seen, member);
+}
+
+/** Whether commits should wait for a member that cannot confirm them now. */
+export function isWorthWaitingFor(seen: Observation, member: Member): boolean {
+  if (member.tenure?.streamObstacle || LASTING_STATES.includes(member.state)) return false;
+  return waitLeftMs(seen, member) > 0;
+}
+
+/** Standbys of `/sync` whose member keys are briefly missing. */
+export function awaitedWithoutKey({ seen, cluster }: Situation): readonly Named[] {
+  const bounded = seen.settings.standbyTimeoutMs !== undefined;
+  return keyless(seen, cluster).filter((member) => !bounded || waitLeftMs(seen, member) > 0);
+}
+
+/** The members that commits wait for when no standby confirms them. */
+export function comingBack(s: Situation): readonly Named[] {
+  const { seen, cluster } = s;
+  const away = cluster.members.filter(
+    (member) =>
+      mayConfirm(s, member) && member.state !== 'stopped' && isWorthWaitingFor(seen, member),
+  );
+  return [...away, ...awaitedWithoutKey(s)];
+}
+
+/**
+ * Whether a standby that cannot confirm stays in `/sync` while enough others do. No commit waits for it, but a
+ * failover needs its vote, so it stays only long enough to ride out a reconnection.
+ */
+export function isBrieflyAbsent(s: Situation, sql: SqlFacts, { name }: Named): boolean {
+  const { seen, cluster } = s;
+  const member = cluster.members.find((one) => one.name === name);
+  if (member === undefined) return true;
+  if (unreachable(seen, member) !== null) return false;
+  if (senderOf(s, sql, member) !== null) return !isUnresponsive(s, sql, member);
+  return absentMs(seen, member) < (seen.settings.takeover?.afterMs ?? DISCONNECTED_MS);
+}
+
+/** For the log: each member with the reason why it confirms nothing. */
+export function describeAbsent(s: Situation, sql: SqlFacts, members: readonly Named[]): string {
+  return members.map(({ name }) => `${name} (${whyAbsent(s, sql, name)})`).join(', ');
+}
+
+function whyAbsent(s: Situation, sql: SqlFacts, name: string): string {
+  const member = s.cluster.members.find((one) => one.name === name);
+  if (member === undefined) return 'no member key';
+  if (unreachable(s.seen, member) !== null) return 'unreachable';
+  const { streamObstacle, replay } = member.tenure ?? {};
+  if (streamObstacle) return describeStreamObstacle(streamObstacle, replay);
+  if (member.state !== 'running') return member.state;
+  if (senderOf(s, sql, member) !== null) return 'connected, but not flushing WAL';
+  if (replay) return describeStreamObstacle('replay', replay);
+  return sendersOf(sql, name).length > 0 ? 'catching up' : 'not connected';
+}
