@@ -15,6 +15,7 @@ import type {
 import { slotName } from '../model/names.ts';
 import { staysToConfirm } from '../replica/cascading.ts';
 import type { Situation } from '../situation.ts';
+import { isSynchronous } from '../sync/eligibility.ts';
 import { failsafeTask, logicalTask, unsafeCopies } from './logical-slots.ts';
 import { isIgnored, isRemoved } from './ownership.ts';
 
@@ -39,14 +40,16 @@ export function wantedSlots(s: Situation): SlotsStep | null {
   const own = slotName(seen.name);
   const leads = !seen.settings.tags.nofailover;
   const source = isSource(s, sql);
-  // A member that never leads keeps no WAL for those who do not stream from it.
+  // A member that never leads keeps WAL only for its own standbys, unless a candidate may have to fast-forward from it.
+  const keepsWal = leads || isSynchronous(seen.name, cluster);
   const others = streamingMembers(cluster).filter(
-    ({ name, tags }) => name !== seen.name && (leads || source || tags.replicatefrom === seen.name),
+    ({ name, tags }) =>
+      name !== seen.name && (keepsWal || source || tags.replicatefrom === seen.name),
   );
   const wanted = new Set(others.map(({ name }) => slotName(name)));
   if (leads) for (const name of seen.settings.permanentSlots) wanted.add(name);
   const renew = seen.settings.paused ? [] : spoiled(s, sql, wanted);
-  if (leads) for (const name of retained(cluster)) wanted.add(name);
+  if (keepsWal) for (const name of retained(cluster)) wanted.add(name);
   const create = [...wanted].filter(
     (wish) => wish !== own && !sql.slots.some(({ name }) => name === wish),
   );

@@ -5,6 +5,8 @@ import { forecastFailover } from '../../../src/core/election/forecast.ts';
 import { failoverPossible } from '../../../src/core/election/successors.ts';
 import { rememberElection } from '../../../src/core/memory/election.ts';
 import { candidatesFor } from '../../../src/core/operations/switchover.ts';
+import { situation } from '../../../src/core/situation.ts';
+import { wantedSlots } from '../../../src/core/slots/slots.ts';
 import { itDecides } from '../decisions.ts';
 import * as given from '../observations.ts';
 import { cases, listing, members, nofailover, paused } from './fast-forward-cases.ts';
@@ -85,4 +87,15 @@ it.each([
   ];
   expect(forecastFailover(cluster, quorum, answers).winner).toBe('n2');
   expect(failoverPossible(cluster, 'n1', quorum)).toBe(true);
+});
+
+it.each([
+  [['n2'], ['n1', 'n3']],
+  [['n3'], undefined],
+])('keeps WAL on a nofailover standby only while it is in /sync: %j', (standbys, created) => {
+  const seen = given.replica({
+    settings: given.settings({ tags: nofailover }),
+    postgres: given.running(given.standbySql('n1', { slots: [] })),
+  });
+  expect(wantedSlots(situation(seen, given.cluster(listing(standbys))))?.create).toEqual(created);
 });
