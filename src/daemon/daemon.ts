@@ -257,6 +257,7 @@ export class Daemon {
       host,
       port,
       freshen: () => this.#runtime.freshen(),
+      onProbe: (standby) => this.#runtime.probedBy(standby),
       operator: { ...this.#operator(), monitor },
       onError: (error) => apiLog('error', `REST API error: ${String(error)}`),
       onRefusal: (text) => apiLog('warning', text),

@@ -9,6 +9,7 @@ import type { Log } from '../base/log/log.ts';
 import type { Measures } from '../base/measures.ts';
 import { decide } from '../core/decide.ts';
 import { rememberFastForward } from '../core/election/fast-forward.ts';
+import { onlyWatches } from '../core/leader/between-cycles.ts';
 import { wonByTenure } from '../core/leader/leading.ts';
 import { mayStillPromote, promotionPending } from '../core/leader/pending-promotion.ts';
 import { levelOf } from '../core/log-level.ts';
@@ -36,6 +37,7 @@ import type { Status } from '../status/status.ts';
 import { StoreRefused } from '../store/keyvalue.ts';
 import { type Act, StepRefused } from './act/act.ts';
 import { isHurried, type Jobs } from './act/jobs.ts';
+import { watchPrimary } from './between-cycles.ts';
 import type { Failsafe } from './failsafe/failsafe.ts';
 import { FirstCheckpoint } from './first-checkpoint.ts';
 import { type HintCode, Incidents } from './incidents.ts';
@@ -44,7 +46,7 @@ import { decisionFields } from './log-fields.ts';
 import { complete, look, type Sources } from './observe/observe.ts';
 import type { Seen } from './observe/partial-observation.ts';
 import { recordElected, recordPromotion, recordSuccessor } from './promotion-record.ts';
-import type { Publisher } from './publish.ts';
+import { checkpointDone, type Publisher } from './publish.ts';
 import type { Requests } from './requests.ts';
 
 /** The rule of a tick that came to no decision. */
@@ -94,6 +96,14 @@ export interface LoopOptions {
 export interface Exit {
   readonly code: number;
   readonly message: string;
+}
+
+interface Cycle {
+  readonly exit: Exit | null;
+  readonly waitMs: number;
+  readonly decision: Pick<Decision, 'rule' | 'why'>;
+  /** Present if nothing is left to do but to watch the standbys. */
+  readonly steady?: { readonly observation: Observation; readonly decision: Decision };
 }
 
 export class Loop {
@@ -176,7 +186,7 @@ export class Loop {
       // Hints that come while the tick runs are about things it may have missed.
       if (this.#wake.signal.aborted) this.#wake = new AbortController();
       const begun = clock.now();
-      const { exit, waitMs, decision } = await this.#guardedTick();
+      const { exit, waitMs, decision, steady } = await this.#guardedTick();
       if (exit !== null) return exit;
       if (decision.rule !== FAILED || this.#serves()) this.#lastTick = clock.now();
       measures.ticks.observe(clock.now() - begun);
@@ -184,15 +194,29 @@ export class Loop {
       const hurried = this.#hurried();
       // What came while the tick began the job is the news of the key that it took.
       if (hurried) this.#wake = new AbortController();
-      await clock.wait(hurried ? Math.min(waitMs, HURRIED_MS) : waitMs, this.#wake.signal);
+      if (steady) await this.#watchPrimary(steady);
+      else await clock.wait(hurried ? Math.min(waitMs, HURRIED_MS) : waitMs, this.#wake.signal);
     }
   }
 
-  async #guardedTick(): Promise<{
-    exit: Exit | null;
-    waitMs: number;
-    decision: Pick<Decision, 'rule' | 'why'>;
-  }> {
+  /** Never rejects: the next HA cycle runs the same rules, and reports an error in them. */
+  async #watchPrimary({ observation, decision }: NonNullable<Cycle['steady']>): Promise<void> {
+    const { clock, sources, status, fence, lease } = this.#options;
+    const options = {
+      clock,
+      postgres: sources.postgres,
+      lease: () => fence.limit(lease.facts()),
+      onActivity: ({ memory, postgres }: Observation, since: number): void => {
+        this.#memory = memory;
+        status.sawPostgres(postgres, since);
+        status.decided(decision, clock.now() + decision.wakeInMs);
+      },
+    };
+    const last = { ...observation, memory: this.#memory };
+    await watchPrimary(options, last, decision, this.#wake.signal).catch(() => undefined);
+  }
+
+  async #guardedTick(): Promise<Cycle> {
     try {
       return await this.#tick();
     } catch (error) {
@@ -205,11 +229,7 @@ export class Loop {
     }
   }
 
-  async #tick(): Promise<{
-    exit: Exit | null;
-    waitMs: number;
-    decision: Pick<Decision, 'rule' | 'why'>;
-  }> {
+  async #tick(): Promise<Cycle> {
     const { sources, lease, jobs, status, name } = this.#options;
     const leadership = lease.leadership;
     // As it was before the look: what a job does while the look goes on may not be in it.
@@ -276,13 +296,15 @@ export class Loop {
     const exit = done ? exitOf(decision) : null;
     await announced;
     // What a promotion changes is published when it is over; until then it would only use the disk.
-    if (!begins(decision, 'promote')) await this.#publish(observation, exit);
+    const published = !begins(decision, 'promote') && (await this.#publish(observation, exit));
     this.#checkpoint.look(this.#memory);
     this.#options.observer?.cycleEnded();
+    const finished = done && published && checkpointDone(status);
     return {
       exit,
       waitMs: done ? decision.wakeInMs : AFTER_FAILURE_MS,
       decision,
+      ...(finished && onlyWatches(decision, observation) && { steady: { observation, decision } }),
     };
   }
 
@@ -412,17 +434,20 @@ export class Loop {
     }
   }
 
-  async #publish(observation: Observation, exit: Exit | null): Promise<void> {
-    if ((exit !== null && exit.code !== 0) || !observation.cluster.known) return;
+  /** False: etcd may lack something that this member has to publish. */
+  async #publish(observation: Observation, exit: Exit | null): Promise<boolean> {
+    if ((exit !== null && exit.code !== 0) || !observation.cluster.known) return false;
     try {
       await this.#options.publisher.publish(observation);
       // There may have been nothing to write, or no lease to write it with.
-      if (observation.cluster.value.full) return;
+      if (observation.cluster.value.full) return false;
       if (this.#refused !== '')
         this.#options.log('info', 'etcd accepts writes again', { event: 'etcd.writes_resumed' });
       this.#refused = '';
+      return true;
     } catch (error) {
       this.#complain(error);
+      return false;
     }
   }
 

@@ -324,6 +324,11 @@ export class Runtime {
     return this.#fresh.take();
   }
 
+  /** A standby, given by its slot name, still reaches this daemon. */
+  probedBy(standby: string): void {
+    this.#watches.probedBy(standby);
+  }
+
   #jobEnded(job: JobState): void {
     const ok = job.outcome?.ok !== false;
     this.#measures.worked(job);

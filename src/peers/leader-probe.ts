@@ -12,6 +12,8 @@ export interface ProbeTarget {
   /** Of PostgreSQL. */
   readonly host: string;
   readonly port: number;
+  /** The slot name of the probing member, which tells the leader who still reaches it. */
+  readonly standby?: string;
 }
 
 /** Calls may overlap, and never reject. */
@@ -51,7 +53,9 @@ export class SocketProbe implements LeaderProbe {
     this.#idle = null;
     const socket = kept ?? this.#open(() => this.#connectToDaemon());
     if (socket === null) return 'unknown';
-    const request = `OPTIONS /health HTTP/1.1\r\nhost: ${this.#url.host}\r\n\r\n`;
+    const { standby } = this.#target;
+    const query = standby === undefined ? '' : `?standby=${standby}`;
+    const request = `OPTIONS /health${query} HTTP/1.1\r\nhost: ${this.#url.host}\r\n\r\n`;
     const reach = await ask(socket, request, timeoutMs);
     if (reach !== 'answered' || this.#idle !== null || socket.destroyed) {
       if (this.#established === socket) this.#established = null;

@@ -3,6 +3,7 @@ import { within } from '../base/clock.ts';
 import { messageOf } from '../base/errors.ts';
 import { exists } from '../base/files.ts';
 import { signalProcess } from '../base/proc.ts';
+import type { Activity } from '../core/model/activity.ts';
 import type { PostgresFacts, Upstream, UpstreamFacts } from '../core/model/model.ts';
 import { archiverFacts } from './archive/at-shutdown.ts';
 import { saveOrphanedWal } from './archive/collect.ts';
@@ -162,6 +163,10 @@ export class LocalPostgres implements Postgres {
       ...(archive && { archive }),
       ...(this.#working && { interrupted: null }),
     };
+  }
+
+  async activity(): Promise<Activity | null> {
+    return await this.#probe.activity();
   }
 
   /**

@@ -2,6 +2,7 @@
  * The seam to the local PostgreSQL: facts out, work in. Owned by the loop; the simulator implements
  * the same interface. Nothing here decides anything about the cluster.
  */
+import type { Activity } from '../core/model/activity.ts';
 import type { Backup } from '../core/model/backup.ts';
 import type { PostgresFacts, Upstream, UpstreamFacts, WalPoint } from '../core/model/model.ts';
 import type { LogicalSlot } from '../core/model/settings.ts';
@@ -124,6 +125,12 @@ export interface Postgres {
    * reads WAL from the last checkpoint on.
    */
   observe(ask: { readonly searchWalEnd: boolean }): Promise<PostgresFacts>;
+
+  /**
+   * One cheap query of a running primary. Null: only {@link observe} can tell its state, because something failed or
+   * the configuration was reloaded. Does not reject, but may never end while the disk hangs.
+   */
+  activity(): Promise<Activity | null>;
 
   /**
    * Asks another server who it is: IDENTIFY_SYSTEM, TIMELINE_HISTORY; and {@link Asking}.

@@ -22,10 +22,11 @@ import type { Machine, World } from './world.ts';
 export interface Api {
   readonly process: DaemonProcess;
   readonly clock: Clock;
-  readonly runtime: Pick<Runtime, 'freshen'> & {
-    readonly status: StatusSource;
-    readonly failsafe: Pick<Runtime['failsafe'], 'agree'>;
-  };
+  readonly runtime: Pick<Runtime, 'freshen'> &
+    Partial<Pick<Runtime, 'probedBy'>> & {
+      readonly status: StatusSource;
+      readonly failsafe: Pick<Runtime['failsafe'], 'agree'>;
+    };
 }
 
 /** A Patroni at that address. */
@@ -104,13 +105,17 @@ export class SimPeers implements Peers {
   }
 
   /** No connection is kept, so a dead daemon is noticed by the next probe. */
-  probe({ host }: ProbeTarget): LeaderProbe {
+  probe({ host, standby = '' }: ProbeTarget): LeaderProbe {
     return {
       daemon: (timeoutMs) =>
         this.#reach(host, timeoutMs, (_machine, reply) => {
           const api = this.#api(host);
           if (api === null) reply('refused');
-          else api.process.deliver(() => reply('answered'));
+          else
+            api.process.deliver(() => {
+              if ('runtime' in api) api.runtime.probedBy?.(standby);
+              reply('answered');
+            });
         }),
       postgres: (timeoutMs) =>
         this.#reach(host, timeoutMs, ({ server }, reply) => {

@@ -29,6 +29,9 @@ const PLAIN = /^\/([a-z_-]{0,40})(?:\?[\w=&.-]{0,80})?$/;
 /** With this parameter, a failing primary check is always held, and a passing one reports the timeline. */
 const WATCH = /[?&]watch(?:[=&]|$)/;
 
+/** A standby's probe of its leader (peers/leader-probe.ts). */
+const STANDBY_PROBE = '/health?standby=';
+
 /** The timeline lets a load balancer tell the new primary from a replaced one whose lease has not ended. */
 const checkWithTimeline: View = (snapshot, question) => {
   const answer = healthCheck(snapshot, question);
@@ -47,6 +50,7 @@ export interface ChecksOptions {
   readonly clock: Clock;
   /** Calls back when the answer may be another one; the returned function ends that. Absent: nothing is held. */
   readonly onChange: ((listener: () => void) => () => void) | undefined;
+  readonly onProbe?: ((standby: string) => void) | undefined;
   /** Added to every answer. */
   readonly headers: () => Readonly<Record<string, string>>;
 }
@@ -88,6 +92,7 @@ export class HealthChecks {
   }
 
   #unlessHeld(method: string, url: string, path: string, socket: Socket): SerializedAnswer | null {
+    if (url.startsWith(STANDBY_PROBE)) this.#options.onProbe?.(url.slice(STANDBY_PROBE.length));
     const answer = this.#answers.to(method, url);
     const mayWait = answer.status !== 200 && this.#held.size < MOST_HELD;
     const held = mayWait && this.#isForLater(url, path, socket);

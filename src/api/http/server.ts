@@ -55,6 +55,8 @@ export interface ApiOptions {
    * not for long: a PostgreSQL that hangs must not hang the answer. Without it: the latest snapshot.
    */
   readonly freshen?: () => Promise<void>;
+  /** A standby, given by its slot name, has probed this daemon. */
+  readonly onProbe?: (standby: string) => void;
   /** For requests that change something; without it they are 501. */
   readonly operator?: Operator;
   /** Told of each error of ours that became a 500; the API has no log of its own. */
@@ -160,7 +162,8 @@ function buildApi(options: ApiOptions): FastifyInstance {
           https: { ...HTTP, ...secureOptions(tls) },
         }) as unknown as FastifyInstance);
   const { onChange } = options.operator ?? {};
-  shorten(app, { status, clock, onChange, headers: gate.headers }, queue, audit);
+  const { onProbe } = options;
+  shorten(app, { status, clock, onChange, onProbe, headers: gate.headers }, queue, audit);
   boundConnections(app.server, MOST_CONNECTIONS, MOST_OF_ONE_NETWORK);
   outliveErrors(app.server, refusals);
   if (tls !== null) watchHandshakes(app.server, refusals);

@@ -36,6 +36,11 @@ interface Silence {
   confirmedMs: number;
 }
 
+/** Between two probes of a leader that answers. */
+export function probeIntervalMs(afterMs: number): number {
+  return Math.min(LONGEST_ROUND_MS, afterMs / ROUNDS);
+}
+
 export class LeaderWatch {
   readonly #options: LeaderWatchOptions;
   readonly #probe: LeaderProbe;
@@ -59,7 +64,7 @@ export class LeaderWatch {
 
   constructor(options: LeaderWatchOptions) {
     this.#options = options;
-    this.#roundMs = Math.min(LONGEST_ROUND_MS, options.afterMs / ROUNDS);
+    this.#roundMs = probeIntervalMs(options.afterMs);
     this.#silence = this.#newSilence();
     this.#probe = options.connect(() => this.#alarm());
     this.#nextRound();

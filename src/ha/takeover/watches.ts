@@ -2,6 +2,7 @@
 import type { Clock } from '../../base/clock.ts';
 import type { Log } from '../../base/log/log.ts';
 import type { ClusterView, Member } from '../../core/model/model.ts';
+import { slotName } from '../../core/model/names.ts';
 import type { Settings } from '../../core/model/settings.ts';
 import type { Unreachable } from '../../core/model/takeover.ts';
 import { memberNamed, upstreamOf } from '../../core/situation.ts';
@@ -83,6 +84,10 @@ export class TakeoverWatches {
       });
   }
 
+  probedBy(standby: string): void {
+    this.#isolation?.probedBy(standby);
+  }
+
   stop(): void {
     this.standbys.set([]);
     this.#stopOwn();
@@ -119,7 +124,7 @@ function wantedWatch(name: string, cluster: ClusterView, settings: Settings): Wa
   const direct = !nostream && [null, name, leader.name].includes(replicatefrom);
   const member = direct || isSynchronous(name, cluster) ? memberNamed(cluster, leader.name) : null;
   const target = member && targetOf(member);
-  return target && { ...common, target };
+  return target && { ...common, target: { ...target, standby: slotName(name) } };
 }
 
 function standbysOf(leader: string, { members }: ClusterView, afterMs: number): WatchedStandby[] {

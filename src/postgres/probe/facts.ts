@@ -12,6 +12,12 @@ import type { RequiredSettings } from '../wal/controlfile.ts';
 
 export const TIME = `'YYYY-MM-DD HH24:MI:SS.USTZH:TZM'`;
 
+/** A JSON array that identifies the commits that wait for synchronous standbys. */
+export const WAITING_COMMITS = `CASE WHEN pg_is_in_recovery() OR current_setting('synchronous_standby_names') = ''
+      THEN '[]' ELSE (SELECT coalesce(json_agg(id), '[]') FROM (SELECT pid || '/' ||
+      coalesce(backend_xid::text, query_start::text, '') AS id FROM ${ACTIVITY} a
+      WHERE wait_event = 'SyncRep' LIMIT 500) w) END`;
+
 /**
  * Numbers beyond 2^53 and positions come as text. Functions that are errors in recovery, or outside
  * of it, stand behind CASE; a promotion in the middle of the query is still an error. Other members that only
@@ -58,10 +64,7 @@ export const FACTS_SQL = `SELECT json_build_object(
   'follows', pg_is_in_recovery() AND current_setting('primary_conninfo') <> '',
   'restores', pg_is_in_recovery() AND current_setting('restore_command') <> '',
   'synchronous', current_setting('synchronous_standby_names'),
-  'waiting', CASE WHEN pg_is_in_recovery() OR current_setting('synchronous_standby_names') = ''
-      THEN '[]' ELSE (SELECT coalesce(json_agg(id), '[]') FROM (SELECT pid || '/' ||
-      coalesce(backend_xid::text, query_start::text, '') AS id FROM ${ACTIVITY} a
-      WHERE wait_event = 'SyncRep' LIMIT 500) w) END,
+  'waiting', ${WAITING_COMMITS},
   'restart', (SELECT coalesce(json_agg(json_build_object('name', name,
       'old', current_setting(name), 'new', coalesce((SELECT setting FROM pg_file_settings f
         WHERE f.name = s.name ORDER BY seqno DESC LIMIT 1),

@@ -1,9 +1,10 @@
 /** Collects the state of the local server for one HA cycle, in bounded time. */
-import { readdir, readFile, stat } from 'node:fs/promises';
+import { access, readdir, readFile, stat } from 'node:fs/promises';
 import { TimeoutError, within } from '../../base/clock.ts';
 import { messageOf } from '../../base/errors.ts';
 import { exists, isMissing } from '../../base/files.ts';
 import type { ProcessIdentity } from '../../base/proc.ts';
+import type { Activity } from '../../core/model/activity.ts';
 import type {
   ControlFile,
   DataDirectory,
@@ -23,6 +24,7 @@ import { parseIdentity } from '../sql/upstream.ts';
 import type { ControlData } from '../wal/controlfile.ts';
 import { localTimelines } from '../wal/history.ts';
 import { findWalEnd } from '../wal/wal-end.ts';
+import { ACTIVITY_SQL, parseActivity } from './activity.ts';
 import { DiskProbe, touchDisk } from './disk-probe.ts';
 import { FACTS_SQL, parseFacts, type ServerFacts } from './facts.ts';
 import { isFrozen, WalWrites, watchForks } from './liveness.ts';
@@ -93,6 +95,7 @@ export class ServerProbe {
   #replay: { readonly at: string; readonly timeline: number } | null = null;
   /** What a walreceiver of this very server last received. */
   #received: { readonly by: string; readonly timeline: number } | null = null;
+  #configurationLoadedAt: string | null = null;
   #listed = { until: 0, pid: 0 };
   /** A standby, as it was last seen; null: it was not one. */
   #standing: Pick<SqlFacts, 'replayLsn' | 'timeline'> | null = null;
@@ -148,6 +151,29 @@ export class ServerProbe {
           ? await this.#walEnd(disk)
           : unknown(stopped ? 'not requested' : 'PostgreSQL is not stopped'),
     };
+  }
+
+  /** See `Postgres.activity`. */
+  async activity(): Promise<Activity | null> {
+    const { session, places } = this.#parts;
+    if (!session.connected) return null;
+    try {
+      const [[row], pinged] = await Promise.all([
+        session.query(ACTIVITY_SQL, SQL_MS),
+        this.#sharedPing(),
+        // PostgreSQL keeps answering from memory after its data directory has gone.
+        access(`${places.dataDir}/PG_VERSION`),
+      ]);
+      const { loadedAt, activity } = parseActivity(row?.activity ?? '');
+      // A reload may have left a setting that waits for a restart.
+      const reloaded = loadedAt !== this.#configurationLoadedAt;
+      this.#configurationLoadedAt = loadedAt;
+      const pending = this.#pending();
+      this.#probe.look();
+      return reloaded || pinged === 'silent' ? null : { ...activity, ...pending };
+    } catch {
+      return null;
+    }
   }
 
   /** Whose children they are is lost with the postmaster. Among thousands it takes long, and all else waits. */
@@ -248,10 +274,7 @@ export class ServerProbe {
   async #askServer(): Promise<Answer> {
     const { clock } = this.#parts;
     const deadline = clock.now() + SQL_MS;
-    this.#pinging ??= this.#ping().finally(() => {
-      this.#pinging = null;
-    });
-    const pinged = this.#pinging;
+    const pinged = this.#sharedPing();
     try {
       const facts = await within(clock, SQL_MS, 'PostgreSQL', this.#question(deadline));
       this.#walWrites.reset();
@@ -286,6 +309,13 @@ export class ServerProbe {
     const { clock, session } = this.#parts;
     const activeAt = Math.max(session.lateAnswerAt, this.#walWrites.lastSeenAt());
     return clock.now() - activeAt < SIGN_OF_LIFE_MS;
+  }
+
+  #sharedPing(): Promise<PingResult> {
+    this.#pinging ??= this.#ping().finally(() => {
+      this.#pinging = null;
+    });
+    return this.#pinging;
   }
 
   /** Not more often than it may change anything: a connection costs the server a process. */

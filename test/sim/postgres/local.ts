@@ -4,6 +4,7 @@
  */
 
 import type { Clock } from '../../../src/base/clock.ts';
+import type { Activity } from '../../../src/core/model/activity.ts';
 import type { PostgresFacts, Upstream, UpstreamFacts } from '../../../src/core/model/model.ts';
 import { CHANGE_MS, SerialQueue } from '../../../src/postgres/conf/queue.ts';
 import {
@@ -77,6 +78,14 @@ export class SimPostgres implements Postgres {
   async observe({ searchWalEnd }: { readonly searchWalEnd: boolean }): Promise<PostgresFacts> {
     this.#tidy();
     return this.#looker.look({ searchWalEnd, working: this.#working });
+  }
+
+  async activity(): Promise<Activity | null> {
+    const facts = await this.#looker.look({ searchWalEnd: false, working: this.#working });
+    const { sql, silent, dataDirectory, diskPendingSince } = facts;
+    if (!sql.known || sql.value.inRecovery || silent !== undefined) return null;
+    if (dataDirectory.kind !== 'cluster') return null;
+    return { ...sql.value, ...(diskPendingSince !== undefined && { diskPendingSince }) };
   }
 
   async askUpstream(

@@ -1,0 +1,45 @@
+/**
+ * A synchronous primary has to watch its standbys several times a second (rule F1), but needs no HA cycle for that. The
+ * rules are tried on the last observation with fresh activity, and a cycle runs as soon as they would decide otherwise.
+ * Nothing is ever carried out on that result, since its view of etcd is old (rule S3).
+ */
+import { decide } from '../decide.ts';
+import { remember } from '../memory/memory.ts';
+import type { Memory } from '../model/memory.ts';
+import type { Decision, Observation } from '../model/model.ts';
+import { sameReason } from '../situation.ts';
+import { WATCH_MS } from '../sync/synchronous.ts';
+
+const STEADY: readonly string[] = ['lead.steady', 'paused.keep'];
+
+/** The decision asks for the next HA cycle only in order to watch the standbys. */
+export function onlyWatches(
+  { rule, wakeInMs }: Decision,
+  { settings, memory }: Observation,
+): boolean {
+  const watches = settings.synchronousMode !== 'off' && wakeInMs === WATCH_MS;
+  return watches && STEADY.includes(rule) && memory.silence.since === null;
+}
+
+/**
+ * Updates what is remembered about PostgreSQL, and nothing that is remembered about etcd.
+ * @param since when the activity in `seen.postgres` was queried
+ */
+export function rememberActivity(seen: Observation, since: number): Memory {
+  const { memory, settings } = seen;
+  const { ttlMs, standbyTimeoutMs, paused } = settings;
+  const look = { ...seen, since, ttlMs, standbyTimeoutMs, paused, ended: null };
+  const { streaming, senders, diskSilence } = remember(memory, look);
+  return { ...memory, streaming, diskSilence, ...(senders && { senders }) };
+}
+
+/** An HA cycle on `now` would do, log or publish something that the one on `last` did not. */
+export function needsCycle(last: Observation, decided: Decision, now: Observation): boolean {
+  const [before, after] = [last, now].map(({ memory }) => memory.streaming.waits.total);
+  if (before?.count !== after?.count || before?.lsn !== after?.lsn) return true;
+  const next = decide(now);
+  if (!onlyWatches(next, now) || !sameReason(decided, next)) return true;
+  if (next.level !== decided.level || next.awaited?.join() !== decided.awaited?.join()) return true;
+  // A step that was carried out is still wanted in the old facts.
+  return next.steps.some((step) => !decided.steps.some((done) => done.do === step.do));
+}

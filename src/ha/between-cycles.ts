@@ -1,0 +1,42 @@
+/** The wait of a steady synchronous primary for its next HA cycle. It polls PostgreSQL, and sends nothing to etcd. */
+import { type Clock, within } from '../base/clock.ts';
+import { needsCycle, rememberActivity } from '../core/leader/between-cycles.ts';
+import { withActivity } from '../core/model/activity.ts';
+import type { Decision, LeaseFacts, Observation } from '../core/model/model.ts';
+import type { Postgres } from '../postgres/postgres.ts';
+
+/** A slower answer is left to an HA cycle, which can tell a busy server from a hung one. */
+const ANSWER_MS = 100;
+
+export interface BetweenCyclesOptions {
+  readonly clock: Clock;
+  readonly postgres: Pick<Postgres, 'activity'>;
+  readonly lease: () => LeaseFacts;
+  /** @param since when PostgreSQL was queried */
+  readonly onActivity: (seen: Observation, since: number) => void;
+}
+
+/** Returns when an HA cycle is needed, when `wake` aborts, or after `loop_wait`. */
+export async function watchPrimary(
+  { clock, postgres, lease, onActivity }: BetweenCyclesOptions,
+  last: Observation,
+  decision: Decision,
+  wake: AbortSignal,
+): Promise<void> {
+  const dueAt = clock.now() + last.settings.loopWaitMs;
+  let seen = last;
+  do {
+    await clock.wait(Math.min(decision.wakeInMs, dueAt - clock.now()), wake);
+    const since = clock.now();
+    if (wake.aborted || since + ANSWER_MS >= dueAt) return;
+    const activity = await within(clock, ANSWER_MS, 'PostgreSQL', postgres.activity()).catch(
+      () => null,
+    );
+    const facts = activity && withActivity(seen.postgres, activity);
+    if (facts === null || wake.aborted) return;
+    const times = { now: clock.now(), wallNow: clock.wall().getTime() };
+    seen = { ...seen, ...times, postgres: facts, lease: lease() };
+    seen = { ...seen, memory: rememberActivity(seen, since) };
+    onActivity(seen, since);
+  } while (!needsCycle(last, decision, seen));
+}
