@@ -1,16 +1,22 @@
 /** The faults that must lead to a takeover. Each one hits the primary. */
-import { type Node, pause } from '../../test/support/lab/index.ts';
-import { CLIENTS, type Network } from '../../test/support/lab/network.ts';
+import { type Lab, type Node, pause } from '../../test/support/lab/index.ts';
+import { Machines } from '../../test/support/lab/machines.ts';
+import { CLIENTS } from '../../test/support/lab/network.ts';
+import { blockReplay } from '../../test/support/lab/readers.ts';
 import type { Scene } from '../chaos/scene.ts';
 
 export interface Fault {
   readonly title: string;
+  /** Runs before the fault's time is taken. */
+  prepare?(primary: Node): Promise<void>;
   /** Resolves to the function that ends the fault. */
   inject(primary: Node): Promise<() => unknown>;
 }
 
 /** Long enough for the other standby to confirm commits alone, and shorter than takeover_after. */
 const LAG_MS = 200;
+/** Longer than a takeover. If no commit needs that standby, it stays behind until the query ends. */
+const BLOCKING_QUERY_MS = 6000;
 
 const killed: Fault = {
   title: 'killed',
@@ -23,38 +29,79 @@ const killed: Fault = {
 const frozen: Fault = { title: 'frozen', inject: async (primary) => primary.freeze() };
 
 /** Without network namespaces, only the faults of processes are possible. */
-export function faultsFor({ network, cluster }: Scene): readonly Fault[] {
+export function faultsFor(lab: Lab, { network, cluster }: Scene): readonly Fault[] {
   if (network === null) return [killed, frozen];
-  const etcd = cluster.etcd.members.map(({ name }) => name);
-  const standbys = (primary: Node): string[] =>
-    cluster.others(primary.name).map(({ name }) => name);
-  const partition = (title: string, others: readonly string[]): Fault => ({
-    title,
-    inject: async (primary) => {
-      await network.isolate(primary.name, [...standbys(primary), ...others]);
-      return () => network.mend();
-    },
-  });
+  const machines = new Machines(cluster, network);
   return [
-    partition('cut from standbys', []),
-    killedWithLag(network, standbys),
+    powerLoss(machines),
+    killedWithLag(machines),
     frozen,
-    partition('cut from standbys and etcd', etcd),
+    partition(machines, 'cut from standbys', [], etcdPorts(machines)),
+    powerLossWithBlockedReplay(lab, machines),
+    partition(machines, 'cut from standbys, etcd and clients', [CLIENTS], []),
     killed,
-    partition('cut from standbys, etcd and clients', [...etcd, CLIENTS]),
+    partition(machines, 'cut from standbys and etcd', [], []),
   ];
 }
 
-/** In quorum mode, promoting the standby that lags would lose acknowledged commits. */
-function killedWithLag(network: Network, standbys: (primary: Node) => string[]): Fault {
+function etcdPorts({ cluster }: Machines): readonly number[] {
+  return cluster.etcd.members.flatMap(({ clientPort, peerPort }) => [clientPort, peerPort]);
+}
+
+/** Returns a function that picks the first and the second standby in turn. */
+function alternatingStandby({ cluster }: Machines): (primary: Node) => Node {
   let turn = 0;
+  return (primary) => {
+    const standbys = cluster.others(primary.name);
+    turn += 1;
+    return standbys[turn % standbys.length] as Node;
+  };
+}
+
+function powerLoss(machines: Machines): Fault {
+  return {
+    title: 'loses power',
+    inject: async (primary) => {
+      await machines.cutPower(primary);
+      return () => machines.restorePower(primary);
+    },
+  };
+}
+
+function powerLossWithBlockedReplay(lab: Lab, machines: Machines): Fault {
+  const standby = alternatingStandby(machines);
+  return {
+    ...powerLoss(machines),
+    title: 'loses power while a query blocks replay',
+    prepare: (primary) => blockReplay(lab, primary, standby(primary), BLOCKING_QUERY_MS),
+  };
+}
+
+/** Cuts the primary's machine from the other machines and from `also`. */
+function partition(
+  { network, cluster }: Machines,
+  title: string,
+  also: readonly string[],
+  openPorts: readonly number[],
+): Fault {
+  return {
+    title,
+    inject: async (primary) => {
+      const standbys = cluster.others(primary.name).map(({ name }) => name);
+      await network.isolate(primary.name, [...standbys, ...also], openPorts);
+      return () => network.mend();
+    },
+  };
+}
+
+/** In quorum mode, promoting the standby that lags would lose acknowledged commits. */
+function killedWithLag(machines: Machines): Fault {
+  const { network } = machines;
+  const standby = alternatingStandby(machines);
   return {
     title: 'killed while a standby lags',
     inject: async (primary) => {
-      const names = standbys(primary);
-      const index = turn % names.length;
-      turn += 1;
-      await network.isolate(primary.name, names.slice(index, index + 1));
+      await network.isolate(primary.name, [standby(primary).name], etcdPorts(machines));
       await pause(LAG_MS);
       await primary.killEverything();
       return async () => {

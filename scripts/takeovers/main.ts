@@ -1,31 +1,38 @@
 /**
- * npm run takeovers: provokes takeovers on the cluster of `npm run chaos`, with writers on HAProxy and
- * on every node. Exit code 1 if an acknowledged commit is lost, two primaries acknowledge writes, the
- * cluster does not recover, or the WAL archive cannot be restored; 75 if a fault repeatedly causes no takeover.
+ * npm run takeovers: provokes takeovers on three machines with the sample's settings, with writers on
+ * HAProxy and on every node, and long queries on the standbys.
+ * Exit code 1 if an acknowledged commit is lost, two primaries acknowledge writes, the cluster does not
+ * recover, or the WAL archive cannot be restored; 75 if a fault repeatedly causes no takeover.
  */
-import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { WalArchive } from '../../test/support/lab/archive.ts';
 import { HARMLESS_EXIT_CODE } from '../../test/support/lab/failures.ts';
 import type { Lab } from '../../test/support/lab/index.ts';
+import { THREE_MACHINES } from '../../test/support/lab/machines.ts';
 import { hasNamespaces, Network } from '../../test/support/lab/network.ts';
+import { createReportTable, Reader } from '../../test/support/lab/readers.ts';
+import { sampleSettings } from '../../test/support/lab/sample.ts';
 import { runScript } from '../../test/support/lab/script.ts';
 import { summary } from '../bench/statistics.ts';
 import { showDaemonLogs } from '../chaos/logs.ts';
 import { checkRestore } from '../chaos/restore.ts';
 import { Scene } from '../chaos/scene.ts';
+import { saveLogs } from '../lib/logs.ts';
 import { appendResult, mustBeWritable } from '../lib/output.ts';
 import { table } from '../lib/table.ts';
-import { QUORUM_WITH_TAKEOVER, waitForVoters } from '../lib/takeover.ts';
+import { waitForVoters } from '../lib/takeover.ts';
 import { type Fault, faultsFor } from './faults.ts';
 import { DEADLINE_MS, playRound, type Round } from './round.ts';
 
 const HELP = `usage: npm run takeovers -- [OPTIONS]
   --count N       takeovers; half with synchronous_mode: quorum, then half with on (default 100)
   --out FILE      append the result of each round to FILE as a line of JSON
-  --logs FOLDER   after a violation, copy the daemons' logs there`;
+  --logs FOLDER   after a violation, copy the logs there (default: a new folder in /var/tmp)`;
 
-const SETTINGS = { ttl: 30, loop_wait: 10, retry_timeout: 10, ...QUORUM_WITH_TAKEOVER };
+/** The limit is raised because the faults come in quick succession. */
+const SETTINGS = sampleSettings({ tenure: { takeover_limit: 1000 } });
+/** Each query spans several takeovers, unless its server stops or cancels it. */
+const QUERY_MS = 20_000;
 /** A leader that still reaches etcd may change /sync first, which rightly prevents a takeover. */
 const ATTEMPTS = 3;
 
@@ -62,11 +69,13 @@ const rounds: Round[] = [];
 
 async function campaign(lab: Lab, stopped: AbortSignal): Promise<number> {
   const namespaces = hasNamespaces();
-  const network = namespaces ? await Network.create(Scene.members()) : null;
+  const network = namespaces ? await Network.create(THREE_MACHINES) : null;
   const archive = new WalArchive(lab);
   const scene = await Scene.start(lab, 'quorum', network, archive, SETTINGS);
-  const faults = faultsFor(scene);
-  if (!namespaces) console.log('no network namespaces: partitions are not tested');
+  await createReportTable(await scene.primary(), 'report');
+  for (const node of scene.cluster.nodes) new Reader(lab, node, 'report', QUERY_MS);
+  const faults = faultsFor(lab, scene);
+  if (!namespaces) console.log('no network namespaces: power loss and partitions are not tested');
   try {
     for (let index = 0; index < count; index += 1) {
       if (index === inQuorumMode) await usePriorityMode(scene);
@@ -78,7 +87,8 @@ async function campaign(lab: Lab, stopped: AbortSignal): Promise<number> {
   } catch (error) {
     if (stopped.aborted) return 1;
     console.error(`VIOLATION: ${(error as Error).message}`);
-    showDaemonLogs(scene.cluster, logs && join(logs, 'takeovers'));
+    showDaemonLogs(scene.cluster, undefined);
+    console.error(saveLogs(lab, logs, 'takeovers'));
     return error instanceof NoTakeover ? HARMLESS_EXIT_CODE : 1;
   } finally {
     console.log(totals().join('\n'));

@@ -31,6 +31,7 @@ export interface Round {
 /** @param endEarly end the fault once the key has moved, so that the old primary returns during the promotion */
 export async function playRound(scene: Scene, fault: Fault, endEarly: boolean): Promise<Round> {
   const old = await scene.primary();
+  await fault.prepare?.(old);
   const from = performance.now();
   const undo = await fault.inject(old);
   const takeover = await waitFor('a takeover', TAKEOVER_MS, () =>
@@ -41,6 +42,8 @@ export async function playRound(scene: Scene, fault: Fault, endEarly: boolean): 
     await newPrimaryWrites(scene, old.name, from);
   }
   if (takeover === undefined || !endEarly) await undo();
+  // The next fault must not take a second etcd member away.
+  await scene.cluster.etcd.ready(DEADLINE_MS);
   const leader = await scene.whole(performance.now(), DEADLINE_MS);
   const history = scene.history();
   const times = history.acknowledged.filter(({ writer }) => writer === PROXY).map(({ at }) => at);

@@ -11,7 +11,7 @@ import {
   signalProcess,
   waitFor,
 } from '../../../test/support/lab/index.ts';
-import { createReportTable, Reader } from '../../../test/support/lab/readers.ts';
+import { blockReplay } from '../../../test/support/lab/readers.ts';
 import type { Turn } from '../measurement.ts';
 import { outageMeasurement, QUERY_MS } from './outage.ts';
 import { type Site, STEP_MS } from './site.ts';
@@ -26,17 +26,7 @@ const behind = (site: Site, turn: Turn): Node => site.machines.cluster.node(behi
 
 export const replayBlocked = outageMeasurement({
   row: 'replay-blocked',
-  prepare: async (site, turn) => {
-    const standby = behind(site, turn);
-    await createReportTable(site.primary, 'truncated');
-    await new Reader(site.lab, standby, 'truncated', QUERY_MS).reading(STEP_MS);
-    await site.primary.query('TRUNCATE truncated');
-    await until(
-      standby,
-      'replay to wait for the query',
-      "SELECT FROM pg_stat_activity WHERE backend_type = 'startup' AND wait_event_type = 'Lock'",
-    );
-  },
+  prepare: (site, turn) => blockReplay(site.lab, site.primary, behind(site, turn), QUERY_MS),
 });
 
 export const replayLagging = outageMeasurement({

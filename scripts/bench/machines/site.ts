@@ -42,10 +42,7 @@ export async function startSite(
     ...options,
     daemon: daemon.command,
     dcs: { ...dcs, ...(!hasQuorumMode(daemon) && { synchronous_mode: true }) },
-    config: {
-      bootstrap: { initdb: [{ encoding: 'UTF8' }, 'data-checksums', 'no-sync'] },
-      postgresql: { basebackup: [{ checkpoint: 'fast' }, 'no-sync'] },
-    },
+    config: { postgresql: { basebackup: [{ checkpoint: 'fast' }] } },
     haproxyOptions: { httpchk: isPatroni(daemon) },
   });
   const { cluster } = machines;

@@ -5,6 +5,10 @@ import type { Node } from './node.ts';
 import { pause, waitFor } from './wait.ts';
 
 const RETRY_MS = 250;
+/** The standby has not yet replayed the table's creation. */
+const UNDEFINED_TABLE = '42P01';
+const REPLAY_MS = 20;
+const DEADLINE_MS = 60_000;
 
 /** Creates a table for a {@link Reader}. */
 export async function createReportTable(primary: Node, table: string): Promise<void> {
@@ -49,13 +53,15 @@ export class Reader {
   async #read(): Promise<void> {
     const options = { applicationName: 'reader', connectMs: 500, statementMs: 2 * this.#queryMs };
     while (this.#running) {
+      let retryMs = RETRY_MS;
       try {
         this.#client ??= await this.#node.connect(options);
         if (this.#running) await this.#client.query(this.#sql);
-      } catch {
-        this.#disconnect();
+      } catch (error) {
+        if ((error as { code?: unknown }).code === UNDEFINED_TABLE) retryMs = REPLAY_MS;
+        else this.#disconnect();
       }
-      if (this.#running) await pause(RETRY_MS);
+      if (this.#running) await pause(retryMs);
     }
     this.#disconnect();
   }
@@ -64,4 +70,32 @@ export class Reader {
     void this.#client?.end().catch(() => {});
     this.#client = undefined;
   }
+}
+
+let truncatedTables = 0;
+
+/**
+ * Runs one query on the standby and truncates its table on the primary. Replay then waits until the
+ * query ends or is cancelled.
+ */
+export async function blockReplay(
+  lab: Lab,
+  primary: Node,
+  standby: Node,
+  queryMs: number,
+): Promise<void> {
+  truncatedTables += 1;
+  const table = `truncated_${truncatedTables}`;
+  await createReportTable(primary, table);
+  const reader = new Reader(lab, standby, table, queryMs);
+  await reader.reading(DEADLINE_MS);
+  await primary.query(`TRUNCATE ${table}`);
+  const sql =
+    "SELECT FROM pg_stat_activity WHERE backend_type = 'startup' AND wait_event_type = 'Lock'";
+  await waitFor(
+    `replay on ${standby.name} to wait for a query`,
+    DEADLINE_MS,
+    async () => (await standby.query(sql)).length > 0,
+  );
+  await reader.stop();
 }
