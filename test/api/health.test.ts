@@ -35,6 +35,13 @@ describe('the same answers as Patroni 4.1.4 (C-3.2)', () => {
   });
 });
 
+test('a standby whose WAL disk is full is no replica for clients', () => {
+  const full = replica({ streamObstacle: 'disk-full' });
+  expect(['/replica', '/read-only', '/health'].map((url) => ask(full, url))).toEqual([
+    503, 503, 200,
+  ]);
+});
+
 describe('D39: a primary behind the door', () => {
   const shut = primary({ postgres: { ...postgres(primarySql()), doorShut: true } });
   test.each(['/', '/primary', '/leader', '/master', '/read-write', '/read-only', '/replica'])(

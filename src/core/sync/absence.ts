@@ -5,6 +5,7 @@ import { nameKey } from '../model/names.ts';
 import { describeStreamObstacle } from '../model/stream-obstacle.ts';
 import type { Silent } from '../model/takeover.ts';
 import type { Situation } from '../situation.ts';
+import { includesName } from './quorum.ts';
 import { mayConfirm, senderOf, sendersOf } from './standbys.ts';
 import { isStalled, lookedAt, type StandbyProgress } from './streaming.ts';
 
@@ -65,8 +66,11 @@ export function waitLeftMs(seen: Observation, member: Named): number {
 
 /** Whether commits should wait for a member that cannot confirm them now. */
 export function isWorthWaitingFor(seen: Observation, member: Member): boolean {
-  if (member.tenure?.streamObstacle || LASTING_STATES.includes(member.state)) return false;
-  return waitLeftMs(seen, member) > 0;
+  return !cannotStream(member) && waitLeftMs(seen, member) > 0;
+}
+
+function cannotStream({ tenure, state }: Member): boolean {
+  return tenure?.streamObstacle !== undefined || LASTING_STATES.includes(state);
 }
 
 /** Standbys of `/sync` whose member keys are briefly missing. */
@@ -78,24 +82,37 @@ export function awaitedWithoutKey({ seen, cluster }: Situation): readonly Named[
 /** The members that commits wait for when no standby confirms them. */
 export function comingBack(s: Situation): readonly Named[] {
   const { seen, cluster } = s;
-  const away = cluster.members.filter(
-    (member) =>
-      mayConfirm(s, member) && member.state !== 'stopped' && isWorthWaitingFor(seen, member),
-  );
+  const away = cluster.members
+    .filter((member) => mayConfirm(s, member) && member.state !== 'stopped')
+    .filter((member) => isWorthWaitingFor(seen, member) && !wasLostEarlier(s, member));
   return [...away, ...awaitedWithoutKey(s)];
 }
 
+/** The previous leader did not rely on the member, and this one has never reached it. Only its key is left. */
+function wasLostEarlier({ seen, cluster }: Situation, member: Member): boolean {
+  if (includesName(cluster.sync?.standbys ?? [], member.name)) return false;
+  return progressOf(seen, member) === undefined && unreachable(seen, member) !== null;
+}
+
 /**
- * Whether a standby that cannot confirm stays in `/sync` while enough others do. No commit waits for it, but a
- * failover needs its vote, so it stays only long enough to ride out a reconnection.
+ * Standbys of `/sync` that are not among `able`, and stay while enough others confirm. No commit waits for them, but
+ * a failover needs their votes, so they stay only long enough to ride out a reconnection.
  */
-export function isBrieflyAbsent(s: Situation, sql: SqlFacts, { name }: Named): boolean {
+export function brieflyAbsent(s: Situation, sql: SqlFacts, able: readonly Member[]): string[] {
   const { seen, cluster } = s;
-  const member = cluster.members.find((one) => one.name === name);
-  if (member === undefined) return true;
-  if (unreachable(seen, member) !== null) return false;
-  if (senderOf(s, sql, member) !== null) return !isUnresponsive(s, sql, member);
-  return absentMs(seen, member) < (seen.settings.takeover?.afterMs ?? DISCONNECTED_MS);
+  const justLeft = (member: Named): boolean =>
+    absentMs(seen, member) < (seen.settings.takeover?.afterMs ?? DISCONNECTED_MS);
+  const stays = (member: Member): boolean => {
+    if (!mayConfirm(s, member) || member.state === 'stopped' || cannotStream(member)) return false;
+    if (unreachable(seen, member) !== null) return false;
+    return senderOf(s, sql, member) === null ? justLeft(member) : !isUnresponsive(s, sql, member);
+  };
+  const missing = cluster.members.filter(
+    (member) => includesName(cluster.sync?.standbys ?? [], member.name) && !able.includes(member),
+  );
+  return [...missing.filter(stays), ...keyless(seen, cluster).filter(justLeft)].map(
+    ({ name }) => name,
+  );
 }
 
 /** For the log: each member with the reason why it confirms nothing. */

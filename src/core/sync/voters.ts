@@ -5,10 +5,10 @@ import { staysOutOfRace } from '../model/tags.ts';
 import type { Situation } from '../situation.ts';
 import {
   awaitedWithoutKey,
+  brieflyAbsent,
   canConfirm,
   comingBack,
   describeAbsent,
-  isBrieflyAbsent,
   isUnresponsive,
   isWorthWaitingFor,
 } from './absence.ts';
@@ -60,14 +60,6 @@ export function wantedGuarantee(s: Situation, sql: SqlFacts): Wanted {
   const enough = needed.length === settings.synchronousNodeCount;
   const voters = enough ? union(streaming, brieflyAbsent(s, sql, able)) : streaming;
   return guarantee({ voters, quorum: voters.length - needed.length }, s, sql);
-}
-
-/** Standbys of `/sync` that are not among `able`, and keep their place for now. */
-function brieflyAbsent(s: Situation, sql: SqlFacts, able: readonly Member[]): readonly string[] {
-  const missing = without(s.cluster.sync?.standbys ?? [], namesOf(able));
-  return namesOf(
-    comingBack(s).filter((one) => includesName(missing, one.name) && isBrieflyAbsent(s, sql, one)),
-  );
 }
 
 /**
@@ -137,12 +129,8 @@ function acrossZones(s: Situation, sql: SqlFacts): Wanted | null {
     (member) => isWorthWaitingFor(seen, member) && !streamsWithoutOwnSlot(s, sql, member),
   );
   const able = confirming(s, sql);
-  const absent = expected.filter(
-    (one) =>
-      includesName(promised.voters, one.name) &&
-      !able.includes(one) &&
-      isBrieflyAbsent(s, sql, one),
-  );
+  const staying = brieflyAbsent(s, sql, able);
+  const absent = cluster.members.filter(({ name }) => staying.includes(name));
   const isReserve = (member: Member): boolean => reserveRank(s, sql, member) > 0;
   const selected = selectAcrossZones(seen.settings, able, absent, isReserve);
   if (selected !== null) return guarantee(selected, s, sql);

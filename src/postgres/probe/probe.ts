@@ -31,6 +31,7 @@ import { isFrozen, WalWrites, watchForks } from './liveness.ts';
 import { type PingResult, ping } from './ping.ts';
 import { ReceivedWal } from './received-wal.ts';
 import { settingsBlockingReplay } from './required-settings.ts';
+import { WalSpace } from './wal-space.ts';
 
 /** For the disk, the server, and pg_controldata, ms. Disk and server are asked at the same time. */
 const DISK_MS = 1500;
@@ -84,6 +85,7 @@ export class ServerProbe {
   readonly #probe: DiskProbe;
   readonly #receivedWal: ReceivedWal;
   readonly #walWrites: WalWrites;
+  readonly #walSpace: WalSpace;
   readonly #sessions: SessionPool;
   #controlMs = CONTROL_MS;
   /** A search whose result no look has used yet, and the pg_control that it began with. */
@@ -105,6 +107,7 @@ export class ServerProbe {
     this.#receivedWal = new ReceivedWal(parts);
     this.#probe = new DiskProbe(parts.clock, (advanced) => touchDisk(parts.places, advanced));
     this.#walWrites = new WalWrites(parts.clock, parts.places.wal);
+    this.#walSpace = new WalSpace(parts.places.wal);
     this.#sessions = new SessionPool(parts.clock);
   }
 
@@ -144,6 +147,7 @@ export class ServerProbe {
       sql: answer.facts.known ? { known: true, value: answer.facts.value.sql } : answer.facts,
       ...(shut && { doorShut: true }),
       ...(needs && { replayNeeds: needs }),
+      ...(disk.standbySignal && this.#walSpace.isFull() && { walDiskFull: true }),
       interrupted: disk.marker,
       incarnation: disk.incarnation,
       walEnd:

@@ -105,8 +105,8 @@ export const synchronousVariants: readonly Variant[] = [
     modes: { ...on, strict: false },
     edits: [
       {
-        find: '(last ?? 0, streaming.primarySince ?? seen.now) < seen.settings.ttlMs / 2',
-        replace: '(last ?? 0, streaming.primarySince ?? seen.now) < -seen.settings.ttlMs',
+        find: 'return timeoutMs - absentMs(seen, member);',
+        replace: 'return -timeoutMs;',
       },
     ],
   },
@@ -143,8 +143,8 @@ export const synchronousVariants: readonly Variant[] = [
     modes: { ...on, strict: false },
     edits: [
       {
-        find: 'const able = confirming(s, sql).map(({ name }) => name);',
-        replace: 'const able = confirming(s, sql).map(({ name }) => name).slice(0, 0);',
+        find: 'if (able.length === 0) return withNobody(s, sql);',
+        replace: 'if (able.length >= 0) return withNobody(s, sql);',
       },
     ],
   },

@@ -125,8 +125,8 @@ export const fieldMutants: readonly Mutant[] = [
     rule: 'sync: only who streams can confirm; the names follow',
     test: 'test/core/sync/synchronous.test.ts',
     name: 'D29',
-    find: '    .filter((member) => senderOf(s, sql, member) !== null)\n',
-    replace: '',
+    find: 'if (!mayConfirm(s, member) || senderOf(s, sql, member) === null) return false;',
+    replace: 'if (!mayConfirm(s, member)) return false;',
   },
   {
     id: 'D30',
