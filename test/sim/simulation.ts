@@ -31,6 +31,8 @@ export interface Outcome {
   readonly promotions: number;
   /** Leader keys that were replaced before their lease ended. Absent: none. */
   readonly takeovers?: number;
+  /** Longest time between two acknowledged commits, ms. Absent in a standby cluster. */
+  readonly longestOutageMs?: number;
   readonly acknowledged: number;
   readonly lost: number;
   readonly unguarded: number;
@@ -355,6 +357,7 @@ export class Simulation {
       rules: Object.fromEntries(rules),
       promotions,
       takeovers: this.#checks.takeovers.count,
+      longestOutageMs: this.#checks.longestOutageMs,
       acknowledged: losses.acknowledgedCount,
       lost: losses.lostCount,
       unguarded: losses.unguardedCount,

@@ -55,6 +55,8 @@ export class Checks implements Witness {
   readonly last = new Map<string, Decision>();
   /** Time that a server whose agent and guard are both gone, stopped or just back acknowledged beside another, ms. */
   unfencedMs = 0;
+  /** Longest time between two acknowledged commits, ms. */
+  longestOutageMs = 0;
   shots = 0;
   promotions = 0;
   readonly losses: Losses;
@@ -87,6 +89,7 @@ export class Checks implements Witness {
   /** What each node's last daemon went by. */
   readonly #settings = new Map<string, Settings>();
   #lookedAt = 0;
+  #acknowledgedAt: number | null = null;
 
   constructor(
     world: World,
@@ -270,6 +273,9 @@ export class Checks implements Witness {
   acknowledged(machine: Machine, record: WalRecord): void {
     // No client has an account there yet.
     if (machine.disk.marker?.kind === 'bootstrap') return;
+    const { now } = this.#world.scheduler;
+    this.longestOutageMs = Math.max(this.longestOutageMs, now - (this.#acknowledgedAt ?? now));
+    this.#acknowledgedAt = now;
     this.takeovers.acknowledged(machine, record);
     const writer = this.#writers.get(record.timeline);
     if (writer === undefined) this.#writers.set(record.timeline, machine.name);

@@ -1,5 +1,6 @@
 /** The stories of scenarios.ts with real PostgreSQL. */
 import { Lab, settings, until } from '../../postgres/lab.ts';
+import { describeReplay } from './replay.ts';
 import { describeFidelity, type Rig, type Subject } from './scenarios.ts';
 
 class RealRig implements Rig {
@@ -16,6 +17,14 @@ class RealRig implements Rig {
       write: async (number) => {
         await lab.ask(node, 'CREATE TABLE IF NOT EXISTS written (number int)');
         await lab.ask(node, `INSERT INTO written VALUES (${number})`);
+      },
+      pauseReplay: async () => {
+        await lab.ask(node, 'SELECT pg_wal_replay_pause()');
+        const state = 'SELECT pg_get_wal_replay_pause_state() AS state';
+        await this.until(
+          'replay is paused',
+          async () => (await lab.ask(node, state))[0]?.state === 'paused',
+        );
       },
       rows: async () => {
         const [there] = await lab.ask(node, "SELECT to_regclass('written') IS NOT NULL AS yes");
@@ -36,3 +45,4 @@ class RealRig implements Rig {
 }
 
 describeFidelity('the real', () => new RealRig());
+describeReplay('the real', () => new RealRig());

@@ -15,6 +15,7 @@ export interface Subject {
   write(number: number): Promise<void>;
   /** The writes that it shows, in order. The server must run. */
   rows(): Promise<readonly number[]>;
+  pauseReplay(): Promise<void>;
 }
 
 export interface Rig {

@@ -3,6 +3,7 @@
 import { Playground } from '../playground.ts';
 import { PORT } from '../postgres/facts.ts';
 import { SimPostgres } from '../postgres/local.ts';
+import { describeReplay } from './replay.ts';
 import { describeFidelity, type Rig, type Subject } from './scenarios.ts';
 
 const SETTINGS = {
@@ -28,6 +29,7 @@ class SimulatedRig implements Rig {
       write: async (number) => {
         if (!node.server.commit(number, 128)) throw new Error(`${name} takes no writes`);
       },
+      pauseReplay: async () => node.server.replay.change({ paused: true }),
       rows: async () => {
         node.server.replication.advance();
         return node.disk.wal.records.flatMap(({ write }) => (write === null ? [] : [write]));
@@ -45,3 +47,4 @@ class SimulatedRig implements Rig {
 }
 
 describeFidelity('the simulated', () => new SimulatedRig());
+describeReplay('the simulated', () => new SimulatedRig());
