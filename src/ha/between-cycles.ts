@@ -1,12 +1,14 @@
 /** The wait of a steady synchronous primary for its next HA cycle. It polls PostgreSQL, and sends nothing to etcd. */
 import { type Clock, within } from '../base/clock.ts';
-import { needsCycle, rememberActivity } from '../core/leader/between-cycles.ts';
+import { isAtRest, needsCycle, rememberActivity } from '../core/leader/between-cycles.ts';
 import { withActivity } from '../core/model/activity.ts';
 import type { Decision, LeaseFacts, Observation } from '../core/model/model.ts';
 import type { Postgres } from '../postgres/postgres.ts';
 
 /** A slower answer is left to an HA cycle, which can tell a busy server from a hung one. */
 const ANSWER_MS = 100;
+/** Trying the rules costs more than the query, so a primary at rest does it only this often. */
+const AT_REST_MS = 1000;
 
 export interface BetweenCyclesOptions {
   readonly clock: Clock;
@@ -25,7 +27,8 @@ export async function watchPrimary(
 ): Promise<void> {
   const dueAt = clock.now() + last.settings.loopWaitMs;
   let seen = last;
-  do {
+  let triedAt = Number.NEGATIVE_INFINITY;
+  for (;;) {
     await clock.wait(Math.min(decision.wakeInMs, dueAt - clock.now()), wake);
     const since = clock.now();
     if (wake.aborted || since + ANSWER_MS >= dueAt) return;
@@ -35,8 +38,13 @@ export async function watchPrimary(
     const facts = activity && withActivity(seen.postgres, activity);
     if (facts === null || wake.aborted) return;
     const times = { now: clock.now(), wallNow: clock.wall().getTime() };
+    const before = seen;
     seen = { ...seen, ...times, postgres: facts, lease: lease() };
     seen = { ...seen, memory: rememberActivity(seen, since) };
     onActivity(seen, since);
-  } while (!needsCycle(last, decision, seen));
+    const atRest = decision.awaited === undefined && isAtRest(before, seen);
+    if (atRest && since - triedAt < AT_REST_MS) continue;
+    if (needsCycle(last, decision, seen)) return;
+    triedAt = since;
+  }
 }

@@ -29,7 +29,7 @@ const PLAIN = /^\/([a-z_-]{0,40})(?:\?[\w=&.-]{0,80})?$/;
 /** With this parameter, a failing primary check is always held, and a passing one reports the timeline. */
 const WATCH = /[?&]watch(?:[=&]|$)/;
 
-/** A standby's probe of its leader (peers/leader-probe.ts). */
+/** A standby's probe of its leader (peers/leader-probe.ts). It asks only whether the daemon answers. */
 const STANDBY_PROBE = '/health?standby=';
 
 /** The timeline lets a load balancer tell the new primary from a replaced one whose lease has not ended. */
@@ -92,7 +92,10 @@ export class HealthChecks {
   }
 
   #unlessHeld(method: string, url: string, path: string, socket: Socket): SerializedAnswer | null {
-    if (url.startsWith(STANDBY_PROBE)) this.#options.onProbe?.(url.slice(STANDBY_PROBE.length));
+    if (method === 'OPTIONS' && url.startsWith(STANDBY_PROBE)) {
+      this.#options.onProbe?.(url.slice(STANDBY_PROBE.length));
+      return { status: 200, type: null, text: undefined };
+    }
     const answer = this.#answers.to(method, url);
     const mayWait = answer.status !== 200 && this.#held.size < MOST_HELD;
     const held = mayWait && this.#isForLater(url, path, socket);

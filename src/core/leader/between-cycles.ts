@@ -7,6 +7,7 @@ import { decide } from '../decide.ts';
 import { remember } from '../memory/memory.ts';
 import type { Memory } from '../model/memory.ts';
 import type { Decision, Observation } from '../model/model.ts';
+import { nameKey } from '../model/names.ts';
 import { sameReason } from '../situation.ts';
 import { WATCH_MS } from '../sync/synchronous.ts';
 
@@ -31,6 +32,26 @@ export function rememberActivity(seen: Observation, since: number): Memory {
   const look = { ...seen, since, ttlMs, standbyTimeoutMs, paused, ended: null };
   const { streaming, senders, diskSilence } = remember(memory, look);
   return { ...memory, streaming, diskSilence, ...(senders && { senders }) };
+}
+
+/** No WAL was written since `before`, nothing waits, and no standby is missing or behind: no short timer can be running. */
+export function isAtRest(before: Observation, now: Observation): boolean {
+  const { sql } = now.postgres;
+  if (!sql.known || !before.postgres.sql.known || !now.cluster.known) return false;
+  const voters = now.cluster.value.sync?.standbys ?? [];
+  const { currentLsn, commitsWait, walSenders } = sql.value;
+  const { streaming, diskSilence } = now.memory;
+  return (
+    currentLsn === before.postgres.sql.value.currentLsn &&
+    !commitsWait &&
+    diskSilence.since === null &&
+    now.unreachableStandbys === undefined &&
+    walSenders.every(
+      ({ flushLsn, replayLsn }) => flushLsn === currentLsn && replayLsn === currentLsn,
+    ) &&
+    voters.every((name) => streaming.standbys[nameKey(name)]?.streamingAt === streaming.lookedAt) &&
+    streaming.waits.total === null
+  );
 }
 
 /** An HA cycle on `now` would do, log or publish something that the one on `last` did not. */

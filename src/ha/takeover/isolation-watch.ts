@@ -9,7 +9,7 @@ import { slotName } from '../../core/model/names.ts';
 import { isSynchronous } from '../../core/sync/eligibility.ts';
 import { recordedTimeline } from '../../core/timeline/reservations.ts';
 import type { Peers } from '../../peers/peers.ts';
-import { probeIntervalMs } from './leader-watch.ts';
+import { PROBE_LATE_MS, probeIntervalMs } from './leader-watch.ts';
 
 export interface IsolationWatchOptions {
   readonly clock: Clock;
@@ -23,8 +23,6 @@ export interface IsolationWatchOptions {
 
 /** The shortest time without a read from etcd or a probe that starts a check. */
 const OVERDUE_MS = 400;
-/** How late a probe may be. */
-const LATE_MS = 150;
 
 export class IsolationWatch {
   readonly #options: IsolationWatchOptions;
@@ -36,7 +34,7 @@ export class IsolationWatch {
 
   constructor(options: IsolationWatchOptions) {
     this.#options = options;
-    this.#overdueMs = Math.max(OVERDUE_MS, probeIntervalMs(options.afterMs) + LATE_MS);
+    this.#overdueMs = Math.max(OVERDUE_MS, probeIntervalMs(options.afterMs) + PROBE_LATE_MS);
     void this.#run();
   }
 

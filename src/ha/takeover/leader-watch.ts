@@ -23,6 +23,9 @@ const LONGEST_ROUND_MS = 1000;
 /** Right after one of the two has died, since the other may be about to. */
 const SHORTEST_ROUND_MS = 5;
 
+/** How late another daemon's probe may be before it counts as missing. */
+export const PROBE_LATE_MS = 150;
+
 type Service = 'daemon' | 'postgres';
 
 /** What is known since the leader's last sign of life. */
@@ -73,6 +76,19 @@ export class LeaderWatch {
   /** After a stall of this daemon, the HA loop may ask before the overdue timer has run. */
   get unreachable(): Unreachable | null {
     return this.#lateMs() > this.#options.afterMs ? null : this.#verdict;
+  }
+
+  /** The watched daemon has sent a probe of its own. As long as those keep coming, it need not be probed. */
+  heard(): void {
+    if (this.#stopped) return;
+    this.#probe.close();
+    this.#refusing.clear();
+    this.#daemonAnswered = true;
+    this.#round = null;
+    this.#reset();
+    this.#cancelTimer();
+    const dueInMs = this.#roundMs + PROBE_LATE_MS;
+    this.#cancelTimer = this.#options.clock.after(dueInMs, () => this.#nextRound());
   }
 
   stop(): void {

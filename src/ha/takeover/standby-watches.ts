@@ -3,6 +3,7 @@
  * pg_stat_replication, and its missing vote would prevent a takeover.
  */
 import type { Clock } from '../../base/clock.ts';
+import { slotName } from '../../core/model/names.ts';
 import type { Silent } from '../../core/model/takeover.ts';
 import type { ProbeTarget } from '../../peers/leader-probe.ts';
 import type { Peers } from '../../peers/peers.ts';
@@ -35,6 +36,12 @@ export class StandbyWatches {
       unreachable === null ? [] : [[name, unreachable] as const],
     );
     return found.length === 0 ? undefined : Object.fromEntries(found);
+  }
+
+  /** @param standby its slot name */
+  probedBy(standby: string): void {
+    for (const { name, watch } of this.#watches.values())
+      if (slotName(name) === standby) watch.heard();
   }
 
   /** Watches exactly these standbys from now on. */

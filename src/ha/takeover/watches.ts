@@ -86,6 +86,7 @@ export class TakeoverWatches {
 
   probedBy(standby: string): void {
     this.#isolation?.probedBy(standby);
+    this.standbys.probedBy(standby);
   }
 
   stop(): void {

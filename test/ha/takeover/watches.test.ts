@@ -19,13 +19,15 @@ class StallingClock extends ManualClock {
 
 let clock: StallingClock;
 let etcdAnswers: boolean;
+let etcdIsElecting: Promise<void>;
 beforeEach(() => {
   clock = new StallingClock();
   etcdAnswers = true;
+  etcdIsElecting = Promise.resolve();
 });
 
 const readEtcd = (): Promise<ClusterView> =>
-  etcdAnswers ? Promise.resolve(cluster()) : Promise.reject(new Error('no etcd'));
+  etcdAnswers ? etcdIsElecting.then(() => cluster()) : Promise.reject(new Error('no etcd'));
 
 async function pass(ms: number): Promise<void> {
   for (let passed = 0; passed < ms; passed += 5) {
@@ -102,6 +104,29 @@ describe('a standby', () => {
     expect(changes).toEqual([]);
   });
 
+  it('confirms the silence in one round from when etcd has elected a leader', async () => {
+    leader = SILENT;
+    const election = Promise.withResolvers<void>();
+    etcdIsElecting = election.promise;
+    await pass(1510);
+    election.resolve();
+    await pass(245);
+    expect(watch.unreachable).toBeNull();
+    await pass(5);
+    expect(watch.unreachable?.how).toBe('silent');
+  });
+
+  it('needs no probes while those of the other daemon arrive', async () => {
+    leader = SILENT;
+    for (let round = 0; round < 10; round += 1) {
+      watch.heard();
+      await pass(250);
+    }
+    expect([postgresProbes, changes]).toEqual([0, []]);
+    await pass(1150);
+    expect(watch.unreachable?.how).toBe('silent');
+  });
+
   it('does not count rounds in which it was stalled', async () => {
     leader = SILENT;
     for (let round = 0; round < 10; round += 1) {
@@ -159,4 +184,32 @@ it.each<[string, boolean, boolean, PeerFacts[]]>([
   readAt = null;
   await pass(400);
   expect(watch.isolated).toBe(false);
+});
+
+it('a leader asks etcd only when too few standbys probe it, and stale probes end no isolation', async () => {
+  let reads = 0;
+  const read = { cluster: cluster(), at: clock.now() };
+  const watch = new IsolationWatch({
+    clock,
+    afterMs: 1000,
+    readEtcd: () => {
+      reads += 1;
+      return Promise.reject(new Error('no etcd'));
+    },
+    peers: { ask: async () => [silent('n2'), silent('n3')] },
+    lastRead: () => read,
+    onChange: () => undefined,
+  });
+  const probedBy = async (standby: string): Promise<void> => {
+    for (let round = 0; round < 8; round += 1) {
+      watch.probedBy(standby);
+      await pass(250);
+    }
+  };
+  await probedBy('n2');
+  expect([reads, watch.isolated]).toEqual([0, false]);
+  await probedBy('stranger');
+  expect(watch.isolated).toBe(true);
+  await probedBy('n2');
+  expect(watch.isolated).toBe(true);
 });

@@ -338,3 +338,34 @@ it('names an endpoint once when its probe fails', async () => {
     .catch(String);
   expect(failure).toContain(`etcd: read: ${fakes[0]?.url}/version: `);
 });
+
+describe('a request that is late', () => {
+  const PATIENT = { timeoutMs: 600_000, attemptMs: 600_000 };
+  beforeEach(() => call('read', [header(7)]));
+
+  test('a read also goes to the next endpoint, which then gets the writes', async () => {
+    const read = await call('read', ['never', header(7)], PATIENT);
+    expect(read).toEqual({ outcome: header(7), asked: 2 });
+    await call('write', [header(7)]);
+    expect(endpoints.preferred?.url).toBe(fakes[1]?.url);
+  });
+
+  test('a write goes nowhere else', async () => {
+    const { outcome, asked } = await call('write', ['never', header(7)]);
+    expect([outcome, asked]).toMatchObject([{ mayHaveHappened: true }, 1]);
+  });
+
+  test.each([
+    ['from an earlier term (S3)', header(6)],
+    ['from another etcd cluster', header(7, 10, '2')],
+  ])('an answer %s does not overtake it', async (_name, answer) => {
+    const { outcome } = await call('read', ['never', answer], { attemptMs: 600_000 });
+    expect(outcome).toBeInstanceOf(StoreUnavailable);
+  });
+
+  test('a read that an election in etcd ends is repeated on the same connection', async () => {
+    const { outcome } = await call('read', [grpc(14, 'etcdserver: leader changed'), header(8)]);
+    expect([outcome, endpoints.preferred?.url]).toEqual([header(8), fakes[0]?.url]);
+    expect(fakes[0]?.probes).toBe(1);
+  });
+});
