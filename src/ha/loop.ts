@@ -291,7 +291,17 @@ export class Loop {
     this.#incidents.observed(observation, decision);
     this.#tell(decision, observation);
     this.#options.observer?.decided(observation, decision);
-    status.decided(decision, sources.clock.now() + decision.wakeInMs);
+    return this.#carryOut(decision, observation, announced);
+  }
+
+  /** The second half of an HA cycle: act and publish. */
+  async #carryOut(
+    decision: Decision,
+    observation: Observation,
+    announced: Promise<void>,
+  ): Promise<Cycle> {
+    const { clock, status } = this.#options;
+    status.decided(decision, clock.now() + decision.wakeInMs);
     const done = await this.#act(decision, observation);
     const exit = done ? exitOf(decision) : null;
     await announced;

@@ -70,7 +70,7 @@ it.each<[string, number, Change]>([
   ['a dropped slot', 250, () => ({ slots: [] })],
   ['a failed query', 250, () => null],
   ['a late answer', 350, () => 'hangs'],
-  ['a standby that stalls', 1250, (ms) => writing(ms, 5000)],
+  ['a standby that stalls while the other confirms', 3250, (ms) => writing(ms, 5000)],
   ['a commit that no standby confirms', 1250, () => unconfirmed],
   ['a cancelled wait', 750, (ms) => (ms < 500 ? unconfirmed : { currentLsn: 6000 })],
 ])('%s starts an HA cycle after %i ms', async (_name, ms, change) => {
