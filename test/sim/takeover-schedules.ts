@@ -14,6 +14,12 @@ const OUTSIDE_FAULT_MODEL: readonly FaultKind[] = [
 ];
 const FURTHER = KINDS.map(({ kind }) => kind).filter((kind) => !OUTSIDE_FAULT_MODEL.includes(kind));
 const FIRST: readonly FaultKind[] = ['node crash', 'isolate', 'machine pause'];
+const REPLAY: readonly FaultKind[] = [
+  'replay lags',
+  'replay paused',
+  'replay delayed',
+  'replay blocked',
+];
 
 /** By then the standbys are synchronous. */
 const LOST_AT_MS = 5000;
@@ -42,5 +48,25 @@ export function takeoverSchedule(seed: string, nodes: readonly [number, number])
     .sort((one, other) => one.at - other.at);
   const quietAt = Math.max(...faults.map(({ at, forMs }) => at + forMs)) + 100;
   const schedule = { ...usual, faults, quietAt, leastMs: 0 };
-  return chance.chance(0.15) ? withZones(schedule) : schedule;
+  const varied = withUnevenStandbys(schedule);
+  return chance.chance(0.15) ? withZones(varied) : varied;
+}
+
+/** In half of the schedules the standby with the most WAL may be the wrong one to promote, which takes a fast-forward. */
+function withUnevenStandbys(schedule: Schedule): Schedule {
+  const chance = new Random(`uneven standbys ${schedule.seed}`);
+  if (chance.chance(0.5)) return schedule;
+  const kinds: readonly FaultKind[] = ['standby falls behind', chance.pick(REPLAY)];
+  const earlier = kinds.map((kind) => {
+    const at = LOST_AT_MS - chance.whole(600, 1500);
+    const amount = chance.whole(1, 999) / 1000;
+    return { kind, at, forMs: schedule.quietAt - at, who: 'standby', other: 'n1', amount };
+  });
+  const tagged = chance.chance(0.5);
+  return {
+    ...schedule,
+    modes: { ...schedule.modes, timeouts: true, tagged },
+    ...(tagged && { tags: { n3: { nofailover: true } } }),
+    faults: [...earlier, ...schedule.faults],
+  };
 }
