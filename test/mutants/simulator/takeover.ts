@@ -11,7 +11,7 @@ export const takeoverVariants: readonly Variant[] = [
     kinds: ['cut nodes'],
     modes,
     edits: [
-      { find: 'if (votes.length <= sync.quorum) {', replace: 'if (votes.length < sync.quorum) {' },
+      { find: 'if (votes.length > sync.quorum)', replace: 'if (votes.length >= sync.quorum)' },
     ],
   },
   {
@@ -22,9 +22,18 @@ export const takeoverVariants: readonly Variant[] = [
     modes,
     edits: [
       {
-        find: 'store.writeVote({ ...vote, lsn }, revision)',
+        find: 'store.writeVote({ ...vote, ...end }, revision)',
         replace: 'store.writeVote({ ...vote, lsn: 1 }, revision)',
       },
+    ],
+  },
+  {
+    name: 'no-fast-forward',
+    what: 'a candidate never streams the WAL that only a nofailover member has',
+    within: 300,
+    survivors: true,
+    edits: [
+      { find: '?.tenure?.fastForward === true;', replace: '?.tenure?.fastForward === null;' },
     ],
   },
 ];
