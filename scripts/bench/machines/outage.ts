@@ -7,9 +7,11 @@ import {
   waitFor,
 } from '../../../test/support/lab/index.ts';
 import { Reader } from '../../../test/support/lab/readers.ts';
+import { isPatroni } from '../daemons.ts';
 import { missing, storyOf } from '../fault.ts';
 import type { Outcome, Sample, SiteMeasurement, Turn } from '../measurement.ts';
 import type { RowId } from '../rows.ts';
+import { useFirstEtcdMember } from './first-etcd-member.ts';
 import { REPORT, type Site, type SiteOptions, STEP_MS, startSite } from './site.ts';
 
 const ROWS_BEFORE = 100;
@@ -57,6 +59,8 @@ export async function measureOutage(lab: Lab, turn: Turn, scenario: Scenario): P
   await Promise.all(readers.map((reader) => reader.reading(STEP_MS)));
   await scenario.prepare?.(site, turn);
   await Promise.all([writer.acknowledges(ROWS_BEFORE, STEP_MS), pause(scenario.leadTimeMs ?? 0)]);
+  // Patroni picks its etcd member at random.
+  const etcdMoves = isPatroni(turn.daemon) ? 0 : await useFirstEtcdMember(site.machines);
 
   const from = performance.now();
   if (writer.acknowledged.some(({ server }) => server !== primary.postgresPort)) {
@@ -69,7 +73,7 @@ export async function measureOutage(lab: Lab, turn: Turn, scenario: Scenario): P
   await writer.stop();
 
   const lost = await missing(writer, leader);
-  const details = { acknowledged: writer.acknowledged.length };
+  const details = { acknowledged: writer.acknowledged.length, etcdMoves };
   const sample = { value: gap.ms / 1000, lost: lost.length, details };
   return {
     sample,

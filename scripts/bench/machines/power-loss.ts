@@ -1,7 +1,6 @@
 /** The primary's machine loses power, together with the etcd member that the daemons use. */
 import { type EtcdMember, waitFor } from '../../../test/support/lab/index.ts';
 import { isPatroni } from '../daemons.ts';
-import { watchStreams } from '../etcd-metrics.ts';
 import type { SiteMeasurement, Turn } from '../measurement.ts';
 import { DEFAULT } from '../stage.ts';
 import { cutPrimary, measureOutage, outageMeasurement, spreadOver } from './outage.ts';
@@ -9,17 +8,9 @@ import { type Site, STEP_MS } from './site.ts';
 
 const ELECTION_POLL_MS = 15;
 
-/**
- * Checks that every daemon uses the etcd member that is about to die. Patroni picks a member at
- * random, and its outage depends instead on the time since its last renewal.
- */
-async function prepare({ machines: { cluster } }: Site, turn: Turn): Promise<void> {
-  if (isPatroni(turn.daemon)) return spreadOver(DEFAULT.loop_wait * 1000, turn);
-  await waitFor("every daemon to watch etcd on the primary's machine", 5000, async (seen) => {
-    const streams = await watchStreams(cluster.etcd.member(0).url);
-    seen(`${streams} watch streams`);
-    return streams >= cluster.nodes.length;
-  });
+/** Patroni's outage depends on the time since its last renewal. */
+async function prepare(_site: Site, turn: Turn): Promise<void> {
+  if (isPatroni(turn.daemon)) await spreadOver(DEFAULT.loop_wait * 1000, turn);
 }
 
 export const powerLoss: SiteMeasurement = {

@@ -120,6 +120,11 @@ export class Network {
     await filter(this.#host(name), [...accepted, ...dropped]);
   }
 
+  /** Drops packets to this TCP port, also those from the member's own namespace. */
+  async blockPort(name: string, port: number): Promise<void> {
+    await filter(this.#host(name), [`-A INPUT -p tcp --dport ${port} -j DROP`]);
+  }
+
   /** Drops every packet of this member's namespace until {@link plugIn}. Removes its other rules. */
   async unplug(name: string): Promise<void> {
     await filter(this.#host(name), [':INPUT DROP [0:0]', ':OUTPUT DROP [0:0]', '-F']);
