@@ -21,13 +21,13 @@ import {
 import { firstSlots } from '../slots/slots.ts';
 import { firstFreeTimeline, withRemoteTimelines } from '../standby-cluster/promotion.ts';
 import { beforePromotion } from '../sync/after-promotion.ts';
-import { activeSync, electors } from '../sync/eligibility.ts';
+import { activeSync, electors, holdsEnd } from '../sync/eligibility.ts';
 import { includesName } from '../sync/quorum.ts';
 import { nextTimeline } from '../timeline/reservations.ts';
 import { mayHaveTakenNext } from '../timeline/unrecorded.ts';
 import { backOff, backoffMs } from './backoff.ts';
 import type { Candidacy, CandidateSituation } from './candidacy.ts';
-import { candidacy, fastForwardSource } from './candidates.ts';
+import { awaitsNamed, candidacy, fastForwardSource } from './candidates.ts';
 import { failedFastForward, fastForward } from './fast-forward.ts';
 import { primaryWithoutDaemon } from './live-primary.ts';
 import { requestedFailover, requestedInPause } from './requested-candidate.ts';
@@ -334,7 +334,7 @@ function promise(s: Situation): Decision | null {
   const { seen, cluster, sql } = s;
   const sync = activeSync({ settings: seen.settings, cluster });
   if (sync === null || sql === null || !runsAsStandby(s)) return null;
-  if (!sql.follows && sql.walReceiver === null) return null;
+  if ((!sql.follows && sql.walReceiver === null) || isCleanSwitchover(s)) return null;
   if (sync.quorum === 0 && !(includesName(electors(sync), seen.name) && leavesToOthers(s)))
     return null;
   return decision(
@@ -344,6 +344,16 @@ function promise(s: Situation): Decision | null {
     [{ do: 'follow', upstream: null }],
     PROMISE_MS,
   );
+}
+
+/** A named candidate that holds the old primary's shutdown checkpoint needs no votes, and clients are waiting for it. */
+function isCleanSwitchover(s: Situation): boolean {
+  const handover = validHandover(s);
+  if (handover === null || handover.floorLsn === null) return false;
+  const { name } = s.seen;
+  if (handover.candidate !== name) return awaitsNamed(handover, s.cluster, name, leaderlessMs(s));
+  const facts = sitsOut(s.seen) ? null : ownFacts(s);
+  return facts !== null && holdsEnd(handover, facts.position) && candidacy(facts).eligible;
 }
 
 /** With quorum 0 a member of `/sync` needs no vote, but a standby outside it needs this member's. */

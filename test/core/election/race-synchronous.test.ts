@@ -216,6 +216,23 @@ const byVotes: readonly Case[] = [
     steps: race,
     because: 'it has all that the leader ever wrote',
   },
+  ...(
+    [
+      ['n2', 5000, 'campaign.race', race],
+      ['n3', 5000, 'campaign.race', []],
+      ['n2', 5001, 'campaign.promise', ['follow']],
+      ['n3', null, 'campaign.promise', ['follow']],
+    ] as const
+  ).map(([candidate, floorLsn, rule, steps]) => ({
+    given: `a connected standby, and a switchover to ${candidate} with the shutdown LSN ${floorLsn}`,
+    observation: quorum({
+      receiving: true,
+      cluster: { handover: { leader: 'n1', floorLsn, timeline: 1, candidate, modRevision: 9 } },
+    }),
+    rule,
+    steps,
+    because: 'only a candidate without the shutdown checkpoint needs votes',
+  })),
   {
     given: 'a leader that crashed and named this member',
     observation: quorum({
