@@ -5,6 +5,7 @@
 import { pause, waitFor } from '../../../test/support/lab/index.ts';
 import type { Machines } from '../../../test/support/lab/machines.ts';
 import { watchStreams } from '../etcd-metrics.ts';
+import { DEFAULT } from '../stage.ts';
 import { STEP_MS } from './site.ts';
 
 /** For TCP to retransmit what was dropped. */
@@ -21,8 +22,9 @@ export async function useFirstEtcdMember({ cluster, network }: Machines): Promis
       await network.blockPort(name, clientPort);
     }
     await waitFor('the daemons to move to e1', STEP_MS, async () => {
-      // Each of these requests makes the daemon read from etcd.
-      await Promise.all(daemons.map((node) => node.rest('/cluster')));
+      // This request changes nothing, and makes the daemon read from etcd.
+      const patch = { method: 'PATCH', body: { ttl: DEFAULT.ttl } };
+      await Promise.all(daemons.map((node) => node.rest('/config', patch)));
       return allOnFirst();
     });
     await network.mend();
