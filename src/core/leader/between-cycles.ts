@@ -47,7 +47,7 @@ export function isAtRest(before: Observation, now: Observation): boolean {
     diskSilence.since === null &&
     now.unreachableStandbys === undefined &&
     walSenders.every(
-      ({ flushLsn, replayLsn }) => flushLsn === currentLsn && replayLsn === currentLsn,
+      ({ flushLsn, replayLsn = flushLsn }) => flushLsn === currentLsn && replayLsn === currentLsn,
     ) &&
     voters.every((name) => streaming.standbys[nameKey(name)]?.streamingAt === streaming.lookedAt) &&
     streaming.waits.total === null

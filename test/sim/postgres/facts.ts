@@ -118,8 +118,10 @@ function sqlOf(machine: Machine): Known<SqlFacts> {
 
 /** The upstream's view of a standby that streams from it. */
 export function senderOf(follower: Replication): WalSenderFacts {
+  // Each standby counts its own connections, and no two walsenders may share a pid.
+  const standby = [...follower.name].reduce((sum, letter) => 31 * sum + letter.charCodeAt(0), 0);
   return {
-    pid: 10_000 + follower.connection,
+    pid: 10_000 * (standby % 100_000) + follower.connection,
     applicationName: follower.name,
     userName: 'replicator',
     clientAddress: null,
