@@ -1,9 +1,10 @@
 /** WAL and tablespace directories that outlived their data directory, and that pg_basebackup refuses to fill. */
 import { randomUUID } from 'node:crypto';
-import { open, readdir, rm, writeFile } from 'node:fs/promises';
+import { mkdir, open, readdir, rename, rm, rmdir, writeFile } from 'node:fs/promises';
 import { endianness } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join, resolve } from 'node:path';
 import { messageOf } from '../../base/errors.ts';
+import { syncFolder } from '../../base/files.ts';
 import type { Source } from '../exec/tool-progress.ts';
 import type { Parts } from '../parts.ts';
 import { PostgresError } from '../postgres.ts';
@@ -21,7 +22,7 @@ interface Request {
 
 /**
  * The directories that a reinitialize may clear. Nothing proves that they are this member's, and the data directory
- * may merely be unmounted, so an automatic clone never clears them.
+ * may merely be unmounted, so an automatic clone never deletes them.
  * @param options of pg_basebackup
  * @param tablespaces locations on the source
  * @throws PostgresError one belongs to another server
@@ -48,6 +49,43 @@ export async function leftoverTargets(
     found.push(path);
   }
   return found;
+}
+
+/**
+ * For an automatic clone without a data directory: renames left-over tablespaces instead of deleting them (rule S7).
+ * Leaves everything alone if one belongs to another server, or if WAL is left over too, which may not be archived yet.
+ * @throws PostgresError one cannot be renamed
+ */
+export async function moveTablespacesAside(
+  request: Request,
+  options: readonly string[],
+  tablespaces: readonly string[],
+): Promise<void> {
+  const { clock, log } = request.parts;
+  const paths = await leftoverTargets(request, options, tablespaces).catch((error: unknown) => {
+    log('warning', messageOf(error));
+    return [];
+  });
+  const contents = await Promise.all(paths.map((path) => readdir(path)));
+  if (!contents.flat().every((name) => /^PG_\d+_\d+$/.test(name))) return;
+  const time = clock.wall().toISOString().replace(/[-:.]/g, '');
+  for (const [index, path] of paths.entries()) {
+    const aside = `${resolve(path)}.left-over.${time}`;
+    try {
+      await mkdir(aside, { mode: 0o700 });
+      for (const name of contents[index] ?? []) await rename(join(path, name), join(aside, name));
+      for (const folder of [aside, path, dirname(aside)]) await syncFolder(folder);
+    } catch (error) {
+      await rmdir(aside).catch(() => undefined);
+      throw new PostgresError(
+        `the tablespace directory ${path} is not empty, and its files cannot be moved aside (${messageOf(error)}); empty it, or run "tenurectl reinit"`,
+      );
+    }
+    log(
+      'warning',
+      `moved the files in ${path} to ${aside}: their data directory is gone, and the clone needs an empty tablespace directory; delete them when you no longer need them`,
+    );
+  }
 }
 
 async function foreignContents(

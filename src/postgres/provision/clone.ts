@@ -3,7 +3,7 @@
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { messageOf } from '../../base/errors.ts';
-import { fileMode, readIfThere, syncFolder, writeAtomically } from '../../base/files.ts';
+import { exists, fileMode, readIfThere, syncFolder, writeAtomically } from '../../base/files.ts';
 import type { Backup } from '../../core/model/backup.ts';
 import { sharedUntil } from '../../core/model/history.ts';
 import { formatLsn } from '../../core/model/lsn.ts';
@@ -20,7 +20,7 @@ import { moveAside } from '../rewind/move-aside.ts';
 import { dataVersion } from '../sql/connect.ts';
 import { toolLogin } from '../sql/conninfo.ts';
 import { type BasebackupRequest, backupOptions, copyFiles } from './basebackup.ts';
-import { leftoverTargets } from './clone-leftovers.ts';
+import { leftoverTargets, moveTablespacesAside } from './clone-leftovers.ts';
 import { newIncarnation, type WorkMarker } from './markers.ts';
 import { pgbackrestPercent, runMethod } from './methods.ts';
 import {
@@ -155,6 +155,9 @@ async function markerFor(
             return [];
           });
   if (signal.aborted) throw new PostgresError('the clone was cancelled');
+  const isGone = former === null && !(await exists(join(parts.places.dataDir, 'PG_VERSION')));
+  if (isGone && !discard && chosen.length > 0 && request.source !== null)
+    await moveTablespacesAside(request, chosen, tablespaces);
   const targets = await emptyTargets(chosen, tablespaces);
   // Only pg_basebackup has options here: where a custom method puts tablespaces is not known.
   const leftovers =

@@ -269,6 +269,22 @@ describe('a clone', () => {
     expect(node.said.join().includes('compress is ignored')).toBe(version < 15);
   });
 
+  test('moves a tablespace aside whose data directory was deleted', async () => {
+    const [original, space] = [`${lab.folder}/kept-original`, `${lab.folder}/kept`];
+    const leader = await primary(lab, 'source', { ...BIN, ...SMALL_WAL });
+    mkdirSync(original);
+    await lab.ask(leader, `CREATE TABLESPACE far LOCATION '${original}'`);
+    await lab.ask(leader, "CREATE TABLE t TABLESPACE far AS SELECT 'common' AS x");
+    const basebackup = [{ 'tablespace-mapping': `${original}=${space}` }];
+    const node = await standby(lab, 'emptied', leader, { ...BIN, basebackup });
+    await crash(node);
+    rmSync(node.dataDir, { recursive: true });
+    await node.postgres.clone(leader.upstream, noProgress, never);
+    await follows(node, leader);
+    const aside = readdirSync(lab.folder).filter((name) => name.startsWith('kept.left-over.'));
+    expect(aside.map((name) => readdirSync(join(lab.folder, name)))).toEqual([readdirSync(space)]);
+  });
+
   test('clears left-over WAL and tablespaces only for a reinitialize, and never another server’s', async () => {
     const [original, space, waldir] = [
       `${lab.folder}/original`,
