@@ -103,7 +103,7 @@ async function stopFast(parts: Parts, request: StopRequest): Promise<void> {
     throw new NotBegun(`cannot determine whether PostgreSQL is running: ${found.why}`);
   if (found.kind === 'none') return;
   parts.instance.processes(found);
-  const heirs = await sendersTo(request.heirs ?? [], parts);
+  const senders = await sendersTo(request.heirs ?? [], parts);
   const holdUp = new HoldUp(parts, found, request, watch.deadline);
   holdUp.reviewArchiver();
   signalProcess(found, 'SIGINT');
@@ -113,7 +113,7 @@ async function stopFast(parts: Parts, request: StopRequest): Promise<void> {
     watch,
     holdUp,
     tell,
-    stuck: new StuckSenders(parts, found, heirs),
+    stuck: new StuckSenders(parts, found, senders),
   });
 }
 

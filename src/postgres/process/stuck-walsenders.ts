@@ -9,9 +9,9 @@ import { type ProcessIdentity, signalProcess } from '../../base/proc.ts';
 import type { ProgressMark } from '../../base/progress.ts';
 import type { Parts } from '../parts.ts';
 import type { ControlGlance } from '../wal/controlfile.ts';
-import { ioOf, wakeupsOf } from './activity.ts';
+import { activityOf, ioOf, wakeupsOf } from './activity.ts';
 import type { Children } from './children.ts';
-import { walReaders } from './prepare-stop.ts';
+import { type Reader, walReaders } from './prepare-stop.ts';
 
 /** For a subscriber to get the rest: its slot may not exist on the next primary, ms. */
 const LAST_WORDS_MS = 5000;
@@ -20,40 +20,62 @@ const HEIRS_MS = 10_000;
 /** Clients do not wait for a candidate that is this far behind the best one, bytes. */
 const FAR_BEHIND = 1024 * 1024;
 
-/** The walsenders of the best candidates, known only while the server serves. Null: it did not say. */
-export async function sendersTo(
-  heirs: readonly string[],
-  parts: Parts,
-): Promise<ReadonlySet<number> | null> {
-  if (heirs.length === 0) return new Set();
+/**
+ * For a logical reader that has been sent everything, ms. Its walsender only waits for the reply that it requests at
+ * shutdown, and a reader that is alive answers at once.
+ */
+const REPLY_MS = 250;
+/** So little WAL fits into the socket's buffer, whether or not the client reads, bytes. */
+const CAUGHT_UP = 16 * 1024;
+
+/** Pids of walsenders. */
+export interface Senders {
+  /** Those of the best candidates. Null: any may be one. */
+  readonly heirs: ReadonlySet<number> | null;
+  /** Those of logical readers without a backlog. */
+  readonly caughtUp: ReadonlySet<number>;
+}
+
+/** Known only while the server serves. Without candidates no client waits for the shutdown. */
+export async function sendersTo(heirs: readonly string[], parts: Parts): Promise<Senders> {
+  const pids = (readers: readonly Reader[]): Set<number> => new Set(readers.map(({ pid }) => pid));
+  if (heirs.length === 0) return { heirs: new Set(), caughtUp: new Set() };
   try {
-    const found = (await walReaders(parts, heirs)).filter(({ candidate }) => candidate);
+    const readers = await walReaders(parts, heirs);
+    const found = readers.filter(({ candidate }) => candidate);
     const best = Math.max(...found.map(({ sentLsn }) => sentLsn));
-    return new Set(
-      found.filter(({ sentLsn }) => best - sentLsn < FAR_BEHIND).map(({ pid }) => pid),
-    );
+    return {
+      heirs: pids(found.filter(({ sentLsn }) => best - sentLsn < FAR_BEHIND)),
+      caughtUp: pids(
+        readers.filter(
+          (one) => one.logical && !one.blocked && one.availableLsn - one.sentLsn < CAUGHT_UP,
+        ),
+      ),
+    };
   } catch (error) {
     parts.log('info', `could not list the WAL readers before the stop: ${messageOf(error)}`);
-    return null;
+    return { heirs: null, caughtUp: new Set() };
   }
 }
 
 export class StuckSenders {
   readonly #parts: Parts;
   readonly #postmaster: ProcessIdentity;
-  readonly #heirs: ReadonlySet<number> | null;
+  readonly #heirs: Senders['heirs'];
+  readonly #caughtUp: Senders['caughtUp'];
   /** When the shutdown last waited for anything but walsenders. */
   #since: number;
   #heirsReadAt: number;
   #heirsIo: ProgressMark = null;
+  #activity = new Map<number, string>();
   #checkpointer: { readonly io: ProgressMark; readonly wakeups: number } | null = null;
   readonly #reported = new Set<number>();
 
-  /** @param heirs their walsenders' pids; null: anybody may be one */
-  constructor(parts: Parts, postmaster: ProcessIdentity, heirs: ReadonlySet<number> | null) {
+  constructor(parts: Parts, postmaster: ProcessIdentity, { heirs, caughtUp }: Senders) {
     this.#parts = parts;
     this.#postmaster = postmaster;
     this.#heirs = heirs;
+    this.#caughtUp = caughtUp;
     this.#since = parts.clock.now();
     this.#heirsReadAt = this.#since;
   }
@@ -70,16 +92,32 @@ export class StuckSenders {
     if (this.#heirs !== null && heirsIo !== this.#heirsIo) this.#heirsReadAt = now;
     this.#heirsIo = heirsIo;
     if (!this.#waitsForSenders(glance, children)) this.#since = now;
-    if (now - this.#since < LAST_WORDS_MS) return;
+    const unanswered = this.#idleCaughtUp(children);
+    if (now - this.#since < REPLY_MS) return;
+    const overdue = now - this.#since >= LAST_WORDS_MS;
     const heirsToo = now - Math.max(this.#since, this.#heirsReadAt) >= HEIRS_MS;
-    const senders = instance.walSenders(this.#postmaster).filter((one) => heirsToo || !isHeir(one));
+    const senders = instance
+      .walSenders(this.#postmaster)
+      .filter((one) => (overdue ? heirsToo || !isHeir(one) : unanswered.includes(one.pid)));
     for (const sender of senders) signalProcess(sender, 'SIGTERM');
     if (senders.every(({ pid }) => this.#reported.has(pid))) return;
     for (const { pid } of senders) this.#reported.add(pid);
     log(
       'warning',
-      `terminating ${senders.length} walsenders that delay the shutdown: their clients read too slowly, or not at all`,
+      `terminating ${senders.length} walsenders that delay the shutdown: their clients ${overdue ? 'read too slowly, or not at all' : 'have been sent everything, and do not reply'}`,
     );
+  }
+
+  /** Those that have done nothing since the last call. One may be sending a large transaction that has just committed. */
+  #idleCaughtUp(children: Children): readonly number[] {
+    const before = this.#activity;
+    const senders = children.ofKind('walsender').filter(({ pid }) => this.#caughtUp.has(pid));
+    this.#activity = new Map(
+      senders.map((one) => [one.pid, `${activityOf([one])} ${wakeupsOf(one.pid)}`]),
+    );
+    return [...this.#activity]
+      .filter(([pid, mark]) => before.get(pid) === mark)
+      .map(([pid]) => pid);
   }
 
   /** The checkpointer polls for them. One that writes, or is blocked, is itself the delay. */

@@ -81,3 +81,30 @@ test('a subscriber that stalls is disconnected during the stop, and the candidat
   const [row] = await lab.ask(candidate, "SELECT pg_last_wal_receive_lsn() - '0/0' AS lsn");
   expect(Number(row?.lsn)).toBe(endLsn);
 });
+
+test('a frozen subscriber without a backlog is disconnected as soon as it fails to reply', async () => {
+  const node = await lab.node('g');
+  await node.postgres.configure(settings({ parameters: { wal_level: 'logical' } }));
+  await node.postgres.bootstrap(noProgress, never);
+  await lab.ask(node, "SELECT pg_create_logical_replication_slot('h', 'test_decoding')");
+  const source = `host=127.0.0.1 port=${node.port} user=postgres dbname=postgres`;
+  const subscriber = spawn(
+    join(binDir(), 'pg_recvlogical'),
+    [`--dbname=${source}`, '--slot=h', '--start', '--no-loop', '--file=-'],
+    { stdio: 'ignore' },
+  );
+  onTestFinished(() => void subscriber.kill('SIGKILL'));
+  const caughtUp = async (): Promise<boolean> =>
+    (
+      await lab.ask(
+        node,
+        'SELECT FROM pg_stat_replication WHERE sent_lsn = pg_current_wal_flush_lsn()',
+      )
+    ).length > 0;
+  await until('the subscriber has caught up', caughtUp);
+  subscriber.kill('SIGSTOP');
+  await lab.ask(node, 'CREATE TABLE t AS SELECT 1');
+  await until('the change is sent', caughtUp);
+  await node.postgres.stop('fast', { becomeStandby: true, timeoutMs: 30_000, heirs: ['other'] });
+  expect(node.said.join()).toContain('their clients have been sent everything, and do not reply');
+});
