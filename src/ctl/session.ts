@@ -16,7 +16,7 @@ export interface Session {
     | 'replaceConfig'
     | 'removeCluster'
     | 'leaseRemaining'
-  >;
+  > & { readonly failovers?: Pick<ClusterStore['failovers'], 'value'> };
   readonly members: MemberApi;
   /** The REST API in the configuration file, if that file belongs to this cluster. */
   readonly localApiUrl?: string | undefined;

@@ -2,6 +2,7 @@
 
 import { TENURE_VERSION } from '../base/version.ts';
 import type { ClusterView, Member } from '../core/model/model.ts';
+import { recordedCauses } from './failover-causes.ts';
 import { type Format, printRows } from './formats.ts';
 import { addressOf, checkChoice, type MemberChoice } from './member-selection.ts';
 import { stateOf } from './member-status.ts';
@@ -67,10 +68,11 @@ const HISTORY: readonly Column[] = [
 
 export async function history({ store, terminal }: Session, format: Format): Promise<void> {
   const entries = (await store.read()).history ?? [];
+  const causeOf = recordedCauses(store.failovers?.value ?? null);
   const rows = entries.map(({ timeline, switchLsn, reason, at = '', leader = '' }) => [
     timeline,
     switchLsn,
-    reason,
+    causeOf(timeline, switchLsn) ?? reason,
     at,
     leader,
   ]);
