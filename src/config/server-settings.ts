@@ -37,6 +37,7 @@ export function serverSettings(
       ...effectiveRecovery(dynamic, local, warnings),
       ...archiveCommands(standby ?? {}),
     },
+    ...(standby === null && { skippableRestore: true }),
     ...(backup && { archiveDefaults: archiveDefaults(config, standby !== null) }),
     ...(standby && {
       standbyLeader: {
@@ -61,6 +62,7 @@ export function serverSettings(
       scriptMs: config.tenure.script_timeout,
       rewindMs: config.tenure.rewind_timeout,
       cloneMs: config.tenure.clone_timeout,
+      hangMs: read.values.tenure?.hang_timeout,
     },
   };
 }

@@ -11,7 +11,7 @@ import { leading } from './leader/leading.ts';
 import { promoting } from './leader/pending-promotion.ts';
 import { withAbandonedSenders } from './leader/stale-walsenders.ts';
 import { unfit, withoutDisk } from './leader/unhealthy.ts';
-import { SILENT_LOOK_MS } from './memory/unresponsive.ts';
+import { lastProbeInMs, SILENT_LOOK_MS } from './memory/unresponsive.ts';
 import type { Decision, Observation } from './model/model.ts';
 import { due } from './model/schedule.ts';
 import { inProgress } from './operations/job-progress.ts';
@@ -99,10 +99,10 @@ function inTime(decided: Decision, s: Situation): Decision {
   const { silence, diskSilence } = seen.memory;
   const heard = silence.since === null && diskSilence.since === null;
   const heardMs = heard && !leavesAfterCrashes(s) ? decided.wakeInMs : SILENT_LOOK_MS;
-  return {
-    ...decided,
-    wakeInMs: Math.min(decided.wakeInMs, heardMs, firstStandbyMs(seen), ...times),
-  };
+  const wakeInMs = Math.min(decided.wakeInMs, heardMs, firstStandbyMs(seen), ...times);
+  const idleLeader = s.ours && decided.steps.length === 0;
+  const lastMs = idleLeader ? lastProbeInMs([silence, diskSilence], seen.now, seen.settings) : null;
+  return { ...decided, wakeInMs: lastMs ?? wakeInMs };
 }
 
 /**

@@ -14,8 +14,10 @@ export const RULES_BY_SUBJECT: Readonly<Record<string, Readonly<Record<string, E
     'lead.unproven': 'The leader waits for a confirmed lease renewal before it acts.',
     'lead.promote': 'The standby that holds the leader key is promoted to a reserved timeline.',
     'lead.pre-promote': '`pre_promote` refused the promotion, so the leader key is released.',
+    'lead.promote-hangs':
+      'The promotion has made no progress for `tenure.hang_timeout`, so PostgreSQL is killed and the leader key is released.',
     'lead.promote-failed':
-      'Promotion failed repeatedly; the leader key is released if another member can take over.',
+      'The promotion or a step before it failed three times, or for 2 s; the leader key is released if another member can take over.',
     'lead.start-then-promote':
       "The leader's stopped PostgreSQL is started as a standby so that it can be promoted.",
     'lead.wait-for-server': {

@@ -19,6 +19,7 @@ const ERRORS: ReadonlySet<string> = new Set([
   'lead.older-data',
   'lead.pause',
   'lead.promote-failed',
+  'lead.promote-hangs',
   'lead.stuck',
   'lead.unreadable',
   'lead.watchdog',

@@ -23,8 +23,8 @@ const OUTAGE_REPEAT_MS = 10_000;
 const WAIT_MS = 15_000;
 const WAIT_REPEAT_MS = 60_000;
 
-/** Marks the hints that explain why PostgreSQL is down. */
-export type HintCode = 'postmaster-exit' | 'fenced';
+/** Marks the hints that explain why PostgreSQL is down, and `server-late`, which does not mean that it is. */
+export type HintCode = 'postmaster-exit' | 'fenced' | 'server-late';
 
 /** A condition that is reported once it has lasted, and again at intervals. */
 class Lasting {

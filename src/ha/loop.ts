@@ -18,6 +18,7 @@ import {
   rememberHistoryWritten,
   rememberNamesInForce,
   rememberPersisted,
+  rememberPromotionFailure,
   rememberSyncWrite,
   rememberWithdrawal,
 } from '../core/memory/transitions.ts';
@@ -422,6 +423,8 @@ export class Loop {
           });
         failures.push(text);
         if (UPKEEP.includes(step.do)) continue;
+        if (begins(decision, 'promote') && this.#options.lease.leadership !== null)
+          this.#memory = rememberPromotionFailure(this.#memory, text, this.#options.clock.now());
         await this.#forgetUnasked(decision, observation);
         break;
       }

@@ -228,7 +228,7 @@ export class Runtime {
     this.#loop = loop;
     void this.#recorder?.load();
     postgres.onHint((why, code?: HintCode) => {
-      this.status.serverGone(why);
+      if (code !== 'server-late') this.status.serverGone(why);
       loop.hint(why, code);
     });
     const watch = store.watch((why) => {

@@ -1,4 +1,5 @@
 /** The real side of the seam in postgres.ts: puts the parts of this folder together. */
+import { join } from 'node:path';
 import { within } from '../base/clock.ts';
 import { messageOf } from '../base/errors.ts';
 import { exists } from '../base/files.ts';
@@ -8,9 +9,11 @@ import type { PostgresFacts, Upstream, UpstreamFacts } from '../core/model/model
 import { archiverFacts } from './archive/at-shutdown.ts';
 import { saveOrphanedWal } from './archive/collect.ts';
 import { ArchiveKeeper } from './archive/keeper.ts';
+import { NextTimeline } from './archive/next-timeline.ts';
+import { RestoreBypass } from './archive/restore-bypass.ts';
 import { openGate } from './conf/client-gate.ts';
 import { Configuration } from './conf/configuration.ts';
-import { applySettings, followUpstream } from './conf/reconfigure.ts';
+import { applySettings, followUpstream, resetStandbyNames } from './conf/reconfigure.ts';
 import { DiagnosticsReader } from './diagnostics/reader.ts';
 import { toolSessions } from './exec/run.ts';
 import { type ToolName, Tools } from './exec/tools.ts';
@@ -72,6 +75,8 @@ export class LocalPostgres implements Postgres {
   readonly #parts: Parts;
   readonly #probe: ServerProbe;
   readonly #logical: LogicalSlotsWorker;
+  readonly #bypass: RestoreBypass;
+  readonly #nextTimeline: NextTimeline;
   readonly #listeners: HintListener[] = [];
   #tidied: Promise<void> | null = null;
   #searched: Promise<WorkMarker | null> | null = null;
@@ -79,6 +84,7 @@ export class LocalPostgres implements Postgres {
   #waiting: string | null = null;
   /** Work that this object does now: not yet an interrupted one. */
   #working = false;
+  #resetting = false;
   /** Changed by {@link changeUsers} alone; every part has this very object. */
   readonly #options: Changeable;
 
@@ -135,8 +141,10 @@ export class LocalPostgres implements Postgres {
         database: databaseOf(options),
       }),
     };
-    this.#probe = new ServerProbe(this.#parts);
+    this.#probe = new ServerProbe(this.#parts, (why) => hint(why, 'server-late'));
     this.#logical = new LogicalSlotsWorker(this.#parts, hint);
+    this.#bypass = new RestoreBypass(this.#parts);
+    this.#nextTimeline = new NextTimeline(this.#parts);
     this.archive = new ArchiveKeeper(this.#parts);
     this.diagnostics = new DiagnosticsReader(this.#parts, this.archive);
     this.statistics = new StatisticsReader(this.#parts);
@@ -156,6 +164,8 @@ export class LocalPostgres implements Postgres {
     await this.#tidy();
     const facts = await this.#probe.look(ask.searchWalEnd);
     const archive = this.archive.observe(facts, this.#working);
+    const receiver = facts.sql.known ? facts.sql.value.walReceiver : null;
+    if (receiver?.status === 'streaming') this.#whileStreaming(receiver.timeline);
     const copyableSlots = this.#logical.copier.copyable;
     return {
       ...facts,
@@ -182,7 +192,9 @@ export class LocalPostgres implements Postgres {
   }
 
   async askUpstream(upstream: Upstream, timeoutMs: number, how?: Asking): Promise<UpstreamFacts> {
-    return await askAndCompare(this.#parts, upstream, timeoutMs, how);
+    const facts = await askAndCompare(this.#parts, upstream, timeoutMs, how);
+    if (upstream.remote === undefined && facts.hasWal !== false) this.#bypass.upstreamAnswers();
+    return facts;
   }
 
   onHint(listener: HintListener): void {
@@ -221,6 +233,10 @@ export class LocalPostgres implements Postgres {
     if (upstream?.remote === 'leader') await this.archive.afterDemotion();
     if (as === 'standby') await this.archive.beforeStandbyStart();
     if (as === 'standby') await this.#logical.copier.beforeStandbyStart(upstream, signal);
+    // A clone or a rewound server may find its first checkpoint only in the archive.
+    const fromBackup = await exists(join(this.#parts.places.dataDir, 'backup_label'));
+    if (as === 'standby' && !fromBackup) this.#bypass.whileConnecting();
+    else await this.#bypass.end();
     const request = { as, upstream, timeoutMs, progress, signal, door, whileAdvancing };
     await startServer(this.#parts, request);
   }
@@ -246,11 +262,15 @@ export class LocalPostgres implements Postgres {
   }
 
   async promote(...how: Parameters<Postgres['promote']>): Promise<number> {
+    const [claim, , , , { archiveWaitMs } = {}] = how;
+    const mayBypass = archiveWaitMs !== undefined && !this.#nextTimeline.isArchived(claim);
+    if (!mayBypass || archiveWaitMs > 0) await this.#bypass.end();
+    if (mayBypass) this.#bypass.whilePromoting(archiveWaitMs);
     const timeline = await promoteServer(
       this.#parts,
       async (replayed) => await this.#probe.timeline(replayed),
       ...how,
-    );
+    ).finally(() => void this.#bypass.end());
     const running = this.#parts.postmaster.current();
     if (running !== null) signalProcess(running, 'SIGHUP');
     await this.archive.promoted(timeline);
@@ -258,7 +278,10 @@ export class LocalPostgres implements Postgres {
   }
 
   async follow(upstream: Upstream | null): Promise<boolean> {
-    return await followUpstream(this.#parts, upstream);
+    const changed = await followUpstream(this.#parts, upstream);
+    if (changed && upstream !== null && upstream.remote === undefined)
+      this.#bypass.whileConnecting();
+    return changed;
   }
 
   async disconnect(): Promise<void> {
@@ -295,6 +318,7 @@ export class LocalPostgres implements Postgres {
     await this.#refuseUnfinished();
     await this.#work(async () => {
       const [, progress, signal] = how;
+      await this.#bypass.end();
       await this.archive.saveBacklog({ progress, signal });
       await rewindServer(this.#parts, ...how);
     });
@@ -352,6 +376,7 @@ export class LocalPostgres implements Postgres {
   }
 
   async close(): Promise<void> {
+    void this.#bypass.end();
     this.statistics.close();
     this.#logical.close();
     await this.archive.close();
@@ -359,6 +384,23 @@ export class LocalPostgres implements Postgres {
     this.#parts.upstreams.close();
     this.#probe.close();
     await leaveNoStubs(this.#parts);
+  }
+
+  /** Prepares for a promotion while nobody waits for it. */
+  #whileStreaming(timeline: number | null): void {
+    this.#bypass.streams();
+    if (timeline !== null) this.#nextTimeline.check(timeline);
+    this.#resetStandbyNames();
+  }
+
+  /** In the background, one at a time: the disk may hang. */
+  #resetStandbyNames(): void {
+    if (this.#resetting || this.#working) return;
+    this.#resetting = true;
+    const done = (): void => {
+      this.#resetting = false;
+    };
+    resetStandbyNames(this.#parts).then(done, done);
   }
 
   #toAll(send: (postmaster: ReturnType<Postmaster['lookNow']>) => number): {

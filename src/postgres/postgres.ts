@@ -15,6 +15,8 @@ export interface ServerSettings {
   /** Null: the section is not set, the file stays as it is. */
   readonly pgHba: readonly string[] | null;
   readonly pgIdent: readonly string[] | null;
+  /** The daemon may bypass restore_command. Absent in a standby cluster, which may have no other source of WAL. */
+  readonly skippableRestore?: true;
   /** restore_command, archive_cleanup_command, recovery_min_apply_delay and the like. */
   readonly recoveryConf: Readonly<Record<string, string>>;
   /** From `tenure.backup`. The operator's settings override them, whichever file those are in. */
@@ -41,12 +43,21 @@ export interface ServerSettings {
 }
 
 /** The operator's `tenure.*_timeout` settings for long work (rule S11), ms; absent: not set. */
+export interface PromotionOptions {
+  /** Called whenever the promotion has advanced. */
+  readonly onProgress?: () => void;
+  /** How long the WAL archive may deliver nothing, ms. 0: it is not needed. Absent: it is never bypassed. */
+  readonly archiveWaitMs?: number;
+}
+
 export interface Timeouts {
   readonly stallMs?: number | undefined;
   readonly stopMs?: number | undefined;
   readonly scriptMs?: number | undefined;
   readonly rewindMs?: number | undefined;
   readonly cloneMs?: number | undefined;
+  /** `tenure.hang_timeout`; absent: not set. */
+  readonly hangMs?: number | undefined;
 }
 
 /** Laid over the settings for everybody; null: nothing of its own. */
@@ -239,6 +250,7 @@ export interface Postgres {
     timeoutMs: number,
     permission: (asked: ProcessId) => Promise<void>,
     onWritable?: (timeline: number) => void,
+    options?: PromotionOptions,
   ): Promise<number>;
 
   /**
@@ -346,5 +358,5 @@ export class StillStarting extends PostgresError {
   override readonly name = 'StillStarting';
 }
 
-/** With 'postmaster-exit', `why` gives the postmaster's exit status. */
-export type HintListener = (why: string, code?: 'postmaster-exit') => void;
+/** With 'postmaster-exit', `why` gives the postmaster's exit status. With 'server-late', the server may be well. */
+export type HintListener = (why: string, code?: 'postmaster-exit' | 'server-late') => void;

@@ -27,6 +27,16 @@ function* situations(): Generator<Observation> {
     settings: given.settings({ logicalSlots: [{ name: 'a', database: 'b', plugin: 'c' }] }),
     postgres: given.running(given.standbySql(), { copyableSlots: { names: ['a'], since: 0 } }),
   });
+  yield given.leader({
+    postgres: given.running(given.standbySql()),
+    job: {
+      kind: 'promote',
+      detail: '',
+      phase: 'promoting',
+      startedAt: given.NOW - 60_000,
+      outcome: null,
+    },
+  });
   yield* [...standbyCases, ...takeoverCases, ...fastForwardCases].map(
     ({ observation }) => observation,
   );

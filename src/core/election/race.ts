@@ -4,9 +4,9 @@ import { awaitMembers, awaitUnheard, restoreInitialize, wipedStore } from '../dc
 import { READING_AGAIN, reportedHandover } from '../dcs-reset/overtaken-read.ts';
 import { awaitFormerLeader } from '../dcs-reset/restored.ts';
 import { wasBlind } from '../memory/former-members.ts';
+import { failedPromotion } from '../memory/job-results.ts';
 import { validHandover } from '../memory/last-leader.ts';
 import { clusterTimeline } from '../model/history.ts';
-import type { Memory } from '../model/memory.ts';
 import type { Decision, Observation } from '../model/model.ts';
 import { replayLag } from '../model/replay-obstacle.ts';
 import {
@@ -33,8 +33,6 @@ import { primaryWithoutDaemon } from './live-primary.ts';
 import { requestedFailover, requestedInPause } from './requested-candidate.ts';
 import { endOrphans, startStandby } from './start-as-standby.ts';
 
-/** After so many failures in a row others are given the chance, for as long as they are remembered. */
-const PROMOTION_TRIES = 3;
 const SOON_MS = 250;
 /** Two members that are still replaying may each find the other one better for a moment. */
 const YIELD_MS = 50;
@@ -250,13 +248,9 @@ function ownFacts(s: Situation): CandidateSituation | null {
   return seen.memory.standbyCluster === undefined ? facts : withRemoteTimelines(facts);
 }
 
-function failedPromotions({ memory }: Observation): Memory['failures'] {
-  return memory.failures.filter(({ kind }) => kind === 'promote');
-}
-
 /** A recent promotion was refused or kept failing. */
 function sitsOut(seen: Observation): boolean {
-  return refusalMs(seen) !== null || failedPromotions(seen).length >= PROMOTION_TRIES;
+  return refusalMs(seen) !== null || failedPromotion(seen.memory) !== null;
 }
 
 function fetchMissingWal(s: Situation): Decision | null {
@@ -289,11 +283,9 @@ function race(s: Situation): Decision | null {
   const { seen, cluster, sql } = s;
   const chances = ownCandidacy(s);
   if (chances === null || sql === null) return null;
-  const failed = failedPromotions(seen);
-  if (failed.length >= PROMOTION_TRIES) {
-    const why = `not acquiring the leader key: promotion failed ${failed.length} times, last: ${failed.at(-1)?.why ?? ''}`;
-    return decision(seen, 'campaign.race', why, [], 1000);
-  }
+  const failed = failedPromotion(seen.memory);
+  if (failed !== null)
+    return decision(seen, 'campaign.race', `not acquiring the leader key: ${failed.why}`, [], 1000);
   if (!chances.eligible) {
     const waitMs = chances.waiting ? SOON_MS : 1000;
     return decision(

@@ -9,6 +9,7 @@ import { rejoinBackoffMs } from '../model/timing.ts';
 import {
   afterFailedPlan,
   decision,
+  memberNamed,
   type Rule,
   refusalMs,
   runsAsPrimary,
@@ -25,13 +26,13 @@ import { waitsFor, watchMs } from '../sync/synchronous.ts';
 import { fateOf } from '../sync/unconfirmed-commits.ts';
 import { nextTimeline } from '../timeline/reservations.ts';
 import { CRASH_WINDOW_MS, leavesAfterCrashes, recentCrashes } from './crashes.ts';
+import { promoteFailed } from './failed-promotion.ts';
 import { primaryWithoutLease } from './foreign-lease.ts';
 import { olderData } from './older-data.ts';
 import { endAndResign, resignAsStandby, resignation } from './pending-promotion.ts';
 import { historyIsBehind, upkeep } from './upkeep.ts';
 
 const SOON_MS = 200;
-export const PROMOTION_TRIES = 3;
 
 export const leading: readonly Rule[] = [
   { id: 'lead.backup-key', when: returnBackupKey },
@@ -159,23 +160,6 @@ function promotionRefused(s: Situation): Decision | null {
   );
 }
 
-/** Where nobody could take its place the server is left to it: ended, it would begin its replay anew. */
-function promoteFailed(s: Situation): Decision | null {
-  const { seen, ours, cluster } = s;
-  const failed = seen.memory.failures.filter((failure) => failure.kind === 'promote');
-  if (!ours || !runsAsStandby(s) || failed.length < PROMOTION_TRIES) return null;
-  const others = failoverPossible(cluster, seen.name, seen.settings);
-  return decision(
-    seen,
-    'lead.promote-failed',
-    `promotion failed ${failed.length} times, last: ${failed.at(-1)?.why ?? ''}; ${
-      others ? 'releasing the leader key' : 'retrying soon because no other member can take over'
-    }`,
-    others ? resignAsStandby(seen) : [],
-    1000,
-  );
-}
-
 export function promote(s: Situation): Decision | null {
   const { seen, ours, cluster, sql } = s;
   if (!ours || !runsAsStandby(s) || sql === null || seen.settings.standbyCluster) return null;
@@ -183,6 +167,8 @@ export function promote(s: Situation): Decision | null {
   const { sync, names } = beforePromotion(s);
   const written = sync === null ? [] : [{ do: 'writeSync', ...sync } as const];
   const prepared = [...written, ...firstSlots(s), ...names];
+  const failure = seen.memory.failures.findLast(({ kind }) => kind === 'promote');
+  const retry = failure === undefined ? '' : `; the last attempt failed: ${failure.why}`;
   const claim = cluster.timelines?.claims.findLast(([, member]) => member === seen.name)?.[0] ?? 0;
   const newest = cluster.timelines?.claims.at(-1)?.[0] ?? 0;
   if (claim <= own || claim !== newest || seen.memory.promotedHere.includes(claim)) {
@@ -190,7 +176,7 @@ export function promote(s: Situation): Decision | null {
     return decision(
       seen,
       'lead.promote',
-      `reserving timeline ${next}`,
+      `reserving timeline ${next}${retry}`,
       [
         { do: 'claim', claim: next },
         ...prepared,
@@ -202,7 +188,7 @@ export function promote(s: Situation): Decision | null {
   return decision(
     seen,
     'lead.promote',
-    `promoting: this member holds the leader key and has reserved timeline ${claim}`,
+    `promoting: this member holds the leader key and has reserved timeline ${claim}${retry}`,
     [...prepared, { do: 'startJob', job: { kind: 'promote', claim } }],
     SOON_MS,
   );
@@ -290,7 +276,9 @@ function handOverInstead(s: Situation): Decision | null {
   if (!isOwn(sync, seen.name)) return null;
   if (!failoverPossible(cluster, seen.name, seen.settings)) return null;
   const [best = null] = handoverCandidates(cluster, seen.name, seen.settings);
-  const candidate = sync.quorum === 0 ? best : null;
+  // The race ranks the standbys better when the replay of this one is held up.
+  const replays = memberNamed(cluster, best ?? '')?.tenure?.replay === undefined;
+  const candidate = sync.quorum === 0 && replays ? best : null;
   return decision(
     seen,
     'lead.sync-hand-over',

@@ -78,6 +78,8 @@ function isDisconnected({ state, role, position, replicationState }: Member): bo
 }
 
 function serves(sender: WalSenderFacts, member: string): boolean {
+  // At the end of a timeline it releases the slot and waits for the standby, which may still be replaying.
+  if (sender.state === 'startup') return false;
   if (nameKey(sender.applicationName) !== nameKey(member)) return false;
   return sender.slotName === null ? sender.flushLsn !== null : sender.slotName === slotName(member);
 }

@@ -14,6 +14,7 @@ import {
   runsAsStandby,
   type Situation,
 } from '../situation.ts';
+import { anotherCanBePromoted, whyPromotionHangs } from './failed-promotion.ts';
 import { endAndResign, mayStillPromote } from './pending-promotion.ts';
 
 /** A directory that cannot be read for this long will not be started from, ms. */
@@ -34,6 +35,7 @@ export const withoutDisk: readonly Rule[] = [
 
 export const unfit: readonly Rule[] = [
   { id: 'lead.hung', when: hung },
+  { id: 'lead.promote-hangs', when: promotionHangs },
   { id: 'lead.stuck', when: stuck },
   { id: 'lead.watchdog', when: unwatched },
 ];
@@ -80,11 +82,11 @@ function hung(s: Situation): Decision | null {
   const { postmaster, silent } = seen.postgres;
   if (!ours || seen.settings.paused || postmaster.kind !== 'alive' || silent === undefined)
     return null;
-  const silentMs = hungMs(seen.memory.silence, seen.now, seen.settings.ttlMs);
+  const silentMs = hungMs(seen.memory.silence, seen.now, seen.settings);
   if (silentMs === null) return null;
   const why = `PostgreSQL hangs: no response for ${Math.round(silentMs / 1000)} s (${silent})`;
   if (failoverPossible(cluster, seen.name, seen.settings))
-    return letOthersLead(s, 'lead.hung', why, 'answers');
+    return letOthersLead(s, 'lead.hung', why, diskAnswers(s));
   return decision(
     seen,
     'lead.hung',
@@ -94,12 +96,23 @@ function hung(s: Situation): Decision | null {
   );
 }
 
+function diskAnswers({ seen }: Situation): 'answers' | 'perhaps not' {
+  const { diskPendingSince = seen.now } = seen.postgres;
+  return seen.now - diskPendingSince < UNREADABLE_MS ? 'answers' : 'perhaps not';
+}
+
+function promotionHangs(s: Situation): Decision | null {
+  const why = s.ours && !s.seen.settings.paused && !runsAsPrimary(s) ? whyPromotionHangs(s) : null;
+  if (why === null || !anotherCanBePromoted(s)) return null;
+  return letOthersLead(s, 'lead.promote-hangs', why, diskAnswers(s));
+}
+
 /** Queries are answered from memory, and nothing that is written is ever acknowledged (field D67). */
 function diskHangs(s: Situation): Decision | null {
   const { seen, ours, cluster } = s;
   if (!ours || seen.settings.paused || !runsAsPrimary(s)) return null;
   if (seen.postgres.diskPendingSince === undefined) return null;
-  const silentMs = hungMs(seen.memory.diskSilence, seen.now, seen.settings.ttlMs);
+  const silentMs = hungMs(seen.memory.diskSilence, seen.now, seen.settings);
   if (silentMs === null || !failoverPossible(cluster, seen.name, seen.settings)) return null;
   const seconds = Math.round(silentMs / 1000);
   return letOthersLead(
@@ -120,7 +133,7 @@ function unreadable(s: Situation): Decision | null {
   // leaves has asked for nothing but that stop, and it loses nothing if it comes to its end (F4).
   const late = dataDirectory.kind === 'unreadable' && dataDirectory.late === true;
   const mayServe = seen.postgres.ready === 'accepting' && runningJob(seen) === null;
-  const patienceMs = seen.stopping || mayServe ? hungAfterMs(seen.settings.ttlMs) : UNREADABLE_MS;
+  const patienceMs = seen.stopping || mayServe ? hungAfterMs(seen.settings) : UNREADABLE_MS;
   const advancedAt = Math.max(diskPendingSince ?? seen.now, runningJob(seen)?.heardAt ?? 0);
   if (late && seen.now - advancedAt < patienceMs) return null;
   return letOthersLead(s, 'lead.unreadable', `data directory: ${dataDirectory.why}`);

@@ -20,6 +20,30 @@ const COUNTED: readonly string[] = [
 /** After the last of several promotions that failed it is tried again, ms. */
 const PROMOTION_FORGOTTEN_MS = 30_000;
 
+export const PROMOTION_TRIES = 3;
+/** A failed promotion is not tried again once clients have waited this long for the winner, ms. */
+const PROMOTION_RETRY_MS = 2000;
+
+/** Null: this member may try to be promoted. Otherwise it leaves the leader key to the others. */
+export function failedPromotion({ failures }: Pick<Memory, 'failures'>): {
+  readonly why: string;
+  readonly at: number;
+  readonly attempts: number;
+} | null {
+  const failed = failures.filter(({ kind }) => kind === 'promote');
+  const [last, attempts] = [failed.at(-1), failed.length];
+  if (last === undefined || (attempts < PROMOTION_TRIES && !last.final)) return null;
+  const times = attempts === 1 ? '' : ` ${attempts} times, last`;
+  return { why: `promotion failed${times}: ${last.why}`, at: last.at, attempts };
+}
+
+export function withFailure(
+  failures: Memory['failures'],
+  failure: Memory['failures'][number],
+): Memory['failures'] {
+  return [...failures, failure].slice(-FAILURES_KEPT);
+}
+
 export function stopRefusedSince(before: Memory, { ended }: Look): number | null {
   if (ended === null) return before.stopRefusedSince;
   const stops = ended.kind === 'stop' || ended.kind === 'handover';
@@ -55,6 +79,25 @@ export function underNextLeader(failed: Memory['failures']): Memory['failures'] 
 }
 
 export function failures(before: Memory, look: Look, healthy: boolean): Memory['failures'] {
+  const known = failedJobs(before, look, healthy);
+  const last = known.findLast(({ kind }) => kind === 'promote');
+  if (last === undefined) return known;
+  const { postgres, ended } = look;
+  const succeeded = ended?.kind === 'promote' && ended.outcome?.ok === true;
+  if (succeeded || (postgres.sql.known && !postgres.sql.value.inRecovery))
+    return known.filter(({ kind }) => kind !== 'promote');
+  if (last.final || !isTooLateToRetry(before, look)) return known;
+  return known.map((one) => (one === last ? { ...one, final: true } : one));
+}
+
+function isTooLateToRetry(before: Memory, { now, job, ended, lease, postgres }: Look): boolean {
+  if (ended?.kind === 'promote' && now - ended.startedAt >= PROMOTION_RETRY_MS) return true;
+  if (!lease.holdsLeaderKey || job?.outcome === null) return false;
+  const waitedMs = now - (before.primaryDownSince ?? now);
+  return postgres.postmaster.kind === 'none' || waitedMs >= PROMOTION_RETRY_MS;
+}
+
+function failedJobs(before: Memory, look: Look, healthy: boolean): Memory['failures'] {
   const { now, ended, job } = look;
   const failed = ended?.outcome?.ok === false && ended.outcome.fenced !== true;
   // A restart whose stop failed has tried no start.
@@ -62,7 +105,7 @@ export function failures(before: Memory, look: Look, healthy: boolean): Memory['
   if (failed && !stopFailed && COUNTED.includes(ended.kind)) {
     const { endedAt: at, why, notBegun } = ended.outcome;
     const failure = { kind: ended.kind, at, why, ...(notBegun ? { notBegun } : {}) };
-    return [...before.failures, failure].slice(-FAILURES_KEPT);
+    return withFailure(before.failures, failure);
   }
   if (ended?.outcome?.ok === true && ended.kind === 'clone') return [];
   if (before.failures.length === 0) return before.failures;

@@ -153,8 +153,8 @@ export function remember(before: Memory, look: Look): Memory {
     lapsed: look.remoteServers === undefined && lapsed(before, look),
     revivals: look.lease.revivals,
     memberSlots: rememberSlots(before.memberSlots, now, look.cluster),
-    silence: rememberSilence(before.silence, now, postgres, look.job?.outcome === null),
-    diskSilence: rememberDisk(before.diskSilence, now, postgres),
+    silence: rememberSilence(before.silence, now, postgres, look.job?.outcome === null, look.since),
+    diskSilence: rememberDisk(before.diskSilence, now, postgres, look.since),
   };
 }
 

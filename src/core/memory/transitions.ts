@@ -3,6 +3,12 @@ import type { Memory } from '../model/memory.ts';
 import type { Decision } from '../model/model.ts';
 import type { NodeRecord } from '../model/node-record.ts';
 import type { NamesInForce } from '../sync/streaming.ts';
+import { withFailure } from './job-results.ts';
+
+/** A step between winning the leader key and the promotion job counts as a failed promotion. */
+export function rememberPromotionFailure(memory: Memory, why: string, at: number): Memory {
+  return { ...memory, failures: withFailure(memory.failures, { kind: 'promote', at, why }) };
+}
 
 export function rememberHistoryWritten(memory: Memory, timeline: number): Memory {
   return { ...memory, historyWrittenFor: timeline };

@@ -3,8 +3,11 @@
  * timeout counts as a response (rule F2).
  */
 import type { PostgresFacts } from '../model/server.ts';
+import type { Settings } from '../model/settings.ts';
 
-/** A server is hung after this time without a sign of life, or after ttl, if that is longer; ms. */
+type Limits = Pick<Settings, 'ttlMs' | 'hangTimeoutMs'>;
+
+/** The least default of `tenure.hang_timeout`, ms. */
 const HUNG_MS = 10_000;
 /** And not before it was looked at so many times: one failed look says nothing about a busy machine. */
 const HUNG_LOOKS = 3;
@@ -13,6 +16,8 @@ const APART_MS = 10_000;
 
 /** A silent server is looked at again after this time, ms. */
 export const SILENT_LOOK_MS = 500;
+/** By how much one probe may be shorter than the last, ms. */
+const PROBE_JITTER_MS = 50;
 
 interface Identity {
   readonly pid: number;
@@ -27,6 +32,8 @@ export interface Silence {
   /** The last look of that row. */
   readonly lastAt: number | null;
   readonly looks: number;
+  /** How long the last probe took, ms. */
+  readonly probeMs?: number;
 }
 
 export const HEARD: Silence = { answeredBy: null, since: null, lastAt: null, looks: 0 };
@@ -37,6 +44,7 @@ export function rememberSilence(
   now: number,
   { postmaster, sql, silent }: PostgresFacts,
   working: boolean,
+  probedAt: number = now,
 ): Silence {
   if (postmaster.kind !== 'alive') return HEARD;
   const { pid, startTicks } = postmaster;
@@ -46,26 +54,45 @@ export function rememberSilence(
   const goesOn = same && before.lastAt !== null && now - before.lastAt < APART_MS;
   return {
     answeredBy,
-    since: goesOn ? before.since : now,
+    since: goesOn ? before.since : probedAt,
     lastAt: now,
+    ...(probedAt < now && { probeMs: now - probedAt }),
     looks: goesOn ? before.looks + 1 : 1,
   };
 }
 
 /** A silence of this length is a hang, ms. */
-export function hungAfterMs(ttlMs: number): number {
-  return Math.max(ttlMs, HUNG_MS);
+export function hungAfterMs({ ttlMs, hangTimeoutMs }: Limits): number {
+  return hangTimeoutMs ?? Math.max(ttlMs, HUNG_MS);
 }
 
 /** How long the server, or its disk, has been hung, ms; null: it is not, or that is not certain yet. */
 export function hungMs(
   { since, looks }: Pick<Silence, 'since' | 'looks'>,
   now: number,
-  ttlMs: number,
+  limits: Limits,
 ): number | null {
   if (since === null || looks < HUNG_LOOKS) return null;
   const silentMs = now - since;
-  return silentMs >= hungAfterMs(ttlMs) ? silentMs : null;
+  return silentMs >= hungAfterMs(limits) ? silentMs : null;
+}
+
+/**
+ * A probe of a hung server takes seconds. Returns the wait after which the next probe ends just as the timeout does, if
+ * a probe begun earlier would delay that; otherwise null.
+ */
+export function lastProbeInMs(
+  silences: readonly Pick<Silence, 'since' | 'looks' | 'probeMs'>[],
+  now: number,
+  limits: Limits,
+): number | null {
+  const waits = silences.flatMap(({ since, looks, probeMs = 0 }) => {
+    if (looks + 1 < HUNG_LOOKS || since === null) return [];
+    const leftMs = since + hungAfterMs(limits) - now;
+    if (leftMs <= 0 || leftMs >= 2 * probeMs + SILENT_LOOK_MS) return [];
+    return [Math.max(0, leftMs - probeMs) + PROBE_JITTER_MS];
+  });
+  return waits.length === 0 ? null : Math.min(...waits);
 }
 
 export interface DiskSilence {
@@ -76,6 +103,8 @@ export interface DiskSilence {
   /** Flushed position at that look, bytes; null: unknown. */
   readonly flushedLsn: number | null;
   readonly looks: number;
+  /** How long the last probe took, ms. */
+  readonly probeMs?: number;
 }
 
 export const DISK_HEARD: DiskSilence = { since: null, lastAt: null, flushedLsn: null, looks: 0 };
@@ -85,6 +114,7 @@ export function rememberDisk(
   before: DiskSilence,
   now: number,
   { postmaster, sql, diskPendingSince: pending }: PostgresFacts,
+  probedAt: number = now,
 ): DiskSilence {
   if (postmaster.kind !== 'alive' || !sql.known || sql.value.inRecovery) return DISK_HEARD;
   const flushedLsn = sql.value.currentLsn;
@@ -93,8 +123,9 @@ export function rememberDisk(
   const still = watched && flushedLsn !== null && flushedLsn === before.flushedLsn;
   return {
     // A later request is pending, so the disk has completed the earlier one.
-    since: still ? Math.max(before.since ?? pending, pending) : now,
+    since: still ? Math.max(before.since ?? pending, pending) : Math.max(probedAt, pending),
     lastAt: now,
+    ...(probedAt < now && { probeMs: now - probedAt }),
     flushedLsn,
     looks: still ? before.looks + 1 : 1,
   };

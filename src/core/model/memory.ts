@@ -119,6 +119,8 @@ interface JobMemory {
     readonly at: number;
     readonly why: string;
     readonly notBegun?: true;
+    /** Of a promotion: another attempt would keep clients waiting for too long. */
+    readonly final?: true;
   }[];
   /** When pre_promote last refused a promotion of this node; null: it has not since one succeeded. */
   readonly promotionRefused: number | null;

@@ -3,7 +3,7 @@
 import { awaitMembers } from '../dcs-reset/emptied.ts';
 import { returnBackupKey } from '../dcs-reset/restored.ts';
 import { leftBehind, racePaused } from '../election/race.ts';
-import { PROMOTION_TRIES, promote, restartInPlace, takeOver } from '../leader/leading.ts';
+import { promote, restartInPlace, takeOver } from '../leader/leading.ts';
 import {
   mayStillPromote,
   resignAsStandby,
@@ -11,6 +11,7 @@ import {
   wonUnasked,
 } from '../leader/pending-promotion.ts';
 import { upkeep } from '../leader/upkeep.ts';
+import { failedPromotion } from '../memory/job-results.ts';
 import type { Decision, Observation, Step } from '../model/model.ts';
 import { followTarget, followUpstream } from '../replica/cascading.ts';
 import { whyNotStreaming } from '../replica/standby-state.ts';
@@ -73,9 +74,8 @@ function finish(s: Situation): Decision | null {
 /** PostgreSQL was never told to: the tick that took the key did not come to it. */
 function promoteElected(s: Situation): Decision | null {
   const { seen } = s;
-  const failed = seen.memory.failures.filter(({ kind }) => kind === 'promote').length;
   if (!runsAsStandby(s) || !wonUnasked(seen) || mayStillPromote(seen)) return null;
-  return failed >= PROMOTION_TRIES || refusalMs(seen) !== null ? null : promote(s);
+  return failedPromotion(seen.memory) !== null || refusalMs(seen) !== null ? null : promote(s);
 }
 
 /**

@@ -14,6 +14,9 @@ import {
 } from '../situation.ts';
 import { inProgress } from './job-progress.ts';
 
+/** A promotion that hangs wakes nobody, ms. */
+const PROMOTION_CHECK_MS = 1000;
+
 export const busy: readonly Rule[] = [
   { id: 'busy.lost-leadership', when: lostLeadership },
   { id: 'busy.source-gone', when: sourceGone },
@@ -22,7 +25,9 @@ export const busy: readonly Rule[] = [
     id: 'busy.wait',
     when: ({ seen }) => {
       const job = runningJob(seen);
-      return job === null ? null : decision(seen, 'busy.wait', inProgress(jobName(job), job.phase));
+      if (job === null) return null;
+      const wakeInMs = job.kind === 'promote' ? PROMOTION_CHECK_MS : seen.settings.loopWaitMs;
+      return decision(seen, 'busy.wait', inProgress(jobName(job), job.phase), [], wakeInMs);
     },
   },
 ];

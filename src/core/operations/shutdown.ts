@@ -185,7 +185,7 @@ function markOnce({ postgres: { dataDirectory, standbySignal } }: Observation): 
  * is only busy takes it in the end: to stop at once may lose what no standby has.
  */
 function cannotStop({ memory, settings, job, now }: Observation): boolean {
-  const patienceMs = hungAfterMs(settings.ttlMs);
+  const patienceMs = hungAfterMs(settings);
   const since = memory.stopRefusedSince ?? now;
   // One from long ago says nothing about now.
   const last = job?.outcome?.notBegun ? job.outcome.endedAt : -Infinity;

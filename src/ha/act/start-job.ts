@@ -5,8 +5,9 @@ import type { Log } from '../../base/log/log.ts';
 import { DEFAULT_STALL_MS } from '../../base/progress.ts';
 import { requestedFailover } from '../../core/election/requested-candidate.ts';
 import { successors } from '../../core/election/successors.ts';
-import { PROMOTION_TRIES } from '../../core/leader/leading.ts';
+import { archiveWaitMs } from '../../core/leader/archive-wait.ts';
 import { BEFORE_STOP, mayStillPromote } from '../../core/leader/pending-promotion.ts';
+import { PROMOTION_TRIES } from '../../core/memory/job-results.ts';
 import { DEMOTION, PHASE_STOPPING, STANDBY_OF, START_DETAIL } from '../../core/model/job-texts.ts';
 import type { Memory } from '../../core/model/memory.ts';
 import type { ClusterView, Job, Observation, Upstream } from '../../core/model/model.ts';
@@ -239,7 +240,7 @@ export class JobStarter {
   #beginPromotion(claim: number, seen: Observation): void {
     const { jobs, postgres, journal, fence, scripts } = this.#options;
     this.#mustHoldLease(seen.settings.ttlMs);
-    // An fsync shows no progress. On a hung disk all tries fail in about stall_timeout, and the key is released.
+    // An fsync shows no progress. On a hung disk all tries together fail in about stall_timeout.
     const recordMs = this.#stallMs / PROMOTION_TRIES;
     let asked = mayStillPromote(seen);
     const promoted = async (progress: Progress, signal: AbortSignal): Promise<number> => {
@@ -256,7 +257,10 @@ export class JobStarter {
         this.#mustHoldLease(seen.settings.ttlMs);
         asked = true;
       };
-      return postgres.promote(claim, this.#stallMs, permission, this.#options.onWritable);
+      return postgres.promote(claim, this.#stallMs, permission, this.#options.onWritable, {
+        onProgress: () => progress('promoting'),
+        archiveWaitMs: archiveWaitMs(seen, clusterOf(seen)),
+      });
     };
     jobs.begin('promote', `to timeline ${claim}`, async (progress, signal) => {
       const timeline = await promoted(progress, signal).catch(async (error: unknown) => {

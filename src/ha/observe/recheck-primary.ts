@@ -21,7 +21,7 @@ export function needsRecheck(
   if (silentAt === undefined || now - silentAt < SILENT_LOOK_MS) return false;
   if (!cluster.known || cluster.value.leader?.name !== name) return false;
   return [memory.silence, memory.diskSilence].some(
-    (silence) => hungMs(silence, now, settings.ttlMs) !== null,
+    (silence) => hungMs(silence, now, settings) !== null,
   );
 }
 

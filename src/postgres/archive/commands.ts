@@ -114,7 +114,8 @@ async function digestOf(path: string): Promise<string> {
   return hash.digest('hex');
 }
 
-async function runCommand(
+/** @throws PostgresError */
+export async function runCommand(
   parts: Parts,
   setting: string,
   command: string,

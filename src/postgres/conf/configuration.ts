@@ -6,6 +6,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { exists, isMissing, readIfThere, syncFile } from '../../base/files.ts';
 import { WarnOnce } from '../../base/warn-once.ts';
 import type { Upstream } from '../../core/model/model.ts';
+import { restoreFiles, withWrappedRestore } from '../archive/restore-wrapper.ts';
 import type { Tools } from '../exec/tools.ts';
 import type { Listen, LocalPostgresOptions, Places } from '../options.ts';
 import type { RoleSettings, ServerSettings } from '../postgres.ts';
@@ -14,6 +15,7 @@ import { type FirstNames, SynchronousNames } from '../replication/standby-names.
 import { dataVersion } from '../sql/connect.ts';
 import { primaryConninfo, writePgpass } from '../sql/conninfo.ts';
 import { glanceAtControl, type RequiredSettings } from '../wal/controlfile.ts';
+import { removeOverrides } from './auto-conf.ts';
 import {
   type Controlled,
   controlledSettings,
@@ -230,8 +232,10 @@ export class Configuration {
       ...(await this.#archiveDefaults(settings, before)),
     };
     const directory = await directorySetting(this.#places, this.#options.customConf ?? null);
-    await this.#sayOverridden(settings.parameters);
     const confirms = as.role === 'standby' && as.takesWrites !== true ? 'standby' : 'primary';
+    const standbyNames = settings.synchronous && confirms === 'standby';
+    const cleaned = await removeOverrides(this.#places, standbyNames, this.#options.log);
+    await this.#sayOverridden(settings.parameters);
     const wanted = { ...this.#names.parameters(settings, confirms, found), ...directory };
     const kept = as.role === 'primary' && as.door === undefined ? gateFileIn(before) : null;
     const door = as.role === 'primary' ? (as.door ?? kept) : null;
@@ -248,7 +252,7 @@ export class Configuration {
     if (look) this.#doubted = false;
     if (!durable) this.#unsettled ||= changed;
     else await this.settle();
-    return changed;
+    return changed || cleaned;
   }
 
   /** @param before the text of the file that is being replaced */
@@ -263,12 +267,12 @@ export class Configuration {
   }
 
   async #archiveDefaults(
-    { archiveDefaults, parameters }: ServerSettings,
+    { archiveDefaults, parameters, skippableRestore }: ServerSettings,
     before: string,
   ): Promise<Values> {
     const wanted = archiveDefaults ?? (await this.#formerArchiveCommand(before));
     if (wanted === null) return {};
-    const defaults = this.#inForce({ recoveryConf: wanted });
+    const defaults = this.#wrapped(this.#inForce({ recoveryConf: wanted }), skippableRestore);
     const { baseConf, configDir, dataDir } = this.#places;
     const libraryIn = async (path: string): Promise<string | null> =>
       readSetting((await readIfThere(path)) ?? '', 'archive_library');
@@ -348,6 +352,17 @@ export class Configuration {
     return this.#inForce(this.#settings);
   }
 
+  /** As configured, without its wrapper. Null: there is none that the daemon may bypass. */
+  get skippableRestoreCommand(): string | null {
+    const { skippableRestore, recoveryConf, archiveDefaults } = this.#settings;
+    const command = recoveryConf.restore_command ?? archiveDefaults?.restore_command;
+    return skippableRestore && command ? command : null;
+  }
+
+  #wrapped(values: Values, skippable: true | undefined): Values {
+    return skippable ? withWrappedRestore(values, restoreFiles(this.#places.stateDir)) : values;
+  }
+
   #asStandbyLeader(upstream: Upstream | null): ServerSettings['standbyLeader'] {
     return upstream?.remote === 'leader' ? this.#standby?.standbyLeader : undefined;
   }
@@ -376,7 +391,7 @@ export class Configuration {
     }
   }
 
-  /** ALTER SYSTEM stands above every file of ours; what is on the command line stands above it. */
+  /** ALTER SYSTEM overrides every generated file, and the command line overrides ALTER SYSTEM. */
   async #sayOverridden(parameters: Values): Promise<void> {
     const text = (await readIfThere(join(this.#places.dataDir, 'postgresql.auto.conf'))) ?? '';
     for (const [name, value] of Object.entries(parameters)) {
@@ -390,6 +405,22 @@ export class Configuration {
         `${name}: ${there} in postgresql.auto.conf overrides ${here}; remove it with ALTER SYSTEM RESET ${name}`,
       );
     }
+  }
+
+  /** For a setting of the command line. */
+  warnOfIgnoredOverride(name: string): void {
+    const local = {
+      port: 'postgresql.listen',
+      listen_addresses: 'postgresql.listen',
+      cluster_name: 'scope',
+    }[name];
+    const remedy =
+      local === undefined
+        ? 'change it with tenurectl edit-config'
+        : `it follows from ${local}, not from tenurectl edit-config`;
+    this.#warnings.warn(
+      `${name}: ALTER SYSTEM has no effect, because Tenure sets it on the command line; ${remedy}. Run ALTER SYSTEM RESET ${name}`,
+    );
   }
 
   get confName(): string {
@@ -408,8 +439,9 @@ export class Configuration {
     const leader = this.#asStandbyLeader(upstream);
     // Also before an election, or a restarted standby leader would replay all that it has held back.
     const delay = remote && this.#standby?.standbyLeader?.applyDelay;
+    const settings = (remote && this.#standby) ?? this.#settings;
     const more = {
-      ...this.#inForce((remote && this.#standby) ?? this.#settings),
+      ...this.#wrapped(this.#inForce(settings), settings.skippableRestore),
       ...(delay && { recovery_min_apply_delay: delay }),
       ...(upstream?.fastForward && { recovery_min_apply_delay: '0' }),
     };

@@ -8,6 +8,7 @@ import { ensureOwnSlot } from '../process/start.ts';
 import { endFormerReceiver, endReceiver } from '../replication/receiver.ts';
 import { recoveryTimeline } from '../wal/controlfile.ts';
 import { removeStubs } from '../wal/history.ts';
+import { overridesStandbyNames } from './auto-conf.ts';
 import { CHANGE_MS } from './queue.ts';
 
 /** Writes the settings that are in force for the role that the server has. @throws PostgresError, TimeoutError */
@@ -24,6 +25,16 @@ export async function applySettings(parts: Parts): Promise<void> {
   if (!(await write()) || !configuration.unjudged) return;
   await configuration.validate(left());
   await write();
+}
+
+/**
+ * For a standby. A promotion removes the override too, but if it is empty the promotion then has to wait for a
+ * restartpoint.
+ * @throws PostgresError, TimeoutError
+ */
+export async function resetStandbyNames(parts: Parts): Promise<void> {
+  if (parts.configuration.settings.synchronous && (await overridesStandbyNames(parts.places)))
+    await applySettings(parts);
 }
 
 /** @returns false: there is no server that runs; its files are written when it starts, as its role is known then */

@@ -28,8 +28,8 @@ export class DiskProbe {
   }
 
   /** Begins one when it is time; returns at once. Never more than one: each may hold a thread for ever. */
-  look(): void {
-    if (this.#begunAt !== null || this.#clock.now() - this.#endedAt < EVERY_MS) return;
+  look(everyMs: number = EVERY_MS): void {
+    if (this.#begunAt !== null || this.#clock.now() - this.#endedAt < everyMs) return;
     const advanced = (): void => {
       this.#begunAt = this.#clock.now();
     };

@@ -18,6 +18,9 @@ export const WAITING_COMMITS = `CASE WHEN pg_is_in_recovery() OR current_setting
       coalesce(backend_xid::text, query_start::text, '') AS id FROM ${ACTIVITY} a
       WHERE wait_event = 'SyncRep' LIMIT 500) w) END`;
 
+/** PostgreSQL flags such a value for a restart, although the command line overrides it again at the next start. */
+const IGNORED_OVERRIDE = `s.source = 'command line' AND f.sourcefile LIKE '%/postgresql.auto.conf'`;
+
 /**
  * Numbers beyond 2^53 and positions come as text. Functions that are errors in recovery, or outside
  * of it, stand behind CASE; a promotion in the middle of the query is still an error. Other members that only
@@ -67,8 +70,9 @@ export const FACTS_SQL = `SELECT json_build_object(
   'waiting', ${WAITING_COMMITS},
   'restart', (SELECT coalesce(json_agg(json_build_object('name', name,
       'old', current_setting(name), 'new', coalesce((SELECT setting FROM pg_file_settings f
-        WHERE f.name = s.name ORDER BY seqno DESC LIMIT 1),
-        CASE WHEN unit IS NULL THEN boot_val END, '?')) ORDER BY name), '[]')
+        WHERE f.name = s.name AND NOT (${IGNORED_OVERRIDE}) ORDER BY seqno DESC LIMIT 1),
+        CASE WHEN unit IS NULL THEN boot_val END, '?'), 'ignored', EXISTS (SELECT FROM
+        pg_file_settings f WHERE f.name = s.name AND ${IGNORED_OVERRIDE})) ORDER BY name), '[]')
       FROM pg_settings s WHERE pending_restart)
 )::text AS facts`.replace(/\s+/g, ' ');
 
@@ -135,6 +139,8 @@ interface Document {
     readonly name: string;
     readonly old: string;
     readonly new: string;
+    /** ALTER SYSTEM has set it in vain. `new` is the value of the next command line. */
+    readonly ignored?: boolean;
   }[];
 }
 
@@ -143,6 +149,8 @@ export interface ServerFacts {
   readonly control: ControlFile;
   /** What a standby whose replay is paused runs with, of the settings that may have paused it. */
   readonly has: RequiredSettings | null;
+  /** Settings of the command line for which ALTER SYSTEM has another value. */
+  readonly ignoredOverrides?: readonly string[];
 }
 
 /** @throws PostgresError the answer is not the query's */
@@ -162,8 +170,10 @@ export function parseFacts(text: string | null | undefined): ServerFacts {
     walLogHints: document.hints === 'on',
   };
   const walReceiver = receiverOf(document);
+  const ignoredOverrides = document.restart.filter((one) => one.ignored).map(({ name }) => name);
   return {
     control,
+    ...(ignoredOverrides.length > 0 && { ignoredOverrides }),
     has: document.has ?? null,
     sql: {
       inRecovery: document.recovery,
@@ -211,6 +221,9 @@ export function parseFacts(text: string | null | undefined): ServerFacts {
       waitingCommits: document.waiting,
       pendingRestart: document.restart
         .filter(({ name }) => needsRestart(name, document.recovery))
+        .filter(
+          (found) => !found.ignored || found.old !== found.new.replace('hot_standby', 'replica'),
+        )
         .map((found) => ({ name: found.name, oldValue: found.old, newValue: found.new })),
     },
   };

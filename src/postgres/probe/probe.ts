@@ -27,6 +27,7 @@ import { findWalEnd } from '../wal/wal-end.ts';
 import { ACTIVITY_SQL, parseActivity } from './activity.ts';
 import { DiskProbe, touchDisk } from './disk-probe.ts';
 import { FACTS_SQL, parseFacts, type ServerFacts } from './facts.ts';
+import { HangWatch } from './hang-watch.ts';
 import { isFrozen, WalWrites, watchForks } from './liveness.ts';
 import { type PingResult, ping } from './ping.ts';
 import { ReceivedWal } from './received-wal.ts';
@@ -83,6 +84,7 @@ export class ServerProbe {
   #disk: Promise<DiskFacts> | null = null;
   #diskSince: number | null = null;
   readonly #probe: DiskProbe;
+  readonly #hangWatch: HangWatch;
   readonly #receivedWal: ReceivedWal;
   readonly #walWrites: WalWrites;
   readonly #walSpace: WalSpace;
@@ -102,16 +104,19 @@ export class ServerProbe {
   /** A standby, as it was last seen; null: it was not one. */
   #standing: Pick<SqlFacts, 'replayLsn' | 'timeline'> | null = null;
 
-  constructor(parts: Parts) {
+  /** @param wake asks for an HA cycle */
+  constructor(parts: Parts, wake: (why: string) => void) {
     this.#parts = parts;
     this.#receivedWal = new ReceivedWal(parts);
     this.#probe = new DiskProbe(parts.clock, (advanced) => touchDisk(parts.places, advanced));
+    this.#hangWatch = new HangWatch(parts, this.#probe, wake);
     this.#walWrites = new WalWrites(parts.clock, parts.places.wal);
     this.#walSpace = new WalSpace(parts.places.wal);
     this.#sessions = new SessionPool(parts.clock);
   }
 
   close(): void {
+    this.#hangWatch.stop();
     this.#sessions.close();
   }
 
@@ -133,7 +138,8 @@ export class ServerProbe {
     const shut = primary && (await this.#isGateClosed(answer.facts.value.sql));
     const inProduction = control.known && control.value.state === 'in production';
     const slowPrimary = answer.slow === true && postmaster.kind === 'alive' && inProduction;
-    if (postmaster.kind === 'alive' && (primary || slowPrimary)) this.#probe.look();
+    if (postmaster.kind === 'alive' && (primary || slowPrimary)) this.#hangWatch.start();
+    else if (answer.facts.known || postmaster.kind === 'none') this.#hangWatch.stop();
     if (!stopped || disk.marker !== null) this.#walSearch = null;
     return {
       dataDirectory: disk.dataDirectory,
@@ -172,8 +178,9 @@ export class ServerProbe {
       // A reload may have left a setting that waits for a restart.
       const reloaded = loadedAt !== this.#configurationLoadedAt;
       this.#configurationLoadedAt = loadedAt;
-      const pending = this.#pending();
-      this.#probe.look();
+      // The hang watch has a write in progress now and then, and wakes the loop itself if that is late.
+      const pending = this.#hangWatch.late ? this.#pending() : {};
+      this.#hangWatch.start();
       return reloaded || pinged === 'silent' ? null : { ...activity, ...pending };
     } catch {
       return null;
@@ -359,6 +366,8 @@ export class ServerProbe {
     }
     const facts = parseFacts(rows[0]?.facts);
     const { sql } = facts;
+    for (const name of facts.ignoredOverrides ?? [])
+      this.#parts.configuration.warnOfIgnoredOverride(name);
     const received = sql.walReceiver?.timeline;
     if (received) this.#received = { by: sql.postmasterStartTime, timeline: received };
     if (!sql.inRecovery || received) return facts;

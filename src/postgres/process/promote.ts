@@ -9,7 +9,12 @@ import { parseLsn } from '../../core/model/lsn.ts';
 import { leaveArchive } from '../archive/hung-restore.ts';
 import { CHANGE_MS } from '../conf/queue.ts';
 import { type Parts, toolFor } from '../parts.ts';
-import { type Postgres, PostgresError, type ProcessId } from '../postgres.ts';
+import {
+  type Postgres,
+  PostgresError,
+  type ProcessId,
+  type PromotionOptions,
+} from '../postgres.ts';
 import { namingFullDisk } from '../probe/full-disk.ts';
 import { endConflicts } from '../replication/conflicts.ts';
 import { skipLostWal } from '../replication/logical-promotion.ts';
@@ -85,6 +90,7 @@ export async function promoteServer(
   timeoutMs: number,
   permission: Parameters<Postgres['promote']>[2],
   onWritable: (timeline: number) => void = () => undefined,
+  { onProgress = () => undefined }: PromotionOptions = {},
 ): Promise<number> {
   const { session, postmaster } = parts;
   // Asked for only when it fails: nothing waits for it.
@@ -111,7 +117,8 @@ export async function promoteServer(
         );
       if (answer?.signalled !== 't') throw new PostgresError('PostgreSQL refused to be promoted');
     }
-    const writable = untilWritable(parts, timeoutMs, logs, told).then(async (timeline) => {
+    const stalled = stallWatch(parts, timeoutMs, onProgress);
+    const writable = untilWritable(parts, timeoutMs, stalled, logs, told).then(async (timeline) => {
       if (parts.configuration.settings.copiedSlots) await skipLostWal(parts);
       onWritable(timeline);
       forgetRequest(parts);
@@ -173,13 +180,13 @@ async function reserve(
 async function untilWritable(
   parts: Parts,
   timeoutMs: number,
+  stalled: StallWatch,
   logs: Promise<LogSizes>,
   told: Asked | null,
 ): Promise<number> {
   const { session, clock, postmaster } = parts;
   let replayed: string | null = null;
   const begunAt = clock.now();
-  const stalled = stallWatch(parts, timeoutMs);
   let helpAt = begunAt + CONFLICT_MS;
   let againMs = AGAIN_MS;
   for (;;) {
@@ -219,18 +226,23 @@ async function untilWritable(
   }
 }
 
+type StallWatch = (replayed: string | null) => boolean;
+
 /** The replay LSN also stands still during one large record, a slow restore, and the syncs at the end of recovery. */
-function stallWatch(parts: Parts, stallMs: number): (replayed: string | null) => boolean {
-  const { clock, postmaster } = parts;
+function stallWatch(parts: Parts, stallMs: number, onProgress: () => void): StallWatch {
+  const { clock, instance, postmaster } = parts;
   const watch = new ProgressWatch(clock, { stallMs });
   let measureAt = clock.now() + USUAL_MS;
   let recovery: ProgressMark = null;
   return (replayed) => {
     if (clock.now() >= measureAt) {
       measureAt = clock.now() + USUAL_MS;
-      recovery = recoveryProgress(parts, postmaster.current());
+      const running = postmaster.current();
+      recovery = recoveryProgress(parts, running);
+      // The next candidate would wait for the same archive, so this is no reason to release the leader key (rule S11).
+      if (running !== null && instance.recoveryCommand(running) !== null) onProgress();
     }
-    watch.note(`${replayed} ${recovery}`);
+    if (watch.note(`${replayed} ${recovery}`)) onProgress();
     return watch.expired() !== null;
   };
 }

@@ -42,7 +42,27 @@ const hung = (
   });
 const alone = given.known(given.cluster({ members: [given.member('n1')] }));
 
+it.each([
+  ['long before the timeout', 2300, 500],
+  ['so that the next probe ends with the timeout', 6000, 1750],
+])('the next probe of a hung primary begins %s', (_when, silentMs, atMostMs) => {
+  const settings = given.settings({ hangTimeoutMs: 10_000 });
+  const { wakeInMs } = decide(hung({ settings }, { since: given.NOW - silentMs, probeMs: 2300 }));
+  expect(wakeInMs).toBeLessThanOrEqual(atMostMs);
+  expect(wakeInMs).toBeGreaterThan(atMostMs - 500);
+});
+
 const cases: readonly Case[] = [
+  {
+    given: 'a primary that has been silent for hang_timeout, which is less than ttl',
+    observation: hung(
+      { settings: given.settings({ hangTimeoutMs: 10_000 }) },
+      { since: given.NOW - 10_000 },
+    ),
+    rule: 'lead.hung',
+    steps: ['killEverything', 'markStandby', 'resign'],
+    because: 'it is killed before the key is released, so safety does not rest on the lease',
+  },
   {
     given: 'a primary that has said nothing for longer than ttl',
     observation: hung(),

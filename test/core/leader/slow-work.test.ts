@@ -50,7 +50,7 @@ it('an idle primary whose disk needs 3 s for each request has no hung disk', () 
   for (let now = 0; now < 60_000; now += 1000) {
     const facts = given.running(given.primarySql(), { diskPendingSince: now - (now % 3000) });
     disk = rememberDisk(disk, now, facts);
-    expect(hungMs(disk, now, 10_000)).toBeNull();
+    expect(hungMs(disk, now, { ttlMs: 10_000 })).toBeNull();
   }
 });
 

@@ -21,6 +21,7 @@ it.each<[string, boolean, Scene]>([
   ['idle and silent for 15 s', true, { always: { flushLsn: 5000 }, forMs: 15_000 }],
   ['idle between two replies', false, { always: { flushLsn: 5000 }, forMs: 10_000 }],
   ['silent for 4 s', false, { forMs: 4000 }],
+  ['waiting at the end of a timeline', false, { always: { state: 'startup', slotName: null } }],
   ['flushing slowly', false, { later: { flushLsn: 4001 } }],
   ['replying without flushing', false, { later: { repliedAt: 'later' } }],
   ['still used by its member', false, { member: { replicationState: 'streaming' } }],

@@ -27,8 +27,8 @@ export const hangVariants: readonly Variant[] = [
     kinds: server,
     edits: [
       {
-        find: 'return silentMs >= hungAfterMs(ttlMs) ? silentMs : null;',
-        replace: 'return silentMs >= 3 * hungAfterMs(ttlMs) ? silentMs : null;',
+        find: 'return silentMs >= hungAfterMs(limits) ? silentMs : null;',
+        replace: 'return silentMs >= 3 * hungAfterMs(limits) ? silentMs : null;',
       },
     ],
   },

@@ -96,6 +96,27 @@ test('ALTER SYSTEM changes nothing that members have to agree on, nor whom a sta
   ]);
 });
 
+test('ALTER SYSTEM of a setting on the command line asks for no restart, and is warned of once', async () => {
+  const node = await primary(lab, 'ignored');
+  const pending = async (name: string): Promise<unknown> => {
+    await until(`PostgreSQL flags ${name}`, async () => {
+      await lab.ask(node, 'SELECT pg_reload_conf()');
+      await node.postgres.observe({ searchWalEnd: false });
+      return node.said.some((line) => line.includes(`${name}: ALTER SYSTEM has no effect`));
+    });
+    const { sql } = await node.postgres.observe({ searchWalEnd: false });
+    return sql.known && sql.value.pendingRestart;
+  };
+  await lab.ask(node, 'ALTER SYSTEM SET port = 1');
+  await lab.ask(node, 'ALTER SYSTEM SET max_connections = 77');
+  expect(await pending('max_connections')).toEqual([]);
+  expect(node.said.filter((line) => /max_connections.*edit-config/.test(line))).toHaveLength(1);
+  await node.postgres.configure(settings({ parameters: { max_connections: '50' } }));
+  expect(await pending('max_connections')).toEqual([
+    { name: 'max_connections', oldValue: '40', newValue: '50' },
+  ]);
+});
+
 test('what only a primary has is looked through while the server is a standby: a promotion asks nobody', async () => {
   const a = await primary(lab, 'c');
   const b = await standby(lab, 'd', a);

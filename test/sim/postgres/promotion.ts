@@ -22,7 +22,7 @@ interface Promoting {
 
 export async function promote(
   { world, machine, clock, chance, looker }: Promoting,
-  ...[claim, timeoutMs, permission, onWritable]: Parameters<Postgres['promote']>
+  ...[claim, timeoutMs, permission, onWritable, options]: Parameters<Postgres['promote']>
 ): Promise<number> {
   const { server, disk } = machine;
   let deadline = clock.now() + timeoutMs;
@@ -53,7 +53,10 @@ export async function promote(
     const { replay } = server;
     if (replay.blocked && clock.now() >= helpAt) replay.change({ conflict: false });
     // The time limit applies only while replay makes no progress.
-    if (server.state === 'promoting' && !replay.waitsForWal) deadline = clock.now() + timeoutMs;
+    if (server.state === 'promoting' && !replay.waitsForWal) {
+      deadline = clock.now() + timeoutMs;
+      options?.onProgress?.();
+    }
     if (!server.alive) throw new PostgresError('PostgreSQL ended while it was promoted');
     if (clock.now() >= deadline) throw new PostgresError('not promoted in time');
     await clock.wait(LOOK_MS);

@@ -1,0 +1,62 @@
+/** Rules for a member that has won the leader key and fails to become the primary. */
+import { mayLead } from '../election/candidacy.ts';
+import { failoverPossible } from '../election/successors.ts';
+import { failedPromotion } from '../memory/job-results.ts';
+import { hungAfterMs } from '../memory/unresponsive.ts';
+import type { Decision, Member } from '../model/model.ts';
+import { rejoinBackoffMs } from '../model/timing.ts';
+import {
+  decision,
+  runningJob,
+  runsAsPrimary,
+  runsAsStandby,
+  type Situation,
+} from '../situation.ts';
+import { activeSync, isSynchronous, vouched } from '../sync/eligibility.ts';
+import { endAndResign, FIRST_PHASE, resignAsStandby } from './pending-promotion.ts';
+
+const RECHECK_MS = 1000;
+
+/** Unlike a failed primary, this member stays a standby and votes for its successor. */
+export function anotherCanBePromoted({ seen: { name, settings }, cluster }: Situation): boolean {
+  const sync = activeSync({ settings, cluster });
+  if (sync === null || cluster.full) return failoverPossible(cluster, name, settings);
+  const others = cluster.members.filter((one) => one.name !== name && one.state === 'running');
+  const mayWin = ({ name, tenure }: Member): boolean =>
+    vouched(name, { settings, cluster }) !== 'no' || tenure?.fastForward === true;
+  const voters = others.filter((one) => isSynchronous(one.name, cluster));
+  return voters.length >= sync.quorum && others.some((one) => mayLead(one) && mayWin(one));
+}
+
+/** Without another candidate the server keeps running: after a restart it would have to replay again. */
+export function promoteFailed(s: Situation): Decision | null {
+  const { seen, ours } = s;
+  const failed = failedPromotion(seen.memory);
+  if (!ours || failed === null || runsAsPrimary(s)) return null;
+  if (anotherCanBePromoted(s))
+    return decision(
+      seen,
+      'lead.promote-failed',
+      `${failed.why}; releasing the leader key`,
+      runsAsStandby(s) ? resignAsStandby(seen) : endAndResign(),
+      RECHECK_MS,
+    );
+  const pauseMs = failed.at + rejoinBackoffMs(failed.attempts) - seen.now;
+  if (pauseMs <= 0 || !runsAsStandby(s)) return null;
+  return decision(
+    seen,
+    'lead.promote-failed',
+    `${failed.why}; retrying soon because no other member can take over`,
+    [],
+    Math.min(pauseMs, RECHECK_MS),
+  );
+}
+
+/** Null: no promotion hangs. Replay counts as progress (rule S11), and `pre_promote` has its own timeout. */
+export function whyPromotionHangs({ seen }: Situation): string | null {
+  const job = runningJob(seen);
+  if (job?.kind !== 'promote' || job.phase === FIRST_PHASE) return null;
+  const idleMs = seen.now - (job.heardAt ?? job.startedAt);
+  if (idleMs < hungAfterMs(seen.settings)) return null;
+  return `the promotion has made no progress for ${Math.round(idleMs / 1000)} s`;
+}
