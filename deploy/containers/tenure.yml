@@ -12,6 +12,11 @@ bootstrap:
     loop_wait: 10
     retry_timeout: 10
     maximum_lag_on_failover: 1048576
+    tenure:
+      # With synchronous_mode, commits wait this long for the last lost standby.
+      standby_timeout: 2s
+      # Fail over when the primary's PostgreSQL or disk has been unresponsive for this long.
+      hang_timeout: 10s
     postgresql:
       use_pg_rewind: true
       use_slots: true

@@ -63,7 +63,14 @@ function takeoverOf(
     reachable && cluster !== null
       ? takeoverObstacle(cluster, settings, failsafeActive)
       : 'etcd is unreachable';
-  return { takeover: { afterMs: settings.takeover.afterMs, obstacle } };
+  const unsetTimeouts = [
+    ...(settings.standbyTimeoutMs === undefined && !settings.synchronousModeStrict
+      ? ['standby_timeout']
+      : []),
+    ...(settings.hangTimeoutMs === undefined ? ['hang_timeout'] : []),
+  ];
+  const { afterMs } = settings.takeover;
+  return { takeover: { afterMs, obstacle, ...(unsetTimeouts.length > 0 && { unsetTimeouts }) } };
 }
 
 function isoTime({ wallMs, snapshot }: Collected, at: number | null): string | null {

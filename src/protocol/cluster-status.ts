@@ -33,7 +33,14 @@ export interface ClusterStatus {
   /** The standby that would win a failover now. Null: none could. */
   readonly failoverCandidate: string | null;
   /** Present with `tenure.takeover_after`. `obstacle`: why a failover would wait for the lease all the same. */
-  readonly takeover?: { readonly afterMs: number; readonly obstacle: string | null } | undefined;
+  readonly takeover?:
+    | {
+        readonly afterMs: number;
+        readonly obstacle: string | null;
+        /** Those of `standby_timeout` and `hang_timeout` that are not set. Absent: both are, or the daemon is older. */
+        readonly unsetTimeouts?: readonly string[] | undefined;
+      }
+    | undefined;
   /** Sorted by name. A member whose key has expired stays listed for a while. */
   readonly members: readonly MemberStatus[];
   /** Newest first, switchovers included. */

@@ -171,7 +171,13 @@ export const clusterStatus = (): z.ZodType<ClusterStatus> =>
     paused: z.boolean(),
     synchronousMode: z.enum(['off', 'on', 'quorum']),
     failoverCandidate: text(),
-    takeover: z.object({ afterMs: z.number(), obstacle: text() }).optional(),
+    takeover: z
+      .object({
+        afterMs: z.number(),
+        obstacle: text(),
+        unsetTimeouts: z.array(z.string()).optional(),
+      })
+      .optional(),
     members: z.array(member()),
     failovers: z.array(failoverRecord()),
     backup: backupStatus().optional(),

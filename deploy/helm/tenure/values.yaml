@@ -31,6 +31,10 @@ config:
       synchronous_mode: quorum
       tenure:
         takeover_after: 1s
+        # Commits wait this long for the last lost standby. Then the primary continues with one copy of the data.
+        standby_timeout: 2s
+        # Fail over when the primary's PostgreSQL or disk has been unresponsive for this long.
+        hang_timeout: 10s
         # Has no effect without zoneTags.
         synchronous_cross_zone: true
       postgresql:

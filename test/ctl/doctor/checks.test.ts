@@ -83,6 +83,20 @@ const TABLE: Record<string, readonly Row[]> = {
       'resume demo',
     ],
     [
+      'a takeover without standby_timeout',
+      {
+        status: { takeover: { afterMs: 1000, obstacle: null, unsetTimeouts: ['standby_timeout'] } },
+      },
+      'warning failover.no-standby-timeout',
+      'tenure.standby_timeout=2s',
+    ],
+    [
+      'a takeover without hang_timeout',
+      { status: { takeover: { afterMs: 1000, obstacle: null, unsetTimeouts: ['hang_timeout'] } } },
+      'warning failover.no-hang-timeout',
+      'tenure.hang_timeout=10s',
+    ],
+    [
       'an impossible takeover',
       { status: { takeover: { afterMs: 1000, obstacle: 'n2 runs Patroni' } } },
       'warning failover.no-takeover',
@@ -107,6 +121,15 @@ const TABLE: Record<string, readonly Row[]> = {
       { n1: logins({ outcome: 'hba' }) },
       'error hba.replication-rejected n2',
       `'1i host replication "rep" 10.0.0.1/32 scram-sha-256' /data/pg_hba.conf`,
+    ],
+    [
+      'a candidate rejected by nofailover',
+      {
+        n1: logins({ outcome: 'hba' }),
+        standby: nofailover,
+        facts: { leader: { known: true, value: null } },
+      },
+      'error failover.no-leader, warning hba.fast-forward-rejected n2, unchecked archive',
     ],
     ['rejected by nofailover', { n1: logins({ outcome: 'hba' }), standby: nofailover }, ''],
     [

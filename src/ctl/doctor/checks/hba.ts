@@ -62,8 +62,12 @@ function* checkLogins(facts: Facts, source: Diagnostics): Results {
   const logins = yield* need(source.name, source.logins);
   if (logins === null) return;
   for (const { name } of facts.members) {
-    if (name === source.name || !mayBePrimary(facts, name)) continue;
+    if (name === source.name) continue;
     const tried = logins.filter(({ target }) => target === name);
+    if (!mayBePrimary(facts, name)) {
+      yield* checkFastForward(facts, source, tried);
+      continue;
+    }
     if (tried.length === 0)
       yield {
         member: name,
@@ -74,6 +78,25 @@ function* checkLogins(facts: Facts, source: Diagnostics): Results {
       if (login.purpose === 'replication' || source.policy.usePgRewind)
         yield* checkLogin(facts, source, { ...login, address });
   }
+}
+
+/** A member that is never promoted may still be the only one with WAL that a candidate needs. */
+function* checkFastForward(
+  facts: Facts,
+  source: Diagnostics,
+  tried: readonly LoginAttempt[],
+): Results {
+  const login = tried.find(({ purpose }) => purpose === 'replication');
+  const isCandidate = source.name !== leaderOf(facts) && mayBePrimary(facts, source.name);
+  if (login?.outcome !== 'hba' || !isCandidate) return;
+  yield {
+    id: 'hba.fast-forward-rejected',
+    severity: 'warning',
+    member: login.target,
+    problem: `pg_hba.conf of ${login.target} rejects the replication login of ${login.user} from ${source.name}.`,
+    impact: `If ${login.target} is ahead in a failover, ${source.name} cannot fetch the missing WAL from it.`,
+    remedy: addRule(facts, source, login),
+  };
 }
 
 function* checkLogin(facts: Facts, source: Diagnostics, login: LoginAttempt): Results {

@@ -1,9 +1,44 @@
-/** Whether a takeover is possible where `tenure.takeover_after` asks for it. */
+/** Whether a takeover is possible where `tenure.takeover_after` asks for it, and other failures are as short. */
+import { hungAfterMs } from '../../../core/memory/unresponsive.ts';
 import type { ClusterStatus } from '../../../protocol/cluster-status.ts';
 import { type Facts, type Results, step } from '../facts.ts';
-import { tenurectl } from '../remedies.ts';
+import { editConfig, tenurectl } from '../remedies.ts';
 
-export function* checkTakeover(facts: Facts, { takeover, ttlMs }: ClusterStatus): Results {
+export function* checkTakeover(facts: Facts, status: ClusterStatus): Results {
+  yield* checkObstacle(facts, status);
+  yield* checkTimeouts(facts, status);
+}
+
+function* checkTimeouts(facts: Facts, { takeover, ttlMs }: ClusterStatus): Results {
+  const suggestions = [
+    {
+      id: 'failover.no-standby-timeout',
+      name: 'standby_timeout',
+      value: '2s',
+      impact: `When the last standby is lost, commits wait up to ${ttlMs / 2000} s for it.`,
+      cost: 'The primary then continues with one copy of the data sooner',
+    },
+    {
+      id: 'failover.no-hang-timeout',
+      name: 'hang_timeout',
+      value: '10s',
+      impact: `When the primary's disk or PostgreSQL hangs, failover begins after ${hungAfterMs({ ttlMs }) / 1000} s.`,
+      cost: 'A longer storage stall then causes a failover',
+    },
+  ];
+  for (const { id, name, value, impact, cost } of suggestions)
+    if (takeover?.unsetTimeouts?.includes(name))
+      yield {
+        id,
+        severity: 'warning',
+        member: null,
+        problem: `tenure.takeover_after is set, but tenure.${name} is not.`,
+        impact,
+        remedy: [step(`Set it. ${cost}`, editConfig(facts, `tenure.${name}=${value}`))],
+      };
+}
+
+function* checkObstacle(facts: Facts, { takeover, ttlMs }: ClusterStatus): Results {
   if (!takeover?.obstacle) return;
   yield {
     id: 'failover.no-takeover',

@@ -53,7 +53,8 @@ export function* checkTiming(facts: Facts): Results {
         severity: 'warning',
         member: name,
         problem: `recovery_min_apply_delay is ${delay}, but ${name} may be promoted.`,
-        impact: 'A failover to it has to replay the delayed WAL first, and ends the delayed copy.',
+        impact:
+          'It is promoted when no other standby can be, which replays the delayed WAL and ends the delayed copy.',
         remedy: [editLocalFile(facts, name, 'set tags.nofailover to true')],
       };
   }
