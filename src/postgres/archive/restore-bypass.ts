@@ -11,8 +11,10 @@ import type { Parts } from '../parts.ts';
 import { Children, recoveryProgress } from '../process/children.ts';
 import { isWrapper, type RestoreFiles, restoreFiles } from './restore-wrapper.ts';
 
-/** A fast archive answers all lookups in this time, and is used as if there were no bypass, ms. */
-const GRACE_MS = 150;
+/** A promotion uses an archive that answers within this time, and PostgreSQL checks it for timelines (rule S6), ms. */
+const SLOW_MS = 40;
+/** Checks go through all processes, so they are frequent only for as long as a promotion usually takes, ms. */
+const PROMOTION_MS = 2000;
 const POLL_MS = 250;
 /** A standby that neither streams nor replays for this long needs the archive, ms. */
 const IDLE_MS = 3000;
@@ -67,6 +69,7 @@ export class RestoreBypass {
   whilePromoting(drainMs: number): void {
     this.#begin(async (signal) => {
       if (drainMs > 0) await this.#untilDrained(drainMs, signal);
+      await this.#untilSlow(signal);
       await this.#skip(signal);
       while (!signal.aborted) await this.#parts.clock.wait(STREAMING_MS, signal);
     });
@@ -79,7 +82,7 @@ export class RestoreBypass {
   }
 
   #begin(work: (signal: AbortSignal) => Promise<void>): void {
-    const { clock, configuration, log } = this.#parts;
+    const { configuration, log } = this.#parts;
     const previous = this.end();
     if (configuration.skippableRestoreCommand === null) return;
     this.#current = new AbortController();
@@ -87,7 +90,6 @@ export class RestoreBypass {
     const run = async (): Promise<void> => {
       await previous;
       this.#active = true;
-      await clock.wait(GRACE_MS, signal);
       await work(signal).catch((error: unknown) =>
         log('warning', `could not bypass restore_command: ${messageOf(error)}`),
       );
@@ -108,7 +110,7 @@ export class RestoreBypass {
     if (this.#abortCommand())
       this.#parts.log('info', 'not waiting for restore_command: the archive is not needed now');
     // A command may have passed the test for the file, and forked only now.
-    do await this.#parts.clock.wait(GRACE_MS, signal);
+    do await this.#parts.clock.wait(SLOW_MS, signal);
     while (!signal.aborted && this.#abortCommand());
   }
 
@@ -138,6 +140,21 @@ export class RestoreBypass {
     }
   }
 
+  async #untilSlow(signal: AbortSignal): Promise<void> {
+    const { clock, instance, postmaster } = this.#parts;
+    const begunAt = clock.now();
+    let before: number | undefined;
+    while (!signal.aborted) {
+      const running = postmaster.current();
+      const command = running === null ? undefined : instance.recoveryCommand(running)?.pid;
+      if (command !== undefined && command === before) return;
+      before = command;
+      // With much to replay, many lookups that are each shorter than a poll would add up.
+      if (command !== undefined && clock.now() - begunAt >= PROMOTION_MS) return;
+      await clock.wait(clock.now() - begunAt < PROMOTION_MS ? SLOW_MS : POLL_MS, signal);
+    }
+  }
+
   async #untilDrained(stallMs: number, signal: AbortSignal): Promise<void> {
     const { clock, log, postmaster } = this.#parts;
     const watch = new ProgressWatch(clock, { stallMs });
@@ -146,7 +163,7 @@ export class RestoreBypass {
       const stalled = watch.expired();
       if (stalled !== null)
         return log('warning', `promoting without the rest of the archive: recovery ${stalled}`);
-      await clock.wait(GRACE_MS, signal);
+      await clock.wait(POLL_MS, signal);
     }
   }
 
