@@ -24,7 +24,7 @@ const AGAIN_MS = 100;
 
 const READERS = `SELECT pid::text, application_name AS name, datid IS NOT NULL AS logical,
     (sent_lsn - '0/0')::text AS sent, write_lsn::text AS written,
-    wait_event = 'WalSenderWriteData' AS blocked,
+    lower(wait_event) = 'walsenderwaitforwal' AS idle,
     (CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn()
       ELSE pg_current_wal_flush_lsn() END - '0/0')::text AS available
   FROM ${SENDERS} JOIN ${ACTIVITY} a USING (pid) WHERE sent_lsn IS NOT NULL`;
@@ -39,8 +39,8 @@ export interface Reader {
   readonly availableLsn: number;
   /** As the reader last reported it. */
   readonly written: string;
-  /** Its walsender waits for room in the socket. */
-  readonly blocked: boolean;
+  /** Its logical walsender waits for WAL, and so is not sending a transaction. */
+  readonly idle: boolean;
 }
 
 /** Never rejects: the stop deals with whatever is left. */
@@ -67,7 +67,7 @@ export async function walReaders(
     sentLsn: Number(row.sent ?? 0),
     availableLsn: Number(row.available ?? 0),
     written: row.written ?? '',
-    blocked: row.blocked === 't',
+    idle: row.idle === 't',
   }));
 }
 

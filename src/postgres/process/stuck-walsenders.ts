@@ -9,7 +9,7 @@ import { type ProcessIdentity, signalProcess } from '../../base/proc.ts';
 import type { ProgressMark } from '../../base/progress.ts';
 import type { Parts } from '../parts.ts';
 import type { ControlGlance } from '../wal/controlfile.ts';
-import { activityOf, ioOf, wakeupsOf } from './activity.ts';
+import { ioOf, wakeupsOf } from './activity.ts';
 import type { Children } from './children.ts';
 import { type Reader, walReaders } from './prepare-stop.ts';
 
@@ -48,7 +48,7 @@ export async function sendersTo(heirs: readonly string[], parts: Parts): Promise
       heirs: pids(found.filter(({ sentLsn }) => best - sentLsn < FAR_BEHIND)),
       caughtUp: pids(
         readers.filter(
-          (one) => one.logical && !one.blocked && one.availableLsn - one.sentLsn < CAUGHT_UP,
+          (one) => one.logical && one.idle && one.availableLsn - one.sentLsn < CAUGHT_UP,
         ),
       ),
     };
@@ -108,12 +108,12 @@ export class StuckSenders {
     );
   }
 
-  /** Those that have done nothing since the last call. One may be sending a large transaction that has just committed. */
+  /** Those that have neither read nor slept since the last call: a logical walsender spins while it awaits the last reply. */
   #idleCaughtUp(children: Children): readonly number[] {
     const before = this.#activity;
     const senders = children.ofKind('walsender').filter(({ pid }) => this.#caughtUp.has(pid));
     this.#activity = new Map(
-      senders.map((one) => [one.pid, `${activityOf([one])} ${wakeupsOf(one.pid)}`]),
+      senders.map((one) => [one.pid, `${ioOf([one])} ${wakeupsOf(one.pid)}`]),
     );
     return [...this.#activity]
       .filter(([pid, mark]) => before.get(pid) === mark)

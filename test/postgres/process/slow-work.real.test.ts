@@ -98,7 +98,8 @@ test('a frozen subscriber without a backlog is disconnected as soon as it fails 
     (
       await lab.ask(
         node,
-        'SELECT FROM pg_stat_replication WHERE sent_lsn = pg_current_wal_flush_lsn()',
+        `SELECT FROM pg_stat_replication JOIN pg_stat_activity USING (pid)
+          WHERE sent_lsn = pg_current_wal_flush_lsn() AND wait_event ILIKE 'WalSenderWaitForWal'`,
       )
     ).length > 0;
   await until('the subscriber has caught up', caughtUp);
