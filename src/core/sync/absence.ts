@@ -15,6 +15,7 @@ type Named = Pick<Member, 'name'>;
 const DISCONNECTED_MS = 2000;
 /** The same for one that is connected and flushes nothing. Longer, because an overloaded standby can still vote. */
 const UNRESPONSIVE_MS = 3000;
+const DEMOTED_MS = 1000;
 /** A member in one of these states does not stream again within seconds. */
 const LASTING_STATES: readonly string[] = ['start failed', 'creating replica'];
 
@@ -51,11 +52,21 @@ export function isUnresponsive(s: Situation, sql: SqlFacts, member: Member): boo
 
 /** Time since the member could last confirm commits, or since this server became the primary. */
 function absentMs(seen: Observation, member: Named): number {
-  const streamingAt = Math.min(
-    progressOf(seen, member)?.streamingAt ?? 0,
-    unreachable(seen, member)?.heardAt ?? Number.POSITIVE_INFINITY,
-  );
-  return lookedAt(seen) - Math.max(streamingAt, seen.memory.streaming.primarySince ?? seen.now);
+  const progress = progressOf(seen, member);
+  const silent = unreachable(seen, member);
+  const primarySince = seen.memory.streaming.primarySince ?? seen.now;
+  // Probably lost with the old leader, as in the loss of a zone: commits have waited since then.
+  if (progress === undefined && silent !== null)
+    return lookedAt(seen) - primarySince + takeoverMs(seen);
+  const streamingAt = Math.min(progress?.streamingAt ?? 0, silent?.heardAt ?? seen.now);
+  return lookedAt(seen) - Math.max(streamingAt, primarySince);
+}
+
+/** How long the old leader was silent before this member took over; 0 after another kind of election. */
+function takeoverMs({ cluster, postgres: { sql }, settings }: Observation): number {
+  if (!cluster.known || !sql.known) return 0;
+  const tookOver = cluster.value.takeovers?.some(({ timeline }) => timeline === sql.value.timeline);
+  return tookOver ? (settings.takeover?.afterMs ?? 0) : 0;
 }
 
 /** How much longer commits may wait for the member. */
@@ -83,9 +94,15 @@ export function awaitedWithoutKey({ seen, cluster }: Situation): readonly Named[
 export function comingBack(s: Situation): readonly Named[] {
   const { seen, cluster } = s;
   const away = cluster.members
-    .filter((member) => mayConfirm(s, member) && member.state !== 'stopped')
+    .filter((member) => mayConfirm(s, member) && !staysStopped(seen, member))
     .filter((member) => isWorthWaitingFor(seen, member) && !wasLostEarlier(s, member));
   return [...away, ...awaitedWithoutKey(s)];
+}
+
+/** After a switchover, the old primary is stopped for a moment before it starts as a standby. */
+function staysStopped(seen: Observation, member: Member): boolean {
+  const justDemoted = member.role === 'demoted' && absentMs(seen, member) < DEMOTED_MS;
+  return member.state === 'stopped' && !justDemoted;
 }
 
 /** The previous leader did not rely on the member, and this one has never reached it. Only its key is left. */

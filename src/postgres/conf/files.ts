@@ -50,7 +50,13 @@ export async function writeFiles(places: Places, files: FilesToWrite): Promise<b
   // What the main file names has to be there before it.
   const write = files.durable ? writeAtomically : replaceForNow;
   const mainMode = SECRET.test(text) ? mode : await modeOf(places.conf, places);
-  const main = await writeIfChanged(places.conf, text, mainMode, write);
+  const writeMain = (): Promise<boolean> => writeIfChanged(places.conf, text, mainMode, write);
+  const main = await writeMain().catch(async (error: NodeJS.ErrnoException) => {
+    if (error.code !== 'ENOSPC') throw error;
+    // A standby with a full disk must still be able to disconnect. This copy is made again below.
+    await removeIfThere(join(places.dataDir, `${basename(places.conf)}.backup`));
+    return await writeMain();
+  });
   const changed = main || others.includes(true);
   if (changed) await keepCopies(places);
   return changed;

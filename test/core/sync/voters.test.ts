@@ -151,6 +151,12 @@ describe('the last standby', () => {
     expect(done(lost(2000))).toEqual(CONTINUES_ALONE);
   });
 
+  it('is waited for while it is briefly stopped after a switchover', () => {
+    const demoted = pair(given.member('n2', { state: 'stopped', role: 'demoted' }));
+    const after = (ms: number) => done(lost(0, { ...demoted, memory: { primarySince: NOW - ms } }));
+    expect([after(999), after(1000)]).toEqual([[], CONTINUES_ALONE]);
+  });
+
   it('is waited for from its last answer when it is unreachable', () => {
     const bent = { ...pair(), senders: [sender('n2')], memory: progress('n2', {}) };
     expect(done(silentFor(1999, 'n2', bent))).toEqual([]);
@@ -178,6 +184,20 @@ it('a new leader does not wait for an unreachable standby that the old one had d
   });
   expect(done(silentFor(1000, 'n3', promoted('n2')))).toEqual(CONTINUES_ALONE);
   expect(done(silentFor(1000, 'n3', promoted('n3')))).toEqual([]);
+});
+
+it('the time before a takeover counts towards the wait for an unreachable standby', () => {
+  const bent = {
+    ...only('n3'),
+    members: members().filter(({ name }) => name !== 'n2'),
+    senders: [],
+  };
+  const seen = silentFor(1000, 'n3', { ...bent, memory: { primarySince: NOW - 1000 } });
+  const takeovers = [{ timeline: 1, from: 'n2' }];
+  const cluster = given.known(
+    given.cluster({ sync: named(['n3']), members: bent.members, takeovers }),
+  );
+  expect(done({ ...seen, cluster })).toEqual(CONTINUES_ALONE);
 });
 
 describe('the wait for a standby starts', () => {
