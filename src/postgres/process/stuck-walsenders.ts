@@ -67,7 +67,7 @@ export class StuckSenders {
   #since: number;
   #heirsReadAt: number;
   #heirsIo: ProgressMark = null;
-  #activity = new Map<number, string>();
+  #wakeups = new Map<number, number>();
   #checkpointer: { readonly io: ProgressMark; readonly wakeups: number } | null = null;
   readonly #reported = new Set<number>();
 
@@ -108,16 +108,12 @@ export class StuckSenders {
     );
   }
 
-  /** Those that have neither read nor slept since the last call: a logical walsender spins while it awaits the last reply. */
+  /** Those that were not woken since the last call. One that sends waits for its socket; one that awaits the last reply spins. */
   #idleCaughtUp(children: Children): readonly number[] {
-    const before = this.#activity;
+    const before = this.#wakeups;
     const senders = children.ofKind('walsender').filter(({ pid }) => this.#caughtUp.has(pid));
-    this.#activity = new Map(
-      senders.map((one) => [one.pid, `${ioOf([one])} ${wakeupsOf(one.pid)}`]),
-    );
-    return [...this.#activity]
-      .filter(([pid, mark]) => before.get(pid) === mark)
-      .map(([pid]) => pid);
+    this.#wakeups = new Map(senders.map((one) => [one.pid, wakeupsOf(one.pid)]));
+    return [...this.#wakeups].filter(([pid, mark]) => before.get(pid) === mark).map(([pid]) => pid);
   }
 
   /** The checkpointer polls for them. One that writes, or is blocked, is itself the delay. */
