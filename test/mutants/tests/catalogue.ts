@@ -163,7 +163,7 @@ export const mutants: readonly Mutant[] = [
     fault: 'a peer has more WAL than the candidate',
     rule: 'campaign.race: nobody is promoted past a living member that is ahead',
     test: 'test/core/election/race.test.ts',
-    name: 'D26: a peer has more WAL',
+    name: 'a peer on a newer timeline',
     find: '    if (isAhead(theirs, position)) {\n',
     replace: '    if (false as boolean) {\n',
   },

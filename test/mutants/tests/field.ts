@@ -134,8 +134,8 @@ export const fieldMutants: readonly Mutant[] = [
     rule: 'failover is possible only with one more candidate than votes are needed',
     test: 'test/core/field.test.ts',
     name: 'D30',
-    find: 'return others > (activeSync({ settings, cluster })?.quorum ?? 0);',
-    replace: 'return others > 0;',
+    find: 'return voters.length > sync.quorum &&',
+    replace: 'return voters.length > 0 &&',
   },
   {
     id: 'D31',
@@ -152,8 +152,8 @@ export const fieldMutants: readonly Mutant[] = [
     rule: 'campaign.race: among equals the higher one comes first, in every mode',
     test: 'test/core/field.test.ts',
     name: 'D32',
-    find: 'const preferred = tags.failoverPriority > settings.tags.failoverPriority;',
-    replace: 'const preferred = tags.failoverPriority > 1e9;',
+    find: 'tags.failoverPriority > settings.tags.failoverPriority &&',
+    replace: 'tags.failoverPriority > 1e9 &&',
   },
   {
     id: 'D33',
