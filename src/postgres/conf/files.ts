@@ -14,7 +14,7 @@ import {
 } from '../../base/files.ts';
 import type { Places } from '../options.ts';
 import { type ConfFile, confText, HEADER, isGenerated } from './conffile.ts';
-import { readSetting, withoutRecoverySettings } from './conftext.ts';
+import { readSetting } from './conftext.ts';
 import { preventAutostart } from './start-conf.ts';
 
 type Parameters = Readonly<Record<string, string>>;
@@ -45,7 +45,6 @@ export async function writeFiles(places: Places, files: FilesToWrite): Promise<b
     files.pgIdent !== null &&
       ident === undefined &&
       writeIfChanged(places.ident, linesText(files.pgIdent), await modeOf(places.ident, places)),
-    cleanAutoConf(places, mode),
   ]);
   // What the main file names has to be there before it.
   const write = files.durable ? writeAtomically : replaceForNow;
@@ -172,13 +171,6 @@ export async function awaitedTarget(places: Places): Promise<string | null> {
       if (value !== null) break;
     }
   return null;
-}
-
-async function cleanAutoConf(places: Places, mode: number): Promise<boolean> {
-  const path = join(places.dataDir, 'postgresql.auto.conf');
-  const text = await readIfThere(path);
-  if (text === null) return false;
-  return await writeIfChanged(path, withoutRecoverySettings(text), mode);
 }
 
 /** Copies in the data directory, so that a clone of this node has them wherever its files live (C-6.5). */
