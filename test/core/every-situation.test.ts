@@ -23,6 +23,11 @@ function leavesWriters({ steps }: Decision, { postgres, memory }: Observation): 
 
 function* situations(): Generator<Observation> {
   yield* all();
+  const paused = given.standbySql('n1', { walReceiver: null, replayPaused: true });
+  const detached = { leader: 'n1', since: 0, sample: { lsn: 5000, at: 0 }, slow: false };
+  const memory = given.memory({ notStreamingSince: 0, detached });
+  yield given.replica({ memory, postgres: given.running(paused) });
+  yield given.replica({ memory, postgres: given.running(paused, { walDiskFull: true }) });
   yield given.replica({
     settings: given.settings({ logicalSlots: [{ name: 'a', database: 'b', plugin: 'c' }] }),
     postgres: given.running(given.standbySql(), { copyableSlots: { names: ['a'], since: 0 } }),
