@@ -88,7 +88,7 @@ describe('ALTER SYSTEM on a standby', () => {
     await primary.start();
   });
 
-  it('is not the reason that tenurectl history gives for that takeover', CASE, async () => {
+  it('has the cause of that takeover in tenurectl history', CASE, async () => {
     const { primary } = await ready();
     await expect
       .poll(() => tenurectl(primary, 'history'), { timeout: DEADLINE_MS })
