@@ -16,6 +16,7 @@ import {
   processesIn,
   signalProcess,
 } from './processes.ts';
+import { run } from './run.ts';
 import { freeSharedMemory } from './shared-memory.ts';
 import { within } from './wait.ts';
 
@@ -157,6 +158,7 @@ export class Lab {
     await Promise.all([...this.#processes].map((running) => within(2000, running.exited)));
     for (const port of this.#ports) port.release();
     freeSharedMemory(this.folder);
+    await removeFiles(this.folder);
     remove(this.folder);
     process.off('exit', this.#onExit);
     open.delete(this);
@@ -171,6 +173,15 @@ export async function withLab<T>(work: (lab: Lab) => Promise<T>): Promise<T> {
   } finally {
     await lab.close();
   }
+}
+
+/**
+ * Deletes files in parallel, because on a file system mounted with `discard` each deletion waits for
+ * the disk. {@link remove} deletes what is left and reports errors.
+ */
+async function removeFiles(folder: string): Promise<void> {
+  const script = 'find "$0" -xdev -type f -print0 | xargs -0 -r -P 16 -n 128 rm -f';
+  await run(['sh', '-c', script, folder]).catch(() => '');
 }
 
 /** Removes a folder, also one in which a test took its own rights away. */
