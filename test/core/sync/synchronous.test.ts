@@ -28,7 +28,7 @@ const priority: readonly Case[] = [
   },
   {
     given: 'D33: /sync of another leader',
-    bent: { sync: named(['n3'], { leader: 'n2' }) },
+    bent: { sync: named(['n3'], { leader: 'n2' }), names: '"n3"' },
     does: ['sync n1:/0@40'],
     because: 'what was promised for its writes says nothing about these',
   },

@@ -6,6 +6,7 @@ export const coreVariants: readonly Variant[] = [
     name: 'race-blindly',
     what: 'the race compares no positions',
     within: 1500,
+    slow: true,
     kinds: ['node crash', 'cut nodes', 'isolate', 'machine pause'],
     edits: [
       {

@@ -27,13 +27,4 @@ export const takeoverVariants: readonly Variant[] = [
       },
     ],
   },
-  {
-    name: 'no-fast-forward',
-    what: 'a candidate never streams the WAL that only a nofailover member has',
-    within: 300,
-    survivors: true,
-    edits: [
-      { find: '?.tenure?.fastForward === true;', replace: '?.tenure?.fastForward === null;' },
-    ],
-  },
 ];

@@ -19,8 +19,6 @@ export interface Variant {
   readonly kinds?: readonly FaultKind[];
   /** In which it shows; drawn by seed where it is left out. */
   readonly modes?: Partial<Modes>;
-  /** It shows only in schedules where the primary's machine stays down. */
-  readonly survivors?: true;
 }
 
 /** From now on this process loads the broken files. Call it before the simulator is imported. */
