@@ -5,7 +5,10 @@ import type { Look } from './cycle.ts';
 
 type Election = Pick<Memory, 'fastForward' | 'votedSince'>;
 
-export function rememberElection(before: Election, { cluster, name, now }: Look): Election {
+export function rememberElection(
+  before: Election,
+  { cluster, name, now }: Pick<Look, 'cluster' | 'name' | 'now'>,
+): Election {
   const { fastForward, votedSince } = before;
   if (!cluster.known) return { fastForward, votedSince };
   const view = cluster.value;

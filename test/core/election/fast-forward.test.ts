@@ -4,6 +4,7 @@ import { rememberFastForward } from '../../../src/core/election/fast-forward.ts'
 import { forecastFailover } from '../../../src/core/election/forecast.ts';
 import { failoverPossible } from '../../../src/core/election/successors.ts';
 import { rememberElection } from '../../../src/core/memory/election.ts';
+import type { ClusterView } from '../../../src/core/model/model.ts';
 import { candidatesFor } from '../../../src/core/operations/switchover.ts';
 import { situation } from '../../../src/core/situation.ts';
 import { wantedSlots } from '../../../src/core/slots/slots.ts';
@@ -31,7 +32,7 @@ it('remembers an attempt until the standby may follow a leader again', () => {
   );
   const ended = rememberFastForward(running, { ...fetching, steps: [] }, 3);
   expect(ended.fastForward).toEqual({ from: 'n3', targetLsn: 9, startedAt: 1, endedAt: 3 });
-  const after = (view) =>
+  const after = (view: ClusterView) =>
     rememberElection(ended, { cluster: given.known(view), name: 'n2', now: 4 });
   expect(after(given.leaderless()).fastForward).toBe(ended.fastForward);
   expect(after(given.cluster()).fastForward).toBeUndefined();
@@ -66,7 +67,7 @@ it.each([
     settings: quorum,
     peers,
   };
-  const able = (candidate) =>
+  const able = (candidate: string | null) =>
     candidatesFor(leader, { leader: 'n1', candidate, scheduledAt: null, modRevision: 9 }).able;
   expect(able(null)).toEqual(['n3']);
   expect(able('n2')).toEqual(['n2']);
