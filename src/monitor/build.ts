@@ -70,7 +70,15 @@ function takeoverOf(
     ...(settings.hangTimeoutMs === undefined ? ['hang_timeout'] : []),
   ];
   const { afterMs } = settings.takeover;
-  return { takeover: { afterMs, obstacle, ...(unsetTimeouts.length > 0 && { unsetTimeouts }) } };
+  const standbyTimeoutMs = settings.synchronousModeStrict ? undefined : settings.standbyTimeoutMs;
+  return {
+    takeover: {
+      afterMs,
+      obstacle,
+      ...(standbyTimeoutMs && { standbyTimeoutMs }),
+      ...(unsetTimeouts.length > 0 && { unsetTimeouts }),
+    },
+  };
 }
 
 function isoTime({ wallMs, snapshot }: Collected, at: number | null): string | null {

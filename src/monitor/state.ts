@@ -105,7 +105,7 @@ function* clusterProblems({ snapshot }: Collected, status: Built): Generator<Pro
   if (holder === undefined) yield ['fault', `the leader ${leader.name} has no member key`];
   else if (awaitsPromotion(holder)) yield ['fault', `the leader ${leader.name} is in recovery`];
   else if (holder.server && status.synchronousMode !== 'off' && !members.some(isSynchronous))
-    yield ['fault', 'synchronous_mode is on, but no standby is synchronous'];
+    yield ['fault', 'synchronous_mode is enabled, but no standby is synchronous'];
 }
 
 function isSynchronous({ replication }: MemberStatus): boolean {

@@ -37,6 +37,8 @@ export interface ClusterStatus {
     | {
         readonly afterMs: number;
         readonly obstacle: string | null;
+        /** Absent: `standby_timeout` is not set, or strict mode makes it irrelevant. */
+        readonly standbyTimeoutMs?: number | undefined;
         /** Those of `standby_timeout` and `hang_timeout` that are not set. Absent: both are, or the daemon is older. */
         readonly unsetTimeouts?: readonly string[] | undefined;
       }

@@ -175,6 +175,7 @@ export const clusterStatus = (): z.ZodType<ClusterStatus> =>
       .object({
         afterMs: z.number(),
         obstacle: text(),
+        standbyTimeoutMs: z.number().optional(),
         unsetTimeouts: z.array(z.string()).optional(),
       })
       .optional(),

@@ -13,7 +13,15 @@ import { staysOutOfRace } from '../model/tags.ts';
 import { awaitOthersMs } from '../model/timing.ts';
 import { absentSlots } from '../slots/slots.ts';
 import { withRemoteTimelines } from '../standby-cluster/promotion.ts';
-import { activeSync, ballot, electors, holdsEnd, isBefore, vouched } from '../sync/eligibility.ts';
+import {
+  activeSync,
+  ballot,
+  electors,
+  holdsEnd,
+  isBefore,
+  isSynchronous,
+  vouched,
+} from '../sync/eligibility.ts';
 import { startingHeir } from '../timeline/reservations.ts';
 import { counts, isAfterSync, unrecordedTimeline } from '../timeline/unrecorded.ts';
 import {
@@ -249,7 +257,16 @@ function tooFewVotes(situation: CandidateSituation): Candidacy | null {
   const { needed, votes, missing } = ownBallot(situation, sync);
   if (votes.length >= needed) return null;
   const of = `${votes.length} of ${needed} votes${votes.length > 0 ? ` (${votes.join(', ')})` : ''}`;
-  return wait(`only ${of} from members of /sync: ${missing.join('; ')}; ${OVERRIDE}`);
+  // With that many standbys answering, the election needs only time, and an override could lose commits.
+  const answering = situation.peers.filter(
+    ({ name, answer }) =>
+      answer.known && answer.value.inRecovery && isSynchronous(name, situation.cluster),
+  );
+  const soon =
+    answering.length >= needed && situation.leaderlessMs <= awaitOthersMs(situation.settings.ttlMs);
+  return wait(
+    `only ${of} from members of /sync: ${[...missing, ...(soon ? [] : [OVERRIDE])].join('; ')}`,
+  );
 }
 
 /**

@@ -67,7 +67,13 @@ export function forecastFailover(
     }
     const alone = check(name, winner === null ? vacancy : withoutRivals(name, vacancy), lastMs);
     const { why } = alone.eligible ? check(name, vacancy, decidedMs) : alone;
-    return { name, eligible: alone.eligible, reason: why.replace(`; ${OVERRIDE}`, '') };
+    const reason = why
+      .replace(`; ${OVERRIDE}`, '')
+      .replace(
+        `${cluster.leader?.name} has no member key`,
+        `${cluster.leader?.name} would be lost`,
+      );
+    return { name, eligible: alone.eligible, reason };
   });
   return { winner, contenders, members };
 }

@@ -55,10 +55,10 @@ export function whyPreferred(best: Contender, own: Contender): string {
 }
 
 function advantage(best: Contender, own: Contender): string {
-  if (held(own) && !held(best)) return `replay is ${own.replay?.obstacle} on this member`;
+  if (held(own) && !held(best)) return `replay is ${own.replay?.obstacle} on ${own.name}`;
   if (best.listed && !own.listed) return 'it is a synchronous standby';
   if (best.priority > own.priority) return `it has the higher failover_priority ${best.priority}`;
-  if (own.replay?.obstacle === 'blocked') return 'a query blocks replay on this member';
+  if (own.replay?.obstacle === 'blocked') return `a query blocks replay on ${own.name}`;
   const behind = replayLsn(best) - replayLsn(own);
   if (behind > 0) return `it has replayed ${behind} bytes more`;
   return best.lsn > own.lsn ? 'it has received more WAL' : 'it is first by name';

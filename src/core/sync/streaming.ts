@@ -15,6 +15,8 @@ export interface StandbyProgress {
   /** When `flushLsn` last moved, or when the standby was first seen behind the primary. */
   readonly movedAt: number;
   readonly caughtUp?: true;
+  /** Commits have waited for it in vain, and it has flushed nothing since. */
+  readonly heldUpCommits?: true;
   /** When the standby could last confirm commits. The wait for it counts from then. */
   readonly streamingAt: number;
   readonly gone?: true;
@@ -275,6 +277,7 @@ function progressOf(
     found[name] = {
       ...flushing,
       ...(stalled && { streamingAt: Math.min(last?.streamingAt ?? now, flushing.movedAt) }),
+      ...((stalled || (!moved && last.heldUpCommits)) && { heldUpCommits: true }),
       ...(caughtUp && { caughtUp }),
       ...(repliedAt !== undefined && { repliedAt }),
       ...(repliedAfter !== undefined && { repliedAfter }),

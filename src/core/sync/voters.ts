@@ -1,5 +1,6 @@
 /** Selects the standbys that `/sync` should list and that commits should wait for. */
 import type { Member, SqlFacts } from '../model/model.ts';
+import { nameKey } from '../model/names.ts';
 import { isHeldBack } from '../model/replay-obstacle.ts';
 import { staysOutOfRace } from '../model/tags.ts';
 import type { Situation } from '../situation.ts';
@@ -82,6 +83,9 @@ function confirming(s: Situation, sql: SqlFacts): readonly Member[] {
   const flushed = (member: Member): number => senderOf(s, sql, member)?.flushLsn ?? 0;
   const late = ({ name }: Member): boolean =>
     replaysLate(seen.memory.streaming, name, lookedAt(seen));
+  // Once another standby has released the commits, this one no longer counts as stalled.
+  const heldUp = ({ name }: Member): boolean =>
+    seen.memory.streaming.standbys[nameKey(name)]?.heldUpCommits === true;
   const bound = seen.settings.maximumLagOnSyncnode;
   const yes = (one: boolean): number => (one ? 1 : 0);
   const connected = cluster.members.filter((member) => canConfirm(s, sql, member));
@@ -95,6 +99,7 @@ function confirming(s: Situation, sql: SqlFacts): readonly Member[] {
     selectsByZone(seen.settings) && !current.some(isRemote) ? connected.filter(isRemote) : [];
   return [...current, ...needed].toSorted(
     (a, b) =>
+      yes(heldUp(a)) - yes(heldUp(b)) ||
       reserveRank(s, sql, a) - reserveRank(s, sql, b) ||
       b.tags.syncPriority - a.tags.syncPriority ||
       yes(late(a)) - yes(late(b)) ||

@@ -35,7 +35,7 @@ export async function removeOverrides(
   // The values may contain passwords.
   log(
     'warning',
-    `removed the ALTER SYSTEM override of ${[...removed].join(', ')}: Tenure manages replication and recovery settings; use tenurectl edit-config`,
+    `removed the ALTER SYSTEM override of ${[...removed].join(', ')}: Tenure manages replication and recovery settings; use tenurectl edit-config, or postgresql.recovery_conf in this member's file`,
   );
   return true;
 }

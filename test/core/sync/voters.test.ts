@@ -50,6 +50,11 @@ describe('in quorum mode', () => {
   it.each<[string, Bent, readonly string[]]>([
     ['drops a nofailover standby', { ...both, members: members(nofailover) }, DROPS_N3],
     [
+      'keeps it beside a standby that held up commits and has not flushed since',
+      { ...both, members: members(nofailover), memory: progress('n2', { heldUpCommits: true }) },
+      [],
+    ],
+    [
       'drops a paused one',
       { ...both, members: members(reporting('n3', { replay: 'paused' })) },
       DROPS_N3,

@@ -91,6 +91,12 @@ const TABLE: Record<string, readonly Row[]> = {
       'tenure.standby_timeout=2s',
     ],
     [
+      'a standby_timeout that ends before a takeover',
+      { status: { takeover: { afterMs: 1000, obstacle: null, standbyTimeoutMs: 1000 } } },
+      'warning failover.short-standby-timeout',
+      'tenure.standby_timeout=2000ms',
+    ],
+    [
       'a takeover without hang_timeout',
       { status: { takeover: { afterMs: 1000, obstacle: null, unsetTimeouts: ['hang_timeout'] } } },
       'warning failover.no-hang-timeout',

@@ -7,6 +7,22 @@ import { editConfig, tenurectl } from '../remedies.ts';
 export function* checkTakeover(facts: Facts, status: ClusterStatus): Results {
   yield* checkObstacle(facts, status);
   yield* checkTimeouts(facts, status);
+  yield* checkTimeoutOrder(facts, status);
+}
+
+function* checkTimeoutOrder(facts: Facts, { takeover }: ClusterStatus): Results {
+  if (takeover?.standbyTimeoutMs === undefined || takeover.standbyTimeoutMs > takeover.afterMs)
+    return;
+  const value = `tenure.standby_timeout=${takeover.afterMs + 1000}ms`;
+  yield {
+    id: 'failover.short-standby-timeout',
+    severity: 'warning',
+    member: null,
+    problem: 'tenure.standby_timeout is not longer than tenure.takeover_after.',
+    impact:
+      'A leader that is cut off from its standbys continues alone before they can replace it.',
+    remedy: [step('Raise it', editConfig(facts, value))],
+  };
 }
 
 function* checkTimeouts(facts: Facts, { takeover, ttlMs }: ClusterStatus): Results {
