@@ -6,7 +6,15 @@ import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { PATRONI, patronictl, patroniIsInstalled } from '../e2e/cluster/patroni.ts';
-import { CHECKOUT, Cluster, Lab, type Node, TENURE, waitFor } from '../support/lab/index.ts';
+import {
+  CHECKOUT,
+  Cluster,
+  guarantee,
+  Lab,
+  type Node,
+  TENURE,
+  waitFor,
+} from '../support/lab/index.ts';
 
 const DEADLINE_MS = 45_000;
 const CTL = join(CHECKOUT, 'bin', 'tenurectl');
@@ -57,12 +65,17 @@ function ctl(...args: readonly string[]): string {
 
 /** By PostgreSQL's own account: Patroni 3.0 does not say that a replica streams. */
 function leads(node: Node): Promise<unknown> {
-  return waitFor(`${node.name} to lead, and the other one to stream`, DEADLINE_MS, async (seen) => {
-    const senders = await node.query("SELECT FROM pg_stat_replication WHERE state = 'streaming'");
-    const leader = await cluster.leader();
-    seen(`${leader} leads, ${senders.length} stream from ${node.name}`);
-    return leader === node.name && senders.length === 1;
-  });
+  const led = waitFor(
+    `${node.name} to lead, and the other one to stream`,
+    DEADLINE_MS,
+    async (seen) => {
+      const senders = await node.query("SELECT FROM pg_stat_replication WHERE state = 'streaming'");
+      const leader = await cluster.leader();
+      seen(`${leader} leads, ${senders.length} stream from ${node.name}`);
+      return leader === node.name && senders.length === 1;
+    },
+  );
+  return guarantee('no recovery', () => led);
 }
 
 function pending(node: Node, wanted: boolean): Promise<unknown> {
@@ -134,7 +147,7 @@ describe('operating', () => {
     ctl('edit-config', '--force', '-p', 'max_connections=70');
     await Promise.all([pending(first, true), pending(second, true)]);
     expect(ctl('list')).toMatch(/max_connections: 60->70/);
-    ctl('restart', 'operated', '--pending', '--force');
+    await guarantee('no recovery', () => ctl('restart', 'operated', '--pending', '--force'));
     const after = await Promise.all([startedAt(first), startedAt(second)]);
     expect(after.map((at, index) => at === before[index])).toEqual([false, false]);
     await Promise.all([pending(first, false), pending(second, false)]);
@@ -154,12 +167,16 @@ describe('operating', () => {
     await leads(first);
     const args = ['-c', first.configFile, 'switchover'];
     const { status, stdout } = run({ args, input: '\nn2\n\ny\n' });
-    expect({ status, stdout }).toMatchObject({
-      status: 0,
-      stdout: expect.stringContaining('Successfully switched over to "n2"'),
-    });
+    await guarantee('no recovery', () =>
+      expect({ status, stdout }).toMatchObject({
+        status: 0,
+        stdout: expect.stringContaining('Successfully switched over to "n2"'),
+      }),
+    );
     await leads(second);
-    expect(ctl('switchover', '--force', '--candidate', 'n1')).toContain('to "n1"');
+    await guarantee('no recovery', () =>
+      expect(ctl('switchover', '--force', '--candidate', 'n1')).toContain('to "n1"'),
+    );
     await leads(first);
     expect(
       ctl('history', '-f', 'tsv')
@@ -169,12 +186,16 @@ describe('operating', () => {
   });
 
   it('makes a replica anew, reloads, and removes what etcd has of another cluster', async () => {
-    expect(ctl('reinit', 'operated', 'n2', '--force', '--wait')).toContain('completed on: n2');
+    await guarantee('no recovery', () =>
+      expect(ctl('reinit', 'operated', 'n2', '--force', '--wait')).toContain('completed on: n2'),
+    );
     expect(ctl('reload', 'operated', '--force')).toContain('member n2');
     await cluster.etcd.put('/service/gone/config', '{}');
     const args = ['-c', first.configFile, 'remove', 'gone'];
     expect(run({ args, input: 'gone\nYes I am aware\n' }).status).toBe(0);
     expect(await cluster.etcd.get('/service/gone/config')).toBeUndefined();
-    expect(await cluster.etcd.get('/service/operated/config')).toBeDefined();
+    await guarantee('lost commit', async () =>
+      expect(await cluster.etcd.get('/service/operated/config')).toBeDefined(),
+    );
   });
 });

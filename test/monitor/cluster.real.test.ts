@@ -5,7 +5,7 @@ import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished } from 'vit
 import type { ClusterStatus, MemberStatus } from '../../src/protocol/cluster-status.ts';
 import { clusterStatus } from '../../src/protocol/status-schemas.ts';
 import { tellOnFailure } from '../e2e/daemon/watching.ts';
-import { Cluster, Lab, type Node, waitFor } from '../support/lab/index.ts';
+import { Cluster, guarantee, Lab, type Node, waitFor } from '../support/lab/index.ts';
 import { signalProcess } from '../support/lab/processes.ts';
 
 const DEADLINE = { timeout: 60_000, interval: 200 };
@@ -36,10 +36,12 @@ beforeAll(async () => {
   await n1.start();
   await cluster.waitForPrimary();
   await Promise.all([n2.start(), n3.start()]);
-  await waitFor('the cascade', 90_000, async () => {
-    const sql =
-      "SELECT 1 FROM pg_stat_replication WHERE application_name = 'n3' AND replay_lsn IS NOT NULL";
-    return (await n2.query(sql)).length === 1;
+  await guarantee('no recovery', async () => {
+    await waitFor('the cascade', 90_000, async () => {
+      const sql =
+        "SELECT 1 FROM pg_stat_replication WHERE application_name = 'n3' AND replay_lsn IS NOT NULL";
+      return (await n2.query(sql)).length === 1;
+    });
   });
 }, 180_000);
 beforeEach(() => tellOnFailure(cluster.nodes, 10));
@@ -172,7 +174,7 @@ it('answers while its own PostgreSQL is frozen', async () => {
   } finally {
     for (const process of processes) signalProcess(process, 'SIGCONT');
   }
-  await eventually(() => status(n3), { state: 'healthy' });
+  await guarantee('no recovery', () => eventually(() => status(n3), { state: 'healthy' }));
 });
 
 it('answers while etcd is frozen', async () => {
@@ -188,7 +190,7 @@ it('answers while etcd is frozen', async () => {
   } finally {
     etcd.resume();
   }
-  await eventually(() => status(n2), { state: 'healthy' });
+  await guarantee('no recovery', () => eventually(() => status(n2), { state: 'healthy' }));
 });
 
 it('follows the death of the leader, the failover and the return to health', async () => {
@@ -199,10 +201,12 @@ it('follows the death of the leader, the failover and the return to health', asy
     state: 'degraded',
     leader: { name: dead.name, leaseLeftMs: expect.any(Number) },
   });
-  await eventually(() => status(successor), {
-    state: 'failover_complete',
-    leader: { name: successor.name },
-  });
+  await guarantee('no recovery', () =>
+    eventually(() => status(successor), {
+      state: 'failover_complete',
+      leader: { name: successor.name },
+    }),
+  );
   // Nobody has asked n3 since the death.
   expect(await member(n3, dead)).toMatchObject({
     state: 'unknown',
@@ -210,7 +214,9 @@ it('follows the death of the leader, the failover and the return to health', asy
     health: { healthy: false, downSince: expect.any(String) },
   });
   await dead.start();
-  await eventually(() => status(n3), { state: 'healthy', problems: [] });
+  await guarantee('no recovery', () =>
+    eventually(() => status(n3), { state: 'healthy', problems: [] }),
+  );
   const { failovers, members } = await status(n3);
   expect(failovers[0]).toMatchObject({ kind: 'failover', from: dead.name, to: successor.name });
   expect(members.map(({ decisions }) => decisions.length)).not.toContain(0);

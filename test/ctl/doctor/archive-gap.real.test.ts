@@ -3,7 +3,14 @@ import { join } from 'node:path';
 import { execa } from 'execa';
 import { expect, it } from 'vitest';
 import { flushArchiver, WalArchive } from '../../support/lab/archive.ts';
-import { CHECKOUT, Cluster, type Node, waitFor, withLab } from '../../support/lab/index.ts';
+import {
+  CHECKOUT,
+  Cluster,
+  guarantee,
+  type Node,
+  waitFor,
+  withLab,
+} from '../../support/lab/index.ts';
 
 const DEADLINE_MS = 90_000;
 
@@ -67,12 +74,14 @@ it(
 
       await primary.start();
       await cluster.healthy(DEADLINE_MS);
-      expect(
-        await doctorSays(
-          standby,
-          'hba, rewind, settings, collation, slots, archive, timing, api, certificates',
-        ),
-      ).not.toContain('archive.gap');
+      await guarantee('bad restore', async () =>
+        expect(
+          await doctorSays(
+            standby,
+            'hba, rewind, settings, collation, slots, archive, timing, api, certificates',
+          ),
+        ).not.toContain('archive.gap'),
+      );
     }),
   300_000,
 );

@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { CHECKOUT, Cluster, Lab, type Node, waitFor } from '../../support/lab/index.ts';
+import { CHECKOUT, Cluster, guarantee, Lab, type Node, waitFor } from '../../support/lab/index.ts';
 import { logged, logMark } from './watching.ts';
 
 const DEADLINE_MS = 45_000;
@@ -62,10 +62,8 @@ test('edit-config warns of bad values, and the previous ones stay, also over a r
   await apply({ work_mem: '128mb' });
   await node.stop();
   await node.start();
-  await waitFor(
-    'the primary',
-    DEADLINE_MS,
-    async () => (await node.rest('/primary')).status === 200,
+  await guarantee('no recovery', async () =>
+    waitFor('the primary', DEADLINE_MS, async () => (await node.rest('/primary')).status === 200),
   );
   expect([await show('work_mem'), await show('max_connections')]).toEqual(['32MB', '120']);
   await apply({ work_mem: null });
@@ -126,6 +124,8 @@ test('a bad file at SIGHUP changes nothing', async () => {
     writeFileSync(node.configFile, text);
     process.kill(Number(node.daemon?.pid), 'SIGHUP');
     await logged(node, mark, message);
-    expect((await node.rest('/primary')).status).toBe(200);
+    await guarantee('no recovery', async () =>
+      expect((await node.rest('/primary')).status).toBe(200),
+    );
   }
 });

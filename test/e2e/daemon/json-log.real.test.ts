@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { LogEvent } from '../../../src/base/log/events.ts';
 import type { Fields } from '../../../src/base/log/log.ts';
-import { Cluster, Lab, type Node } from '../../support/lab/index.ts';
+import { Cluster, guarantee, Lab, type Node } from '../../support/lab/index.ts';
 import { pair } from './watching.ts';
 
 const DEADLINE_MS = 45_000;
@@ -55,31 +55,39 @@ it('logs start, reload, switchover, crash, failover, fencing and stop as events'
 
   const body = { leader: first.name, candidate: second.name };
   await first.rest('/switchover', { method: 'POST', body, deadlineMs: DEADLINE_MS });
-  await expectEvent(first, 'switchover.finished', { job: 'handover', duration_ms });
-  await expectEvent(second, 'promotion.finished', {
-    leader: second.name,
-    timeline: 2,
-    lsn,
-    duration_ms,
+  await guarantee('no recovery', async () => {
+    await expectEvent(first, 'switchover.finished', { job: 'handover', duration_ms });
+    await expectEvent(second, 'promotion.finished', {
+      leader: second.name,
+      timeline: 2,
+      lsn,
+      duration_ms,
+    });
   });
 
   await cluster.healthy();
   first.killPostmaster();
-  await expectEvent(first, 'postgres.crashed', { level: 'WARNING' });
+  await guarantee('no recovery', () =>
+    expectEvent(first, 'postgres.crashed', { level: 'WARNING' }),
+  );
 
   await cluster.healthy();
   await second.killEverything();
-  await expectEvent(first, 'failover.started', {
-    leader: first.name,
-    previous_leader: second.name,
-    timeline: 3,
-    lsn,
+  await guarantee('no recovery', async () => {
+    await expectEvent(first, 'failover.started', {
+      leader: first.name,
+      previous_leader: second.name,
+      timeline: 3,
+      lsn,
+    });
+    await expectEvent(first, 'promotion.finished', { timeline: 3 });
   });
-  await expectEvent(first, 'promotion.finished', { timeline: 3 });
 
   for (const member of cluster.etcd.members) await member.kill();
-  await expectEvent(first, 'lease.renewal_failed');
-  await expectEvent(first, 'fence.stopping', { level: 'ERROR', timeline: 3, lsn });
+  await guarantee('two writers', async () => {
+    await expectEvent(first, 'lease.renewal_failed');
+    await expectEvent(first, 'fence.stopping', { level: 'ERROR', timeline: 3, lsn });
+  });
   await first.stop(DEADLINE_MS);
   await expectEvent(first, 'daemon.stopped');
 

@@ -6,7 +6,7 @@ import { createInterface } from 'node:readline';
 import { afterEach, beforeEach, expect, it, onTestFinished, vi } from 'vitest';
 import { isAlive } from '../../../src/base/proc.ts';
 import { findGuards } from '../../../src/fence/guard-start.ts';
-import { Cluster, Lab, type Node, waitFor } from '../../support/lab/index.ts';
+import { Cluster, guarantee, Lab, type Node, waitFor } from '../../support/lab/index.ts';
 
 vi.setConfig({ testTimeout: 120_000 });
 
@@ -92,7 +92,9 @@ it('the guard of a killed daemon exits when the data directory is deleted', asyn
   const { dataDir } = node;
   const guards = findGuards({ dataDir, stateDir: `${dataDir}.tenure`, commands: [] });
   await node.kill();
-  await waitFor('the guard to fire', DEADLINE_MS, () => node.postgresProcesses().length === 0);
+  await guarantee('two writers', () =>
+    waitFor('the guard to fire', DEADLINE_MS, () => node.postgresProcesses().length === 0),
+  );
   expect(guards.filter(isAlive)).toHaveLength(1);
   rmSync(dataDir, { recursive: true });
   await waitFor('the guard to exit', DEADLINE_MS, () => !guards.some(isAlive));

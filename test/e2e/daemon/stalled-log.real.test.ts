@@ -3,7 +3,7 @@ import { closeSync, constants, openSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { z } from 'zod';
-import { Cluster, Lab, type Node, TENURE, waitFor } from '../../support/lab/index.ts';
+import { Cluster, guarantee, Lab, type Node, TENURE, waitFor } from '../../support/lab/index.ts';
 import { run } from '../../support/lab/run.ts';
 import { saidBy } from './watching.ts';
 
@@ -58,18 +58,22 @@ test('it bootstraps, leads and renews while the pipe is full', async () => {
 
   let left = 0;
   let renewals = 0;
-  await waitFor('renewals over more than two ttl', 4 * TTL_MS, async (seen) => {
-    const now = await leaseLeftMs(node);
-    if (now > left) renewals += 1;
-    left = now;
-    seen(`${renewals} renewals, ${left} ms left`);
-    return renewals >= 8 && performance.now() - begun > 2.2 * TTL_MS;
+  await guarantee('no recovery', async () => {
+    await waitFor('renewals over more than two ttl', 4 * TTL_MS, async (seen) => {
+      const now = await leaseLeftMs(node);
+      if (now > left) renewals += 1;
+      left = now;
+      seen(`${renewals} renewals, ${left} ms left`);
+      return renewals >= 8 && performance.now() - begun > 2.2 * TTL_MS;
+    });
   });
   expect(fill(), 'the pipe had room: nothing was tested').toBe(0);
-  expect(await cluster.etcd.get(key)).toEqual(leader);
-  expect(node.postmaster()).toEqual(postmaster);
-  expect(node.isRunning()).toBe(true);
-  expect((await node.rest('/primary')).status).toBe(200);
+  await guarantee('no recovery', async () => {
+    expect(await cluster.etcd.get(key)).toEqual(leader);
+    expect(node.postmaster()).toEqual(postmaster);
+    expect(node.isRunning()).toBe(true);
+    expect((await node.rest('/primary')).status).toBe(200);
+  });
   expect(saidBy(node), 'standard error is free of it').not.toMatch(/Error|unhandled/);
 });
 
@@ -81,9 +85,11 @@ async function leaseLeftMs(node: Node): Promise<number> {
 
 test('SIGTERM ends it in time, with PostgreSQL stopped and the key released', async () => {
   const [node] = cluster.nodes;
-  const exit = await node?.stop(15_000);
-  expect(exit).toEqual({ code: 0, signal: null });
-  expect(node?.postmaster()).toBeUndefined();
+  await guarantee('two writers', async () => {
+    const exit = await node?.stop(15_000);
+    expect(exit).toEqual({ code: 0, signal: null });
+    expect(node?.postmaster()).toBeUndefined();
+  });
   expect(await cluster.etcd.get(`/service/${cluster.scope}/leader`)).toBeUndefined();
   expect(fill()).toBe(0);
 });

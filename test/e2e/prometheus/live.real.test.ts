@@ -2,7 +2,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { Cluster, Lab, type Node, waitFor } from '../../support/lab/index.ts';
+import { Cluster, guarantee, Lab, type Node, waitFor } from '../../support/lab/index.ts';
 import { instanceOf, startPrometheus } from './prometheus.ts';
 import { DASHBOARD, QUERIES, RULES, selectorsOf } from './shipped.ts';
 
@@ -32,8 +32,10 @@ const expectPanel = (title: string) =>
 
 async function roles(): Promise<{ primary: Node; standby: Node }> {
   const primary = await cluster.healthy();
-  const standby = await waitFor('a synchronous standby', POLL.timeout, async () =>
-    (await cluster.members())?.find(({ role }) => role === 'sync_standby'),
+  const standby = await guarantee('no recovery', () =>
+    waitFor('a synchronous standby', POLL.timeout, async () =>
+      (await cluster.members())?.find(({ role }) => role === 'sync_standby'),
+    ),
   );
   return { primary, standby: cluster.node(standby.name) };
 }
@@ -102,7 +104,7 @@ it('neither a switchover nor the restart of a daemon counts as a failover', asyn
     body,
     deadlineMs: POLL.timeout,
   });
-  expect(answer.status, answer.text).toBe(200);
+  await guarantee('no recovery', () => expect(answer.status, answer.text).toBe(200));
   await cluster.healthy();
   await primary.stop();
   await expectAlert('TenureNoSynchronousStandby').toHaveLength(1);
@@ -110,17 +112,23 @@ it('neither a switchover nor the restart of a daemon counts as a failover', asyn
     `Member ${instanceOf(primary)} of demo is down or unreachable.`,
   ]);
   await primary.start();
-  await expect.poll(() => query('tenure_switchovers_total == 1'), POLL).toHaveLength(2);
-  await expectAlert('TenureNoSynchronousStandby').toEqual([]);
+  await guarantee('no recovery', async () => {
+    await expect.poll(() => query('tenure_switchovers_total == 1'), POLL).toHaveLength(2);
+    await expectAlert('TenureNoSynchronousStandby').toEqual([]);
+  });
   expect(await query('max_over_time(ALERTS{alertname="TenureFailoverOccurred"}[1h])')).toEqual([]);
 });
 
 it("the primary's death fires one alert for the failover", async () => {
   const { primary, standby } = await roles();
   await primary.killEverything();
-  await expectAlert('TenureFailoverOccurred').toEqual(['Cluster demo had an unplanned failover.']);
-  await expectPanel('Primary').toEqual([{ labels: { name: standby.name }, value: 1 }]);
-  await expectAlert('TenurePrimaryDown').toEqual([]);
+  await guarantee('no recovery', async () => {
+    await expectAlert('TenureFailoverOccurred').toEqual([
+      'Cluster demo had an unplanned failover.',
+    ]);
+    await expectPanel('Primary').toEqual([{ labels: { name: standby.name }, value: 1 }]);
+    await expectAlert('TenurePrimaryDown').toEqual([]);
+  });
 });
 
 it('a stopped primary fires an alert, and so does the loss of the last daemon', async () => {

@@ -3,6 +3,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { binDir } from '../../support/lab/binaries.ts';
+import { guarantee } from '../../support/lab/failures.ts';
 import {
   granted,
   Lab,
@@ -52,7 +53,7 @@ test('the file contains no errors after a promotion, nor after a reload by the n
   await node.postgres.start('standby', leader.upstream, 60_000, noProgress, never);
   await streaming(node);
   expect(await show(node, 'wal_retrieve_retry_interval')).toBe('250ms');
-  await node.postgres.promote(null, 60_000, granted);
+  await guarantee('no recovery', () => node.postgres.promote(null, 60_000, granted));
   expect(await lab.ask(node, errors)).toEqual([]);
   const parameters = { work_mem: '7MB' };
   await lab.restarted(node).postgres.configure(settings({ recoveryConf, parameters }));

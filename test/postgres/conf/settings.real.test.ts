@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
 import { RealClock } from '../../../src/base/clock.ts';
 import type { ServerSettings } from '../../../src/postgres/postgres.ts';
-import { binDir } from '../../support/lab/index.ts';
+import { binDir, guarantee } from '../../support/lab/index.ts';
 import {
   granted,
   Lab,
@@ -62,7 +62,9 @@ test('what it does not know or take is left out with a warning, and everything e
   expect(conf()).not.toMatch(/no_such_setting|'lots'|by_hand/);
   expect(conf()).toContain("my.own = 'kept'");
   await node.postgres.stop('fast', { becomeStandby: false, timeoutMs: 20_000 });
-  await node.postgres.start('primary', null, 20_000, noProgress, never);
+  await guarantee('no recovery', () =>
+    node.postgres.start('primary', null, 20_000, noProgress, never),
+  );
   expect(await shown('password_encryption')).toBe('md5');
   expect(await shown('work_mem')).toBe('4MB');
 });
@@ -76,7 +78,9 @@ test('ALTER SYSTEM changes nothing that members have to agree on, nor whom a sta
   await lab.ask(node, "ALTER SYSTEM SET work_mem = '9MB'");
   await node.postgres.configure(settings({ parameters: { work_mem: '5MB' } }));
   await node.postgres.stop('fast', { becomeStandby: false, timeoutMs: 20_000 });
-  await node.postgres.start('primary', null, 20_000, noProgress, never);
+  await guarantee('no recovery', () =>
+    node.postgres.start('primary', null, 20_000, noProgress, never),
+  );
   const [row] = await lab.ask(
     node,
     `SELECT current_setting('max_connections') AS connections, current_setting('wal_level') AS level,
@@ -133,12 +137,14 @@ test('what only a primary has is looked through while the server is a standby: a
     expect.stringMatching(/work_mem is ignored/),
   ]);
   await a.postgres.stop('immediate', { becomeStandby: false, timeoutMs: 20_000 });
-  await b.postgres.promote(null, 20_000, granted);
+  await guarantee('no recovery', () => b.postgres.promote(null, 20_000, granted));
   const conf = readFileSync(join(b.dataDir, 'postgresql.conf'), 'utf8');
   expect(conf).toContain("log_min_messages = 'info'");
   expect(conf).not.toContain("'lots'");
   await b.postgres.stop('fast', { becomeStandby: false, timeoutMs: 20_000 });
-  await b.postgres.start('primary', null, 20_000, noProgress, never);
+  await guarantee('no recovery', () =>
+    b.postgres.start('primary', null, 20_000, noProgress, never),
+  );
 });
 
 test('settings that could not be looked through when they were written are looked through later', async () => {

@@ -14,6 +14,7 @@ import { PostgresError } from '../../../src/postgres/postgres.ts';
 import { readUsers } from '../../../src/postgres/sql/encryption.ts';
 import { withOwnSession } from '../../../src/postgres/sql/local-session.ts';
 import { Authority, type Certificate } from '../../support/lab/certificates.ts';
+import { guarantee } from '../../support/lab/failures.ts';
 import {
   caughtUp,
   clock,
@@ -129,20 +130,24 @@ describe('standbys', () => {
 
   test('that diverged are rewound over TLS', async () => {
     await caughtUp(b, a);
-    await b.postgres.promote(2, 10_000, granted);
+    await guarantee('no recovery', () => b.postgres.promote(2, 10_000, granted));
     await own(a, 'CREATE TABLE only_here ()');
     await own(b, 'CREATE TABLE there ()');
     await b.postgres.checkpoint(10_000);
     await a.postgres.stop('fast', { becomeStandby: true, timeoutMs: 20_000 });
-    await a.postgres.rewind(b.upstream, noProgress);
-    await a.postgres.start('standby', b.upstream, 20_000, noProgress, never);
-    await streaming(a);
-    await caughtUp(a, b);
-    const tables = await own(
-      a,
-      `SELECT relname FROM pg_class WHERE relname IN ('only_here', 'there')`,
-    );
-    expect(tables).toEqual([{ relname: 'there' }]);
+    await guarantee('no recovery', async () => {
+      await a.postgres.rewind(b.upstream, noProgress);
+      await a.postgres.start('standby', b.upstream, 20_000, noProgress, never);
+      await streaming(a);
+      await caughtUp(a, b);
+    });
+    await guarantee('lost commit', async () => {
+      const tables = await own(
+        a,
+        `SELECT relname FROM pg_class WHERE relname IN ('only_here', 'there')`,
+      );
+      expect(tables).toEqual([{ relname: 'there' }]);
+    });
   });
 });
 

@@ -4,6 +4,7 @@ import type { Client } from 'pg';
 import { afterAll, afterEach, beforeAll, expect, onTestFinished, test } from 'vitest';
 import type { PostgresFacts } from '../../../src/core/model/model.ts';
 import { binDir } from '../../support/lab/binaries.ts';
+import { guarantee } from '../../support/lab/failures.ts';
 import { clock, Lab, type Node, never, primary, settings, standby, until } from '../lab.ts';
 
 const lab = new Lab();
@@ -184,6 +185,8 @@ test('a start does not wait out a slow login that began during recovery', async 
   const recoveryConf = { restore_command: 'sleep 0.2; false' };
   await b.postgres.configure(settings({ parameters: { pre_auth_delay: '5' }, recoveryConf }));
   const phases: string[] = [];
-  await b.postgres.start('standby', a.upstream, 60_000, (phase) => phases.push(phase), never);
+  await guarantee('no recovery', () =>
+    b.postgres.start('standby', a.upstream, 60_000, (phase) => phases.push(phase), never),
+  );
   expect(phases.join()).not.toMatch(/the database system is/);
 });

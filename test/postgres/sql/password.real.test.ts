@@ -1,6 +1,7 @@
 /** The superuser's password is changed in two places: whichever comes first, the daemon gets in. */
 import { afterAll, expect, test } from 'vitest';
 import { takeInventory } from '../../../src/postgres/probe/inventory.ts';
+import { guarantee } from '../../support/lab/failures.ts';
 import { Lab, never, noProgress, primary, settings } from '../lab.ts';
 
 const lab = new Lab();
@@ -15,7 +16,8 @@ test('a new password that comes into the file first is used once the server know
   const { replication } = options;
   await postgres.configure(settings({ pgHba: ['host all all 127.0.0.1/32 scram-sha-256'] }));
   const stop = () => postgres.stop('fast', { becomeStandby: false, timeoutMs: 20_000 });
-  const start = () => postgres.start('primary', null, 20_000, noProgress, never);
+  const start = () =>
+    guarantee('no recovery', () => postgres.start('primary', null, 20_000, noProgress, never));
   const look = async () => (await postgres.observe({ searchWalEnd: false })).sql;
   expect(await look()).toMatchObject({ known: true });
 

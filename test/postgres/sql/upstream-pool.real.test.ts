@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
 import { parseLsn } from '../../../src/core/model/lsn.ts';
 import { PostgresError } from '../../../src/postgres/postgres.ts';
+import { guarantee } from '../../support/lab/failures.ts';
 import { caughtUp, Lab, type Node, primary, standby, until } from '../lab.ts';
 
 const lab = new Lab();
@@ -49,10 +50,12 @@ test('a connection is kept for so long as was asked, and replaced when it has en
   // Not promoted where the last word is no, although all was prepared.
   const refusal = new Error('the lease is not proven any more');
   const refused = b.postgres.promote(2, 10_000, () => Promise.reject(refusal));
-  await expect(refused).rejects.toBe(refusal);
-  expect((await b.postgres.observe({ searchWalEnd: false })).sql).toMatchObject({
-    known: true,
-    value: { inRecovery: true },
+  await guarantee('two writers', async () => {
+    await expect(refused).rejects.toBe(refusal);
+    expect((await b.postgres.observe({ searchWalEnd: false })).sql).toMatchObject({
+      known: true,
+      value: { inRecovery: true },
+    });
   });
 });
 
