@@ -4,7 +4,7 @@ import { userInfo } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, it } from 'vitest';
 import { parse } from 'yaml';
-import { CHECKOUT, Cluster, Lab, type Node, TENURE } from '../../support/lab/index.ts';
+import { CHECKOUT, Cluster, guarantee, Lab, type Node, TENURE } from '../../support/lab/index.ts';
 import { run } from '../../support/lab/run.ts';
 
 const GUIDE = readFileSync(join(CHECKOUT, 'docs/guide/adopting-a-server.md'), 'utf8');
@@ -143,7 +143,7 @@ it('adopts a running server, which needs one restart', async () => {
   const status = async (): Promise<unknown> => (await first.rest('/patroni')).json;
   await expect.poll(status, SOON).toMatchObject({ pending_restart: true });
   expect(first.postmaster()).toEqual(postmaster);
-  await ctl('restart', '--pending');
+  await guarantee('no recovery', () => ctl('restart', '--pending'));
   await expect.poll(status, SOON).not.toHaveProperty('pending_restart');
   await expectOwnSettings(first);
 });
@@ -176,7 +176,7 @@ it("takes a server over from Debian's tools, then adds and removes a replica", a
     await expect.poll(sync, SOON).toBe(candidate.name);
     await ctl('switchover', '--candidate', candidate.name);
     expect((await cluster.healthy()).name).toBe(candidate.name);
-    await psql(candidate, 'INSERT INTO t VALUES (1)');
+    await guarantee('lost commit', () => psql(candidate, 'INSERT INTO t VALUES (1)'));
   }
 
   await second.stop(90_000);
@@ -186,5 +186,7 @@ it("takes a server over from Debian's tools, then adds and removes a replica", a
   await ctl('edit-config', '-s', 'member_slots_ttl=0');
   await expect.poll(slots, SOON).toBe('');
   await ctl('edit-config', '-s', 'member_slots_ttl=null');
-  expect(await psql(first, 'INSERT INTO t VALUES (1); SELECT count(*) FROM t')).toBe('4');
+  await guarantee('lost commit', async () =>
+    expect(await psql(first, 'INSERT INTO t VALUES (1); SELECT count(*) FROM t')).toBe('4'),
+  );
 }, 400_000);

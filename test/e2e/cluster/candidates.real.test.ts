@@ -5,7 +5,7 @@
 import { readFileSync } from 'node:fs';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { ClusterStatus } from '../../../src/protocol/cluster-status.ts';
-import { Cluster, Lab, type Node, waitFor } from '../../support/lab/index.ts';
+import { Cluster, guarantee, Lab, type Node, waitFor } from '../../support/lab/index.ts';
 import { signalProcess } from '../../support/lab/processes.ts';
 
 const DEADLINE_MS = 60_000;
@@ -61,17 +61,21 @@ async function write(primary: Node, table: string, ...standbys: Node[]): Promise
   await primary.query(`CREATE TABLE ${table} AS SELECT generate_series(1, 1000)`);
   const [written] = await primary.query('SELECT pg_current_wal_flush_lsn() AS lsn');
   for (const standby of standbys)
-    await waitFor(`${table} on ${standby.name}`, DEADLINE_MS, async () => {
-      const has = 'SELECT WHERE pg_last_wal_receive_lsn() >= $1';
-      return (await standby.query(has, [written?.lsn])).length > 0;
-    });
+    await guarantee('no recovery', () =>
+      waitFor(`${table} on ${standby.name}`, DEADLINE_MS, async () => {
+        const has = 'SELECT WHERE pg_last_wal_receive_lsn() >= $1';
+        return (await standby.query(has, [written?.lsn])).length > 0;
+      }),
+    );
 }
 
 async function failsOverTo(old: Node, expected: Node, table: string): Promise<void> {
   await old.killEverything();
   const next = await cluster.waitForPrimary({ not: old.name, deadlineMs: DEADLINE_MS });
-  expect(next.name).toBe(expected.name);
-  expect(await next.query(`SELECT FROM ${table}`)).toHaveLength(1000);
+  await guarantee('lost commit', async () => {
+    expect(next.name).toBe(expected.name);
+    expect(await next.query(`SELECT FROM ${table}`)).toHaveLength(1000);
+  });
   await old.start();
 }
 
@@ -103,7 +107,9 @@ it('passes over a standby whose replay a query blocks, although it is first by n
   await write(primary, 'report', blocked);
   const reader = await blocked.connect();
   reader.on('error', () => undefined);
-  await waitFor('the table', DEADLINE_MS, () => blocked.query('SELECT FROM report'));
+  await guarantee('no recovery', () =>
+    waitFor('the table', DEADLINE_MS, () => blocked.query('SELECT FROM report')),
+  );
   await reader.query('BEGIN; SELECT FROM report');
   await primary.query('TRUNCATE report');
   await write(primary, 'after_truncate', blocked, current);

@@ -1,7 +1,15 @@
 /** A running Patroni cluster changes over to Tenure and back, node by node, under a writer (appendix B). */
 import { statSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { Cluster, Lab, type Node, SteadyWriter, TENURE, waitFor } from '../../support/lab/index.ts';
+import {
+  Cluster,
+  guarantee,
+  Lab,
+  type Node,
+  SteadyWriter,
+  TENURE,
+  waitFor,
+} from '../../support/lab/index.ts';
 import { PATRONI, patronictl, patroniIsInstalled } from './patroni.ts';
 import { everyRow } from './rows.ts';
 
@@ -15,17 +23,21 @@ async function value(name: string): Promise<string | undefined> {
 }
 
 function untilItLeads({ name }: Node): Promise<unknown> {
-  return waitFor(`${name} to lead`, DEADLINE_MS, async () => (await value('leader')) === name);
+  return guarantee('no recovery', () =>
+    waitFor(`${name} to lead`, DEADLINE_MS, async () => (await value('leader')) === name),
+  );
 }
 
 function untilItStreams(standby: Node, from: Node): Promise<unknown> {
-  return waitFor(`${standby.name} to stream from ${from.name}`, DEADLINE_MS, async (seen) => {
-    const rows = await from.query<{ name: string; state: string }>(
-      'SELECT application_name AS name, state FROM pg_stat_replication',
-    );
-    seen(JSON.stringify(rows));
-    return rows.some(({ name, state }) => name === standby.name && state === 'streaming');
-  });
+  return guarantee('no recovery', () =>
+    waitFor(`${standby.name} to stream from ${from.name}`, DEADLINE_MS, async (seen) => {
+      const rows = await from.query<{ name: string; state: string }>(
+        'SELECT application_name AS name, state FROM pg_stat_replication',
+      );
+      seen(JSON.stringify(rows));
+      return rows.some(({ name, state }) => name === standby.name && state === 'streaming');
+    }),
+  );
 }
 
 /** A copy would come with new files. */
@@ -38,11 +50,13 @@ async function exchange(standby: Node, leader: Node, daemon: readonly string[]):
   standby.useDaemon(daemon);
   await standby.start();
   await untilItStreams(standby, leader);
-  expect([standby.name, 'cloned', dataOf(standby) !== before]).toEqual([
-    standby.name,
-    'cloned',
-    false,
-  ]);
+  await guarantee('lost commit', () =>
+    expect([standby.name, 'cloned', dataOf(standby) !== before]).toEqual([
+      standby.name,
+      'cloned',
+      false,
+    ]),
+  );
   expect(await value('leader')).toBe(leader.name);
 }
 

@@ -7,7 +7,15 @@ import { closeSync, openSync, rmSync, statfsSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest';
 import { allProcesses, type ProcessEntry, processTitle } from '../../../src/base/proc.ts';
-import { Cluster, Lab, LOOPBACK, type Node, waitFor, within } from '../../support/lab/index.ts';
+import {
+  Cluster,
+  guarantee,
+  Lab,
+  LOOPBACK,
+  type Node,
+  waitFor,
+  within,
+} from '../../support/lab/index.ts';
 import { replicates, tellOnFailure } from '../daemon/watching.ts';
 
 const DEADLINE_MS = 90_000;
@@ -77,11 +85,13 @@ it.skipIf(!allowed)(
     await waitFor('another guard', 20_000, () => ![undefined, former].includes(guard()));
     const killed = await waitFor('the postmaster', 20_000, postmaster);
     process.kill(killed, 'SIGKILL');
-    await waitFor('a new one that serves', 30_000, async (seen) => {
-      const answer = await contained.rest('/primary').catch(() => undefined);
-      seen(`postmaster ${postmaster()}, /primary ${answer?.status}`);
-      return ![undefined, killed].includes(postmaster()) && answer?.status === 200;
-    });
+    await guarantee('no recovery', () =>
+      waitFor('a new one that serves', 30_000, async (seen) => {
+        const answer = await contained.rest('/primary').catch(() => undefined);
+        seen(`postmaster ${postmaster()}, /primary ${answer?.status}`);
+        return ![undefined, killed].includes(postmaster()) && answer?.status === 200;
+      }),
+    );
     expect((await contained.rest('/liveness')).status).toBe(200);
     await cluster.healthy();
   },
@@ -106,14 +116,18 @@ it.skipIf(!allowed)(
   'D67: its disk fills up: another member leads, and it follows once there is room',
   { timeout: 3 * DEADLINE_MS },
   async () => {
-    expect(await cluster.primaries()).toEqual([contained.name]);
+    await guarantee('two writers', async () =>
+      expect(await cluster.primaries()).toEqual([contained.name]),
+    );
     await replicates(contained, other);
     const inside = `/proc/${daemonPid()}/root${disk}`;
     fill(inside);
     // New pages are refused, and PostgreSQL goes on: what still fits is written.
     const grown = `CREATE TABLE load AS ${rows('repeat(md5(i::text), 30)', 200_000)}`;
     await expect(contained.query(grown)).rejects.toThrow(/No space left on device/);
-    expect(await cluster.primaries()).toEqual([contained.name]);
+    await guarantee('two writers', async () =>
+      expect(await cluster.primaries()).toEqual([contained.name]),
+    );
     // Without room for WAL it cannot.
     const log = rows("pg_logical_emit_message(true, 'x', repeat('x', 1000000))", 200);
     await expect(contained.query(log)).rejects.toThrow();

@@ -4,7 +4,7 @@ import { execa } from 'execa';
 import { afterAll, beforeAll, expect, it, vi } from 'vitest';
 import type { ClusterStatus } from '../../../src/protocol/cluster-status.ts';
 import type { FailoverRecord } from '../../../src/protocol/failover-record.ts';
-import { CHECKOUT, Cluster, Lab, type Node, waitFor } from '../../support/lab/index.ts';
+import { CHECKOUT, Cluster, guarantee, Lab, type Node, waitFor } from '../../support/lab/index.ts';
 
 const DEADLINE_MS = 90_000;
 const TTL_MS = 10_000;
@@ -85,15 +85,17 @@ it('records a switchover without loss', async () => {
   const record = await shownBy(first, 'the switchover', ({ failovers }) =>
     failovers.find(({ kind }) => kind === 'switchover'),
   );
-  expect(record).toMatchObject({
-    timeline: 2,
-    from: first.name,
-    to: second.name,
-    cause: expect.stringContaining('on request'),
-    phases: [{ name: 'shutdown' }, { name: 'election' }, { name: 'promotion' }],
-    bytesLost: 0,
-    bytesLostExact: true,
-  });
+  await guarantee('lost commit', () =>
+    expect(record).toMatchObject({
+      timeline: 2,
+      from: first.name,
+      to: second.name,
+      cause: expect.stringContaining('on request'),
+      phases: [{ name: 'shutdown' }, { name: 'election' }, { name: 'promotion' }],
+      bytesLost: 0,
+      bytesLostExact: true,
+    }),
+  );
   expect(record.phases[0]?.ms).toBeGreaterThan(0);
   expect(durationOf(record)).toBeLessThan(performance.now() - begun);
   await cluster.healthy(DEADLINE_MS);
@@ -118,8 +120,10 @@ it("bounds a dead primary's loss, and makes it exact when the node returns", asy
   const written = await write('unpublished');
   await second.killEverything();
 
-  const bound = await shownBy(first, 'the failover', ({ failovers }) =>
-    failovers.find(({ kind }) => kind === 'failover'),
+  const bound = await guarantee('no recovery', () =>
+    shownBy(first, 'the failover', ({ failovers }) =>
+      failovers.find(({ kind }) => kind === 'failover'),
+    ),
   );
   expect(bound).toMatchObject({
     timeline: 3,
@@ -134,10 +138,8 @@ it("bounds a dead primary's loss, and makes it exact when the node returns", asy
   expect(bound.bytesLost).toBeLessThan(written - received);
 
   await second.start();
-  const exact = await shownBy(
-    first,
-    'the exact loss',
-    ({ failovers: [last] }) => last?.bytesLostExact && last,
+  const exact = await guarantee('no recovery', () =>
+    shownBy(first, 'the exact loss', ({ failovers: [last] }) => last?.bytesLostExact && last),
   );
   expect(exact.bytesLost).toBeGreaterThanOrEqual(written - received);
   // The background writer may have added a record before the kill.

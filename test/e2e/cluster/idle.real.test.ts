@@ -3,7 +3,14 @@
  * caused by an event.
  */
 import { afterAll, beforeAll, it } from 'vitest';
-import { Cluster, Lab, type Node, SteadyWriter, waitFor } from '../../support/lab/index.ts';
+import {
+  Cluster,
+  guarantee,
+  Lab,
+  type Node,
+  SteadyWriter,
+  waitFor,
+} from '../../support/lab/index.ts';
 import { processesIn, signalProcess } from '../../support/lab/processes.ts';
 import { ask } from '../../support/lab/rest.ts';
 import { everyRow } from './rows.ts';
@@ -83,7 +90,7 @@ it('notices a stalled standby, and its return', { timeout: 120_000 }, async () =
     for (const one of stalled) signalProcess(one, 'SIGCONT');
     await writer.stop();
   }
-  await withVoters(2);
+  await guarantee('no recovery', () => withVoters(2));
 });
 
 it('replaces a leader that falls silent with the etcd member in use', {
@@ -97,10 +104,12 @@ it('replaces a leader that falls silent with the etcd member in use', {
     const machine = processesIn(old.folder);
     cluster.etcd.member(watchers.indexOf(Math.max(...watchers))).pause();
     for (const one of machine) signalProcess(one, 'SIGSTOP');
-    const next = await waitFor('a commit on another member', DEADLINE_MS, () =>
-      cluster
-        .others(old.name)
-        .find(({ postgresPort }) => writer.acknowledged.at(-1)?.server === postgresPort),
+    const next = await guarantee('no recovery', () =>
+      waitFor('a commit on another member', DEADLINE_MS, () =>
+        cluster
+          .others(old.name)
+          .find(({ postgresPort }) => writer.acknowledged.at(-1)?.server === postgresPort),
+      ),
     );
     await writer.stop();
     await everyRow(writer, next, DEADLINE_MS);

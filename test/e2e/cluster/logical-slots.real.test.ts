@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest';
 import {
   Cluster,
+  guarantee,
   Lab,
   type Node,
   PostgresServer,
@@ -57,7 +58,7 @@ async function markOn(node: Node, slot: string): Promise<unknown> {
 async function settled(): Promise<{ primary: Node; standby: Node }> {
   const primary = await cluster.healthy(WAIT_MS);
   for (const node of cluster.others(primary.name))
-    await expect.poll(() => markOn(node, 'sub'), POLL).toBe('safe');
+    await guarantee('no recovery', () => expect.poll(() => markOn(node, 'sub'), POLL).toBe('safe'));
   await cluster.healthy(WAIT_MS);
   const { name } = await waitFor('a synchronous standby', WAIT_MS, async () =>
     (await cluster.members())?.find(({ role }) => role === 'sync_standby'),
@@ -69,7 +70,9 @@ async function subscriberCatchesUp(): Promise<void> {
   await writer.acknowledges(20, WAIT_MS);
   const ids = writer.acknowledged.map(({ id }) => id);
   const missing = `SELECT unnest($1::bigint[]) AS id EXCEPT SELECT id FROM ${writer.table}`;
-  await expect.poll(() => subscriber.query(missing, [ids]), POLL).toEqual([]);
+  await guarantee('lost commit', () =>
+    expect.poll(() => subscriber.query(missing, [ids]), POLL).toEqual([]),
+  );
 }
 
 it(
@@ -129,7 +132,9 @@ it(
     await primary.killEverything();
     await subscriberCatchesUp();
     await primary.start();
-    expect(await (await settled()).primary.query(lost)).toEqual([]);
+    await guarantee('lost commit', async () =>
+      expect(await (await settled()).primary.query(lost)).toEqual([]),
+    );
     expect(saidBy(primary)).toContain('rewinding to');
   },
   TEST_MS,
@@ -164,7 +169,7 @@ it(
     await send(standby, 'PATCH', '/config', { slots: null });
     for (const node of cluster.nodes)
       await expect.poll(() => markOn(node, 'sub'), POLL).toBeUndefined();
-    expect(await markOn(primary, 'manual')).toBeNull();
+    await guarantee('lost commit', async () => expect(await markOn(primary, 'manual')).toBeNull());
   },
   TEST_MS,
 );

@@ -4,7 +4,14 @@
  */
 import { readFileSync } from 'node:fs';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
-import { Cluster, Lab, type Node, SteadyWriter, waitFor } from '../../support/lab/index.ts';
+import {
+  Cluster,
+  guarantee,
+  Lab,
+  type Node,
+  SteadyWriter,
+  waitFor,
+} from '../../support/lab/index.ts';
 import { tellOnFailure } from '../daemon/watching.ts';
 import { everyRow } from './rows.ts';
 
@@ -58,8 +65,10 @@ function freeze(node: Node): () => void {
 }
 
 async function commit(primary: Node): Promise<void> {
-  const client = await primary.connect({ statementMs: DEADLINE_MS });
-  await client.query('INSERT INTO report DEFAULT VALUES').finally(() => client.end());
+  await guarantee('no recovery', async () => {
+    const client = await primary.connect({ statementMs: DEADLINE_MS });
+    await client.query('INSERT INTO report DEFAULT VALUES').finally(() => client.end());
+  });
 }
 
 /** Kills the primary under load. Returns once `next` has all acknowledged rows and acknowledges a commit. */
@@ -69,7 +78,9 @@ async function failOver(old: Node, next: Node, table: string): Promise<void> {
   await writer.acknowledges(20);
   await old.killEverything();
   await writer.stop();
-  expect(await cluster.waitForPrimary({ not: old.name, deadlineMs: DEADLINE_MS })).toBe(next);
+  await guarantee('lost commit', async () =>
+    expect(await cluster.waitForPrimary({ not: old.name, deadlineMs: DEADLINE_MS })).toBe(next),
+  );
   await commit(next);
   await everyRow(writer, next, DEADLINE_MS);
 }
@@ -96,15 +107,17 @@ it('lists a nofailover standby only while no other one streams', TEST, async () 
   await commit(primary);
   await untilSyncLists(tagged);
   thaw();
-  await untilSyncLists(candidate);
+  await guarantee('no recovery', () => untilSyncLists(candidate));
 });
 
 it('ends a query that blocks replay only when commits wait for its standby', TEST, async () => {
   const [primary, winner, reader] = await ready();
   await setTags(winner, { failover_priority: 2 });
   onTestFinished(() => setTags(winner, { failover_priority: undefined }));
-  await waitFor('the table on the standby', DEADLINE_MS, () =>
-    reader.query('SELECT FROM report').catch(() => undefined),
+  await guarantee('no recovery', () =>
+    waitFor('the table on the standby', DEADLINE_MS, () =>
+      reader.query('SELECT FROM report').catch(() => undefined),
+    ),
   );
   const client = await reader.connect();
   client.on('error', () => undefined);
@@ -117,7 +130,7 @@ it('ends a query that blocks replay only when commits wait for its standby', TES
   await client.query('SELECT');
 
   await failOver(primary, winner, 'blocked');
-  await untilSyncLists(reader);
+  await guarantee('no recovery', () => untilSyncLists(reader));
   await expect(client.query('SELECT')).rejects.toThrow();
   expect(logOf(winner)).toContain(`${reader.name} (WAL replay is blocked by a query)`);
   expect(logOf(reader)).toContain(`while commits on ${winner.name} wait for this standby`);

@@ -1,6 +1,6 @@
 /** The monitoring routes, the metrics and the audit log of one cluster, through the death of its primary. */
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { Cluster, Lab, type Node } from '../../support/lab/index.ts';
+import { Cluster, guarantee, Lab, type Node } from '../../support/lab/index.ts';
 import { logged, logMark, pair, tellOnFailure } from '../daemon/watching.ts';
 
 const WAIT = { timeout: 60_000, interval: 500 };
@@ -49,13 +49,15 @@ it('follows a forwarded restart, a triggered switchover, a death and a recovery'
   const [firstLog, secondLog] = [logMark(first), logMark(second)];
   expect(await post(first, `/api/db/members/${second.name}/restart`)).toMatch(/^200 restarted/);
   await logged(second, secondLog, /restart from \S+ for \S+ user "admin" succeeded: 200/);
-  await shows(second, '/api/db/health', {
-    status: 'healthy',
-    database: {
-      master: { in_recovery: false, master_time: time, wal_lsn: lsn },
-      replica: { in_recovery: true, replica_time: time, wal_replay_lsn: lsn },
-    },
-  });
+  await guarantee('no recovery', () =>
+    shows(second, '/api/db/health', {
+      status: 'healthy',
+      database: {
+        master: { in_recovery: false, master_time: time, wal_lsn: lsn },
+        replica: { in_recovery: true, replica_time: time, wal_replay_lsn: lsn },
+      },
+    }),
+  );
   await shows(second, '/api/db/replication/lag', { replicas: [{ sent_lsn: lsn, lag_bytes: 0 }] });
   await exposes(second, { failover_total: 0, tenure_replication_lag_seconds: 0 });
 
@@ -69,8 +71,10 @@ it('follows a forwarded restart, a triggered switchover, a death and a recovery'
   await second.killEverything();
   await shows(first, '/failover/health', { status: 'unhealthy' }, 503);
   await exposes(first, { failover_primary_healthy: 0, failover_state: 1 });
-  expect(await post(first, '/failover/trigger')).toContain(
-    `200 Successfully failed over to "${first.name}"`,
+  await guarantee('no recovery', async () =>
+    expect(await post(first, '/failover/trigger')).toContain(
+      `200 Successfully failed over to "${first.name}"`,
+    ),
   );
   await shows(first, '/failover/status', {
     primary: { name: first.name, healthy: true },

@@ -205,12 +205,14 @@ describe('a switchover', () => {
       expect(await startedAt(old)).toBe(started);
       const answer = await ask(old, 'POST', '/failover', { candidate: candidate.name });
       // A busy machine may need longer than an answer may take; what counts is how it ends.
-      expect(answer.status).toBe(503);
+      await guarantee('lost commit', () => expect(answer.status).toBe(503));
       if (!answer.text.startsWith('Failover status unknown')) {
         expect(answer.text).toMatch(/^Failover failed/);
         expect(answer.headers.get('tenure-why')).toMatch(/keeping the lease/);
       }
-      expect((await cluster.waitForPrimary()).name).toBe(old.name);
+      await guarantee('lost commit', async () =>
+        expect((await cluster.waitForPrimary()).name).toBe(old.name),
+      );
     } finally {
       process.kill(receiver?.pid ?? 0, 'SIGCONT');
     }
@@ -258,9 +260,11 @@ describe('a restart', () => {
     const schedule = new Date(Date.now() + 4000).toISOString();
     expect((await ask(replica, 'POST', '/restart', { schedule })).text).toBe('Restart scheduled');
     expect((await ask(replica, 'POST', '/restart', { schedule })).status).toBe(409);
-    await waitFor('another postmaster', DEADLINE_MS, async () => {
-      return (await startedAt(replica)) !== before;
-    });
+    await guarantee('no recovery', () =>
+      waitFor('another postmaster', DEADLINE_MS, async () => {
+        return (await startedAt(replica)) !== before;
+      }),
+    );
     await cluster.healthy(DEADLINE_MS);
     expect((await ask(replica, 'DELETE', '/restart')).status).toBe(404);
   });
@@ -293,10 +297,14 @@ describe('a primary that crashes', () => {
     const old = await cluster.healthy(DEADLINE_MS);
     for (const time of [1, 2]) {
       const { pid } = old.killPostmaster();
-      await waitFor(`restart ${time} in place`, DEADLINE_MS, async () => {
-        const now = old.postmaster();
-        return now !== undefined && now.pid !== pid && (await old.rest('/primary')).status === 200;
-      });
+      await guarantee('no recovery', () =>
+        waitFor(`restart ${time} in place`, DEADLINE_MS, async () => {
+          const now = old.postmaster();
+          return (
+            now !== undefined && now.pid !== pid && (await old.rest('/primary')).status === 200
+          );
+        }),
+      );
     }
     old.killPostmaster();
     await cluster.waitForPrimary({ not: old.name, deadlineMs: DEADLINE_MS });
@@ -322,10 +330,12 @@ describe('a reinitialization', () => {
       status: 200,
       text: 'reinitialize started',
     });
-    await waitFor('another data directory', DEADLINE_MS, async () => {
-      const now = await life();
-      return now !== undefined && now !== before;
-    });
+    await guarantee('no recovery', () =>
+      waitFor('another data directory', DEADLINE_MS, async () => {
+        const now = await life();
+        return now !== undefined && now !== before;
+      }),
+    );
     expect((await cluster.healthy(DEADLINE_MS)).name).toBe(primary.name);
   });
 });

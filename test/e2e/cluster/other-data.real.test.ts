@@ -2,7 +2,7 @@
 import { chmodSync, copyFileSync, cpSync, renameSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, expect, it } from 'vitest';
-import { Cluster, Lab, PostgresServer } from '../../support/lab/index.ts';
+import { Cluster, guarantee, Lab, PostgresServer } from '../../support/lab/index.ts';
 import { expectRefusal, pair, replicates, tellOnFailure } from '../daemon/watching.ts';
 
 const lab = Lab.open();
@@ -27,9 +27,9 @@ it('one node begins anew with other data, and the others copy them', {
   chmodSync(primary.dataDir, 0o700);
   const settings = 'patroni.dynamic.json';
   copyFileSync(join(`${primary.dataDir}.old`, settings), join(primary.dataDir, settings));
-  await expectRefusal(primary, [
-    /belongs to another cluster.*Major upgrade or point-in-time restore/,
-  ]);
+  await guarantee('bad restore', () =>
+    expectRefusal(primary, [/belongs to another cluster.*Major upgrade or point-in-time restore/]),
+  );
 
   // As `tenurectl remove` does.
   const base = `/service/${cluster.scope}/`;
@@ -38,6 +38,8 @@ it('one node begins anew with other data, and the others copy them', {
   await cluster.waitForPrimary();
   await replica.start();
   expect(await cluster.healthy()).toBe(primary);
-  expect(await replica.query('SELECT a FROM kept')).toEqual([{ a: 1 }]);
+  await guarantee('bad restore', async () =>
+    expect(await replica.query('SELECT a FROM kept')).toEqual([{ a: 1 }]),
+  );
   expect((await primary.rest('/config')).json).toMatchObject({ maximum_lag_on_failover: 4321 });
 });

@@ -3,7 +3,7 @@ import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { flushArchiver, WalArchive } from '../../support/lab/archive.ts';
-import { Cluster, Lab, type Node, waitFor } from '../../support/lab/index.ts';
+import { Cluster, guarantee, Lab, type Node, waitFor } from '../../support/lab/index.ts';
 
 const DEADLINE_MS = 60_000;
 const poll = { timeout: DEADLINE_MS, interval: 100 };
@@ -63,7 +63,9 @@ it('replaces a synchronous standby in a pause when its replay, daemon or server 
   await primary.query('CREATE TABLE numbers AS SELECT generate_series(1, 50000)');
   const second = await synchronous(first);
   await first.query('SELECT pg_wal_replay_resume()');
-  await expect.poll(() => first.query('SELECT FROM numbers LIMIT 1'), poll).toHaveLength(1);
+  await guarantee('no recovery', () =>
+    expect.poll(() => first.query('SELECT FROM numbers LIMIT 1'), poll).toHaveLength(1),
+  );
 
   await second.stop();
   expect(await key('sync')).toMatchObject({ sync_standby: first.name });
@@ -105,7 +107,9 @@ it('restores a replica without a leader, which is in archive recovery until one 
     postgresql: { create_replica_methods: ['basebackup', 'copy'], copy: { command, no_leader: 1 } },
   });
   await node.start();
-  await expect.poll(() => node.query('TABLE archived'), poll).toEqual([{ one: 1 }]);
+  await guarantee('bad restore', () =>
+    expect.poll(() => node.query('TABLE archived'), poll).toEqual([{ one: 1 }]),
+  );
 
   const shows = async (state: string, metric: number, status: number): Promise<void> => {
     const fields = { replication_state: state };
@@ -124,5 +128,5 @@ it('restores a replica without a leader, which is in archive recovery until one 
   await shows('in archive recovery', 1, 200);
   expect(await cluster.leader()).toBeUndefined();
   await primary.start();
-  await shows('streaming', 0, 503);
+  await guarantee('no recovery', () => shows('streaming', 0, 503));
 }, 240_000);

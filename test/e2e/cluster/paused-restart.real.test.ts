@@ -1,6 +1,6 @@
 /** `POST /restart` in pause, where nothing else starts a server or gives it its primary back. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { Cluster, Lab, type Node, waitFor } from '../../support/lab/index.ts';
+import { Cluster, guarantee, Lab, type Node, waitFor } from '../../support/lab/index.ts';
 
 const DEADLINE_MS = 60_000;
 let lab: Lab;
@@ -15,12 +15,14 @@ const says = (node: Node, text: string) =>
 const restart = () =>
   standby.rest('/restart', { method: 'POST', body: {}, deadlineMs: DEADLINE_MS });
 const streams = () =>
-  waitFor('the standby to stream', DEADLINE_MS, async () => {
-    const found = await standby.query(
-      "SELECT FROM pg_stat_wal_receiver WHERE status = 'streaming'",
-    );
-    return found.length === 1;
-  });
+  guarantee('no recovery', () =>
+    waitFor('the standby to stream', DEADLINE_MS, async () => {
+      const found = await standby.query(
+        "SELECT FROM pg_stat_wal_receiver WHERE status = 'streaming'",
+      );
+      return found.length === 1;
+    }),
+  );
 
 beforeAll(async () => {
   lab = Lab.open();
@@ -40,7 +42,9 @@ afterAll(() => lab.close());
 test('starts a standby that has crashed', async () => {
   await standby.killPostgres();
   await says(standby, 'not started automatically');
-  expect((await restart()).text).toBe('restarted successfully');
+  await guarantee('no recovery', async () =>
+    expect((await restart()).text).toBe('restarted successfully'),
+  );
   await streams();
 });
 

@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { processTitle } from '../../../src/base/proc.ts';
 import { flushArchiver, WalArchive } from '../../support/lab/archive.ts';
-import { CHECKOUT, Cluster, Lab, type Node, waitFor } from '../../support/lab/index.ts';
+import { CHECKOUT, Cluster, guarantee, Lab, type Node, waitFor } from '../../support/lab/index.ts';
 import { signalProcess } from '../../support/lab/processes.ts';
 import { run } from '../../support/lab/run.ts';
 
@@ -40,15 +40,17 @@ afterAll(() => lab.close());
 /** Once both standbys are in `/sync` and have replayed everything; `first` wins a tie by its name. */
 async function ready(): Promise<{ primary: Node; first: Node; second: Node }> {
   const primary = await cluster.healthy(DEADLINE_MS);
-  await waitFor('two current synchronous standbys', DEADLINE_MS, async () => {
-    const { value = '{}' } = (await cluster.etcd.get('/service/promotion/sync')) ?? {};
-    const sync = JSON.parse(value) as { leader?: string; sync_standby?: string };
-    const current = await primary.query(
-      'SELECT FROM pg_stat_replication WHERE replay_lsn = pg_current_wal_flush_lsn()',
-    );
-    const listed = sync.sync_standby?.split(',').length;
-    return sync.leader === primary.name && listed === 2 && current.length === 2;
-  });
+  await guarantee('no recovery', () =>
+    waitFor('two current synchronous standbys', DEADLINE_MS, async () => {
+      const { value = '{}' } = (await cluster.etcd.get('/service/promotion/sync')) ?? {};
+      const sync = JSON.parse(value) as { leader?: string; sync_standby?: string };
+      const current = await primary.query(
+        'SELECT FROM pg_stat_replication WHERE replay_lsn = pg_current_wal_flush_lsn()',
+      );
+      const listed = sync.sync_standby?.split(',').length;
+      return sync.leader === primary.name && listed === 2 && current.length === 2;
+    }),
+  );
   const [first = primary, second = primary] = cluster.others(primary.name);
   return { primary, first, second };
 }
@@ -56,9 +58,13 @@ async function ready(): Promise<{ primary: Node; first: Node; second: Node }> {
 /** Returns the new primary once it has acknowledged a commit and has all earlier ones. */
 async function commitAfter(old: Node): Promise<Node> {
   const next = await cluster.waitForPrimary({ not: old.name, deadlineMs: DEADLINE_MS });
-  const client = await next.connect({ statementMs: DEADLINE_MS });
-  await client.query('INSERT INTO t VALUES ($1)', [++rows]).finally(() => client.end());
-  expect(await next.query('SELECT FROM t')).toHaveLength(rows);
+  await guarantee('no recovery', async () => {
+    const client = await next.connect({ statementMs: DEADLINE_MS });
+    await client.query('INSERT INTO t VALUES ($1)', [++rows]).finally(() => client.end());
+  });
+  await guarantee('lost commit', async () =>
+    expect(await next.query('SELECT FROM t')).toHaveLength(rows),
+  );
   return next;
 }
 
@@ -104,12 +110,14 @@ describe('a winner that cannot be promoted releases the leader key', () => {
     fs.writeFileSync(included, "synchronous_standby_names = 'other'\n");
     fs.appendFileSync(join(first.dataDir, 'postgresql.auto.conf'), "include 'included.conf'\n");
     const requested = switchOver(primary, first);
-    await expect
-      .poll(() => logOf(first), { timeout: DEADLINE_MS })
-      .toMatch(/promotion failed.*synchronous_standby_names.*releasing the leader key/);
+    await guarantee('no recovery', () =>
+      expect
+        .poll(() => logOf(first), { timeout: DEADLINE_MS })
+        .toMatch(/promotion failed.*synchronous_standby_names.*releasing the leader key/),
+    );
     fs.writeFileSync(included, '');
     await first.query('SELECT pg_reload_conf()');
-    await requested;
+    await guarantee('no recovery', () => requested);
     await commitAfter(first);
   });
 
@@ -131,10 +139,12 @@ describe('a winner that cannot be promoted releases the leader key', () => {
       .filter(({ pid }) => /: startup/.test(processTitle(pid)));
     for (const one of startup) signalProcess(one, 'SIGSTOP');
     const requested = switchOver(primary, first);
-    await expect
-      .poll(() => logOf(first), { timeout: DEADLINE_MS })
-      .toMatch(/the promotion has made no progress.*releasing the leader key/);
-    await requested;
+    await guarantee('no recovery', () =>
+      expect
+        .poll(() => logOf(first), { timeout: DEADLINE_MS })
+        .toMatch(/the promotion has made no progress.*releasing the leader key/),
+    );
+    await guarantee('no recovery', () => requested);
     await commitAfter(first);
   });
 });
@@ -144,7 +154,7 @@ describe('an archive that hangs', () => {
     const { primary, first } = await ready();
     fs.writeFileSync(outage, '');
     try {
-      await switchOver(primary, first);
+      await guarantee('no recovery', () => switchOver(primary, first));
       await commitAfter(primary);
       await ready();
       await first.killEverything();
@@ -164,7 +174,9 @@ describe('an archive that hangs', () => {
     );
     await primary.query('CREATE TABLE archived ()');
     await flushArchiver(primary);
-    await waitFor('the table from the archive', DEADLINE_MS, () => first.query('TABLE archived'));
+    await guarantee('no recovery', () =>
+      waitFor('the table from the archive', DEADLINE_MS, () => first.query('TABLE archived')),
+    );
     await primary.query('ALTER ROLE replicator LOGIN');
   });
 });

@@ -2,7 +2,7 @@
 import { readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { Cluster, Lab, type Node } from '../../support/lab/index.ts';
+import { Cluster, guarantee, Lab, type Node } from '../../support/lab/index.ts';
 import { logged, logMark, pair, replicates, tellOnFailure } from '../daemon/watching.ts';
 
 let lab: Lab;
@@ -17,7 +17,7 @@ async function reinitialize(node: Node): Promise<void> {
   const mark = logMark(node);
   const request = { method: 'POST', body: { force: true }, deadlineMs: 30_000 };
   expect(await node.rest('/reinitialize', request)).toMatchObject({ status: 200 });
-  await logged(node, mark, /reinitialized from/);
+  await guarantee('no recovery', () => logged(node, mark, /reinitialized from/));
   await replicates(await cluster.healthy(), node);
 }
 
@@ -47,13 +47,17 @@ it('a half-rewound data directory is moved aside, and a left-over waldir waits f
   replica.configure({ postgresql: { basebackup: [{ waldir: join(lab.folder, 'wal') }] } });
   const mark = logMark(replica);
   await replica.start();
-  await logged(replica, mark, /replica has been created/);
+  await guarantee('no recovery', () => logged(replica, mark, /replica has been created/));
   await cluster.healthy();
 
   await replica.stop();
   rmSync(replica.dataDir, { recursive: true });
   await replica.start();
-  await logged(replica, mark, /is not empty.*tenurectl reinit/);
+  await guarantee('lost commit', () => logged(replica, mark, /is not empty.*tenurectl reinit/));
   await reinitialize(replica);
-  expect(readdirSync(stateDir).filter((name) => name.startsWith('failed-rewind.'))).toHaveLength(1);
+  await guarantee('lost commit', () =>
+    expect(readdirSync(stateDir).filter((name) => name.startsWith('failed-rewind.'))).toHaveLength(
+      1,
+    ),
+  );
 });

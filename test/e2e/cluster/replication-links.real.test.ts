@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { connect, createServer, type Socket } from 'node:net';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { Cluster, Lab, type Node, waitFor } from '../../support/lab/index.ts';
+import { Cluster, guarantee, Lab, type Node, waitFor } from '../../support/lab/index.ts';
 import { logged, logMark, replicates, saidBy, tellOnFailure } from '../daemon/watching.ts';
 
 const TIMING = { ttl: 20, retry_timeout: 5 };
@@ -50,12 +50,14 @@ it('a half-open link does not lock a standby out of the primary or a cascading s
   ];
   await cluster.startDaemons();
   for (const { source, standby, cut } of links) {
-    await waitFor(`${standby.name} to stream from ${source.name}`, 90_000, async () => {
-      const sql = `SELECT 1 FROM pg_stat_replication JOIN pg_replication_slots ON active_pid = pid
+    await guarantee('no recovery', () =>
+      waitFor(`${standby.name} to stream from ${source.name}`, 90_000, async () => {
+        const sql = `SELECT 1 FROM pg_stat_replication JOIN pg_replication_slots ON active_pid = pid
         WHERE state = 'streaming' AND slot_name = $1`;
-      await standby.query('SELECT 1');
-      return (await source.query(sql, [standby.name])).length === 1;
-    });
+        await standby.query('SELECT 1');
+        return (await source.query(sql, [standby.name])).length === 1;
+      }),
+    );
     const mark = logMark(source);
     cut();
     await replicates(n1, standby);

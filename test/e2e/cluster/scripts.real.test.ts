@@ -2,7 +2,7 @@
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { Cluster, Lab, waitFor } from '../../support/lab/index.ts';
+import { Cluster, guarantee, Lab, waitFor } from '../../support/lab/index.ts';
 
 const DEADLINE_MS = 60_000;
 let lab: Lab;
@@ -36,14 +36,18 @@ it('nobody is promoted against the word of pre_promote, and the key is free for 
   const veto = join(heir.folder, 'veto');
   writeFileSync(veto, '');
   await old.killEverything();
-  await waitFor('the refusal, and a free leader key', DEADLINE_MS, async (seen) => {
-    const story = readFileSync(heir.log, 'utf8');
-    const key = await cluster.etcd.get('/service/scripts/leader');
-    seen(`leader ${key?.value ?? 'none'}`);
-    return story.includes('[campaign.pre-promote]') && key === undefined;
+  await guarantee('no recovery', () =>
+    waitFor('the refusal, and a free leader key', DEADLINE_MS, async (seen) => {
+      const story = readFileSync(heir.log, 'utf8');
+      const key = await cluster.etcd.get('/service/scripts/leader');
+      seen(`leader ${key?.value ?? 'none'}`);
+      return story.includes('[campaign.pre-promote]') && key === undefined;
+    }),
+  );
+  await guarantee('two writers', async () => {
+    const [row] = await heir.query<{ recovery: boolean }>('SELECT pg_is_in_recovery() AS recovery');
+    expect(row?.recovery).toBe(true);
   });
-  const [row] = await heir.query<{ recovery: boolean }>('SELECT pg_is_in_recovery() AS recovery');
-  expect(row?.recovery).toBe(true);
   expect(readFileSync(heir.log, 'utf8')).toMatch(
     /pre_promote did not allow the promotion \(pre_promote: test failed with exit code 1.*\[lead\.pre-promote\]/,
   );

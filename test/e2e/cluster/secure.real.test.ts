@@ -6,6 +6,7 @@ import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import {
   ask,
   type Cluster,
+  guarantee,
   Lab,
   type Node,
   processesIn,
@@ -241,12 +242,14 @@ describe('certificates while it runs', () => {
       { postgresql: { authentication: { replication: trusting } } },
       async (mark) => {
         await logged(replica, mark, /certificate verify failed/);
-        await waitFor('the replica to be well', DEADLINE_MS, async (seen) => {
-          const { status } = await replica.rest('/health');
-          seen(`${status}`);
-          return status === 200;
+        await guarantee('no recovery', async () => {
+          await waitFor('the replica to be well', DEADLINE_MS, async (seen) => {
+            const { status } = await replica.rest('/health');
+            seen(`${status}`);
+            return status === 200;
+          });
+          await replica.query('SELECT 1');
         });
-        await replica.query('SELECT 1');
       },
     );
     expect(cluster.nodes.map((node) => node.postmaster())).toEqual(postmasters);

@@ -1,7 +1,7 @@
 /** A cluster on whose servers every login is slow, as with LDAP or a slow reverse lookup (rule S11). */
 import { readFileSync } from 'node:fs';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
-import { Cluster, Lab, type Node, waitFor } from '../../support/lab/index.ts';
+import { Cluster, guarantee, Lab, type Node, waitFor } from '../../support/lab/index.ts';
 
 const DEADLINE_MS = 150_000;
 const SLOW = { pre_auth_delay: 3 };
@@ -76,12 +76,16 @@ it('fails over and rewinds the old primary', async () => {
     "SELECT pid FROM pg_stat_replication WHERE state = 'streaming'",
   );
   process.kill(rows[0].pid, 'SIGSTOP');
-  await client.query('SET synchronous_commit = local; INSERT INTO t VALUES (3)');
+  await guarantee('lost commit', () =>
+    client.query('SET synchronous_commit = local; INSERT INTO t VALUES (3)'),
+  );
   await primary.killPostgres();
   await cluster.waitForPrimary({ not: primary.name, deadlineMs: DEADLINE_MS });
   expect((await roles()).primary.name).toBe(standby.name);
   expect(readFileSync(primary.log, 'utf8')).toContain(`rewound to ${standby.name}`);
-  const kept = await (await connect(primary)).query('SELECT x FROM t ORDER BY x');
-  expect(kept.rows).toEqual([{ x: 1 }, { x: 2 }]);
+  await guarantee('lost commit', async () => {
+    const kept = await (await connect(primary)).query('SELECT x FROM t ORDER BY x');
+    expect(kept.rows).toEqual([{ x: 1 }, { x: 2 }]);
+  });
   for (const { log } of cluster.nodes) expect(readFileSync(log, 'utf8')).not.toContain('lead.hung');
 });

@@ -3,7 +3,7 @@ import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished } from 'vitest';
 import { identify, type ProcessIdentity, signalProcess } from '../../../src/base/proc.ts';
-import { Cluster, Lab, waitFor } from '../../support/lab/index.ts';
+import { Cluster, guarantee, Lab, waitFor } from '../../support/lab/index.ts';
 import type { Node, RestAnswer } from '../../support/lab/node.ts';
 
 const DEADLINE_MS = 90_000;
@@ -137,8 +137,10 @@ it(
     };
     await waitFor('a checkpoint longer than stall_timeout', DEADLINE_MS, throttle, 1000);
     signalProcess(checkpointer, 'SIGCONT');
-    expect((await restart).text).toBe('restarted successfully');
-    expect(await primary.query('SELECT count(*)::int FROM scratch')).toEqual([{ count: 15_000 }]);
+    await guarantee('lost commit', async () => {
+      expect((await restart).text).toBe('restarted successfully');
+      expect(await primary.query('SELECT count(*)::int FROM scratch')).toEqual([{ count: 15_000 }]);
+    });
     await primary.query('DROP TABLE scratch');
   },
   TEST_MS,
@@ -195,7 +197,9 @@ it(
     const segments = await fillSegments(TTL_S + 6);
     await primary.stop(DEADLINE_MS);
     onTestFinished(async () => void (await primary.start()), TEST_MS);
-    expect(segments.filter((name) => !existsSync(join(archive, name)))).toEqual([]);
+    await guarantee('bad restore', () =>
+      expect(segments.filter((name) => !existsSync(join(archive, name)))).toEqual([]),
+    );
     expect(logged()).not.toContain('could not be renewed in time');
   },
   TEST_MS,
@@ -212,7 +216,9 @@ it(
     expect(missing()).toBeGreaterThan(0);
     expect(logged()).not.toContain('SIGQUIT');
     rmSync(slowArchive);
-    await waitFor('the backlog in the archive', DEADLINE_MS, () => missing() === 0);
+    await guarantee('bad restore', () =>
+      waitFor('the backlog in the archive', DEADLINE_MS, () => missing() === 0),
+    );
   },
   TEST_MS,
 );
@@ -228,7 +234,9 @@ it(
     expect(complete()).toBe(false);
     expect(logged()).not.toContain('SIGQUIT');
     rmSync(slowArchive);
-    await waitFor('the backlog in the archive', DEADLINE_MS, complete);
+    await guarantee('bad restore', () =>
+      waitFor('the backlog in the archive', DEADLINE_MS, complete),
+    );
   },
   TEST_MS,
 );

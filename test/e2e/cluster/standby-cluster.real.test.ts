@@ -6,7 +6,7 @@ import { execa } from 'execa';
 import { afterAll, beforeAll, beforeEach, expect, it, vi } from 'vitest';
 import { flushArchiver, WalArchive } from '../../support/lab/archive.ts';
 import { Etcd } from '../../support/lab/etcd.ts';
-import { Cluster, Lab, Node, waitFor } from '../../support/lab/index.ts';
+import { Cluster, guarantee, Lab, Node, waitFor } from '../../support/lab/index.ts';
 import { CHECKOUT } from '../../support/lab/lab.ts';
 import { logged, logMark, pair, replicates, saidBy, tellOnFailure } from '../daemon/watching.ts';
 import { PATRONI } from './patroni.ts';
@@ -39,19 +39,24 @@ async function setting(node: Node, name: string): Promise<unknown> {
 
 async function streams(node: Node, from: Node): Promise<void> {
   const sql = "SELECT sender_port FROM pg_stat_wal_receiver WHERE status = 'streaming'";
-  await poll(() => node.query(sql)).toEqual([{ sender_port: from.postgresPort }]);
+  await guarantee('no recovery', () =>
+    poll(() => node.query(sql)).toEqual([{ sender_port: from.postgresPort }]),
+  );
 }
 
 /** The standby leader and its replica. */
 async function standbyPair(): Promise<readonly [Node, Node]> {
-  const leader = await waitFor(
-    'a standby leader',
-    WAIT_MS,
-    async () => {
-      for (const node of [s1, s2]) if ((await status(node, '/standby-leader')) === 200) return node;
-      return undefined;
-    },
-    200,
+  const leader = await guarantee('no recovery', () =>
+    waitFor(
+      'a standby leader',
+      WAIT_MS,
+      async () => {
+        for (const node of [s1, s2])
+          if ((await status(node, '/standby-leader')) === 200) return node;
+        return undefined;
+      },
+      200,
+    ),
   );
   const replica = leader === s1 ? s2 : s1;
   await streams(replica, leader);
@@ -154,7 +159,7 @@ it('switches over in a pause without a restart, restarts and reinitializes', asy
   await send(leader, 'POST', '/restart', { role: 'standby_leader' });
   const mark = logMark(former);
   await send(former, 'POST', '/reinitialize', {});
-  await logged(former, mark, /reinitialized from/);
+  await guarantee('no recovery', () => logged(former, mark, /reinitialized from/));
   await streams(former, leader);
   await replicates(await remote.healthy(), former);
 });
@@ -167,19 +172,23 @@ it('is rewound when the remote cluster fails over to a member with less WAL', as
   await replicates(primary, replica);
   await primary.killEverything();
   await next.start();
-  for (const node of [leader, replica]) await poll(() => saidBy(node)).toContain('rewound to');
+  await guarantee('no recovery', async () => {
+    for (const node of [leader, replica]) await poll(() => saidBy(node)).toContain('rewound to');
+  });
   await primary.start();
   await streams(leader, next);
   await streams(replica, leader);
   await replicates(await remote.healthy(), replica);
-  expect(await replica.query("SELECT to_regclass('lost') AS found")).toEqual([{ found: null }]);
+  await guarantee('two writers', async () =>
+    expect(await replica.query("SELECT to_regclass('lost') AS found")).toEqual([{ found: null }]),
+  );
 });
 
 it('keeps PostgreSQL running when the daemon dies, and elects the replica', async () => {
   const [former, next] = await standbyPair();
   const postmaster = former.postmaster();
   await former.kill();
-  await poll(() => status(next, '/standby-leader')).toBe(200);
+  await guarantee('no recovery', () => poll(() => status(next, '/standby-leader')).toBe(200));
   await former.start();
   await streams(former, next);
   expect(former.postmaster()?.pid).toBe(postmaster?.pid);
@@ -190,7 +199,7 @@ it('follows a remote switchover while its own etcd is down', async () => {
   const postmaster = leader.postmaster();
   const { primary, replica: next } = await pair(remote);
   await etcd.member(0).kill();
-  await poll(() => status(leader, '/standby-leader')).toBe(503);
+  await guarantee('two writers', () => poll(() => status(leader, '/standby-leader')).toBe(503));
   await send(primary, 'POST', '/switchover', { leader: primary.name, candidate: next.name });
   await streams(leader, next);
   await replicates(next, replica);
@@ -238,7 +247,7 @@ it('switches over to a Patroni member and back', async () => {
     [patroni, leader],
   ] as const) {
     await streams(to, from);
-    await poll(() => status(to, '/replica')).toBe(200);
+    await guarantee('no recovery', () => poll(() => status(to, '/replica')).toBe(200));
     await send(leader, 'POST', '/switchover', { leader: from.name, candidate: to.name });
     await streams(from, to);
     await replicates(await remote.healthy(), from);
@@ -266,8 +275,10 @@ it('bootstraps from a backup and an archive alone', async () => {
   node.configure({ postgresql: { copy: { command, no_params: true, no_leader: true } } });
   tellOnFailure([node]);
   await node.start();
-  await poll(() => status(node, '/standby-leader')).toBe(200);
-  await poll(() => node.query('SELECT FROM after_backup')).toEqual([]);
+  await guarantee('no recovery', () => poll(() => status(node, '/standby-leader')).toBe(200));
+  await guarantee('bad restore', () =>
+    poll(() => node.query('SELECT FROM after_backup')).toEqual([]),
+  );
   await node.stop();
 });
 
@@ -281,13 +292,21 @@ it("gets a demoted site's last record through the archive, and takes over withou
   await poll(() => leader.query('SELECT FROM pg_stat_wal_receiver')).toEqual([]);
   await old.primary.query('CREATE TABLE last_write ()');
   await send(old.primary, 'PATCH', '/config', { standby_cluster: { host: hosts([s1, s2]) } });
-  await poll(() => status(old.primary, '/standby-leader')).toBe(200);
+  await guarantee('two writers', () =>
+    poll(() => status(old.primary, '/standby-leader')).toBe(200),
+  );
   const end = /its WAL ends at (\S+)/.exec(saidBy(old.primary))?.[1];
-  await poll(() => leader.query('SELECT pg_last_wal_replay_lsn() AS end')).toEqual([{ end }]);
+  await guarantee('lost commit', () =>
+    poll(() => leader.query('SELECT pg_last_wal_replay_lsn() AS end')).toEqual([{ end }]),
+  );
   await send(leader, 'PATCH', '/config', { standby_cluster: null });
-  await poll(() => status(leader, '/primary')).toBe(200);
-  await poll(() => status(replica, '/synchronous')).toBe(200);
-  expect(await leader.query('SELECT FROM last_write')).toEqual([]);
+  await guarantee('no recovery', async () => {
+    await poll(() => status(leader, '/primary')).toBe(200);
+    await poll(() => status(replica, '/synchronous')).toBe(200);
+  });
+  await guarantee('lost commit', async () =>
+    expect(await leader.query('SELECT FROM last_write')).toEqual([]),
+  );
   await poll(() => callbacks(leader)).toMatch(/standby_leader\non_role_change primary\n$/);
   await streams(old.primary, leader);
   await replicates(leader, old.replica);
@@ -296,7 +315,7 @@ it("gets a demoted site's last record through the archive, and takes over withou
 
 it('fences the promoted standby leader like any primary', async () => {
   const primary = (await status(s1, '/primary')) === 200 ? s1 : s2;
-  expect(await status(primary, '/primary')).toBe(200);
+  await guarantee('no recovery', async () => expect(await status(primary, '/primary')).toBe(200));
   await primary.kill();
-  await poll(() => primary.postmaster()).toBeUndefined();
+  await guarantee('two writers', () => poll(() => primary.postmaster()).toBeUndefined());
 });

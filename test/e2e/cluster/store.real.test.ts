@@ -56,18 +56,24 @@ describe('etcd of three members', () => {
     for (const member of cluster.etcd.members) member.pause();
     const postmaster = primary.postmaster();
     try {
-      await waitFor(
-        'the primary to stop',
-        DEADLINE_MS,
-        () => primary.postmaster()?.pid !== postmaster?.pid,
+      await guarantee('two writers', () =>
+        waitFor(
+          'the primary to stop',
+          DEADLINE_MS,
+          () => primary.postmaster()?.pid !== postmaster?.pid,
+        ),
       );
       const last = writer.acknowledged.at(-1)?.at ?? 0;
       // A renewal may have been proven just before the pause; none can have been sent after it.
-      expect(last).toBeLessThan(paused + Math.max(left, 6000) + 50);
-      await waitFor(
-        '/primary to say no',
-        10_000,
-        async () => (await primary.rest('/primary')).status === 503,
+      await guarantee('two writers', () =>
+        expect(last).toBeLessThan(paused + Math.max(left, 6000) + 50),
+      );
+      await guarantee('two writers', () =>
+        waitFor(
+          '/primary to say no',
+          10_000,
+          async () => (await primary.rest('/primary')).status === 503,
+        ),
       );
     } finally {
       for (const member of cluster.etcd.members) member.resume();
@@ -87,8 +93,10 @@ describe('etcd of three members', () => {
     const postmaster = primary.postmaster();
     const before = await leaderKey();
     await cluster.etcd.delete('/service/store/leader');
-    const after = await waitFor('the leader key', DEADLINE_MS, leaderKey);
-    expect(after.value).toBe(primary.name);
+    const after = await guarantee('no recovery', () =>
+      waitFor('the leader key', DEADLINE_MS, leaderKey),
+    );
+    await guarantee('two writers', () => expect(after.value).toBe(primary.name));
     expect(after.modRevision).not.toBe(before?.modRevision);
     expect(primary.postmaster()).toEqual(postmaster);
     expect((await cluster.healthy(DEADLINE_MS)).name).toBe(primary.name);
@@ -105,13 +113,15 @@ describe('etcd of three members', () => {
       (await primary.rest('/config')).text.includes('7min'),
     );
     await cluster.etcd.etcdctl(['del', '--prefix', '/service/store/']);
-    await waitFor('/initialize and /config to be there again', DEADLINE_MS, async () => {
-      const config = await cluster.etcd.get('/service/store/config');
-      return (
-        (await cluster.etcd.get('/service/store/initialize'))?.value === initialize?.value &&
-        config?.value === changed
-      );
-    });
+    await guarantee('no recovery', () =>
+      waitFor('/initialize and /config to be there again', DEADLINE_MS, async () => {
+        const config = await cluster.etcd.get('/service/store/config');
+        return (
+          (await cluster.etcd.get('/service/store/initialize'))?.value === initialize?.value &&
+          config?.value === changed
+        );
+      }),
+    );
     expect((await cluster.healthy(DEADLINE_MS)).name).toBe(primary.name);
     expect(primary.postmaster()).toEqual(postmaster);
   });

@@ -5,6 +5,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import {
   Cluster,
   connect,
+  guarantee,
   HAProxy,
   Lab,
   type Node,
@@ -149,7 +150,7 @@ describe('priority mode', () => {
       seen(text);
       return (json as { sync_standby?: unknown }).sync_standby === true;
     });
-    expect(await commits(primary, 10_000)).toBe(true);
+    await guarantee('no recovery', async () => expect(await commits(primary, 10_000)).toBe(true));
   });
 
   it('D43: replaces a lost standby at once by the other, without an empty /sync between', async () => {
@@ -158,9 +159,13 @@ describe('priority mode', () => {
     const writer = await write('replaced');
     await writer.acknowledges(20);
     await lost.killEverything();
-    const found = await untilSync('the other', (one) => one?.sync_standby !== lost.name);
-    expect(found?.sync_standby).toBe(
-      cluster.nodes.find((one) => one !== lost && one !== primary)?.name,
+    const found = await guarantee('no recovery', () =>
+      untilSync('the other', (one) => one?.sync_standby !== lost.name),
+    );
+    await guarantee('lost commit', () =>
+      expect(found?.sync_standby).toBe(
+        cluster.nodes.find((one) => one !== lost && one !== primary)?.name,
+      ),
     );
     await writer.acknowledges(50, DEADLINE_MS);
     await writer.stop();
@@ -175,7 +180,7 @@ describe('priority mode', () => {
     await writer.acknowledges(30);
     await primary.killEverything();
     const next = await cluster.waitForPrimary({ not: primary.name });
-    expect(next.name).toBe(named);
+    await guarantee('lost commit', () => expect(next.name).toBe(named));
     await writer.acknowledges(50, DEADLINE_MS);
     await writer.stop();
     await everyRow(writer, next, DEADLINE_MS);
@@ -195,7 +200,7 @@ describe('priority mode', () => {
     await writer.acknowledges(30);
     primary.killPostmaster();
     const next = await cluster.waitForPrimary({ not: primary.name });
-    expect(next.name).toBe(named);
+    await guarantee('lost commit', () => expect(next.name).toBe(named));
     await writer.acknowledges(50, DEADLINE_MS);
     await writer.stop();
     await everyRow(writer, next, DEADLINE_MS);
@@ -244,15 +249,17 @@ describe('priority mode', () => {
         body: { leader: primary.name, candidate },
         deadlineMs: DEADLINE_MS,
       });
-    expect(await ask(other.name)).toMatchObject({
-      status: 412,
-      text: 'candidate name does not match with sync_standby',
-    });
+    await guarantee('lost commit', async () =>
+      expect(await ask(other.name)).toMatchObject({
+        status: 412,
+        text: 'candidate name does not match with sync_standby',
+      }),
+    );
     const writer = await write('switched');
     await writer.acknowledges(20);
     expect(await ask(named ?? '')).toMatchObject({ status: 200 });
     const next = await cluster.waitForPrimary({ not: primary.name });
-    expect(next.name).toBe(named);
+    await guarantee('lost commit', () => expect(next.name).toBe(named));
     await writer.acknowledges(50, DEADLINE_MS);
     await writer.stop();
     await everyRow(writer, next, DEADLINE_MS);
@@ -271,20 +278,26 @@ describe('priority mode', () => {
       const members = await cluster.members();
       return members?.length === 1;
     });
-    expect(await commits(primary, 3000)).toBe(false);
+    await guarantee('lost commit', async () => expect(await commits(primary, 3000)).toBe(false));
     // Whichever of them was gone last.
-    expect(others.map(({ name }) => name)).toContain((await sync())?.sync_standby);
+    await guarantee('lost commit', async () =>
+      expect(others.map(({ name }) => name)).toContain((await sync())?.sync_standby),
+    );
     await givenUp(primary);
     await configure({ synchronous_mode_strict: null });
-    await untilSync('nobody', (one) => one?.leader === primary.name && one.sync_standby === null);
-    await waitFor('commits', DEADLINE_MS, () => commits(primary, 5000));
+    await guarantee('no recovery', async () => {
+      await untilSync('nobody', (one) => one?.leader === primary.name && one.sync_standby === null);
+      await waitFor('commits', DEADLINE_MS, () => commits(primary, 5000));
+    });
     for (const node of others) await node.start();
     await cluster.healthy(DEADLINE_MS);
     await untilSync('one again', (one) => !!one?.sync_standby);
-    await waitFor(
-      'D38: standbys to hold what was given up',
-      DEADLINE_MS,
-      async () => (await unconfirmed()) === undefined,
+    await guarantee('lost commit', () =>
+      waitFor(
+        'D38: standbys to hold what was given up',
+        DEADLINE_MS,
+        async () => (await unconfirmed()) === undefined,
+      ),
     );
   });
 });

@@ -8,6 +8,7 @@ import { flushArchiver, WalArchive } from '../../support/lab/archive.ts';
 import {
   CHECKOUT,
   Cluster,
+  guarantee,
   Lab,
   type Node,
   SteadyWriter,
@@ -60,10 +61,12 @@ async function replace(old: Node, table: string, fault: () => unknown): Promise<
   try {
     await writer.acknowledges(20);
     await fault();
-    const next = await waitFor('a commit on another member', DEADLINE_MS, () =>
-      cluster
-        .others(old.name)
-        .find(({ postgresPort }) => writer.acknowledged.at(-1)?.server === postgresPort),
+    const next = await guarantee('no recovery', () =>
+      waitFor('a commit on another member', DEADLINE_MS, () =>
+        cluster
+          .others(old.name)
+          .find(({ postgresPort }) => writer.acknowledged.at(-1)?.server === postgresPort),
+      ),
     );
     await writer.stop();
     await everyRow(writer, next, DEADLINE_MS);
@@ -118,20 +121,22 @@ it('replaces a frozen leader, which then acknowledges nothing and rejoins', {
   );
   const waiting =
     "SELECT FROM pg_stat_activity WHERE application_name = 'late' AND wait_event = 'SyncRep'";
-  await waitFor(
-    'a commit that waits',
-    DEADLINE_MS,
-    async () => (await old.query(waiting)).length > 0,
+  await guarantee('two writers', () =>
+    waitFor('a commit that waits', DEADLINE_MS, async () => (await old.query(waiting)).length > 0),
   );
   // Its daemon cannot report this segment, which a restore would replay for want of a newer one.
   await flushArchiver(old);
-  await waitFor('a segment of the new timeline in the archive', DEADLINE_MS, () =>
-    readdirSync(archive.folder).some((name) => /^00000003[\dA-F]{16}$/.test(name)),
+  await guarantee('bad restore', () =>
+    waitFor('a segment of the new timeline in the archive', DEADLINE_MS, () =>
+      readdirSync(archive.folder).some((name) => /^00000003[\dA-F]{16}$/.test(name)),
+    ),
   );
   signalAll(processesIn(old.folder), 'SIGCONT');
-  expect(await commit).toBe('failed');
+  await guarantee('two writers', async () => expect(await commit).toBe('failed'));
   expect((await ready(2)).name).toBe(next.name);
-  expect(await old.query('SELECT FROM frozen WHERE id = -1')).toEqual([]);
+  await guarantee('two writers', async () =>
+    expect(await old.query('SELECT FROM frozen WHERE id = -1')).toEqual([]),
+  );
 });
 
 it('replaces a killed leader in strict priority mode, which uses up the budget', {

@@ -5,7 +5,15 @@
 import { chmodSync, existsSync, renameSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { Cluster, Lab, type Node, SteadyWriter, TENURE, waitFor } from '../../support/lab/index.ts';
+import {
+  Cluster,
+  guarantee,
+  Lab,
+  type Node,
+  SteadyWriter,
+  TENURE,
+  waitFor,
+} from '../../support/lab/index.ts';
 import { logged, logMark, pair, replicates, tellOnFailure } from '../daemon/watching.ts';
 import { guardIs } from './guarded.ts';
 import { everyRow } from './rows.ts';
@@ -53,11 +61,13 @@ async function upgrade(node: Node): Promise<void> {
   expect(node.postmaster(), 'PostgreSQL goes on without its daemon').toEqual(postmaster);
   const mark = logMark(node);
   await node.start();
-  await waitFor(`${node.name} to answer again`, DEADLINE_MS, async (seen) => {
-    const answer = await node.rest('/patroni').catch(() => undefined);
-    seen(answer?.text ?? 'no answer');
-    return (answer?.json as { state?: string } | undefined)?.state === 'running';
-  });
+  await guarantee('no recovery', () =>
+    waitFor(`${node.name} to answer again`, DEADLINE_MS, async (seen) => {
+      const answer = await node.rest('/patroni').catch(() => undefined);
+      seen(answer?.text ?? 'no answer');
+      return (answer?.json as { state?: string } | undefined)?.state === 'running';
+    }),
+  );
   expect(mark.since()).toContain(MARK);
 }
 
@@ -101,7 +111,9 @@ it('a primary that crashes before its standbys have a raised max_connections doe
   }
   const mark = logMark(replica);
   primary.killPostmaster();
-  await logged(replica, mark, /restarting the standby: its replay is paused/, DEADLINE_MS);
+  await guarantee('no recovery', () =>
+    logged(replica, mark, /restarting the standby: its replay is paused/, DEADLINE_MS),
+  );
   expect(await cluster.healthy(DEADLINE_MS)).toBe(primary);
   await replicates(primary, replica);
   for (const node of cluster.nodes)
@@ -129,7 +141,9 @@ it('a standby follows a primary that still runs with a max_connections that was 
   await wanted(before, true);
   const mark = logMark(replica);
   await replica.start();
-  await logged(replica, mark, /its replay is paused until max_connections is/, DEADLINE_MS);
+  await guarantee('no recovery', () =>
+    logged(replica, mark, /its replay is paused until max_connections is/, DEADLINE_MS),
+  );
   await replicates(primary, replica);
 });
 
@@ -180,7 +194,9 @@ it('a full etcd is said by every daemon, costs no primary, and is over once ther
     seen(`${now - before} renewals`);
     return now - before >= 7;
   });
-  expect(await cluster.primaries()).toEqual([primary.name]);
+  await guarantee('two writers', async () =>
+    expect(await cluster.primaries()).toEqual([primary.name]),
+  );
   const refused = await primary.rest('/switchover', {
     method: 'POST',
     body: { leader: primary.name, candidate: replica.name },
@@ -206,8 +222,10 @@ it('what an interrupted rewind left is cloned, whatever it looks like', async ()
   writeFileSync(join(`${replica.dataDir}.tenure`, 'work.json'), JSON.stringify(marker));
   const mark = logMark(replica);
   await replica.start();
-  await logged(replica, mark, /a rewind was interrupted, so/, DEADLINE_MS);
-  await logged(replica, mark, /replica has been created from/, DEADLINE_MS);
+  await guarantee('no recovery', async () => {
+    await logged(replica, mark, /a rewind was interrupted, so/, DEADLINE_MS);
+    await logged(replica, mark, /replica has been created from/, DEADLINE_MS);
+  });
   await cluster.healthy(DEADLINE_MS);
   await replicates(primary, replica);
   expect(existsSync(join(`${replica.dataDir}.tenure`, 'work.json'))).toBe(false);

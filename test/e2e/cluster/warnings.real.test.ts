@@ -1,6 +1,6 @@
 /** What an operator reads at `log.level: WARNING`. */
 import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest';
-import { Cluster, Lab, type Node, waitFor } from '../../support/lab/index.ts';
+import { Cluster, guarantee, Lab, type Node, waitFor } from '../../support/lab/index.ts';
 import { logged, logMark, pair, replicates, saidBy, tellOnFailure } from '../daemon/watching.ts';
 
 const DEADLINE_MS = 30_000;
@@ -91,15 +91,19 @@ it('a standby that cannot stream, no primary, the failover and the discarded wri
   await logs(/WARNING: .*not permitted to log in.*\[follow\.not-streaming\]/);
 
   await primary.killEverything();
-  await logs(/ERROR: no primary for \d+ s: .*lease .* expired.*maximum_lag_on_failover/);
+  await guarantee('lost commit', () =>
+    logs(/ERROR: no primary for \d+ s: .*lease .* expired.*maximum_lag_on_failover/),
+  );
   await waitFor('the error to be repeated', DEADLINE_MS, () => {
     return daemonLines(mark.since()).filter((line) => line.includes('no primary for')).length > 1;
   });
 
   const body = { candidate: replica.name };
   await replica.rest('/failover', { method: 'POST', body, deadlineMs: DEADLINE_MS });
-  await logs(new RegExp(`WARNING: manual failover from ${primary.name} to .*expired`));
-  await logs(/WARNING: the cluster has a primary again/);
+  await guarantee('no recovery', async () => {
+    await logs(new RegExp(`WARNING: manual failover from ${primary.name} to .*expired`));
+    await logs(/WARNING: the cluster has a primary again/);
+  });
 
   await replica.query('ALTER ROLE replicator LOGIN');
   await primary.start();
@@ -112,7 +116,9 @@ it('fencing and no primary, on every node, while etcd is unreachable', async () 
   const mark = logMark(primary);
   const watches = cluster.nodes.map(watch);
   await cluster.etcd.members[0]?.kill();
-  for (const logs of watches) await logs(/ERROR: no primary for \d+ s: etcd is unreachable/);
-  expect(mark.since()).toMatch(/ERROR: .*lease.*stopping PostgreSQL/);
+  await guarantee('two writers', async () => {
+    for (const logs of watches) await logs(/ERROR: no primary for \d+ s: etcd is unreachable/);
+    expect(mark.since()).toMatch(/ERROR: .*lease.*stopping PostgreSQL/);
+  });
   expect(mark.since()).not.toMatch(/PostgreSQL (crashed|was shut down)/);
 }, 120_000);

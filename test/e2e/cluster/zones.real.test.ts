@@ -41,5 +41,5 @@ it("elects the only survivor of the leader's zone, with every commit", async () 
   const client = await remote.connect();
   onTestFinished(() => client.end());
   await guarantee('lost commit', async () => expect(await writer.missing(client)).toEqual([]));
-  await client.query('CREATE TABLE after_failover ()');
+  await guarantee('no recovery', () => client.query('CREATE TABLE after_failover ()'));
 }, 300_000);

@@ -6,6 +6,7 @@ import { expect, onTestFailed } from 'vitest';
 import {
   type Cluster,
   type Exit,
+  guarantee,
   type Node,
   processesIn,
   waitFor,
@@ -103,13 +104,15 @@ export async function pair(cluster: Cluster): Promise<{ primary: Node; replica: 
 
 /** Writes a row on the primary and waits until the replica shows it: the pair does its work. */
 export async function replicates(primary: Node, replica: Node): Promise<void> {
-  await primary.query('CREATE TABLE IF NOT EXISTS probe (id serial PRIMARY KEY)');
-  const [row] = await primary.query<{ id: number }>(
-    'INSERT INTO probe DEFAULT VALUES RETURNING id',
-  );
-  await waitFor(`row ${row?.id} on ${replica.name}`, 20_000, async () => {
-    const rows = await replica.query('SELECT 1 FROM probe WHERE id = $1', [row?.id]);
-    return rows.length === 1;
+  await guarantee('no recovery', async () => {
+    await primary.query('CREATE TABLE IF NOT EXISTS probe (id serial PRIMARY KEY)');
+    const [row] = await primary.query<{ id: number }>(
+      'INSERT INTO probe DEFAULT VALUES RETURNING id',
+    );
+    await waitFor(`row ${row?.id} on ${replica.name}`, 20_000, async () => {
+      const rows = await replica.query('SELECT 1 FROM probe WHERE id = $1', [row?.id]);
+      return rows.length === 1;
+    });
   });
 }
 
