@@ -13,7 +13,7 @@ import { dirname, join } from 'node:path';
 import { execa } from 'execa';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { CHECKOUT } from '../support/lab/lab.ts';
-import { RETRIED_FILES } from '../support/retries.ts';
+import { mayRetry, RETRIED_FILES } from '../support/retries.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'tenure-retries-'));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
@@ -128,11 +128,17 @@ describe('a failed real-server file', () => {
   });
 });
 
-it.each(RETRIED_FILES)('%s exists, and checks no rows, writers or restores', (path) => {
+it.each(RETRIED_FILES)('%s exists, and has typed checks if it looks at rows or writers', (path) => {
   expect(existsSync(join(CHECKOUT, path))).toBe(true);
-  expect(readFileSync(join(CHECKOUT, path), 'utf8')).not.toMatch(
-    /SteadyWriter|\.restore\(|\.primaries\(/,
-  );
+  const text = readFileSync(join(CHECKOUT, path), 'utf8');
+  const looks = /SteadyWriter|\.restore\(|\.primaries\(/.test(text);
+  expect(!looks || /\b(guarantee|everyRow)\(/.test(text)).toBe(true);
+});
+
+it('does not retry a test that timed out, even in a listed file', () => {
+  const [path = ''] = RETRIED_FILES;
+  expect(mayRetry(path, [{ name: 'Error', message: 'HTTP status 503' }])).toBe(true);
+  expect(mayRetry(path, [{ name: 'Error', message: 'Test timed out in 180000ms.' }])).toBe(false);
 });
 
 it.each([
