@@ -86,9 +86,9 @@ async function passes(copy: string, mutant: Mutant): Promise<boolean> {
       '-t',
       mutant.name,
     ],
-    { cwd: copy, reject: false, all: true },
+    { cwd: copy, reject: false, all: true, env: { NO_COLOR: '1' } },
   );
-  if (/No test files found|\b0 passed|no tests/i.test(result.all))
+  if (/No test files found|\b0 passed|no tests|Tests\s+\d+ skipped/i.test(result.all))
     throw new Error(`${mutant.id}: ${mutant.test} has no test named "${mutant.name}"`);
   return result.exitCode === 0;
 }

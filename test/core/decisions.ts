@@ -50,7 +50,11 @@ const LEVELS = new Map(
 );
 
 export function itDecides(cases: readonly Case[]): void {
-  it.each(cases)('$given: $rule, because $because', ({ observation, rule, steps }) => {
+  // Vitest shortens `$field` in a title, and the mutants select their tests by title.
+  const titled = cases.map(
+    (one) => [`${one.given}: ${one.rule}, because ${one.because}`, one] as const,
+  );
+  it.each(titled)('%s', (_, { observation, rule, steps }) => {
     const decision = decide(observation);
     expect(decision.rule, decision.why).toBe(rule);
     expect(decision.steps, decision.why).toMatchObject(
