@@ -7,6 +7,7 @@ import type { Settings } from '../../core/model/settings.ts';
 import type { Unreachable } from '../../core/model/takeover.ts';
 import { memberNamed, upstreamOf } from '../../core/situation.ts';
 import { isSynchronous } from '../../core/sync/eligibility.ts';
+import { openVotes } from '../../core/takeover/votes.ts';
 import type { ProbeTarget } from '../../peers/leader-probe.ts';
 import type { Peers } from '../../peers/peers.ts';
 import type { Postgres } from '../../postgres/postgres.ts';
@@ -110,7 +111,11 @@ export class TakeoverWatches {
   }
 
   async #streamedLsn(): Promise<number | null> {
-    const { sql } = await this.#options.postgres.observe({ searchWalEnd: false });
+    const { name, postgres } = this.#options;
+    const { sql } = await postgres.observe({ searchWalEnd: false });
+    // A voter gets WAL only by fast-forward, which says nothing about the leader.
+    const votes = this.#lastRead === null ? [] : openVotes(this.#lastRead.cluster);
+    if (votes.some((vote) => vote.name === name)) return null;
     return sql.known && sql.value.walReceiver !== null ? sql.value.receiveLsn : null;
   }
 }

@@ -3,9 +3,10 @@ import { beforeEach, describe, expect, it } from 'vitest';
 import type { ClusterView, PeerFacts } from '../../../src/core/model/model.ts';
 import { IsolationWatch } from '../../../src/ha/takeover/isolation-watch.ts';
 import { LeaderWatch } from '../../../src/ha/takeover/leader-watch.ts';
+import { TakeoverWatches } from '../../../src/ha/takeover/watches.ts';
 import type { Reach } from '../../../src/peers/leader-probe.ts';
-import { peer, silent } from '../../core/observations.ts';
-import { cluster } from '../../core/takeover/cases.ts';
+import { peer, running, silent, standbySql } from '../../core/observations.ts';
+import { cluster, settings } from '../../core/takeover/cases.ts';
 import { ManualClock } from '../../store/manual-clock.ts';
 
 class StallingClock extends ManualClock {
@@ -213,3 +214,28 @@ it('a leader asks etcd only when too few standbys probe it, and stale probes end
   await probedBy('n2');
   expect(watch.isolated).toBe(true);
 });
+
+it.each([
+  ['the leader', [], undefined],
+  ['another voter', ['n2'], 'silent'],
+])(
+  'takes WAL for a sign of life only if the leader can be its sender: %s',
+  async (_, voted, how) => {
+    const unanswered = async (): Promise<Reach> => 'silent';
+    const probe = { daemon: unanswered, postgres: unanswered, close: () => undefined };
+    const watches = new TakeoverWatches({
+      name: 'n2',
+      clock,
+      peers: { probe: () => probe } as never,
+      store: { read: readEtcd },
+      postgres: { observe: async () => running(standbySql('n3', { receiveLsn: clock.now() })) },
+      onChange: () => undefined,
+      say: () => undefined,
+    });
+    const vote = { leaderRevision: 5, lsn: 1, priority: 1, leaseId: 'lease-n2', modRevision: 50 };
+    watches.see(cluster({ votes: voted.map((name) => ({ ...vote, name })) }), settings());
+    await pass(3000);
+    expect(watches.unreachable?.how).toBe(how);
+    watches.stop();
+  },
+);
