@@ -7,6 +7,7 @@
  * the leader that has it: whoever is named later has to hold all of it.
  */
 
+import { HELD_WALSENDER_MS } from '../faults/faults.ts';
 import type { Node } from '../node.ts';
 import type { WalRecord } from '../postgres/wal.ts';
 import type { Modes } from '../schedule.ts';
@@ -224,6 +225,8 @@ export class SynchronousPromises {
         !hung &&
         hangs === null &&
         wentOnAt < recently &&
+        // standby_timeout counts from the last confirmation, which a held walsender delays.
+        replication.lagMs < HELD_WALSENDER_MS &&
         // Nor who cannot connect again until replay has caught up.
         !replay.hinderedSince(recently) &&
         replication.source === null &&

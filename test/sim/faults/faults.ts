@@ -35,7 +35,7 @@ import { deleteAtElection, fallInTurn, pauseAt, restartPromisers, starve } from 
 /** Seconds. */
 const LEAST_TTL = 5;
 /** How late WAL arrives on the present connection of a standby that falls behind. */
-const HELD_WALSENDER_MS = 1500;
+export const HELD_WALSENDER_MS = 1500;
 
 /** Does it; what it returns ends it. */
 export function inflict(target: FaultTarget, fault: Fault): { undo: Undo; on: string } {
