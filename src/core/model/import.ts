@@ -12,4 +12,15 @@ export interface ImportRequest {
   readonly cutoverTimeoutMs: number;
   readonly dryRun?: boolean;
   readonly cleanup?: boolean;
+  /** Copy only rows and sequence values, into tables that the target database already has. */
+  readonly dataOnly?: boolean;
+  /** With `dataOnly`: delete the rows that those tables hold. */
+  readonly truncate?: boolean;
+  /** SQLite only: fold the names of tables, columns and indexes to lower case. */
+  readonly lowerCaseNames?: boolean;
+  /** Names in which `*` matches any text. SQLite has only tables. */
+  readonly excludeTable?: readonly string[];
+  readonly excludeSchema?: readonly string[];
+  readonly excludeExtension?: readonly string[];
+  readonly excludeRole?: readonly string[];
 }

@@ -9,7 +9,7 @@ interface Commands {
   on(cluster: string | undefined, work: (session: Session) => Promise<unknown>): Promise<void>;
 }
 
-interface Given extends Pick<ImportRequest, 'dbname' | 'owner' | 'binDir' | 'dryRun' | 'cleanup'> {
+interface Given extends Omit<ImportRequest, 'method' | 'source' | 'password' | 'cutoverTimeoutMs'> {
   readonly method?: 'dump' | 'logical';
   readonly cutoverTimeout: number;
   readonly password?: boolean;
@@ -34,6 +34,13 @@ export function addImport(
     .addOption(method.choices(['dump', 'logical']))
     .option('--dbname <name>', 'target database (default: the name of the source)')
     .option('--owner <role>', 'owner of the database and tables imported from SQLite')
+    .option('--data-only', 'copy only the rows, into tables that the target database already has')
+    .option('--truncate', 'with --data-only, first delete the rows that those tables hold')
+    .option('--lower-case-names', 'fold the names imported from SQLite to lower case')
+    .addOption(exclusion('table'))
+    .addOption(exclusion('schema'))
+    .addOption(exclusion('extension'))
+    .addOption(exclusion('role'))
     .option('--password', 'prompt for the password of the source')
     .option('--bin-dir <directory>', 'location of pg_dump and pg_restore')
     .option(
@@ -72,15 +79,30 @@ export function addImport(
     });
 }
 
+function exclusion(kind: string): Option {
+  return new Option(
+    `--exclude-${kind} <name>`,
+    `leave out this ${kind}; repeatable, and * matches any text`,
+  ).argParser((name: string, earlier: string[] | undefined) => [...(earlier ?? []), name]);
+}
+
 function usageProblem(words: readonly string[], given: Given): string | null {
   const [source = '', cluster = ''] = words.toReversed();
   if (words.length > 2 || CONNECTION_STRING.test(cluster))
     return 'expected one source, optionally preceded by the cluster name';
-  if (POSTGRES_URL.test(source))
+  if (given.truncate && !given.dataOnly) return '--truncate applies only with --data-only';
+  if (given.dataOnly && given.owner !== undefined)
+    return '--owner does not apply with --data-only, because the tables keep their owners';
+  if (POSTGRES_URL.test(source)) {
+    if (given.lowerCaseNames)
+      return '--lower-case-names applies only to an SQLite source, because the functions and clients of a PostgreSQL database use its names as they are';
     return given.owner === undefined ? null : '--owner applies only to an SQLite source';
+  }
   if (source === '' || CONNECTION_STRING.test(source))
     return 'the source must be a postgresql:// URL or the path of an SQLite file';
   if (given.method || given.password || given.binDir)
     return '--method, --password and --bin-dir apply only to a PostgreSQL source';
+  if (given.excludeSchema || given.excludeExtension || given.excludeRole)
+    return '--exclude-schema, --exclude-extension and --exclude-role apply only to a PostgreSQL source';
   return null;
 }

@@ -60,7 +60,7 @@ async function importInto(
 ): Promise<void> {
   const started = job.clock.now();
   const { admin, database } = target;
-  await target.requireEmpty();
+  await target.requireUsable(request.dataOnly === true);
   const { host, port } = admin.endpoint;
   job.say(
     `Target: database "${database}" at ${host}:${port}, PostgreSQL ${await admin.majorVersion()}`,

@@ -7,6 +7,7 @@ import { escapeIdentifier, escapeLiteral } from 'pg';
 import type { Credentials } from '../options.ts';
 import type { Connection } from './connection.ts';
 import { contentKey, contentsOf, ForeignContents } from './contents.ts';
+import { emptyTables } from './filling.ts';
 import type { Job } from './job.ts';
 
 interface Marker {
@@ -17,6 +18,8 @@ interface Marker {
   readonly contents: readonly string[];
   /** Name of the source database, if the import may have closed it. */
   readonly replicates?: string | undefined;
+  /** With --data-only: the OIDs of the tables that the import fills. Nothing is dropped. */
+  readonly fills?: readonly string[];
 }
 
 const MARKER = 'tenure.unfinished_import';
@@ -114,12 +117,19 @@ export class Target {
     return json === undefined ? null : (JSON.parse(json) as Marker);
   }
 
-  async requireEmpty(): Promise<void> {
-    if (!(await this.exists())) return;
+  /** The database must be missing or empty, or with `dataOnly` exist. */
+  async requireUsable(dataOnly: boolean): Promise<void> {
+    if (!(await this.exists())) {
+      if (!dataOnly) return;
+      throw new Error(
+        `--data-only needs the database ${this.#quoted} with its tables; create it and run the application's migrations, or choose another with --dbname`,
+      );
+    }
     if ((await this.marker()) !== null)
       throw new Error(
         `database ${this.#quoted} holds an unfinished import; run the same command with --cleanup first`,
       );
+    if (dataOnly) return;
     const connection = await this.connect();
     const [object] = await connection.column(
       `SELECT type || ' ' || identity FROM (${USER_OBJECTS}) o
@@ -128,7 +138,7 @@ export class Target {
     connection.close();
     if (object !== undefined)
       throw new Error(
-        `the target database ${this.#quoted} is not empty: it contains ${object}; choose another with --dbname`,
+        `the target database ${this.#quoted} is not empty: it contains ${object}; choose another with --dbname, or fill its tables with --data-only`,
       );
   }
 
@@ -148,14 +158,25 @@ export class Target {
       throw new Error(
         `${rejection}; to use other settings than ${createOptions}, create the empty database ${this.#quoted} yourself`,
       );
+    await this.#mark({ created, replicates, contents: contents.map(contentKey) });
+  }
+
+  /**
+   * `begin` for --data-only, after `requireFillable`. Empties the tables, as the cleanup does again.
+   * @param tables qualified and quoted
+   */
+  async beginFilling(tables: readonly string[], replicates?: string): Promise<void> {
+    const connection = await this.connect();
+    const fills = await connection.column('SELECT unnest($1::regclass[])::oid', [tables]);
+    await this.#mark({ created: false, replicates, contents: [], fills });
+    await emptyTables(connection, fills);
+    connection.close();
+  }
+
+  async #mark(fields: Omit<Marker, 'connectionLimit'>): Promise<void> {
     const limit = 'SELECT datconnlimit FROM pg_database WHERE datname = $1';
     const connectionLimit = Number(await this.admin.value(limit, [this.database]));
-    const marker: Marker = {
-      created,
-      connectionLimit,
-      replicates,
-      contents: contents.map(contentKey),
-    };
+    const marker: Marker = { ...fields, connectionLimit };
     this.state = 'unfinished';
     await this.#alter(`SET ${MARKER} = ${escapeLiteral(JSON.stringify(marker))}`, 0);
   }
@@ -182,6 +203,10 @@ export class Target {
 
   async discard(marker: Marker): Promise<void> {
     const connection = await this.connect();
+    if (marker.fills !== undefined) {
+      await emptyTables(connection, marker.fills);
+      return await this.#alter(`RESET ${MARKER}`, marker.connectionLimit);
+    }
     const own = new Set(marker.contents);
     const foreign = (await contentsOf(connection)).filter((name) => !own.has(contentKey(name)));
     const alter = `ALTER DATABASE ${this.#quoted}`;

@@ -8,6 +8,10 @@ it.each([
   [['host=h password=hunter2'], 'must be a postgresql:// URL'],
   [['a.sqlite', '--method', 'logical'], 'only to a PostgreSQL source'],
   [['postgresql://h/db', '--owner', 'app'], 'only to an SQLite source'],
+  [['postgresql://h/db', '--lower-case-names'], 'only to an SQLite source'],
+  [['a.sqlite', '--exclude-role', 'app'], 'only to a PostgreSQL source'],
+  [['a.sqlite', '--truncate'], 'only with --data-only'],
+  [['a.sqlite', '--data-only', '--owner', 'app'], 'keep their owners'],
 ])('import refuses %j without repeating it', async (args, message) => {
   const running = (await Scene.of()).run('import', ...args);
   await expect(running).rejects.toThrow(message);
