@@ -5,6 +5,7 @@ import { MAIN_PATHS } from './test/support/main-paths.ts';
 import { LongestFirst } from './test/support/order.ts';
 import { OutsideErrors } from './test/support/outside-errors.ts';
 import { Retries } from './test/support/retries.ts';
+import { filesLeftOut } from './test/support/rotation.ts';
 
 type Project = NonNullable<TestProjectInlineConfiguration['test']>;
 
@@ -48,7 +49,7 @@ const integration: Project = {
   ...realServers,
   name: 'integration',
   include: part === 'quick' ? MAIN_PATHS : ['test/**/*.real.test.ts'],
-  exclude: part === 'rest' ? MAIN_PATHS : [],
+  exclude: part === 'rest' ? [...MAIN_PATHS, ...filesLeftOut(process.env.TENURE_MUTANT_SHARE)] : [],
 };
 
 /** Needs the packages that `npm run test:install` and `test:upgrade` prepare. */

@@ -1,0 +1,51 @@
+/** CI runs a third of the slowest real-server files for each commit, because all of them take too long. */
+import { shareOf } from '../mutants/share.ts';
+
+/** Ordered by duration, so that the thirds take about equally long. */
+export const ROTATED_FILES: readonly string[] = [
+  'test/postgres/rewind/rewind-standby.real.test.ts',
+  'test/postgres/rewind/rejoin.real.test.ts',
+  'test/e2e/cluster/logical-slots.real.test.ts',
+  'test/e2e/cluster/standby-cluster.real.test.ts',
+  'test/postgres/wal/timelines.real.test.ts',
+  'test/e2e/cluster/archive.real.test.ts',
+  'test/e2e/cluster/slow-logins.real.test.ts',
+  'test/e2e/cluster/etcd-restore.real.test.ts',
+  'test/postgres/wal/same-wal.real.test.ts',
+  'test/ctl/forecast.real.test.ts',
+  'test/monitor/cluster.real.test.ts',
+  'test/e2e/cluster/warnings.real.test.ts',
+  'test/e2e/cluster/hung.real.test.ts',
+  'test/e2e/cluster/adoption.real.test.ts',
+  'test/postgres/provision/interrupted.real.test.ts',
+  'test/e2e/cluster/patroni-behavior.real.test.ts',
+  'test/postgres/process/slow-work.real.test.ts',
+  'test/e2e/cluster/slow-shutdown.real.test.ts',
+  'test/ctl/sites/sites.real.test.ts',
+  'test/postgres/provision/bootstrap.real.test.ts',
+  'test/postgres/process/stop.real.test.ts',
+  'test/sim/fidelity/real.real.test.ts',
+  'test/e2e/cluster/failover-history.real.test.ts',
+  'test/e2e/daemon/refusals.real.test.ts',
+  'test/e2e/prometheus/rules.real.test.ts',
+  'test/e2e/daemon/garbage.real.test.ts',
+  'test/e2e/cluster/mixed-synchronous.real.test.ts',
+];
+
+/**
+ * The items that a run with this share takes: one of `parts` equal parts.
+ * @param share `K/N`, as for the mutants; undefined or `1/1` takes all
+ */
+export function partOf<T>(
+  items: readonly T[],
+  parts: number,
+  share: string | undefined,
+): readonly T[] {
+  if (share === undefined || share === '1/1') return items;
+  return shareOf(items, `${((Number.parseInt(share, 10) - 1) % parts) + 1}/${parts}`);
+}
+
+export function filesLeftOut(share: string | undefined): readonly string[] {
+  const taken = partOf(ROTATED_FILES, 3, share);
+  return ROTATED_FILES.filter((file) => !taken.includes(file));
+}
