@@ -11,6 +11,13 @@ const INFO = { timeoutMs: 5 * 60_000, keptBytes: 16 * 1024 ** 2 };
 const READABLE = [0, 2];
 const MISSING = [1, 3];
 
+/** The annotations that Tenure puts on a backup. They stay readable when the cluster is gone. */
+export const ANNOTATIONS = {
+  member: 'tenure-member',
+  damage: 'tenure-damage',
+  damagedWal: 'tenure-damaged-wal',
+} as const;
+
 export interface Backup {
   readonly label: string;
   readonly type: string;
@@ -20,9 +27,21 @@ export interface Backup {
   readonly startLsn: number;
   readonly stopLsn: number;
   readonly firstSegment: string;
+  readonly lastSegment: string;
   readonly databaseBytes: number;
   readonly repositoryBytes: number;
+  /** Whose files were copied. Null: not recorded. */
+  readonly member: string | null;
+  /** pgBackRest copied pages with invalid checksums, or the backup builds on such a copy. */
+  readonly hasPageErrors: boolean;
+  /** What the last verification found wrong with its files or pages. */
+  readonly damage: string | null;
+  /** Archived segments that the last verification could not read. */
+  readonly damagedWal: readonly string[];
 }
+
+export const isClean = ({ hasPageErrors, damage }: Backup): boolean =>
+  !hasPageErrors && damage === null;
 
 export interface Catalog {
   /** Rounded, because JSON numbers have 53 bits. */
@@ -52,6 +71,9 @@ const infoSchema = z.tuple([
         type: z.string(),
         archive: range,
         lsn: range.optional(),
+        error: z.boolean().nullish(),
+        'error-list': z.array(z.string()).nullish(),
+        annotation: z.record(z.string(), z.string()).nullish(),
         timestamp: z.object({ stop: z.number() }),
         info: z.object({ size: z.number(), repository: z.object({ delta: z.number() }) }),
       }),
@@ -88,11 +110,51 @@ export async function readCatalog(task: Task, tool: PgBackRest): Promise<Catalog
         startLsn: parseLsn(lsn.start),
         stopLsn: parseLsn(lsn.stop),
         firstSegment: archive.start,
+        lastSegment: archive.stop ?? archive.start,
         databaseBytes: one.info.size,
         repositoryBytes: one.info.repository.delta,
+        member: one.annotation?.[ANNOTATIONS.member] ?? null,
+        hasPageErrors: one.error === true,
+        damage: one.annotation?.[ANNOTATIONS.damage] ?? null,
+        damagedWal: one.annotation?.[ANNOTATIONS.damagedWal]?.split(' ') ?? [],
       };
     }),
   };
+}
+
+/** The first few items, and the number of the others. */
+export function someOf(items: readonly string[], shown = 3): string {
+  const more = items.length > shown ? ` and ${items.length - shown} more` : '';
+  return items.slice(0, shown).join(', ') + more;
+}
+
+/** Paths relative to the data directory. pgBackRest lists them only for one backup at a time. */
+export async function readPageErrors(
+  task: Task,
+  tool: PgBackRest,
+  label: string,
+): Promise<string[]> {
+  const [info] = infoSchema.parse(
+    JSON.parse(await tool.run(task, ['info'], { output: 'json', set: label }, INFO)),
+  );
+  return info.backup.flatMap((backup) => backup['error-list'] ?? []);
+}
+
+/** A sentence that names the backup, the member and the files. Null: the backup is clean. */
+export async function describeDamage(
+  task: Task,
+  tool: PgBackRest,
+  backup: Backup,
+): Promise<string | null> {
+  if (isClean(backup)) return null;
+  const what = backup.hasPageErrors
+    ? `invalid page checksums in ${someOf(await readPageErrors(task, tool, backup.label))}`
+    : backup.damage;
+  return damageText(backup, String(what));
+}
+
+export function damageText({ label, member }: Backup, what: string): string {
+  return `backup ${label}${member === null ? '' : `, taken on ${member},`} is damaged: ${what}`;
 }
 
 /** Like `readCatalog`, but a missing stanza is an error that lists the existing ones. */

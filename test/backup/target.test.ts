@@ -23,6 +23,11 @@ const backup = (label: string, timeline: number, segment: number): Backup => ({
   firstSegment: segmentName(timeline, segment * SIZE, SIZE),
   databaseBytes: 1,
   repositoryBytes: 1,
+  lastSegment: segmentName(timeline, segment * SIZE, SIZE),
+  member: null,
+  hasPageErrors: false,
+  damage: null,
+  damagedWal: [],
 });
 const BACKUPS = [
   backup('first', 1, 2),
