@@ -20,7 +20,11 @@ missing() {
   command -v pgbouncer > /dev/null || [ -x /usr/sbin/pgbouncer ] || echo pgbouncer
   command -v setpriv > /dev/null || echo util-linux
   for package in $also; do
-    case $package in iproute2) program=ip ;; *) program=$package ;; esac
+    case $package in
+      iproute2) program=ip ;;
+      python3-*) [ -d "/usr/lib/python3/dist-packages/${package#python3-}" ] || echo "$package"; continue ;;
+      *) program=$package ;;
+    esac
     PATH=$PATH:/usr/sbin command -v "$program" > /dev/null || echo "$package"
   done
   case " $also " in *' gcc '*) [ -e /usr/include/stdio.h ] || echo libc6-dev ;; esac
@@ -44,6 +48,7 @@ why() {
     pgbackrest) echo "pgBackRest, with which WAL archiving and backups are tested" ;;
     openssl) echo "OpenSSL, which creates certificates" ;;
     pgloader) echo "pgloader, which imports SQLite databases" ;;
+    python3-django | python3-psycopg2) echo "Django and its driver, which are tested on an imported database" ;;
     spin) echo "Spin, which checks the model of a takeover" ;;
     gcc | libc6-dev) echo "the C compiler that Spin needs" ;;
     wrk) echo "wrk, with which the bench asks for health checks" ;;

@@ -9,7 +9,7 @@ sh scripts/env/setup.sh
 if [ "${TENURE_TEST_PART:-}" = quick ]; then
   sh scripts/env/system-packages.sh
 else
-  sh scripts/env/system-packages.sh pgbackrest openssl curl chromium prometheus spin gcc pgloader
+  sh scripts/env/system-packages.sh pgbackrest openssl curl chromium prometheus spin gcc pgloader python3-django python3-psycopg2
   sh scripts/env/system-packages.sh --optional patroni || echo "test: Patroni is not available; the migration tests are skipped" >&2
   sh scripts/env/system-packages.sh --optional iproute2 iptables || echo "test: iptables is not available; the tests on three machines are skipped" >&2
   sh scripts/kubernetes/tools.sh helm > /dev/null || echo "test: helm is not available; the chart tests will fail" >&2

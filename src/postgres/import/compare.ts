@@ -23,15 +23,19 @@ export function rowHash(text: string): bigint {
   return BigInt.asIntN(64, BigInt(`0x${hash('sha256', text).slice(0, 16)}`));
 }
 
+/** {@link rowHash} of an expression of type bytea. */
+export function hashSql(bytes: string): string {
+  return `('x' || encode(substr(sha256(${bytes}), 1, 8), 'hex'))::bit(64)::bigint`;
+}
+
 /** @param bytes an expression of type bytea for one row of `from` */
 export async function digestOf(
   connection: Connection,
   bytes: string,
   from: string,
 ): Promise<Digest> {
-  const hashed = `('x' || encode(substr(sha256(${bytes}), 1, 8), 'hex'))::bit(64)::bigint`;
   const both = await connection.value(
-    `SELECT count(*) || ' ' || coalesce(sum(${hashed}), 0) FROM ${from}`,
+    `SELECT count(*) || ' ' || coalesce(sum(${hashSql(bytes)}), 0) FROM ${from}`,
   );
   const [rows, sum] = both.split(' ').map(BigInt) as [bigint, bigint];
   return { rows, sum };
