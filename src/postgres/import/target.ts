@@ -9,6 +9,7 @@ import type { Connection } from './connection.ts';
 import { contentKey, contentsOf, ForeignContents } from './contents.ts';
 import { emptyTables } from './filling.ts';
 import type { Job } from './job.ts';
+import { firingTriggers, setTriggers, type Trigger } from './triggers.ts';
 
 interface Marker {
   /** The import created the database. */
@@ -20,6 +21,10 @@ interface Marker {
   readonly replicates?: string | undefined;
   /** With --data-only: the OIDs of the tables that the import fills. Nothing is dropped. */
   readonly fills?: readonly string[];
+  /** With --data-only: the import also creates every large object. */
+  readonly largeObjects?: boolean;
+  /** With --data-only: disabled until the import ends. */
+  readonly triggers?: readonly Trigger[];
 }
 
 const MARKER = 'tenure.unfinished_import';
@@ -64,6 +69,8 @@ export class Target {
   state: 'untouched' | 'unfinished' | 'finishing' | 'finished' = 'untouched';
   readonly #job: Job;
   readonly #quoted: string;
+  readonly #connections: Connection[] = [];
+  #suspended: readonly Trigger[] = [];
 
   private constructor(job: Job, admin: Connection, database: string, systemId: string) {
     this.#job = job;
@@ -93,9 +100,11 @@ export class Target {
     return target;
   }
 
-  connect(): Promise<Connection> {
+  async connect(): Promise<Connection> {
     const { database, importName: applicationName } = this;
-    return this.#job.connect({ ...this.admin.endpoint, database, applicationName });
+    const copy = await this.#job.connect({ ...this.admin.endpoint, database, applicationName });
+    this.#connections.push(copy);
+    return copy;
   }
 
   exists(): Promise<boolean> {
@@ -165,12 +174,29 @@ export class Target {
    * `begin` for --data-only, after `requireFillable`. Empties the tables, as the cleanup does again.
    * @param tables qualified and quoted
    */
-  async beginFilling(tables: readonly string[], replicates?: string): Promise<void> {
+  async beginFilling(
+    tables: readonly string[],
+    replicates?: string,
+    largeObjects = false,
+  ): Promise<void> {
     const connection = await this.connect();
     const fills = await connection.column('SELECT unnest($1::regclass[])::oid', [tables]);
-    await this.#mark({ created: false, replicates, contents: [], fills });
+    const triggers = await firingTriggers(connection, fills);
+    await this.#mark({ created: false, replicates, contents: [], fills, largeObjects, triggers });
+    await this.suspendTriggers(connection, triggers);
     await emptyTables(connection, fills);
     connection.close();
+  }
+
+  /** Until `resumeTriggers` or `finish`. */
+  async suspendTriggers(copy: Connection, triggers: readonly Trigger[]): Promise<void> {
+    this.#suspended = triggers;
+    await setTriggers(copy, triggers, 'disabled');
+  }
+
+  async resumeTriggers(copy: Connection): Promise<void> {
+    await setTriggers(copy, this.#suspended, 'enabled');
+    this.#suspended = [];
   }
 
   async #mark(fields: Omit<Marker, 'connectionLimit'>): Promise<void> {
@@ -183,6 +209,11 @@ export class Target {
 
   /** Removes the marker and admits clients. From here on the data are the user's. */
   async finish(connectionLimit = -1): Promise<void> {
+    if (this.#suspended.length > 0) {
+      // An open snapshot would block ALTER TABLE.
+      for (const connection of this.#connections.splice(0)) connection.close();
+      await this.resumeTriggers(await this.connect());
+    }
     const marker = await this.marker();
     this.state = 'finishing';
     await this.#alter(
@@ -204,7 +235,10 @@ export class Target {
   async discard(marker: Marker): Promise<void> {
     const connection = await this.connect();
     if (marker.fills !== undefined) {
+      await this.suspendTriggers(connection, marker.triggers ?? []);
       await emptyTables(connection, marker.fills);
+      if (marker.largeObjects) await this.#unlinkLargeObjects(connection);
+      await this.resumeTriggers(connection);
       return await this.#alter(`RESET ${MARKER}`, marker.connectionLimit);
     }
     const own = new Set(marker.contents);
@@ -225,10 +259,14 @@ export class Target {
       USER_OBJECTS,
     ))
       await connection.query(`DROP ${DROP_KEYWORDS[type] ?? type} IF EXISTS ${identity} CASCADE`);
+    await this.#unlinkLargeObjects(connection);
+    await this.#alter(`RESET ${MARKER}`, marker.connectionLimit);
+  }
+
+  async #unlinkLargeObjects(connection: Connection): Promise<void> {
     // Each large object takes a lock until the end of the transaction.
     const unlink = 'SELECT lo_unlink(oid) FROM pg_largeobject_metadata LIMIT 500';
     await this.#job.until(async () => (await connection.query(unlink)).length === 0, 0);
-    await this.#alter(`RESET ${MARKER}`, marker.connectionLimit);
   }
 
   async #alter(markerChange: string, connectionLimit: number): Promise<void> {
