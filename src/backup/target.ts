@@ -1,9 +1,10 @@
-/** Recovery targets, and the backup and WAL segments that lead to one. Pure. */
+/** Recovery targets, and the backup and WAL segments that lead to one. */
+import { messageOf } from '../base/errors.ts';
 import { sharedUntil } from '../core/model/history.ts';
 import { formatLsn, parseLsn } from '../core/model/lsn.ts';
-import { parseInstant } from '../core/model/schedule.ts';
 import { segmentName } from '../postgres/wal/wal-math.ts';
-import type { Backup, Lineage } from './catalog.ts';
+import { type Backup, isClean, type Lineage } from './catalog.ts';
+import { type Here, hereAndNow, parseTime } from './time-text.ts';
 
 export type Target =
   | { readonly kind: 'end' }
@@ -13,26 +14,31 @@ export type Target =
 /** Largest first: 1 GB to 1 MB. */
 const SEGMENT_SIZES = Array.from({ length: 11 }, (_, index) => 2 ** (30 - index));
 
-export function parseTarget(given: {
-  readonly time?: string;
-  readonly lsn?: string;
-  readonly end?: boolean;
-}): Target {
+export function parseTarget(
+  given: {
+    readonly time?: string;
+    readonly lsn?: string;
+    readonly end?: boolean;
+  },
+  here: Here = hereAndNow(),
+): Target {
   const { time, lsn, end } = given;
   if ([time, lsn, end].filter((value) => value !== undefined).length !== 1)
     throw new Error('give exactly one of --time, --lsn and --end');
   if (lsn !== undefined) return { kind: 'lsn', lsn: parseLsn(lsn) };
   if (time === undefined) return { kind: 'end' };
-  const instant = parseInstant(time);
-  if (instant.kind === 'instant') return { ...instant, kind: 'time' };
-  throw new Error(
-    `--time needs a time with a zone, such as "2026-03-01 14:05:00+01", not ${JSON.stringify(time)}`,
-  );
+  try {
+    return { ...parseTime(time, here), kind: 'time' };
+  } catch (error) {
+    throw new Error(`--time ${JSON.stringify(time)}: ${messageOf(error)}`);
+  }
 }
 
 export function targetText(target: Target): string {
   if (target.kind === 'end') return 'the end of the archive';
-  return target.kind === 'lsn' ? formatLsn(target.lsn) : target.iso;
+  if (target.kind === 'lsn') return formatLsn(target.lsn);
+  if (target.iso.endsWith('+00:00')) return target.iso;
+  return `${target.iso} (${new Date(target.epochMs).toISOString().slice(0, 19).replace('T', ' ')} UTC)`;
 }
 
 export function afterArchive(target: Target, detail: string): Error {
@@ -45,8 +51,8 @@ export function afterArchive(target: Target, detail: string): Error {
 const consistentAt = ({ at }: Backup): number => at + 1000;
 
 /**
- * The newest backup that ended before the target. One that ended in WAL which a failover discarded
- * does not lead to the newest timeline.
+ * The newest backup that ended before the target, and a damaged one only if there is no other. One
+ * that ended in WAL which a failover discarded does not lead to the newest timeline.
  * @throws Error there is none, or the target is certainly after the archive
  */
 export function chooseBackup(
@@ -63,10 +69,11 @@ export function chooseBackup(
     throw new Error(
       `no such backup is in the history of timeline ${lineage.timeline}, the newest in the archive`,
     );
-  const chosen = usable.findLast((backup) => {
+  const earlier = usable.filter((backup) => {
     if (target.kind === 'time') return consistentAt(backup) <= target.epochMs;
     return target.kind === 'end' || backup.stopLsn <= target.lsn;
   });
+  const chosen = earlier.findLast(isClean) ?? earlier.at(-1);
   if (chosen === undefined)
     throw new Error(
       `${targetText(target)} is before the oldest backup; the earliest target is ${new Date(consistentAt(oldest)).toISOString()} or ${formatLsn(oldest.stopLsn)}`,

@@ -62,6 +62,13 @@ it.each([
   expect(() => choose(given)).toThrow(error);
 });
 
+it('starts from a damaged backup only if there is no other', () => {
+  const damaged = { ...backup('damaged', 4, 8), hasPageErrors: true };
+  const among = (...backups: Backup[]) => chooseBackup(backups, LINEAGE, { kind: 'end' }, 0).label;
+  expect(among(backup('first', 1, 2), damaged)).toBe('first');
+  expect(among(damaged)).toBe('damaged');
+});
+
 it('reads the segment with the switch point from the new timeline', () => {
   expect([4, 5].map((number) => segmentAt(LINEAGE, number * SIZE, SIZE))).toEqual([
     '000000010000000000000004',
