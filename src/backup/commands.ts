@@ -97,10 +97,13 @@ export class Commands implements BackupCommands {
           `cluster ${config.scope} already exists in etcd; restore with the configuration file of a new cluster`,
         );
       const tablespaces = resolve(tablespaceDir || `${config.postgresql.data_dir}.tablespaces`);
-      const register = (value: string): Promise<unknown> =>
+      const register = (value: string, dynamic: object): Promise<unknown> =>
         etcd.transact(
           [{ key: keys.initialize, modRevision: 0 }],
-          [{ put: keys.initialize, value }],
+          [
+            { put: keys.initialize, value },
+            { put: keys.config, value: JSON.stringify(dynamic) },
+          ],
           [],
           { timeoutMs: ETCD_MS },
         );

@@ -1,46 +1,79 @@
-/** Removes from a restored copy whatever would make it act as its source. */
+/** Rewrites the configuration files of a restored copy, so that it has the source's settings but does not act as the source. */
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import { stringify } from 'yaml';
 import { readIfThere, writeAtomically } from '../base/files.ts';
+import { isObject } from '../base/objects.ts';
 import type { Config } from '../config/config.ts';
 import { CACHE_FILE } from '../config/dynamic.ts';
-import { effectiveSettings } from '../config/effective.ts';
-import { isRecoverySetting, parseSettingLine, readSetting } from '../postgres/conf/conftext.ts';
-import type { Connect } from './isolated-server.ts';
-import { QUERY_MS } from './recover.ts';
+import { effectiveSettings, initialDynamicConfiguration } from '../config/effective.ts';
+import { describeFound, isSecretPath, pathText } from '../config/errors.ts';
+import type { Tree } from '../config/merge.ts';
+import { parseJson } from '../core/model/input-limits.ts';
+import { isControlled } from '../postgres/conf/commandline.ts';
+import { isGenerated } from '../postgres/conf/conffile.ts';
+import {
+  isRecoverySetting,
+  parseSettingLine,
+  readSetting,
+  unquoteSetting,
+} from '../postgres/conf/conftext.ts';
+import { RestoreReport } from './restore-report.ts';
+import { isSourceParameter, restoredDynamic } from './source-settings.ts';
 
-const OF_THE_SOURCE =
-  /^(archive_(mode|command|library)|data_directory|(hba|ident|external_pid)_file|stats_temp_directory|synchronous_standby_names|synchronized_standby_slots)$/;
+type Parameters = Readonly<Record<string, string>>;
+
+export interface Detached {
+  /** The new cluster's `/config`. */
+  readonly dynamic: Tree;
+  /** The parameters that the files set, on the source and on the new primary. */
+  readonly before: Parameters;
+  readonly after: Parameters;
+}
+
+const AUTO_CONF = 'postgresql.auto.conf';
+const INCLUDE = /^\s*include(_dir|_if_exists)?\b.*/im;
+const SET_BY_THE_DAEMON =
+  /^(listen_addresses|port|cluster_name|hba_file|ident_file|data_directory|synchronous_standby_names|synchronized_standby_slots)$/;
 
 /** Includes go too: they may lead to the source's files. */
 export function withoutSourceSettings(text: string): string {
-  const isKept = (line: string): boolean => {
-    const name = parseSettingLine(line)?.name;
-    if (name === undefined) return /^\s*(#|$)/.test(line);
-    return !OF_THE_SOURCE.test(name) && !isRecoverySetting(name);
-  };
   return text.split('\n').filter(isKept).join('\n');
 }
 
+function isKept(line: string): boolean {
+  const name = parseSettingLine(line)?.name;
+  return name === undefined ? /^\s*(#|$)/.test(line) : !isSourceParameter(name);
+}
+
 /** @throws Error the new configuration has the source's archive_command */
-export async function detachFiles(config: Config, dataDir: string): Promise<void> {
+export async function detachFiles(
+  config: Config,
+  dataDir: string,
+  report: RestoreReport = new RestoreReport(),
+): Promise<Detached> {
   const { config_base_name: name } = config.postgresql;
-  const take = async (file: string): Promise<string> => {
+  const read = async (file: string): Promise<string> => {
     // A member with a separate config_dir keeps only copies in its data directory.
-    const [path, copy] = [join(dataDir, file), join(dataDir, `${file}.backup`)];
-    const text = (await readIfThere(copy)) ?? '';
-    const current = await readIfThere(path);
-    await rm(path, { force: true });
-    await rm(copy, { force: true });
-    return current ?? text;
+    const path = join(dataDir, file);
+    const text = (await readIfThere(path)) ?? (await readIfThere(`${path}.backup`));
+    if (text !== null) report.keep(`source-${file}`, text);
+    return text ?? '';
+  };
+  const take = async (file: string): Promise<string> => {
+    const text = await read(file);
+    for (const one of [file, `${file}.backup`]) await rm(join(dataDir, one), { force: true });
+    return text;
   };
   const main = await take(`${name}.conf`);
-  const base = await take(`${name}.base.conf`);
-  const auto = await take('postgresql.auto.conf');
-  const { parameters, byRole } = effectiveSettings(config, null, {
-    allMembersRunTenure: true,
-  }).server;
-  const command = byRole?.primary.parameters.archive_command ?? parameters.archive_command;
+  // A server that no daemon managed has its own settings in the main file.
+  const base = (await take(`${name}.base.conf`)) || (isGenerated(main) ? '' : main);
+  const auto = await take(AUTO_CONF);
+  const dynamic = chooseDynamic(config, await take(CACHE_FILE), report);
+  const { server, settings } = effectiveSettings(config, dynamic, { allMembersRunTenure: true });
+  const primary = server.byRole?.primary;
+  const parameters = { ...server.parameters, ...primary?.parameters };
+  const command = parameters.archive_command;
   if (
     command &&
     [main, base, auto].some((text) => readSetting(text, 'archive_command') === command)
@@ -48,28 +81,108 @@ export async function detachFiles(config: Config, dataDir: string): Promise<void
     throw new Error(
       "the new cluster has the source's archive_command and would write to its archive; remove or change it",
     );
-  await writeAtomically(
-    join(dataDir, `${name}.base.conf.backup`),
-    withoutSourceSettings(base),
-    0o600,
-  );
-  await writeAtomically(join(dataDir, 'postgresql.auto.conf'), withoutSourceSettings(auto), 0o600);
-  // The daemon would take the source's dynamic configuration from it.
-  await rm(join(dataDir, CACHE_FILE), { force: true });
+
+  const [newBase, newAuto] = [withoutSourceSettings(base), withoutSourceSettings(auto)];
+  await writeAtomically(join(dataDir, `${name}.base.conf.backup`), newBase, 0o600);
+  await writeAtomically(join(dataDir, AUTO_CONF), newAuto, 0o600);
+  // The daemon writes /config from this file if the restore cannot reach etcd at its end.
+  await writeAtomically(join(dataDir, CACHE_FILE), JSON.stringify(dynamic), 0o600);
+
+  reportRemovedLines(`${name}.base.conf`, base, report);
+  reportRemovedLines(AUTO_CONF, auto, report);
+  const after = { ...settingsIn(newBase), ...parameters, ...settingsIn(newAuto) };
+  if (isGenerated(main)) reportMemberSettings(main, `${name}.base.conf`, parameters, report);
+  const rules = {
+    'pg_hba.conf': primary?.pgHba ?? server.pgHba,
+    'pg_ident.conf': primary?.pgIdent ?? server.pgIdent,
+  };
+  for (const [file, lines] of Object.entries(rules))
+    reportReplacedRules(file, await read(file), lines, report);
+  if (settings.synchronousMode !== 'off' && settings.synchronousModeStrict)
+    report.say('synchronous_mode_strict is on: commits wait until a second member has joined.');
+  return { dynamic, before: settingsIn([base, main, auto].join('\n')), after };
 }
 
-/** Without its slot name, dropping a subscription cannot drop the source's slot on the publisher. Returns a line for each. */
-export async function detachSubscriptions(connect: Connect, database: string): Promise<string[]> {
-  const sql = `SELECT datname, quote_ident(subname) AS name, subslotname AS slot
-    FROM pg_subscription JOIN pg_database ON pg_database.oid = subdbid ORDER BY 1, 2`;
-  const rows = await connect(database, (session) => session.query(sql, QUERY_MS));
-  for (const { datname, name } of rows)
-    await connect(String(datname), async (session) => {
-      await session.query(`ALTER SUBSCRIPTION ${name} DISABLE`, QUERY_MS);
-      await session.query(`ALTER SUBSCRIPTION ${name} SET (slot_name = NONE)`, QUERY_MS);
-    });
-  return rows.map(
-    ({ datname, name, slot }) =>
-      `Subscription ${name} in database ${datname} is disabled; its slot was ${slot ?? 'NONE'}.`,
+function chooseDynamic(config: Config, text: string, report: RestoreReport): Tree {
+  const bootstrap = initialDynamicConfiguration(config);
+  const source = parseTree(text);
+  if (source === null) {
+    report.say(
+      `The backup has no readable ${CACHE_FILE}, so the dynamic configuration comes from bootstrap.dcs.`,
+    );
+    return bootstrap;
+  }
+  const { dynamic, leftOut, reasons, overridden } = restoredDynamic(source, bootstrap);
+  report.say('The dynamic configuration is restored as it was at the time of that backup.');
+  for (const { path, reason } of reasons)
+    report.say(`Left out of the dynamic configuration: ${pathText(path)} (${reason}).`);
+  if (reasons.length > 0) report.keep('left-out.yml', stringify(leftOut, { version: '1.1' }));
+  const written = overridden.filter(([key = '']) => key in config.bootstrapDynamic);
+  if (written.length > 0)
+    report.say(`Not taken from bootstrap.dcs: ${written.map(pathText).join(', ')}.`);
+  return dynamic;
+}
+
+function parseTree(text: string): Tree | null {
+  try {
+    const value: unknown = parseJson(text);
+    return isObject(value) ? value : null;
+  } catch {
+    return null;
+  }
+}
+
+function settingsIn(text: string): Parameters {
+  const settings = text.split('\n').flatMap((line) => parseSettingLine(line) ?? []);
+  return Object.fromEntries(settings.map(({ name, value }) => [name, unquoteSetting(value)]));
+}
+
+/** Only names are printed, because commands and connection strings can hold passwords. */
+function reportRemovedLines(file: string, text: string, report: RestoreReport): void {
+  const names = text
+    .split('\n')
+    .filter((line) => !isKept(line))
+    .map((line) => parseSettingLine(line)?.name ?? INCLUDE.exec(line)?.[0].trim() ?? 'a bad line')
+    // pgBackRest has just written this one.
+    .filter((name) => file !== AUTO_CONF || !isRecoverySetting(name));
+  if (names.length > 0) report.say(`Left out of ${file}: ${[...new Set(names)].join(', ')}.`);
+}
+
+/** The generated file is the only trace of the source member's own file. Its lines before the include are the daemon's defaults. */
+function reportMemberSettings(
+  main: string,
+  baseName: string,
+  now: Parameters,
+  report: RestoreReport,
+): void {
+  const include = INCLUDE.exec(main);
+  if (include !== null && !include[0].includes(`'${baseName}'`))
+    report.say(`The source's postgresql.custom_conf is not restored: ${include[0]}.`);
+  const differing = Object.entries(settingsIn(main.slice(include?.index))).filter(
+    ([name, value]) =>
+      !SET_BY_THE_DAEMON.test(name) &&
+      !isRecoverySetting(name) &&
+      (now[name] === undefined ? !isControlled(name) : now[name] !== value),
   );
+  for (const [name, value] of differing) {
+    const shown = describeFound(
+      value,
+      isSecretPath([name]) || /command|conninfo|dsn|key$/.test(name),
+    );
+    const state = now[name] === undefined ? 'does not set it' : 'has another value';
+    report.say(`The source had ${name} = ${shown}; the new member ${state}.`);
+  }
+}
+
+function reportReplacedRules(
+  file: string,
+  text: string,
+  now: readonly string[] | null,
+  report: RestoreReport,
+): void {
+  const rule = (line: string): string => line.replace(/#.*/, '').trim().replace(/\s+/g, ' ');
+  const kept = new Set(['', ...(now ?? []).map(rule)]);
+  const lost = text.split('\n').filter((line) => !kept.has(rule(line)));
+  if (now !== null && lost.length > 0)
+    report.say(`The new ${file} lacks ${lost.length} of the source's rules; see source-${file}.`);
 }

@@ -6,6 +6,7 @@ import { walCommand } from '../config/backup.ts';
 import { postgresOptions } from '../config/component-options.ts';
 import type { Config } from '../config/config.ts';
 import { effectiveSettings } from '../config/effective.ts';
+import type { Tree } from '../config/merge.ts';
 import { controlledSettings } from '../postgres/conf/commandline.ts';
 import { parseVersion, type ToolName, Tools } from '../postgres/exec/tools.ts';
 import { parseControlData } from '../postgres/wal/controlfile.ts';
@@ -83,6 +84,8 @@ export interface Replay {
   readonly dataDir: string;
   /** For temporary files. */
   readonly folder: string;
+  /** The dynamic configuration to recover with; default: bootstrap.dcs. */
+  readonly dynamic?: Tree;
   /** Throws unless recovery may write to this location. */
   readonly allowTablespace: (tablespace: NewTablespace) => Promise<void>;
   /** Runs when the server has been promoted. */
@@ -92,7 +95,7 @@ export interface Replay {
 export async function replay(
   task: Task,
   plan: RecoveryPlan,
-  { dataDir, folder, allowTablespace, work }: Replay,
+  { dataDir, folder, dynamic, allowTablespace, work }: Replay,
 ): Promise<void> {
   const { config, tool, target, backup, lineage, program } = plan;
   const control = parseControlData(
@@ -119,7 +122,9 @@ export async function replay(
     ...tool.arguments(['archive-get', '--no-archive-async'], { 'pg1-path': dataDir }),
   ]);
   const { listen, authentication } = config.postgresql;
-  const { parameters } = effectiveSettings(config, null, { allMembersRunTenure: true }).server;
+  const { parameters } = effectiveSettings(config, dynamic ?? null, {
+    allMembersRunTenure: true,
+  }).server;
   const identity = { listenAddresses: '', port: listen.port, scope: 'tenure-restore' };
   const settings = {
     ...controlledSettings(parameters, identity, control.required).file,

@@ -5,15 +5,19 @@ import { messageOf } from '../base/errors.ts';
 import { exists, isMissing, syncFolder } from '../base/files.ts';
 import { postgresOptions } from '../config/component-options.ts';
 import type { Config } from '../config/config.ts';
+import type { Tree } from '../config/merge.ts';
 import { formatLsn } from '../core/model/lsn.ts';
 import { restoreCopies } from '../postgres/conf/files.ts';
 import { createRoles, setSuperuser } from '../postgres/sql/roles.ts';
 import { glanceAtControl } from '../postgres/wal/controlfile.ts';
-import { readCatalog } from './catalog.ts';
-import { detachFiles, detachSubscriptions } from './detach.ts';
+import { describeDamage, readCatalog } from './catalog.ts';
+import { type Detached, detachFiles } from './detach.ts';
+import { detachDatabases } from './detach-databases.ts';
 import { localPlaces } from './local-server.ts';
 import type { PgBackRest } from './pgbackrest.ts';
-import { planRecovery, replay, restoreFiles } from './recover.ts';
+import { planRecovery, QUERY_MS, replay, restoreFiles } from './recover.ts';
+import { missingFiles, outwardKeys } from './restore-checks.ts';
+import { RestoreReport } from './restore-report.ts';
 import { type Target, targetText } from './target.ts';
 import type { Task } from './task.ts';
 
@@ -26,8 +30,8 @@ export interface RestoreRequest {
   readonly target: Target;
   readonly label: string | undefined;
   readonly tablespaces: string;
-  /** Writes /initialize, so that no other member creates an empty cluster and this one need not wait. */
-  readonly register: (systemIdentifier: string) => Promise<unknown>;
+  /** Writes /config, and /initialize so that no other member creates an empty cluster and this one need not wait. */
+  readonly register: (systemIdentifier: string, dynamic: Tree) => Promise<unknown>;
 }
 
 /** Returns lines for the operator. After an error the directories are as they were. */
@@ -35,9 +39,14 @@ export async function restoreCluster(task: Task, request: RestoreRequest): Promi
   const { config, tool, from, target, tablespaces } = request;
   const options = postgresOptions(config);
   const { dataDir, database } = options;
+  task.progress(`restoring ${from} to ${targetText(target)}`);
   await refuseUsedPlaces(task, request);
   const plan = await planRecovery(task, config, tool.withStanza(from), target, request.label);
-  const lines = [`Restored ${from} to ${targetText(target)} from backup ${plan.backup.label}.`];
+  const report = new RestoreReport();
+  report.say(`Restored ${from} to ${targetText(target)} from backup ${plan.backup.label}.`);
+  const damage = await describeDamage(task, plan.tool, plan.backup);
+  if (damage !== null) report.say(`Warning: ${damage}.`);
+  const reportFolder = join(config.tenure.state_dir, 'restore');
   // Inside the data directory, which may be a mount point. No daemon starts an unfinished restore there.
   const folder = join(dataDir, 'unfinished-restore');
   const copy = join(folder, 'data');
@@ -46,12 +55,15 @@ export async function restoreCluster(task: Task, request: RestoreRequest): Promi
   const created = await mkdir(dataDir, { recursive: true, mode: 0o700 });
   // Fails if another restore is at work.
   await mkdir(folder, { mode: 0o700 });
+  let detached: Detached;
   try {
     await restoreFiles(task, plan, copy, tablespaces);
-    await detachFiles(config, copy);
+    detached = await detachFiles(config, copy, report);
+    const { dynamic, before, after } = detached;
     await replay(task, plan, {
       dataDir: copy,
       folder,
+      dynamic,
       allowTablespace: async ({ location, lsn }) => {
         if (!(await exists(location)) || (await entriesOf(location)).length > 0)
           throw new Error(
@@ -60,19 +72,25 @@ export async function restoreCluster(task: Task, request: RestoreRequest): Promi
         filled.push(location);
       },
       work: async (connect) => {
-        await connect(database, async (session) => {
+        const [libraries] = await connect(database, async (session) => {
           await setSuperuser(session, options);
           await createRoles(session, options);
+          return session.query("SELECT setting FROM pg_config WHERE name = 'PKGLIBDIR'", QUERY_MS);
         });
-        lines.push(...(await detachSubscriptions(connect, database)));
+        const { port } = config.postgresql.listen;
+        await detachDatabases(connect, { database, port, before }, report);
+        const missing = await missingFiles(after, copy, String(libraries?.setting));
+        for (const line of [...missing, ...outwardKeys(config)]) report.say(line);
       },
     });
     await chmod(dataDir, 0o700);
+    await report.save(reportFolder);
   } catch (error) {
     for (const path of filled)
       for (const name of await entriesOf(path)) await remove(join(path, name));
     if (!hadTablespaces) await remove(tablespaces);
     await remove(folder);
+    await remove(reportFolder);
     // Only while they are empty: a new parent may have got other files meanwhile.
     for (let path = dataDir; created && path.startsWith(created); path = dirname(path))
       await rmdir(path).catch(() => undefined);
@@ -81,13 +99,14 @@ export async function restoreCluster(task: Task, request: RestoreRequest): Promi
   await moveUp(copy, dataDir);
   await remove(folder);
   await restoreCopies(localPlaces(task, config));
+  report.say(`This report and the source's configuration files are in ${reportFolder}.`);
   try {
-    await request.register((await glanceAtControl(dataDir)).systemIdentifier);
+    await request.register((await glanceAtControl(dataDir)).systemIdentifier, detached.dynamic);
     await tool.run(task, ['stanza-create', '--no-online'], { 'pg1-path': dataDir });
   } catch (error) {
-    lines.push(`Registering the new cluster is left to the daemon: ${messageOf(error)}`);
+    report.say(`Registering the new cluster is left to the daemon: ${messageOf(error)}`);
   }
-  return lines;
+  return report.lines;
 }
 
 async function refuseUsedPlaces(
