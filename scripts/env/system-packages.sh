@@ -10,7 +10,7 @@ missing() {
     version=${bin#/usr/lib/postgresql/}; version=${version%/bin}
     case $version in
       '' | *[!0-9]*) ;;
-      *) if [ "$version" -ge 13 ] && [ -x "$bin/postgres" ] && [ -x "$bin/pg_basebackup" ] && [ -x "$bin/pg_rewind" ]; then found=yes; fi ;;
+      *) if [ "$version" -ge 13 ] && [ -x "$bin/postgres" ] && [ -x "$bin/pg_basebackup" ] && [ -x "$bin/pg_rewind" ]; then found="$found $version"; fi ;;
     esac
   done
   [ -n "$found" ] || echo postgresql
@@ -22,6 +22,9 @@ missing() {
   for package in $also; do
     case $package in
       iproute2) program=ip ;;
+      pg_cron)
+        for version in $found; do [ -e "/usr/lib/postgresql/$version/lib/pg_cron.so" ] || echo "postgresql-$version-cron"; done
+        continue ;;
       python3-*) [ -d "/usr/lib/python3/dist-packages/${package#python3-}" ] || echo "$package"; continue ;;
       *) program=$package ;;
     esac
@@ -47,6 +50,7 @@ why() {
     python3-etcd) echo "what Patroni needs for etcd" ;;
     pgbackrest) echo "pgBackRest, with which WAL archiving and backups are tested" ;;
     openssl) echo "OpenSSL, which creates certificates" ;;
+    postgresql-*-cron) echo "pg_cron, whose jobs an imported or restored copy must not run on its source" ;;
     pgloader) echo "pgloader, which imports SQLite databases" ;;
     python3-django | python3-psycopg2) echo "Django and its driver, which are tested on an imported database" ;;
     spin) echo "Spin, which checks the model of a takeover" ;;

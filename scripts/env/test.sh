@@ -10,10 +10,13 @@ if [ "${TENURE_TEST_PART:-}" = quick ]; then
   sh scripts/env/system-packages.sh
 else
   sh scripts/env/system-packages.sh pgbackrest openssl curl chromium prometheus spin gcc pgloader python3-django python3-psycopg2
+  # Its package is named after the version of PostgreSQL, which must be installed first.
+  sh scripts/env/system-packages.sh pg_cron
   sh scripts/env/system-packages.sh --optional patroni || echo "test: Patroni is not available; the migration tests are skipped" >&2
   sh scripts/env/system-packages.sh --optional iproute2 iptables || echo "test: iptables is not available; the tests on three machines are skipped" >&2
   sh scripts/kubernetes/tools.sh helm > /dev/null || echo "test: helm is not available; the chart tests will fail" >&2
   export TENURE_LAB_NEWER_BIN_DIR="${TENURE_LAB_NEWER_BIN_DIR:-$(sh scripts/env/newer-postgres.sh)}"
+  export TENURE_LAB_RCLONE="${TENURE_LAB_RCLONE:-$(sh scripts/env/rclone.sh)}"
 fi
 PATH=$PWD/node_modules/.bin:$PATH
 report=${TENURE_TEST_REPORT:-}
