@@ -1,29 +1,36 @@
 /** Collects what `tenurectl doctor` needs to know about a pooler. */
 import type { PoolerDiagnostics } from '../core/model/poolers.ts';
+import { changedSettings } from './changed-settings.ts';
 import type { PoolerSettings } from './context.ts';
 import type { Discovery } from './discovery.ts';
+import type { Marker } from './markers.ts';
 import type { PgBouncer } from './pgbouncer.ts';
 
-/** @param found null on a standby */
+/**
+ * @param markers of the unfinished pauses of this pooler
+ * @param found null on a standby
+ */
 export async function diagnose(
   pooler: PgBouncer,
   { drainTimeoutMs, pauseTimeoutMs }: PoolerSettings,
+  markers: readonly Marker[],
   found: Discovery | null,
 ): Promise<PoolerDiagnostics> {
   const config = await pooler.config();
   const ours = found?.routes.flatMap(({ databases }) => databases) ?? [];
-  const admins = (config.admin_users ?? '').split(',').map((name) => name.trim());
   const waitMs = 1000 * Number(config.query_wait_timeout);
   const pools = await pooler.pools();
-  const { host, user } = pooler.endpoint.url;
+  const admin = await pooler.isAdmin();
+  // The pools name the databases that SHOW DATABASES omits. Only the primary has them listed, or
+  // its discovery would take those that a standby has just listed for databases in use.
+  const wanted = admin && found !== null ? pools.map(({ database }) => database) : [];
+  const changed = await Promise.all(markers.map((marker) => changedSettings(pooler, marker)));
   return {
-    admin:
-      admins.includes(user.username) ||
-      config.auth_type === 'any' ||
-      (host.startsWith('/') && user.username === 'pgbouncer'),
+    admin,
     loginRetrySeconds: Number(config.server_login_retry),
     waitTimeoutTooShort: waitMs > 0 && waitMs < drainTimeoutMs + pauseTimeoutMs,
-    paused: await pooler.paused(),
+    paused: await pooler.paused(wanted),
+    changed: changed.flat(),
     databases: found && {
       sessionMode: ours.filter((name) =>
         pools.some((pool) => pool.database === name && pool.mode === 'session'),

@@ -20,6 +20,8 @@ export interface Discovery {
   readonly routes: readonly Route[];
   /** Databases whose route may or may not lead here. */
   readonly unidentified: readonly string[];
+  /** Databases that seem to be this cluster's, but whose route led to another server when checked. */
+  readonly misrouted: readonly string[];
 }
 
 export interface Connections {
@@ -35,16 +37,20 @@ export async function discover(
   pausedBefore: (address: string) => boolean,
 ): Promise<Discovery> {
   const named = pooler.endpoint.url.databases;
-  const all = (await pooler.databases()).filter(
+  // Read first, because listing an omitted database closes its idle server connections.
+  const connections = named.length === 0 ? await readConnections(context, pooler) : null;
+  const wanted = named.length === 0 ? await databasesInUse(pooler) : named;
+  // A user who may only run SHOW still gets diagnostics.
+  const all = (await pooler.databases((await pooler.isAdmin()) ? wanted : [])).filter(
     ({ name }) => named.length === 0 || named.includes(name),
   );
-  const connections = named.length === 0 ? await readConnections(context, pooler) : null;
   const routes: Route[] = [];
   const unidentified: string[] = [];
+  const misrouted: string[] = [];
   await Promise.all(
     [...Map.groupBy(all, addressOf)].map(async ([address, group]) => {
       const databases = group.filter((one) => !isProbe(one)).map(({ name }) => name);
-      if (databases[0] === undefined) return;
+      if (group[0] === undefined || databases.length === 0) return;
       const ours =
         connections === null ||
         (leadsHere(group, connections) ??
@@ -52,11 +58,19 @@ export async function discover(
       if (ours === null) unidentified.push(...databases);
       // The superuser's password must not reach a server of another cluster.
       if (!ours) return;
-      const check = await chooseCheck(context, pooler, databases[0]);
+      const check = await chooseCheck(context, pooler, group[0]);
       if (check !== null) routes.push({ address, databases, check });
+      else misrouted.push(...databases);
     }),
   );
-  return { routes, unidentified };
+  return { routes, unidentified, misrouted };
+}
+
+/** SHOW DATABASES omits a database in use if PgBouncer found it idle during its first client's login. */
+async function databasesInUse(pooler: PgBouncer): Promise<string[]> {
+  return (await pooler.pools())
+    .filter((pool) => pool.clientsActive + pool.clientsWaiting + pool.serversIdle > 0)
+    .map(({ database }) => database);
 }
 
 /** Whether all server connections of the databases end at the local server. Null: they have none. */
@@ -100,7 +114,7 @@ async function identifyIdle(
 async function chooseCheck(
   context: Context,
   pooler: PgBouncer,
-  database: string,
+  database: Database,
 ): Promise<RouteCheck | null> {
   for (const check of ['probe', 'direct'] as const) {
     const leads = await leadsToPrimary(context, pooler, database, check).catch(() => null);

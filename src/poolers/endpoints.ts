@@ -31,6 +31,13 @@ export function addressOf({ host, port }: Pick<PoolerUrl, 'host' | 'port'>): str
   return `${host.includes(':') ? `[${host}]` : host}:${port}`;
 }
 
+/** The inverse of {@link addressOf}. */
+export function parseAddress(address: string): Pick<PoolerUrl, 'host' | 'port'> {
+  const colon = address.lastIndexOf(':');
+  const host = address.slice(0, colon).replace(/^\[(.*)\]$/, '$1');
+  return { host, port: Number(address.slice(colon + 1)) };
+}
+
 /** Whether the host means another server on each machine. */
 export function isLocal(host: string): boolean {
   return /^(\/|127\.|::1$|localhost$)/.test(host);

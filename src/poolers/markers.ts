@@ -7,6 +7,7 @@ import type { Clock } from '../base/clock.ts';
 import { parseJson } from '../core/model/input-limits.ts';
 import { ROUTE_CHECKS } from '../core/model/poolers.ts';
 import type { Change, Compare, KeyValueStore, Operation } from '../store/keyvalue.ts';
+import type { OriginalSettings } from './changed-settings.ts';
 import type { Route } from './discovery.ts';
 
 /** A shorter timeout would count against an etcd endpoint that the HA loop also uses. */
@@ -14,10 +15,8 @@ const CALL = { timeoutMs: 10_000 };
 const REREAD_MS = 1000;
 const REMEMBERED_ROUTES = 1000;
 
-export interface PausePlan {
+export interface PausePlan extends OriginalSettings {
   readonly routes: readonly Route[];
-  /** The pooler's setting. It is 0 during the pause, because it starts logins even in a paused database. */
-  readonly minPoolSize: number;
 }
 
 export interface Marker extends PausePlan {
@@ -41,6 +40,7 @@ const schema: z.ZodType<Marker> = z.object({
   pooler: z.string(),
   machine: z.string().nullable(),
   minPoolSize: z.int().nonnegative(),
+  loginRetrySeconds: z.number().nonnegative().optional(),
   routes: z.array(
     z.object({ address: z.string(), databases: z.array(z.string()), check: z.enum(ROUTE_CHECKS) }),
   ),

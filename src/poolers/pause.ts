@@ -3,9 +3,10 @@ import { hostname } from 'node:os';
 import { attempt } from '../base/attempt.ts';
 import { TimeoutError } from '../base/clock.ts';
 import { messageOf } from '../base/errors.ts';
+import { restoreSettings } from './changed-settings.ts';
 import type { Context } from './context.ts';
 import type { Route } from './discovery.ts';
-import { isLocal } from './endpoints.ts';
+import { isLocal, parseAddress } from './endpoints.ts';
 import type { Marker, Markers, PausePlan } from './markers.ts';
 import { COMMAND_MS, type Endpoint, type PgBouncer } from './pgbouncer.ts';
 import { leadsToPrimary, poll } from './route-check.ts';
@@ -30,6 +31,8 @@ export class Pause {
   readonly #ended = new AbortController();
   #since: number;
   #refreshedAt: number;
+  /** The plan comes from a marker in etcd, not from this daemon's look at the pooler. */
+  #inherited = false;
   #takenOver = false;
   /** PAUSE may have reached the pooler after another member took over and resumed it. */
   #pausedLate = false;
@@ -57,6 +60,7 @@ export class Pause {
    * @throws Error etcd did not confirm the write
    */
   async claim(modRevision: number): Promise<boolean> {
+    this.#inherited = modRevision !== 0;
     const writing = this.#markers.write(this.key, this.#marker, modRevision);
     const written = await attempt(this.#context.clock, COMMAND_MS, 'etcd', writing);
     if (!written.known) throw new Error(`could not record the pause (${written.why})`);
@@ -71,6 +75,9 @@ export class Pause {
     const names = routes.flatMap(({ databases }) => databases);
     this.#since = clock.now();
     try {
+      // Without a marker, nobody would undo the changes if this daemon died.
+      if (this.#isOverdue()) await this.#refresh();
+      if (this.#takenOver) return;
       if (minPoolSize > 0) await this.pooler.set('min_pool_size', 0);
       await this.pooler.pause(names, settings().drainTimeoutMs, signal, () => {
         this.#pausedLate ||= this.#isOverdue();
@@ -92,17 +99,15 @@ export class Pause {
   }
 
   /**
-   * Resumes each route when it leads to the primary, or on `deadline`.
+   * Resumes each route when it leads to the primary, or on `deadline`, and restores the settings.
    * @returns false if another member has taken over
-   * @throws Error the pooler may still be paused
+   * @throws Error the pooler may still be paused or changed
    */
   async resume(deadline: AbortSignal): Promise<boolean> {
     const routes = this.#marker.routes.map((route) => this.#resumeRoute(route, deadline));
-    await Promise.allSettled(routes).finally(() => this.#ended.abort());
-    await Promise.all(routes);
-    const { minPoolSize } = this.#marker;
-    if (minPoolSize > 0 && (await this.pooler.config()).min_pool_size === '0')
-      await this.pooler.set('min_pool_size', minPoolSize);
+    const resumed = await Promise.allSettled(routes);
+    await restoreSettings(this.pooler, this.#marker).finally(() => this.#ended.abort());
+    for (const result of resumed) if (result.status === 'rejected') throw result.reason;
     if (this.#takenOver)
       this.#context.log('info', `another member has taken over pooler ${this.#marker.pooler}`);
     return !this.#takenOver;
@@ -124,15 +129,23 @@ export class Pause {
     );
   }
 
-  async #waitForRoute({ check, databases }: Route, deadline: AbortSignal): Promise<boolean> {
+  async #waitForRoute(
+    { address, check, databases }: Route,
+    deadline: AbortSignal,
+  ): Promise<boolean> {
     const context = this.#context;
     if (check === 'delay') {
       await context.clock.wait(context.settings().routeDelayMs, deadline);
       return !deadline.aborted;
     }
-    return poll(context, AbortSignal.any([deadline, this.#ended.signal]), () =>
-      leadsToPrimary(context, this.pooler, databases[0] ?? '', check),
-    );
+    // The superuser's password goes only to an address that the pooler itself has named.
+    let target = this.#inherited ? undefined : parseAddress(address);
+    return poll(context, AbortSignal.any([deadline, this.#ended.signal]), async () => {
+      // Read each time, because a script may change the route and reload PgBouncer.
+      const listed = await this.pooler.databases(target === undefined ? databases : []);
+      target = listed.find(({ name }) => databases.includes(name)) ?? target;
+      return target !== undefined && leadsToPrimary(context, this.pooler, target, check);
+    });
   }
 
   #isOverdue(): boolean {

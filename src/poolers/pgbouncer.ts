@@ -1,17 +1,23 @@
 /** One PgBouncer process and the commands of its admin console. */
 import { readFile } from 'node:fs/promises';
 import { type Clock, TimeoutError } from '../base/clock.ts';
+import { messageOf } from '../base/errors.ts';
 import type { PoolerUrl } from '../config/schema/poolers.ts';
-import type { Pool } from '../core/model/poolers.ts';
+import type { ChangedSetting, Pool } from '../core/model/poolers.ts';
 import { clientConfig } from '../postgres/sql/connect.ts';
 import { PoolerConnection } from '../postgres/sql/pooler-connection.ts';
-import type { Row } from '../postgres/sql/session.ts';
+import { type Row, sqlState } from '../postgres/sql/session.ts';
 
 /** For a login and a command that does not wait for clients, ms. */
 export const COMMAND_MS = 2000;
 const CONSOLE = 'pgbouncer';
 /** PAUSE takes one database and blocks its connection, so several connections are used. */
 const MAX_PAUSE_CONNECTIONS = 16;
+/** PgBouncer may hide an idle database again between two commands. */
+const LISTING_ATTEMPTS = 5;
+/** The console has no error codes. It rejects a name that is too long for it as a bad argument. */
+const UNKNOWN_NAME = /^(no such database|bad arguments)/;
+const NOT_PAUSED = /^database .* is not paused$/s;
 
 export interface Endpoint {
   readonly url: PoolerUrl;
@@ -50,11 +56,48 @@ export class PgBouncer {
     return Object.fromEntries((await this.show('CONFIG')).map(({ key, value }) => [key, value]));
   }
 
-  async set(key: 'min_pool_size' | 'server_login_retry', value: number): Promise<void> {
+  /** Whether the user may run commands other than SHOW. */
+  async isAdmin(): Promise<boolean> {
+    const config = await this.config();
+    const { host, user } = this.endpoint.url;
+    return (
+      (config.admin_users ?? '').split(',').some((name) => name.trim() === user.username) ||
+      config.auth_type === 'any' ||
+      (host.startsWith('/') && user.username === 'pgbouncer')
+    );
+  }
+
+  async set(key: ChangedSetting['name'], value: number): Promise<void> {
     await this.#console.query(`SET ${key} = '${value}'`, COMMAND_MS);
   }
 
-  async databases(): Promise<Database[]> {
+  /**
+   * SHOW DATABASES omits a database of the `*` entry from the moment it has neither clients nor
+   * servers until the next login to it or command on it. It can be paused or in use meanwhile.
+   * @param wanted also returned if omitted. RECONNECT lists those, and renews their server connections.
+   */
+  async databases(wanted: readonly string[] = []): Promise<Database[]> {
+    const found = new Map<string, Database>();
+    const missing = new Set(wanted);
+    for (let attempt = 0; ; attempt++) {
+      const before = missing.size;
+      for (const database of await this.#listed()) {
+        found.set(database.name, database);
+        missing.delete(database.name);
+      }
+      if (missing.size === 0) return [...found.values()];
+      if (missing.size < before) attempt = 0;
+      if (attempt === LISTING_ATTEMPTS)
+        throw new Error(`SHOW DATABASES does not list ${[...missing].join(', ')}`);
+      for (const name of missing)
+        await this.reconnect(name).catch((error: unknown) => {
+          if (!UNKNOWN_NAME.test(messageOf(error))) throw error;
+          missing.delete(name);
+        });
+    }
+  }
+
+  async #listed(): Promise<Database[]> {
     const rows = await this.show('DATABASES');
     return rows
       .filter(({ name }) => name !== CONSOLE)
@@ -68,9 +111,9 @@ export class PgBouncer {
       }));
   }
 
-  /** The names of the databases that are paused. */
-  async paused(): Promise<string[]> {
-    return (await this.databases()).filter(({ paused }) => paused).map(({ name }) => name);
+  /** The names of the databases that are paused. @param wanted as for {@link databases} */
+  async paused(wanted: readonly string[] = []): Promise<string[]> {
+    return (await this.databases(wanted)).filter(({ paused }) => paused).map(({ name }) => name);
   }
 
   /** Only those of the URL's databases, if it names any. */
@@ -125,10 +168,22 @@ export class PgBouncer {
     for (const result of results) if (result.status === 'rejected') throw result.reason;
   }
 
-  /** Skips those that are not paused. */
+  /**
+   * Sends RESUME for every name, because SHOW DATABASES may omit a paused database.
+   * @throws Error a database may still be paused
+   */
   async resume(names: readonly string[]): Promise<void> {
-    for (const name of await this.paused())
-      if (names.includes(name)) await this.#console.query(`RESUME ${quoted(name)}`, COMMAND_MS);
+    const refusals: string[] = [];
+    for (const name of names)
+      await this.#console.query(`RESUME ${quoted(name)}`, COMMAND_MS).catch((error: unknown) => {
+        if (sqlState(error) === null) throw error;
+        const why = messageOf(error);
+        if (!NOT_PAUSED.test(why) && !UNKNOWN_NAME.test(why)) refusals.push(`${name} (${why})`);
+      });
+    if (refusals.length > 0) throw new Error(`RESUME failed for ${refusals.join(', ')}`);
+    // A PAUSE that timed out on another connection may have been executed only now.
+    const left = (await this.paused()).filter((name) => names.includes(name));
+    if (left.length > 0) throw new Error(`still paused after RESUME: ${left.join(', ')}`);
   }
 
   async reconnect(name: string): Promise<void> {

@@ -4,11 +4,12 @@ import { within } from '../base/clock.ts';
 import { messageOf } from '../base/errors.ts';
 import type { Pool, PoolerDiagnostics, PoolerReport } from '../core/model/poolers.ts';
 import { SharedRead } from '../monitor/shared-read.ts';
+import { readSettings } from './changed-settings.ts';
 import type { Context } from './context.ts';
 import { diagnose } from './diagnostics.ts';
 import { type Discovery, discover } from './discovery.ts';
 import { resolveEndpoints } from './endpoints.ts';
-import { type MarkerStore, Markers, type PausePlan } from './markers.ts';
+import { type Marker, type MarkerStore, Markers, type PausePlan } from './markers.ts';
 import { isAbout, Pause } from './pause.ts';
 import { COMMAND_MS, type Endpoint, PgBouncer } from './pgbouncer.ts';
 import { Recovery } from './recovery.ts';
@@ -64,7 +65,12 @@ export class Poolers {
     const { status, settings } = this.#context;
     const primary = status.snapshot().role === 'primary';
     return this.#report(DIAGNOSE_MS, async (pooler) =>
-      diagnose(pooler, settings(), primary ? await this.#discover(pooler) : null),
+      diagnose(
+        pooler,
+        settings(),
+        this.#markersOf(pooler),
+        primary ? await this.#discover(pooler) : null,
+      ),
     );
   }
 
@@ -101,8 +107,10 @@ export class Poolers {
       pooler = new PgBouncer(clock, result.value);
       const plan = await within(clock, PREPARE_MS, 'its databases', this.#plan(pooler));
       const pause = new Pause(this.#context, this.#markers, pooler, plan);
-      if (plan.routes.length > 0 && (await pause.claim(0))) return [pause];
-      log('info', `pooler ${address} has no active database that leads to this primary`);
+      if (plan.routes.length === 0)
+        log('info', `pooler ${address} has no active database that leads to this primary`);
+      else if (await pause.claim(0)) return [pause];
+      else throw new Error('could not record the pause (etcd refused the marker)');
     } catch (error) {
       log('warning', `continuing without pausing pooler ${address}: ${messageOf(error)}`, {
         event: 'pooler.failed',
@@ -114,28 +122,44 @@ export class Poolers {
 
   async #plan(pooler: PgBouncer): Promise<PausePlan> {
     const { endpoint } = pooler;
+    if (!(await pooler.isAdmin()))
+      throw new Error(`${endpoint.url.user.username} is not in PgBouncer's admin_users`);
     // Otherwise the previous move's pause would pass for an operator's, and end during this move.
-    await poll(this.#context, AbortSignal.timeout(PREVIOUS_PAUSE_MS), async () =>
-      this.#markers.all().every(({ marker }) => !isAbout(marker, endpoint)),
+    await poll(
+      this.#context,
+      AbortSignal.timeout(PREVIOUS_PAUSE_MS),
+      async () => this.#markersOf(pooler).length === 0,
     );
-    const { routes, unidentified } = await this.#discover(pooler);
-    const minPoolSize = Number((await pooler.config()).min_pool_size);
+    const { routes, unidentified, misrouted } = await this.#discover(pooler);
+    const settings = await readSettings(pooler);
     const ours = routes.flatMap(({ databases }) => databases);
     await poll(this.#context, AbortSignal.timeout(LOGINS_MS), () =>
       noLoginInProgress(pooler, ours),
     );
-    const paused = await pooler.paused();
+    const paused = await pooler.paused(ours);
     const active = (names: readonly string[]): string[] =>
       names.filter((name) => !paused.includes(name));
-    if (active(unidentified).length > 0)
-      this.#context.log(
-        'info',
-        `not pausing ${active(unidentified).join(', ')} on pooler ${endpoint.address}: no server connection shows which cluster they belong to`,
-      );
+    const skip = (names: readonly string[], why: string): void => {
+      if (names.length > 0)
+        this.#context.log(
+          'info',
+          `not pausing ${names.join(', ')} on pooler ${endpoint.address}: ${why}`,
+        );
+    };
+    skip(active(unidentified), 'no server connection shows which cluster they belong to');
+    skip(active(misrouted), 'a new connection along their route did not reach this primary');
+    skip(
+      ours.filter((name) => paused.includes(name)),
+      'they are already paused, and stay so',
+    );
     const toPause = routes
       .map((route) => ({ ...route, databases: active(route.databases) }))
       .filter(({ databases }) => databases.length > 0);
-    return { routes: toPause, minPoolSize };
+    return { routes: toPause, ...settings };
+  }
+
+  #markersOf({ endpoint }: PgBouncer): Marker[] {
+    return this.#markers.all().flatMap(({ marker }) => (isAbout(marker, endpoint) ? [marker] : []));
   }
 
   #discover(pooler: PgBouncer): Promise<Discovery> {

@@ -8,11 +8,11 @@ import { ABANDONED_MS, isAbout, Pause } from './pause.ts';
 import { COMMAND_MS, type Endpoint, PgBouncer } from './pgbouncer.ts';
 import { waitForPrimary } from './route-check.ts';
 
-const RETRY_MS = 500;
+const RETRY_MS = { first: 500, longest: 5000 };
 /** For a move that is nearly complete, ms. A failover would keep the clients waiting for a ttl. */
 const ROUTE_MS = 2000;
-/** A pooler that no member has reached for this long no longer exists, ms. */
-const EXPIRY_MS = 3_600_000;
+/** A pooler that no member has reached for this long no longer exists, ms. It outlasts a repair. */
+const EXPIRY_MS = 7 * 24 * 3_600_000;
 
 export class Recovery {
   readonly #context: Context;
@@ -54,15 +54,22 @@ export class Recovery {
   async #follow(key: string): Promise<void> {
     const { clock, log } = this.#context;
     this.#followed.add(key);
+    let ageMs = 0;
     for (;;) {
-      await clock.wait(RETRY_MS, this.#closed);
+      await clock.wait(Math.min(RETRY_MS.first + ageMs / 100, RETRY_MS.longest), this.#closed);
       const stored = this.#markers.all().find((one) => one.key === key);
       if (stored === undefined || this.#closed.aborted) break;
-      const ageMs = clock.now() - stored.seenAt;
+      ageMs = clock.now() - stored.seenAt;
       if (ageMs < ABANDONED_MS) continue;
       if (!this.#resumed.has(key))
         await this.#recover(stored).catch((error: unknown) =>
           log('debug', `could not resume pooler ${stored.marker.pooler}: ${messageOf(error)}`),
+        );
+      if (!this.#resumed.has(key) && ageMs > EXPIRY_MS)
+        log(
+          'warning',
+          `giving up resuming pooler ${stored.marker.pooler}: no member has reached it for a week`,
+          { event: 'pooler.failed' },
         );
       if (this.#resumed.has(key) || ageMs > EXPIRY_MS) await this.#remove(key);
     }

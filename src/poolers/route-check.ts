@@ -20,19 +20,17 @@ const POLL_MS = { first: 10, longest: 200 };
 /** Such a database is never paused, so the daemon can query through it. */
 export const isProbe = ({ name }: Database): boolean => name.startsWith('tenure_probe');
 
+type Target = Pick<Database, 'host' | 'port'>;
+
 /** @throws Error the route cannot be checked in this way, or leads nowhere */
 export async function leadsToPrimary(
   context: Context,
   pooler: PgBouncer,
-  database: string,
+  route: Target,
   check: Exclude<RouteCheck, 'delay'>,
 ): Promise<boolean> {
-  // Read each time, because a script may change the route and reload PgBouncer.
-  const all = await pooler.databases();
-  const route = all.find(({ name }) => name === database);
-  if (route === undefined) throw new Error(`the pooler has no database ${database}`);
   const answers = await (check === 'probe'
-    ? sampleProbe(pooler, route, all)
+    ? sampleProbe(pooler, route)
     : sampleDirectly(context, pooler, route));
   const { cluster, systemIdentifier: local } = context.status.snapshot();
   const { initialize } = cluster ?? {};
@@ -42,11 +40,8 @@ export async function leadsToPrimary(
   );
 }
 
-async function sampleProbe(
-  pooler: PgBouncer,
-  route: Database,
-  all: readonly Database[],
-): Promise<Row[][]> {
+async function sampleProbe(pooler: PgBouncer, route: Target): Promise<Row[][]> {
+  const all = await pooler.databases();
   const probe = all.find((one) => isProbe(one) && addressOf(one) === addressOf(route));
   if (probe === undefined) throw new Error('the route has no probe database');
   const answers: Row[][] = [];
@@ -57,7 +52,7 @@ async function sampleProbe(
   return answers;
 }
 
-function sampleDirectly(context: Context, pooler: PgBouncer, route: Database): Promise<Row[][]> {
+function sampleDirectly(context: Context, pooler: PgBouncer, route: Target): Promise<Row[][]> {
   const host = hostFromHere(route.host, pooler.endpoint.host);
   if (host === null) throw new Error('only the pooler can reach the route');
   const { superuser, database } = context.settings();

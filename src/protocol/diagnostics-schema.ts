@@ -97,6 +97,11 @@ const pooler = () =>
     loginRetrySeconds: z.number(),
     waitTimeoutTooShort: z.boolean(),
     paused: names(),
+    changed: z
+      .array(
+        z.object({ name: z.enum(['min_pool_size', 'server_login_retry']), original: z.number() }),
+      )
+      .optional(),
     databases: z
       .object({
         sessionMode: names(),

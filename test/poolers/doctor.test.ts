@@ -22,6 +22,7 @@ it.each([
   ['poolers.unreachable', [{ address: 'p:1', result: UNKNOWN }]],
   ['poolers.not-admin', pooler({ admin: false })],
   ['poolers.paused', pooler({ paused: ['app'] })],
+  ['poolers.setting-changed', pooler({ changed: [{ name: 'min_pool_size', original: 1 }] })],
   ['poolers.login-retry', pooler({ loginRetrySeconds: 15 })],
   ['poolers.wait-timeout', pooler({ waitTimeoutTooShort: true })],
   ['poolers.session-mode', pooler({ databases: { ...databases, sessionMode: ['app'] } })],

@@ -1,10 +1,11 @@
 /** Planned stops of the primary behind real PgBouncers and HAProxy. The tests share one cluster. */
-import { readFileSync, writeFileSync } from 'node:fs';
+import { appendFileSync, readFileSync, writeFileSync } from 'node:fs';
 import { createServer, connect as dial } from 'node:net';
+import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream';
 import { execa } from 'execa';
-import type pg from 'pg';
+import pg from 'pg';
 import { afterAll, afterEach, beforeAll, beforeEach, expect, it, onTestFinished } from 'vitest';
 import type { Report } from '../../src/ctl/doctor/examine.ts';
 import {
@@ -65,6 +66,20 @@ const setting = async (pooler: PgBouncer, name: string) =>
   (await pooler.admin('SHOW CONFIG')).find(({ key }) => key === name)?.value;
 const untilPaused = (pooler: PgBouncer, ...names: string[]) =>
   until(`paused databases [${names}]`, async () => `${await pooler.paused()}` === `${names}`);
+
+const listed = async (pooler: PgBouncer) =>
+  (await pooler.admin('SHOW DATABASES')).map(({ name }) => name);
+const untilUnlisted = (pooler: PgBouncer, name: string) =>
+  until(`${name} to leave SHOW DATABASES`, async () => !(await listed(pooler)).includes(name));
+/** SHOW DATABASES cannot tell for an idle database of the `*` entry. */
+const expectResumed = (pooler: PgBouncer, name: string) =>
+  expect(pooler.admin(`RESUME ${name}`)).rejects.toThrow('is not paused');
+
+async function doctor(): Promise<Report['findings']> {
+  const args = ['-c', primary.configFile, 'doctor', '--format', 'json'];
+  const { stdout } = await execa(join(CHECKOUT, 'bin', 'tenurectl'), args, { reject: false });
+  return (JSON.parse(stdout) as Report).findings;
+}
 
 async function startPooler(options?: PgBouncerOptions): Promise<PgBouncer> {
   const pooler = await PgBouncer.start(lab, cluster.haproxy.ports.primary, options);
@@ -199,10 +214,8 @@ it('limits the wait for a session, a frozen or dead pooler, and a route that nev
   await use([pooler, frozen, dead], { pooler_drain_timeout: 1, pooler_pause_timeout: 1 });
   const client = await session(pooler, 'fixed', 'BEGIN');
   dead.process.signal('SIGKILL');
-  const doctor = ['-c', primary.configFile, 'doctor', '--format', 'json'];
   await until('doctor to report both', async () => {
-    const { stdout } = await execa(join(CHECKOUT, 'bin', 'tenurectl'), doctor, { reject: false });
-    const ids = (JSON.parse(stdout) as Report).findings.map(({ id }) => id);
+    const ids = (await doctor()).map(({ id }) => id);
     return ids.includes('poolers.session-mode') && ids.includes('poolers.unreachable');
   });
   frozen.process.signal('SIGSTOP');
@@ -296,6 +309,140 @@ it('has another member resume for a frozen daemon, which then leaves a new pause
     logOf(primary).includes(`has taken over pooler 127.0.0.1:${pooler.port}`),
   );
   expect(await pooler.paused()).toEqual(['postgres']);
+});
+
+/** Holds the switchover in its pause until the idle database `postgres` has left SHOW DATABASES. */
+async function pauseIdleDatabase(pooler: PgBouncer, holder: string): Promise<pg.Client> {
+  await (await session(pooler, 'postgres')).end();
+  const transaction = await session(pooler, holder, 'BEGIN');
+  await requestSwitchover();
+  await untilUnlisted(pooler, 'postgres');
+  return transaction;
+}
+
+it.each([
+  ['alone on its route', 'held'],
+  ['beside a busy database', 'template1'],
+])('resumes a database of * that has left SHOW DATABASES, %s', async (_case, holder) => {
+  const held = `host=localhost port=${cluster.haproxy.ports.primary} dbname=postgres`;
+  const pooler = await startPooler({ databases: holder === 'held' ? { held } : {} });
+  await use([pooler]);
+  const transaction = await pauseIdleDatabase(pooler, holder);
+  await transaction.query('COMMIT');
+  await cluster.waitForPrimary({ not: primary.name });
+  await noMarkers();
+  await expectResumed(pooler, 'postgres');
+  for (const client of [transaction, await session(pooler, 'postgres')])
+    expect((await client.query('SELECT pg_is_in_recovery() AS standby')).rows).toEqual([
+      { standby: false },
+    ]);
+});
+
+it('pauses a database of * that left SHOW DATABASES while its client logged in', async () => {
+  const pooler = await startPooler();
+  await use([pooler]);
+  const client = new pg.Client({
+    host: pooler.host,
+    port: pooler.port,
+    user: 'postgres',
+    database: 'postgres',
+    password: () => untilUnlisted(pooler, 'postgres').then(() => ACCOUNTS.superuser.password),
+  });
+  client.on('error', () => undefined);
+  await client.connect();
+  await client.query('BEGIN');
+  expect(await listed(pooler)).toEqual(['pgbouncer']);
+  await requestSwitchover();
+  await until(
+    'a decision',
+    async () =>
+      logOf(primary).includes(`${pooler.port} has no active database`) ||
+      (await pooler.paused()).length > 0,
+  );
+  expect(await pooler.paused()).toEqual(['postgres']);
+  await cancelSwitchover();
+  await untilPaused(pooler);
+  expect((await client.query('COMMIT')).command).toBe('COMMIT');
+});
+
+it('pauses an unused database that the URL names, and leaves a paused one alone', async () => {
+  const pooler = await startPooler();
+  const names = ['postgres', 'template1', 'maintenance'].map((name) => `database=${name}`);
+  await use([pooler], { poolers: [`${pooler.adminUrl}?${names.join('&')}`] });
+  await pooler.admin('PAUSE maintenance');
+  await untilUnlisted(pooler, 'maintenance');
+  await session(pooler, 'template1', 'BEGIN');
+  await requestSwitchover();
+  const value = await until('the marker', async () => (await markers())[0]?.value ?? false);
+  await cancelSwitchover();
+  expect(JSON.parse(value).routes[0].databases.sort()).toEqual(['postgres', 'template1']);
+  await noMarkers();
+  await expectResumed(pooler, 'postgres');
+  await expect(pooler.admin('RESUME maintenance')).resolves.toEqual([]);
+});
+
+it('has doctor report a paused database that SHOW DATABASES omits, and a changed setting', async () => {
+  const pooler = await startPooler({ settings: { min_pool_size: 1 } });
+  await use([pooler]);
+  await (await session(pooler, 'postgres')).end();
+  await pooler.admin('PAUSE postgres');
+  await untilUnlisted(pooler, 'postgres');
+  const problem = async (wanted: string) =>
+    (await doctor()).find(({ id }) => id === wanted)?.problem;
+  expect(await problem('poolers.paused')).toContain('paused: postgres.');
+  await session(pooler, 'template1', 'BEGIN');
+  await requestSwitchover();
+  onTestFinished(async () => void (await cancelSwitchover()));
+  await until('the pause', async () => (await pooler.paused()).includes('template1'));
+  expect(await problem('poolers.setting-changed')).toContain('min_pool_size is 0 instead of 1');
+  await cancelSwitchover();
+  await noMarkers();
+  expect(await problem('poolers.setting-changed')).toBeUndefined();
+});
+
+it.each([
+  ['as earlier releases wrote it', {}, '0'],
+  ['with server_login_retry', { loginRetrySeconds: 0.1 }, '0.1'],
+])("undoes what a dead daemon's marker records, %s", async (_case, more, loginRetry) => {
+  const pooler = await startPooler({ settings: { min_pool_size: 2 } });
+  await use([pooler]);
+  for (const command of ['SET min_pool_size = 0', 'SET server_login_retry = 0', 'PAUSE postgres'])
+    await pooler.admin(command);
+  await untilUnlisted(pooler, 'postgres');
+  // PgBouncer does not know the first name, and its console rejects the second as too long.
+  const databases = ['unknown', 'x'.repeat(63), 'postgres'];
+  const address = `127.0.0.1:${cluster.haproxy.ports.primary}`;
+  const marker = {
+    routes: [{ address, databases, check: 'direct' }],
+    minPoolSize: 2,
+    member: 'dead',
+    pooler: `127.0.0.1:${pooler.port}`,
+    machine: hostname(),
+    ...more,
+  };
+  await cluster.etcd.put('/service/demo/tenure/poolers/left', JSON.stringify(marker));
+  await noMarkers();
+  await expectResumed(pooler, 'postgres');
+  expect(await setting(pooler, 'min_pool_size')).toBe('2');
+  expect(await setting(pooler, 'server_login_retry')).toBe(loginRetry);
+});
+
+it('keeps the settings of a pooler that reloads or restarts during the pause', async () => {
+  const reloaded = await startPooler({ settings: { min_pool_size: 1 } });
+  const stopped = await startPooler({ settings: { min_pool_size: 1 } });
+  await use([reloaded, stopped]);
+  await session(stopped, 'postgres');
+  await pauseIdleDatabase(reloaded, 'template1');
+  await untilPaused(stopped, 'postgres');
+  appendFileSync(String(await setting(reloaded, 'conffile')), 'min_pool_size = 3\n');
+  await reloaded.admin('RELOAD');
+  await stopped.process.end('SIGKILL', DEADLINE_MS);
+  const restarted = await startPooler({ port: stopped.port, settings: { min_pool_size: 4 } });
+  await cancelSwitchover();
+  await noMarkers();
+  await expectResumed(reloaded, 'postgres');
+  expect(await setting(reloaded, 'min_pool_size')).toBe('3');
+  expect(await setting(restarted, 'min_pool_size')).toBe('4');
 });
 
 it('has a restarted daemon resume what it paused', async () => {

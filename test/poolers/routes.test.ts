@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { RealClock } from '../../src/base/clock.ts';
 import { leadsHere } from '../../src/poolers/discovery.ts';
-import { resolveEndpoints } from '../../src/poolers/endpoints.ts';
+import { addressOf, parseAddress, resolveEndpoints } from '../../src/poolers/endpoints.ts';
 import { hostFromHere } from '../../src/poolers/route-check.ts';
 
 it('finds each pooler behind a name once, and reports a name that does not resolve', async () => {
@@ -44,4 +44,8 @@ it.each([
   const servers = changes.map((change) => ({ ...server, ...change }));
   const backends = [{ pid: '7', usename: 'u', datname: 'app' }];
   expect(leadsHere([{ name: 'alias', dbname: 'app' }], { servers, backends })).toBe(expected);
+});
+
+it.each(['haproxy', '::1', '/run/a:b', ''])('reads the recorded address of host %j', (host) => {
+  expect(parseAddress(addressOf({ host, port: 5000 }))).toEqual({ host, port: 5000 });
 });

@@ -26,6 +26,12 @@ export interface Pool {
 export const ROUTE_CHECKS = ['probe', 'direct', 'delay'] as const;
 export type RouteCheck = (typeof ROUTE_CHECKS)[number];
 
+/** A setting that a pause has set to 0 and not yet restored. */
+export interface ChangedSetting {
+  readonly name: 'min_pool_size' | 'server_login_retry';
+  readonly original: number;
+}
+
 export interface PoolerDiagnostics {
   /** The user is in `admin_users`. */
   readonly admin: boolean;
@@ -33,6 +39,8 @@ export interface PoolerDiagnostics {
   /** `query_wait_timeout` ends before `tenure.pooler_pause_timeout`. */
   readonly waitTimeoutTooShort: boolean;
   readonly paused: readonly string[];
+  /** Earlier releases do not report it. */
+  readonly changed?: readonly ChangedSetting[] | undefined;
   /** Names of databases. Null: only the primary can tell which are the cluster's. */
   readonly databases: {
     readonly sessionMode: readonly string[];

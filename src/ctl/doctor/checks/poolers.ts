@@ -67,6 +67,13 @@ function* checkPooler(address: string, pooler: PoolerDiagnostics): Results {
       'Their clients wait. Tenure resumes only what it has paused itself.',
       'Unless a switchover or maintenance is in progress, run RESUME for each on the admin console',
     );
+  for (const { name, original } of pooler.changed ?? [])
+    yield warning(
+      'poolers.setting-changed',
+      `${name} is 0 instead of ${original}`,
+      'Tenure changed the setting for a pause and has not restored it yet.',
+      `Unless a switchover is in progress, run SET ${name} = '${original}' on the admin console`,
+    );
   if (pooler.loginRetrySeconds > MAX_LOGIN_RETRY_SECONDS)
     yield warning(
       'poolers.login-retry',
