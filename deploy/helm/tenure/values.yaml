@@ -14,6 +14,7 @@ storage: {size: 10Gi, className: ""}
 # Size of /dev/shm, which parallel queries use.
 sharedMemory: 256Mi
 # A stopping primary needs time for its checkpoint and the switchover.
+# A stopping etcd member waits this long at most while the quorum depends on it.
 terminationGracePeriodSeconds: 3600
 # Added to the PostgreSQL container, in the format of a pod specification.
 extraEnv: []
@@ -29,6 +30,8 @@ config:
       loop_wait: 10
       retry_timeout: 10
       synchronous_mode: quorum
+      # The primary keeps running while etcd is down, as long as it reaches all members.
+      failsafe_mode: true
       tenure:
         takeover_after: 1s
         # Commits wait this long for the last lost standby. Then the primary continues with one copy of the data.
@@ -69,6 +72,9 @@ zoneTags: false
 # The read-write and read-only Services.
 service:
   type: ClusterIP
+  # The Service fields of these names. They can keep clients away from the proxy of a lost node.
+  externalTrafficPolicy: ""
+  trafficDistribution: ""
   annotations: {}
 
 haproxy:
@@ -76,6 +82,8 @@ haproxy:
   # If empty, the top-level image. PgBouncer uses it too.
   image: ""
   maxConnections: 1000
+  # Closes a session without traffic, even during a statement or a LISTEN. In s, m, h or d, at most 24d.
+  idleTimeout: 24d
   # How long a stopping pod waits for its sessions to end.
   drainSeconds: 25
   resources:
@@ -105,6 +113,9 @@ pgbouncer:
     max_client_conn: 1000
     min_pool_size: 1
     server_login_retry: 0.1
+    tcp_keepidle: 30
+    tcp_keepintvl: 10
+    tcp_keepcnt: 3
     ignore_startup_parameters: extra_float_digits
     log_connections: 0
     log_disconnections: 0

@@ -171,6 +171,29 @@ it('takes a backup and verifies it', async () => {
   });
 });
 
+it("refuses an upgrade and keeps etcd's quorum while a member is down", async () => {
+  const signal = (name: string) =>
+    kubectl('exec', 'db-etcd-0', '--', 'sh', '-c', `kill -${name} $(cat /proc/1/task/1/children)`);
+  await signal('STOP');
+  await kubectl('wait', 'pod/db-etcd-0', '--for=condition=Ready=false', '--timeout=5m');
+  await expect(upgrade(`image=${IMAGE}`)).rejects.toThrow('pod db-etcd-0 is not ready');
+
+  const uid = () => field('pod/db-etcd-2', '.metadata.uid');
+  const before = await uid();
+  await kubectl('delete', 'pod/db-etcd-2', '--wait=false');
+  // Each check takes as long as the frozen member's timeout.
+  for (let n = 0; n < 3; n++) {
+    const health = kubectl('exec', 'db-etcd-1', '--', 'etcdctl', 'endpoint', 'health');
+    await expect(health).rejects.toThrow('db-etcd-2:2379 is healthy');
+  }
+  expect(await uid()).toBe(before);
+
+  await signal('CONT');
+  await eventually('a new pod', async () => (await uid()) !== before);
+  await kubectl('wait', 'pod/db-etcd-2', '--for=condition=Ready', '--timeout=5m');
+  await expectNoLostRow();
+});
+
 it('replaces an etcd member that lost its volume', async () => {
   const etcdctl = (...args: string[]) =>
     kubectl('exec', 'db-etcd-0', '--', 'etcdctl', 'member', ...args);

@@ -2,21 +2,12 @@
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { execa } from 'execa';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { parse, parseAllDocuments } from 'yaml';
+import { afterAll, describe, expect, it } from 'vitest';
+import { parse } from 'yaml';
 import { loadConfig } from '../../../src/config/index.ts';
 import { CHECKOUT, validate } from '../../support/lab/index.ts';
+import { file, helm, type Manifests, render } from './render.ts';
 
-interface Manifest {
-  readonly kind: string;
-  readonly metadata: { readonly name: string };
-  readonly spec?: { template?: { metadata: { annotations: Record<string, string> } } };
-}
-/** By `Kind/name`. */
-type Manifests = Record<string, Manifest>;
-
-const CHART = join(CHECKOUT, 'deploy/helm/tenure');
 const OPTIONS = {
   replicas: 5,
   zoneTags: true,
@@ -33,39 +24,11 @@ const POD_ENVIRONMENT = {
 };
 const scratch = mkdtempSync(join(tmpdir(), 'chart-'));
 const read = (path: string) => readFileSync(join(CHECKOUT, path), 'utf8');
-let program: string;
-
-async function helm(args: string[], values: object): Promise<string> {
-  const input = JSON.stringify({ image: 'tenure:1', ...values });
-  return (await execa(program, [...args, CHART, '--values=-'], { input })).stdout;
-}
-
-async function render(values: object, release = 'db'): Promise<Manifests> {
-  const documents = parseAllDocuments(await helm(['template', release], values), {
-    version: '1.1',
-  });
-  expect(documents.flatMap(({ errors }) => errors)).toEqual([]);
-  const manifests: Manifest[] = documents.map((document) => document.toJS());
-  return Object.fromEntries(manifests.map((one) => [`${one.kind}/${one.metadata.name}`, one]));
-}
-
-function file(manifests: Manifests, name: string): string {
-  const text = Object.values(manifests)
-    .map(({ spec }) => spec?.template?.metadata.annotations[name])
-    .find(Boolean);
-  if (text === undefined) throw new Error(`the chart renders no ${name}`);
-  return text;
-}
 
 function save(manifests: Manifests, name: string): string {
   writeFileSync(join(scratch, name), file(manifests, name));
   return join(scratch, name);
 }
-
-beforeAll(async () => {
-  const { stdout } = await execa('sh', [join(CHECKOUT, 'scripts/kubernetes/tools.sh'), 'helm']);
-  program = join(stdout, 'helm');
-});
 
 afterAll(() => rmSync(scratch, { recursive: true }));
 
@@ -178,7 +141,110 @@ it('keeps text and numbers as they were given', async () => {
   expect(file(manifests, 'pgbouncer.ini')).toContain('tcp_user_timeout = 12000000\n');
 });
 
+it('sets the idle limit of sessions, also for values from before it existed', async () => {
+  const limits = async (idleTimeout: string | null) =>
+    file(await render({ haproxy: { idleTimeout } }), 'haproxy.cfg').match(/timeout \w+ \d+[hd]/g);
+  expect(await limits('12h')).toEqual(['timeout client 12h', 'timeout server 12h']);
+  expect(await limits(null)).toEqual(['timeout client 24d', 'timeout server 24d']);
+});
+
+it('keeps the primary running while etcd is down', async () => {
+  const { config } = loadConfig(save(await render({}), 'tenure.yml'), POD_ENVIRONMENT);
+  expect(config.bootstrap?.dcs).toMatchObject({ failsafe_mode: true });
+});
+
+it.each(['etcd', 'postgres', 'proxy'])('keeps the immutable fields of %s', async (component) => {
+  const { template: _, ...spec } = (await render({}))[`StatefulSet/db-${component}`]?.spec ?? {};
+  const storage = component === 'etcd' ? '4Gi' : '10Gi';
+  const claim = {
+    apiVersion: 'v1',
+    kind: 'PersistentVolumeClaim',
+    metadata: { name: 'data' },
+    spec: { accessModes: ['ReadWriteOnce'], resources: { requests: { storage } } },
+  };
+  expect(spec).toEqual({
+    serviceName: `db-${component}`,
+    replicas: expect.any(Number),
+    minReadySeconds: expect.any(Number),
+    podManagementPolicy: 'Parallel',
+    selector: {
+      matchLabels: {
+        'app.kubernetes.io/name': 'tenure',
+        'app.kubernetes.io/instance': 'db',
+        'app.kubernetes.io/component': component,
+      },
+    },
+    ...(component === 'proxy' ? {} : { volumeClaimTemplates: [claim] }),
+  });
+});
+
+it('lets clients avoid the proxy of a lost node', async () => {
+  const service = {
+    type: 'LoadBalancer',
+    externalTrafficPolicy: 'Local',
+    trafficDistribution: 'PreferSameNode',
+  };
+  const manifests = await render({ service });
+  const postgres = { matchLabels: { 'app.kubernetes.io/component': 'postgres' } };
+  const podAntiAffinity = {
+    requiredDuringSchedulingIgnoredDuringExecution: [{}],
+    preferredDuringSchedulingIgnoredDuringExecution: [
+      { podAffinityTerm: { topologyKey: 'kubernetes.io/hostname', labelSelector: postgres } },
+    ],
+  };
+  expect(manifests).toMatchObject({
+    'Service/db-rw': { spec: service },
+    'Service/db-ro': { spec: service },
+    'Service/db-proxy-1': { spec: { ports: [{ port: 5000 }, { port: 5001 }] } },
+    'StatefulSet/db-proxy': { spec: { template: { spec: { affinity: { podAntiAffinity } } } } },
+  });
+});
+
+describe('huge pages', () => {
+  const settings = async (values: object) => {
+    const { bootstrap, postgresql } = parse(file(await render(values), 'tenure.yml'));
+    return { initdb: bootstrap.initdb, server: postgresql.parameters.huge_pages };
+  };
+  const OFF = { set: 'huge_pages=off' };
+
+  it('are off for initdb and the server', async () => {
+    const initdb = [OFF, { encoding: 'UTF8' }, 'data-checksums'];
+    expect(await settings({})).toEqual({ initdb, server: 'off' });
+  });
+
+  it.each([[[{ locale: 'C' }]], [{ locale: 'C' }]])('are off beside initdb: %j', async (initdb) => {
+    const config = { bootstrap: { initdb } };
+    expect(await settings({ config })).toEqual({ initdb: [OFF, { locale: 'C' }], server: 'off' });
+  });
+
+  it('are left to PostgreSQL in a pod that has some', async () => {
+    const resources = { limits: { 'hugepages-2Mi': '1Gi' } };
+    expect(await settings({ resources })).toEqual({
+      initdb: [{ encoding: 'UTF8' }, 'data-checksums'],
+      server: undefined,
+    });
+  });
+});
+
+it("mounts the guide's TLS key with a mode that PostgreSQL accepts", async () => {
+  const example = /### TLS\n[^#]*?```yaml\n(.*?)```/s.exec(read('docs/guide/kubernetes.md'))?.[1];
+  const manifests = await render(`${example}image: tenure:1`);
+  const volume = { name: 'tls', secret: { secretName: 'db-tls', defaultMode: 0o640 } };
+  // The key belongs to root, so PostgreSQL reads it through the group.
+  expect(manifests['StatefulSet/db-postgres']?.spec?.template?.spec).toMatchObject({
+    securityContext: { fsGroup: 999 },
+    volumes: expect.arrayContaining([volume]),
+  });
+  expect(parse(file(manifests, 'tenure.yml')).postgresql.parameters).toMatchObject({
+    ssl: 'on',
+    ssl_key_file: '/etc/tls/tls.key',
+  });
+});
+
 it.each([
+  [{ haproxy: { idleTimeout: '1h\nlisten more' } }, 'idleTimeout'],
+  [{ haproxy: { idleTimeout: '600h' } }, 'at most 24d'],
+  [{ service: { externalTrafficPolicy: 'Local' } }, 'NodePort or LoadBalancer'],
   [{ image: '' }, 'image is not set'],
   [{ replicas: 0 }, 'replicas'],
   [{ replicaCount: 3 }, 'replicaCount'],

@@ -1,5 +1,18 @@
 {{- define "tenure.config" -}}
-{{ mergeOverwrite (include "tenure.baseConfig" . | fromYaml) .Values.config | toYaml }}
+{{- $config := mergeOverwrite (include "tenure.baseConfig" . | fromYaml) (deepCopy .Values.config) }}
+{{- /* On a node with huge pages, a pod that has none is killed by SIGBUS when it touches one. */}}
+{{- if not (regexMatch `"hugepages-` (toJson .Values.resources)) }}
+{{- $parameters := $config.postgresql.parameters | default dict }}
+{{- if not (hasKey $parameters "huge_pages") }}
+{{- $_ := set $config.postgresql "parameters" (set $parameters "huge_pages" "off") }}
+{{- end }}
+{{- /* initdb starts servers of its own, which do not read the parameters. */}}
+{{- with $config.bootstrap }}
+{{- $options := kindIs "map" .initdb | ternary (list .initdb) (.initdb | default list) }}
+{{- $_ := set . "initdb" (prepend $options (dict "set" "huge_pages=off")) }}
+{{- end }}
+{{- end -}}
+{{ toYaml $config }}
 {{- end }}
 
 {{- define "tenure.baseConfig" -}}

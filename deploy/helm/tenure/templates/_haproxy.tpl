@@ -28,8 +28,17 @@ defaults
     maxconn {{ int .Values.haproxy.maxConnections }}
     retries 0
     timeout connect 200ms
-    timeout client 1h
-    timeout server 1h
+    timeout client {{ .Values.haproxy.idleTimeout | default "24d" }}
+    timeout server {{ .Values.haproxy.idleTimeout | default "24d" }}
+    timeout client-fin 30s
+    option clitcpka
+    clitcpka-idle 30s
+    clitcpka-intvl 10s
+    clitcpka-cnt 3
+    option srvtcpka
+    srvtcpka-idle 30s
+    srvtcpka-intvl 10s
+    srvtcpka-cnt 3
     timeout check 1s
     default-server inter 200ms fastinter 5ms downinter 100ms fall 3 rise 1 on-marked-down shutdown-sessions
 
@@ -80,5 +89,13 @@ listen stats
     stats enable
     stats uri /
     monitor-uri /ready
-    monitor fail if !{ var(proc.primary) -m found }
+    monitor fail if !{ var(proc.primary) -m found } !{ var(proc.member) -m found }
+
+# For the readiness probe. A standby cluster has no primary, and reads do not need one.
+backend members
+    option httpchk OPTIONS /health
+    http-check expect status 200
+    http-check set-var(proc.member) srv_name
+    default-server inter 2s downinter 1s
+    {{- include "tenure.servers" (list . `8008 check`) }}
 {{ end }}

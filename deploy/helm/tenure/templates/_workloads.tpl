@@ -33,7 +33,17 @@ securityContext:
 {{- define "tenure.statefulSet" -}}
 {{- $root := first . }}
 {{- $selector := include "tenure.selector" . | fromYaml }}
-{{- $term := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" $selector) -}}
+{{- $term := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" $selector) }}
+{{- $preferred := list }}
+{{- if ne $root.Values.antiAffinity "required" }}
+{{- $preferred = append $preferred (dict "weight" 100 "podAffinityTerm" $term) }}
+{{- end }}
+{{- /* A lost node's proxy gets connections until Kubernetes notices, which would prolong a failover. */}}
+{{- if eq (index . 1) "proxy" }}
+{{- $members := dict "matchLabels" (include "tenure.selector" (list $root "postgres") | fromYaml) }}
+{{- $apart := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" $members }}
+{{- $preferred = append $preferred (dict "weight" 50 "podAffinityTerm" $apart) }}
+{{- end -}}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -58,10 +68,9 @@ spec:
           {{- if eq $root.Values.antiAffinity "required" }}
           requiredDuringSchedulingIgnoredDuringExecution:
             - {{ toJson $term }}
-          {{- else }}
-          preferredDuringSchedulingIgnoredDuringExecution:
-            - weight: 100
-              podAffinityTerm: {{ toJson $term }}
+          {{- end }}
+          {{- with $preferred }}
+          preferredDuringSchedulingIgnoredDuringExecution: {{ toJson . }}
           {{- end }}
       topologySpreadConstraints:
         - maxSkew: 1

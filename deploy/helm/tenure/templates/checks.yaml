@@ -10,6 +10,15 @@
 {{- fail "etcd.external.tlsSecret and authSecret need etcd.external.hosts" }}
 {{- end }}
 {{- end }}
+{{- with .Values.haproxy.idleTimeout }}
+{{- $seconds := get (dict "s" 1 "m" 60 "h" 3600 "d" 86400) (regexFind "[a-z]" .) | mul (regexFind "[0-9]+" . | atoi) }}
+{{- if gt $seconds 2073600 }}
+{{- fail "haproxy.idleTimeout is too long for HAProxy: use at most 24d" }}
+{{- end }}
+{{- end }}
+{{- if and .Values.service.externalTrafficPolicy (eq .Values.service.type "ClusterIP") }}
+{{- fail "service.externalTrafficPolicy needs service.type NodePort or LoadBalancer" }}
+{{- end }}
 {{- with .Values.backup }}
 {{- if and .restore.from (or (not .enabled) (gt (int $.Values.replicas) 1)) }}
 {{- fail "backup.restore.from needs backup.enabled and replicas=1; clear it after the restore to add members" }}

@@ -4,6 +4,8 @@
 {{- $peers = append $peers (printf "%[1]s-etcd-%[2]d=http://%[1]s-etcd-%[2]d:2380" $.Release.Name .) }}
 {{- end }}
 {{- include "tenure.statefulSet" (list . "etcd" 3 (dict)) }}
+      # The longest wait of the preStop hook.
+      terminationGracePeriodSeconds: {{ int .Values.terminationGracePeriodSeconds }}
       containers:
         - name: etcd
           {{- include "tenure.container" (list . .Values.etcd) | nindent 10 }}
@@ -27,6 +29,10 @@
             httpGet: {path: /health, port: client}
             periodSeconds: 5
             timeoutSeconds: 5
+          lifecycle:
+            preStop:
+              exec:
+                command: [sh, -c, {{ .Files.Get "files/keep-etcd-quorum.sh" | toJson }}]
           volumeMounts:
             - {name: data, mountPath: /var/lib/etcd}
   {{- include "tenure.dataClaim" .Values.etcd.storage | nindent 2 }}

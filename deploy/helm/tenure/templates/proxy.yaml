@@ -1,5 +1,5 @@
 {{- $files := dict "haproxy.cfg" (include "tenure.haproxy" .) }}
-{{- $ports := dict "primary" 5000 }}
+{{- $ports := dict "primary" 5000 "replicas" 5001 }}
 {{- if .Values.pgbouncer.enabled }}
 {{- $_ := set $files "pgbouncer.ini" (include "tenure.pgbouncer" .) }}
 {{- $_ := set $ports "pgbouncer" 6432 }}
@@ -18,7 +18,7 @@
           livenessProbe:
             httpGet: {path: /, port: stats}
             timeoutSeconds: 5
-          # Ready once it has found a primary. It stays ready during a failover.
+          # Ready once it has found a running member. It stays ready during a failover.
           readinessProbe:
             httpGet: {path: /ready, port: stats}
             periodSeconds: 2

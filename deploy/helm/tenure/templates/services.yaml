@@ -7,6 +7,11 @@ metadata:
   annotations: {{ toJson $.Values.service.annotations }}
 spec:
   type: {{ $.Values.service.type }}
+  {{- range $key, $value := pick $.Values.service "externalTrafficPolicy" "trafficDistribution" }}
+  {{- if $value }}
+  {{ $key }}: {{ $value }}
+  {{- end }}
+  {{- end }}
   selector:
     {{- include "tenure.selector" (list $ "proxy") | nindent 4 }}
   ports:
