@@ -373,7 +373,8 @@ it('pauses an unused database that the URL names, and leaves a paused one alone'
   await untilUnlisted(pooler, 'maintenance');
   await session(pooler, 'template1', 'BEGIN');
   await requestSwitchover();
-  const value = await until('the marker', async () => (await markers())[0]?.value ?? false);
+  await until('the marker', async () => (await markers()).length > 0);
+  const value = (await markers())[0]?.value ?? '';
   await cancelSwitchover();
   expect(JSON.parse(value).routes[0].databases.sort()).toEqual(['postgres', 'template1']);
   await noMarkers();

@@ -60,7 +60,7 @@ describe('helm upgrade', () => {
   const api = createServer((request, response) => {
     const [path = ''] = (request.url ?? '').split('?');
     const name = /^\/api\/v1\/namespaces\/shop\/pods\/(.*)/.exec(path)?.[1];
-    const { metadata, status } = pods[name ?? ''] ?? READY;
+    const { metadata, status }: Pod = pods[name ?? ''] ?? READY;
     const pod = { apiVersion: 'v1', kind: 'Pod', metadata: { name, ...metadata }, status };
     const body = name === undefined ? DISCOVERY[path] : pod;
     response.writeHead(body ? 200 : 404, { 'content-type': 'application/json' });
