@@ -6,6 +6,7 @@ import type { Work } from './local-work.ts';
 import { SILENCE_MS } from './plan.ts';
 import {
   type Attempt,
+  addWarnings,
   type BackupMark,
   changeAttempt,
   type Endpoint,
@@ -13,6 +14,8 @@ import {
   finishAttempt,
   type Job,
   KIND_NAMES,
+  MAX_WARNINGS,
+  type StanzaRecord,
   type State,
 } from './state.ts';
 import type { StateKey } from './state-key.ts';
@@ -38,6 +41,8 @@ export class RunningAttempt {
   readonly #stop = new AbortController();
   readonly #task: Task;
   #progress: Partial<Attempt> = {};
+  #warnings: readonly string[] = [];
+  #stanza: StanzaRecord | undefined;
   #cancelDeadline: () => void = () => undefined;
 
   constructor(context: AttemptContext, job: Job, attempt: Attempt, signal: AbortSignal) {
@@ -49,6 +54,10 @@ export class RunningAttempt {
       signal: AbortSignal.any([signal, this.#stop.signal]),
       progress: (phase, percent) => {
         this.#progress = { phase, percent: percent ?? null };
+      },
+      warn: (text) => {
+        context.log('warning', text);
+        this.#warnings = [...this.#warnings, `${attempt.member}: ${text}`].slice(-MAX_WARNINGS);
       },
     };
   }
@@ -86,6 +95,7 @@ export class RunningAttempt {
       this.#task,
       kind,
       onPrimary ? null : (certificate) => this.#askPrimary(certificate),
+      this.#stanza,
     );
   }
 
@@ -99,6 +109,7 @@ export class RunningAttempt {
         changeAttempt(before, id, { ...this.#progress, beat }),
       );
       if (state?.job?.attempt?.id !== id) stop('the job was cancelled or reassigned');
+      this.#stanza = state?.stanzas?.at(-1);
     } catch (error) {
       // After the first beat, the deadline decides.
       if (beat > 1) return;
@@ -127,7 +138,9 @@ export class RunningAttempt {
     const { clock, signal } = this.#task;
     do {
       try {
-        await this.#context.key.update(change);
+        await this.#context.key.update((state) =>
+          change(addWarnings(state, this.#attempt.id, this.#warnings)),
+        );
         return;
       } catch {
         await clock.wait(BEAT_MS, signal);

@@ -2,12 +2,15 @@
 import { randomUUID } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
 import { messageOf } from '../base/errors.ts';
+import { RESTART_PENDING } from './archiver.ts';
 import type { AttemptContext } from './attempt.ts';
-import { type PlanFacts, plan } from './plan.ts';
+import type { Inspection } from './local-work.ts';
+import { PHASE_WAITING, type PlanFacts, plan } from './plan.ts';
 import { initialState, KIND_NAMES, resultKey, type State, shortened } from './state.ts';
 
 const INSPECT_MS = 10 * 60_000;
 const INSPECT_AFTER_PROBLEM_MS = 15_000;
+const INSPECT_AFTER_OUTPUT_MS = 5000;
 
 export type LeaderFacts = Omit<PlanFacts, 'now' | 'silentMs' | 'id'>;
 
@@ -17,6 +20,7 @@ export class Coordinator {
   readonly #signal: AbortSignal;
   #inspectedAt = Number.NEGATIVE_INFINITY;
   #inspectedFor: string | undefined;
+  #archiveOutputAt: number | undefined;
   #heard = { beat: '', at: 0 };
 
   constructor(context: AttemptContext, signal: AbortSignal) {
@@ -26,7 +30,8 @@ export class Coordinator {
 
   /** Makes at most one change. */
   async step(state: State | null, facts: LeaderFacts): Promise<void> {
-    if (state === null || this.#shouldInspect(state)) return await this.#inspect(state);
+    if (state === null || this.#shouldInspect(state) || (await this.#archiverComplained(state)))
+      return await this.#inspect(state);
     const { clock, key, log } = this.#context;
     const attempt = state.job?.attempt;
     const beat = `${attempt?.id} ${attempt?.beat}`;
@@ -51,14 +56,21 @@ export class Coordinator {
     return this.#context.clock.now() - this.#inspectedAt >= interval;
   }
 
+  async #archiverComplained({ job, problem }: State): Promise<boolean> {
+    const { clock, work } = this.#context;
+    if (problem !== null || (job?.attempt && job.attempt.phase !== PHASE_WAITING)) return false;
+    if (clock.now() - this.#inspectedAt < INSPECT_AFTER_OUTPUT_MS) return false;
+    return (await work.archiveOutputAt?.()) !== this.#archiveOutputAt;
+  }
+
   async #inspect(before: State | null): Promise<void> {
     const { clock, key, work, log } = this.#context;
-    const found = await work
-      .inspect({ clock, signal: this.#signal, progress: () => undefined })
-      .then(
-        (backups) => ({ ...backups, problem: null }),
-        (error: unknown) => ({ problem: shortened(messageOf(error)) }),
-      );
+    const warn = (text: string): void => log('warning', text);
+    this.#archiveOutputAt = await work.archiveOutputAt?.();
+    const { problem = null, ...facts } = await work
+      .inspect({ clock, signal: this.#signal, progress: () => undefined, warn }, before)
+      .catch((error: unknown): Inspection => ({ problem: messageOf(error) }));
+    const found = { ...facts, problem: problem && shortened(problem) };
     if (this.#signal.aborted) return;
     await key.update((state) => {
       const next = { ...state, ...found };
@@ -69,8 +81,13 @@ export class Coordinator {
       const isOutdated = state.results.backup?.id !== before?.results.backup?.id;
       return isOutdated || isDeepStrictEqual(next, state) ? state : next;
     }, initialState(clock.wall().getTime()));
-    if (found.problem !== null && found.problem !== before?.problem)
-      log('error', `backups cannot run: ${found.problem}`, { event: 'backup.failed' });
+    const { retentionWarning } = found;
+    if (retentionWarning && retentionWarning !== before?.retentionWarning) warn(retentionWarning);
+    if (found.problem !== null && found.problem !== before?.problem) {
+      if (found.problem === RESTART_PENDING)
+        log('info', `backups will start later: ${found.problem}`);
+      else log('error', `backups cannot run: ${found.problem}`, { event: 'backup.failed' });
+    }
     this.#inspectedAt = clock.now();
     this.#inspectedFor = before?.job?.id;
   }

@@ -23,21 +23,14 @@ function addressOf(task: Task, config: Config): Promise<LocalTarget> {
   return localTarget(localPlaces(task, config), parseListen(listen), useUnixSocket, undefined);
 }
 
-export async function requireArchiving(task: Task, config: Config): Promise<void> {
+export function localSession(task: Task, config: Config): Session {
   const options = postgresOptions(config);
-  const session = new Session({
+  return new Session({
     clock: task.clock,
     loginMs: () => DEFAULT_LOGIN_MS,
     target: async () =>
       clientConfig(await addressOf(task, config), options.superuser, options.database, options),
   });
-  const [row] = await session
-    .query('SHOW archive_mode', DEFAULT_LOGIN_MS)
-    .finally(() => session.close());
-  if (row?.archive_mode === 'off')
-    throw new Error(
-      'archive_mode is off; remove any setting that turns it off, and run tenurectl restart with --pending',
-    );
 }
 
 /** pgBackRest has no options for a host or a password, but libpq reads these variables. */

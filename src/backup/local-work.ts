@@ -1,11 +1,20 @@
 /** The pgBackRest operations that a daemon performs on its own member. */
 import { rm } from 'node:fs/promises';
+import { messageOf } from '../base/errors.ts';
+import type { Log } from '../base/log/log.ts';
 import { backupFolder } from '../config/backup.ts';
 import type { Config } from '../config/config.ts';
-import { glanceAtControl } from '../postgres/wal/controlfile.ts';
-import { type Backup, readCatalog, requireCatalog } from './catalog.ts';
-import { loginVariables, requireArchiving } from './local-server.ts';
-import { type Options, PgBackRest } from './pgbackrest.ts';
+import { archiveOutputAt, archiverProblem } from './archiver.ts';
+import {
+  ANNOTATIONS,
+  type Backup,
+  describeDamage,
+  readCatalog,
+  requireCatalog,
+} from './catalog.ts';
+import { expire, retentionWarning } from './expiry.ts';
+import { loginVariables } from './local-server.ts';
+import { type Options, PgBackRest, sectionOf } from './pgbackrest.ts';
 import {
   type AskPrimary,
   keysFolder,
@@ -13,20 +22,32 @@ import {
   servePrimary,
   withPrimaryAccess,
 } from './primary-access.ts';
-import type { BackupMark, BackupType, State } from './state.ts';
+import { openStanza, rememberStanza } from './stanza.ts';
+import type { BackupMark, BackupType, StanzaRecord, State } from './state.ts';
 import type { Task } from './task.ts';
 import { ensureHistory } from './timeline-history.ts';
 import { removeScratch, verifyBackup } from './verify.ts';
+
+export type Inspection = Partial<
+  Pick<State, 'newest' | 'newestFull' | 'verified' | 'stanzas' | 'retentionWarning' | 'problem'>
+>;
 
 export interface Work {
   /** Writes pgBackRest's configuration, with the current contents of the secret files. */
   configure(): Promise<unknown>;
   /** Removes what a killed daemon left behind. */
   cleanUp(): Promise<void>;
-  /** On the primary. Creates the stanza if it is missing. @throws Error no backup can start */
-  inspect(task: Task): Promise<Pick<State, 'newest' | 'newestFull'>>;
-  /** @param askPrimary null on the primary */
-  backUp(task: Task, type: BackupType, askPrimary: AskPrimary | null): Promise<BackupMark>;
+  /** On the primary. Creates the first stanza. @throws Error no backup can start */
+  inspect(task: Task, state: State | null): Promise<Inspection>;
+  /** Changes when archive_command prints anything, which is a reason to inspect. */
+  archiveOutputAt?(): Promise<number>;
+  /** Also applies retention. @param askPrimary null on the primary @throws Error also for a backup with page errors */
+  backUp(
+    task: Task,
+    type: BackupType,
+    askPrimary: AskPrimary | null,
+    stanza?: StanzaRecord,
+  ): Promise<BackupMark>;
   verify(task: Task, label: string | undefined): Promise<BackupMark>;
   serve(task: Task, request: ServeRequest): Promise<void>;
 }
@@ -35,10 +56,12 @@ const markOf = ({ label, at }: Backup): BackupMark => ({ label, at });
 
 export class LocalWork implements Work {
   readonly #config: () => Config;
+  readonly #log: Log;
   #writing: Promise<PgBackRest> | null = null;
 
-  constructor(config: () => Config) {
+  constructor(config: () => Config, log: Log) {
     this.#config = config;
+    this.#log = log;
   }
 
   configure(): Promise<PgBackRest> {
@@ -53,38 +76,57 @@ export class LocalWork implements Work {
     await removeScratch(this.#config());
   }
 
-  async inspect(task: Task): ReturnType<Work['inspect']> {
-    const { data_dir: dataDir } = this.#config().postgresql;
+  async inspect(task: Task, state: State | null): Promise<Inspection> {
+    const config = this.#config();
     const tool = await this.configure();
-    const catalog = await readCatalog(task, tool);
-    if (catalog === null)
-      await tool.run(task, ['stanza-create', '--no-online'], { 'pg1-path': dataDir });
-    else if (catalog.systemIdentifier !== Number((await glanceAtControl(dataDir)).systemIdentifier))
-      throw new Error(
-        `stanza ${tool.stanza} belongs to another database system; set tenure.backup.stanza to an unused name`,
-      );
-    await requireArchiving(task, this.#config());
-    if (catalog !== null) await ensureHistory(task, tool, catalog, dataDir);
+    const { catalog, stanzas, problem } = await openStanza(task, config, tool, state);
+    if (problem !== null) return { stanzas, problem };
     const all = catalog?.backups ?? [];
     const last = (backups: readonly Backup[]): BackupMark | null =>
       backups.map(markOf).at(-1) ?? null;
+    const findProblem = async (): Promise<string | null> => {
+      const found = await archiverProblem(task, config, tool);
+      if (found === null && catalog !== null)
+        await ensureHistory(task, tool, catalog, config.postgresql.data_dir);
+      return found;
+    };
     return {
+      stanzas,
       newest: last(all),
       newestFull: last(all.filter(({ type }) => type === 'full')),
+      ...(catalog === null && { verified: null }),
+      retentionWarning: await retentionWarning(task, tool, sectionOf(config), stanzas.at(-1)),
+      problem: await findProblem().catch(messageOf),
     };
   }
 
-  async backUp(task: Task, type: BackupType, askPrimary: AskPrimary | null): Promise<BackupMark> {
+  archiveOutputAt(): Promise<number> {
+    return archiveOutputAt(this.#config());
+  }
+
+  async backUp(
+    task: Task,
+    type: BackupType,
+    askPrimary: AskPrimary | null,
+    stanza?: StanzaRecord,
+  ): Promise<BackupMark> {
     const config = this.#config();
     const { data_dir, listen, authentication, database } = config.postgresql;
     const tool = await this.configure();
-    if ((await readCatalog(task, tool)) === null)
+    const before = await readCatalog(task, tool);
+    if (before === null)
       throw new Error(
-        `this member sees no stanza ${tool.stanza}; all members must share the repository`,
+        `this member sees no stanza ${tool.stanza}; mount the repository, which all members must share`,
       );
+    await rememberStanza(config, stanza);
     const env = await loginVariables(task, config);
+    const set = before.backups.slice(before.backups.findLastIndex((one) => one.type === 'full'));
     const local = {
-      type,
+      // Any other type would refer to the damaged files.
+      type: set.some(({ damage }) => damage !== null) ? 'full' : type,
+      ...((await tool.hasAnnotations(task)) && {
+        annotation: `${ANNOTATIONS.member}=${config.name}`,
+      }),
       'pg1-path': data_dir,
       'pg1-port': listen.port,
       'pg1-user': authentication.superuser.username,
@@ -92,13 +134,30 @@ export class LocalWork implements Work {
     };
     // As a variable, backup-standby has the same syntax in all versions of pgBackRest.
     const extras = { env: { ...env, PGBACKREST_BACKUP_STANDBY: askPrimary ? 'y' : 'n' } };
+    // Files are compared by checksum, so that a sound copy replaces one with page errors.
+    const delta = set.some(({ hasPageErrors }) => hasPageErrors) ? ['--delta'] : [];
     const copy = (remote: Options): Promise<void> =>
-      tool.copy(task, 'copying files', ['backup'], { ...local, ...remote }, extras);
+      tool.copy(
+        task,
+        'copying files',
+        ['backup', '--no-expire-auto', ...delta],
+        { ...local, ...remote },
+        extras,
+      );
     await (askPrimary ? withPrimaryAccess(task, config, askPrimary, copy) : copy({}));
     const catalog = await requireCatalog(task, tool);
     const backup = catalog.backups.at(-1);
     if (backup === undefined) throw new Error('the repository does not list the new backup');
     await ensureHistory(task, tool, catalog, data_dir);
+    // The backup exists by now, so another member need not take one.
+    const expired = await expire(task, tool, sectionOf(config), stanza).catch((error: unknown) => {
+      task.warn?.(`cannot apply retention: ${messageOf(error)}`);
+      return [];
+    });
+    for (const label of expired)
+      this.#log('info', `expired backup ${label} and the backups that depend on it`);
+    const damage = await describeDamage(task, tool, backup);
+    if (damage !== null) throw new Error(damage);
     return markOf(backup);
   }
 

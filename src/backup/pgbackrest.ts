@@ -4,11 +4,17 @@ import { join } from 'node:path';
 import { messageOf } from '../base/errors.ts';
 import { makePrivateFolder, writeIfChanged } from '../base/files.ts';
 import { Redactor } from '../base/log/redact.ts';
-import { pgbackrestFile, stanzaOf } from '../config/backup.ts';
+import { pgbackrestFile, repositoryPath, stanzaOf } from '../config/backup.ts';
 import type { Config } from '../config/config.ts';
-import { type BackupSection, SECRET_OPTION } from '../config/schema/backup.ts';
+import {
+  type BackupSection,
+  FILE_OPTION,
+  KEEP_ALL,
+  SECRET_OPTION,
+} from '../config/schema/backup.ts';
 import { failureOf, type RunRequest, type RunResult } from '../postgres/exec/run.ts';
-import { pgbackrestPercent } from '../postgres/provision/methods.ts';
+import { pgbackrestPercent, pgbackrestWarning } from '../postgres/provision/methods.ts';
+import { PHASE_WAITING } from './plan.ts';
 import { runChild, type Task } from './task.ts';
 
 /** Above pgBackRest's own db-timeout, which gives the better message. */
@@ -21,6 +27,13 @@ export function sectionOf({ tenure }: Config): BackupSection {
   if (tenure.backup === undefined)
     throw new Error('the configuration has no tenure.backup section');
   return tenure.backup;
+}
+
+/** An option that the operator has set. As in pgBackRest, a variable overrides the file. */
+export function optionOf(section: BackupSection, name: string): string | undefined {
+  const value =
+    process.env[`PGBACKREST_${name.toUpperCase().replaceAll('-', '_')}`] ?? section.options?.[name];
+  return value === undefined ? undefined : valueText(value);
 }
 
 export class PgBackRest {
@@ -50,8 +63,9 @@ export class PgBackRest {
       'log-timestamp': false,
       ...section.options,
       ...secrets,
-      'repo1-path': section.repository.replace(/(?<=.)\/+$/, ''),
-      'repo1-retention-full': section.retention,
+      'repo1-path': repositoryPath(section),
+      // The default is applied in expiry.ts, to Tenure's own backups only.
+      'repo1-retention-full': section.retention ?? KEEP_ALL,
       'lock-path': join(folder, 'lock'),
       'spool-path': join(folder, 'spool'),
       'log-level-console': 'off',
@@ -91,12 +105,19 @@ export class PgBackRest {
     extras: Extras = {},
   ): Promise<string> {
     const args = this.arguments(words, options);
+    const onLine = (line: string): void => {
+      const warning = pgbackrestWarning(line);
+      if (warning !== undefined)
+        (task.warn ?? task.progress)(this.mask(`pgbackrest ${words[0]}: ${warning}`));
+      extras.onLine?.(line);
+    };
     const result = await runChild(task, {
       file: 'pgbackrest',
       args,
       own: true,
       stallMs: STALL_MS,
       ...extras,
+      onLine,
     });
     if (result.exitCode === 0) return result.stdout;
     throw new PgBackRestError(
@@ -113,7 +134,7 @@ export class PgBackRest {
     options: Options,
     extras: Extras = {},
   ): Promise<void> {
-    task.progress(phase);
+    task.progress(words[0] === 'backup' ? PHASE_WAITING : phase);
     const onLine = (line: string): void => {
       const percent = pgbackrestPercent(line);
       if (percent !== undefined) task.progress(phase, percent);
@@ -124,6 +145,16 @@ export class PgBackRest {
       { ...options, 'log-level-stderr': 'detail' },
       { ...extras, onLine },
     );
+  }
+
+  /** Annotations need pgBackRest 2.41. */
+  async hasAnnotations(task: Task): Promise<boolean> {
+    const { stdout } = await runChild(task, {
+      file: 'pgbackrest',
+      args: ['version'],
+      stallMs: STALL_MS,
+    });
+    return !/ 2\.([0-3]\d|40)\b/.test(stdout);
   }
 
   mask(text: string): string {
@@ -140,12 +171,17 @@ export class PgBackRestError extends Error {
   }
 }
 
-/** If a server cannot be reached, the cause is in a warning before the error. */
+/** The error in pgBackRest's output. Its cause may be on the next line, or in a warning before it. */
+export function reportedError(output: string): string | undefined {
+  const [, error, next] = /ERROR: (?:\[\d+\]: )?(.*)(?:(?<=:)\n(.*))?/.exec(output) ?? [];
+  if (error === undefined) return undefined;
+  const text = next === undefined ? error : `${error} ${next.trim()}`;
+  const cause = /WARN: (unable to check .*)/.exec(output)?.[1];
+  return cause === undefined ? text : `${text} (${cause})`;
+}
+
 function errorText(result: RunResult): string {
-  const error = /ERROR: (?:\[\d+\]: )?(.*)/.exec(result.stderr)?.[1];
-  if (error === undefined || result.timedOut) return failureOf(result);
-  const cause = /WARN: (unable to check .*)/.exec(result.stderr)?.[1];
-  return cause === undefined ? error : `${error} (${cause})`;
+  return (result.timedOut ? undefined : reportedError(result.stderr)) ?? failureOf(result);
 }
 
 function valueText(value: unknown): string {
@@ -160,9 +196,12 @@ async function readSecrets(section: BackupSection): Promise<Record<string, strin
     const text = await readFile(String(path), 'utf8').catch((error: unknown) => {
       throw new Error(`${key}: ${messageOf(error)}`);
     });
-    if (!/^\P{Cc}+$/u.test(text.trim()))
-      throw new Error(`${key}: ${path} must hold one line of text`);
-    secrets[name] = text.trim();
+    const isLine = /^\P{Cc}+$/u.test(text.trim());
+    // The file is the key or certificate itself, which pgBackRest wants to open.
+    if (FILE_OPTION.test(name) && (!isLine || text.trim().startsWith('{')))
+      secrets[name] = String(path);
+    else if (isLine) secrets[name] = text.trim();
+    else throw new Error(`${key}: ${path} must hold one line of text`);
   }
   return secrets;
 }

@@ -6,6 +6,8 @@ import { endJob, failAttempt, type Job, type State, shortened, submit } from './
 
 /** A member that has shown no sign of life for this long loses its job. */
 export const SILENCE_MS = 60_000;
+/** The phase of a backup until pgBackRest reports the first file. */
+export const PHASE_WAITING = 'waiting for the checkpoint and the archiver';
 const ACCEPT_MS = 20_000;
 /** Generous, because members publish their positions at different times. */
 const MAX_LAG_BYTES = 256 * 1024 ** 2;
@@ -18,6 +20,8 @@ export interface PlanFacts {
   readonly synchronous: readonly string[];
   readonly schedule: Schedule;
   readonly fromReplica: boolean;
+  /** The primary's. */
+  readonly dataDir?: string | undefined;
   /** Epoch ms. */
   readonly now: number;
   /** For how long the leader has seen the current attempt without a new beat. */
@@ -35,6 +39,9 @@ export function plan(state: State, facts: PlanFacts): State {
     return kind === null ? state : submit(state, { id, kind, at: now });
   }
   if (job.attempt !== null) {
+    // A backup starts by waiting for the archiver. One that already copies may outlast the problem.
+    if (problem !== null && job.kind !== 'verify' && job.attempt.phase === PHASE_WAITING)
+      return endJob(state, now, false, problem);
     const why = interruption(job, facts);
     return why === null ? state : failAttempt(state, job.attempt.id, why, true);
   }
@@ -72,6 +79,9 @@ function chooseMember(job: Job, facts: PlanFacts): { member: string; why: string
   const { primary, members, synchronous } = facts;
   const onPrimary = (why: string) => ({ member: primary, why: `the primary, because ${why}` });
   if (job.kind !== 'verify' && !facts.fromReplica) return onPrimary('from_replica is off');
+  // pgBackRest adds quotes to such a path, and its TLS server does not remove them.
+  if (job.kind !== 'verify' && facts.dataDir?.includes(' '))
+    return onPrimary('pgBackRest cannot serve a data_dir with a space in it to a replica');
   const leader = members.find(({ name }) => name === primary);
   const failed = job.failures.filter((failure) => !failure.onPrimary);
   const reasons = failed.map(({ member, error }) => `the attempt on ${member} failed: ${error}`);

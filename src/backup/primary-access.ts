@@ -78,7 +78,8 @@ export function withPrimaryAccess(
       'pg2-host': endpoint.host,
       'pg2-host-type': 'tls',
       'pg2-host-port': endpoint.port,
-      'pg2-host-config': endpoint.configFile,
+      // A path with a space would arrive in quotes. The server then uses PGBACKREST_CONFIG.
+      ...(!endpoint.configFile.includes(' ') && { 'pg2-host-config': endpoint.configFile }),
       'pg2-host-ca-file': files.ca,
       'pg2-host-cert-file': files.cert,
       'pg2-host-key-file': files.key,
@@ -135,7 +136,10 @@ export function servePrimary(
       });
     };
     await Promise.all([
-      tool.run(task, ['server'], options, { env, stallMs: undefined }),
+      tool.run(task, ['server'], options, {
+        env: { ...env, PGBACKREST_CONFIG: tool.file },
+        stallMs: undefined,
+      }),
       announce(),
     ]);
   });

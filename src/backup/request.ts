@@ -21,12 +21,14 @@ function required(state: State | null): State {
 export async function requestJob(
   task: Task,
   key: StateKey,
-  { type: kind, backup: label, wait }: JobOptions,
+  { type: kind, backup: label, wait, newStanza }: JobOptions,
 ): Promise<string> {
   const id = randomUUID();
   for (;;) {
     const at = task.clock.wall().getTime();
-    const { job } = required(await key.update((state) => submit(state, { id, kind, label, at })));
+    const { job } = required(
+      await key.update((state) => submit(state, { id, kind, label, at, newStanza })),
+    );
     if (job === null || job.id === id) break;
     if (!wait) throw new Error(`another job is running: ${KIND_NAMES[job.kind]}`);
     await follow(task, key, job.id, 'waiting for the running ');
@@ -35,6 +37,7 @@ export async function requestJob(
   const result = (await follow(task, key, id, '')).results[resultKey(kind, label)];
   if (result?.id !== id)
     throw new Error(`the result of the ${KIND_NAMES[kind]} is no longer in etcd`);
+  for (const text of result.warnings ?? []) (task.warn ?? task.progress)(text);
   if (!result.ok) throw new Error(`the ${KIND_NAMES[kind]} failed: ${result.text}`);
   return result.text;
 }
@@ -62,7 +65,10 @@ async function follow(
   );
 }
 
-function describe({ kind, attempt }: Job): string {
+function describe({ kind, attempt, failures }: Job): string {
+  const failed = failures.at(-1);
+  if (failed !== undefined && !attempt?.beat)
+    return `${KIND_NAMES[kind]} on ${failed.member} failed: ${failed.error}`;
   return (
     KIND_NAMES[kind] +
     (attempt ? ` on ${attempt.member}: ${attempt.phase}` : ': waiting for the leader')

@@ -54,6 +54,7 @@ export function statusOf(state: State, schedule: Schedule, now: number): BackupS
     verificationOverdue: isOverdue(verified?.verifiedAt ?? since, schedule.verify, now),
     backupError: state.problem ?? errorOf(results.backup),
     verificationError: errorOf(results.verify),
+    ...(state.retentionWarning && { retentionWarning: state.retentionWarning }),
     running: job?.attempt
       ? {
           kind: KIND_NAMES[job.kind],

@@ -15,6 +15,7 @@ const REFRESH_MS = 10_000;
 
 export interface ServiceOptions extends AttemptContext {
   readonly section: () => BackupSection;
+  readonly dataDir?: string;
   readonly snapshot: () => Pick<Snapshot, 'name' | 'role' | 'state' | 'cluster'>;
 }
 
@@ -121,6 +122,7 @@ export class BackupService {
       synchronous: cluster.sync?.standbys ?? [],
       schedule,
       fromReplica,
+      dataDir: this.#options.dataDir,
     };
   }
 
@@ -159,10 +161,10 @@ export class BackupService {
   }
 
   async #serve({ id, primary }: Attempt, certificate: string, signal: AbortSignal): Promise<void> {
-    const { clock, key, work } = this.#options;
+    const { clock, key, work, log } = this.#options;
     try {
       await work.serve(
-        { clock, signal, progress: () => undefined },
+        { clock, signal, progress: () => undefined, warn: (text) => log('warning', text) },
         {
           certificate,
           onListening: (endpoint) => key.update((state) => changeAttempt(state, id, { endpoint })),

@@ -39,23 +39,49 @@ const failure = z.object({
   error: z.string(),
 });
 
+/** The latest ones of a job, for whoever requested it. The member's log has them all. */
+const warnings = z.array(z.string()).optional();
+
+/** A place where the cluster has had a stanza. */
+export const stanzaRecord = z.object({
+  /** A digest of the system identifier, the repository and the stanza's name. */
+  id: z.string(),
+  /** The stanza already held WAL, but no backup, when the cluster began to use it. */
+  hadWal: z.boolean().optional(),
+  /** The backups that ended in this period were made by a release that did not annotate them. */
+  unannotated: z.object({ from: z.number(), to: z.number() }).optional(),
+});
+
 const job = z.object({
   id: z.string(),
   kind,
   at: z.number(),
   /** The backup to verify. Absent: the newest. */
   label: z.string().optional(),
+  /** The operator allows a missing stanza to be created again. */
+  newStanza: z.boolean().optional(),
+  warnings,
   failures: z.array(failure),
   attempt: attempt.nullable(),
 });
 
-const result = z.object({ id: z.string(), at: z.number(), ok: z.boolean(), text: z.string() });
+const result = z.object({
+  id: z.string(),
+  at: z.number(),
+  ok: z.boolean(),
+  text: z.string(),
+  warnings,
+});
 
 export const stateSchema = z.object({
   /** When backups were first configured. */
   since: z.number(),
   /** Why no job can start. */
   problem: z.string().nullable(),
+  /** The current one is last. Absent: an earlier release wrote this state. */
+  stanzas: z.array(stanzaRecord).optional(),
+  /** Why the default retention leaves the repository to grow. */
+  retentionWarning: z.string().nullish(),
   newest: backup.nullable(),
   newestFull: backup.nullable(),
   verified: backup.extend({ verifiedAt: z.number() }).nullable(),
@@ -72,6 +98,7 @@ export type Job = z.infer<typeof job>;
 export type Kind = Job['kind'];
 export type Attempt = z.infer<typeof attempt>;
 export type Endpoint = z.infer<typeof endpoint>;
+export type StanzaRecord = z.infer<typeof stanzaRecord>;
 export type BackupMark = z.infer<typeof backup>;
 
 export const KIND_NAMES: Readonly<Record<Kind, string>> = {
@@ -97,6 +124,7 @@ export function initialState(since: number): State {
   return {
     since,
     problem: null,
+    stanzas: [],
     newest: null,
     newestFull: null,
     verified: null,
@@ -106,13 +134,17 @@ export function initialState(since: number): State {
 }
 
 /** Changes nothing while there is a job. */
-export function submit(state: State, request: Pick<Job, 'id' | 'kind' | 'at' | 'label'>): State {
+export function submit(
+  state: State,
+  request: Pick<Job, 'id' | 'kind' | 'at' | 'label' | 'newStanza'>,
+): State {
   return state.job ? state : { ...state, job: { ...request, failures: [], attempt: null } };
 }
 
 export function endJob(state: State, at: number, ok: boolean, text: string): State {
   if (state.job === null) return state;
-  const ended = { id: state.job.id, at, ok, text: shortened(text) };
+  const { id, warnings: said } = state.job;
+  const ended = { id, at, ok, text: shortened(text), ...(said && { warnings: said }) };
   return {
     ...state,
     job: null,
@@ -120,10 +152,18 @@ export function endJob(state: State, at: number, ok: boolean, text: string): Sta
   };
 }
 
-/** Like the two transitions below, this changes nothing once the attempt has been replaced. */
+/** Like the transitions below, this changes nothing once the attempt has been replaced. */
 export function changeAttempt(state: State, id: string, change: Partial<Attempt>): State {
   if (state.job?.attempt?.id !== id) return state;
   return { ...state, job: { ...state.job, attempt: { ...state.job.attempt, ...change } } };
+}
+
+export const MAX_WARNINGS = 5;
+
+export function addWarnings(state: State, id: string, texts: readonly string[]): State {
+  if (state.job?.attempt?.id !== id || texts.length === 0) return state;
+  const all = new Set([...(state.job.warnings ?? []), ...texts.map(shortened)]);
+  return { ...state, job: { ...state.job, warnings: [...all].slice(-MAX_WARNINGS) } };
 }
 
 export function failAttempt(state: State, id: string, error: string, interrupted: boolean): State {

@@ -1,11 +1,18 @@
 /** What `tenure.backup` means for PostgreSQL's settings and for replica creation. */
-import { join } from 'node:path';
+import { join, normalize } from 'node:path';
 import type { OwnMethod } from '../postgres/options.ts';
 import type { Config } from './config.ts';
-import { FETCH_TIMEOUT_MS } from './schema/backup.ts';
+import { type BackupSection, FETCH_TIMEOUT_MS } from './schema/backup.ts';
 
 export const backupFolder = ({ tenure }: Config): string => join(tenure.state_dir, 'backup');
 export const pgbackrestFile = (folder: string): string => join(folder, 'pgbackrest.conf');
+
+export const archiveOutputFile = (config: Config): string =>
+  join(backupFolder(config), 'archive-push.out');
+
+/** pgBackRest refuses doubled and trailing slashes. */
+export const repositoryPath = ({ repository }: BackupSection): string =>
+  normalize(repository).replace(/(?<=.)\/$/, '');
 
 export function stanzaOf({ scope, tenure }: Config): string {
   return tenure.backup?.stanza ?? scope.replace(/[^\w-]/g, '_');
@@ -47,16 +54,25 @@ function restoreCommand(config: Config): string {
   ].join('; ');
 }
 
+/** What pgBackRest prints goes to the server log, and to a file from which the daemon quotes it. */
+function archiveCommand(config: Config): string {
+  return [
+    `out=$(${walCommand(pgbackrest(config))} archive-push %p 2>&1)`,
+    'code=$?',
+    `test -z "$out" || echo "$out" | tee ${walCommand([archiveOutputFile(config)])} >&2`,
+    'exit $code',
+  ].join('; ');
+}
+
 /** A standby cluster gets no restore_command: its own stanza is empty until it is promoted. */
 export function archiveDefaults(
   config: Config,
   isStandbyCluster: boolean,
 ): Readonly<Record<string, string>> {
-  const command = walCommand(pgbackrest(config));
   return {
     archive_mode: 'on',
     archive_timeout: '60s',
-    archive_command: `${command} archive-push %p`,
+    archive_command: archiveCommand(config),
     ...(!isStandbyCluster && { restore_command: restoreCommand(config) }),
   };
 }
@@ -65,8 +81,14 @@ export function repositoryMethod(config: Config): OwnMethod {
   return {
     name: 'pgbackrest',
     command: shellLine([...pgbackrest(config), 'restore']),
-    options: { type: 'standby', 'log-level-stderr': 'detail' },
+    options: {
+      type: 'standby',
+      'log-level-stderr': 'detail',
+      // pgBackRest does not escape the paths in its own restore_command. The daemon replaces this one.
+      'recovery-option': 'restore_command=false',
+    },
     noParameters: true,
     keepData: false,
+    fromRepository: true,
   };
 }

@@ -66,6 +66,7 @@ export function effectiveSettings(
     tags: effectiveTags(config.tags, config.typedTags),
     mayBootstrap: config.bootstrap !== undefined,
     ...(hasNoLeaderMethod(server) && { clonesWithoutLeader: true }),
+    ...(startsWithRepository(server) && { clonesFromRepository: true }),
     ...(waitsForReplay(server) && { remoteApply: true }),
     userSynchronousStandbyNames: server.parameters.synchronous_standby_names ?? '',
   };
@@ -87,6 +88,11 @@ function hasNoLeaderMethod({ making }: ServerSettings): boolean {
   return (making?.replicaMethods ?? []).some(
     (method) => method !== 'basebackup' && method.noLeader,
   );
+}
+
+function startsWithRepository({ making }: ServerSettings): boolean {
+  const [first = 'basebackup'] = making?.replicaMethods ?? [];
+  return first !== 'basebackup' && first.fromRepository === true;
 }
 
 function waitsForReplay({ parameters, byRole }: ServerSettings): boolean {

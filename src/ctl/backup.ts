@@ -6,6 +6,7 @@ export interface JobOptions {
   readonly type: 'full' | 'diff' | 'incr' | 'verify';
   readonly backup?: string;
   readonly wait: boolean;
+  readonly newStanza?: boolean;
 }
 
 export interface RestoreOptions {
@@ -35,6 +36,7 @@ export function addBackup(program: Command, load: () => Promise<BackupCommands>)
     .addOption(
       new Option('--type <type>', 'backup type').choices(['full', 'diff', 'incr']).default('full'),
     )
+    .option('--new-stanza', 'create the stanza again if the repository has lost it')
     .option(...NO_WAIT)
     .action(async (cluster: string | undefined, options: JobOptions) =>
       (await load()).request(cluster, options),

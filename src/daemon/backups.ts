@@ -64,13 +64,14 @@ export class Backups {
     const { BackupService, LocalWork, StateKey, sectionOf } = await import('../backup/index.ts');
     if (!this.#wanted || this.#service !== null) return;
     const { config, clock, etcd, status, log } = this.#options;
-    const work = new LocalWork(() => this.#config);
+    const work = new LocalWork(() => this.#config, log);
     this.#service = new BackupService({
       clock,
       log,
       work,
       key: new StateKey(etcd, keysOf(config.namespace, config.scope)),
       section: () => sectionOf(this.#config),
+      dataDir: config.postgresql.data_dir,
       snapshot: () => status.snapshot(),
     });
     void this.#service.run();

@@ -300,17 +300,17 @@ export class LocalPostgres implements Postgres {
     this.archive.takeoverTimeline = timeline;
   }
 
-  async clone(...how: Parameters<Postgres['clone']>): Promise<void> {
+  async clone(...how: Parameters<Postgres['clone']>): Promise<string | undefined> {
     await this.#tidy();
     // A complete copy that cannot be put in place, as on a disk that has just become full, is put there later.
     this.#tidied = null;
-    await this.#work(async () => {
+    return await this.#work(async () => {
       const [, progress, signal, , oldData] = how;
       const walDir = oldData === 'discard' ? configuredWalDir(this.#parts) : null;
       if (walDir !== null && !(await exists(this.#parts.places.wal)))
         await saveOrphanedWal(this.#parts, walDir);
       await this.archive.saveBacklog({ progress, signal });
-      await cloneServer(this.#parts, ...how);
+      return await cloneServer(this.#parts, ...how);
     });
   }
 

@@ -41,6 +41,8 @@ export interface OwnMethod {
   readonly keepData: boolean;
   /** Works without a server to copy from. */
   readonly noLeader?: true;
+  /** The pgBackRest restore of `tenure.backup.create_replicas`. */
+  readonly fromRepository?: true;
 }
 
 export interface BootstrapMethod {

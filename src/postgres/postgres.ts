@@ -276,6 +276,7 @@ export interface Postgres {
    * @param basebackup no other method; default: as `create_replica_methods` has it
    * @param oldData `keep`: moved aside, or the clone is refused; `discard`: left-over WAL and tablespace
    * directories are cleared too; default: the data directory and what it links to are replaced
+   * @returns the name of the source, if that was not `from`
    */
   clone(
     from: Upstream | Backup,
@@ -283,7 +284,7 @@ export interface Postgres {
     signal: AbortSignal,
     basebackup?: boolean,
     oldData?: 'keep' | 'discard',
-  ): Promise<void>;
+  ): Promise<string | undefined> | Promise<void>;
 
   /** pg_rewind, marked before it begins; then configuration and standby.signal again. The server must be stopped. */
   rewind(from: Upstream, progress: Progress, signal?: AbortSignal): Promise<void>;

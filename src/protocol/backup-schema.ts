@@ -7,6 +7,7 @@ export const backupStatus = (): z.ZodType<BackupStatus> =>
     verified: z.object({ label: z.string(), at: z.string(), verifiedAt: z.string() }).nullable(),
     backupOverdue: z.boolean(),
     verificationOverdue: z.boolean(),
+    retentionWarning: z.string().optional(),
     backupError: z.string().nullable(),
     verificationError: z.string().nullable(),
     running: z

@@ -14,6 +14,8 @@ export interface BackupStatus {
   /** Why the last one failed, or why no backup can start. Null: no failure. */
   readonly backupError: string | null;
   readonly verificationError: string | null;
+  /** Why the default retention leaves the repository to grow. */
+  readonly retentionWarning?: string | undefined;
   readonly running: {
     readonly kind: string;
     readonly member: string;

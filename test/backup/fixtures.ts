@@ -1,3 +1,5 @@
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import type { Member } from '../../src/core/model/model.ts';
 import { decodeMember } from '../../src/store/codec/members.ts';
 
@@ -21,4 +23,11 @@ export function member(name: string, fields: object = {}): Member {
     leaseId: '1',
     modRevision: 1,
   };
+}
+
+/** A PATH whose setpriv, in `folder`, lacks --pdeathsig like that of util-linux 2.32. */
+export function pathWithOldSetpriv(folder: string): string {
+  const script = `#!/bin/sh\necho "setpriv: unrecognized option '$1'" >&2\nexit 1\n`;
+  writeFileSync(join(folder, 'setpriv'), script, { mode: 0o755 });
+  return `${folder}:${process.env.PATH}`;
 }

@@ -9,8 +9,12 @@ const PATH = 'an absolute path';
 const STANZA = 'letters, digits, _ and -';
 
 export const FETCH_TIMEOUT_MS = 5000;
+/** pgBackRest's highest retention. */
+export const KEEP_ALL = 9_999_999;
 export const STANZA_NAME = /^[\w-]+$/;
 export const SECRET_OPTION = /-(key|key-secret|token|pass|passphrase)$/;
+/** Options whose value is the name of a file. With a key type of token, repo1-gcs-key is a secret instead. */
+export const FILE_OPTION = /-file$|^repo1-gcs-key$/;
 const OWN_OPTION =
   /^(stanza|config.*|pg\d*-.*|repo1-path|repo1-retention-full|backup-standby|tls-server-.*|lock-path|spool-path|log-level-(console|stderr)|link-(all|map)|tablespace-map.*|recovery-option)$/;
 
@@ -34,7 +38,9 @@ function optionFault(name: string, value: unknown, inFile: boolean): string | nu
   if (OWN_OPTION.test(name)) return `Tenure controls ${name}`;
   if (/^repo(?!1-)|^repo1-host/.test(name))
     return `${name} is not supported: use repo1, without a repository host`;
-  if (!inFile && SECRET_OPTION.test(name)) return `${name} is a secret: use option_files`;
+  const isPath = FILE_OPTION.test(name) && String(value).startsWith('/');
+  if (!inFile && !isPath && SECRET_OPTION.test(name))
+    return `${name} is a secret: use option_files`;
   if (typeof value === 'object' || !/^\P{Cc}+$/u.test(String(value)))
     return `${name} needs one line of text`;
   return inFile && !String(value).startsWith('/') ? `${name} needs ${PATH}` : null;
@@ -88,8 +94,9 @@ export const backupSchema = z
         )
         .prefault({})
         .meta({ description: 'When backups run. The schedule of the current leader applies.' }),
-      retention: integer(1, 9_999_999).default(2).meta({
-        description: 'Full backups to keep, with their incremental backups and WAL. Default: 2.',
+      retention: integer(1, KEEP_ALL).optional().meta({
+        description:
+          "Full backups to keep, with their incremental backups and WAL, whoever made them. Default: 2 of Tenure's own, and all others.",
       }),
       from_replica: boolean().default(true).meta({
         description: 'Take backups from a healthy replica if there is one. Default: on.',

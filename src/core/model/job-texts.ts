@@ -6,6 +6,9 @@ export const PHASE_COPYING = 'copying';
 /** Starts every phase in which a rewind reads from its source. */
 export const PHASE_REWINDING = 'pg_rewind';
 
+/** Shown instead of a member's name as the source of a clone. */
+export const REPOSITORY = 'the backup repository';
+
 /** The detail of a start or restart, by role. */
 export const START_DETAIL = { primary: 'as primary', standby: 'as standby' } as const;
 /** Precedes the upstream's name in the detail of a start. */

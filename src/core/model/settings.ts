@@ -101,6 +101,8 @@ export interface Settings {
   readonly mayBootstrap: boolean;
   /** A replica method has `no_leader`. */
   readonly clonesWithoutLeader?: true;
+  /** The first replica method restores from the backup repository. */
+  readonly clonesFromRepository?: true;
 }
 
 /** What is not understood as "off" is taken as asked for: to ignore it could cost commits. */

@@ -9,7 +9,7 @@ import type {
 } from '../model/requests.ts';
 import { due } from '../model/schedule.ts';
 import { LOGIN_PENDING } from '../model/server.ts';
-import { cloneSource } from '../replica/bootstrap.ts';
+import { cloneSource, sourceText } from '../replica/bootstrap.ts';
 import { followUpstream } from '../replica/cascading.ts';
 import { AS_STANDBY, followsStranger, isOurs } from '../replica/identity.ts';
 import {
@@ -242,7 +242,7 @@ function beginReinitialize(
   return decision(
     seen,
     'request.reinitialize',
-    `asked to reinitialize from ${from.name}`,
+    `asked to reinitialize from ${alone ? from.name : sourceText(s, from)}`,
     [{ do: 'startJob', job: alone ? { ...job, basebackup: true } : job }],
     SOON_MS,
   );

@@ -6,6 +6,7 @@
 import { returnBackupKey } from '../dcs-reset/restored.ts';
 import { takeOver } from '../leader/leading.ts';
 import { backupOf } from '../model/backup.ts';
+import { REPOSITORY } from '../model/job-texts.ts';
 import type { Decision, Job, Member, Observation, Step, Upstream } from '../model/model.ts';
 import { rejoinBackoffMs } from '../model/timing.ts';
 import {
@@ -297,7 +298,7 @@ function clone(s: Situation): Decision | null {
   return decision(
     seen,
     'join.clone',
-    `the data directory is empty; cloning from ${from.name}`,
+    `the data directory is empty; cloning from ${sourceText(s, from)}`,
     [{ do: 'startJob', job: cloneJob(s, from, 'the data directory is empty') }],
     SOON_MS,
   );
@@ -376,6 +377,11 @@ export function cloneJob(s: Situation, from: Upstream, why: string): Job {
     ...(isNamed(s) && { basebackup: true }),
     ...(mustKeepData(s.seen) && { oldData: 'keep' }),
   };
+}
+
+export function sourceText(s: Situation, from: Upstream): string {
+  const restores = s.seen.settings.clonesFromRepository && !isNamed(s);
+  return restores ? `${REPOSITORY} (if that fails, from ${from.name})` : from.name;
 }
 
 /** An unfinished rewind calls for a clone, but gives no permission to delete what it left (rule S7). */

@@ -20,7 +20,7 @@ import {
 import { wantedSlots } from '../slots/slots.ts';
 import { withdraw } from '../sync/leave-sync.ts';
 import { whyNoVote } from '../takeover/rules.ts';
-import { cloneJob, cloneSource, pauseAfterFailure } from './bootstrap.ts';
+import { cloneJob, cloneSource, pauseAfterFailure, sourceText } from './bootstrap.ts';
 import { followTarget, followUpstream } from './cascading.ts';
 import { compare, isStranded, lacksWal } from './compare-wal.ts';
 import { whileDiskFull, whileReplaying } from './obstacles.ts';
@@ -189,7 +189,7 @@ function rejoinStopped(s: Situation): Decision | null {
         return say(`${otherLeader.name} has not published a usable conn_url`, []);
       return (
         withdraw(s, 'follow.rejoin', 'cloning') ??
-        discard(`cloning from ${source.name}: ${verdict.why}`, [
+        discard(`cloning from ${sourceText(s, source)}: ${verdict.why}`, [
           { do: 'startJob', job: cloneJob(s, source, verdict.why) },
         ])
       );

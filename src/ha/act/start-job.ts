@@ -107,9 +107,15 @@ export class JobStarter {
       case 'clone':
         jobs.begin('clone', job.from.name, async (progress, signal) => {
           await fence.ready();
-          await postgres.clone(job.from, progress, signal, job.basebackup, job.oldData);
+          const source = await postgres.clone(
+            job.from,
+            progress,
+            signal,
+            job.basebackup,
+            job.oldData,
+          );
           await journal.forgetPromotions();
-          return `replica has been created from ${job.from.name}`;
+          return `replica has been created from ${source ?? job.from.name}`;
         });
         break;
       case 'rewind':
@@ -441,9 +447,9 @@ export class JobStarter {
       const timeoutMs = IMMEDIATE_TIMEOUT_MS;
       await postgres.stop('immediate', { becomeStandby, timeoutMs });
       await this.#options.fence.ready();
-      await postgres.clone(job.from, progress, signal, job.basebackup, 'discard');
+      const source = await postgres.clone(job.from, progress, signal, job.basebackup, 'discard');
       await journal.forgetPromotions();
-      return `reinitialized from ${job.from.name}`;
+      return `reinitialized from ${source ?? job.from.name}`;
     });
     requests.settle(job.request, { status: 200, text: 'reinitialize started', why: null });
   }

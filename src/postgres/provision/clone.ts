@@ -6,6 +6,7 @@ import { messageOf } from '../../base/errors.ts';
 import { exists, fileMode, readIfThere, syncFolder, writeAtomically } from '../../base/files.ts';
 import type { Backup } from '../../core/model/backup.ts';
 import { sharedUntil } from '../../core/model/history.ts';
+import { REPOSITORY } from '../../core/model/job-texts.ts';
 import { formatLsn } from '../../core/model/lsn.ts';
 import type { Upstream, UpstreamFacts } from '../../core/model/model.ts';
 import { withoutRecoverySettings } from '../conf/conftext.ts';
@@ -21,8 +22,9 @@ import { dataVersion } from '../sql/connect.ts';
 import { toolLogin } from '../sql/conninfo.ts';
 import { type BasebackupRequest, backupOptions, copyFiles } from './basebackup.ts';
 import { leftoverTargets, moveTablespacesAside } from './clone-leftovers.ts';
+import { applyLayout, type Layout, placementOf, readLayout, refuseLeftoverWal } from './layout.ts';
 import { newIncarnation, type WorkMarker } from './markers.ts';
-import { pgbackrestPercent, runMethod } from './methods.ts';
+import { pgbackrestPercent, pgbackrestWarning, runMethod } from './methods.ts';
 import {
   emptyInPlace,
   emptyWithoutLinks,
@@ -48,6 +50,7 @@ import {
  * pg_basebackup copies beside the old data directory where that is possible: then a failure or a
  * cancel leaves the old one as it was. A program of the operator may know no other place than the
  * data directory itself, so it works there, marked.
+ * @returns the name of the source, if that was not `from`
  * @throws PostgresError the last method failed too
  */
 export async function cloneServer(
@@ -57,7 +60,7 @@ export async function cloneServer(
   signal: AbortSignal,
   basebackup = false,
   oldData?: 'keep' | 'discard',
-): Promise<void> {
+): Promise<string | undefined> {
   const { places, options, configuration } = parts;
   const configured = configuration.settings.making?.replicaMethods;
   const listed = (basebackup ? null : configured) ?? (['basebackup'] as const);
@@ -70,17 +73,18 @@ export async function cloneServer(
   await endOrphans(parts, ctlTimeout(options));
   await refuseUnseen(parts);
   const origin = await originOf(parts, from, signal);
+  const layout = await formerLayout(parts);
   if (oldData === 'keep') await moveAside(parts);
-  const request = { parts, ...origin, progress, signal, discard: oldData === 'discard' };
+  const request = { parts, ...origin, layout, progress, signal, discard: oldData === 'discard' };
   let failure = new PostgresError(
     `create_replica_methods names no method${origin.source === null ? ' with no_leader' : ''}`,
   );
-  let made = false;
+  let made: (typeof methods)[number] | undefined;
   for (const method of methods) {
     try {
-      if (method !== 'basebackup') await withOwnMethod(request, method);
+      if (method !== 'basebackup') await withOwnMethod(request, method, chosen);
       else if (request.source !== null) await withBasebackup(request, chosen);
-      made = true;
+      made = method;
       break;
     } catch (error) {
       failure = error instanceof PostgresError ? error : new PostgresError(messageOf(error));
@@ -89,11 +93,18 @@ export async function cloneServer(
         parts.log('warning', `trying the next method: ${failure.message}`);
     }
   }
-  if (!made) throw failure;
+  if (made === undefined) throw failure;
   await parts.configuration.restoreCopies();
   parts.instance.learnDirectory(places.dataDir);
   progress('removing what was replaced');
   await removeLeftovers(places, null, parts.log);
+  return made !== 'basebackup' && made.fromRepository ? REPOSITORY : undefined;
+}
+
+/** An unfinished clone has removed the member's links, and those that a program left may be another server's. */
+async function formerLayout(parts: Parts): Promise<Layout> {
+  const former = await unfinishedIn(parts);
+  return former?.layout ?? (former?.program === true ? {} : await readLayout(parts));
 }
 
 interface FromServer {
@@ -125,6 +136,8 @@ type CopyRequest = Origin & {
   readonly parts: Parts;
   /** Left-over WAL and tablespace directories are cleared too. */
   readonly discard: boolean;
+  /** The member's links before the clone. */
+  readonly layout: Layout;
   readonly progress: Progress;
   readonly signal: AbortSignal;
 };
@@ -134,7 +147,7 @@ async function markerFor(
   folderFor: (incarnation: string) => Promise<string | null>,
   chosen: readonly string[] = [],
 ): Promise<WorkMarker> {
-  const { parts, from, source, facts, signal, discard } = request;
+  const { parts, from, source, facts, signal, discard, layout } = request;
   const former = await unfinishedIn(parts);
   const unfinished = former?.kind ?? null;
   // What an own bootstrap left is nobody's data, nor is what a clone in place was already filling.
@@ -159,7 +172,7 @@ async function markerFor(
   if (isGone && !discard && chosen.length > 0 && request.source !== null)
     await moveTablespacesAside(request, chosen, tablespaces);
   const targets = await emptyTargets(chosen, tablespaces);
-  // Only pg_basebackup has options here: where a custom method puts tablespaces is not known.
+  // Where a custom method puts tablespaces is not known.
   const leftovers =
     discard && chosen.length > 0 && request.source !== null
       ? await leftoverTargets(request, chosen, tablespaces)
@@ -180,21 +193,28 @@ async function markerFor(
     replaces: unfinished,
     ...(former?.made !== undefined && { made: former.made }),
     elsewhere,
+    ...(Object.keys(layout).length > 0 && { layout }),
   };
 }
 
 async function withBasebackup(
   request: CopyRequest & FromServer,
-  chosen: readonly string[],
+  configured: readonly string[],
 ): Promise<void> {
-  const { parts } = request;
+  const { parts, source } = request;
   await refuseIrreplaceable(parts);
+  const { layout, basebackup: chosen } = await placementOf(
+    parts,
+    source,
+    request.layout,
+    configured,
+  );
   const other = await othersInWal(chosen);
   if (other !== null)
     throw new PostgresError(
       `clone: ${other} is not a WAL file, and pg_basebackup needs an empty WAL directory; move it away, or change waldir in postgresql.basebackup`,
     );
-  const copy = { ...request, file: parts.tools.find('pg_basebackup', null), chosen };
+  const copy = { ...request, file: parts.tools.find('pg_basebackup', null), chosen, layout };
   const marker = await markerFor(
     request,
     (incarnation) => folderForCopy(parts.places, incarnation),
@@ -215,19 +235,34 @@ async function clearAfterProgram(parts: Parts): Promise<void> {
 }
 
 /** C-6.7; the directory is what the program leaves, if that is a copy of the leader's cluster. */
-async function withOwnMethod(request: CopyRequest, method: OwnMethod): Promise<void> {
+async function withOwnMethod(
+  request: CopyRequest,
+  method: OwnMethod,
+  configured: readonly string[],
+): Promise<void> {
   const { parts, from, source, progress, signal } = request;
   const { places, options, markers } = parts;
+  // The repository stands in for pg_basebackup, so the directories configured for that apply.
+  const placement =
+    method.fromRepository && (await placementOf(parts, source, request.layout, configured));
   if (!method.keepData) {
     await refuseIrreplaceable(parts);
     await clearAfterProgram(parts);
   }
-  const marker = { ...(await markerFor(request, async () => null)), program: true };
+  const marker = {
+    ...(await markerFor(request, async () => null, placement?.basebackup)),
+    program: true,
+  };
   await markers.begin(marker);
   if (!method.keepData) {
     await emptyInPlace(places);
     await emptyParts(marker.elsewhere ?? []);
   }
+  if (placement?.layout.pg_wal !== undefined) await refuseLeftoverWal(placement.layout.pg_wal);
+  parts.log(
+    'info',
+    `creating the replica with ${method.name}${placement ? ` from ${REPOSITORY}` : ''}`,
+  );
   progress(`running ${method.name}`);
   const { dsn, env } =
     source === null
@@ -246,7 +281,10 @@ async function withOwnMethod(request: CopyRequest, method: OwnMethod): Promise<v
       signal,
       limits: { ...methodLimits(parts), timeoutMs: timeoutsOf(parts).cloneMs },
       env,
+      args: placement?.pgbackrest ?? [],
       onLine: (line) => {
+        const warning = pgbackrestWarning(line);
+        if (warning !== undefined) parts.log('warning', `${method.name}: ${warning}`);
         const percent = pgbackrestPercent(line);
         if (percent === undefined) progress(`${method.name}: ${line}`);
         else progress(`${method.name}: restoring files (${percent}%)`, percent);
@@ -255,6 +293,7 @@ async function withOwnMethod(request: CopyRequest, method: OwnMethod): Promise<v
   );
   await refuseOtherFuture(request);
   await makeStandby(request, places.dataDir);
+  await applyLayout(parts, places.dataDir, (placement ?? request).layout, marker.elsewhere ?? []);
   if (marker.incarnation !== null) await markers.setIncarnation(marker.incarnation);
   await markers.end();
 }
@@ -347,6 +386,7 @@ async function fill(
     await syncWhole(parts, folder, signal, localToolLimits(parts));
   }
   await makeStandby(copy, folder);
+  await applyLayout(parts, folder, copy.layout, elsewhere);
 }
 
 async function makeStandby(

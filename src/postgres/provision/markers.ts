@@ -38,6 +38,8 @@ export interface WorkMarker {
   readonly recovering?: boolean;
   /** Folders outside of the data directory that the work fills; what it left there is nobody's. */
   readonly elsewhere?: readonly string[];
+  /** The links of the data directory that a clone replaces, for the attempts that follow it. */
+  readonly layout?: Readonly<Record<string, string>>;
 }
 
 export class Markers {
@@ -115,6 +117,11 @@ export class Markers {
       ...(value.recovering === true && { recovering: true }),
       ...(Array.isArray(value.elsewhere) && {
         elsewhere: value.elsewhere.filter((path): path is string => typeof path === 'string'),
+      }),
+      ...(typeof value.layout === 'object' && {
+        layout: Object.fromEntries(
+          Object.entries(value.layout ?? {}).filter(([, path]) => typeof path === 'string'),
+        ),
       }),
     };
   }

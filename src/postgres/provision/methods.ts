@@ -17,6 +17,10 @@ export function pgbackrestPercent(line: string): number | undefined {
   return percent === undefined ? undefined : Number(percent);
 }
 
+export function pgbackrestWarning(line: string): string | undefined {
+  return /^(?:[\d :.-]*P\d+ +)?WARN: (.*)/.exec(line)?.[1];
+}
+
 /** How programs say that they wanted to create a directory. mkdir's reason may be translated. */
 const FOUND_DIRECTORY = /(?:file|directory|already) ?exists|EEXIST|^mkdir: /i;
 
@@ -43,10 +47,11 @@ export async function runMethod(
     readonly signal: AbortSignal;
     readonly limits: ToolLimits;
     readonly env?: Readonly<Record<string, string>>;
+    readonly args?: readonly string[];
     readonly onLine: (line: string) => void;
   },
 ): Promise<void> {
-  const { signal, limits, env = {}, onLine } = context;
+  const { signal, limits, env = {}, args = [], onLine } = context;
   const [file, ...words] = shellWords(method.command);
   if (file === undefined) throw new PostgresError(`${method.name}: the command is empty`);
   const given = Object.entries(method.options).map(([name, value]) => `--${name}=${value}`);
@@ -56,7 +61,7 @@ export async function runMethod(
   const attempt = (): Promise<RunResult> =>
     run({
       file,
-      args: [...words, ...given, ...(method.noParameters ? [] : fixed)],
+      args: [...words, ...given, ...args, ...(method.noParameters ? [] : fixed)],
       clock,
       ...limits,
       signal,

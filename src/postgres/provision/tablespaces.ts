@@ -79,15 +79,20 @@ export function configuredTargets(options: readonly string[]): {
   readonly mapped: readonly string[];
 } {
   const named = options.flatMap((option) => walFolderOf(option) ?? []);
-  const mapped: string[] = [];
+  const mappings = tablespaceMappings(options);
+  return { named: [...named, ...mappings.values()], mapped: [...mappings.keys()] };
+}
+
+/** From the source's directory to this member's. */
+export function tablespaceMappings(options: readonly string[]): ReadonlyMap<string, string> {
+  const mappings = new Map<string, string>();
   for (const option of options) {
     // OLD=NEW, where `\=` is no separator.
     const [, from, to] = /^--tablespace-mapping=((?:[^\\=]|\\.)+)=(.+)$/.exec(option) ?? [];
-    if (from === undefined || to === undefined) continue;
-    mapped.push(resolve(from.replaceAll('\\=', '=')));
-    named.push(to.replaceAll('\\=', '='));
+    if (from !== undefined && to !== undefined)
+      mappings.set(resolve(from.replaceAll('\\=', '=')), to.replaceAll('\\=', '='));
   }
-  return { named, mapped };
+  return mappings;
 }
 
 /**

@@ -33,6 +33,15 @@ export function backupAges({ last, verified }: BackupStatus, now: number): strin
 export function* checkBackup(facts: Facts): Results {
   const backup = backupOf(facts);
   if (backup === undefined) return;
+  if (backup.retentionWarning !== undefined)
+    yield {
+      id: 'backup.retention-not-set',
+      severity: 'warning',
+      member: null,
+      problem: `Retention is not set: ${backup.retentionWarning}.`,
+      impact: 'The repository grows without limit.',
+      remedy: [step('Set tenure.backup.retention on every member, and reload.')],
+    };
   for (const { task, ids, command, impact } of TASKS) {
     const error = backup[`${task}Error`];
     if (error === null && !backup[`${task}Overdue`]) continue;

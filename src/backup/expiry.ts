@@ -1,0 +1,132 @@
+/** Applies retention. pgBackRest's own would also count backups that are damaged or not Tenure's. */
+import * as z from 'zod';
+import { type BackupSection, KEEP_ALL } from '../config/schema/backup.ts';
+import { parseBoolean } from '../config/schema/values.ts';
+import { ANNOTATIONS } from './catalog.ts';
+import { optionOf, type PgBackRest } from './pgbackrest.ts';
+import {
+  DEFAULT_RETENTION,
+  expiredSets,
+  isFull,
+  type Retention,
+  type StoredBackup,
+} from './retention.ts';
+import type { StanzaRecord } from './state.ts';
+import type { Task } from './task.ts';
+
+const INFO = { timeoutMs: 5 * 60_000, keptBytes: 16 * 1024 ** 2 };
+
+const infoSchema = z.tuple([
+  z.object({
+    backup: z.array(
+      z.object({
+        label: z.string(),
+        timestamp: z.object({ stop: z.number() }),
+        error: z.boolean().nullish(),
+        annotation: z.record(z.string(), z.string()).nullish(),
+      }),
+    ),
+  }),
+]);
+
+/** Unlike the catalog, this includes offline backups and those from before a stanza-upgrade. */
+async function readStored(
+  task: Task,
+  tool: PgBackRest,
+  record: StanzaRecord | undefined,
+): Promise<StoredBackup[]> {
+  const [{ backup }] = infoSchema.parse(
+    JSON.parse(await tool.run(task, ['info'], { output: 'json' }, INFO)),
+  );
+  const period = record?.unannotated;
+  return backup.map(({ label, timestamp, error, annotation }) => {
+    const at = timestamp.stop * 1000;
+    return {
+      label,
+      at,
+      isOwn:
+        annotation?.[ANNOTATIONS.member] !== undefined ||
+        (period !== undefined && at >= period.from && at <= period.to),
+      isClean: error !== true && annotation?.[ANNOTATIONS.damage] === undefined,
+    };
+  });
+}
+
+function retentionOf(section: BackupSection): Retention {
+  const limit = optionOf(section, 'repo1-retention-full') ?? section.retention;
+  return {
+    limit: limit === undefined ? undefined : Number(limit),
+    inDays: optionOf(section, 'repo1-retention-full-type') === 'time',
+  };
+}
+
+/** With expire-auto off, the operator runs `pgbackrest expire` elsewhere. */
+function expires(section: BackupSection): boolean {
+  const value = optionOf(section, 'expire-auto');
+  return value !== 'n' && parseBoolean(value) !== false;
+}
+
+function warningFor(
+  stanza: string,
+  backups: readonly StoredBackup[],
+  record: StanzaRecord | undefined,
+): string | null {
+  const foreign = backups.filter(({ isOwn }) => !isOwn);
+  if (foreign.length === 0 && !record?.hadWal) return null;
+  const what =
+    foreign.length > 0
+      ? `backups that are not marked as Tenure's (${foreign.length}, from ${foreign[0]?.label} on)`
+      : 'WAL from before Tenure used it';
+  return `stanza ${stanza} holds ${what}; these files and all archived WAL are kept until you set tenure.backup.retention, which then applies to the whole stanza`;
+}
+
+/** Why the repository grows without limit. Null: it does not, or the operator chose so. */
+export async function retentionWarning(
+  task: Task,
+  tool: PgBackRest,
+  section: BackupSection,
+  record: StanzaRecord | undefined,
+): Promise<string | null> {
+  if (retentionOf(section).limit !== undefined || !expires(section)) return null;
+  return warningFor(tool.stanza, await readStored(task, tool, record), record);
+}
+
+/** Returns the labels of the full backups that it removed. */
+export async function expire(
+  task: Task,
+  tool: PgBackRest,
+  section: BackupSection,
+  record: StanzaRecord | undefined,
+): Promise<string[]> {
+  if (!expires(section)) return [];
+  task.progress('applying retention');
+  const backups = await readStored(task, tool, record);
+  const retention = retentionOf(section);
+  const warning = retention.limit === undefined ? warningFor(tool.stanza, backups, record) : null;
+  if (warning !== null) task.warn?.(warning);
+  const options = {
+    'repo1-retention-full-type': 'count',
+    'repo1-retention-full': KEEP_ALL,
+    // The operator's limits on differential backups and WAL would count a damaged backup.
+    ...(backups.at(-1)?.isClean === false && {
+      'repo1-retention-diff': KEEP_ALL,
+      'repo1-retention-archive': KEEP_ALL,
+    }),
+  };
+  const sets = expiredSets(backups, retention, task.clock.wall().getTime());
+  for (const set of sets) await tool.run(task, ['expire'], { ...options, set });
+  // A limit equal to what is left removes only the WAL from before the oldest backup.
+  const left = backups.filter(isFull).length - sets.length;
+  const limit = warning === null && isReached(backups, retention, sets) ? left : KEEP_ALL;
+  await tool.run(task, ['expire'], { ...options, 'repo1-retention-full': limit });
+  return sets;
+}
+
+/** As in pgBackRest, a count that has not been reached yet leaves all WAL in place. */
+function isReached(
+  backups: readonly StoredBackup[],
+  { limit = DEFAULT_RETENTION, inDays }: Retention,
+  expired: readonly string[],
+): boolean {
+  return expired.length > 0 || (!inDays && backups.filter(isFull).length >= limit);
+}
