@@ -266,12 +266,11 @@ describe('from SQLite', () => {
     await expect(ask(insert)).rejects.toThrow('unique constraint');
     await expect(ask('UPDATE "Users" SET name = NULL')).rejects.toThrow('not-null');
     await expect(ask('UPDATE "odd ""`name" SET owner = 99')).rejects.toThrow('foreign key');
+    await expect(ask('UPDATE "Users" SET score = 5')).rejects.toThrow('check constraint');
     expect(output.match(/(?<=Warning: ).*(?= is not imported)/g)).toEqual([
-      'unique index "partial" on "odd ""`name"',
-      'the expression that generates "odd ""`name"."twice"',
-      'the CHECK clause of table "Users"',
+      'the rowid of table "odd ""`name", which has no primary key,',
+      'the module fts5 of virtual table "search"',
       'view "names"',
-      'the VIRTUAL TABLE clause of table "search"',
       'the foreign key on "orphans" ("b")',
     ]);
     expect(readFileSync(file).equals(before)).toBe(true);

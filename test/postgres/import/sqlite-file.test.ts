@@ -32,6 +32,17 @@ it.each([
   ['TEXT', "('a'), (x'ff')", 'bytea'],
   ['TEXT', '(char(0xfffd))', 'text'],
   ['', '(1)', 'bigint'],
+  ['BLOB SUB_TYPE TEXT', "('a')", 'text'],
+  ['BLOB SUB_TYPE TEXT', '(NULL)', 'text'],
+  ['uuid', "('{0f8fad5b-d9cb-469f-a165-70867728950e}')", 'uuid'],
+  ['uuid', "('{0f8fad5b-d9cb-469f-a165-70867728950e')", 'text'],
+  ['json', "('[1]'), ('2.5')", 'json'],
+  ['json', "('')", 'text'],
+  ['time', "('09:30:00.25')", 'time'],
+  ['time', "('25:00')", 'text'],
+  ['boolean', "('t'), ('FALSE'), (1)", 'boolean'],
+  ['STRING', "('12')", 'text'],
+  ['UNSIGNED', '(12)', 'bigint'],
 ])('a column declared %j with %s becomes %s', async (declared, values, type) => {
   expect(await typeOf(`c ${declared}`, values)).toBe(type);
 });

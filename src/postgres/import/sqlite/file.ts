@@ -5,6 +5,10 @@ import { DatabaseSync } from 'node:sqlite';
 import { setImmediate } from 'node:timers/promises';
 import { escapeIdentifier } from 'pg';
 import { messageOf } from '../../../base/errors.ts';
+import type { ImportRequest } from '../../../core/model/import.ts';
+import { matching } from '../patterns.ts';
+import { type TableClauses, tableClauses } from './clauses.ts';
+import { fold } from './tokens.ts';
 import { BYTEA, type ColumnType, candidateTypes, type Value } from './types.ts';
 
 interface DeclaredColumn {
@@ -14,17 +18,28 @@ interface DeclaredColumn {
   readonly defaultSql: string | null;
   /** Position in the primary key from 1, or 0. */
   readonly pk: number;
-  readonly generated: number;
 }
 
 export interface SqliteColumn extends DeclaredColumn {
+  /** The name in PostgreSQL. */
+  readonly target: string;
   readonly type: ColumnType;
+  readonly collation: string | undefined;
+  /** It has a value that is no BLOB. */
+  readonly hasScalars: boolean;
 }
 
 export interface SqliteTable {
   readonly name: string;
+  /** The name in PostgreSQL. */
+  readonly target: string;
   readonly columns: readonly SqliteColumn[];
+  readonly clauses: TableClauses;
 }
+
+export type Selection = Pick<ImportRequest, 'excludeTable' | 'lowerCaseNames' | 'dataOnly'>;
+
+type Row = readonly (Value | null)[];
 
 const ROWS_PER_TURN = 1000;
 
@@ -50,33 +65,60 @@ export class SqliteFile {
   }
 
   /** Reads every row to choose the column types. */
-  async tables(): Promise<SqliteTable[]> {
-    const names = this.all<{ name: string }>(`SELECT name FROM pragma_table_list
-      WHERE schema = 'main' AND type IN ('table', 'virtual') AND name NOT GLOB 'sqlite_*' ORDER BY name`);
-    if (names.length === 0) throw new Error('the SQLite file contains no tables');
+  async tables(selection: Selection = {}): Promise<SqliteTable[]> {
+    const all = this.all<{ name: string; sql: string }>(`SELECT name, s.sql
+      FROM pragma_table_list l JOIN sqlite_schema s USING (name)
+      WHERE schema = 'main' AND s.type = 'table' AND l.type <> 'shadow' AND name NOT GLOB 'sqlite_*'
+      ORDER BY name`);
+    if (all.length === 0) throw new Error('the SQLite file contains no tables');
+    const excluded = matching('--exclude-table', selection.excludeTable, all, ({ name }) => [
+      name,
+      fold(name),
+    ]);
+    if (excluded.length === all.length)
+      throw new Error('--exclude-table leaves no table to import');
     const tables: SqliteTable[] = [];
-    for (const { name } of names) {
+    for (const { name, sql } of all.filter((table) => !excluded.includes(table))) {
       try {
-        tables.push({ name, columns: await this.#columns(name) });
+        const clauses = tableClauses(sql);
+        const target = targetName(name, selection);
+        tables.push({
+          name,
+          target,
+          clauses,
+          columns: await this.#columns(name, clauses, selection),
+        });
       } catch (error) {
         this.#signal.throwIfAborted();
-        throw new Error(`cannot import table ${escapeIdentifier(name)}: ${messageOf(error)}`);
+        throw new Error(
+          `cannot import table ${escapeIdentifier(name)}: ${messageOf(error)}; --exclude-table leaves the table out`,
+        );
       }
     }
     return tables;
   }
 
-  async #columns(table: string): Promise<SqliteColumn[]> {
-    const columns = this.all<DeclaredColumn>(
-      `SELECT name, type AS declared, "notnull" AS required, dflt_value AS defaultSql, pk, hidden AS generated
+  async #columns(
+    table: string,
+    { collations, module }: TableClauses,
+    selection: Selection,
+  ): Promise<SqliteColumn[]> {
+    const declared = this.all<DeclaredColumn>(
+      `SELECT name, type AS declared, "notnull" AS required, dflt_value AS defaultSql, pk
          FROM pragma_table_xinfo(?) WHERE hidden <> 1 ORDER BY cid`,
       table,
-    ).map((column) => ({ ...column, candidates: candidateTypes(column.declared), suspect: false }));
-    for (const name of [table, ...columns.map((column) => column.name)])
-      if (name === '' || Buffer.byteLength(name) > 63)
-        throw new Error(
-          `PostgreSQL needs names of 1 to 63 bytes; rename ${escapeIdentifier(name)}`,
-        );
+    );
+    // Only the rowid links a full-text entry to the row that it describes.
+    if (/^fts\d$/i.test(module ?? '') && !selection.dataOnly)
+      declared.push({ name: 'rowid', declared: 'INTEGER', required: 0, defaultSql: null, pk: 0 });
+    const columns = declared.map((column) => ({
+      ...column,
+      target: targetName(column.name, selection),
+      collation: collations.get(column.name),
+      candidates: candidateTypes(column.declared),
+      hasScalars: false,
+      suspect: false,
+    }));
     // Some versions of node:sqlite cut text at a NUL, so SQLite has to look for it.
     const expressions = columns
       .map(({ name }) => escapeIdentifier(name))
@@ -89,6 +131,7 @@ export class SqliteFile {
         const value = row[index] ?? null;
         if (value === null) continue;
         column.candidates = column.candidates.filter((type) => type.holds(value));
+        column.hasScalars ||= typeof value !== 'object';
         column.suspect ||= typeof value === 'string' && value.includes('\ufffd');
       }
     });
@@ -113,17 +156,27 @@ export class SqliteFile {
     });
   }
 
+  /** Whether an SQLite expression is true for any row. Unlike a WHERE clause, this can be cancelled. */
+  async some(table: string, condition: string): Promise<boolean> {
+    let found = false;
+    await this.scan(table, [`(${condition}) IS TRUE`], ([value]) => {
+      found ||= value === 1n;
+    });
+    return found;
+  }
+
   async scan(
     table: string,
     expressions: readonly string[],
-    visit: (row: readonly (Value | null)[]) => void,
+    visit: (row: Row) => Promise<void> | void,
   ): Promise<void> {
     const select = this.#db.prepare(`SELECT ${expressions.join()} FROM ${escapeIdentifier(table)}`);
     select.setReadBigInts(true);
     select.setReturnArrays(true);
     let count = 0;
     for (const row of select.iterate()) {
-      visit(row as unknown as (Value | null)[]);
+      const pending = visit(row as unknown as Row);
+      if (pending !== undefined) await pending;
       if (count++ % ROWS_PER_TURN !== 0) continue;
       this.position = `${escapeIdentifier(table)}, row ${count}`;
       // node:sqlite is synchronous; signals and progress need the event loop.
@@ -132,7 +185,25 @@ export class SqliteFile {
     }
   }
 
+  /** The highest key that AUTOINCREMENT has handed out, which may since have been deleted. */
+  counter(table: string): bigint {
+    if (this.all("SELECT 1 FROM sqlite_schema WHERE name = 'sqlite_sequence'").length === 0)
+      return 0n;
+    const [row] = this.all<{ seq: string | null }>(
+      'SELECT CAST(max(CAST(seq AS INTEGER)) AS TEXT) AS seq FROM sqlite_sequence WHERE name = ?',
+      table,
+    );
+    return BigInt(row?.seq ?? 0);
+  }
+
   close(): void {
     this.#db.close();
   }
+}
+
+/** An existing table may have the first 63 bytes of a longer name, to which PostgreSQL has cut it. */
+function targetName(name: string, { lowerCaseNames, dataOnly }: Selection): string {
+  if (name === '' || (Buffer.byteLength(name) > 63 && !dataOnly))
+    throw new Error(`PostgreSQL needs names of 1 to 63 bytes; rename ${escapeIdentifier(name)}`);
+  return lowerCaseNames ? fold(name) : name;
 }

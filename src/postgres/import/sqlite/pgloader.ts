@@ -12,6 +12,7 @@ import { writePgpass } from '../../sql/conninfo.ts';
 import { type Digest, rowHash } from '../compare.ts';
 import type { Endpoint } from '../connection.ts';
 import type { Job } from '../job.ts';
+import { generationsOf } from './columns.ts';
 import type { SqliteFile, SqliteTable } from './file.ts';
 import { inputText } from './types.ts';
 
@@ -24,6 +25,10 @@ export interface StagedTable extends SqliteTable {
 const STAGING_FILE = 'staging.sqlite';
 /** pgloader limits its queue by rows, so the limit is derived from the widest row. */
 const QUEUE_CHARACTERS = 4_000_000;
+/** pgloader says this of each typed column. It describes the staging file, not the user's data. */
+const STAGED_AS_TEXT = /^Source column \S+ is casted to type "text" which is not the same as /;
+/** Enough that those lines displace no other message. */
+const OUTPUT_BYTES = 32_000_000;
 
 /** The name of a table or column during the load. */
 export function stagingName(index: number): string {
@@ -49,12 +54,13 @@ export async function stage(
   try {
     staging.exec('PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF; BEGIN');
     const staged: StagedTable[] = [];
-    for (const [index, { name, columns }] of tables.entries()) {
-      staging.exec(
-        `CREATE TABLE ${stagingName(index)} (${columns.map((_, at) => `${stagingName(at)} text`).join()})`,
-      );
+    for (const [index, table] of tables.entries()) {
+      const { name, columns } = table;
+      const loaded = generationsOf(table).map((expression) => expression === null);
+      const stored = columns.flatMap((_, at) => (loaded[at] ? `${stagingName(at)} text` : []));
+      staging.exec(`CREATE TABLE ${stagingName(index)} (${stored.join()})`);
       const insert = staging.prepare(
-        `INSERT INTO ${stagingName(index)} VALUES (${columns.map(() => '?').join()})`,
+        `INSERT INTO ${stagingName(index)} VALUES (${stored.map(() => '?').join()})`,
       );
       const digest = { rows: 0n, sum: 0n };
       let widestRow = 1;
@@ -66,8 +72,10 @@ export async function stage(
           const compared: (string | null)[] = [];
           for (const [at, { type }] of columns.entries()) {
             const value = row[at] ?? null;
-            inputs.push(value === null ? null : inputText(type, value));
-            compared.push(value === null ? null : type.compared(value));
+            if (loaded[at]) inputs.push(value === null ? null : inputText(type, value));
+            // A generated zero has no sign in PostgreSQL; see generationsOf.
+            const expected = value === 0 && !loaded[at] ? 0 : value;
+            compared.push(expected === null ? null : type.compared(expected));
           }
           insert.run(...inputs);
           digest.rows += 1n;
@@ -78,7 +86,7 @@ export async function stage(
           );
         },
       );
-      staged.push({ name, columns, digest, widestRow });
+      staged.push({ ...table, digest, widestRow });
     }
     staging.exec('COMMIT');
     return staged;
@@ -88,11 +96,12 @@ export async function stage(
 }
 
 export async function load(
-  { clock, signal }: Job,
+  job: Job,
   target: Endpoint,
   tables: readonly StagedTable[],
   directory: string,
 ): Promise<void> {
+  const { clock, signal } = job;
   const queued = tables.reduce(
     (rows, { widestRow }) => Math.min(rows, Math.ceil(QUEUE_CHARACTERS / widestRow)),
     2000,
@@ -109,6 +118,7 @@ export async function load(
     file: 'pgloader',
     args: ['--root-dir', `${directory}/`, '--no-ssl-cert-verification', 'import.load'],
     cwd: directory,
+    keptBytes: OUTPUT_BYTES,
     env: {
       LC_ALL: 'C.UTF-8',
       TMPDIR: directory,
@@ -121,8 +131,18 @@ export async function load(
     signal,
   });
   signal.throwIfAborted();
+  const messages = messagesOf(`${result.stdout}\n${result.stderr}`);
   // pgloader exits with 0 after most errors.
-  const error = `${result.stdout}\n${result.stderr}`.match(/^\S+ (?:ERROR|FATAL) (.*)/m)?.[1];
-  if (error !== undefined) throw new Error(`pgloader: ${error}`);
+  const error = messages.find(({ level }) => level !== 'WARNING');
+  for (const message of messages) if (message !== error) job.warn(`pgloader: ${message.text}`);
+  if (error !== undefined) throw new Error(`pgloader: ${error.text}`);
   if (result.exitCode !== 0) throw new Error(failureOf(result));
+}
+
+/** PostgreSQL's DETAIL, HINT and CONTEXT follow a message on lines of their own. */
+function messagesOf(output: string): { level: string; text: string }[] {
+  const message = /^\S+ (WARNING|ERROR|FATAL) (.*(?:\n(?:DETAIL|HINT|CONTEXT): .*)*)/gm;
+  return [...output.matchAll(message)]
+    .map(([, level = '', text = '']) => ({ level, text }))
+    .filter(({ text }) => !STAGED_AS_TEXT.test(text));
 }
