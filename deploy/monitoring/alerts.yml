@@ -177,6 +177,27 @@ groups:
           summary: The last {{ $labels.task }} of {{ $labels.cluster }} failed.
           runbook_url: docs/guide/alerts.md#tenurebackupfailing
 
+      - alert: TenureRestoreImpossible
+        expr: |
+          max by (cluster) (tenure_backup_restorable{job="tenure"}) == 0
+        for: 15m
+        labels:
+          severity: critical
+        annotations:
+          summary: The current data of {{ $labels.cluster }} cannot be restored from its backups.
+          runbook_url: docs/guide/alerts.md#tenurerestoreimpossible
+
+      - alert: TenureRestoreLimited
+        expr: |
+          min by (cluster, kind) (tenure_backup_fault{job="tenure"}) == 1
+          and on (cluster) max by (cluster) (tenure_backup_restorable{job="tenure"}) == 1
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: A fault of the kind {{ $labels.kind }} limits the restores of {{ $labels.cluster }}.
+          runbook_url: docs/guide/alerts.md#tenurerestorelimited
+
       - alert: TenureScrapeMisconfigured
         expr: |
           sum(absent(up{job="tenure"})) or count(up{job="tenure", cluster=""})

@@ -148,10 +148,13 @@ export async function describeDamage(
 ): Promise<string | null> {
   if (isClean(backup)) return null;
   const what = backup.hasPageErrors
-    ? `invalid page checksums in ${someOf(await readPageErrors(task, tool, backup.label))}`
+    ? pageErrorsText(await readPageErrors(task, tool, backup.label))
     : backup.damage;
   return damageText(backup, String(what));
 }
+
+export const pageErrorsText = (files: readonly string[]): string =>
+  `invalid page checksums in ${someOf(files)}`;
 
 export function damageText({ label, member }: Backup, what: string): string {
   return `backup ${label}${member === null ? '' : `, taken on ${member},`} is damaged: ${what}`;

@@ -3,6 +3,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { RealClock } from '../base/clock.ts';
+import { messageOf } from '../base/errors.ts';
 import { type ClientOptions, loadClient } from '../config/client.ts';
 import type { Config } from '../config/config.ts';
 import type { Environment } from '../config/input/file-variables.ts';
@@ -10,22 +11,24 @@ import { readSource } from '../config/input/read.ts';
 import { loadTree } from '../config/load.ts';
 import { overlay } from '../config/merge.ts';
 import { STANZA_NAME } from '../config/schema/backup.ts';
-import { formatLsn } from '../core/model/lsn.ts';
 import type { BackupCommands, JobOptions, RestoreOptions } from '../ctl/backup.ts';
-import { type Format, printRows } from '../ctl/formats.ts';
+import type { Format } from '../ctl/formats.ts';
 import { NoClusterName, type Terminal } from '../ctl/session.ts';
 import type { Progress } from '../postgres/postgres.ts';
+import type { RecoveryFault } from '../protocol/backup-status.ts';
 import { type Keys, keysOf } from '../store/codec/keys.ts';
 import { EtcdKeyValueStore } from '../store/etcd/etcd.ts';
-import { requireCatalog } from './catalog.ts';
+import { printBackups } from './listing.ts';
 import { PgBackRest } from './pgbackrest.ts';
 import { cancelJob, requestJob } from './request.ts';
 import { restoreCluster } from './restore.ts';
+import { stateSchema } from './state.ts';
 import { StateKey } from './state-key.ts';
 import { parseTarget } from './target.ts';
 import type { Task } from './task.ts';
 
 const ETCD_MS = 10_000;
+const GLANCE_MS = 2000;
 const PROGRESS_MS = 2000;
 
 /** Unused here. In a container only the daemon has them, from the entry point. */
@@ -34,11 +37,6 @@ const PLACEHOLDERS = {
   restapi: { connect_address: 'unused.invalid:1' },
   postgresql: { connect_address: 'unused.invalid:1' },
 };
-
-const COLUMNS = [
-  ...['Backup', 'Type', 'Finished'].map((title) => ({ title })),
-  ...['TL', 'End LSN', 'Database MB', 'Stored MB'].map((title) => ({ title, right: true })),
-];
 
 export class Commands implements BackupCommands {
   readonly #options: ClientOptions;
@@ -51,7 +49,12 @@ export class Commands implements BackupCommands {
     this.#options = options;
     this.#env = env;
     this.#terminal = terminal;
-    this.#task = { clock: new RealClock(), signal: this.#stop.signal, progress: this.#progress() };
+    this.#task = {
+      clock: new RealClock(),
+      signal: this.#stop.signal,
+      progress: this.#progress(),
+      warn: (text) => terminal.warn(`Warning: ${text}`),
+    };
   }
 
   async request(cluster: string | undefined, options: JobOptions): Promise<void> {
@@ -65,20 +68,25 @@ export class Commands implements BackupCommands {
 
   async list(given: string | undefined, format: Format): Promise<void> {
     checkName('stanza', given);
-    await this.#withRepository(async (tool) => {
-      const stanza = given ?? tool.stanza;
-      const catalog = await requireCatalog(this.#task, tool.withStanza(stanza));
-      const rows = catalog.backups.map((backup) => [
-        backup.label,
-        backup.type,
-        new Date(backup.at).toISOString().replace('.000', ''),
-        backup.timeline,
-        formatLsn(backup.stopLsn),
-        Math.ceil(backup.databaseBytes / 1024 ** 2),
-        Math.ceil(backup.repositoryBytes / 1024 ** 2),
-      ]);
-      printRows(this.#terminal, format, COLUMNS, rows, `Backups: ${stanza}`);
+    await this.#withRepository(async (own, config) => {
+      const tool = own.withStanza(given ?? own.stanza);
+      const mismatches = tool.stanza === own.stanza ? await this.#mismatches(config.scope) : [];
+      await printBackups(this.#task, this.#terminal, { config, tool, format, mismatches });
     });
+  }
+
+  /** What the primary last found missing from the repository. The list does not depend on etcd. */
+  async #mismatches(scope: string): Promise<RecoveryFault[]> {
+    try {
+      const [etcd, keys] = this.#etcd(scope);
+      const get = [{ get: keys.backup }];
+      const [found] = (await etcd.transact([], get, [], { timeoutMs: GLANCE_MS })).reads;
+      const recovery = found ? stateSchema.parse(JSON.parse(found.value)).recovery : undefined;
+      return recovery?.faults.filter(({ kind }) => kind === 'mismatch') ?? [];
+    } catch (error) {
+      this.#terminal.warn(`The repository is not compared with the primary: ${messageOf(error)}`);
+      return [];
+    }
   }
 
   async restore(options: RestoreOptions): Promise<void> {

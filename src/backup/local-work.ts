@@ -22,6 +22,7 @@ import {
   servePrimary,
   withPrimaryAccess,
 } from './primary-access.ts';
+import { requireWalInRepository } from './primary-archiver.ts';
 import { openStanza, rememberStanza } from './stanza.ts';
 import type { BackupMark, BackupType, StanzaRecord, State } from './state.ts';
 import type { Task } from './task.ts';
@@ -86,9 +87,15 @@ export class LocalWork implements Work {
       backups.map(markOf).at(-1) ?? null;
     const findProblem = async (): Promise<string | null> => {
       const found = await archiverProblem(task, config, tool);
-      if (found === null && catalog !== null)
-        await ensureHistory(task, tool, catalog, config.postgresql.data_dir);
-      return found;
+      if (found !== null) return found;
+      if (catalog !== null) await ensureHistory(task, tool, catalog, config.postgresql.data_dir);
+      await requireWalInRepository(
+        task,
+        config,
+        tool,
+        state?.job?.attempt ? undefined : state?.job?.kind,
+      );
+      return null;
     };
     return {
       stanzas,

@@ -55,6 +55,7 @@ export function statusOf(state: State, schedule: Schedule, now: number): BackupS
     backupError: state.problem ?? errorOf(results.backup),
     verificationError: errorOf(results.verify),
     ...(state.retentionWarning && { retentionWarning: state.retentionWarning }),
+    ...(state.recovery && { recovery: state.recovery }),
     running: job?.attempt
       ? {
           kind: KIND_NAMES[job.kind],

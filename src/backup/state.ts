@@ -1,5 +1,6 @@
 /** The value of `tenure/backup` in etcd, and its transitions. Times are epoch ms. Pure. */
 import * as z from 'zod';
+import { recoveryStatus } from '../protocol/backup-schema.ts';
 
 export const BACKUP_TYPES = ['full', 'diff', 'incr'] as const;
 export type BackupType = (typeof BACKUP_TYPES)[number];
@@ -85,6 +86,8 @@ export const stateSchema = z.object({
   newest: backup.nullable(),
   newestFull: backup.nullable(),
   verified: backup.extend({ verifiedAt: z.number() }).nullable(),
+  /** A value that this release cannot read must not invalidate the rest. */
+  recovery: recoveryStatus().optional().catch(undefined),
   job: job.nullable(),
   results: z.object({
     backup: result.optional(),

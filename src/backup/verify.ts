@@ -1,17 +1,29 @@
-/** A test restore: restores a backup into a scratch directory, replays the archive and queries each database. */
+/** Checks the repository, restores a backup into a scratch directory, replays the archive and checks the pages. */
 import { rm, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
+import { messageOf } from '../base/errors.ts';
 import { backupFolder, stanzaOf } from '../config/backup.ts';
 import type { Config } from '../config/config.ts';
-import type { Backup } from './catalog.ts';
-import type { Connect } from './isolated-server.ts';
+import {
+  type Backup,
+  damageText,
+  describeDamage,
+  readLineage,
+  requireCatalog,
+  someOf,
+} from './catalog.ts';
+import { checkChecksums, checkRelations, type Damage } from './page-check.ts';
 import { PgBackRest, sectionOf } from './pgbackrest.ts';
-import { planRecovery, QUERY_MS, replay, restoreFiles } from './recover.ts';
+import { planRecovery, type RecoveryPlan, replay, restoreFiles } from './recover.ts';
+import { readAllFiles, recordDamage, withReport } from './repository-check.ts';
+import { gapText, isInHistory } from './restore-window.ts';
+import { surveyArchive } from './survey.ts';
 import type { Task } from './task.ts';
 
 /** The live server may share the disk, so the smaller of these is left free. */
 const RESERVE = { bytes: 2 * 1024 ** 3, share: 0.05 };
 const DISK_CHECK_MS = 1000;
+const FAULT_LENGTH = 180;
 
 function scratchFolder(config: Config): string {
   const parent = sectionOf(config).verify_dir ?? backupFolder(config);
@@ -22,22 +34,78 @@ export async function removeScratch(config: Config): Promise<void> {
   await rm(scratchFolder(config), { recursive: true, force: true, maxRetries: 5 });
 }
 
-export async function verifyBackup(outer: Task, config: Config, label?: string): Promise<Backup> {
+/**
+ * @param label checks only what this backup needs. Absent: the newest backup, and the whole repository.
+ * @throws Error with everything that was found
+ */
+export async function verifyBackup(task: Task, config: Config, label?: string): Promise<Backup> {
   const folder = scratchFolder(config);
-  const dataDir = join(folder, 'data');
-  const stop = new AbortController();
-  const task = { ...outer, signal: AbortSignal.any([outer.signal, stop.signal]) };
   await removeScratch(config);
   try {
     // Not the live configuration: a restore empties the spool of asynchronous archiving.
-    const plan = await planRecovery(
-      task,
-      config,
-      await PgBackRest.open(config, folder),
-      { kind: 'end' },
-      label,
-    );
-    await requireRoom(folder, plan.backup.databaseBytes);
+    const tool = await PgBackRest.open(config, folder);
+    const named = label ?? (await newestLabel(task, tool));
+    const plan = await planRecovery(task, config, tool, { kind: 'end' }, named);
+    const { backup } = plan;
+    const { faults, isRestorable } =
+      label === undefined ? await checkRepository(task, plan) : { faults: [], isRestorable: true };
+    const own = backup.hasPageErrors ? await describeDamage(task, tool, backup) : null;
+    const fault =
+      own ?? (isRestorable ? await testRestore(task, plan, folder).catch(messageOf) : null);
+    task.signal.throwIfAborted();
+    if (fault !== null || !isRestorable) throw new Error([fault ?? [], faults].flat().join('; '));
+    if (faults.length > 0)
+      throw new Error(`backup ${backup.label} restores, but ${faults.join('; ')}`);
+    return backup;
+  } finally {
+    await removeScratch(config);
+  }
+}
+
+/** Damaged or not: a restore would pass over a damaged backup, but a verification must report it. */
+async function newestLabel(task: Task, tool: PgBackRest): Promise<string | undefined> {
+  const catalog = await requireCatalog(task, tool);
+  if (catalog.backups.length === 0) return undefined;
+  const lineage = await readLineage(task, tool, catalog);
+  return catalog.backups.findLast((backup) => isInHistory(backup, lineage))?.label;
+}
+
+/** `faults` has the newest first. `isRestorable`: none of them affects the plan's backup. */
+async function checkRepository(
+  task: Task,
+  { config, tool, backup: chosen }: RecoveryPlan,
+): Promise<{ readonly faults: readonly string[]; readonly isRestorable: boolean }> {
+  const report = await readAllFiles(task, tool);
+  const catalog = await requireCatalog(task, tool);
+  const backups = withReport(catalog.backups, report);
+  for (const [index, backup] of backups.entries())
+    await record(task, tool, catalog.backups[index] ?? backup, backup);
+  const { gaps } = await surveyArchive(task, config, tool, { ...catalog, backups });
+  const damaged = backups.filter(({ label }) => report.backups.has(label));
+  const faults = [
+    ...damaged.map((backup) => damageText(backup, String(backup.damage))).reverse(),
+    ...gaps.map(gapText).reverse(),
+    ...(report.other === null ? [] : [`pgbackrest verify reports: ${report.other}`]),
+  ];
+  const isRestorable =
+    !damaged.some(({ label }) => label === chosen.label) &&
+    gaps.every(({ last }) => last < chosen.firstSegment);
+  return { faults, isRestorable };
+}
+
+/** Returns what is wrong with the restored pages, or null. */
+async function testRestore(
+  outer: Task,
+  plan: RecoveryPlan,
+  folder: string,
+): Promise<string | null> {
+  const { backup, config, tool } = plan;
+  const dataDir = join(folder, 'data');
+  const stop = new AbortController();
+  const task = { ...outer, signal: AbortSignal.any([outer.signal, stop.signal]) };
+  let damage: Damage = new Map();
+  try {
+    await requireRoom(folder, backup.databaseBytes);
     watchRoom(task, folder).catch((error: unknown) => stop.abort(error));
     await restoreFiles(task, plan, dataDir, join(folder, 'tablespaces'));
     await replay(task, plan, {
@@ -45,16 +113,29 @@ export async function verifyBackup(outer: Task, config: Config, label?: string):
       folder,
       allowTablespace: async ({ location }) => {
         throw new Error(
-          `a tablespace was created in ${location} after backup ${plan.backup.label} began, and replaying that would overwrite the live one; take a new backup`,
+          `a tablespace was created in ${location} after backup ${backup.label} began, and replaying that would overwrite the live one; take a new backup`,
         );
       },
-      work: (connect) => queryDatabases(task, connect, config.postgresql.database),
+      work: async (connect) => {
+        damage = await checkRelations(task, connect, config.postgresql.database);
+      },
     });
-    return plan.backup;
+    // The server's report comes second and wins, because it names the relation.
+    damage = new Map([...(await checkChecksums(task, plan, dataDir)), ...damage]);
   } finally {
     stop.abort();
-    await removeScratch(config);
   }
+  const places = [...damage].map(([file, fault]) => `${file} (${fault.slice(0, FAULT_LENGTH)})`);
+  const found = places.length === 0 ? null : someOf(places, 2).replaceAll(/\p{Cc}/gu, ' ');
+  await record(outer, tool, backup, { ...backup, damage: found });
+  return found && damageText(backup, found);
+}
+
+/** A repository that cannot be written must not hide the result. */
+async function record(task: Task, tool: PgBackRest, before: Backup, after: Backup): Promise<void> {
+  await recordDamage(task, tool, before, after).catch((error: unknown) =>
+    task.warn?.(`cannot record the state of backup ${before.label}: ${messageOf(error)}`),
+  );
 }
 
 async function requireRoom(folder: string, bytes: number): Promise<void> {
@@ -71,14 +152,4 @@ async function watchRoom({ clock, signal }: Task, folder: string): Promise<void>
     await requireRoom(folder, 0);
     await clock.wait(DISK_CHECK_MS, signal);
   }
-}
-
-async function queryDatabases(task: Task, connect: Connect, first: string): Promise<void> {
-  task.progress('querying the databases');
-  // A limit of -2 marks a database whose DROP was interrupted.
-  const sql = 'SELECT datname FROM pg_database WHERE datallowconn AND datconnlimit <> -2';
-  for (const { datname } of await connect(first, (session) => session.query(sql, QUERY_MS)))
-    await connect(String(datname), (session) =>
-      session.query('SELECT count(*) FROM pg_class', QUERY_MS),
-    );
 }

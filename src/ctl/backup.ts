@@ -44,10 +44,10 @@ export function addBackup(program: Command, load: () => Promise<BackupCommands>)
   backup
     .command('verify')
     .description(
-      'restore a backup into a scratch directory, replay the archive and start the server',
+      'check the repository, restore a backup into a scratch directory and check its pages',
     )
     .argument('[cluster]')
-    .option('--backup <label>', 'the backup to verify (default: the newest)')
+    .option('--backup <label>', 'check only this backup (default: the newest, and the repository)')
     .option(...NO_WAIT)
     .action(async (cluster: string | undefined, options: Omit<JobOptions, 'type'>) =>
       (await load()).request(cluster, { ...options, type: 'verify' }),
@@ -59,7 +59,7 @@ export function addBackup(program: Command, load: () => Promise<BackupCommands>)
     .action(async (cluster: string | undefined) => (await load()).cancel(cluster));
   backup
     .command('list')
-    .description("list the backups in the repository; needs a member's configuration file")
+    .description("list the backups and the restore window; needs a member's configuration file")
     .argument('[stanza]')
     .addOption(
       new Option('-f, --format <format>', 'output format').choices(FORMATS).default('pretty'),

@@ -61,20 +61,36 @@ export class Backups {
   }
 
   async #load(): Promise<void> {
-    const { BackupService, LocalWork, StateKey, sectionOf } = await import('../backup/index.ts');
+    const { BackupService, LocalWork, RecoveryWatch, StateKey, sectionOf } = await import(
+      '../backup/index.ts'
+    );
     if (!this.#wanted || this.#service !== null) return;
     const { config, clock, etcd, status, log } = this.#options;
     const work = new LocalWork(() => this.#config, log);
+    const key = new StateKey(etcd, keysOf(config.namespace, config.scope));
     this.#service = new BackupService({
       clock,
       log,
       work,
-      key: new StateKey(etcd, keysOf(config.namespace, config.scope)),
+      key,
       section: () => sectionOf(this.#config),
       dataDir: config.postgresql.data_dir,
       snapshot: () => status.snapshot(),
     });
-    void this.#service.run();
+    const closed = new AbortController();
+    void this.#service.run().finally(() => closed.abort());
+    void new RecoveryWatch(
+      {
+        clock,
+        log,
+        key,
+        config: () => this.#config,
+        tool: () => work.configure(),
+        snapshot: () => status.snapshot(),
+        status: () => this.status(),
+      },
+      closed.signal,
+    ).run();
     await work.configure();
   }
 

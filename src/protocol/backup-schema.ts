@@ -1,5 +1,23 @@
 import * as z from 'zod';
-import type { BackupStatus } from './backup-status.ts';
+import { type BackupStatus, FAULT_KINDS, type RecoveryStatus } from './backup-status.ts';
+
+export const recoveryStatus = (): z.ZodType<RecoveryStatus> =>
+  z.object({
+    checkedAt: z.string(),
+    windows: z.array(
+      z.object({ from: z.string(), to: z.string(), fromLsn: z.string(), toLsn: z.string() }),
+    ),
+    restorable: z.boolean(),
+    faults: z.array(
+      z.object({
+        kind: z.enum(FAULT_KINDS),
+        text: z.string(),
+        backup: z
+          .object({ label: z.string(), member: z.string().nullable(), files: z.array(z.string()) })
+          .optional(),
+      }),
+    ),
+  });
 
 export const backupStatus = (): z.ZodType<BackupStatus> =>
   z.object({
@@ -10,6 +28,7 @@ export const backupStatus = (): z.ZodType<BackupStatus> =>
     retentionWarning: z.string().optional(),
     backupError: z.string().nullable(),
     verificationError: z.string().nullable(),
+    recovery: recoveryStatus().optional(),
     running: z
       .object({
         kind: z.string(),

@@ -1,3 +1,41 @@
+export const FAULT_KINDS = ['mismatch', 'unreadable', 'wal-gap', 'damaged-backup'] as const;
+
+/** Something that limits restores. A mismatch: the repository does not follow this primary. */
+export interface RecoveryFault {
+  readonly kind: (typeof FAULT_KINDS)[number];
+  readonly text: string;
+  /** The damaged backup, the member whose files it copied, and the first damaged ones. */
+  readonly backup?:
+    | { readonly label: string; readonly member: string | null; readonly files: readonly string[] }
+    | undefined;
+}
+
+/** From the end of a clean backup to the last WAL file that follows it without a gap. */
+export interface RestoreWindow {
+  readonly from: string;
+  /** When that file was archived. */
+  readonly to: string;
+  readonly fromLsn: string;
+  readonly toLsn: string;
+}
+
+/** To where a restore is possible, as the primary last saw the repository. */
+export interface RecoveryStatus {
+  readonly checkedAt: string;
+  /** The newest ones, oldest first. */
+  readonly windows: readonly RestoreWindow[];
+  /** The last window includes the last WAL file that the primary archived. */
+  readonly restorable: boolean;
+  readonly faults: readonly RecoveryFault[];
+}
+
+export function windowText(windows: readonly RestoreWindow[]): string {
+  const periods = windows.map(
+    ({ from, to, fromLsn, toLsn }) => `${from} to ${to} (${fromLsn} to ${toLsn})`,
+  );
+  return `Restore window: ${periods.join(', and ') || 'none'}.`;
+}
+
 /** The backups in the cluster status. Times are ISO 8601. */
 export interface BackupStatus {
   /** The newest backup in the repository, and when it ended. Null: none is known. */
@@ -16,6 +54,8 @@ export interface BackupStatus {
   readonly verificationError: string | null;
   /** Why the default retention leaves the repository to grow. */
   readonly retentionWarning?: string | undefined;
+  /** Absent: the primary has not reported it. */
+  readonly recovery?: RecoveryStatus | undefined;
   readonly running: {
     readonly kind: string;
     readonly member: string;

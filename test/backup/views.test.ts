@@ -4,6 +4,7 @@ import { CLUSTER_METRICS } from '../../src/api/metrics/cluster-metrics.ts';
 import { exposition } from '../../src/api/metrics/exposition.ts';
 import { reportText } from '../../src/ctl/doctor/command.ts';
 import { examine } from '../../src/ctl/doctor/examine.ts';
+import type { BackupStatus, RecoveryStatus } from '../../src/protocol/backup-status.ts';
 import { AT, clusterStatus } from '../api/monitoring/statuses.ts';
 import { factsWith, known } from '../ctl/doctor/facts.ts';
 
@@ -42,4 +43,84 @@ it('reports them in doctor', () => {
     'ERROR backup.verification-failed\n  Problem: The verification failed: a WAL file is missing',
   );
   expect(text).toContain('Last backup: 40 h old. Last verified backup: 100 h old.');
+});
+
+const DAMAGE = 'backup I, taken on n2, is damaged: invalid page checksums in base/5/16384';
+const withRecovery = (changes: Partial<RecoveryStatus>) =>
+  clusterStatus({
+    backup: {
+      ...(status.backup as BackupStatus),
+      recovery: {
+        checkedAt: AT,
+        windows: [
+          {
+            from: '2026-03-01T01:00:00Z',
+            to: '2026-03-02T00:00:00Z',
+            fromLsn: '0/100',
+            toLsn: '0/900',
+          },
+        ],
+        restorable: true,
+        faults: [],
+        ...changes,
+      },
+    },
+  });
+const damaged = withRecovery({
+  faults: [
+    {
+      kind: 'damaged-backup',
+      text: DAMAGE,
+      backup: { label: 'I', member: 'n2', files: ['base/5/16384'] },
+    },
+  ],
+});
+const report = (of: typeof status) =>
+  examine({ ...factsWith(), now: Date.parse(AT), status: known(of) });
+
+it('reports the restore window and a damaged file as metrics', () => {
+  const text = exposition(CLUSTER_METRICS, damaged, { scope: 's', name: 'n' });
+  expect(
+    text
+      .replaceAll(/scope="s",name="n",?/g, '')
+      .match(/^tenure_backup.*/gm)
+      ?.slice(6),
+  ).toEqual([
+    'tenure_backup_window_start_timestamp_seconds{} 1772326800',
+    'tenure_backup_window_end_timestamp_seconds{} 1772409600',
+    'tenure_backup_restorable{} 1',
+    'tenure_backup_fault{kind="mismatch"} 0',
+    'tenure_backup_fault{kind="unreadable"} 0',
+    'tenure_backup_fault{kind="wal-gap"} 0',
+    'tenure_backup_fault{kind="damaged-backup"} 1',
+    'tenure_backup_damaged_file{backup="I",member="n2",file="base/5/16384"} 1',
+  ]);
+});
+
+it('reports them in doctor, with the member', () => {
+  expect(report(damaged).findings).toContainEqual(
+    expect.objectContaining({ id: 'backup.damaged', severity: 'error', member: 'n2' }),
+  );
+  expect(reportText(report(damaged))).toContain(
+    'Restore window: 2026-03-01T01:00:00Z to 2026-03-02T00:00:00Z (0/100 to 0/900).',
+  );
+});
+
+it('says in doctor what a gap after the newest backup costs', () => {
+  const faults = [{ kind: 'wal-gap', text: 'a gap' } as const];
+  expect(report(withRecovery({ restorable: false, faults })).findings).toContainEqual(
+    expect.objectContaining({
+      id: 'backup.wal-gap',
+      severity: 'error',
+      impact: 'Nothing after 2026-03-02T00:00:00Z can be restored.',
+    }),
+  );
+});
+
+it('does not pass a restore window that is unknown or old', () => {
+  const reasons = (of: typeof status) => report(of).unchecked.map(({ reason }) => reason);
+  expect(reasons(status)).toContain('the primary has not reported the restore window');
+  expect(reasons(withRecovery({ checkedAt: hoursAgo(1) }))).toContain(
+    `the restore window was last checked at ${hoursAgo(1)}`,
+  );
 });

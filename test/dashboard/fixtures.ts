@@ -109,6 +109,34 @@ export function troubled(text: string): ClusterStatus {
       scope: text,
       state: 'degraded',
       problems: [text],
+      backup: {
+        last: { label: '20260101-010000F', at: '2026-01-01T01:00:00Z' },
+        verified: null,
+        backupOverdue: false,
+        verificationOverdue: false,
+        backupError: null,
+        verificationError: null,
+        running: null,
+        recovery: {
+          checkedAt: NOW,
+          windows: [
+            {
+              from: '2025-12-25T01:00:00Z',
+              to: '2026-01-01T09:00:00Z',
+              fromLsn: '0/100',
+              toLsn: '1A/0',
+            },
+          ],
+          restorable: false,
+          faults: [
+            { kind: 'wal-gap', text: 'the archive lacks WAL file 000000020000001A00000000' },
+            {
+              kind: 'damaged-backup',
+              text: `backup 20260101-010000F, taken on ${text}, is damaged: invalid page checksums in base/5/16384`,
+            },
+          ],
+        },
+      },
       etcd: { reachable: false, lastReadAt: NOW },
       failovers: [
         {

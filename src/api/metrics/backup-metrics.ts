@@ -1,5 +1,5 @@
 /** The backup metrics. Every daemon with `tenure.backup` reports them for the whole cluster. */
-import type { BackupStatus } from '../../protocol/backup-status.ts';
+import { type BackupStatus, FAULT_KINDS } from '../../protocol/backup-status.ts';
 import type { ClusterStatus } from '../../protocol/cluster-status.ts';
 import { type Metric, number } from './exposition.ts';
 
@@ -18,6 +18,23 @@ function byTask(read: (status: BackupStatus, task: 'backup' | 'verification') =>
       backup ? [{ labels: { task }, value: Number(read(backup, task)) }] : [],
     );
 }
+
+function windowEdge(edge: 'from' | 'to'): Samples {
+  return ({ backup }) => {
+    const at = backup?.recovery?.windows.at(-1)?.[edge];
+    return at ? number(Date.parse(at) / 1000) : [];
+  };
+}
+
+const damagedFiles: Samples = ({ backup }) =>
+  (backup?.recovery?.faults ?? []).flatMap(({ backup: damaged }) => {
+    if (damaged === undefined) return [];
+    const { label, member, files } = damaged;
+    return (files.length > 0 ? files : ['']).map((file) => ({
+      labels: { backup: label, member: member ?? '', file },
+      value: 1,
+    }));
+  });
 
 export const BACKUP_METRICS: readonly Metric<ClusterStatus>[] = [
   {
@@ -43,5 +60,45 @@ export const BACKUP_METRICS: readonly Metric<ClusterStatus>[] = [
     type: 'gauge',
     help: 'By task: 1 if its last run failed, or if no backup can start.',
     samples: byTask((status, task) => status[`${task}Error`] !== null),
+  },
+  {
+    name: 'tenure_backup_window_start_timestamp_seconds',
+    type: 'gauge',
+    help: 'Start of the newest restore window, as Unix time; omitted while there is none.',
+    samples: windowEdge('from'),
+  },
+  {
+    name: 'tenure_backup_window_end_timestamp_seconds',
+    type: 'gauge',
+    help: 'When the last WAL file of that window was archived, as Unix time.',
+    samples: windowEdge('to'),
+  },
+  {
+    name: 'tenure_backup_restorable',
+    type: 'gauge',
+    help: 'Whether a restore reaches the last WAL file that the primary archived; omitted before the first backup.',
+    samples: ({ backup }) => {
+      const { restorable = false, faults = [] } = backup?.recovery ?? {};
+      return restorable || faults.length > 0 ? number(Number(restorable)) : [];
+    },
+  },
+  {
+    name: 'tenure_backup_fault',
+    type: 'gauge',
+    help: `By kind (${FAULT_KINDS.join(', ')}): 1 if such a fault limits restores.`,
+    samples: ({ backup }) => {
+      const faults = backup?.recovery?.faults;
+      return FAULT_KINDS.flatMap((kind) =>
+        faults
+          ? [{ labels: { kind }, value: Number(faults.some((one) => one.kind === kind)) }]
+          : [],
+      );
+    },
+  },
+  {
+    name: 'tenure_backup_damaged_file',
+    type: 'gauge',
+    help: 'By backup, member and file: 1 for the first damaged files of the newest damaged backups.',
+    samples: damagedFiles,
   },
 ];

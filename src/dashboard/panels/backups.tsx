@@ -1,6 +1,7 @@
 import type { VNode } from 'preact';
+import type { RecoveryStatus } from '../../protocol/backup-status.ts';
 import type { ClusterStatus } from '../../protocol/cluster-status.ts';
-import { ago, label } from '../model/format.ts';
+import { ago, dateTime, label } from '../model/format.ts';
 import { Bar } from '../widgets/indicators.tsx';
 import { Figure } from './summary.tsx';
 
@@ -11,6 +12,7 @@ export function Backups({
 }): VNode | null {
   if (backup === undefined) return null;
   const { last, verified, running, backupError, verificationError } = backup;
+  const faults = backup.recovery?.faults ?? [];
   const age = (at: string | undefined, overdue: boolean): string =>
     (at === undefined ? 'None' : label(ago(at, collectedAt))) + (overdue ? ', overdue' : '');
   return (
@@ -31,6 +33,7 @@ export function Backups({
           ? verified && `${verified.label}, verified ${ago(verified.verifiedAt, collectedAt)}`
           : `Verification failed: ${verificationError}`}
       </Figure>
+      <RestoreWindow recovery={backup.recovery} now={collectedAt} />
       <Figure name="Backup job" value={running ? label(running.kind) : 'Idle'} alarm={false}>
         {running && `On ${running.member}: ${running.phase}`}
         {running?.percent != null && (
@@ -39,6 +42,39 @@ export function Backups({
           </>
         )}
       </Figure>
+      {faults.length > 0 && (
+        <div class="faults">
+          <dt class="note">What limits restores</dt>
+          {faults.map(({ text }) => (
+            <dd key={text}>{text.charAt(0).toUpperCase() + text.slice(1)}</dd>
+          ))}
+        </div>
+      )}
     </dl>
+  );
+}
+
+function RestoreWindow({
+  recovery,
+  now,
+}: {
+  recovery: RecoveryStatus | undefined;
+  now: string;
+}): VNode {
+  const { windows = [], faults = [], restorable = false } = recovery ?? {};
+  const newest = windows.at(-1);
+  const absent = recovery === undefined ? 'Unknown' : 'None';
+  return (
+    <Figure
+      name="Restore window"
+      value={newest ? `Until ${ago(newest.to, now)}` : absent}
+      alarm={!restorable && faults.length > 0}
+    >
+      {windows.toReversed().map(({ from, to }) => (
+        <div key={from}>
+          {dateTime(from)} to {dateTime(to)}
+        </div>
+      ))}
+    </Figure>
   );
 }

@@ -6,6 +6,7 @@ import { PostgresError } from '../postgres.ts';
 export type ToolName =
   | 'postgres'
   | 'initdb'
+  | 'pg_checksums'
   | 'pg_controldata'
   | 'pg_basebackup'
   | 'pg_dump'

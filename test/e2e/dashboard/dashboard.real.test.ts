@@ -134,6 +134,10 @@ it('shows cascades, jobs, losses and stale values, with markup in every text', a
   await shows(panel('WAL held by slots'), '3 GBa2 slots, 1 lost');
   await shows(panel('Failover history'), 'At least 8 kB of WAL lost');
   await shows(page.getByRole('main'), /Failing12 files waiting.*etcdUnreachable/);
+  await shows(
+    page.getByLabel('Backups'),
+    /Restore windowUntil 3 h ago.*lacks WAL file.*base\/5\/16384/,
+  );
   expect(await page.getByRole('progressbar', { name: 'Clone' }).getAttribute('value')).toBe('42');
   await button(`Reinitialize ${MARKUP}`).click();
   await shows(dialog(), MARKUP);

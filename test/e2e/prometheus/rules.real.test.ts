@@ -23,6 +23,7 @@ const DOWN = { up: 0 };
 const SLOT = 'tenure_slot_retained_bytes slot="cdc"';
 const OVERDUE = 'tenure_backup_overdue task="backup"';
 const FAILING = 'tenure_backup_failing task="verification"';
+const GAP = 'tenure_backup_fault kind="wal-gap"';
 const RENEWALS = 'tenure_lease_renewal_seconds_bucket';
 
 const healthy = (name: string, minute: number): Scrape => ({
@@ -42,6 +43,8 @@ const healthy = (name: string, minute: number): Scrape => ({
   tenure_wal_disk_free_bytes: 1e10,
   [OVERDUE]: 0,
   [FAILING]: 0,
+  [GAP]: 0,
+  tenure_backup_restorable: 1,
   tenure_archive_failing: 0,
   tenure_archive_failed_files: 0,
   tenure_lease_renewals_missed_total: 9,
@@ -187,6 +190,13 @@ const INCIDENTS: [string, Incident, Alert[]][] = [
       ['BackupFailing', 'cluster="a",task="verification"'],
     ],
   ],
+  [
+    'a gap after the newest backup',
+    lasting(16, { [GAP]: 1, tenure_backup_restorable: 0 }),
+    ['RestoreImpossible'],
+  ],
+  ['an older gap', lasting(16, { [GAP]: 1 }), [['RestoreLimited', 'cluster="a",kind="wal-gap"']]],
+  ['a gap that a former primary fills', lasting(3, { [GAP]: 1, tenure_backup_restorable: 0 }), []],
   ['etcd is unreachable', lasting(3, { patroni_dcs_last_seen: 1200 }), ['EtcdUnreachable']],
 ];
 

@@ -1,5 +1,9 @@
 /** Whether the backups of `tenure.backup` are recent and known to restore. */
-import type { BackupStatus } from '../../../protocol/backup-status.ts';
+import {
+  type BackupStatus,
+  type RecoveryFault,
+  windowText,
+} from '../../../protocol/backup-status.ts';
 import { type Facts, type Results, step } from '../facts.ts';
 import { shell } from '../remedies.ts';
 
@@ -18,16 +22,42 @@ const TASKS = [
   },
 ] as const;
 
+const FAULTS = {
+  mismatch: {
+    id: 'backup.repository-mismatch',
+    remedy:
+      'Make this cluster, and no other, archive into its stanza; see SHOW archive_command on the primary. Then take a backup',
+  },
+  unreadable: {
+    id: 'backup.repository-unreadable',
+    remedy: 'Repair the repository or its credentials, and list the backups',
+  },
+  'wal-gap': {
+    id: 'backup.wal-gap',
+    remedy:
+      'Start a former primary that still has the files. Otherwise take a backup, unless there is one from after the gap',
+  },
+  'damaged-backup': {
+    id: 'backup.damaged',
+    remedy:
+      'Reinitialize a replica whose own files are damaged, or switch over from such a primary. Then take a backup',
+  },
+} as const satisfies Record<RecoveryFault['kind'], { id: string; remedy: string }>;
+
+/** The primary looks at least every ten minutes. */
+const STALE_MS = 30 * 60_000;
+
 export const backupOf = ({ status }: Facts): BackupStatus | undefined =>
   status.known ? status.value.backup : undefined;
 
-export function backupAges({ last, verified }: BackupStatus, now: number): string {
+export function backupAges({ last, verified, recovery }: BackupStatus, now: number): string {
   const age = (backup: BackupStatus['last']): string => {
     if (backup === null) return 'none';
     const minutes = Math.max(0, Math.floor((now - Date.parse(backup.at)) / 60_000));
     return minutes < 120 ? `${minutes} min old` : `${Math.floor(minutes / 60)} h old`;
   };
-  return `Last backup: ${age(last)}. Last verified backup: ${age(verified)}.`;
+  const ages = `Last backup: ${age(last)}. Last verified backup: ${age(verified)}.`;
+  return recovery ? `${ages}\n${windowText(recovery.windows)}` : ages;
 }
 
 export function* checkBackup(facts: Facts): Results {
@@ -42,6 +72,7 @@ export function* checkBackup(facts: Facts): Results {
       impact: 'The repository grows without limit.',
       remedy: [step('Set tenure.backup.retention on every member, and reload.')],
     };
+  yield* checkRecovery(facts, backup);
   for (const { task, ids, command, impact } of TASKS) {
     const error = backup[`${task}Error`];
     if (error === null && !backup[`${task}Overdue`]) continue;
@@ -57,6 +88,34 @@ export function* checkBackup(facts: Facts): Results {
           error === null ? 'Run it now' : 'Remove the cause and run it again',
           shell('tenurectl', ...facts.options, 'backup', command, '--', facts.scope),
         ),
+      ],
+    };
+  }
+}
+
+function* checkRecovery(facts: Facts, { recovery, last }: BackupStatus): Results {
+  if (recovery === undefined) {
+    if (last !== null)
+      yield { member: null, reason: 'the primary has not reported the restore window' };
+    return;
+  }
+  const { checkedAt, faults, restorable, windows } = recovery;
+  if (facts.now - Date.parse(checkedAt) > STALE_MS)
+    yield { member: null, reason: `the restore window was last checked at ${checkedAt}` };
+  const end = windows.at(-1)?.to;
+  const lost = end ? `Nothing after ${end} can be restored.` : 'No backup is known to restore.';
+  for (const { kind, text, backup } of faults) {
+    const command = kind === 'unreadable' ? ['list'] : ['create', '--', facts.scope];
+    yield {
+      id: FAULTS[kind].id,
+      severity: restorable && (!backup || backup.label !== last?.label) ? 'warning' : 'error',
+      member: backup?.member ?? null,
+      problem: `${text.charAt(0).toUpperCase()}${text.slice(1)}.`,
+      impact: restorable
+        ? 'The current data can be restored, but not from every backup or to every earlier time.'
+        : lost,
+      remedy: [
+        step(FAULTS[kind].remedy, shell('tenurectl', ...facts.options, 'backup', ...command)),
       ],
     };
   }

@@ -1,0 +1,111 @@
+/** Compares the repository with what the primary's archiver claims to have stored. Runs on the primary. */
+import type { Config } from '../config/config.ts';
+import { DEFAULT_LOGIN_MS, type Session } from '../postgres/sql/session.ts';
+import { type Catalog, requireCatalog, timelineOf } from './catalog.ts';
+import { withLocalSession } from './local-server.ts';
+import type { PgBackRest } from './pgbackrest.ts';
+import type { Kind } from './state.ts';
+import type { Task } from './task.ts';
+
+/** A backup goes on without an answer, because pgBackRest waits for the archiver itself. */
+const PROBE_MS = { backup: 10_000, verify: 60_000 };
+const POLL_MS = 100;
+/** PostgreSQL's archiver pauses for a minute after this many failures. */
+const TRIES = 3;
+
+export interface Archiver {
+  readonly timeline: number;
+  /** The last segment of this timeline that it reported as archived. */
+  readonly segment: string | null;
+  /** That happened under the present settings. */
+  readonly isSinceReload: boolean;
+  readonly failures: number;
+  readonly failedFile: string | null;
+}
+
+async function archiverOf(session: Session): Promise<Archiver> {
+  const [row] = await session.query(
+    `SELECT pg_walfile_name(pg_current_wal_lsn()) AS current, last_archived_wal, last_failed_wal,
+       failed_count, last_archived_time > pg_conf_load_time() AS recent FROM pg_stat_archiver`,
+    DEFAULT_LOGIN_MS,
+  );
+  const timeline = timelineOf(String(row?.current));
+  // A backup history file is archived after the segment that it is named for.
+  const segment = /^(\w{24})(?:\.\w{8}\.backup)?$/.exec(row?.last_archived_wal ?? '')?.[1];
+  return {
+    timeline,
+    segment: segment !== undefined && timelineOf(segment) === timeline ? segment : null,
+    isSinceReload: row?.recent === 't',
+    failures: Number(row?.failed_count),
+    failedFile: row?.last_failed_wal ?? null,
+  };
+}
+
+export function readArchiver(task: Task, config: Config): Promise<Archiver> {
+  return withLocalSession(task, config, archiverOf);
+}
+
+/** @param catalog read after `archiver` */
+export function missingFromRepository(
+  { segment }: Archiver,
+  { archive }: Catalog,
+  stanza: string,
+): string | null {
+  if (segment === null || segment <= (archive?.lastSegment ?? '')) return null;
+  const end = archive === null ? 'has no WAL' : `ends at ${archive.lastSegment}`;
+  return `the primary reports WAL file ${segment} as archived, but stanza ${stanza} ${end}: archive_command succeeds without storing the files in this repository, or they were removed`;
+}
+
+export function foreignTimeline({ timeline }: Archiver, { archive }: Catalog): string | null {
+  const newest = archive === null ? 0 : timelineOf(archive.lastSegment);
+  if (newest <= timeline) return null;
+  return `the archive has timeline ${newest}, but the primary is on timeline ${timeline}: another server has archived into this stanza, and a restore would follow it`;
+}
+
+/**
+ * Before a job, switches WAL and checks that a file arrives. Otherwise judges the last archived file.
+ * @throws Error the primary's WAL does not reach the repository
+ */
+export async function requireWalInRepository(
+  task: Task,
+  config: Config,
+  tool: PgBackRest,
+  job: Kind | undefined,
+): Promise<void> {
+  const archiver = await withLocalSession(task, config, (session) =>
+    job === undefined ? archiverOf(session) : probe(task, session, job),
+  );
+  if (archiver === null || (job === undefined && !archiver.isSinceReload)) return;
+  const catalog = await requireCatalog(task, tool);
+  const fault =
+    missingFromRepository(archiver, catalog, tool.stanza) ??
+    (job === 'verify' ? foreignTimeline(archiver, catalog) : null);
+  if (fault !== null) throw new Error(fault);
+}
+
+/** Null: nothing was archived, and the job is a backup. */
+async function probe(
+  { clock, signal }: Task,
+  session: Session,
+  job: Kind,
+): Promise<Archiver | null> {
+  const limitMs = job === 'verify' ? PROBE_MS.verify : PROBE_MS.backup;
+  const deadline = clock.now() + limitMs;
+  const before = await archiverOf(session);
+  // Without a new record, pg_switch_wal() does nothing.
+  await session.query("SELECT pg_create_restore_point('tenure archive check')", DEFAULT_LOGIN_MS);
+  await session.query('SELECT pg_switch_wal()', DEFAULT_LOGIN_MS);
+  let now = before;
+  while (clock.now() < deadline && now.failures - before.failures < TRIES) {
+    await clock.wait(POLL_MS, signal);
+    signal.throwIfAborted();
+    now = await archiverOf(session);
+    if ((now.segment ?? '') > (before.segment ?? '')) return now;
+  }
+  if (job !== 'verify') return null;
+  throw new Error(
+    now.failures > before.failures
+      ? `the repository is behind the primary: archive_command fails on ${now.failedFile}; PostgreSQL's log has the error`
+      : `the repository is behind the primary: no WAL file was archived in ${limitMs / 1000} s; archive_command is empty, slow or hung`,
+  );
+}

@@ -1,0 +1,163 @@
+/** On the primary: keeps the restore windows in `tenure/backup` up to date, apart from the jobs. */
+import { stat } from 'node:fs/promises';
+import { join } from 'node:path';
+import type { Clock } from '../base/clock.ts';
+import { messageOf } from '../base/errors.ts';
+import type { Log } from '../base/log/log.ts';
+import type { Config } from '../config/config.ts';
+import { glanceAtControl } from '../postgres/wal/controlfile.ts';
+import type { BackupStatus, RecoveryFault, RecoveryStatus } from '../protocol/backup-status.ts';
+import type { Snapshot } from '../status/status.ts';
+import { directoryOf, listSegments, type Segments } from './archive-listing.ts';
+import { type Catalog, readCatalog } from './catalog.ts';
+import type { PgBackRest } from './pgbackrest.ts';
+import {
+  type Archiver,
+  foreignTimeline,
+  missingFromRepository,
+  readArchiver,
+} from './primary-archiver.ts';
+import { shortened } from './state.ts';
+import type { StateKey } from './state-key.ts';
+import { damageFaults, gapFaults, surveyArchive, windowsOf } from './survey.ts';
+import type { Task } from './task.ts';
+
+const CYCLE_MS = 1000;
+/** The shortest pause while WAL is being archived. */
+const ARCHIVING_MS = 15_000;
+/** Between two listings of the whole archive. A fault may be repaired by hand, or by a former primary. */
+const LISTING_MS = { sound: 10 * 60_000, faulty: 60_000 };
+/** Of windows and of each kind of fault. Every HA cycle reads the key. */
+const KEPT = 3;
+
+export interface WatchOptions {
+  readonly clock: Clock;
+  readonly log: Log;
+  readonly key: StateKey;
+  readonly config: () => Config;
+  readonly tool: () => Promise<PgBackRest>;
+  readonly snapshot: () => Pick<Snapshot, 'name' | 'role' | 'state' | 'cluster'>;
+  readonly status: () => BackupStatus | undefined;
+}
+
+type Findings = Omit<RecoveryStatus, 'checkedAt'>;
+
+const only = (fault: RecoveryFault): Findings => ({
+  windows: [],
+  restorable: false,
+  faults: [{ ...fault, text: shortened(fault.text) }],
+});
+
+export class RecoveryWatch {
+  readonly #options: WatchOptions;
+  readonly #task: Task;
+  #last = { at: Number.NEGATIVE_INFINITY, jobs: '', archiverMs: 0 };
+  #listedAt = Number.NEGATIVE_INFINITY;
+  #listing: { readonly directory: string; readonly segments: Segments } | null = null;
+
+  constructor(options: WatchOptions, signal: AbortSignal) {
+    this.#options = options;
+    this.#task = { clock: options.clock, signal, progress: () => undefined };
+  }
+
+  /** Runs until the signal. Never rejects. */
+  async run(): Promise<void> {
+    const { clock, signal } = this.#task;
+    while (!signal.aborted) {
+      const pauseMs = await this.#cycle().then(
+        () => CYCLE_MS,
+        (error: unknown) => {
+          // PostgreSQL or etcd is unavailable, which the HA loop reports.
+          this.#options.log('debug', `cannot update the restore window: ${messageOf(error)}`);
+          this.#last.jobs = '';
+          return ARCHIVING_MS;
+        },
+      );
+      await clock.wait(pauseMs, signal);
+    }
+  }
+
+  async #cycle(): Promise<void> {
+    const { clock, key, config, snapshot } = this.#options;
+    const { name, role, state, cluster } = snapshot();
+    const status = this.#options.status();
+    if (!status || cluster?.leader?.name !== name || role !== 'primary' || state !== 'running') {
+      this.#last.jobs = '';
+      return;
+    }
+    const { last, verified, backupError, verificationError, running, recovery } = status;
+    const jobs = JSON.stringify([last, verified, backupError, verificationError, running === null]);
+    const folder = join(config().postgresql.data_dir, 'pg_wal/archive_status');
+    const { mtimeMs: archiverMs } = await stat(folder);
+    const at = clock.now();
+    const listingMs = recovery?.faults.length === 0 ? LISTING_MS.sound : LISTING_MS.faulty;
+    if (jobs !== this.#last.jobs || at - this.#listedAt >= listingMs) {
+      this.#listing = null;
+      this.#listedAt = at;
+    } else if (archiverMs === this.#last.archiverMs || at - this.#last.at < ARCHIVING_MS) return;
+    this.#last = { at, jobs, archiverMs };
+    const findings = await this.#examine(await readArchiver(this.#task, config())).catch(
+      (error: unknown) => only({ kind: 'unreadable', text: messageOf(error) }),
+    );
+    if (this.#task.signal.aborted) return;
+    const checkedAt = clock.wall().toISOString();
+    await key.update((before) => ({ ...before, recovery: { ...findings, checkedAt } }));
+    for (const { kind, text } of findings.faults)
+      if (
+        !recovery?.faults.some((old) =>
+          kind === 'mismatch' ? old.kind === kind : old.text === text,
+        )
+      )
+        this.#options.log('warning', `restores are limited: ${text}`);
+  }
+
+  async #examine(archiver: Archiver): Promise<Findings> {
+    const task = this.#task;
+    const config = this.#options.config();
+    const tool = await this.#options.tool();
+    const catalog = await readCatalog(task, tool);
+    if (catalog === null) {
+      // The leader is about to create the stanza of a new cluster.
+      if (!this.#options.status()?.last) return { windows: [], restorable: false, faults: [] };
+      return only({ kind: 'unreadable', text: `the repository has no stanza ${tool.stanza}` });
+    }
+    const { systemIdentifier } = await glanceAtControl(config.postgresql.data_dir);
+    if (catalog.systemIdentifier !== Number(systemIdentifier))
+      return only({
+        kind: 'mismatch',
+        text: `stanza ${tool.stanza} belongs to another database system`,
+      });
+    const survey = await surveyArchive(
+      task,
+      config,
+      tool,
+      catalog,
+      await this.#list(tool, catalog),
+    );
+    // Before the first backup, the archiver's last file may be older than the stanza.
+    const mismatch =
+      foreignTimeline(archiver, catalog) ??
+      (catalog.backups.length > 0 ? missingFromRepository(archiver, catalog, tool.stanza) : null);
+    const faults: RecoveryFault[] = [
+      ...(mismatch === null ? [] : [{ kind: 'mismatch', text: mismatch } as const]),
+      ...gapFaults(survey).slice(-KEPT),
+      ...(await damageFaults(task, tool, catalog.backups, KEPT)),
+    ];
+    return {
+      windows: windowsOf(survey).slice(-KEPT),
+      restorable: survey.isComplete && mismatch === null,
+      faults: faults.map((fault) => ({ ...fault, text: shortened(fault.text) })),
+    };
+  }
+
+  /** While the archive grows within one directory, only that one is listed again. */
+  async #list(tool: PgBackRest, { archive }: Catalog): Promise<Segments> {
+    if (archive === null) return new Map();
+    const directory = directoryOf(archive.lastSegment);
+    const known = this.#listing?.directory === directory ? this.#listing.segments : null;
+    const listed = await listSegments(this.#task, tool, archive.id, known ? directory : undefined);
+    const others = [...(known ?? [])].filter(([name]) => directoryOf(name) !== directory);
+    this.#listing = { directory, segments: new Map([...others, ...listed]) };
+    return this.#listing.segments;
+  }
+}
