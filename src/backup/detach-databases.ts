@@ -1,7 +1,6 @@
 /** Disables the objects in a restored copy that would act on its source, and keeps the SQL that enables them again. */
 import { hostname, networkInterfaces } from 'node:os';
 import { escapeLiteral } from 'pg';
-import { formatConninfo } from '../postgres/sql/conninfo.ts';
 import {
   type CopyFacts,
   disableOutbound,
@@ -51,10 +50,9 @@ function ownAddresses(): string[] {
   return [hostname(), ...all.map(({ address }) => address)];
 }
 
+/** A URI, because psql's own quoting cannot hold every name. */
 function connectLine(database: string): string {
-  const conninfo = formatConninfo([['dbname', database]]);
-  const quoted = conninfo.replaceAll('\\', '\\\\').replaceAll("'", "''").replaceAll('\n', '\\n');
-  return `\\connect -reuse-previous=on '${quoted}'`;
+  return `\\connect -reuse-previous=on "postgresql:///${encodeURIComponent(database)}"`;
 }
 
 async function detachDatabase(
@@ -65,11 +63,16 @@ async function detachDatabase(
 ): Promise<string[]> {
   // Event triggers must not fire: their functions can connect to other servers.
   await query('SET session_replication_role = replica');
+  const triggers = await query(`SELECT 'ALTER EVENT TRIGGER ' || quote_ident(evtname) AS alter,
+    CASE evtenabled WHEN 'A' THEN 'ALWAYS' ELSE 'REPLICA' END AS mode
+    FROM pg_event_trigger WHERE evtenabled IN ('A', 'R')`);
+  for (const { alter } of triggers) await query(`${alter} DISABLE`);
   const statements = await detachSubscriptions(query, database, report);
   for (const found of await disableOutbound(query, facts)) {
     report.say(outboundText(found, database));
     if (found.sql !== null) statements.push(`${found.sql.enable};`);
   }
+  for (const { alter, mode } of triggers) await query(`${alter} ENABLE ${mode}`);
   return statements;
 }
 

@@ -129,7 +129,11 @@ it(`creates, lists and verifies a backup in ${RCLONE ? 'S3' : 'a directory'}`, a
     ${server('billing', 'postgres_fdw', await lab.port(), 'billing')};
     CREATE USER MAPPING FOR postgres SERVER loop;
     CREATE FOREIGN TABLE remote_orders (id int) SERVER loop OPTIONS (table_name 'orders');
-    CREATE FUNCTION audit() RETURNS text LANGUAGE sql AS $$SELECT dblink_exec('link', 'SELECT')$$`);
+    CREATE FUNCTION audit() RETURNS text LANGUAGE sql AS $$SELECT dblink_exec('link', 'SELECT')$$;
+    CREATE FUNCTION refuse() RETURNS event_trigger LANGUAGE plpgsql
+      AS $$BEGIN ASSERT current_setting('cluster_name') = 'main', 'fired during the restore'; END$$;
+    CREATE EVENT TRIGGER audit ON ddl_command_start EXECUTE FUNCTION refuse();
+    ALTER EVENT TRIGGER audit ENABLE ALWAYS`);
   await ctl(
     source,
     ...['edit-config', '--force', '-p', 'work_mem=12MB', '-p', 'max_connections=77'],
@@ -204,6 +208,7 @@ it('prints and keeps what did not come back', () => {
 
 it("has no job or foreign server that reaches the source's address", async () => {
   expect(await restored.query(JOBS)).toEqual([{ active: false, nodeport: source.postgresPort }]);
+  expect(await restored.query('SELECT evtenabled FROM pg_event_trigger')).toEqual([{ evtenabled: 'A' }]);
   await expect(restored.query('DELETE FROM remote_orders')).rejects.toMatchObject({
     detail: expect.stringContaining('/disabled-by-tenure'),
   });

@@ -161,7 +161,7 @@ async function dblinkCallers(query: Query): Promise<Outbound[]> {
       ON refclassid = 'pg_extension'::regclass AND refobjid = e.oid WHERE extname = 'dblink' AND deptype = 'e')
     SELECT pg_describe_object(classid, objid, 0) AS name FROM (
       SELECT 'pg_proc'::regclass::oid AS classid, oid AS objid FROM pg_proc WHERE prosrc ~* 'dblink[a-z_]*"?[[:space:]]*[(]'
-      UNION SELECT classid, objid FROM pg_depend WHERE deptype = 'n' AND (refclassid, refobjid) IN (TABLE own)
+      UNION SELECT classid, objid FROM pg_depend WHERE deptype = 'n' AND refclassid = 'pg_proc'::regclass AND (refclassid, refobjid) IN (TABLE own)
       EXCEPT TABLE own) callers ORDER BY 1`);
   return rows.map(({ name }) => ({
     kind: 'other',
