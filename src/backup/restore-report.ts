@@ -2,13 +2,26 @@
 import { join } from 'node:path';
 import { makePrivateFolder, writeAtomically } from '../base/files.ts';
 
+const MOST_WARNINGS = 1000;
+
 export class RestoreReport {
   readonly lines: string[] = [];
   readonly #files = new Map<string, string>();
+  readonly #warnings = new Set<string>();
 
   /** Names come from the database, so control characters must not reach the terminal. */
   say(line: string): void {
     this.lines.push(line.replace(/\p{Cc}/gu, ' '));
+  }
+
+  /** False for a repetition: pgBackRest runs once for each WAL file, and may warn each time. */
+  warn(text: string): boolean {
+    if (this.#warnings.has(text)) return false;
+    if (this.#warnings.size < MOST_WARNINGS) {
+      this.#warnings.add(text);
+      this.say(`Warning: ${text}`);
+    }
+    return true;
   }
 
   /** Appends to a file that `save` writes. */

@@ -35,17 +35,22 @@ export interface RestoreRequest {
 }
 
 /** Returns lines for the operator. After an error the directories are as they were. */
-export async function restoreCluster(task: Task, request: RestoreRequest): Promise<string[]> {
+export async function restoreCluster(outer: Task, request: RestoreRequest): Promise<string[]> {
   const { config, tool, from, target, tablespaces } = request;
   const options = postgresOptions(config);
   const { dataDir, database } = options;
+  const report = new RestoreReport();
+  // Shown at once, because a restore that fails prints no report.
+  const warn = (text: string): void => {
+    if (report.warn(text)) (outer.warn ?? outer.progress)(text);
+  };
+  const task = { ...outer, warn };
   task.progress(`restoring ${from} to ${targetText(target)}`);
   await refuseUsedPlaces(task, request);
   const plan = await planRecovery(task, config, tool.withStanza(from), target, request.label);
-  const report = new RestoreReport();
   report.say(`Restored ${from} to ${targetText(target)} from backup ${plan.backup.label}.`);
   const damage = await describeDamage(task, plan.tool, plan.backup);
-  if (damage !== null) report.say(`Warning: ${damage}.`);
+  if (damage !== null) warn(damage);
   const reportFolder = join(config.tenure.state_dir, 'restore');
   // Inside the data directory, which may be a mount point. No daemon starts an unfinished restore there.
   const folder = join(dataDir, 'unfinished-restore');

@@ -73,11 +73,15 @@ function blocks(language: string, etcdHosts = ''): string[] {
 }
 
 /** Types the page's nth block of commands. The lab starts the daemon in place of systemd. */
-async function type(index: number): Promise<string> {
+async function type(index: number, variables: object = {}): Promise<string> {
   const all = blocks('sh');
   expect(all).toHaveLength(4);
   const exports = all.slice(0, index).flatMap((block) => block.match(/^export .*/gm) ?? []);
-  const env = { PATH: `${CHECKOUT}/bin:${binDir()}:${process.env.PATH}`, PGUSER: 'postgres' };
+  const env = {
+    PATH: `${CHECKOUT}/bin:${binDir()}:${process.env.PATH}`,
+    PGUSER: 'postgres',
+    ...variables,
+  };
   let text = '';
   for (const [at, part] of String(all[index])
     .split('sudo systemctl start tenure@main\n')
@@ -156,15 +160,18 @@ it('comes back with its rows and its dynamic configuration when only the reposit
   await source.killEverything();
   await oldEtcd.member(0).process?.end('SIGKILL', 10_000);
   for (const path of [source.folder, lab.path('etcd')]) rmSync(path, { recursive: true });
-  oldFiles = filesOfOldStanza();
   const etcd = await Etcd.start(lab);
+  oldFiles = filesOfOldStanza();
 
   restored.config = parse(String(blocks('yaml', etcd.hosts)[0]));
   restored.configure({
     postgresql: { bin_dir: binDir(), pgpass: join(restored.folder, 'pgpass') },
     tenure: { backup: repository.section },
   });
-  output = await type(0);
+  await expect(
+    ctl(restored, 'backup', 'restore', '--from', 'main', '--time', 'Mon Jan  1 01:00:00 CET 2001'),
+  ).rejects.toThrow('restoring main to 2001-01-01T01:00:00+01:00 (2001-01-01 00:00:00 UTC)');
+  output = await type(0, { PGBACKREST_MISTYPED: 'y' });
   const shown = await type(1);
 
   await guarantee('bad restore', async () => {
@@ -192,6 +199,7 @@ it('prints and keeps what did not come back', () => {
       [
         'Left out of the dynamic configuration: postgresql.callbacks',
         'Left out of the dynamic configuration: slots',
+        "Warning: pgbackrest restore: environment contains invalid option 'mistyped'",
         'The source had random_page_cost = "1.25"; the new member does not set it.',
         "The new pg_hba.conf lacks 3 of the source's rules",
         'pg_cron job 1 (purge) in database postgres is disabled',
@@ -202,13 +210,15 @@ it('prints and keeps what did not come back', () => {
       ].map((line) => expect.stringContaining(line)),
     ),
   );
-  expect(report).not.toContain('cannot start');
+  expect(report).not.toMatch(/cannot start|restart_after_crash|The server /);
   expect(statSync(reportFile('source-postgresql.conf')).mode & 0o777).toBe(0o600);
 });
 
 it("has no job or foreign server that reaches the source's address", async () => {
   expect(await restored.query(JOBS)).toEqual([{ active: false, nodeport: source.postgresPort }]);
-  expect(await restored.query('SELECT evtenabled FROM pg_event_trigger')).toEqual([{ evtenabled: 'A' }]);
+  expect(await restored.query('SELECT evtenabled FROM pg_event_trigger')).toEqual([
+    { evtenabled: 'A' },
+  ]);
   await expect(restored.query('DELETE FROM remote_orders')).rejects.toMatchObject({
     detail: expect.stringContaining('/disabled-by-tenure'),
   });
