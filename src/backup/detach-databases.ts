@@ -61,8 +61,7 @@ async function detachDatabase(
   facts: CopyFacts,
   report: RestoreReport,
 ): Promise<string[]> {
-  // Event triggers must not fire: their functions can connect to other servers.
-  await query('SET session_replication_role = replica');
+  // These fire in spite of session_replication_role, and their functions can connect to other servers.
   const triggers = await query(`SELECT 'ALTER EVENT TRIGGER ' || quote_ident(evtname) AS alter,
     CASE evtenabled WHEN 'A' THEN 'ALWAYS' ELSE 'REPLICA' END AS mode
     FROM pg_event_trigger WHERE evtenabled IN ('A', 'R')`);

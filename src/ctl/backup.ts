@@ -75,11 +75,14 @@ export function addBackup(program: Command, load: () => Promise<BackupCommands>)
     .requiredOption('--from <stanza>', 'the cluster whose backups are restored')
     .option(
       '--time <time>',
-      'include transactions that committed up to this time (ISO 8601 with a zone)',
+      'include transactions that committed up to this time (such as "2026-03-01 14:05 Europe/Berlin" or "10 minutes ago")',
     )
     .option('--lsn <lsn>', 'replay the WAL before this LSN')
     .option('--end', 'replay the whole archive')
-    .option('--backup <label>', 'start from this backup (default: the newest before the target)')
+    .option(
+      '--backup <label>',
+      'start from this backup (default: the newest undamaged one before the target)',
+    )
     .option(
       '--tablespace-dir <directory>',
       'where tablespaces go (default: data_dir with .tablespaces appended)',
