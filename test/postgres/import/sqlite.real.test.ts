@@ -228,6 +228,8 @@ describe('the dry run', () => {
       CREATE TABLE pairs (k TEXT PRIMARY KEY, a INT REFERENCES user, b INT REFERENCES skipped, c TEXT REFERENCES user (mail));
       INSERT INTO pairs VALUES (NULL, 99, NULL, NULL), (hex(randomblob(3000)), 1, NULL, NULL);
       CREATE TABLE skipped (id INTEGER PRIMARY KEY); CREATE TABLE django_migrations (name TEXT);
+      CREATE TABLE visits (id uuid PRIMARY KEY, at DATETIME UNIQUE);
+      INSERT INTO visits VALUES (randomblob(16), '2024-01-01 10:00'), (randomblob(16), '2024-01-01T11:00+01:00');
       CREATE VIEW names AS SELECT mail FROM user; CREATE TRIGGER touch AFTER UPDATE ON user BEGIN SELECT 1; END;
       CREATE VIRTUAL TABLE search USING fts5 (body); INSERT INTO search (rowid, body) VALUES (42, 'full text')`);
     const options = { excludeTable: ['skipped'] };
@@ -235,6 +237,7 @@ describe('the dry run', () => {
     expect(foretold).toEqual(
       [
         'the rowid of table "django_migrations"',
+        'the primary key of table "pairs" contains NULL and becomes a unique constraint',
         'the module fts5 of virtual table "search" is not imported; it becomes an ordinary table without the hidden columns "search", "rank"',
         'COLLATE NOCASE of column "user"."Mail" is not imported for queries',
         'column "user"."ip" is declared inet and becomes text',
@@ -255,8 +258,8 @@ describe('the dry run', () => {
         `CHECK (typeof(ip) = 'text') of "user" is not imported`,
         'the foreign key on "pairs" ("b"), whose referenced key is missing or excluded, is not imported',
         'the foreign key on "pairs" ("c") is not imported (target: there is no unique constraint',
-        'the primary key of "pairs" is not imported (it contains NULL)',
         'the primary key of "pairs" is imported only if PostgreSQL can compress',
+        'unique index (at) on "visits" is not imported (some of its values are equal',
         'CHECK (n > 0) of "user" is not imported (some rows violate it)',
         'the foreign key on "pairs" ("a") is not imported (some rows refer to no row of "user")',
       ].map((text) => expect.stringContaining(text)),
@@ -361,6 +364,9 @@ describe('--data-only', () => {
       ).toEqual([[4500, '4500', '\\"{,']]);
       expect(await ask('made', STATE)).toEqual([[[5, 6], '9', '0', 'A']]);
     });
+    expect(await importFile(file, 'made', { ...REPLACE, excludeTable: ['parent'] })).toContainEqual(
+      expect.stringContaining('child_parent_fkey on app.child links imported rows with rows'),
+    );
   });
 });
 

@@ -3,6 +3,7 @@ import { escapeIdentifier as quote } from 'pg';
 import { type Definition, objectName, qualified, type Translation } from './definition.ts';
 import { attempt, parse } from './expression.ts';
 import type { SqliteColumn, SqliteTable } from './file.ts';
+import { rowsWith } from './obstacles.ts';
 import { convert, DOUBLE_PRECISION, literal, truth, untranslatable } from './operands.ts';
 import { fold, type Token, tokenize, unquoted } from './tokens.ts';
 
@@ -74,11 +75,7 @@ export function checks({ schema, selection }: Translation, table: SqliteTable): 
       what: `CHECK ${expression.text.replace(/\s+/g, ' ')} of ${quote(table.name)}`,
       sql: test && `ALTER TABLE ${qualified(schema, table)} ADD ${constraint} CHECK (${test})`,
       obstacles: [
-        {
-          table: table.name,
-          condition: `NOT ${expression.text}`,
-          outcome: 'is not imported (some rows violate it)',
-        },
+        rowsWith(table, `NOT ${expression.text}`, 'is not imported (some rows violate it)'),
       ],
     };
   });

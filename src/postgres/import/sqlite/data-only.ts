@@ -25,6 +25,12 @@ const WITH_PARTITIONS = `SELECT unnest($1::regclass[])::oid UNION
 const RECHECKS = `SELECT 'REINDEX INDEX ' || c.oid::regclass FROM pg_index JOIN pg_class c ON c.oid = indexrelid
   WHERE NOT indimmediate AND relkind = 'i' AND indrelid = ANY ($1::oid[])`;
 
+/** The same id may stand for different rows in the file and in the target. */
+const KEYS_TO_KEPT_TABLES = `SELECT format('%I on %s', conname, conrelid::regclass) FROM pg_constraint
+  WHERE contype = 'f' AND conparentid = 0 AND (conrelid = ANY ($1::oid[])) <> (confrelid = ANY ($1::oid[]))
+    AND pg_relation_size(CASE WHEN conrelid = ANY ($1::oid[]) THEN confrelid ELSE conrelid END) > 0
+  ORDER BY 1`;
+
 export async function fillTables(
   job: Job,
   request: ImportRequest,
@@ -42,6 +48,10 @@ export async function fillTables(
   if (busy !== null) throw new Error(`${busy}; stop the clients of the target database`);
   await requireFillable(job, copy, relations, request.truncate === true);
   const oids = await copy.column(WITH_PARTITIONS, [relations]);
+  for (const key of await copy.column(KEYS_TO_KEPT_TABLES, [oids]))
+    job.warn(
+      `foreign key ${key} links imported rows with rows that the target keeps; check that the keys mean the same in both`,
+    );
   const triggers = await firingTriggers(copy, oids);
   await setTriggers(copy, triggers, 'disabled');
   // A sequence that this transaction has restarted is rolled back with it, even after nextval().

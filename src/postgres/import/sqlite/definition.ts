@@ -1,16 +1,8 @@
 /** One constraint, default or index of an SQLite file, as a statement for PostgreSQL. */
 import { escapeIdentifier as quote } from 'pg';
 import type { Selection, SqliteFile, SqliteTable } from './file.ts';
+import type { Obstacle } from './obstacles.ts';
 import { fold } from './tokens.ts';
-
-/** Rows that SQLite has accepted and for which PostgreSQL would reject a definition. */
-export interface Obstacle {
-  readonly table: string;
-  /** An SQLite expression that is true for such a row. */
-  readonly condition: string;
-  /** Follows the definition's `what`. */
-  readonly outcome: string;
-}
 
 export interface Definition {
   /** Completes "… is not imported". */

@@ -27,6 +27,7 @@ export interface SqliteColumn extends DeclaredColumn {
   readonly collation: string | undefined;
   /** It has a value that is no BLOB. */
   readonly hasScalars: boolean;
+  readonly hasNulls: boolean;
 }
 
 export interface SqliteTable {
@@ -117,6 +118,7 @@ export class SqliteFile {
       collation: collations.get(column.name),
       candidates: candidateTypes(column.declared),
       hasScalars: false,
+      hasNulls: false,
       suspect: false,
     }));
     // Some versions of node:sqlite cut text at a NUL, so SQLite has to look for it.
@@ -129,6 +131,7 @@ export class SqliteFile {
     await this.scan(table, expressions, (row) => {
       for (const [index, column] of columns.entries()) {
         const value = row[index] ?? null;
+        column.hasNulls ||= value === null;
         if (value === null) continue;
         column.candidates = column.candidates.filter((type) => type.holds(value));
         column.hasScalars ||= typeof value !== 'object';

@@ -3,6 +3,7 @@ import { escapeIdentifier as quote } from 'pg';
 import { type Definition, named, qualified, type Translation } from './definition.ts';
 import type { SqliteColumn, SqliteFile, SqliteTable } from './file.ts';
 import { keyColumns } from './indexes.ts';
+import { rowsWith } from './obstacles.ts';
 
 interface ForeignKey {
   readonly what: string;
@@ -91,7 +92,7 @@ export function foreignKeys(
       what,
       sql: `ALTER TABLE ${qualified(schema, table)} ADD FOREIGN KEY (${list('own')})
         REFERENCES ${qualified(schema, parent)} (${list('theirs')}) ${options}`,
-      obstacles: [{ table: table.name, condition, outcome }],
+      obstacles: [rowsWith(table, condition, outcome)],
     };
   });
 }

@@ -102,9 +102,9 @@ export async function findObstacles(
   definitions: readonly Definition[],
 ): Promise<void> {
   for (const { what, obstacles = [] } of definitions)
-    for (const { table, condition, outcome } of obstacles) {
+    for (const { isIn, outcome } of obstacles) {
       try {
-        if (await file.some(table, condition)) job.warn(`${what} ${outcome}`);
+        if (await isIn(file)) job.warn(`${what} ${outcome}`);
       } catch (error) {
         job.signal.throwIfAborted();
         job.warn(`${what} could not be checked against the rows (${messageOf(error)})`);

@@ -70,6 +70,8 @@ function tableWarnings(file: SqliteFile, { name, columns, clauses }: SqliteTable
   const warnings = [...clauses.conflictActions].map(
     (action) => `ON CONFLICT ${action} of ${subject} is not imported; a conflict will be an error`,
   );
+  if (columns.some(({ pk, hasNulls }) => pk > 0 && hasNulls))
+    warnings.push(`the primary key of ${subject} contains NULL and becomes a unique constraint`);
   if (clauses.module !== null) {
     const hidden = file
       .all<{ name: string }>('SELECT name FROM pragma_table_xinfo(?) WHERE hidden = 1', name)
