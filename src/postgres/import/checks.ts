@@ -1,23 +1,14 @@
 /** Checks of a PostgreSQL source that run before anything is changed. */
 import type { Connection } from './connection.ts';
-import { localeOptions, missingRoles } from './globals.ts';
+import type { Excluded } from './exclusions.ts';
 import type { Job } from './job.ts';
-import { DUMPED_RELATIONS } from './tables.ts';
+import { IMPORTED } from './tables.ts';
 import type { Target } from './target.ts';
 
 /** Older versions print floating-point numbers differently, so their rows cannot be compared. */
 const OLDEST_SOURCE = 12;
 
-const WARNINGS = {
-  'unlogged tables are empty after a failover': `SELECT c.oid::regclass FROM ${DUMPED_RELATIONS} AND relkind = 'r' AND relpersistence = 'u'`,
-  'objects in these tablespaces move to the default tablespace':
-    "SELECT spcname FROM pg_tablespace WHERE spcname !~ '^pg_' AND oid IN (SELECT reltablespace FROM pg_class)",
-  'publications are not imported': 'SELECT pubname FROM pg_publication',
-  'subscriptions are not imported':
-    'SELECT subname FROM pg_subscription JOIN pg_database d ON d.oid = subdbid WHERE datname = current_database()',
-};
-
-export async function checkSource(job: Job, source: Connection, target: Target): Promise<void> {
+export async function checkServer(job: Job, source: Connection, target: Target): Promise<void> {
   const [from, to] = [await source.majorVersion(), await target.admin.majorVersion()];
   if (from < OLDEST_SOURCE || from > to)
     throw new Error(
@@ -32,34 +23,53 @@ export async function checkSource(job: Job, source: Connection, target: Target):
     throw new Error('the source and the target are the same database');
   const size = await source.value('SELECT pg_size_pretty(pg_database_size(current_database()))');
   job.say(`Source: database "${database}" at ${host}:${port}, PostgreSQL ${from}, ${size}`);
+}
 
-  const extensions = await source.column(
-    'SELECT extname FROM pg_extension WHERE extname <> ALL ($1)',
-    [await target.admin.column('SELECT name FROM pg_available_extensions')],
-  );
-  if (extensions.length > 0)
-    throw new Error(
-      `the leader lacks extensions that the source uses: ${extensions.join(', ')}; install them on every member`,
-    );
+export function requireNone(problems: readonly string[]): void {
+  if (problems.length > 0) throw new Error(problems.join('. Also, '));
+}
+
+export async function requireReadable(source: Connection, excluded: Excluded): Promise<void> {
   const unreadable = await source.column(
-    `SELECT c.oid::regclass FROM ${DUMPED_RELATIONS} AND relkind IN ('r', 'S')
-       AND (NOT has_table_privilege(c.oid, 'SELECT') OR row_security_active(c.oid))`,
+    `SELECT c.oid::regclass FROM ${IMPORTED} AND relkind IN ('r', 'p', 'S')
+       AND (NOT has_table_privilege(c.oid, 'SELECT') OR NOT has_schema_privilege(relnamespace, 'USAGE')
+         OR relkind = 'r' AND row_security_active(c.oid))`,
+    [excluded.relations],
   );
   if (unreadable.length > 0)
     throw new Error(
-      `the source user may not read all rows of ${unreadable.join(', ')}; connect as a superuser`,
+      `the source user may not read all rows of ${unreadable.join(', ')}; connect as a superuser, or use --exclude-table`,
     );
+  const largeObjects = await source.column(
+    `SELECT oid FROM pg_largeobject_metadata
+      WHERE NOT current_setting('lo_compat_privileges')::bool AND NOT pg_has_role(lomowner, 'USAGE')
+        AND NOT EXISTS (SELECT FROM aclexplode(lomacl) WHERE privilege_type = 'SELECT'
+          AND CASE grantee WHEN 0 THEN true ELSE pg_has_role(grantee, 'USAGE') END) LIMIT 5`,
+  );
+  if (largeObjects.length > 0)
+    throw new Error(
+      `the source user may not read all large objects, such as ${largeObjects.join(', ')}; connect as a superuser`,
+    );
+}
 
-  for (const [warning, sql] of Object.entries(WARNINGS)) {
-    const names = await source.column(sql);
-    if (names.length > 0) job.warn(`${warning}: ${names.join(', ')}`);
-  }
-  if (await target.exists()) {
-    const wanted = await localeOptions(source, database);
-    const found = await localeOptions(target.admin, target.database);
-    if (found !== wanted)
-      job.warn(`the target database has ${found}, but the source has ${wanted}`);
-  }
-  const roles = await missingRoles(source, target);
-  if (roles.length > 0) job.say(`Roles to create: ${roles.join(', ')}`);
+export async function extensionProblems(
+  source: Connection,
+  { admin, database }: Target,
+  excluded: Excluded,
+): Promise<string[]> {
+  const used = await source.column('SELECT extname FROM pg_extension WHERE extname <> ALL ($1)', [
+    excluded.extensions,
+  ]);
+  const available = await admin.column('SELECT name FROM pg_available_extensions');
+  const missing = used.filter((name) => !available.includes(name));
+  if (missing.length > 0)
+    return [
+      `the leader lacks extensions that the source uses: ${missing.join(', ')}; install them on every member, or use --exclude-extension`,
+    ];
+  const cron = "SELECT FROM pg_settings WHERE name = 'cron.database_name' AND setting = $1";
+  if (used.includes('pg_cron') && !(await admin.exists(cron, [database])))
+    return [
+      `the source uses pg_cron, so the cluster needs it in shared_preload_libraries and cron.database_name = '${database}'; set both and restart, or use --exclude-extension pg_cron`,
+    ];
+  return [];
 }

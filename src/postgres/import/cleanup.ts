@@ -2,6 +2,7 @@
 import { messageOf } from '../../base/errors.ts';
 import type { Connection, Endpoint } from './connection.ts';
 import { ForeignContents } from './contents.ts';
+import { dropPlaceholders } from './handover.ts';
 import { Job, type Operator } from './job.ts';
 import { dropSlot, dropSubscription } from './logical/replication.ts';
 import { allowConnections, connectBeside } from './logical/source-access.ts';
@@ -33,6 +34,7 @@ export async function cleanUp(job: Job, target: Target, source: Endpoint | null)
   if (source !== null && (marker === null || marker.replicates !== undefined))
     await cleanSource(job, source, importName, marker !== null);
   if (marker !== null) await target.discard(marker);
+  if (marker !== null) await dropPlaceholders(admin);
   return marker !== null;
 }
 
@@ -56,6 +58,18 @@ export async function cleanUpAfterFailure(
   } catch (error) {
     if (error instanceof ForeignContents) return error.message;
     return `The cleanup failed too (${messageOf(error)}); run the same command with --cleanup`;
+  }
+}
+
+/** @returns '', or a sentence to append to the error of the dry run */
+export async function removeRehearsal(operator: Operator, failed: Target): Promise<string> {
+  try {
+    await retried(operator, async (job) =>
+      (await Target.lock(job, failed.admin.endpoint.user, failed.database)).dropRehearsal(),
+    );
+    return '';
+  } catch (error) {
+    return `. Database ${failed.rehearsalName} is left (${messageOf(error)}); repeat the command with --cleanup instead of --dry-run`;
   }
 }
 

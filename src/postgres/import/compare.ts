@@ -67,11 +67,13 @@ export async function compareDatabases(
     source: () => digest(source),
     target: () => digest(target),
   });
-  const comparisons = tables.map(({ name, columns, filter }) =>
-    onBoth(name, (side) =>
-      digestOf(side, `convert_to(ROW(${columns})::text, ${common})`, `ONLY ${name} ${filter}`),
-    ),
-  );
+  const units = new Map(tables.map((table) => [table.rehashedIn ?? table.name, table]));
+  const comparisons = [...units].map(([name, { columns, filter, rehashedIn }]) => {
+    const rows = rehashedIn ?? `ONLY ${name} ${filter}`;
+    return onBoth(name, (side) =>
+      digestOf(side, `convert_to(ROW(${columns})::text, ${common})`, rows),
+    );
+  });
   if (await source.exists('SELECT FROM pg_largeobject_metadata'))
     comparisons.push(onBoth('large objects', largeObjectDigest));
   await compare(job, comparisons);

@@ -58,7 +58,7 @@ function loginAdvice({ side, user: { username } }: Endpoint, error: unknown): st
 export function sessionOptions({ side }: Endpoint): string {
   const settings =
     side === 'target'
-      ? [...OVERRIDES, ...NO_STATEMENT_LOGGING, 'session_replication_role=replica']
+      ? [...OVERRIDES, ...NO_STATEMENT_LOGGING, 'session_replication_role=replica', 'lc_messages=C']
       : OVERRIDES;
   return settings.map((setting) => `-c ${setting}`).join(' ');
 }

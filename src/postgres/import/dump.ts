@@ -1,13 +1,20 @@
-/** Streams pg_dump into pg_restore through a named pipe. */
+/** Runs pg_dump and pg_restore. The schema goes through a file, and the rows through a pipe. */
+
+import { open, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { escapeIdentifier } from 'pg';
 import { failureOf, type RunResult, run, runOrThrow } from '../exec/run.ts';
 import { parseVersion, Tools } from '../exec/tools.ts';
 import { toolLogin, writePgpass } from '../sql/conninfo.ts';
 import { type Endpoint, sessionOptions } from './connection.ts';
+import type { Excluded } from './exclusions.ts';
 import type { Job } from './job.ts';
+import { restoreList } from './restore-list.ts';
 import { withScratch } from './scratch.ts';
+import { ToolMessages } from './tool-messages.ts';
 
-export type DumpTools = Readonly<Record<'pg_dump' | 'pg_restore', string>>;
+type Tool = 'pg_dump' | 'pg_restore';
+export type DumpTools = Readonly<Record<Tool, string>>;
 
 /** How long one tool may run on after the other has failed, so that it can report the cause. */
 const GRACE_MS = 1000;
@@ -16,7 +23,7 @@ const GRACE_MS = 1000;
 export async function findDumpTools(job: Job, binDir: string, version: number): Promise<DumpTools> {
   const tools = new Tools(binDir);
   const remedy = `install the client programs of PostgreSQL ${version}, or name their directory with --bin-dir`;
-  const find = async (name: keyof DumpTools): Promise<string> => {
+  const find = async (name: Tool): Promise<string> => {
     if (tools.missing([name], version).length > 0)
       throw new Error(`${name} was not found; ${remedy}`);
     const file = tools.find(name, version);
@@ -32,59 +39,152 @@ export async function findDumpTools(job: Job, binDir: string, version: number): 
   return { pg_dump: await find('pg_dump'), pg_restore: await find('pg_restore') };
 }
 
-export function dumpAndRestore(
-  job: Job,
-  tools: DumpTools,
-  source: Endpoint,
-  target: Endpoint,
-  snapshot: string,
-): Promise<void> {
+export interface Transfer {
+  readonly job: Job;
+  readonly tools: DumpTools;
+  readonly source: Endpoint;
+  readonly target: Endpoint;
+  readonly excluded: Excluded;
+  /** Default: each run of pg_dump takes its own. */
+  readonly snapshot?: string;
+}
+
+export interface RestoreOptions {
+  /** Default: both. */
+  readonly section?: 'pre-data' | 'post-data';
+  /** With this, pg_restore goes on after an error, and fails at the end if one was not tolerated. */
+  readonly tolerated?: ((error: string) => boolean) | undefined;
+}
+
+/** Dumps the schema to a private file, which `work` can restore in parts. */
+export function withSchema<T>(
+  transfer: Transfer,
+  dumpArgs: readonly string[],
+  work: (restore: (options: RestoreOptions) => Promise<void>) => Promise<T>,
+): Promise<T> {
   return withScratch(async (directory) => {
-    const { clock } = job;
+    const { job, tools, excluded } = transfer;
+    const file = (name: string): string => join(directory, name);
+    const [archive, contents, list] = [file('schema'), file('contents'), file('list')];
+    const sections = ['--section=pre-data', '--section=post-data'];
+    const args = [...dumpOptions(transfer), ...sections, ...dumpArgs, `--file=${archive}`];
+    requireSuccess(job, [await runTool(transfer, directory, 'pg_dump', args)]);
+    await runOrThrow({
+      file: tools.pg_restore,
+      args: ['--list', '--verbose', `--file=${contents}`, archive],
+      clock: job.clock,
+      signal: job.signal,
+    });
+    await writeFile(list, restoreList((await open(contents)).readLines(), excluded));
+    return await work(async ({ section, tolerated }) => {
+      const options = [
+        ...(section === undefined ? [] : [`--section=${section}`]),
+        ...(tolerated === undefined ? ['--exit-on-error'] : []),
+        '--no-tablespaces',
+        `--use-list=${list}`,
+        archive,
+      ];
+      requireSuccess(job, [
+        await runTool(transfer, directory, 'pg_restore', options, { tolerated }),
+      ]);
+    });
+  });
+}
+
+/** Streams the rows through a named pipe. */
+export function copyData(transfer: Transfer, dumpArgs: readonly string[]): Promise<void> {
+  return withScratch(async (directory) => {
+    const { job } = transfer;
     const pipe = join(directory, 'dump');
-    await runOrThrow({ file: 'mkfifo', args: [pipe], clock });
+    await runOrThrow({ file: 'mkfifo', args: [pipe], clock: job.clock });
     const failed = new AbortController();
     const signal = AbortSignal.any([job.signal, failed.signal]);
-    const [reader, writer] = [await login(directory, source), await login(directory, target)];
-    const start = async (
-      file: string,
-      { args, env }: Login,
-      more: readonly string[],
-    ): Promise<RunResult> => {
-      const result = await run({
-        file,
-        args: [...args, '--format=custom', ...more],
-        env,
-        clock,
-        signal,
-      });
-      if (result.exitCode !== 0) clock.after(GRACE_MS, () => failed.abort());
-      return result;
+    const start = async (tool: Tool, args: readonly string[]): Promise<Outcome> => {
+      const outcome = await runTool(transfer, directory, tool, args, { signal });
+      if (outcome.failure !== null) job.clock.after(GRACE_MS, () => failed.abort());
+      return outcome;
     };
-    const results = await Promise.all([
-      start(tools.pg_dump, reader, [
-        `--snapshot=${snapshot}`,
-        // DDL that waits for the snapshot's locks would block pg_dump, and PostgreSQL would see no deadlock.
-        '--lock-wait-timeout=30000',
-        '--quote-all-identifiers',
-        '--no-publications',
-        '--no-subscriptions',
-        '--compress=0',
-        '--no-sync',
-        `--file=${pipe}`,
+    requireSuccess(
+      job,
+      await Promise.all([
+        start('pg_dump', [...dumpOptions(transfer), ...dumpArgs, `--file=${pipe}`]),
+        start('pg_restore', ['--exit-on-error', pipe]),
       ]),
-      start(tools.pg_restore, writer, ['--exit-on-error', '--no-tablespaces', pipe]),
-    ]);
-    job.signal.throwIfAborted();
-    const failures = results.filter(({ exitCode }) => exitCode !== 0);
-    const cause =
-      failures.find(
-        (one) => !one.cancelled && one.signal !== 'SIGPIPE' && !/Broken pipe/.test(one.stderr),
-      ) ?? failures[0];
-    // The failed statement is left out, because that of a user mapping contains a password.
-    if (cause !== undefined)
-      throw new Error(cause.stderr.replace(/Command was:.*/s, '').trim() || failureOf(cause));
+    );
   });
+}
+
+function dumpOptions({ snapshot, excluded }: Transfer): string[] {
+  const exclusions = [
+    ...excluded.schemas.map((name) => `--exclude-schema=${escapeIdentifier(name)}`),
+    ...excluded.relations.map((name) => `--exclude-table=${name}`),
+  ];
+  return [
+    ...(snapshot === undefined ? [] : [`--snapshot=${snapshot}`]),
+    ...exclusions,
+    // DDL that waits for the snapshot's locks would block pg_dump, and PostgreSQL would see no deadlock.
+    '--lock-wait-timeout=30000',
+    '--quote-all-identifiers',
+    '--no-publications',
+    '--no-subscriptions',
+    '--compress=0',
+    '--no-sync',
+  ];
+}
+
+interface Outcome {
+  readonly result: RunResult;
+  readonly failure: string | null;
+}
+
+async function runTool(
+  { job, tools, source, target }: Transfer,
+  directory: string,
+  tool: Tool,
+  args: readonly string[],
+  { signal = job.signal, tolerated }: RestoreOptions & { readonly signal?: AbortSignal } = {},
+): Promise<Outcome> {
+  const { args: connection, env } = await login(directory, tool === 'pg_dump' ? source : target);
+  const messages = new ToolMessages(
+    (text) => job.warn(`${tool}: ${text}`),
+    tolerated ?? (() => false),
+  );
+  // pg_dump reads the names in its options in the encoding of the dump.
+  const names = args.filter((arg) => arg.startsWith('--exclude-')).join();
+  const encoding = /\P{ASCII}/u.test(names) ? ['--encoding=UTF8'] : [];
+  // Errors that are expected do not belong in the leader's log.
+  const quiet = tolerated === undefined ? '' : ' -c log_min_messages=fatal';
+  const result = await run({
+    file: tools[tool],
+    // Only --verbose shows the server's warnings.
+    args: [...connection, '--format=custom', '--verbose', ...encoding, ...args],
+    env: { ...env, PGOPTIONS: `${env.PGOPTIONS}${quiet}` },
+    clock: job.clock,
+    signal,
+    onLine: (line) => messages.add(line),
+  });
+  messages.flush();
+  const onlyTolerated =
+    messages.completed && messages.toleratedCount > 0 && messages.errorCount === 0;
+  if (result.exitCode === 0 || (result.exitCode === 1 && onlyTolerated))
+    return { result, failure: null };
+  const errors = messages.failure();
+  return {
+    result,
+    failure: errors ? `${tool}: ${errors}` : failureOf({ ...result, what: tool, stderr: '' }),
+  };
+}
+
+/** Of two tools on a pipe, reports the one that failed first. */
+function requireSuccess(job: Job, outcomes: readonly Outcome[]): void {
+  job.signal.throwIfAborted();
+  const failures = outcomes.filter(({ failure }) => failure !== null);
+  const cause =
+    failures.find(
+      ({ result }) =>
+        !result.cancelled && result.signal !== 'SIGPIPE' && !/Broken pipe/.test(result.stderr),
+    ) ?? failures[0];
+  if (cause?.failure) throw new Error(cause.failure);
 }
 
 interface Login {

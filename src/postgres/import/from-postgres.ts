@@ -3,18 +3,20 @@
  * The logical method takes that snapshot from a replication slot, and then applies the later changes.
  */
 import type { ImportRequest } from '../../core/model/import.ts';
-import { checkSource } from './checks.ts';
+import { checkServer, requireReadable } from './checks.ts';
 import { compareDatabases } from './compare.ts';
 import type { Endpoint } from './connection.ts';
-import { contentsOf } from './contents.ts';
-import { dumpAndRestore, findDumpTools } from './dump.ts';
-import { copyGlobals, localeOptions } from './globals.ts';
+import { prepareRows } from './copy-rows.ts';
+import { prepareWhole } from './copy-whole.ts';
+import { findDumpTools } from './dump.ts';
+import { resolveExclusions } from './exclusions.ts';
 import type { Job } from './job.ts';
 import { checkLogical } from './logical/checks.ts';
 import { cutOver } from './logical/cutover.ts';
 import { Replication } from './logical/replication.ts';
 import { unreplicatedState } from './logical/unreplicated.ts';
-import { beginSnapshot, listTables } from './tables.ts';
+import { comparable } from './outbound.ts';
+import { beginSnapshot, listTables, type Table } from './tables.ts';
 import type { Target } from './target.ts';
 
 export async function importPostgres(
@@ -25,41 +27,41 @@ export async function importPostgres(
 ): Promise<void> {
   const logical = request.method === 'logical';
   const source = await job.connect({ ...from, applicationName: target.importName });
-  await checkSource(job, source, target);
-  const version = await target.admin.majorVersion();
-  const tools = await findDumpTools(job, request.binDir ?? '', version);
+  await checkServer(job, source, target);
+  const tools = await findDumpTools(job, request.binDir ?? '', await target.admin.majorVersion());
   // Read before the list of tables, so that a table created in between counts as a change.
   const baseline = logical ? await unreplicatedState(source) : null;
-  const tables = await listTables(source);
+  const excluded = await resolveExclusions(source, request);
+  await requireReadable(source, excluded);
+  const listed = async (): Promise<Table[]> =>
+    (await listTables(source, excluded.relations)).filter(
+      ({ ofExtension }) => !(ofExtension && request.dataOnly),
+    );
+  const tables = await listed();
   if (logical) await checkLogical(job, source, target, tables);
-  if (request.dryRun) return;
+  const context = { job, request, source, target, tables, tools, excluded };
+  const plan = await (request.dataOnly ? prepareRows(context) : prepareWhole(context));
+  if (request.dryRun) return await plan.rehearse?.();
 
-  const locale = await localeOptions(source, from.database);
-  const provider =
-    version >= 15 && !locale.includes('LOCALE_PROVIDER') ? ' LOCALE_PROVIDER libc' : '';
   const connectionLimit = Number(
     await source.value('SELECT datconnlimit FROM pg_database WHERE datname = current_database()'),
   );
-  await target.begin(
-    locale + provider,
-    await contentsOf(source),
-    logical ? from.database : undefined,
-  );
-  await copyGlobals(job, source, target);
+  await plan.begin(logical ? from.database : undefined);
   const copy = await target.connect();
   const replication = new Replication(job, source, copy, target.importName);
   const snapshot = logical
     ? await replication.publish(tables)
     : await beginSnapshot(source, tables);
   await job.step(
-    'Copying schema and data',
-    () => dumpAndRestore(job, tools, source.endpoint, copy.endpoint, snapshot),
+    request.dataOnly ? 'Copying data' : 'Copying schema and data',
+    () => plan.copy(copy, snapshot),
     () => target.written(),
   );
   await job.step('Analyzing tables', () => copy.query('ANALYZE'));
-  const dumped = await listTables(source);
+  await plan.refreshViews(copy);
+  const dumped = await listed();
   await beginSnapshot(copy, dumped);
-  await compareDatabases(job, source, copy, dumped);
+  await compareDatabases(job, source, copy, dumped.map(comparable));
   await Promise.all([source.query('COMMIT'), copy.query('COMMIT')]);
 
   if (baseline === null) return await target.finish(connectionLimit);
@@ -70,10 +72,16 @@ export async function importPostgres(
     copy,
     target,
     replication,
+    plan,
     tables,
     baseline,
     connectionLimit,
     timeoutMs,
   });
-  await compareDatabases(job, source, copy, tables);
+  try {
+    await compareDatabases(job, source, copy, tables.map(comparable));
+  } finally {
+    // Not before the snapshot, because an event trigger on the source may record it in a table.
+    await replication.dropPublication();
+  }
 }

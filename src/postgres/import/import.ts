@@ -32,6 +32,8 @@ export async function runImport(
   let target: Target | undefined;
   try {
     target = await Target.lock(job, superuser, database);
+    // A dry run that was killed leaves it.
+    await target.dropRehearsal();
     if (!request.cleanup) return await importInto(job, { binDir, ...request }, source, target);
     const discarded = await cleanUp(job, target, source);
     job.say(

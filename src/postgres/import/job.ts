@@ -36,6 +36,11 @@ export class Job {
     this.operator.terminal.warn(`Warning: ${printable(text)}`);
   }
 
+  /** Warns once of all `names`, if there are any. */
+  warnOf(text: string, names: readonly string[]): void {
+    if (names.length > 0) this.warn(`${text}: ${names.join(', ')}`);
+  }
+
   async connect(endpoint: Endpoint): Promise<Connection> {
     const connection = await Connection.open(endpoint, this.signal);
     this.#connections.push(connection);

@@ -11,11 +11,19 @@ export interface Table {
   readonly filter: string;
   /** False for unlogged tables and those of extensions. */
   readonly publishable: boolean;
+  readonly ofExtension: boolean;
+  /** Set if the rows may go to another partition of this table: the hash of an enum depends on its OIDs. */
+  readonly rehashedIn: string | null;
   readonly identity: 'index' | 'full' | 'none';
 }
 
 export const USER_SCHEMAS =
   "(SELECT oid FROM pg_namespace WHERE nspname !~ '^(pg_|information_schema$)')";
+
+export const NOT_EXCLUDED = (
+  relation: string,
+): string => `NOT (SELECT format('"%s"."%s"', replace(nspname, '"', '""'),
+  replace(${relation}.relname, '"', '""')) = ANY ($1::text[]) FROM pg_namespace WHERE oid = ${relation}.relnamespace)`;
 
 /** Relations as `c`; of those in extensions only the ones that are marked as configuration. */
 export const DUMPED_RELATIONS = `pg_class c
@@ -24,13 +32,19 @@ export const DUMPED_RELATIONS = `pg_class c
   WHERE relnamespace IN ${USER_SCHEMAS} AND (config.id IS NOT NULL OR NOT EXISTS (
     SELECT FROM pg_depend WHERE classid = c.tableoid AND objid = c.oid AND deptype = 'e'))`;
 
+/** The same, without the relations named in `$1`. Needs no privilege on their schemas. */
+export const IMPORTED = `${DUMPED_RELATIONS} AND ${NOT_EXCLUDED('c')}`;
+
 /** Makes the text of a value exact, and the same on every server. */
 export const TEXT_FORMATS = `SET LOCAL DateStyle = ISO; SET LOCAL IntervalStyle = postgres;
   SET LOCAL TimeZone = 'UTC'; SET LOCAL extra_float_digits = 3; SET LOCAL bytea_output = hex;
   SET LOCAL xmloption = content; SET LOCAL quote_all_identifiers = off; SET LOCAL row_security = off`;
 
 /** Partitioned tables are represented by their partitions. */
-export async function listTables(connection: Connection): Promise<Table[]> {
+export async function listTables(
+  connection: Connection,
+  excluded: readonly string[],
+): Promise<Table[]> {
   const rows = await quotedColumn(
     connection,
     `SELECT json_build_object(
@@ -39,9 +53,14 @@ export async function listTables(connection: Connection): Promise<Table[]> {
          FROM pg_attribute WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped),
        'filter', coalesce(config.condition, ''),
        'publishable', relpersistence = 'p' AND config.id IS NULL,
+       'ofExtension', config.id IS NOT NULL,
+       'rehashedIn', CASE WHEN relispartition THEN (SELECT pg_partition_root(c.oid)::text
+         FROM pg_partition_tree(pg_partition_root(c.oid)) JOIN pg_partitioned_table ON partrelid = relid
+         JOIN pg_opclass o ON o.oid = ANY (partclass) WHERE partstrat = 'h' AND opcname = 'enum_ops' LIMIT 1) END,
        'identity', CASE WHEN relreplident = 'f' THEN 'full'
          WHEN pg_get_replica_identity_index(c.oid) IS NULL THEN 'none' ELSE 'index' END)
-     FROM ${DUMPED_RELATIONS} AND relkind = 'r' ORDER BY c.oid::regclass::text`,
+     FROM ${IMPORTED} AND relkind = 'r' ORDER BY c.oid::regclass::text`,
+    [excluded],
   );
   return rows.map((row) => JSON.parse(row) as Table);
 }

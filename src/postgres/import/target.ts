@@ -151,6 +151,27 @@ export class Target {
       );
   }
 
+  async create(name: string, options: string, more = ''): Promise<void> {
+    const rejection = await this.admin.rejection(
+      `CREATE DATABASE ${escapeIdentifier(name)} TEMPLATE template0 ${options} ${more}`,
+    );
+    if (rejection !== null)
+      throw new Error(
+        `${rejection}; to use other settings than ${options}, create the empty database ${this.#quoted} yourself`,
+      );
+  }
+
+  /** The temporary database of a dry run. The lock on the target covers it. */
+  get rehearsalName(): string {
+    return `${this.importName}_dry_run`;
+  }
+
+  async dropRehearsal(): Promise<void> {
+    const exists = 'SELECT FROM pg_database WHERE datname = $1';
+    if (await this.admin.exists(exists, [this.rehearsalName]))
+      await this.admin.query(`DROP DATABASE ${this.rehearsalName} WITH (FORCE)`);
+  }
+
   /** Creates the database if needed, marks it, and closes it to all but superusers. */
   async begin(
     createOptions: string,
@@ -158,15 +179,7 @@ export class Target {
     replicates?: string,
   ): Promise<void> {
     const created = !(await this.exists());
-    const rejection = created
-      ? await this.admin.rejection(
-          `CREATE DATABASE ${this.#quoted} TEMPLATE template0 ${createOptions}`,
-        )
-      : null;
-    if (rejection !== null)
-      throw new Error(
-        `${rejection}; to use other settings than ${createOptions}, create the empty database ${this.#quoted} yourself`,
-      );
+    if (created) await this.create(this.database, createOptions);
     await this.#mark({ created, replicates, contents: contents.map(contentKey) });
   }
 

@@ -26,6 +26,9 @@ const GENERATED_IDENTITIES = `SELECT DISTINCT attrelid::regclass
   WHERE c.oid = ANY ($1::regclass[]) AND attgenerated <> '' AND (attnum = ANY (indkey[:indnkeyatts - 1])
     OR relreplident = 'f' AND current_setting('server_version_num')::int >= 180000)`;
 
+const NO_WORKER = `SELECT FROM pg_stat_subscription
+  HAVING count(pid) >= current_setting('max_logical_replication_workers')::int`;
+
 export async function checkLogical(
   job: Job,
   source: Connection,
@@ -40,6 +43,19 @@ export async function checkLogical(
     if (await source.exists(sql)) problems.push(problem);
   if (await source.exists('SELECT FROM pg_publication WHERE pubname = $1', [target.importName]))
     problems.push('an earlier import left its publication; run the same command with --cleanup');
+  const foreign = await source.column(
+    "SELECT oid::regclass FROM pg_class WHERE oid = ANY ($1::regclass[]) AND NOT pg_has_role(relowner, 'USAGE')",
+    [tables.filter(({ publishable }) => publishable).map(({ name }) => name)],
+  );
+  if (foreign.length > 0)
+    problems.push(`only the owner or a superuser can publish ${foreign.join(', ')}`);
+  const rehashed = new Set(tables.flatMap(({ rehashedIn }) => rehashedIn ?? []));
+  if (rehashed.size > 0)
+    problems.push(
+      `a table partitioned by the hash of an enum has its rows in other partitions in a copy: ${[...rehashed].join(', ')}`,
+    );
+  if (await target.admin.exists(NO_WORKER))
+    problems.push('the leader has no free apply worker; raise max_logical_replication_workers');
   if (problems.length > 0)
     throw new Error(`cannot import by logical replication: ${problems.join('. Also, ')}`);
   (await connectBeside(job, source.endpoint)).close();

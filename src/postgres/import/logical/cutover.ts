@@ -1,17 +1,12 @@
 /** Moves the writes from the source to the target. No replicated table is read during the outage. */
 import type { Connection } from '../connection.ts';
+import type { CopyPlan } from '../copy-plan.ts';
 import type { Job } from '../job.ts';
-import { beginSnapshot, type Table } from '../tables.ts';
+import { beginSnapshot, type Table, TEXT_FORMATS } from '../tables.ts';
 import type { Target } from '../target.ts';
 import type { Replication } from './replication.ts';
 import { allowConnections, closeSource, connectBeside } from './source-access.ts';
-import {
-  copySequences,
-  recopyTable,
-  refreshMaterializedViews,
-  requireUnchanged,
-  type UnreplicatedState,
-} from './unreplicated.ts';
+import { requireUnchanged, type UnreplicatedState } from './unreplicated.ts';
 
 interface Cutover {
   readonly source: Connection;
@@ -19,6 +14,7 @@ interface Cutover {
   readonly copy: Connection;
   readonly target: Target;
   readonly replication: Replication;
+  readonly plan: CopyPlan;
   readonly tables: readonly Table[];
   readonly baseline: UnreplicatedState;
   readonly connectionLimit: number;
@@ -34,12 +30,13 @@ const CHECK_MS = 250;
  * can be compared after the clients have resumed.
  */
 export async function cutOver(job: Job, cutover: Cutover): Promise<void> {
-  const { source, copy, target, replication, tables, baseline, timeoutMs } = cutover;
+  const { source, copy, target, replication, plan, tables, baseline, timeoutMs } = cutover;
   await catchUp(job, cutover);
+  await plan.remind?.();
   await approval(job, replication);
   await job.step('Preparing the cut-over', async () => {
     await requireUnchanged(source, baseline);
-    await refreshMaterializedViews(source, copy);
+    await plan.refreshViews(copy);
   });
   const beside = await connectBeside(job, source.endpoint);
   await catchUp(job, cutover);
@@ -49,10 +46,16 @@ export async function cutOver(job: Job, cutover: Cutover): Promise<void> {
     'checking the schema and large objects': () => requireUnchanged(source, baseline),
     'applying the last changes': () => replication.catchUp(),
     'copying unreplicated tables': async () => {
-      for (const table of tables) if (!table.publishable) await recopyTable(source, copy, table);
+      await source.query(`BEGIN; ${TEXT_FORMATS}`);
+      await plan.recopy(
+        copy,
+        tables.filter(({ publishable }) => !publishable),
+      );
+      await source.query('COMMIT');
     },
-    'copying sequences': () => copySequences(source, copy),
-    'removing the subscription': () => replication.drop(),
+    'copying sequences': () => plan.copySequences(copy),
+    'removing the subscription': () => replication.unsubscribe(),
+    'enabling triggers': () => target.resumeTriggers(copy),
     'waiting for the replicas': () => target.replicated(),
     'taking snapshots': () =>
       Promise.all([beginSnapshot(source, tables), beginSnapshot(copy, tables)]),

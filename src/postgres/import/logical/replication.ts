@@ -1,12 +1,15 @@
 /** The publication, slot and subscription of an import. All three have the same name. */
 import { escapeLiteral } from 'pg';
+import { messageOf } from '../../../base/errors.ts';
 import { formatConninfo } from '../../sql/conninfo.ts';
 import type { Connection } from '../connection.ts';
 import type { Job } from '../job.ts';
 import { beginSnapshot, type Table } from '../tables.ts';
 import { flushedLsn } from '../target.ts';
+import { applyFailure } from './apply-failure.ts';
 
 /** PostgreSQL restarts a failing apply worker for ever. Without progress, these limits stop the import. */
+const MAX_ERRORS = 3;
 const MAX_RESTARTS = 5;
 const MAX_DISCONNECTED_MS = 60_000;
 
@@ -18,6 +21,9 @@ export class Replication {
   readonly #sendersSinceProgress = new Set<string>();
   #confirmed = '';
   #connectedAt = 0;
+  #countsErrors = false;
+  #errors = 0;
+  #errorsAtProgress = 0;
   /** As of the last check, for progress messages. */
   lag = 'unknown';
 
@@ -33,13 +39,7 @@ export class Replication {
     const work = async (): Promise<string> => {
       await this.#source.query(`CREATE PUBLICATION ${this.#name}`);
       // A trial while the publication is empty finds a network or login problem before the long copy.
-      const rejection = await this.#copy.rejection(
-        `BEGIN; ${this.#createSubscription()}; ROLLBACK`,
-      );
-      if (rejection !== null)
-        throw new Error(
-          `the leader cannot subscribe to the source; the URL must also work from the leader's machine (${rejection})`,
-        );
+      await this.trySubscribing();
       // FOR ALL TABLES would break UPDATE on a table that is created later without a key.
       for (const { name, publishable } of tables)
         if (publishable)
@@ -61,12 +61,23 @@ export class Replication {
     );
   }
 
+  async trySubscribing(): Promise<void> {
+    const rejection = await this.#copy.rejection(
+      `BEGIN; ${await this.#createSubscription()}; ROLLBACK`,
+    );
+    if (rejection !== null)
+      throw new Error(
+        `the leader cannot subscribe to the source; the URL must also work from the leader's machine (${rejection})`,
+      );
+  }
+
   async subscribe(): Promise<void> {
-    await this.#copy.query(this.#createSubscription());
+    await this.#copy.query(await this.#createSubscription());
+    this.#countsErrors = (await this.#copy.majorVersion()) >= 15;
     this.#connectedAt = this.#job.clock.now();
   }
 
-  #createSubscription(): string {
+  async #createSubscription(): Promise<string> {
     const { host, port, database, user } = this.#source.endpoint;
     const { username, ...login } = user;
     const options = '-c DateStyle=ISO -c IntervalStyle=postgres -c extra_float_digits=3';
@@ -81,8 +92,10 @@ export class Replication {
         ...login,
       }),
     );
+    // Since PostgreSQL 16 changes are applied as the table's owner, whom row-level security may bind.
+    const owner = (await this.#copy.majorVersion()) >= 16 ? ', run_as_owner = true' : '';
     return `CREATE SUBSCRIPTION ${this.#name} CONNECTION ${escapeLiteral(conninfo)}
-      PUBLICATION ${this.#name} WITH (create_slot = false, copy_data = false)`;
+      PUBLICATION ${this.#name} WITH (create_slot = false, copy_data = false${owner})`;
   }
 
   /** Waits until the target has flushed everything that the source has committed so far. */
@@ -109,25 +122,52 @@ export class Replication {
     if (slot === undefined)
       throw new Error(`replication slot ${this.#name} was dropped or invalidated on the source`);
     const now = this.#job.clock.now();
-    if (slot.confirmed !== this.#confirmed) this.#sendersSinceProgress.clear();
+    if (slot.confirmed !== this.#confirmed) {
+      this.#sendersSinceProgress.clear();
+      this.#errorsAtProgress = this.#errors;
+    }
+    await this.#reportErrors();
     if (slot.confirmed !== this.#confirmed || slot.pid !== null) this.#connectedAt = now;
     if (slot.pid !== null) this.#sendersSinceProgress.add(slot.pid);
     this.#confirmed = slot.confirmed;
     this.lag = slot.lag;
     if (
+      this.#errors - this.#errorsAtProgress >= MAX_ERRORS ||
       this.#sendersSinceProgress.size > MAX_RESTARTS ||
       now - this.#connectedAt > MAX_DISCONNECTED_MS
     )
-      throw new Error(
-        "the subscription cannot apply changes, for example after a schema change; the leader's PostgreSQL log has the cause",
-      );
+      throw new Error(`the subscription cannot apply changes; ${await applyFailure(this.#copy)}`);
     return slot.reached === 't';
   }
 
-  async drop(): Promise<void> {
+  /** A lost connection counts too, so one error does not end the import. */
+  async #reportErrors(): Promise<void> {
+    if (!this.#countsErrors) return;
+    const [count = '0'] = await this.#copy.column(
+      'SELECT apply_error_count FROM pg_stat_subscription_stats WHERE subname = $1',
+      [this.#name],
+    );
+    if (Number(count) > this.#errors)
+      this.#job.warn(
+        `the subscription failed to apply a change; ${await applyFailure(this.#copy)}`,
+      );
+    this.#errors = Number(count);
+  }
+
+  async unsubscribe(): Promise<void> {
     await dropSubscription(this.#copy, this.#name);
     await dropSlot(this.#job, this.#source, this.#name);
-    await this.#source.query(`DROP PUBLICATION ${this.#name}`);
+  }
+
+  /** Ends the source's snapshot. The import is complete without this, so a failure is a warning. */
+  async dropPublication(): Promise<void> {
+    const drop = `DROP PUBLICATION ${this.#name}`;
+    try {
+      await this.#source.query('ROLLBACK');
+      await this.#source.query(drop);
+    } catch (error) {
+      this.#job.warn(`if you reopen the source, run ${drop} there (${messageOf(error)})`);
+    }
   }
 }
 

@@ -2,13 +2,8 @@
 import { escapeLiteral } from 'pg';
 import { digestOf, largeObjectDigest } from '../compare.ts';
 import type { Connection } from '../connection.ts';
-import {
-  DUMPED_RELATIONS,
-  quotedColumn,
-  type Table,
-  TEXT_FORMATS,
-  USER_SCHEMAS,
-} from '../tables.ts';
+import type { SequencePair } from '../data-only.ts';
+import { quotedColumn, type Table, TEXT_FORMATS, USER_SCHEMAS } from '../tables.ts';
 
 /** A checksum for each kind of object. */
 export type UnreplicatedState = ReadonlyMap<string, bigint>;
@@ -18,7 +13,7 @@ const RELATIONS = `(SELECT oid FROM pg_class WHERE relnamespace IN ${USER_SCHEMA
 /** Only columns that VACUUM, TRUNCATE, REINDEX and REFRESH leave alone. */
 const DEFINITIONS = {
   schemas: `oid, nspname, nspowner, nspacl FROM pg_namespace WHERE oid IN ${USER_SCHEMAS}`,
-  tables: `oid, relname, relnamespace, relpersistence, relowner, relacl, relrowsecurity, relpartbound
+  tables: `oid, relname, relnamespace, relpersistence, relowner, relacl, relrowsecurity, relforcerowsecurity, relpartbound
     FROM pg_class WHERE oid IN ${RELATIONS}`,
   columns: `attrelid, attnum, attname, atttypid, atttypmod, attnotnull, attidentity, attacl
     FROM pg_attribute WHERE attrelid IN ${RELATIONS} AND attnum > 0`,
@@ -28,6 +23,9 @@ const DEFINITIONS = {
   sequences: `* FROM pg_sequence WHERE seqrelid IN ${RELATIONS}`,
   views: `oid, xmin FROM pg_rewrite WHERE ev_class IN ${RELATIONS}`,
   triggers: `oid, tgfoid, tgenabled FROM pg_trigger WHERE tgrelid IN ${RELATIONS}`,
+  'event triggers': 'oid, evtfoid, evtenabled FROM pg_event_trigger',
+  extensions: 'oid, extversion FROM pg_extension',
+  'default privileges': '* FROM pg_default_acl',
   policies: `* FROM pg_policy WHERE polrelid IN ${RELATIONS}`,
   functions: `oid, xmin FROM pg_proc WHERE pronamespace IN ${USER_SCHEMAS}`,
   types: `t.oid, typname, enumlabel FROM pg_type t LEFT JOIN pg_enum ON enumtypid = t.oid
@@ -57,23 +55,26 @@ export async function requireUnchanged(
     );
 }
 
-export async function copySequences(source: Connection, copy: Connection): Promise<void> {
-  const names = await quotedColumn(
-    source,
-    `SELECT c.oid::regclass FROM ${DUMPED_RELATIONS} AND relkind = 'S'`,
-  );
-  while (names.length > 0) {
-    const reads = names
-      .splice(0, SEQUENCES_PER_QUERY)
+export async function copySequences(
+  source: Connection,
+  copy: Connection,
+  sequences: readonly SequencePair[],
+): Promise<void> {
+  for (let start = 0; start < sequences.length; start += SEQUENCES_PER_QUERY) {
+    const reads = sequences
+      .slice(start, start + SEQUENCES_PER_QUERY)
       .map(
-        (name) =>
-          `SELECT format('SELECT setval(%L, %L, %L)', ${escapeLiteral(name)}, last_value, is_called) FROM ${name}`,
+        ({ from, to }) =>
+          `SELECT format('SELECT setval(%L, %L, %L)', ${escapeLiteral(to)}, last_value, is_called) FROM ${from}`,
       );
     await copy.query((await source.column(reads.join(' UNION ALL '))).join(';'));
   }
 }
 
-/** Replaces the rows of a table over the open connections: the closed source admits no pg_dump. */
+/**
+ * Replaces the rows of a table over the open connections: the closed source admits no pg_dump.
+ * Both must be in a transaction, the source with TEXT_FORMATS.
+ */
 export async function recopyTable(
   source: Connection,
   copy: Connection,
@@ -82,14 +83,18 @@ export async function recopyTable(
   const attributes =
     'SELECT quote_ident(attname) FROM pg_attribute WHERE attrelid = $1::regclass AND attnum > 0 AND NOT attisdropped';
   const all = await quotedColumn(copy, `${attributes} ORDER BY attnum`, [name]);
-  const stored = await quotedColumn(copy, `${attributes} AND attgenerated = ''`, [name]);
-  const rows = `SELECT ROW(${all.join()})::text AS line FROM ONLY ${name} ${filter}`;
-  await source.query(`BEGIN; ${TEXT_FORMATS}; DECLARE lines NO SCROLL CURSOR FOR ${rows}`);
+  const given = await quotedColumn(source, attributes, [name]);
+  const stored = (await quotedColumn(copy, `${attributes} AND attgenerated = ''`, [name])).filter(
+    (column) => given.includes(column),
+  );
+  const fields = all.map((column) => (given.includes(column) ? column : 'NULL'));
+  const rows = `SELECT ROW(${fields.join()})::text AS line FROM ONLY ${name} ${filter}`;
+  await source.query(`DECLARE lines NO SCROLL CURSOR FOR ${rows}`);
   const widest = Number(
     await source.value(`SELECT coalesce(max(octet_length(line)), 1) FROM (${rows}) r`),
   );
   // Triggers and foreign keys do not fire: the session has session_replication_role = replica.
-  await copy.query(`BEGIN; ${TEXT_FORMATS}; DELETE FROM ONLY ${name} ${filter}`);
+  await copy.query(`${TEXT_FORMATS}; DELETE FROM ONLY ${name} ${filter}`);
   for (;;) {
     const batch = await source.column(
       `FETCH ${Math.min(BATCH_ROWS, Math.ceil(BATCH_BYTES / widest))} FROM lines`,
@@ -100,21 +105,5 @@ export async function recopyTable(
       [batch],
     );
   }
-  await Promise.all([source.query('COMMIT'), copy.query('COMMIT')]);
-}
-
-/** Refreshes each view after those that it reads, which have fewer dependencies than it has. */
-export async function refreshMaterializedViews(
-  source: Connection,
-  copy: Connection,
-): Promise<void> {
-  const names = await quotedColumn(
-    source,
-    `WITH RECURSIVE reads (root, relation) AS (
-       SELECT c.oid, c.oid FROM ${DUMPED_RELATIONS} AND relkind = 'm' AND relispopulated
-       UNION SELECT root, refobjid FROM reads JOIN pg_rewrite r ON ev_class = relation
-         JOIN pg_depend ON (classid, objid) = (r.tableoid, r.oid) AND refclassid = 'pg_class'::regclass)
-     SELECT root::regclass FROM reads GROUP BY root ORDER BY count(*)`,
-  );
-  for (const name of names) await copy.query(`REFRESH MATERIALIZED VIEW ${name}`);
+  await source.query('CLOSE lines');
 }
