@@ -80,3 +80,18 @@ it("refuses to restore into a cluster with the source's archive_command", async 
   const restored = dirname(file("archive_command = 'push %p'\n", 'postgresql.conf'));
   await expect(detachFiles(config, restored)).rejects.toThrow('would write to its archive');
 });
+
+it.each([
+  ['options', 'repo1-gcs-key', '{\n}\n'],
+  ['option_files', 'repo1-gcs-key', '{\n}\n'],
+  ['option_files', 'repo1-gcs-key', '{"type": "service_account"}'],
+  ['option_files', 'repo1-sftp-private-key-file', 'BEGIN\nEND\n'],
+])('gives pgBackRest the path in %s.%s', async (key, name, text) => {
+  const path = file(text);
+  const tool = await PgBackRest.open(load({ [key]: { [name]: path } }), folder());
+  expect(readFileSync(tool.file, 'utf8')).toContain(`\n${name}=${path}\n`);
+});
+
+it('treats a token in repo1-gcs-key as a secret', () => {
+  expect(() => load({ options: { 'repo1-gcs-key': 'hunter2' } })).toThrow('use option_files');
+});

@@ -120,3 +120,10 @@ it.each<[Partial<State>, number, boolean, boolean]>([
     verificationOverdue,
   });
 });
+
+it('backs up on a primary whose data_dir has a space, and says why', () => {
+  expect(planned({}, { dataDir: '/srv/my data' }).job?.attempt).toMatchObject({
+    member: 'n1',
+    why: expect.stringContaining('data_dir with a space'),
+  });
+});

@@ -267,8 +267,9 @@ it.each([
   expect(await n2.query('TABLE items')).toEqual([{ id: 7 }]);
 });
 
-it('backs up from the replica', async () => {
+it('backs up and verifies on the replica', async () => {
   expect((await create()).said).toContain('created on n2');
+  expect(await ctl('backup', 'verify')).toContain('verified on n2');
 });
 
 async function damage(node: Node) {

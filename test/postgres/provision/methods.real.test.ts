@@ -1,6 +1,16 @@
 /** Clusters and replicas that the operator's own programs make (C-6.7). */
 import { execFileSync } from 'node:child_process';
-import { chmodSync, cpSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import {
+  chmodSync,
+  cpSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  readlinkSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import { Client } from 'pg';
 import { afterAll, expect, test } from 'vitest';
@@ -65,8 +75,13 @@ test('a replica: methods are tried in turn, each with what it has to know', asyn
     'copy',
     `test -z "$(ls -A "$datadir")"; exec ${bin}/pg_basebackup -D "$datadir" -X stream -c fast -d "$connstring"`,
   );
+  const wal = join(lab.folder, 'wal-of-c');
+  for (const folder of [replica.dataDir, wal]) mkdirSync(folder, { recursive: true, mode: 0o700 });
+  symlinkSync(wal, join(replica.dataDir, 'pg_wal'));
   await replica.postgres.configure(settings({ making: making([broken, copy]) }));
   await replica.postgres.clone(source.upstream, noProgress, never);
+  expect(readlinkSync(join(replica.dataDir, 'pg_wal'))).toBe(wal);
+  expect(readdirSync(wal).join()).toMatch(/[0-9A-F]{24}/);
   expect(replica.said.join('\n')).toMatch(/trying the next method: broken: .*no such backup/s);
   expect(replica.said.join('\n')).toContain('broken.sh --colour --scope --role --datadir');
   expect(replica.said.join('\n')).not.toContain('blue');
