@@ -84,7 +84,13 @@ interface Server {
 }
 
 async function prepare(session: Session): Promise<Server> {
+  // Recovery has restored their locks, which the checks would wait for.
+  const prepared = await session.query(
+    "SELECT format('ROLLBACK PREPARED %L', gid) AS sql FROM pg_prepared_xacts WHERE database = current_database()",
+    QUERY_MS,
+  );
   for (const sql of [
+    ...prepared.map(({ sql }) => String(sql)),
     RESET_SETTINGS,
     // The statements below must not run the application's code.
     "UPDATE pg_event_trigger SET evtenabled = 'D'",

@@ -18,14 +18,20 @@ export interface Report {
 }
 
 /** pgBackRest exits with 0 whatever it finds, and names the files only in its log. */
-export async function readAllFiles(task: Task, tool: PgBackRest): Promise<Report> {
+export async function readAllFiles(
+  task: Task,
+  tool: PgBackRest,
+  archiveId: string | undefined,
+): Promise<Report> {
   task.progress("checking the repository's files");
   const files = new Map<string, string[]>();
   const segments = new Set<string>();
   const onLine = (line: string): void => {
     const [folder = '', ...rest] = BAD_FILE.exec(line)?.[1]?.split('/') ?? [];
     const segment = /^([\dA-F]{24})-/.exec(rest.at(-1) ?? '')?.[1];
-    if (segment !== undefined) segments.add(segment);
+    // After a stanza-upgrade, the earlier archive has files of the same names.
+    if (segment !== undefined)
+      segments.add(folder === archiveId ? segment : `${folder}/${segment}`);
     else if (rest.length > 0)
       files.set(folder, [...(files.get(folder) ?? []), rest.join('/')].slice(0, KEPT));
   };
@@ -47,7 +53,7 @@ export async function readAllFiles(task: Task, tool: PgBackRest): Promise<Report
 
 /** The backups with the report's findings in place of those of the last check. */
 export function withReport(backups: readonly Backup[], report: Report): Backup[] {
-  const segments = [...report.segments].sort();
+  const segments = [...report.segments].filter((name) => !name.includes('/')).sort();
   return backups.map((backup, index) => {
     const next = backups[index + 1]?.firstSegment;
     const damagedWal = segments

@@ -75,8 +75,8 @@ async function checkRepository(
   task: Task,
   { config, tool, backup: chosen }: RecoveryPlan,
 ): Promise<{ readonly faults: readonly string[]; readonly isRestorable: boolean }> {
-  const report = await readAllFiles(task, tool);
   const catalog = await requireCatalog(task, tool);
+  const report = await readAllFiles(task, tool, catalog.archive?.id);
   const backups = withReport(catalog.backups, report);
   for (const [index, backup] of backups.entries())
     await record(task, tool, catalog.backups[index] ?? backup, backup);
@@ -87,6 +87,9 @@ async function checkRepository(
     ...gaps.map(gapText).reverse(),
     ...(report.other === null ? [] : [`pgbackrest verify reports: ${report.other}`]),
   ];
+  const unused = [...report.backups.keys(), ...report.segments];
+  if (faults.length === 0 && unused.length > 0)
+    task.warn?.(`damaged, but not needed to restore this cluster: ${someOf(unused)}`);
   const isRestorable =
     !damaged.some(({ label }) => label === chosen.label) &&
     gaps.every(({ last }) => last < chosen.firstSegment);

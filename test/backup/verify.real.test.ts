@@ -22,6 +22,24 @@ const DEADLINE_MS = 180_000;
 const POLL = { timeout: DEADLINE_MS, interval: 250 };
 vi.setConfig({ testTimeout: 2 * DEADLINE_MS });
 
+/** Sound, but a check could fail on them, wait for them or run their code. */
+const UNUSUAL = `
+  CREATE EXTENSION amcheck VERSION '1.0';
+  CREATE FUNCTION helper(text) RETURNS text IMMUTABLE LANGUAGE sql AS 'SELECT lower($1)';
+  CREATE TABLE documents (id serial UNIQUE DEFERRABLE, body text, tags int[]);
+  INSERT INTO documents (body) SELECT string_agg(md5(n::text), '') FROM generate_series(1, 500) n;
+  CREATE FUNCTION unqualified(text) RETURNS int IMMUTABLE LANGUAGE plpgsql
+    SET search_path = public AS 'BEGIN RETURN length(helper($1)); END';
+  CREATE INDEX ON documents (unqualified(body));
+  ALTER FUNCTION unqualified RESET search_path;
+  CREATE INDEX ON documents USING gin (tags);
+  CREATE UNLOGGED TABLE cache (id int PRIMARY KEY);
+  CREATE TABLE parts (id int PRIMARY KEY) PARTITION BY HASH (id);
+  CREATE MATERIALIZED VIEW later AS SELECT 1 WITH NO DATA;
+  CREATE FUNCTION forbid() RETURNS event_trigger LANGUAGE plpgsql AS 'BEGIN RAISE ''no DDL''; END';
+  CREATE EVENT TRIGGER forbid ON ddl_command_start EXECUTE FUNCTION forbid();
+  ALTER EVENT TRIGGER forbid ENABLE ALWAYS`;
+
 interface Listed {
   Backup: string;
   Finished: string;
@@ -131,13 +149,19 @@ beforeAll(async () => {
   const cluster = await Cluster.create(lab, {
     nodes: 1,
     haproxy: false,
-    dcs: { ttl: 60, retry_timeout: 20 },
+    dcs: {
+      ttl: 60,
+      retry_timeout: 20,
+      postgresql: { parameters: { max_prepared_transactions: 1 } },
+    },
     config: { bootstrap: { initdb: [{ 'wal-segsize': 1 }] }, tenure: { backup } },
   });
   node = cluster.node('n1');
   await start();
   await node.query('CREATE TABLE log (n int)');
   await node.query('CREATE DATABASE shop');
+  await node.query(UNUSUAL);
+  await node.query("BEGIN; LOCK documents; PREPARE TRANSACTION 'it''s pending'");
   expect(await ctl('backup', 'create')).toContain('exit 0');
   between.push(await write(), await write(), await write());
   expect(await ctl('backup', 'create')).toContain('exit 0');
