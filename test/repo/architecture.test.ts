@@ -44,7 +44,7 @@ const LIBRARY: Record<string, string[]> = {
   api: [...SHARED, 'status', 'protocol', 'store types'],
   poolers: [...SHARED, 'postgres', 'monitor', 'config types', 'status types', 'store types'],
   ctl: [...SHARED, 'protocol', 'store'],
-  backup: [...SHARED, 'config', 'postgres', 'store', 'ctl', 'status types', 'protocol types'],
+  backup: [...SHARED, 'config', 'postgres', 'store', 'ctl', 'status types', 'protocol'],
   doctor: [...SHARED, 'config', 'postgres'],
 };
 const MAY_IMPORT: Record<string, string[]> = {
