@@ -1,6 +1,5 @@
 /** Disables the objects in a restored copy that would act on its source, and keeps the SQL that enables them again. */
 import { hostname, networkInterfaces } from 'node:os';
-import { escapeLiteral } from 'pg';
 import {
   type CopyFacts,
   disableOutbound,
@@ -81,10 +80,11 @@ async function detachSubscriptions(
   database: string,
   report: RestoreReport,
 ): Promise<string[]> {
-  const rows = await query(`SELECT quote_ident(subname) AS name, subslotname AS slot, subenabled
+  const rows = await query(`SELECT quote_ident(subname) AS name, subslotname AS slot,
+      quote_literal(subslotname) AS literal, subenabled
     FROM pg_subscription JOIN pg_database d ON d.oid = subdbid WHERE datname = current_database() ORDER BY 1`);
   const statements: string[] = [];
-  for (const { name, slot, subenabled } of rows) {
+  for (const { name, slot, literal, subenabled } of rows) {
     const alter = `ALTER SUBSCRIPTION ${name}`;
     await query(`${alter} DISABLE`);
     await query(`${alter} SET (slot_name = NONE)`);
@@ -93,7 +93,7 @@ async function detachSubscriptions(
     );
     if (!slot) continue;
     // Resuming would silently skip what the source applied after the target, so it is the operator's decision.
-    const resume = [`${alter} SET (slot_name = ${escapeLiteral(slot)});`];
+    const resume = [`${alter} SET (slot_name = ${literal});`];
     if (subenabled === 't') resume.push(`${alter} ENABLE;`);
     statements.push(
       '-- The publisher does not resend what the source received after the recovery target.',
