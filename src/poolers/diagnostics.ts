@@ -21,15 +21,19 @@ export async function diagnose(
   const waitMs = 1000 * Number(config.query_wait_timeout);
   const pools = await pooler.pools();
   const admin = await pooler.isAdmin();
-  // The pools name the databases that SHOW DATABASES omits. Only the primary has them listed, or
+  // SHOW DATABASES may omit any of these databases. Only the primary has them listed, or
   // its discovery would take those that a standby has just listed for databases in use.
-  const wanted = admin && found !== null ? pools.map(({ database }) => database) : [];
+  const names = [
+    ...pools.map(({ database }) => database),
+    ...pooler.endpoint.url.databases,
+    ...markers.flatMap(({ routes }) => routes.flatMap(({ databases }) => databases)),
+  ];
   const changed = await Promise.all(markers.map((marker) => changedSettings(pooler, marker)));
   return {
     admin,
     loginRetrySeconds: Number(config.server_login_retry),
     waitTimeoutTooShort: waitMs > 0 && waitMs < drainTimeoutMs + pauseTimeoutMs,
-    paused: await pooler.paused(wanted),
+    paused: await pooler.paused(admin && found !== null ? names : []),
     changed: changed.flat(),
     databases: found && {
       sessionMode: ours.filter((name) =>

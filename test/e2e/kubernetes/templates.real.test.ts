@@ -178,6 +178,13 @@ it.each(['etcd', 'postgres', 'proxy'])('keeps the immutable fields of %s', async
   });
 });
 
+it('has no hook that waits for a primary in a standby cluster', async () => {
+  const hook = async (dcs: object) =>
+    'Job/db-pgbouncer-role' in (await render({ ...OPTIONS, config: { bootstrap: { dcs } } }));
+  expect(await hook({})).toBe(true);
+  expect(await hook({ standby_cluster: { host: 'remote' } })).toBe(false);
+});
+
 it('lets clients avoid the proxy of a lost node', async () => {
   const service = {
     type: 'LoadBalancer',

@@ -1,4 +1,6 @@
-{{- if .Values.pgbouncer.enabled -}}
+{{- /* A standby cluster accepts no writes, so the hook would never end. */}}
+{{- $dcs := (.Values.config.bootstrap | default dict).dcs | default dict }}
+{{- if and .Values.pgbouncer.enabled (not $dcs.standby_cluster) -}}
 apiVersion: batch/v1
 kind: Job
 metadata:
