@@ -200,7 +200,8 @@ it('replaces an etcd member that lost its volume', async () => {
   const memberId = async () => /^(\w+), started, db-etcd-2,/m.exec(await etcdctl('list'))?.[1];
   const oldId = await memberId();
 
-  await etcdctl('remove', String(oldId));
+  // etcd refuses a change of members for some seconds after one has reconnected.
+  await eventually('etcd to remove the member', () => etcdctl('remove', String(oldId)));
   await eventually('etcd to accept a member', () =>
     etcdctl('add', 'db-etcd-2', '--peer-urls=http://db-etcd-2:2380'),
   );
