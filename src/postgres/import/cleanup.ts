@@ -52,9 +52,7 @@ export async function cleanUpAfterFailure(
     const discarded = await retried(operator, async (job) =>
       cleanUp(job, await Target.lock(job, failed.admin.endpoint.user, failed.database), source),
     );
-    return discarded || failed.state === 'unfinished'
-      ? 'The import was undone and can be run again'
-      : keptNotice(source !== null);
+    return discarded || failed.state === 'unfinished' ? failed.undone : keptNotice(source !== null);
   } catch (error) {
     if (error instanceof ForeignContents) return error.message;
     return `The cleanup failed too (${messageOf(error)}); run the same command with --cleanup`;

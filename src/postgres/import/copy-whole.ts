@@ -123,13 +123,15 @@ async function checkLogins(
     'SELECT usename FROM pg_stat_activity WHERE datname = current_database() AND application_name <> $1',
     [target.importName],
   );
+  // A rule may refuse a role on purpose, but an MD5 password shows that the role was meant to log in.
   const fatal = problems.filter(
-    ({ role, certain }) => request.method === 'logical' && certain && connected.includes(role),
+    ({ role, certain, md5 }) =>
+      request.method === 'logical' && certain && (md5 || connected.includes(role)),
   );
   for (const warning of loginWarnings(problems.filter((one) => !fatal.includes(one))))
     job.warn(warning);
   if (fatal.length > 0)
     throw new Error(
-      `the cut-over would lock out clients of the source: ${loginWarnings(fatal).join('. Also, ')}`,
+      `the cut-over would lock out clients of the source: ${loginWarnings(fatal).join('. Also, ')}. Leave out a role that is not needed with --exclude-role`,
     );
 }

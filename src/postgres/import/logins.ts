@@ -15,8 +15,9 @@ export interface HbaRule {
 export interface LoginProblem {
   readonly role: string;
   readonly text: string;
-  /** No client of the role can log in, and setting a password that the source hides is not all it takes. */
+  /** False if the role may still log in by another rule, or once the operator has set its password. */
   readonly certain: boolean;
+  readonly md5?: true;
 }
 
 const RULES = `SELECT json_build_object('line', line_number, 'type', type, 'databases', database,
@@ -105,6 +106,7 @@ export function loginProblem(
     return {
       text: `it has an MD5 password, and pg_hba.conf requires scram-sha-256 in line ${scram.map(({ line }) => line).join(' and ')}; set the password again with password_encryption = 'scram-sha-256', or use md5 in those rules`,
       certain: scram.length === open.length,
+      md5: true,
     };
   if (after.password === before.password) return null;
   return { text: "it keeps the cluster's password, which may be another", certain: false };

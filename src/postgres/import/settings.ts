@@ -48,9 +48,12 @@ export async function settingStatements(
     }
     const single = name === 'role' ? (plan.standIns.get(value) ?? value) : value;
     const values = LIST_SETTING.test(name) ? listElements(value) : [single];
+    // A library that the leader lacks would fail every login.
+    const load = name === 'session_preload_libraries' ? values.filter(Boolean) : [];
     statements.push({
       what: `setting ${name} of ${subject}`,
-      sql: `ALTER ${subject} SET ${quote(name)} = ${values.map(escapeLiteral).join()}`,
+      sql: `${load.map((library) => `LOAD ${escapeLiteral(library)};`).join('')}
+        ALTER ${subject} SET ${quote(name)} = ${values.map(escapeLiteral).join()}`,
     });
   }
   job.warnOf('these settings are not copied', skipped);
@@ -109,6 +112,13 @@ export async function checkServerSettings(
       .map(([name, value]) => `${name} = '${value}' (here '${here.get(name)}')`),
   );
   if (!(await source.exists("SELECT WHERE current_setting('is_superuser')::bool"))) return;
+  const preloaded = async (side: Connection): Promise<string[]> =>
+    listElements(await side.value('SHOW shared_preload_libraries')).filter(Boolean);
+  const loaded = await preloaded(admin);
+  job.warnOf(
+    "the leader's shared_preload_libraries lacks these libraries of the source",
+    (await preloaded(source)).filter((library) => !loaded.includes(library)),
+  );
   job.warnOf(
     "the source's configuration files set parameters of extensions or applications that the leader's do not",
     await source.column(

@@ -67,6 +67,8 @@ export class Target {
   readonly importName: string;
   /** `finishing`: the marker may or may not have been removed. */
   state: 'untouched' | 'unfinished' | 'finishing' | 'finished' = 'untouched';
+  /** What the cleanup achieves. */
+  undone = 'The import was undone and can be run again';
   readonly #job: Job;
   readonly #quoted: string;
   readonly #connections: Connection[] = [];
@@ -197,6 +199,7 @@ export class Target {
     const triggers = await firingTriggers(connection, fills);
     await this.#mark({ created: false, replicates, contents: [], fills, largeObjects, triggers });
     await this.suspendTriggers(connection, triggers);
+    this.undone = 'The tables that the import fills were emptied, and it can be run again';
     await emptyTables(connection, fills);
     connection.close();
   }

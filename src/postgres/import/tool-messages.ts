@@ -25,8 +25,7 @@ export class ToolMessages {
   add(line: string): void {
     const text = MESSAGE.exec(line)?.[1];
     // The failed statement is left out, because that of a user mapping contains a password.
-    if (/^(Command was:|LINE \d+:.*OPTIONS)|^pg_dump: detail: (Command|Query) was/.test(line))
-      this.flush();
+    if (/^(pg_\w+: detail: )?(Command|Query) was:/.test(line)) this.flush();
     else if (text === undefined || /^(detail|hint): /.test(text)) this.#append(text ?? line);
     else {
       this.flush();

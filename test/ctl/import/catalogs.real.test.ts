@@ -237,7 +237,8 @@ describe('the dry run', () => {
     await create(
       onSource,
       'lossy',
-      `CREATE ROLE tenant LOGIN; GRANT SET ON PARAMETER log_statement TO tenant;
+      `CREATE ROLE tenant LOGIN; CREATE ROLE loader; ALTER ROLE loader SET session_preload_libraries = absent;
+       GRANT SET ON PARAMETER log_statement TO tenant;
        CREATE EXTENSION postgres_fdw; CREATE SERVER far FOREIGN DATA WRAPPER postgres_fdw OPTIONS (host '/nowhere', dbname 'far');
        CREATE USER MAPPING FOR mover SERVER far OPTIONS (password 'hunter2');
        CREATE TABLE t (n int PRIMARY KEY, up int REFERENCES t); ALTER TABLE t DISABLE TRIGGER ALL; GRANT SELECT ON t TO tenant;
@@ -248,6 +249,7 @@ describe('the dry run', () => {
     const output = await imported('lossy', { dryRun: true, user: 'tenant' });
     for (const warning of [
       /user mappings.*: mover on server far/,
+      /session_preload_libraries of ROLE "loader" is not copied/,
       /invalid indexes are not imported: public.broken/,
       /disabled triggers.*: constraint t_up_fkey/,
       /not copied: GRANT SET ON PARAMETER log_statement TO tenant/,
@@ -270,10 +272,11 @@ describe('the dry run', () => {
     expect(output).toMatch(/role barred cannot log in .*no pg_hba rule/);
     expect(output).toMatch(/trusted may be unable to log in .*no password/);
     expect(output).not.toMatch(/modern.* log in/);
-    const client = await source.connect({ ...PATIENT, database: 'logins', user: 'legacy' });
-    expect(await importing('logins', { method: 'logical' })).toMatch(
-      /Error: .*lock out.*role legacy/,
-    );
+    const logical = () => importing('logins', { method: 'logical' });
+    expect(await logical()).toMatch(/Error: .*lock out.*role legacy/);
+    await onSource('logins', "ALTER ROLE legacy PASSWORD 'legacy'");
+    const client = await source.connect({ ...PATIENT, database: 'logins', user: 'barred' });
+    expect(await logical()).toMatch(/Error: .*lock out.*role barred/);
     await client.query('SELECT');
     await client.end();
   });
@@ -376,7 +379,7 @@ describe('--data-only', () => {
       'already hold rows: public.versions',
     );
     const options = { dataOnly: true, excludeTable: ['versions'] };
-    expect(await importing('rows', options)).toMatch(/violate foreign keys.*child_t_fkey.*undone/);
+    expect(await importing('rows', options)).toMatch(/violate foreign keys.*child_t_fkey.*emptied/);
     const counts = () =>
       onTarget(
         'rows',
