@@ -121,8 +121,8 @@ export class Connection {
       const state = sqlState(error);
       if (state === null || /^(57P|EPIPE)/.test(state))
         throw new Error(`lost the connection to the ${side}: ${messageOf(error)}`);
-      // Lack of resources, cancellation and I/O errors say nothing about the statement.
-      const Failure = /^(53|57|58|XX00[12])/.test(state) ? Error : StatementError;
+      // Lack of resources, cancellation and I/O errors, except a missing file, say nothing about the statement.
+      const Failure = /^(53|57|58(?!P01)|XX00[12])/.test(state) ? Error : StatementError;
       throw new Failure(`${side}: ${messageOf(error)}`);
     }
   }

@@ -117,6 +117,6 @@ export function loginWarnings(problems: readonly LoginProblem[]): string[] {
   return [...new Set(problems.map(({ text }) => text))].map((text) => {
     const same = problems.filter((problem) => problem.text === text);
     const roles = same.map(({ role }) => role).join(', ');
-    return `role ${roles} ${same.every(({ certain }) => certain) ? 'cannot' : 'may be unable to'} log in after the import: ${text}`;
+    return `${same.length > 1 ? 'each of the roles' : 'role'} ${roles} ${same.every(({ certain }) => certain) ? 'cannot' : 'may be unable to'} log in after the import: ${text}`;
   });
 }
