@@ -1,4 +1,5 @@
 /** What every long backup operation is given, and how it runs programs. */
+import { constants } from 'node:os';
 import type { Clock } from '../base/clock.ts';
 import { type RunRequest, type RunResult, run } from '../postgres/exec/run.ts';
 import type { Progress } from '../postgres/postgres.ts';
@@ -11,13 +12,16 @@ export interface Task {
   readonly warn?: (text: string) => void;
 }
 
+/** The number of the system call prctl. */
+const PRCTL: Readonly<Record<string, number>> = { x64: 157, arm64: 167, ppc64: 171, s390x: 172 };
+
 /**
- * For a setpriv without --pdeathsig (util-linux before 2.33, as in RHEL 8): a watcher signals the program
- * when its parent changes. It has its own session, so that its work does not count as the program's progress.
- * Arguments: the signal, then the command.
+ * Does what `setpriv --pdeathsig` does, which util-linux has only from 2.33 on (RHEL 8 has 2.32).
+ * The fencing process needs Perl anyway. Arguments: prctl's number, the signal's number, the command.
  */
-const WATCHED = `( setsid sh -c 'while grep -qs "^PPid:.$2$" /proc/$1/status; do sleep 1; done; kill -s $3 $1' \\
-  watcher $$ $PPID "$1" </dev/null >/dev/null 2>&1 & ); shift; exec "$@"`;
+const PERL_SETPRIV = `my ($prctl, $signal) = splice @ARGV, 0, 2;
+$prctl && syscall($prctl, 1, 0 + $signal) == 0 or die "cannot set the parent death signal; install util-linux 2.33 or later\\n";
+exec { $ARGV[0] } @ARGV; print STDERR "setpriv: $!\\n"; exit 127`;
 
 let hasDeathSignal: Promise<boolean> | undefined;
 
@@ -39,13 +43,24 @@ export async function runChild(
   }).then(({ exitCode }) => exitCode === 0);
   const wrapper = (await hasDeathSignal)
     ? { file: 'setpriv', args: ['--pdeathsig', deathSignal, '--', file, ...args] }
-    : { file: '/bin/sh', args: ['-c', WATCHED, 'tenure', deathSignal, file, ...args] };
+    : {
+        file: 'perl',
+        args: [
+          '-e',
+          PERL_SETPRIV,
+          `${PRCTL[process.arch] ?? 0}`,
+          `${constants.signals[`SIG${deathSignal}`]}`,
+          file,
+          ...args,
+        ],
+      };
   signal.throwIfAborted();
   // The caller's directory may be closed to this user, as after sudo.
   const result = await run({ clock, signal, cwd: '/', ...request, ...wrapper });
   signal.throwIfAborted();
-  if (result.notStarted !== null) throw new Error(`cannot run ${file}: ${result.notStarted}`);
-  if (result.exitCode === 127 && /^(setpriv|tenure):/.test(result.stderr))
+  if (result.notStarted !== null)
+    throw new Error(`cannot run ${wrapper.file}: ${result.notStarted}`);
+  if (result.exitCode === 127 && /^setpriv:/m.test(result.stderr))
     throw new Error(`${file} is not installed, or is not on PATH`);
   return { ...result, what: file };
 }
