@@ -1,18 +1,21 @@
-/** The object that an application uses in place of a pg.Pool. */
-import { EventEmitter } from 'node:events';
-import type {
-  PoolClient,
-  QueryArrayConfig,
-  QueryArrayResult,
-  QueryConfig,
-  QueryResult,
-  QueryResultRow,
+/** The pg.Pool that an application uses. It holds no connection itself: each server has its own pools. */
+import {
+  Pool as PgPool,
+  type PoolClient,
+  type QueryArrayConfig,
+  type QueryArrayResult,
+  type QueryConfig,
+  type QueryResult,
+  type QueryResultRow,
+  type Submittable,
 } from 'pg';
+import { type Callback, callBack } from './callbacks.ts';
 import { type Budget, Dispatcher, type Work } from './dispatcher.ts';
 import { isConnectionLoss, NotCommittedError } from './errors.ts';
 import { CALL_RULES, READ_RULES, type Settings, settingsOf, WRITE_RULES } from './options.ts';
 import type { Pool } from './pool.ts';
-import { parseCall, runStatement } from './query.ts';
+import { exposeOptions, refuseUseAsConfig } from './pool-config.ts';
+import { isSubmittable, parseCall, runStatement, runSubmittable } from './query.ts';
 import { positionWork, ReadWork } from './read.ts';
 import { transactionWork } from './transaction.ts';
 import type {
@@ -21,6 +24,7 @@ import type {
   ClusterMetrics,
   ClusterOptions,
   ClusterStatus,
+  PoolEvents,
   ReadOptions,
   TransactionCallback,
   WriteOptions,
@@ -28,34 +32,101 @@ import type {
 import { integer, validate } from './validation.ts';
 
 type Values = readonly unknown[];
+type Events = ClusterEvents & PoolEvents;
+type Subscribe<This> = <Name extends keyof Events>(
+  event: Name,
+  listener: (...args: Events[Name]) => void,
+) => This;
+/** pg's own signature of on(), without which the class is not assignable to pg.Pool. */
+type PgSubscribe<This> = <Name extends keyof PoolEvents>(
+  event: Name,
+  listener: Name extends 'error' | 'release'
+    ? (error: Error, client: PoolClient) => void
+    : (client: PoolClient) => void,
+) => This;
+type ConnectCallback = (
+  error: Error | undefined,
+  client: PoolClient | undefined,
+  done: PoolClient['release'],
+) => void;
 
-export class Cluster extends EventEmitter<ClusterEvents> {
+/** Drizzle recognizes a pool from another copy of pg by "Pool" in the name of its class. */
+export class ClusterPool extends PgPool {
+  declare on: Subscribe<this> & PgSubscribe<this>;
+  declare once: Subscribe<this>;
+  declare addListener: Subscribe<this>;
   readonly #settings: Settings;
   readonly #dispatcher: Dispatcher;
   readonly #counters = { queries: 0, transactions: 0, replicaReads: 0, primaryReads: 0 };
   readonly #writePool = (): Pool | undefined => this.#dispatcher.topology.primary?.pool('write');
 
   constructor(options: ClusterOptions) {
-    super();
-    this.#settings = settingsOf(options);
+    const settings = settingsOf(options);
+    super(settings.pool);
+    this.#settings = { ...settings, pool: this.options };
     this.#dispatcher = new Dispatcher(this.#settings, this);
+    exposeOptions(this.options, () => this.#dispatcher.topology.primary?.info);
+    refuseUseAsConfig(this);
+    // pg's types declare these as fields, which a subclass cannot override with accessors.
+    Object.defineProperties(this, {
+      totalCount: { get: () => this.#total('connections') },
+      idleCount: { get: () => this.#total('idleConnections') },
+      expiredCount: { get: () => this.#total('expired') },
+      waitingCount: { get: () => this.#dispatcher.held + this.#total('waiting') },
+      ending: { get: () => this.#dispatcher.closed },
+      ended: { get: () => this.#dispatcher.ended },
+    });
   }
 
   /** Runs a query on the primary. Once sent, it is repeated only if it is marked idempotent. */
-  query<Row extends unknown[] = unknown[]>(
+  override query<T extends Submittable>(query: T): T;
+  override query<Row extends unknown[] = unknown[]>(
     query: QueryArrayConfig & WriteOptions,
     values?: Values | WriteOptions,
     options?: WriteOptions,
   ): Promise<QueryArrayResult<Row>>;
-  query<Row extends QueryResultRow = QueryResultRow>(
+  override query<Row extends QueryResultRow = QueryResultRow>(
     query: string | (QueryConfig & WriteOptions),
     values?: Values | WriteOptions,
     options?: WriteOptions,
   ): Promise<QueryResult<Row>>;
-  async query(
+  override query<Row extends unknown[] = unknown[]>(
+    query: QueryArrayConfig & WriteOptions,
+    callback: (error: Error, result: QueryArrayResult<Row>) => void,
+  ): void;
+  override query<Row extends QueryResultRow = QueryResultRow>(
+    query: string | (QueryConfig & WriteOptions),
+    callback: (error: Error, result: QueryResult<Row>) => void,
+  ): void;
+  override query<Row extends QueryResultRow = QueryResultRow>(
+    query: string | (QueryConfig & WriteOptions),
+    values: Values | undefined,
+    callback: (error: Error, result: QueryResult<Row>) => void,
+  ): void;
+  override query(...args: unknown[]): unknown {
+    const callback = typeof args.at(-1) === 'function' ? args.pop() : undefined;
+    const [query, values, options] = args;
+    // As in pg.Pool, and unlike its types say, a submittable also gets a promise.
+    const result = isSubmittable(query)
+      ? this.#submit(query)
+      : this.#query(query as string | QueryConfig, values, options);
+    return callback ? callBack(result, callback as Callback<unknown>) : result;
+  }
+
+  #submit(query: Submittable): Promise<unknown> {
+    const work: Work<unknown> = {
+      pool: this.#writePool,
+      run: (connection) => runSubmittable(connection, query),
+      mayRepeat: () => false,
+    };
+    this.#counters.queries += 1;
+    return this.#dispatcher.execute(work, this.#budget(undefined));
+  }
+
+  async #query(
     query: string | QueryConfig,
-    values?: unknown,
-    options?: unknown,
+    values: unknown,
+    options: unknown,
   ): Promise<QueryResult> {
     const call = parseCall<WriteOptions>('query', WRITE_RULES, query, values, options);
     const work: Work<QueryResult> = {
@@ -131,17 +202,14 @@ export class Cluster extends EventEmitter<ClusterEvents> {
   }
 
   metrics(): ClusterMetrics {
-    const { topology, counters, held } = this.#dispatcher;
-    const pools = topology.servers.flatMap((server) => [...server.pools.values()]);
-    const total = (name: keyof Pool['counts']): number =>
-      pools.reduce((sum, pool) => sum + pool.counts[name], 0);
+    const { topology, counters } = this.#dispatcher;
     return {
       ...this.#counters,
       ...counters,
       failovers: topology.failovers,
-      waiting: held + total('waiting'),
-      connections: total('connections'),
-      idleConnections: total('idleConnections'),
+      waiting: this.waitingCount,
+      connections: this.totalCount,
+      idleConnections: this.idleCount,
     };
   }
 
@@ -152,13 +220,26 @@ export class Cluster extends EventEmitter<ClusterEvents> {
   }
 
   /** pg.Pool's name for getClient(). */
-  connect(options?: CallOptions): Promise<PoolClient> {
-    return this.getClient(options);
+  override connect(options?: CallOptions): Promise<PoolClient>;
+  override connect(callback: ConnectCallback): void;
+  override connect(argument?: CallOptions | ConnectCallback): unknown {
+    if (typeof argument !== 'function') return this.getClient(argument);
+    return callBack(this.getClient(), (error, client) =>
+      argument(error, client, client?.release ?? (() => {})),
+    );
   }
 
   /** pg.Pool's name for close(). */
-  end(): Promise<void> {
-    return this.close();
+  override end(): Promise<void>;
+  override end(callback: () => void): void;
+  override end(callback?: () => void): unknown {
+    return typeof callback === 'function' ? callBack(this.close(), callback) : this.close();
+  }
+
+  #total(name: keyof Pool['counts']): number {
+    return this.#dispatcher.topology.servers
+      .flatMap((server) => [...server.pools.values()])
+      .reduce((sum, pool) => sum + pool.counts[name], 0);
   }
 
   #budget(options: CallOptions | undefined): Budget {
@@ -167,6 +248,6 @@ export class Cluster extends EventEmitter<ClusterEvents> {
 }
 
 /** Returns at once and looks for the primary in the background. Throws a TypeError for a wrong option. */
-export function createCluster(options: ClusterOptions): Cluster {
-  return new Cluster(options);
+export function createCluster(options: ClusterOptions): ClusterPool {
+  return new ClusterPool(options);
 }

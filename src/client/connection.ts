@@ -1,7 +1,7 @@
 /** A pg client whose errors say whether the failed query may have been committed. */
 import pg, { type ClientConfig, type QueryConfig, type QueryResult } from 'pg';
 import { describe, NotCommittedError, OutcomeUnknownError } from './errors.ts';
-import { endsTransaction, hidesWarnings, mayCommit } from './statements.ts';
+import { endsTransaction, hidesWarnings, isRollback, mayCommit } from './statements.ts';
 
 type Callback = (error: Error | null, result?: QueryResult) => void;
 type Query = string | (QueryConfig & { rows?: number; submit?: unknown; callback?: Callback });
@@ -21,14 +21,21 @@ export class Connection extends pg.Client {
   readonly #readOnly: boolean;
   #pending = 0;
   /** Whether the pending queries are known to run in a transaction block. */
-  #inTransaction = false;
+  #pendingInTransaction = false;
+  #status = 'I';
   #lost: Error | undefined;
+  /** The error of a query that may have committed when the connection was lost. */
+  #unknownOutcome: OutcomeUnknownError | undefined;
   #cancelledWait: OutcomeUnknownError | undefined;
   #onIdle: (() => void) | undefined;
 
   constructor(config: ClientConfig, readOnly: boolean) {
     super(config);
     this.#readOnly = readOnly;
+    // Older versions of pg have no getTransactionStatus().
+    this.connection.on('readyForQuery', ({ status }: { status: string }) => {
+      this.#status = status;
+    });
     this.on('error', (error) => {
       // A copy, because pg.Pool attaches the client, with its credentials, to the original.
       this.#lost ??= new Error(describe(error));
@@ -43,6 +50,11 @@ export class Connection extends pg.Client {
 
   get lost(): boolean {
     return this.#lost !== undefined;
+  }
+
+  /** Whether the server's last answer left a transaction block open. */
+  get inTransaction(): boolean {
+    return this.#status !== 'I';
   }
 
   /** Closes the socket without waiting for the server, which fails all pending queries. */
@@ -76,8 +88,7 @@ export class Connection extends pg.Client {
     const [query, values] = args as [Query | undefined, unknown];
     const config = typeof query === 'string' ? undefined : query;
     if (query === undefined || query === null || config?.submit) {
-      if (mayCommit(config?.text ?? '', this.getTransactionStatus() !== 'I'))
-        this.possibleCommits += 1;
+      if (mayCommit(config?.text ?? '', this.inTransaction)) this.possibleCommits += 1;
       return Reflect.apply(super.query, this, args) as never;
     }
     const callback =
@@ -92,15 +103,18 @@ export class Connection extends pg.Client {
   }
 
   #send(query: Query, values: unknown, readOnly: boolean, callback: Callback): void {
+    const config: Exclude<Query, string> = typeof query === 'string' ? { text: query } : query;
+    const { text, callback: ownCallback } = config;
     if (this.#lost !== undefined) {
-      process.nextTick(callback, this.#failure('connection_lost', false, this.#lost));
+      // Kysely and Drizzle follow a failed COMMIT with ROLLBACK, and report only the second error.
+      const earlier = isRollback(text) ? this.#unknownOutcome : undefined;
+      process.nextTick(callback, earlier ?? this.#failure('connection_lost', false, this.#lost));
       return;
     }
-    const text = typeof query === 'string' ? query : query.text;
     // The status is out of date behind a pending query, which may end the transaction.
-    if (this.#pending === 0) this.#inTransaction = this.getTransactionStatus() !== 'I';
-    const commits = !readOnly && mayCommit(text, this.#inTransaction);
-    this.#inTransaction &&= !endsTransaction(text);
+    if (this.#pending === 0) this.#pendingInTransaction = this.inTransaction;
+    const commits = !readOnly && mayCommit(text, this.#pendingInTransaction);
+    this.#pendingInTransaction &&= !endsTransaction(text);
     if (commits) this.possibleCommits += 1;
     this.#pending += 1;
 
@@ -128,6 +142,8 @@ export class Connection extends pg.Client {
         else finish(null, result);
       },
     );
+    // Older versions of pg store the callback in the caller's object, which may be used again.
+    if (config.callback !== ownCallback) Object.assign(config, { callback: ownCallback });
   }
 
   #classify(error: Error, query: Query, commits: boolean, finish: Callback): void {
@@ -163,7 +179,9 @@ export class Connection extends pg.Client {
       reason === 'query_timeout'
         ? `${server} did not answer in time`
         : `the connection to ${server} was lost (${cause.message})`;
-    return new (commits ? OutcomeUnknownError : NotCommittedError)(reason, detail, cause);
+    if (!commits) return new NotCommittedError(reason, detail, cause);
+    this.#unknownOutcome = new OutcomeUnknownError(reason, detail, cause);
+    return this.#unknownOutcome;
   }
 
   #waitCancelled(): void {

@@ -12,7 +12,6 @@ import {
 import type { Settings } from './options.ts';
 import { type Pool, release } from './pool.ts';
 import { Topology } from './topology.ts';
-import type { ClusterEvents } from './types.ts';
 
 export interface Work<T> {
   /** Where the next attempt goes; undefined while no server is suitable. */
@@ -41,19 +40,25 @@ const AWAIT_REPLICATION = `SELECT lo_unlink(lo_create(0))
 WHERE current_setting('synchronous_standby_names') <> '' AND current_setting('transaction_read_only') = 'off'`;
 
 function closedError(): UnavailableError {
-  return new UnavailableError('closed', 'the cluster client is closed');
+  // Includes pg.Pool's message, which applications match.
+  return new UnavailableError(
+    'closed',
+    'the cluster client is closed: Cannot use a pool after calling end on the pool',
+  );
 }
 
 export class Dispatcher {
   readonly topology: Topology;
   readonly counters = { retries: 0, outcomeUnknown: 0, unavailable: 0 };
+  /** Whether close() has closed the connections. */
+  ended = false;
   readonly #maxWaiting: number;
   readonly #held = new Set<() => void>();
   #active = 0;
   #closing: Promise<void> | undefined;
   #onDrained: (() => void) | undefined;
 
-  constructor(settings: Settings, events: EventEmitter<ClusterEvents>) {
+  constructor(settings: Settings, events: EventEmitter) {
     this.#maxWaiting = settings.maxWaiting;
     this.topology = new Topology(settings, events, () => this.#wake());
   }
@@ -107,6 +112,7 @@ export class Dispatcher {
         this.#onDrained = undefined;
         clearTimeout(timer);
         this.topology.close();
+        this.ended = true;
         resolve();
       };
       const timer = setTimeout(finish, this.#active === 0 ? 0 : timeoutMillis);
@@ -119,15 +125,25 @@ export class Dispatcher {
   #lend(connection: Connection): void {
     const toPool = connection.release;
     let released = false;
-    this.#active += 1;
-    connection.release = (destroy) => {
-      if (released) throw new Error('release: the client has already been released');
-      released = true;
-      if (destroy) connection.destroy('the client was released');
+    let returned = false;
+    const giveBack = (error?: Error | boolean): void => {
+      if (returned) return;
+      returned = true;
+      connection.off('end', giveBack);
       connection.whenIdle(() => {
-        release(connection, toPool);
+        release(connection, toPool, error);
         this.#leave();
       });
+    };
+    this.#active += 1;
+    // Drizzle does not release a client whose BEGIN failed, which would shrink the pool for good.
+    connection.on('end', giveBack);
+    connection.release = (destroy) => {
+      if (released)
+        throw new Error('Release called on client which has already been released to the pool.');
+      released = true;
+      if (destroy) connection.destroy('the client was released');
+      giveBack(destroy);
     };
   }
 

@@ -1,4 +1,4 @@
-/** `tenure/client`: a PostgreSQL connection pool that follows the primary of a cluster. */
-export { type Cluster, createCluster } from './cluster.ts';
+/** `tenure-client`, also exported as `tenure/client`: a pg.Pool that follows the primary of a cluster. */
+export { type ClusterPool as Cluster, createCluster } from './cluster.ts';
 export { NotCommittedError, OutcomeUnknownError, UnavailableError } from './errors.ts';
 export type * from './types.ts';

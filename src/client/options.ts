@@ -1,10 +1,10 @@
 /** Turns the options of createCluster() into complete settings. */
 import { Socket } from 'node:net';
 import { type ConnectionOptions, createSecureContext } from 'node:tls';
-import pg, { type PoolConfig } from 'pg';
+import pg, { type ClientConfig, type PoolConfig } from 'pg';
 import { clusterUrl, type Member, parseConnectionString, parseHost } from './addresses.ts';
 import { describe } from './errors.ts';
-import type { ClusterOptions } from './types.ts';
+import type { ClusterOptions, ServerInfo } from './types.ts';
 import {
   BOOLEAN,
   FUNCTION,
@@ -148,6 +148,11 @@ function poolOf(options: ClusterOptions, fromUri: PoolConfig = {}): PoolConfig {
   // The constructor throws on contradictory options. This client never connects.
   new pg.Client({ ...pool, stream: () => new Socket() });
   return { ...pool, options: withWarnings(pool.options ?? process.env.PGOPTIONS ?? '') };
+}
+
+/** Read for each new connection, so that a changed `pool.options.password` takes effect. */
+export function clientConfigOf({ pool }: Settings, { host, port }: ServerInfo): ClientConfig {
+  return { ...pool, password: pool.password, host, port };
 }
 
 export function settingsOf(options: ClusterOptions): Settings {

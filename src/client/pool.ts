@@ -1,12 +1,15 @@
 /** A pg.Pool for one server that checks doubtful connections and can be abandoned at any moment. */
-import pg, { type PoolConfig } from 'pg';
+import type { EventEmitter } from 'node:events';
+import pg from 'pg';
 import { Connection } from './connection.ts';
 import { NotCommittedError, queueFull } from './errors.ts';
-import type { Settings } from './options.ts';
+import { clientConfigOf, type Settings } from './options.ts';
+import type { ServerInfo } from './types.ts';
 
 /** A connection that was idle for longer is checked before use, while a retry is still safe. */
 const TRUSTED_IDLE_MILLIS = 1000;
 const CONNECT_TIMEOUT_MILLIS = 10_000;
+const FORWARDED_EVENTS = ['connect', 'acquire', 'release', 'remove', 'error'] as const;
 
 export class Pool {
   readonly #pool: pg.Pool;
@@ -16,15 +19,9 @@ export class Pool {
   readonly #waiting = new Set<(error: Error) => void>();
   #lastLossAt = -Infinity;
 
-  constructor(config: PoolConfig, settings: Settings, readOnly: boolean) {
+  constructor(server: ServerInfo, settings: Settings, readOnly: boolean, events: EventEmitter) {
     this.#settings = settings;
     this.#readOnly = readOnly;
-    const clientConfig = {
-      ...config,
-      connectionTimeoutMillis: config.connectionTimeoutMillis || CONNECT_TIMEOUT_MILLIS,
-      // Reads are repeated freely, so they must not write on a primary either.
-      ...(readOnly && { options: `${config.options} -c default_transaction_read_only=on` }),
-    };
     const track = (connection: Connection): void => {
       this.#connections.add(connection);
       connection.once('end', () => this.#connections.delete(connection));
@@ -34,19 +31,33 @@ export class Pool {
     };
     class PooledConnection extends Connection {
       constructor() {
-        super(clientConfig, readOnly);
+        const config = clientConfigOf(settings, server);
+        config.connectionTimeoutMillis ||= CONNECT_TIMEOUT_MILLIS;
+        // Reads are repeated freely, so they must not write on a primary either.
+        if (readOnly) config.options = `${config.options} -c default_transaction_read_only=on`;
+        super(config, readOnly);
         track(this);
       }
     }
-    this.#pool = new pg.Pool({ ...config, Client: PooledConnection });
-    // pg.Pool has already discarded the idle connection that failed.
-    this.#pool.on('error', () => {});
+    this.#pool = new pg.Pool({ log: settings.pool.log, Client: PooledConnection });
+    // Inherited, because applications change `pool.options.max` and the like at run time.
+    this.#pool.options = Object.create(settings.pool, {
+      host: { value: server.host },
+      port: { value: server.port },
+    });
+    for (const name of FORWARDED_EVENTS) {
+      this.#pool.on(name, (...args: unknown[]) => {
+        // Every switchover ends idle connections, so an `error` without a listener must not throw.
+        if (events.listenerCount(name) > 0) events.emit(name, ...args);
+      });
+    }
   }
 
-  get counts(): { connections: number; idleConnections: number; waiting: number } {
+  get counts(): Record<'connections' | 'idleConnections' | 'expired' | 'waiting', number> {
     return {
       connections: this.#pool.totalCount,
       idleConnections: this.#pool.idleCount,
+      expired: this.#pool.expiredCount,
       waiting: this.#waiting.size,
     };
   }
@@ -109,7 +120,8 @@ export class Pool {
 export function release(
   connection: Connection,
   toPool: Connection['release'] = connection.release,
+  error?: Error | boolean,
 ): void {
   connection.idleSince = performance.now();
-  toPool(connection.lost || connection.getTransactionStatus() !== 'I');
+  toPool(connection.lost || connection.inTransaction ? error || true : error);
 }

@@ -1,11 +1,15 @@
 /** The arguments and the execution of query() and read(). */
-import type { QueryConfig, QueryResult } from 'pg';
+import type { QueryConfig, QueryResult, Submittable } from 'pg';
 import { type Connection, rethrowWithCaller } from './connection.ts';
 import { isObject, type Rules, validate } from './validation.ts';
 
 export interface Statement {
   readonly query: string | QueryConfig;
   readonly values: unknown;
+}
+
+export function isSubmittable(query: unknown): query is Submittable {
+  return isObject(query) && typeof query.submit === 'function';
 }
 
 /** Options can follow the values, take their place, or be part of a query config object. */
@@ -26,10 +30,9 @@ export function parseCall<Options>(
     throw new TypeError(`${where}: values must be an array`);
   if (options !== undefined) validate(where, options, rules);
   if (typeof query !== 'string') {
-    if (isObject(query) && query.submit)
-      throw new TypeError(`${where}: cursors and streams need getClient()`);
-    if (!isObject(query) || typeof query.text !== 'string') {
-      throw new TypeError(`${where}: the query must be a string or an object with text`);
+    if (isSubmittable(query)) throw new TypeError(`${where}: cursors and streams need getClient()`);
+    if (!isObject(query) || typeof (query.text ?? query.name) !== 'string') {
+      throw new TypeError(`${where}: the query must be a string or an object with text or name`);
     }
     for (const name in rules) {
       if (query[name] === undefined) continue;
@@ -50,7 +53,30 @@ export async function runStatement(
   } catch (error) {
     rethrowWithCaller(error as Error);
   }
-  if (connection.getTransactionStatus() === 'I') return result;
+  return unlessInTransaction(connection, result);
+}
+
+/** Runs a pg.Query, a cursor or a stream to its end. Only a pg.Query has a result. */
+export async function runSubmittable(connection: Connection, query: Submittable): Promise<unknown> {
+  let finish: (error?: Error | null, result?: unknown) => void = () => {};
+  const finished = new Promise((resolve, reject) => {
+    finish = (error, result) => (error ? reject(error) : resolve(result));
+  });
+  // A cursor never calls back.
+  connection.on('drain', finish).on('error', finish);
+  try {
+    connection.query(query, finish);
+    return unlessInTransaction(connection, await finished);
+  } catch (error) {
+    connection.destroy('a submittable query failed');
+    throw error;
+  } finally {
+    connection.off('drain', finish).off('error', finish);
+  }
+}
+
+function unlessInTransaction<T>(connection: Connection, result: T): T {
+  if (!connection.inTransaction) return result;
   throw new TypeError(
     'the query left a transaction open, which was rolled back; use transaction() or getClient()',
   );

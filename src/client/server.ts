@@ -1,11 +1,12 @@
 /** One PostgreSQL server: its health check and its connection pools. */
+import type { EventEmitter } from 'node:events';
 import type { Socket } from 'node:net';
-import pg, { type PoolConfig } from 'pg';
+import pg from 'pg';
 import type { Member } from './addresses.ts';
 import { Connection } from './connection.ts';
 import { isConnectionLoss, isTransient } from './errors.ts';
 import { type Health, readHealth } from './health.ts';
-import type { Settings } from './options.ts';
+import { clientConfigOf, type Settings } from './options.ts';
 import { Pool } from './pool.ts';
 import type { ServerInfo } from './types.ts';
 
@@ -20,16 +21,16 @@ export class Server {
   error: unknown;
   readonly pools = new Map<Access, Pool>();
   readonly #settings: Settings;
-  readonly #config: PoolConfig;
+  readonly #events: EventEmitter;
   #monitor: Connection | undefined;
   #checking = false;
   #closed = false;
   #unreachableSince: number | undefined;
 
-  constructor(member: Member, settings: Settings) {
+  constructor(member: Member, settings: Settings, events: EventEmitter) {
     this.member = member;
     this.#settings = settings;
-    this.#config = { ...settings.pool, host: member.host, port: member.port };
+    this.#events = events;
   }
 
   get info(): ServerInfo {
@@ -44,7 +45,7 @@ export class Server {
   pool(access: Access): Pool {
     let pool = this.pools.get(access);
     if (pool === undefined) {
-      pool = new Pool(this.#config, this.#settings, access === 'read');
+      pool = new Pool(this.info, this.#settings, access === 'read', this.#events);
       this.pools.set(access, pool);
     }
     return pool;
@@ -75,12 +76,14 @@ export class Server {
       if (this.#closed || !isConnectionLoss(error)) throw error;
       this.#monitor?.destroy('the health check reconnects');
     }
+    const config = clientConfigOf(this.#settings, this.info);
     const monitor = new Connection(
-      { ...this.#config, connectionTimeoutMillis: timeout, statement_timeout: timeout },
+      { ...config, connectionTimeoutMillis: timeout, statement_timeout: timeout },
       true,
     );
     this.#monitor = monitor;
-    if (this.#config.allowExitOnIdle) (monitor.connection.stream as Partial<Socket>).unref?.();
+    if (this.#settings.pool.allowExitOnIdle)
+      (monitor.connection.stream as Partial<Socket>).unref?.();
     await monitor.connect();
     return readHealth(monitor, timeout);
   }

@@ -18,6 +18,10 @@ export function endsTransaction(text: string | undefined): boolean {
   return text === undefined || ENDING_WORD.test(SINGLE_STATEMENT.exec(text)?.[1] ?? text);
 }
 
+export function isRollback(text: string | undefined): boolean {
+  return /^\s*(?:rollback|abort)\b/i.test(text ?? '');
+}
+
 export function hidesWarnings(text: string | undefined): boolean {
   return /client_min_messages\W+(?:to\W+)?(?:error|fatal|panic|\$\d)/i.test(text ?? '');
 }

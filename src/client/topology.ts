@@ -6,7 +6,7 @@ import { followedTimeline, type Lag, LagMeter } from './lag.ts';
 import type { Settings } from './options.ts';
 import { choosePrimary } from './primary.ts';
 import { Server } from './server.ts';
-import type { ClusterEvents, ClusterStatus, ServerStatus } from './types.ts';
+import type { ClusterStatus, FailoverEvent, ServerStatus } from './types.ts';
 
 /** Time between checks while calls are waiting for a server. */
 const URGENT_INTERVAL_MILLIS = 100;
@@ -15,7 +15,7 @@ export class Topology {
   primary: Server | undefined;
   failovers = 0;
   readonly #settings: Settings;
-  readonly #events: EventEmitter<ClusterEvents>;
+  readonly #events: EventEmitter;
   readonly #onPrimary: () => void;
   readonly #discovery: Discovery;
   readonly #servers = new Map<string, Server>();
@@ -30,7 +30,7 @@ export class Topology {
   #dueAt = Infinity;
   #turn = 0;
 
-  constructor(settings: Settings, events: EventEmitter<ClusterEvents>, onPrimary: () => void) {
+  constructor(settings: Settings, events: EventEmitter, onPrimary: () => void) {
     this.#settings = settings;
     this.#events = events;
     this.#onPrimary = onPrimary;
@@ -155,7 +155,7 @@ export class Topology {
     }
     for (const [address, member] of members) {
       if (this.#servers.has(address)) continue;
-      const server = new Server(member, this.#settings);
+      const server = new Server(member, this.#settings, this.#events);
       this.#servers.set(address, server);
       void server.check(() => this.#updatePrimary());
     }
@@ -195,7 +195,12 @@ export class Topology {
       previous.disconnect(`${server.member.name} is the primary now`);
       this.failovers += 1;
       const durationMillis = Math.round(performance.now() - this.#lostAt);
-      const event = { from: previous.info, to: server.info, timeline, durationMillis };
+      const event: FailoverEvent = {
+        from: previous.info,
+        to: server.info,
+        timeline,
+        durationMillis,
+      };
       queueMicrotask(() => this.#events.emit('failover', event));
     }
     this.#onPrimary();

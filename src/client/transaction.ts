@@ -21,7 +21,7 @@ async function complete<T>(connection: Connection, callback: TransactionCallback
       'PostgreSQL answered COMMIT with ROLLBACK, because a statement in the transaction had failed',
     );
   } catch (error) {
-    if (connection.getTransactionStatus() !== 'I') {
+    if (connection.inTransaction) {
       await connection.run('ROLLBACK').catch(() => connection.destroy('ROLLBACK failed'));
     }
     if (

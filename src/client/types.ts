@@ -1,6 +1,6 @@
 /** The options, reports and events of the client. docs/guide/client.md explains them. */
 import type { ConnectionOptions } from 'node:tls';
-import type { ClientBase, PoolConfig } from 'pg';
+import type { ClientBase, PoolClient, PoolConfig } from 'pg';
 
 export type Host =
   | string
@@ -104,6 +104,16 @@ export interface ClusterEvents {
   primaryLost: [server: ServerInfo];
   /** Another server is the primary, after a failover or a switchover. */
   failover: [event: FailoverEvent];
+}
+
+/** pg.Pool's events, for the connections to all servers except those of the health checks. */
+export interface PoolEvents {
+  connect: [client: PoolClient];
+  acquire: [client: PoolClient];
+  release: [error: Error, client: PoolClient];
+  remove: [client: PoolClient];
+  /** An idle connection failed, and has been discarded. */
+  error: [error: Error, client: PoolClient];
 }
 
 export type TransactionCallback<T> = (client: ClientBase) => T | Promise<T>;
