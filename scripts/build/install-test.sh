@@ -54,6 +54,7 @@ snapshot -c user.name=test -c user.email=test@localhost -c commit.gpgsign=false 
 (
   install_globally git-global "git+file://$work/repository"
   install_locally git-local "git+file://$work/repository"
+  step git-local npm install
 ) &
 from_git=$!
 
@@ -61,11 +62,22 @@ git clone -q "$work/repository" "$work/clone"
 # An earlier build, which must stay out of the packages.
 install -D /dev/null "$work/clone/dist/build-stale/lib/agent.cjs"
 step clone npm run package
+mv "$work"/clone/dist/packages/tenure-client-*.tgz "$work/tenure-client.tgz"
 mv "$work"/clone/dist/packages/*.tgz "$work/tenure.tgz"
 mv "$work"/clone/dist/packages/*.deb "$work/tenure.deb"
 rm -rf "$work/clone"
 install_globally tarball-global "$work/tenure.tgz"
-install_locally tarball-local "$work/tenure.tgz"
+# 8.16.3 is the oldest pg that the client supports. An application's next `npm install` restores missing links.
+install_locally tarball-local pg@8.16.3 --save-exact
+step tarball-local npm install "$work/tenure.tgz"
+step tarball-local npm install
+install_locally client-alone "$work/tenure-client.tgz"
+step client-alone npm install
+install_locally client-old-pg pg@8.16.3 --save-exact
+step client-old-pg npm install "$work/tenure-client.tgz" @types/pg@8.16.0
+cp -r test/e2e/install/libraries "$work/libraries"
+step libraries npm ci --ignore-scripts
+step libraries npm install --ignore-scripts "$work/tenure-client.tgz"
 install_locally tarball-no-scripts "$work/tenure.tgz" --ignore-scripts
 if [ "$(id -u)" = 0 ] && ! tenure_is_installed; then
   deb_root=/

@@ -1,6 +1,6 @@
 #!/bin/sh
-# npm run package: writes the npm tarball, and a .deb for this machine's architecture, to dist/packages.
-# The .deb is the tarball's content plus Node.js. DEBFULLNAME and DEBEMAIL name its maintainer.
+# npm run package: writes the npm tarballs of tenure and tenure-client, and a .deb, to dist/packages.
+# The tarball of tenure and the .deb contain Node.js for this machine's architecture. DEBFULLNAME and DEBEMAIL name its maintainer.
 set -eu
 cd "$(dirname "$0")/../.."
 command -v dpkg-deb > /dev/null || { echo "package: dpkg-deb is not installed; 'npm pack' builds the tarball alone" >&2; exit 1; }
@@ -9,6 +9,7 @@ out=dist/packages
 mkdir -p "$out"
 tarball=$out/$(npm pack --ignore-scripts=false --loglevel=error --pack-destination "$out" | tail -n 1)
 [ -f "$tarball" ] || { echo "package: npm pack failed" >&2; exit 1; }
+client=$(node scripts/build/client-package.mjs "$out")
 
 # In Debian's ordering, a pre-release sorts before its release only with a tilde.
 version=$(node -p 'require("./package.json").version.replace("-", "~")')
@@ -22,7 +23,7 @@ trap 'exit 130' INT TERM
 lib=$root/usr/lib/tenure
 doc=$root/usr/share/doc/tenure
 mkdir -p "$lib" "$doc/examples" "$root/usr/bin" "$root/etc/tenure" "$root/DEBIAN"
-tar -xzf "$tarball" -C "$lib" --strip-components=1 --touch --exclude=package/node_modules --exclude=package/scripts
+tar -xzf "$tarball" -C "$lib" --strip-components=1 --touch --exclude=package/node_modules
 install -D "$runtime/bin/node" "$lib/node_modules/node/bin/node"
 ln -s ../lib/tenure/bin/tenure ../lib/tenure/bin/tenurectl "$root/usr/bin/"
 install -D -m 644 deploy/systemd/tenure@.service "$root/usr/lib/systemd/system/tenure@.service"
@@ -49,4 +50,4 @@ chmod -R u+w,go-w,a+rX "$root"
 deb=$out/tenure_${version}_$architecture.deb
 # Node.js is over 100 MB, which is slow to compress with the default, xz.
 dpkg-deb --root-owner-group -Zzstd -z3 --build "$root" "$deb" > /dev/null
-printf '%s\n' "$tarball" "$deb"
+printf '%s\n' "$tarball" "$client" "$deb"

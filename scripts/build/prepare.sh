@@ -13,7 +13,7 @@ case $PWD in */git-clone*) temporary_clone=yes ;; *) temporary_clone=no ;; esac
 # For a git URL, npm runs `npm install` in a temporary clone. Under --global that command inherits the option: it
 # installs no dependencies, and replaces the destination with a link to the clone, which npm then deletes.
 # Restore the folder. Nothing was in it yet, because npm unpacks a package that has bundleDependencies before any of
-# its dependencies; package.json bundles one small library for that reason alone.
+# its dependencies; package.json bundles Node.js.
 destination=${npm_config_global_prefix:-}/lib/node_modules/tenure
 if [ "$temporary_clone" = yes ] && [ -L "$destination" ] && [ "$(readlink -f "$destination")" = "$PWD" ]; then
   rm "$destination"

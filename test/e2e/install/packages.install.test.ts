@@ -64,18 +64,22 @@ describe('the npm package', () => {
     expect(await node.stop()).toMatchObject({ code: 0 });
   });
 
-  it.each(['tarball-local', 'git-local'])("leaves the application's node alone: %s", (name) => {
-    expect(readdirSync(installed(`${name}/node_modules/.bin`))).not.toContain('node');
-  });
+  it.each(['tarball-local', 'tarball-no-scripts', 'git-local', 'client-alone'])(
+    "leaves the application's node alone, also after its next npm install: %s",
+    (name) => {
+      const links = globSync('node_modules/.bin/*', { cwd: installed(name) });
+      expect(links.filter((link) => /\/node$/.test(link))).toEqual([]);
+      expect(readdirSync(installed(`${name}/node_modules`)).join()).not.toContain('node-linux');
+    },
+  );
 
   it.each(['tarball-global', 'git-global'])('holds only what users need: %s', (name) => {
     const cwd = installed(`${name}/lib/node_modules/tenure`);
     const files = (pattern: string): string => globSync(pattern, { cwd }).sort().join(' ');
     expect(files('*')).toBe(
-      'CHANGELOG.md LICENSE README.md bin config.example.yaml deploy dist docs node_modules package.json scripts',
+      'CHANGELOG.md LICENSE README.md bin config.example.yaml deploy dist docs node_modules package.json',
     );
     expect(files('bin/tenure-*')).toBe('bin/tenure-guard bin/tenure-notify bin/tenure-watchdog');
-    expect(files('scripts/*/*')).toBe('scripts/build/postinstall.mjs');
     expect(files('dist/*')).toMatch(
       /^dist\/agent\.js dist\/build-\w+ dist\/cli\.js dist\/client dist\/dashboard$/,
     );
