@@ -34,6 +34,9 @@ if [ ! -d node_modules ]; then
 fi
 # Under a Node.js that is too old for Rolldown, npm leaves out its native binding; setup.sh handles that.
 if [ "$current" = yes ] && node_modules/.bin/node -e 'import("rolldown")' 2> /dev/null; then
-  exec sh scripts/build/build.sh --no-setup
+  sh scripts/build/build.sh --no-setup
+else
+  sh scripts/build/build.sh
 fi
-exec sh scripts/build/build.sh
+# The C headers of the bundled Node.js: thousands of files that nothing uses, and that `files` cannot leave out.
+rm -rf node_modules/node-linux-*/include
