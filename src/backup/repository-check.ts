@@ -66,7 +66,7 @@ export function withReport(backups: readonly Backup[], report: Report): Backup[]
   });
 }
 
-const hasDamagedFiles = ({ damage }: Backup): boolean => damage?.startsWith(FILES) === true;
+export const hasDamagedFiles = ({ damage }: Backup): boolean => damage?.startsWith(FILES) === true;
 
 function fileList(files: readonly string[]): string {
   const names = files.map((file) => file.replace(/^pg_data\/|\.(gz|bz2|lz4|zst)$/g, ''));

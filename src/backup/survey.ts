@@ -14,6 +14,7 @@ import {
   readPageErrors,
 } from './catalog.ts';
 import { optionOf, type PgBackRest, sectionOf } from './pgbackrest.ts';
+import { hasDamagedFiles } from './repository-check.ts';
 import { type Coverage, coverageOf, gapText } from './restore-window.ts';
 import type { Task } from './task.ts';
 
@@ -82,7 +83,7 @@ export async function damageFaults(
     const what = flagged ? pageErrorsText(flagged) : String(backup.damage);
     const files = [...new Set(flagged ?? what.match(DATA_FILE))].slice(0, 3);
     faults.push({
-      kind: 'damaged-backup',
+      kind: !flagged && hasDamagedFiles(backup) ? 'damaged-repository' : 'damaged-backup',
       text: damageText(backup, what),
       backup: { label, member, files },
     });

@@ -1,6 +1,15 @@
-export const FAULT_KINDS = ['mismatch', 'unreadable', 'wal-gap', 'damaged-backup'] as const;
+export const FAULT_KINDS = [
+  'mismatch',
+  'unreadable',
+  'wal-gap',
+  'damaged-backup',
+  'damaged-repository',
+] as const;
 
-/** Something that limits restores. A mismatch: the repository does not follow this primary. */
+/**
+ * Something that limits restores. A mismatch: the repository does not follow this primary. A damaged
+ * backup has a member's damaged pages; in a damaged repository, the stored files of a backup have changed.
+ */
 export interface RecoveryFault {
   readonly kind: (typeof FAULT_KINDS)[number];
   readonly text: string;

@@ -195,7 +195,8 @@ it('finds missing and corrupt files that the newest backup does not need, until 
   ];
   const output = await failedVerification();
   expect(output).toContain(`backup ${newer.Backup} restores, but backup ${older.Backup}`);
-  expect(output).toMatch(/missing or corrupt: base\/\d+\/\d+/);
+  // Newer versions of pgBackRest name the bundle.
+  expect(output).toMatch(/missing or corrupt: (base\/\d+\/\d+|bundle\/1)/);
   expect(output).toContain(`the archive lacks WAL file ${missing}`);
   expect(output).toContain(`WAL file ${corrupt} in the archive is damaged`);
   expect((await listed()).map(({ State }) => State)).toEqual(['damaged', 'ok']);
@@ -203,7 +204,7 @@ it('finds missing and corrupt files that the newest backup does not need, until 
     windows: [{ fromLsn: newer['End LSN'] }],
     restorable: true,
   });
-  expect(await ctl('doctor')).toContain('WARNING backup.wal-gap');
+  expect(await ctl('doctor')).toMatch(/WARNING backup.wal-gap.*Check the repository's storage/s);
 
   writeFileSync(path, contents);
   for (const repair of undo) repair();

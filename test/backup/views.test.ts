@@ -93,6 +93,7 @@ it('reports the restore window and a damaged file as metrics', () => {
     'tenure_backup_fault{kind="unreadable"} 0',
     'tenure_backup_fault{kind="wal-gap"} 0',
     'tenure_backup_fault{kind="damaged-backup"} 1',
+    'tenure_backup_fault{kind="damaged-repository"} 0',
     'tenure_backup_damaged_file{backup="I",member="n2",file="base/5/16384"} 1',
   ]);
 });
@@ -102,7 +103,7 @@ it('reports them in doctor, with the member', () => {
     expect.objectContaining({ id: 'backup.damaged', severity: 'error', member: 'n2' }),
   );
   expect(reportText(report(damaged))).toContain(
-    'Restore window: 2026-03-01T01:00:00Z to 2026-03-02T00:00:00Z (0/100 to 0/900).',
+    '100 h old. Restore window: 2026-03-01T01:00:00Z to 2026-03-02T00:00:00Z (0/100 to 0/900).',
   );
 });
 

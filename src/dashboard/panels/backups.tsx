@@ -13,6 +13,8 @@ export function Backups({
   if (backup === undefined) return null;
   const { last, verified, running, backupError, verificationError } = backup;
   const faults = backup.recovery?.faults ?? [];
+  const isDamaged = (name: string | undefined): boolean =>
+    name !== undefined && faults.some((fault) => fault.backup?.label === name);
   const age = (at: string | undefined, overdue: boolean): string =>
     (at === undefined ? 'None' : label(ago(at, collectedAt))) + (overdue ? ', overdue' : '');
   return (
@@ -20,14 +22,16 @@ export function Backups({
       <Figure
         name="Last backup"
         value={age(last?.at, backup.backupOverdue)}
-        alarm={backup.backupOverdue || backupError !== null}
+        alarm={backup.backupOverdue || backupError !== null || isDamaged(last?.label)}
       >
         {backupError === null ? last?.label : `Backup failed: ${backupError}`}
       </Figure>
       <Figure
         name="Last verified backup"
         value={age(verified?.at, backup.verificationOverdue)}
-        alarm={backup.verificationOverdue || verificationError !== null}
+        alarm={
+          backup.verificationOverdue || verificationError !== null || isDamaged(verified?.label)
+        }
       >
         {verificationError === null
           ? verified && `${verified.label}, verified ${ago(verified.verifiedAt, collectedAt)}`

@@ -42,6 +42,10 @@ const FAULTS = {
     remedy:
       'Reinitialize a replica whose own files are damaged, or switch over from such a primary. Then take a backup',
   },
+  'damaged-repository': {
+    id: 'backup.damaged',
+    remedy: "Check the repository's storage. Then take a full backup",
+  },
 } as const satisfies Record<RecoveryFault['kind'], { id: string; remedy: string }>;
 
 /** The primary looks at least every ten minutes. */
@@ -57,7 +61,7 @@ export function backupAges({ last, verified, recovery }: BackupStatus, now: numb
     return minutes < 120 ? `${minutes} min old` : `${Math.floor(minutes / 60)} h old`;
   };
   const ages = `Last backup: ${age(last)}. Last verified backup: ${age(verified)}.`;
-  return recovery ? `${ages}\n${windowText(recovery.windows)}` : ages;
+  return recovery ? `${ages} ${windowText(recovery.windows)}` : ages;
 }
 
 export function* checkBackup(facts: Facts): Results {
@@ -109,7 +113,7 @@ function* checkRecovery(facts: Facts, { recovery, last }: BackupStatus): Results
     yield {
       id: FAULTS[kind].id,
       severity: restorable && (!backup || backup.label !== last?.label) ? 'warning' : 'error',
-      member: backup?.member ?? null,
+      member: kind === 'damaged-backup' ? (backup?.member ?? null) : null,
       problem: `${text.charAt(0).toUpperCase()}${text.slice(1)}.`,
       impact: restorable
         ? 'The current data can be restored, but not from every backup or to every earlier time.'
