@@ -13,7 +13,7 @@ export interface Task {
 }
 
 /** The number of the system call prctl. */
-const PRCTL: Readonly<Record<string, number>> = { x64: 157, arm64: 167, ppc64: 171, s390x: 172 };
+const PRCTL: Readonly<Record<string, number>> = { x64: 157, arm64: 167 };
 
 /**
  * Does what `setpriv --pdeathsig` does, which util-linux has only from 2.33 on (RHEL 8 has 2.32).
