@@ -297,7 +297,8 @@ describe('by logical replication', () => {
       CREATE TABLE c (j json); ALTER TABLE c REPLICA IDENTITY FULL`,
     );
     const output = await start([url('keyless'), '--method', 'logical']).exits(1);
-    expect(output).toContain('FULL on "public"."a", "public"."b". Also');
+    expect(output).toContain('key that is not DEFERRABLE, or set REPLICA IDENTITY FULL, on ');
+    expect(output).toContain(' on "public"."a", "public"."b". Also');
     expect(output).toContain('without them for public.g. Also, "public"."c" needs a primary key');
     expect(output).not.toContain('Creating publication');
     await expectUndone('keyless');

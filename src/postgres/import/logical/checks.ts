@@ -77,7 +77,7 @@ async function identityProblems(source: Connection, tables: readonly Table[]): P
   const missing = tables.filter(({ identity }) => identity === 'none').map(({ name }) => name);
   if (missing.length > 0)
     problems.push(
-      `publishing tables without a replica identity would break UPDATE and DELETE on the source; add a primary key or set REPLICA IDENTITY FULL on ${missing.join(', ')}`,
+      `publishing tables without a replica identity would break UPDATE and DELETE on the source; add a primary key that is not DEFERRABLE, or set REPLICA IDENTITY FULL, on ${missing.join(', ')}`,
     );
   const generated = await source.column(GENERATED_IDENTITIES, [tables.map(({ name }) => name)]);
   if (generated.length > 0)
