@@ -403,7 +403,7 @@ export class Daemon {
       await this.#credentials.reload(tls, users);
       allowedNetworks(this.#operator().access(), null);
       await this.#poolerLoader.configure(config);
-      this.#postgres.askAgain();
+      this.#postgres.requestReload();
       void this.#backups.apply(config);
       this.#policy.reload(config);
       await this.#runtime.applyPolicy();

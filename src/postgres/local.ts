@@ -205,9 +205,13 @@ export class LocalPostgres implements Postgres {
     return this.#parts.configuration.unjudged;
   }
 
-  /** Before {@link configure}: what PostgreSQL would not start with it may take by now, as with a locale installed since. */
-  askAgain(): void {
+  /**
+   * Makes the next {@link configure} reload the server and validate rejected settings again. The operator may have
+   * edited a file that Tenure does not write, or installed a missing locale.
+   */
+  requestReload(): void {
     this.#parts.configuration.askAgain();
+    this.#parts.configuration.reloadRequested = true;
   }
 
   async configure(settings: ServerSettings): Promise<void> {

@@ -93,6 +93,8 @@ export class Configuration {
   );
   /** Everything that writes the files takes its turn in it. */
   readonly queue: SerialQueue;
+  /** The running server is to reread its files, even if the generated ones have not changed. */
+  reloadRequested = false;
   /** The password file may be on another disk: if that one hangs, a primary's files are written all the same. */
   readonly #passwords: SerialQueue;
   readonly #validator: SettingsValidator;

@@ -46,7 +46,9 @@ async function rewrite(parts: Parts): Promise<boolean> {
   if (running === null) return false;
   const as = await configuration.current();
   if (as.role === 'standby') await learnRequired(parts);
-  if (await configuration.writeNow(as, { look: false })) signalProcess(running, 'SIGHUP');
+  const changed = await configuration.writeNow(as, { look: false });
+  if (changed || configuration.reloadRequested) signalProcess(running, 'SIGHUP');
+  configuration.reloadRequested = false;
   return true;
 }
 

@@ -1,5 +1,12 @@
 /** A daemon that runs: SIGHUP with good and bad files, and what its log may never hold. */
-import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import {
+  appendFileSync,
+  existsSync,
+  readdirSync,
+  readFileSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { Cluster, Lab, type Node, waitFor } from '../../support/lab/index.ts';
@@ -168,6 +175,20 @@ describe('SIGHUP', () => {
       await logged(node, mark, /INFO: reloading the local configuration/);
       expect(node.postmaster()).toEqual(postmaster);
       expect(await cluster.etcd.get(`/service/${cluster.scope}/leader`)).toEqual(leader);
+    },
+  );
+
+  test.each(['primary', 'replica'] as const)(
+    'applies an edit of postgresql.base.conf on the %s',
+    async (role) => {
+      const node = (await pair(cluster))[role];
+      appendFileSync(join(node.dataDir, 'postgresql.base.conf'), "temp_file_limit = '3GB'\n");
+      node.daemon?.signal('SIGHUP');
+      await waitFor(`temp_file_limit of ${node.name}`, 10_000, async (seen) => {
+        const value = await setting(node, 'temp_file_limit');
+        seen(value);
+        return value === '3GB';
+      });
     },
   );
 });
