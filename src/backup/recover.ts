@@ -13,7 +13,7 @@ import { parseControlData } from '../postgres/wal/controlfile.ts';
 import { type Backup, historyFile, type Lineage, readLineage, requireCatalog } from './catalog.ts';
 import { type Connect, withIsolatedServer } from './isolated-server.ts';
 import type { PgBackRest } from './pgbackrest.ts';
-import { chooseBackup, type Target, targetSettings } from './target.ts';
+import { chooseBackup, replayBounds, type Target, targetSettings, targetText } from './target.ts';
 import { runChild, type Task } from './task.ts';
 import { type NewTablespace, scanWal } from './wal-scan.ts';
 
@@ -97,10 +97,11 @@ export async function replay(
   plan: RecoveryPlan,
   { dataDir, folder, dynamic, allowTablespace, work }: Replay,
 ): Promise<void> {
-  const { config, tool, target, backup, lineage, program } = plan;
+  const { config, tool, backup, lineage, program } = plan;
   const control = parseControlData(
     (await runChild(task, { file: program('pg_controldata'), args: [dataDir] })).stdout,
   );
+  const { target, endLsn } = replayBounds(plan.target, lineage, control.walSegmentSize);
   const { segments, tablespaces } = await scanWal(task, {
     tool,
     dataDir,
@@ -109,6 +110,8 @@ export async function replay(
     waldump: program('pg_waldump'),
     folder: join(folder, 'wal'),
     startLsn: backup.startLsn,
+    consistentLsn: backup.stopLsn,
+    endLsn,
     segmentSize: control.walSegmentSize,
   });
   for (const tablespace of tablespaces) await allowTablespace(tablespace);
@@ -153,7 +156,7 @@ export async function replay(
   await withIsolatedServer(task, server, async (connect) => {
     if (target.kind === 'end' && replayed < segments.length)
       throw new Error(
-        `recovery stopped in WAL file ${segments[replayed - 1]}, before the end of the archive`,
+        `recovery stopped in WAL file ${segments[replayed - 1]}, before ${targetText(plan.target)}`,
       );
     await work(connect);
   }).catch((error: unknown) => {

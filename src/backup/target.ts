@@ -84,7 +84,7 @@ export function chooseBackup(
   const size = SEGMENT_SIZES.find(
     (one) => segmentName(chosen.timeline, chosen.startLsn, one) === chosen.firstSegment,
   );
-  if (target.kind === 'lsn' && size !== undefined && target.lsn >= archiveEnd(lineage, size))
+  if (target.kind === 'lsn' && size !== undefined && target.lsn > archiveEnd(lineage, size))
     throw afterArchive(target, `its last file is ${lineage.lastSegment}`);
   return chosen;
 }
@@ -92,6 +92,22 @@ export function chooseBackup(
 export function archiveEnd({ lastSegment }: Lineage, segmentSize: number): number {
   const part = (from: number): number => Number.parseInt(lastSegment.slice(from, from + 8), 16);
   return part(8) * 2 ** 32 + (part(16) + 1) * segmentSize;
+}
+
+/**
+ * Returns the target for PostgreSQL, and the position at which the WAL that it may read ends. PostgreSQL
+ * stops at an LSN only when it reads a record there, and at the end of a restore window there is none.
+ * An LSN between two segments is therefore reached by replaying all segments before it.
+ */
+export function replayBounds(
+  target: Target,
+  lineage: Lineage,
+  segmentSize: number,
+): { readonly target: Target; readonly endLsn: number } {
+  const endLsn = archiveEnd(lineage, segmentSize);
+  return target.kind === 'lsn' && target.lsn % segmentSize === 0 && target.lsn <= endLsn
+    ? { target: { kind: 'end' }, endLsn: target.lsn }
+    : { target, endLsn };
 }
 
 /** The file that recovery reads for the segment at `start`. A segment with a switch point belongs to the new timeline. */

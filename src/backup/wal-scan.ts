@@ -11,7 +11,7 @@ import { failureOf } from '../postgres/exec/run.ts';
 import { segmentName } from '../postgres/wal/wal-math.ts';
 import type { Lineage } from './catalog.ts';
 import { type PgBackRest, PgBackRestError } from './pgbackrest.ts';
-import { afterArchive, archiveEnd, segmentAt, type Target } from './target.ts';
+import { afterArchive, segmentAt, type Target } from './target.ts';
 import { runChild, type Task } from './task.ts';
 
 /** What pg_waldump says when a record continues beyond the two segments. */
@@ -25,6 +25,9 @@ export interface ScanRequest {
   readonly folder: string;
   readonly lineage: Lineage;
   readonly startLsn: number;
+  /** The end of the backup, which is the earliest target. */
+  readonly consistentLsn: number;
+  readonly endLsn: number;
   readonly segmentSize: number;
   readonly target: Target;
 }
@@ -47,8 +50,7 @@ interface Dump {
 
 /** @throws Error the archive does not reach the target */
 export async function scanWal(task: Task, request: ScanRequest): Promise<Scan> {
-  const { lineage, startLsn, segmentSize: size, target, folder } = request;
-  const end = archiveEnd(lineage, size);
+  const { lineage, startLsn, endLsn: end, segmentSize: size, target, folder } = request;
   const segments: string[] = [];
   const tablespaces = new Map<number, NewTablespace>();
   let lastCommit: string | undefined;
@@ -88,7 +90,9 @@ async function fetchSegment(task: Task, request: ScanRequest, start: number): Pr
   await request.tool.run(task, words, { 'pg1-path': request.dataDir }).catch((error: unknown) => {
     if (!(error instanceof PgBackRestError) || error.exitCode !== 1) throw error;
     throw new Error(
-      `the archive lacks WAL file ${name}, so recovery cannot reach ${formatLsn(start)}`,
+      start < request.consistentLsn
+        ? `the archive lacks WAL file ${name}, without which this backup cannot be restored`
+        : `the archive lacks WAL file ${name}; a restore with --lsn ${formatLsn(start)} recovers everything before it`,
     );
   });
   return name;

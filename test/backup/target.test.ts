@@ -45,6 +45,7 @@ it.each([
   [{ time: day(8, '00:00:01') }, 'last'],
   [{ lsn: '0/80000FF' }, 'first'],
   [{ lsn: '0/8000100' }, 'last'],
+  [{ lsn: '0/A000000' }, 'last'],
 ])('%j starts from the backup %s', (given, label) => {
   expect(choose(given)).toBe(label);
 });
@@ -57,7 +58,7 @@ it.each([
   [{ time: day(1) }, 'the earliest target is 2026-03-02T00:00:01.000Z or 0/2000100'],
   [{ lsn: '0/20000FF' }, 'before the oldest backup'],
   [{ time: day(9, '00:01') }, 'it is in the future'],
-  [{ lsn: '0/A000000' }, 'after the end of the archive'],
+  [{ lsn: '0/A000001' }, 'after the end of the archive'],
 ])('refuses %j', (given, error) => {
   expect(() => choose(given)).toThrow(error);
 });
