@@ -20,8 +20,8 @@ import { takeLauncherVariables } from './daemon/launcher.ts';
 import { filtered, named } from './daemon/loggers.ts';
 import { Reloads } from './daemon/reloads.ts';
 import { SystemdNotifier } from './daemon/systemd.ts';
-import { validate, writeConfigOf, writeSample } from './doctor/config-commands.ts';
 import { PostgresError } from './postgres/postgres.ts';
+import { validate, writeConfigOf, writeSample } from './preflight/config-commands.ts';
 
 const USAGE = `usage: tenure CONFIG.yml                               run the daemon
        tenure --validate-config [-p] [-i] CONFIG.yml   check the configuration; -p: print it,

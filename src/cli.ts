@@ -38,7 +38,7 @@ const wiring: Wiring = {
   },
   runImport: async (request, operator) => {
     const { importTarget } = await import('./config/import-target.ts');
-    const { runImport } = await import('./postgres/import/import.ts');
+    const { runImport } = await import('./importer/import.ts');
     await runImport(request, operator, importTarget(localPostgresql));
   },
   editTools: async () => {
@@ -53,7 +53,7 @@ const wiring: Wiring = {
       parse: parseYaml,
       warnings: async (before, after) => {
         const { parametersOf } = await import('./config/unusable-parameters.ts');
-        const { rejectedParameters } = await import('./doctor/parameter-check.ts');
+        const { rejectedParameters } = await import('./preflight/parameter-check.ts');
         const rejected = await rejectedParameters(parametersOf(after, before), localPostgresql);
         return [...dynamicWarnings(before, after), ...rejected];
       },

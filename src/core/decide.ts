@@ -41,7 +41,8 @@ function only(condition: (s: Situation) => boolean, rules: readonly Rule[]): rea
   return rules.map((rule) => ({ id: rule.id, when: (s) => (condition(s) ? rule.when(s) : null) }));
 }
 
-const inStandbyCluster = ({ seen }: Situation): boolean => seen.settings.standbyCluster;
+const inStandbyCluster = ({ observation }: Situation): boolean =>
+  observation.settings.standbyCluster;
 
 /** Every rule, in the order in which they are tried. */
 export const rules: readonly Rule[] = [
@@ -71,9 +72,9 @@ export const rules: readonly Rule[] = [
 ];
 
 /** What to do now. Always an answer (field D66). */
-export function decide(seen: Observation): Decision {
-  if (!seen.cluster.known) return blind(seen, seen.cluster.why);
-  const view = situation(withPendingSync(seen), seen.cluster.value);
+export function decide(observation: Observation): Decision {
+  if (!observation.cluster.known) return blind(observation, observation.cluster.why);
+  const view = situation(withPendingSync(observation), observation.cluster.value);
   for (const rule of rules) {
     const decided = rule.when(view);
     if (decided === null) continue;
@@ -83,7 +84,13 @@ export function decide(seen: Observation): Decision {
       : withAwaited(whileServing(decided, view), view);
     return inTime(withAbandonedSenders(served, view), view);
   }
-  return decision(seen, 'none', 'no rule applies to this situation; nothing is changed', [], 1000);
+  return decision(
+    observation,
+    'none',
+    'no rule applies to this situation; nothing is changed',
+    [],
+    1000,
+  );
 }
 
 /**
@@ -91,17 +98,19 @@ export function decide(seen: Observation): Decision {
  * soon while PostgreSQL says nothing, or a primary that keeps crashing waits for a standby to reconnect.
  */
 function inTime(decided: Decision, s: Situation): Decision {
-  const { seen, cluster } = s;
-  const times = [cluster.failover?.scheduledAt, seen.scheduledRestart?.at].map((at) => {
-    const state = at ? due(at, seen) : null;
+  const { observation, cluster } = s;
+  const times = [cluster.failover?.scheduledAt, observation.scheduledRestart?.at].map((at) => {
+    const state = at ? due(at, observation) : null;
     return state?.when === 'later' ? state.inMs : decided.wakeInMs;
   });
-  const { silence, diskSilence } = seen.memory;
+  const { silence, diskSilence } = observation.memory;
   const heard = silence.since === null && diskSilence.since === null;
   const heardMs = heard && !leavesAfterCrashes(s) ? decided.wakeInMs : SILENT_LOOK_MS;
-  const wakeInMs = Math.min(decided.wakeInMs, heardMs, firstStandbyMs(seen), ...times);
+  const wakeInMs = Math.min(decided.wakeInMs, heardMs, firstStandbyMs(observation), ...times);
   const idleLeader = s.ours && decided.steps.length === 0;
-  const lastMs = idleLeader ? lastProbeInMs([silence, diskSilence], seen.now, seen.settings) : null;
+  const lastMs = idleLeader
+    ? lastProbeInMs([silence, diskSilence], observation.now, observation.settings)
+    : null;
   return { ...decided, wakeInMs: lastMs ?? wakeInMs };
 }
 
@@ -109,48 +118,54 @@ function inTime(decided: Decision, s: Situation): Decision {
  * Without a view of the store nothing is begun. A primary goes on until its deadline, which the
  * fence enforces; a standby just goes on (rules S1, S4).
  */
-function blind(seen: Observation, why: string): Decision {
-  if (seen.stopping) return leaveBlind(seen);
-  if (seen.request !== null) {
-    const told = { status: 503, text: `${seen.request.do} failed`, why };
-    const step = { do: 'answer', request: seen.request.id, ...told } as const;
-    return decision(seen, 'blind.request', `${seen.request.do} refused: ${why}`, [step], 0);
+function blind(observation: Observation, why: string): Decision {
+  if (observation.stopping) return leaveBlind(observation);
+  if (observation.request !== null) {
+    const told = { status: 503, text: `${observation.request.do} failed`, why };
+    const step = { do: 'answer', request: observation.request.id, ...told } as const;
+    return decision(
+      observation,
+      'blind.request',
+      `${observation.request.do} refused: ${why}`,
+      [step],
+      0,
+    );
   }
-  const directory = unreadableDirectory(seen) ?? foreignDirectory(seen);
+  const directory = unreadableDirectory(observation) ?? foreignDirectory(observation);
   if (directory !== null) return directory;
   const unreadable = `cannot read from etcd: ${why.replace(/^etcd: read: /, '')}`;
-  const job = runningJob(seen);
+  const job = runningJob(observation);
   if (job !== null)
     return decision(
-      seen,
+      observation,
       'blind.busy',
       `${inProgress(job.kind, job.phase)}; ${unreadable}`,
       [],
       1000,
     );
-  const { deadline } = seen.lease;
-  const primary = seen.postgres.sql.known && !seen.postgres.sql.value.inRecovery;
-  if (!primary || seen.settings.paused) {
-    const slots = promisedSlots(seen);
+  const { deadline } = observation.lease;
+  const primary = observation.postgres.sql.known && !observation.postgres.sql.value.inRecovery;
+  if (!primary || observation.settings.paused) {
+    const slots = promisedSlots(observation);
     return decision(
-      seen,
+      observation,
       'blind.wait',
       `${unreadable}; PostgreSQL is left as it is`,
-      [...(slots === null ? [] : [slots]), ...followWithoutEtcd(seen)],
+      [...(slots === null ? [] : [slots]), ...followWithoutEtcd(observation)],
       1000,
     );
   }
-  if (deadline !== null && seen.now < deadline) {
+  if (deadline !== null && observation.now < deadline) {
     return decision(
-      seen,
+      observation,
       'blind.primary',
-      `etcd is unreachable; this primary stops accepting writes within ${Math.ceil((deadline - seen.now) / 1000)} s unless its leadership is confirmed`,
-      [...opening(seen, null), ...cascadeSlots(seen, seen.cascadePositions)],
+      `etcd is unreachable; this primary stops accepting writes within ${Math.ceil((deadline - observation.now) / 1000)} s unless its leadership is confirmed`,
+      [...opening(observation, null), ...cascadeSlots(observation, observation.cascadePositions)],
       500,
     );
   }
   return decision(
-    seen,
+    observation,
     'blind.demote',
     'demoting: etcd is unreachable and the lease was not renewed in time',
     [{ do: 'startJob', job: { kind: 'stop', mode: 'immediate', becomeStandby: true } }],

@@ -17,7 +17,7 @@ import { newestSync } from './sync/eligibility.ts';
 
 /** The observation, with the questions that most rules ask already answered. */
 export interface Situation {
-  readonly seen: Observation;
+  readonly observation: Observation;
   /** The view of the store; rules that need one run only when it is known. */
   readonly cluster: ClusterView;
   /** Answers of the local server, null when there are none. */
@@ -35,26 +35,28 @@ export interface Rule {
   readonly when: (situation: Situation) => Decision | null;
 }
 
-export function situation(seen: Observation, view: ClusterView): Situation {
-  const sync = newestSync(seen.name, view, seen.peers);
+export function situation(observation: Observation, view: ClusterView): Situation {
+  const sync = newestSync(observation.name, view, observation.peers);
   const cluster = sync === view.sync ? view : { ...view, sync };
   const leader = cluster.leader;
   const ours =
     leader !== null &&
-    leader.name === seen.name &&
-    seen.lease.holdsLeaderKey &&
-    leader.leaseId === seen.lease.leaseId;
-  const { deadline } = seen.lease;
+    leader.name === observation.name &&
+    observation.lease.holdsLeaderKey &&
+    leader.leaseId === observation.lease.leaseId;
+  const { deadline } = observation.lease;
   const otherLeader =
-    leader === null || leader.name === seen.name
+    leader === null || leader.name === observation.name
       ? null
       : (memberNamed(cluster, leader.name) ?? unknownMember(leader.name));
   return {
-    seen,
+    observation,
     cluster,
-    sql: seen.postgres.sql.known ? seen.postgres.sql.value : null,
+    sql: observation.postgres.sql.known ? observation.postgres.sql.value : null,
     ours,
-    mayWrite: deadline !== null && seen.now < deadline - promotionMarginMs(seen.settings.ttlMs),
+    mayWrite:
+      deadline !== null &&
+      observation.now < deadline - promotionMarginMs(observation.settings.ttlMs),
     otherLeader,
   };
 }
@@ -111,28 +113,33 @@ export function upstreamOf(member: Member): Upstream | null {
 
 /** Shorthand: the longest wait is loop_wait unless the rule wants to look again sooner. */
 export function decision(
-  seen: Observation,
+  observation: Observation,
   rule: string,
   why: string,
   steps: readonly Step[] = [],
-  wakeInMs: number = seen.settings.loopWaitMs,
+  wakeInMs: number = observation.settings.loopWaitMs,
 ): Decision {
   return { rule, why, steps, wakeInMs };
 }
 
 /** PostgreSQL's processes are there, or it cannot be told that they are not (rule S4). */
-export function processPossible(seen: Observation): boolean {
-  return seen.postgres.postmaster.kind !== 'none';
+export function processPossible(observation: Observation): boolean {
+  return observation.postgres.postmaster.kind !== 'none';
 }
 
 /** Positively known to run and to be in recovery. */
 export function runsAsStandby(situation: Situation): boolean {
-  return situation.seen.postgres.postmaster.kind === 'alive' && situation.sql?.inRecovery === true;
+  return (
+    situation.observation.postgres.postmaster.kind === 'alive' && situation.sql?.inRecovery === true
+  );
 }
 
 /** Positively known to run and to take writes. */
 export function runsAsPrimary(situation: Situation): boolean {
-  return situation.seen.postgres.postmaster.kind === 'alive' && situation.sql?.inRecovery === false;
+  return (
+    situation.observation.postgres.postmaster.kind === 'alive' &&
+    situation.sql?.inRecovery === false
+  );
 }
 
 /** A stop was begun and did not end in time; nothing else will end it. A restart may have come further. */
@@ -166,8 +173,8 @@ export function refusalMs({ memory, settings, now }: Observation): number | null
 }
 
 /** The job that is in progress, null when none is. */
-export function runningJob(seen: Observation): Observation['job'] {
-  return unfinished(seen.job);
+export function runningJob(observation: Observation): Observation['job'] {
+  return unfinished(observation.job);
 }
 
 /** What a job is called. A bootstrap has nothing to add to its kind. */
@@ -194,6 +201,8 @@ function withoutMeasurements(text: string): string {
 }
 
 /** How long the leader key has been free for this member, ms. */
-export function leaderlessMs({ seen }: Situation): number {
-  return seen.memory.leaderlessSince === null ? 0 : seen.now - seen.memory.leaderlessSince;
+export function leaderlessMs({ observation }: Situation): number {
+  return observation.memory.leaderlessSince === null
+    ? 0
+    : observation.now - observation.memory.leaderlessSince;
 }

@@ -68,7 +68,7 @@ export class Daemon {
   readonly #postgres: LocalPostgres;
   readonly #etcd: EtcdKeyValueStore;
   readonly #store: ClusterStore;
-  readonly #journal: NodeStateFile;
+  readonly #nodeState: NodeStateFile;
   readonly #etcdMembers: EtcdMembersFile;
   readonly #callbacks: Callbacks;
   readonly #runtime: Runtime;
@@ -112,7 +112,7 @@ export class Daemon {
       if (outcome !== 'answered') this.#credentials.suspectStore();
     };
     const { state_dir: state } = config.tenure;
-    this.#journal = new NodeStateFile(state, (text) => say('warning', text), clock, config.name);
+    this.#nodeState = new NodeStateFile(state, (text) => say('warning', text), clock, config.name);
     const members = new EtcdMembersFile(join(state, 'etcd.json'));
     this.#etcdMembers = members;
     this.#etcd = new EtcdKeyValueStore({ ...this.#credentials.tls.store, onCall, members }, clock);
@@ -121,7 +121,7 @@ export class Daemon {
       scope: config.scope,
       clock,
       retryTimeoutMs: this.#policy.settings.retryTimeoutMs,
-      written: this.#journal.sync,
+      written: this.#nodeState.sync,
       apiUrl: apiUrl(config),
     });
     this.#callbacks = new Callbacks({
@@ -136,7 +136,7 @@ export class Daemon {
       store: this.#store,
       postgres: this.#postgres,
       peers: this.#peers,
-      journal: this.#journal,
+      nodeState: this.#nodeState,
       decisions: new DecisionLogFile(config.tenure.state_dir, (text) => this.#say('warning', text)),
       failovers: { key: this.#store.failovers, file: new FailoversFile(state) },
       mask,
@@ -150,7 +150,7 @@ export class Daemon {
         named('postgres', say),
         () => this.#policy.server.timeouts,
       ),
-      say: named('ha', say),
+      log: named('ha', say),
       measures: this.#measures,
       poolers: () => this.#poolerLoader.poolers,
       onSeen: () => this.#onSeen(),
@@ -236,7 +236,7 @@ export class Daemon {
       this.#policy
         .loadCache()
         .then(() => this.#postgres.missingTools(neededTools(this.#policy.settings))),
-      Promise.all([this.#journal.load(), this.#etcdMembers.load()]).then(
+      Promise.all([this.#nodeState.load(), this.#etcdMembers.load()]).then(
         () => null,
         (error: unknown) => `${this.#config.tenure.state_dir} cannot be read: ${String(error)}`,
       ),
@@ -247,7 +247,7 @@ export class Daemon {
     if (missing.length > 0) return { code: 1, message: missing.join('; ') };
     // The first release kept no list of slots; the cached /config names those that it created.
     if (this.#policy.seenConfig !== null)
-      this.#journal.slots.add(this.#policy.settings.permanentSlots);
+      this.#nodeState.slots.add(this.#policy.settings.permanentSlots);
     // A second daemon on this address must find that out before it touches anything.
     const { host, port } = restOptions(this.#config).listen;
     const monitor = this.#monitor();

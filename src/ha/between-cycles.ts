@@ -15,7 +15,7 @@ export interface BetweenCyclesOptions {
   readonly postgres: Pick<Postgres, 'activity'>;
   readonly lease: () => LeaseFacts;
   /** @param since when PostgreSQL was queried */
-  readonly onActivity: (seen: Observation, since: number) => void;
+  readonly onActivity: (observation: Observation, since: number) => void;
 }
 
 /** Returns when an HA cycle is needed, when `wake` aborts, or after `loop_wait`. */
@@ -26,7 +26,7 @@ export async function watchPrimary(
   wake: AbortSignal,
 ): Promise<void> {
   const dueAt = clock.now() + last.settings.loopWaitMs;
-  let seen = last;
+  let observation = last;
   let triedAt = Number.NEGATIVE_INFINITY;
   for (;;) {
     await clock.wait(Math.min(decision.wakeInMs, dueAt - clock.now()), wake);
@@ -35,16 +35,16 @@ export async function watchPrimary(
     const activity = await within(clock, ANSWER_MS, 'PostgreSQL', postgres.activity()).catch(
       () => null,
     );
-    const facts = activity && withActivity(seen.postgres, activity);
+    const facts = activity && withActivity(observation.postgres, activity);
     if (facts === null || wake.aborted) return;
     const times = { now: clock.now(), wallNow: clock.wall().getTime() };
-    const before = seen;
-    seen = { ...seen, ...times, postgres: facts, lease: lease() };
-    seen = { ...seen, memory: rememberActivity(seen, since) };
-    onActivity(seen, since);
-    const atRest = decision.awaited === undefined && isAtRest(before, seen);
+    const before = observation;
+    observation = { ...observation, ...times, postgres: facts, lease: lease() };
+    observation = { ...observation, memory: rememberActivity(observation, since) };
+    onActivity(observation, since);
+    const atRest = decision.awaited === undefined && isAtRest(before, observation);
     if (atRest && since - triedAt < AT_REST_MS) continue;
-    if (needsCycle(last, decision, seen)) return;
+    if (needsCycle(last, decision, observation)) return;
     triedAt = since;
   }
 }

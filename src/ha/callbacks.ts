@@ -14,9 +14,9 @@ export class CallbackTracker {
   readonly #say: (event: CallbackEvent) => void;
   #told: Told = TOLD_NOTHING;
 
-  /** @param say returns at once */
-  constructor(say: (event: CallbackEvent) => void) {
-    this.#say = say;
+  /** @param log returns at once */
+  constructor(log: (event: CallbackEvent) => void) {
+    this.#say = log;
   }
 
   see(
@@ -32,8 +32,8 @@ export class CallbackTracker {
     if (event !== null) this.#say(event);
   }
 
-  decided(seen: Observation, decision: Decision): void {
-    const { told, event } = tellDemotion(this.#told, decision, seen);
+  decided(observation: Observation, decision: Decision): void {
+    const { told, event } = tellDemotion(this.#told, decision, observation);
     this.#told = told;
     if (event !== null) this.#say(event);
   }

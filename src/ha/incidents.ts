@@ -82,26 +82,27 @@ export class Incidents {
   }
 
   /** Once per HA cycle, before the decision is logged and carried out. */
-  observed(seen: Observation, decision: Decision): void {
-    if (this.#firstCycle) this.#reportEarlierCrash(seen);
+  observed(observation: Observation, decision: Decision): void {
+    if (this.#firstCycle) this.#reportEarlierCrash(observation);
     this.#firstCycle = false;
-    this.#reportStop(seen);
-    this.#reportLeaderLoss(seen);
-    this.#reportOutage(seen, decision);
-    this.#reportWait(seen, decision);
-    if (seen.cluster.known) this.#names.see(...syncNameWarnings(seen, seen.cluster.value));
+    this.#reportStop(observation);
+    this.#reportLeaderLoss(observation);
+    this.#reportOutage(observation, decision);
+    this.#reportWait(observation, decision);
+    if (observation.cluster.known)
+      this.#names.see(...syncNameWarnings(observation, observation.cluster.value));
   }
 
   /** After each step that succeeded: of the members that race, only the winner reports a failover. */
-  carriedOut(step: Step, seen: Observation): void {
+  carriedOut(step: Step, observation: Observation): void {
     if (step.do === 'killEverything') this.#killed = true;
-    this.#loss = takeoverLoss(seen, step) ?? this.#loss;
+    this.#loss = takeoverLoss(observation, step) ?? this.#loss;
     if (step.do !== 'startJob') return;
     const { job } = step;
     if (job.kind === 'start') this.#killed = false;
-    if (job.kind === 'promote') this.#reportFailover(seen, job.claim);
+    if (job.kind === 'promote') this.#reportFailover(observation, job.claim);
     // A standby that streams holds nothing of its own.
-    if (job.kind === 'reinitialize' && !seen.memory.streamed)
+    if (job.kind === 'reinitialize' && !observation.memory.streamed)
       this.#log(
         'warning',
         `reinitializing from ${job.from.name} on request: any writes that only this member holds are discarded`,
@@ -121,18 +122,18 @@ export class Incidents {
     );
   }
 
-  #reportStop(seen: Observation): void {
-    const { memory, lease, settings, now, postgres } = seen;
+  #reportStop(observation: Observation): void {
+    const { memory, lease, settings, now, postgres } = observation;
     const stop = memory.unplannedStop ?? null;
     // Fencing logs its own stops. The deadline is cleared in the cycle that finds the server down.
     const deadline = settings.paused ? null : (lease.deadline ?? this.#deadline);
     const fenced = deadline !== null && now >= deadline - promotionMarginMs(settings.ttlMs);
     if (stop !== null && stop !== this.#lastStop && !fenced && !this.#killed) {
       const maintenance = stop.kind === 'shutdown' && settings.paused;
-      this.#log(maintenance ? 'info' : 'warning', describeStop(stop, seen, this.#exit), {
+      this.#log(maintenance ? 'info' : 'warning', describeStop(stop, observation, this.#exit), {
         event: stop.kind === 'shutdown' ? 'postgres.stopped_externally' : 'postgres.crashed',
       });
-      this.#reportSharedCause(seen);
+      this.#reportSharedCause(observation);
     }
     this.#lastStop = stop;
     this.#deadline = lease.deadline;
@@ -141,9 +142,13 @@ export class Incidents {
     this.#exit = null;
   }
 
-  #reportSharedCause(seen: Observation): void {
-    const other = alsoCrashed(seen);
-    if (other === null || !seen.lease.holdsLeaderKey || !hadCrashLoop(seen.memory, seen.now))
+  #reportSharedCause(observation: Observation): void {
+    const other = alsoCrashed(observation);
+    if (
+      other === null ||
+      !observation.lease.holdsLeaderKey ||
+      !hadCrashLoop(observation.memory, observation.now)
+    )
       return;
     this.#log(
       'error',
@@ -152,19 +157,21 @@ export class Incidents {
     );
   }
 
-  #reportLeaderLoss(seen: Observation): void {
-    if (!seen.cluster.known) return;
-    const { leader } = seen.cluster.value;
+  #reportLeaderLoss(observation: Observation): void {
+    if (!observation.cluster.known) return;
+    const { leader } = observation.cluster.value;
     // The promotion of a standby leader, perhaps months after its election, is no failover.
-    if (leader !== null && seen.settings.standbyCluster) this.#loss = null;
+    if (leader !== null && observation.settings.standbyCluster) this.#loss = null;
     // The winner may start its promotion in a later cycle.
-    if (leader?.name === seen.name) return;
-    const found = leaderLoss(seen, seen.cluster.value);
-    const loss = found?.leader === seen.name ? null : found;
+    if (leader?.name === observation.name) return;
+    const found = leaderLoss(observation, observation.cluster.value);
+    const loss = found?.leader === observation.name ? null : found;
     if (loss?.leader === this.#loss?.leader) return;
     this.#loss = loss;
     if (loss === null) return;
-    const next = seen.settings.paused ? 'no automatic failover in pause' : 'a failover is needed';
+    const next = observation.settings.paused
+      ? 'no automatic failover in pause'
+      : 'a failover is needed';
     this.#log('warning', `the cluster has no leader: ${loss.cause}; ${next}`, {
       event: 'cluster.no_leader',
       previous_leader: loss.leader,
@@ -183,9 +190,9 @@ export class Incidents {
     );
   }
 
-  #reportOutage(seen: Observation, { why, rule }: Decision): void {
-    const { now, cluster } = seen;
-    const cause = whyNoPrimary(seen);
+  #reportOutage(observation: Observation, { why, rule }: Decision): void {
+    const { now, cluster } = observation;
+    const cause = whyNoPrimary(observation);
     if (cause === null) {
       if (this.#outage?.reported)
         this.#log(
@@ -219,8 +226,12 @@ export class Incidents {
   }
 }
 
-function describeStop({ kind }: UnplannedStop, seen: Observation, exit: string | null): string {
-  const role = seen.postgres.standbySignal ? 'a standby' : 'the primary';
+function describeStop(
+  { kind }: UnplannedStop,
+  observation: Observation,
+  exit: string | null,
+): string {
+  const role = observation.postgres.standbySignal ? 'a standby' : 'the primary';
   if (kind === 'shutdown') return `PostgreSQL was shut down as ${role}, and not by Tenure`;
   const cause =
     kind === 'child'

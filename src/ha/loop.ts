@@ -45,7 +45,7 @@ import { type HintCode, Incidents } from './incidents.ts';
 import type { LeaseKeeper } from './lease/renewal.ts';
 import { decisionFields } from './log-fields.ts';
 import { complete, look, type Sources } from './observe/observe.ts';
-import type { Seen } from './observe/partial-observation.ts';
+import type { PartialObservation } from './observe/partial-observation.ts';
 import { recordElected, recordPromotion, recordSuccessor } from './promotion-record.ts';
 import { checkpointDone, type Publisher } from './publish.ts';
 import type { Requests } from './requests.ts';
@@ -62,7 +62,7 @@ const HURRIED_MS = 250;
 /** Follows the HA loop without influencing it: each method returns at once and never throws. */
 export interface LoopObserver {
   /** Before the decision is carried out. */
-  decided(seen: Observation, decision: Decision): void;
+  decided(observation: Observation, decision: Decision): void;
   /** After its steps, so that the observer's own writes do not compete with them. */
   cycleEnded(): void;
 }
@@ -79,15 +79,15 @@ export interface LoopOptions {
   readonly act: Act;
   readonly status: Status;
   readonly publisher: Publisher;
-  readonly journal: NodeState;
+  readonly nodeState: NodeState;
   readonly decisions: DecisionLog;
   readonly memory: Memory;
   readonly measures: Measures;
   readonly settings: () => Settings;
   /** Effective policy may have changed with what was read. A text: the daemon must not go on. */
-  readonly onSeen: (seen: Seen) => Promise<string | null>;
+  readonly onSeen: (observation: PartialObservation) => Promise<string | null>;
   /** Called with the settings that this cycle's decision will use. */
-  readonly beforeDecision?: (seen: Seen, settings: Settings) => void;
+  readonly beforeDecision?: (observation: PartialObservation, settings: Settings) => void;
   readonly unreachable?: () => Observation['unreachable'];
   readonly unreachableStandbys?: () => Observation['unreachableStandbys'];
   readonly observer?: LoopObserver | undefined;
@@ -236,17 +236,17 @@ export class Loop {
     // As it was before the look: what a job does while the look goes on may not be in it.
     const job = jobs.state;
     const ended = jobs.takeEnded();
-    let seen = await look(sources, this.#options.settings());
-    const obstacle = await this.#options.onSeen(seen);
+    let partial = await look(sources, this.#options.settings());
+    const obstacle = await this.#options.onSeen(partial);
     if (obstacle !== null) {
       const decision = { rule: 'start.refused', why: obstacle };
       return { exit: { code: 1, message: obstacle }, waitMs: 0, decision };
     }
     // The leader key was moved meanwhile: the view is older than this node's own write (S3).
-    if (lease.leadership !== leadership) seen = await look(sources, this.#options.settings());
+    if (lease.leadership !== leadership) partial = await look(sources, this.#options.settings());
     const settings = this.#options.settings();
     const memory = remember(this.#memory, {
-      ...seen,
+      ...partial,
       name,
       ttlMs: settings.ttlMs,
       standbyTimeoutMs: settings.standbyTimeoutMs,
@@ -256,18 +256,18 @@ export class Loop {
       job,
       ended,
     });
-    const { node, slots } = this.#options.journal;
-    this.#memory = rememberPersisted(memory, node, slots?.track(seen, settings.permanentSlots));
-    status.sawPostgres(seen.postgres, seen.since);
-    status.looked(seen.cluster, this.#memory);
-    this.#standDown(seen);
-    this.#options.beforeDecision?.(seen, settings);
-    recordPromotion(this.#options, seen.postgres);
+    const { node, slots } = this.#options.nodeState;
+    this.#memory = rememberPersisted(memory, node, slots?.track(partial, settings.permanentSlots));
+    status.sawPostgres(partial.postgres, partial.since);
+    status.looked(partial.cluster, this.#memory);
+    this.#standDown(partial);
+    this.#options.beforeDecision?.(partial, settings);
+    recordPromotion(this.#options, partial.postgres);
     recordElected(this.#options, this.#memory);
     const recorded = recordSuccessor(this.#options, this.#memory);
     if (this.#stopping) await recorded;
-    await this.#recordLease(seen);
-    await this.#inherit(seen);
+    await this.#recordLease(partial);
+    await this.#inherit(partial);
     const frame = {
       name,
       settings,
@@ -283,8 +283,8 @@ export class Loop {
       watchdogFailure: this.#options.fence.watchdog.failure,
       memory: this.#memory,
     };
-    const announced = this.#options.publisher.announce(seen, frame.lease.leaseId);
-    const observation = await complete(sources, seen, frame, this.#wake.signal);
+    const announced = this.#options.publisher.announce(partial, frame.lease.leaseId);
+    const observation = await complete(sources, partial, frame, this.#wake.signal);
     this.#memory = rememberAnswer(this.#memory, observation);
     const decision = this.#decide(observation);
     this.#memory = rememberFastForward(this.#memory, decision, observation.now);
@@ -328,14 +328,14 @@ export class Loop {
   }
 
   /** Long before a leader key is bound to it: after a campaign clients would wait for the disk (F3). */
-  async #recordLease({ cluster }: Seen): Promise<void> {
-    const { lease, journal, log } = this.#options;
+  async #recordLease({ cluster }: PartialObservation): Promise<void> {
+    const { lease, nodeState, log } = this.#options;
     const { leaseId } = lease.facts();
-    if (leaseId === null || leaseId === journal.node.leaseId || !cluster.known) return;
+    if (leaseId === null || leaseId === nodeState.node.leaseId || !cluster.known) return;
     // Until the key is moved from an earlier life's lease, the next life has to know that one.
     // Also under a former name of this member: else its own key looks like another primary's.
-    if (formerLeases(journal.node).includes(cluster.value.leader?.leaseId ?? '')) return;
-    await journal
+    if (formerLeases(nodeState.node).includes(cluster.value.leader?.leaseId ?? '')) return;
+    await nodeState
       .leading(leaseId)
       .catch((error: unknown) =>
         log('warning', `could not record the lease in node.record: ${String(error)}`),
@@ -347,7 +347,7 @@ export class Loop {
    * Until its end nobody else leads, and the primary may take the key over; once, or one that is still renewed keeps
    * it alive. A lease that another daemon of this name has won gives nothing (field D3).
    */
-  async #inherit({ cluster, postgres }: Seen): Promise<void> {
+  async #inherit({ cluster, postgres }: PartialObservation): Promise<void> {
     const { sources, lease, name, settings } = this.#options;
     const leader = cluster.known ? cluster.value.leader : null;
     const leaseId = leader?.name === name ? leader.leaseId : null;
@@ -366,7 +366,7 @@ export class Loop {
   }
 
   /** The fence stands down only on proof that there is nothing to stop (rule S1). */
-  #standDown({ postgres, since }: Seen): void {
+  #standDown({ postgres, since }: PartialObservation): void {
     const { lease, fence, jobs } = this.#options;
     const quiet =
       (postgres.postmaster.kind === 'none' && postgres.orphans === 0) ||
@@ -441,7 +441,7 @@ export class Loop {
     if (this.#options.jobs.running || mayStillPromote(observation)) return;
     for (const step of steps) {
       if (step.do !== 'startJob' || step.job.kind !== 'promote') continue;
-      await this.#options.journal
+      await this.#options.nodeState
         .notAsked(step.job.claim)
         .catch((error: unknown) => this.#options.log('warning', String(error)));
     }

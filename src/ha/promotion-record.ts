@@ -5,7 +5,7 @@ import type { PostgresFacts } from '../core/model/model.ts';
 import type { NodeState } from '../state/state.ts';
 
 interface RecordOptions {
-  readonly journal: Pick<NodeState, 'node' | 'promoted' | 'succeeded' | 'follows'>;
+  readonly nodeState: Pick<NodeState, 'node' | 'promoted' | 'succeeded' | 'follows'>;
   readonly log: (level: 'warning', text: string) => void;
 }
 
@@ -17,15 +17,15 @@ const underWay = new WeakSet<object>();
  * for the disk.
  */
 export function recordPromotion(
-  { journal, log }: RecordOptions,
+  { nodeState, log }: RecordOptions,
   { postmaster, sql }: PostgresFacts,
 ): void {
-  const asked = journal.node.promotionAsked;
+  const asked = nodeState.node.promotionAsked;
   if (asked === null || postmaster.kind !== 'alive' || !sql.known || sql.value.inRecovery) return;
   const same = asked.pid === postmaster.pid && asked.startTicks === postmaster.startTicks;
   if (!same || underWay.has(asked)) return;
   underWay.add(asked);
-  journal.promoted(asked).catch((error: unknown) => {
+  nodeState.promoted(asked).catch((error: unknown) => {
     underWay.delete(asked);
     log('warning', `could not record the completed promotion in node.record: ${String(error)}`);
   });
@@ -33,26 +33,26 @@ export function recordPromotion(
 
 /** A store that forgets who was elected tells the next life of this daemon nothing any more (rule S6). */
 export function recordElected(
-  { journal, log }: RecordOptions,
+  { nodeState, log }: RecordOptions,
   { owner, claim, parted }: Memory,
 ): void {
-  const { owner: known = null, claim: last = null, parted: former = null } = journal.node;
+  const { owner: known = null, claim: last = null, parted: former = null } = nodeState.node;
   if (owner === known && claim === last && parted === former) return;
   if (isDeepStrictEqual([owner, claim, parted], [known, last, former])) return;
-  journal.follows({ owner, claim, parted }).catch((error: unknown) => {
+  nodeState.follows({ owner, claim, parted }).catch((error: unknown) => {
     log('warning', `could not record the timeline's leader in node.record: ${String(error)}`);
   });
 }
 
 /** Resolves when it is on the disk, or cannot be: a daemon that ends has no later look to write it down. */
 export async function recordSuccessor(
-  { journal, log }: RecordOptions,
+  { nodeState, log }: RecordOptions,
   { succeeded }: Pick<Memory, 'succeeded'>,
 ): Promise<void> {
-  const { succeeded: recorded = null } = journal.node;
+  const { succeeded: recorded = null } = nodeState.node;
   if (succeeded?.name === recorded?.name && succeeded?.checkpointLsn === recorded?.checkpointLsn)
     return;
-  await journal.succeeded(succeeded).catch((error: unknown) => {
+  await nodeState.succeeded(succeeded).catch((error: unknown) => {
     log('warning', `could not record the new leader in node.record: ${String(error)}`);
   });
 }

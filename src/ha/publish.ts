@@ -37,13 +37,13 @@ export class Publisher {
   }
 
   /** @throws StoreUnavailable and the like; nothing depends on it having happened */
-  async publish(seen: Observation): Promise<void> {
-    await this.member(seen.settings.loopWaitMs);
-    const claims = seen.cluster.known ? seen.cluster.value.timelines : null;
+  async publish(observation: Observation): Promise<void> {
+    await this.member(observation.settings.loopWaitMs);
+    const claims = observation.cluster.known ? observation.cluster.value.timelines : null;
     if (claims?.forgotten) await this.#options.store.recordClaims(claims);
-    await this.#leaderList(seen);
-    await this.#unconfirmed(seen);
-    await this.#leaderStatus(seen);
+    await this.#leaderList(observation);
+    await this.#unconfirmed(observation);
+    await this.#leaderStatus(observation);
   }
 
   /** The member key; also called between ticks when the state changes. */
@@ -84,25 +84,25 @@ export class Publisher {
       await this.member(0).catch(() => undefined);
   }
 
-  async #leaderStatus(seen: Observation): Promise<void> {
+  async #leaderStatus(observation: Observation): Promise<void> {
     const { store, lease, clock } = this.#options;
     const { leadership } = lease;
-    if (leadership === null || !seen.cluster.known || !seen.postgres.sql.known) {
+    if (leadership === null || !observation.cluster.known || !observation.postgres.sql.known) {
       this.#statusAt = null;
       return;
     }
-    const sql = seen.postgres.sql.value;
+    const sql = observation.postgres.sql.value;
     const optime = walPosition(sql);
-    if ((sql.inRecovery && !seen.settings.standbyCluster) || optime === null) return;
+    if ((sql.inRecovery && !observation.settings.standbyCluster) || optime === null) return;
     const due =
       this.#statusAt === null ||
-      hasUnpublishedSlot(seen, seen.cluster.value) ||
-      clock.now() - this.#statusAt >= seen.settings.loopWaitMs * 0.9;
+      hasUnpublishedSlot(observation, observation.cluster.value) ||
+      clock.now() - this.#statusAt >= observation.settings.loopWaitMs * 0.9;
     // Deleted, it bounds no lag, and tells no standby whose WAL to keep (simulator, a1w-8134).
-    if (!due && seen.cluster.value.status.optime !== null) return;
+    if (!due && observation.cluster.value.status.optime !== null) return;
     await store.writeStatus(leadership, {
       optime,
-      ...slotsStatus(seen),
+      ...slotsStatus(observation),
     });
     this.#statusAt = clock.now();
   }
@@ -111,14 +111,15 @@ export class Publisher {
    * At every tick, as a member that is missing there may neither lead nor be asked; unchanged, it costs nothing. Nobody
    * is added while writes go on by promises: who has not been asked for one could be elected (simulator, pd0-19593).
    */
-  async #leaderList(seen: Observation): Promise<void> {
+  async #leaderList(observation: Observation): Promise<void> {
     const { store, lease, failsafe } = this.#options;
     const { leadership } = lease;
-    if (leadership === null || !seen.settings.failsafeMode || !seen.cluster.known) return;
+    if (leadership === null || !observation.settings.failsafeMode || !observation.cluster.known)
+      return;
     if (failsafe.asks) return;
-    const { sql } = seen.postgres;
-    if (!sql.known || (sql.value.inRecovery && !seen.settings.standbyCluster)) return;
-    const list = this.#failsafeList(seen.cluster.value);
+    const { sql } = observation.postgres;
+    if (!sql.known || (sql.value.inRecovery && !observation.settings.standbyCluster)) return;
+    const list = this.#failsafeList(observation.cluster.value);
     failsafe.list.writing(list);
     if (await store.writeFailsafe(leadership, list)) failsafe.list.wrote(list);
   }

@@ -48,7 +48,7 @@ import { LeaseKeeper } from './lease/renewal.ts';
 import { jobFields } from './log-fields.ts';
 import { type Exit, Loop } from './loop.ts';
 import { FreshProbe } from './observe/fresh-probe.ts';
-import type { Seen } from './observe/partial-observation.ts';
+import type { PartialObservation } from './observe/partial-observation.ts';
 import type { PolicySource } from './policy-source.ts';
 import { Publisher } from './publish.ts';
 import { Requests } from './requests.ts';
@@ -60,7 +60,7 @@ export interface RuntimeOptions {
   readonly store: Store;
   readonly postgres: Postgres;
   readonly peers: Peers;
-  readonly journal: NodeState;
+  readonly nodeState: NodeState;
   readonly decisions: DecisionLog;
   readonly policy: PolicySource;
   /** Stops PostgreSQL when this process cannot. */
@@ -73,7 +73,7 @@ export interface RuntimeOptions {
   readonly poolers?: () => PoolerControl | undefined;
   /** Told of what becomes of PostgreSQL; returns at once. Absent: nobody is told. */
   readonly tell?: (event: CallbackEvent) => void;
-  readonly say: Log;
+  readonly log: Log;
   /** Removes secrets from texts that are shown outside the log. */
   readonly mask?: ((text: string) => string) | undefined;
   /** Where changes of the primary are recorded; absent: they are not. */
@@ -105,8 +105,8 @@ export class Runtime {
   #stopRequested = false;
   /** No other daemon of this name was found when the store could first be read. */
   #unique = false;
-  readonly #problems = new WarnOnce((text) => this.#options.say('warning', text));
-  readonly #unapplied = new WarnOnce((text) => this.#options.say('warning', text));
+  readonly #problems = new WarnOnce((text) => this.#options.log('warning', text));
+  readonly #unapplied = new WarnOnce((text) => this.#options.log('warning', text));
   readonly #callbacks: CallbackTracker;
   /** The policy in force has been applied. */
   #applied = false;
@@ -119,7 +119,7 @@ export class Runtime {
 
   constructor(options: RuntimeOptions) {
     this.#options = options;
-    const { clock, store, postgres, policy, identity, say } = options;
+    const { clock, store, postgres, policy, identity, log } = options;
     this.#callbacks = new CallbackTracker((event) => options.tell?.(event));
     this.#measures = options.measures ?? new Measures();
     this.requests = new Requests((why) => this.hint(why));
@@ -132,7 +132,7 @@ export class Runtime {
       store,
       clock,
       name: identity.name,
-      log: say,
+      log,
       onChange: (why) => this.hint(why),
       onDeadline: (deadline, ttlMs, proven) => {
         if (policy.settings.paused) return;
@@ -147,7 +147,7 @@ export class Runtime {
         this.failsafe.missed();
       },
       onSettled: () => this.failsafe.settled(),
-      onMove: (from, to) => options.journal.moving(from, to),
+      onMove: (from, to) => options.nodeState.moving(from, to),
       measures: this.#measures,
     });
     this.failsafe = new Failsafe({
@@ -157,7 +157,7 @@ export class Runtime {
       snapshot: () => this.status.snapshot(),
       healthy: () => this.#healthy(),
       hint: (why) => this.hint(why),
-      log: say,
+      log,
     });
     this.#fence = new Fence({
       clock,
@@ -166,7 +166,7 @@ export class Runtime {
       ...(options.watchdog && { watchdog: options.watchdog }),
       look: () => this.freshen(),
       mayTakeWrites: () => this.#mayTakeWrites(),
-      log: say,
+      log,
       onShot: (stage) => {
         this.status.serverGone(`PostgreSQL was fenced: ${stage}`, 'fenced');
         this.#jobs.fenced();
@@ -209,7 +209,7 @@ export class Runtime {
     const startedAt = clock.now();
     const { ttlMs, retryTimeoutMs, paused } = policy.settings;
     const deadline = inForce ?? startedAt + retryTimeoutMs;
-    const { promotionAsked, leaseId } = this.#options.journal.node;
+    const { promotionAsked, leaseId } = this.#options.nodeState.node;
     // What led in an earlier life may hang, and with it the look, while it goes on to serve clients.
     const mayServe = leaseId !== null && !paused && deadline > startedAt;
     if (mayServe && !(await postgres.standsBy())) this.#fence.arm(deadline, ttlMs);
@@ -282,7 +282,7 @@ export class Runtime {
       await postgres.configure(policy.server);
       // A changed ttl has moved the leader key to a new lease: the next life must know it as its own.
       const { holdsLeaderKey, leaseId } = this.#lease.facts();
-      if (holdsLeaderKey) await this.#options.journal.leading(leaseId);
+      if (holdsLeaderKey) await this.#options.nodeState.leading(leaseId);
       this.#callbacks.reloaded();
       this.#unapplied.see();
       return true;
@@ -332,7 +332,7 @@ export class Runtime {
   #jobEnded(job: JobState): void {
     const ok = job.outcome?.ok !== false;
     this.#measures.worked(job);
-    this.#options.say(
+    this.#options.log(
       ok ? 'info' : 'warning',
       `${jobName(job)}: ${loggedOutcome(job)}`,
       jobFields(job),
@@ -352,13 +352,13 @@ export class Runtime {
   }
 
   #assemble(): Loop {
-    const { identity, clock, store, postgres, peers, journal, policy, say } = this.#options;
+    const { identity, clock, store, postgres, peers, nodeState, policy, log } = this.#options;
     const { requests, failsafe } = this;
     const common = {
       clock,
       lease: this.#lease,
       jobs: this.#jobs,
-      journal,
+      nodeState,
       name: identity.name,
       requests,
       failsafe,
@@ -372,7 +372,7 @@ export class Runtime {
       scripts: this.#options.scripts ?? noScripts,
       poolers: this.#options.poolers,
       policy,
-      log: say,
+      log,
       lastView: () => this.status.snapshot().cluster,
       isPaused: () => policy.settings.paused,
       timeouts: () => policy.server.timeouts,
@@ -404,40 +404,49 @@ export class Runtime {
       }),
       decisions: this.#options.decisions,
       observer: {
-        decided: (seen, decision) => {
-          this.#callbacks.decided(seen, decision);
-          this.#recorder?.decided(seen, decision);
+        decided: (observation, decision) => {
+          this.#callbacks.decided(observation, decision);
+          this.#recorder?.decided(observation, decision);
         },
         cycleEnded: () => this.#recorder?.cycleEnded(),
       },
-      memory: newMemory(clock.now(), journal.node, journal.boot),
+      memory: newMemory(clock.now(), nodeState.node, nodeState.boot),
       settings: () => policy.settings,
-      beforeDecision: (seen, settings) => {
-        this.#reviewFence(seen, settings);
-        this.#reviewTakeover(seen, settings);
+      beforeDecision: (observation, settings) => {
+        this.#reviewFence(observation, settings);
+        this.#reviewTakeover(observation, settings);
       },
       unreachable: () => this.#watches.unreachable,
       unreachableStandbys: () => this.#watches.standbys.unreachable,
-      onSeen: (seen) => this.#onSeen(seen),
-      log: say,
+      onSeen: (observation) => this.#onSeen(observation),
+      log,
     });
   }
 
   /** What stops the daemon, null when nothing does. */
-  async #onSeen({ cluster, postgres }: Pick<Seen, 'cluster' | 'postgres'>): Promise<string | null> {
+  async #onSeen({
+    cluster,
+    postgres,
+  }: Pick<PartialObservation, 'cluster' | 'postgres'>): Promise<string | null> {
     this.#callbacks.see(postgres, this.#jobs.state, {
       holdsLeaderKey: this.#lease.facts().holdsLeaderKey,
       standbyCluster: this.#options.policy.settings.standbyCluster,
     });
     if (!cluster.known) return null;
-    const { identity, peers, policy, postgres: local, journal, say } = this.#options;
+    const { identity, peers, policy, postgres: local, nodeState, log } = this.#options;
     if (!this.#unique) {
       const stopped = postgres.postmaster.kind === 'none' && !this.status.postgres?.sql.known;
-      const duplicate = await checkDuplicateName(cluster.value, peers, identity, journal, stopped);
+      const duplicate = await checkDuplicateName(
+        cluster.value,
+        peers,
+        identity,
+        nodeState,
+        stopped,
+      );
       if (duplicate !== null) return duplicate;
       this.#unique = true;
       const plan = this.requests.adopt(cluster.value, identity.name);
-      if (plan !== null) say('info', `a restart is scheduled for ${plan.at}`);
+      if (plan !== null) log('info', `a restart is scheduled for ${plan.at}`);
     }
     const idle = postgres.sql.known ? idleSlots(postgres.sql.value, cluster.value) : [];
     this.#problems.see(...cluster.value.problems, ...idle);
@@ -468,7 +477,10 @@ export class Runtime {
    * A standby leader accepts no writes, so neither the guard nor the watchdog may stop it when its lease ends. The fence
    * is armed again before any decision that could promote it (rule S1).
    */
-  #reviewFence({ postgres }: Seen, { standbyCluster, paused, ttlMs }: Settings): void {
+  #reviewFence(
+    { postgres }: PartialObservation,
+    { standbyCluster, paused, ttlMs }: Settings,
+  ): void {
     const mayWrite = perhapsPrimary(postgres);
     const unfenced = standbyCluster && !mayWrite && (this.#unfenced || !this.#mayTakeWrites());
     if (unfenced === this.#unfenced) return;
@@ -479,7 +491,7 @@ export class Runtime {
       this.#fence.extend(deadline, ttlMs);
   }
 
-  #reviewTakeover({ cluster }: Seen, settings: Settings): void {
+  #reviewTakeover({ cluster }: PartialObservation, settings: Settings): void {
     if (!cluster.known) return;
     const { identity, postgres } = this.#options;
     this.#watches.see(cluster.value, settings);
@@ -499,7 +511,7 @@ export class Runtime {
 
   #mayTakeWrites(): boolean {
     const { postgres, seenSince } = this.status;
-    const { promotionAsked } = this.#options.journal.node;
+    const { promotionAsked } = this.#options.nodeState.node;
     return mayTakeWrites({ postgres, job: this.#jobs.state, seenSince, promotionAsked });
   }
 

@@ -122,7 +122,7 @@ function replaceClaims(
 }
 
 /** From an earlier life's lease, or from another lease of ours, to this one. The claims stay. */
-export async function takeOver(
+export async function moveLeaderKey(
   calls: Calls,
   contender: Contender,
   seenRevision: number,

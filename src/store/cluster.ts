@@ -203,13 +203,13 @@ export class ClusterStore implements Store {
     return done;
   }
 
-  takeOver(
+  moveLeaderKey(
     name: string,
     leaseId: string,
     seen: { readonly modRevision: number },
   ): Promise<CampaignResult> {
     const contender = this.#contender(name, leaseId);
-    return winning.takeOver(this.#calls, contender, seen.modRevision, this.#calls.budget());
+    return winning.moveLeaderKey(this.#calls, contender, seen.modRevision, this.#calls.budget());
   }
 
   finishBootstrap(

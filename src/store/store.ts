@@ -120,7 +120,7 @@ export interface Store {
     seenTimelinesRevision: number,
   ): Promise<boolean>;
   /** Moves the leader key that carries our name from an earlier life's lease to `leaseId`. */
-  takeOver(
+  moveLeaderKey(
     name: string,
     leaseId: string,
     seen: { readonly modRevision: number },

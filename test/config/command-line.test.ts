@@ -12,7 +12,7 @@ import {
 import { join } from 'node:path';
 import { expect, it, vi } from 'vitest';
 import { loadConfig } from '../../src/config/index.ts';
-import { folderWarnings } from '../../src/doctor/preflight.ts';
+import { folderWarnings } from '../../src/preflight/preflight.ts';
 import { file, folder, MINIMAL } from './files.ts';
 
 vi.setConfig({ testTimeout: 60_000 });

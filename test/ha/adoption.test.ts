@@ -17,7 +17,7 @@ async function armed(
   facts: PostgresFacts | 'hangs',
   found: number | null,
   paused = false,
-  promotionAsked: RuntimeOptions['journal']['node']['promotionAsked'] = null,
+  promotionAsked: RuntimeOptions['nodeState']['node']['promotionAsked'] = null,
   leaseId: string | null = null,
   standsBy = false,
 ): Promise<(number | 'stop')[]> {
@@ -43,13 +43,13 @@ async function armed(
       },
       stop: async () => told.push('stop'),
     },
-    journal: {
+    nodeState: {
       boot: '',
       node: { promise: null, promotionAsked, leaseId },
       promised: async () => undefined,
     },
     policy: { settings: given.settings({ paused }) },
-    say: () => undefined,
+    log: () => undefined,
   };
   const looked = new Runtime(options as unknown as RuntimeOptions).lookFirst();
   await (facts === 'hangs' ? new Promise((resolve) => setImmediate(resolve)) : looked);

@@ -124,7 +124,7 @@ async function play(
       announce: nothing,
     },
     decisions: { append: () => undefined },
-    journal: {
+    nodeState: {
       node: { promotedHere: [], promotionAsked, leaseId: recorded, promise: null },
       notAsked: async (timeline: number) => taken.push(timeline),
       leading: async (leaseId: string | null) => leases.push(leaseId),
@@ -316,7 +316,7 @@ async function looksWhilePromoted(leadership: object | null): Promise<readonly n
     },
     publisher: { publish: nothing, announce: nothing },
     decisions: { append: () => undefined },
-    journal: {
+    nodeState: {
       node: { promotedHere: [], promotionAsked: null, leaseId: lease.leaseId },
     },
     memory: given.memory({ lastRole: 'replica' }),

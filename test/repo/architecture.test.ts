@@ -45,7 +45,8 @@ const LIBRARY: Record<string, string[]> = {
   poolers: [...SHARED, 'postgres', 'monitor', 'config types', 'status types', 'store types'],
   ctl: [...SHARED, 'protocol', 'store'],
   backup: [...SHARED, 'config', 'postgres', 'store', 'ctl', 'status types', 'protocol'],
-  doctor: [...SHARED, 'config', 'postgres'],
+  importer: [...SHARED, 'postgres'],
+  preflight: [...SHARED, 'config', 'postgres'],
 };
 const MAY_IMPORT: Record<string, string[]> = {
   ...LIBRARY,
@@ -133,9 +134,11 @@ describe('the architecture', () => {
         (file) => !file.startsWith(folder) && text(file).includes(`from '${library}'`),
       );
     expect(outside('etcd3', 'src/store/')).toEqual([]);
-    expect(outside('pg', 'src/postgres/').filter((file) => folderOf(file) !== 'client')).toEqual(
-      [],
-    );
+    expect(
+      outside('pg', 'src/postgres/').filter(
+        (file) => !['client', 'importer'].includes(folderOf(file)),
+      ),
+    ).toEqual([]);
   });
 
   it('has an example configuration without a fault', () => {

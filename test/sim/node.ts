@@ -367,7 +367,7 @@ export class Node implements Machine {
       store,
       postgres,
       peers: this.#peers(process, clock),
-      journal: new SimNodeState({
+      nodeState: new SimNodeState({
         disk: this.disk,
         clock,
         chance: world.random(`journal ${name}`),
@@ -382,7 +382,7 @@ export class Node implements Machine {
       guard: this.#options.unguarded ? noGuard : guard,
       watchdog: this.watchdog?.keeper({ clock, ttlMs, log: say, onChange }) ?? noWatchdog,
       scripts: this.prePromote.scripts(world.scheduler, clock),
-      say,
+      log: say,
     });
     told = (why) => runtime.guardShot(why);
     return { process, clock, runtime, policy, client, guard, postgres };

@@ -85,7 +85,7 @@ export function describeGuards(name: string, subject: () => Subject, clock: () =
       const leadership = await current().lead();
       const before = (await one.read()).leader;
       const seen = { modRevision: leadership.modRevision };
-      const moved = leadershipOf(await two.takeOver('n1', await current().lease(two), seen));
+      const moved = leadershipOf(await two.moveLeaderKey('n1', await current().lease(two), seen));
       const after = (await one.read()).leader;
       expect(after?.createRevision).toBe(before?.createRevision);
       expect(after?.leaseId).toBe(moved.leaseId);
@@ -116,10 +116,10 @@ export function describeGuards(name: string, subject: () => Subject, clock: () =
       const leadership = await current().lead();
       const seen = { modRevision: leadership.modRevision };
       const leaseId = await current().lease(two);
-      expect(await two.takeOver('n2', leaseId, seen)).toMatchObject({ won: false });
+      expect(await two.moveLeaderKey('n2', leaseId, seen)).toMatchObject({ won: false });
       const other = { modRevision: leadership.modRevision + 1 };
-      expect(await two.takeOver('n1', leaseId, other)).toMatchObject({ won: false });
-      expect(await two.takeOver('n1', leaseId, seen)).toMatchObject({ won: true });
+      expect(await two.moveLeaderKey('n1', leaseId, other)).toMatchObject({ won: false });
+      expect(await two.moveLeaderKey('n1', leaseId, seen)).toMatchObject({ won: true });
     });
 
     test('a leader writes all of it', async () => {

@@ -99,7 +99,7 @@ describe('a write whose answer is lost', () => {
     const { modRevision } = leadershipOf(done);
     const second = await faulty.lease();
     client.failOnce('transact', 'lost answer');
-    const moved = leadershipOf(await store.takeOver('n1', second, { modRevision }));
+    const moved = leadershipOf(await store.moveLeaderKey('n1', second, { modRevision }));
     expect(moved).toMatchObject({ leaseId: second });
     expect(moved.modRevision).toBeGreaterThan(modRevision);
     const { timelines } = await store.read();

@@ -69,7 +69,7 @@ it.each<[string, () => Promise<unknown>]>([
   ['a vote was cast again', () => scene.two.writeVote(vote, null)],
   ['/sync changed', () => scene.put('sync', '{"leader":"n1"}')],
   ['/config changed', () => scene.put('config', '{"pause":true}')],
-  ['the leader moved its key', () => scene.one.takeOver('n1', leadership.leaseId, leadership)],
+  ['the leader moved its key', () => scene.one.moveLeaderKey('n1', leadership.leaseId, leadership)],
 ])('fails after %s', async (_name, change) => {
   await change();
   expect(await takeOver()).toMatchObject({ won: false });

@@ -6,14 +6,14 @@ type Given = 'clock' | 'store' | 'postgres' | 'policy';
 
 export function runtimeOf(
   parts: Readonly<Record<Given, unknown>>,
-  say: RuntimeOptions['say'] = () => undefined,
+  log: RuntimeOptions['log'] = () => undefined,
 ): Runtime {
   const nothing = async (): Promise<void> => undefined;
   const others = {
     identity: { scope: 'demo', name: 'n1', connUrl: 'postgres://n1:5432/postgres', apiUrl: '' },
     peers: { ask: async () => [] },
     decisions: { append: () => undefined },
-    journal: {
+    nodeState: {
       boot: '',
       node: { promotedHere: [], promotionAsked: null, leaseId: null, promise: null },
       follows: nothing,
@@ -24,7 +24,7 @@ export function runtimeOf(
       notAsked: nothing,
     },
     guard: noGuard,
-    say,
+    log,
   };
   return new Runtime({ ...others, ...parts } as unknown as RuntimeOptions);
 }

@@ -46,17 +46,25 @@ export function rememberStore(
   if (!cluster.known) return store;
   const { replaced = 0, leader, timelines } = cluster.value;
   const claimed = timelines?.claims.at(-1)?.[0] ?? 0;
-  const seen =
+  const observation =
     leader === null ? [] : [{ leaseId: leader.leaseId, modRevision: leader.modRevision }];
   if (replaced === store.replaced) {
     const same = { ...store, claimed, highest: Math.max(claimed, store.highest) };
     if (leader === null || isAmong(store.keys.slice(-1), leader)) return same;
-    return { ...same, keys: [...store.keys, ...seen].slice(-KEPT) };
+    return { ...same, keys: [...store.keys, ...observation].slice(-KEPT) };
   }
   const past = [...store.past, ...store.keys.slice(0, -1)].slice(-KEPT);
   const leaderKey = leader?.modRevision ?? 0;
   const claims = { claimed, highest: claimed };
-  return { replaced, since: now, leader: lastLeader, leaderKey, keys: seen, past, ...claims };
+  return {
+    replaced,
+    since: now,
+    leader: lastLeader,
+    leaderKey,
+    keys: observation,
+    past,
+    ...claims,
+  };
 }
 
 /**

@@ -28,12 +28,12 @@ function patienceMs({ settings }: Observation): number {
  * before the fence may begin to stop the server, which is after half of the time to prove the lease.
  */
 export function awaitMembers(s: Situation): Decision | null {
-  const { seen, cluster } = s;
+  const { observation, cluster } = s;
   if (!runsAsPrimary(s) || !isEmptied(cluster)) return null;
-  const left = seen.settings.paused ? leftInPause(s) : leftAtStart(seen);
+  const left = observation.settings.paused ? leftInPause(s) : leftAtStart(observation);
   if (left <= 0) return null;
   return decision(
-    seen,
+    observation,
     'campaign.wait-for-members',
     "etcd lost the cluster's keys while this daemon was down or disconnected; waiting briefly for members that may be on a later timeline",
     [],
@@ -52,7 +52,7 @@ function leftAtStart({ memory: { startedAt, formerLeaseIds }, lease, now }: Obse
  * beyond its lease. The moment begins when the store is first seen (simulator, test-429803).
  */
 function leftInPause(s: Situation): number {
-  const { memory, name, lease, now } = s.seen;
+  const { memory, name, lease, now } = s.observation;
   const wasAway =
     memory.lastLeader?.name === name
       ? now >= (lease.deadline ?? now)
@@ -62,21 +62,21 @@ function leftInPause(s: Situation): number {
 
 /** Only a primary restores an emptied store; a replica gives it one lease's time to do so (field D20). */
 export function wipedStore(s: Situation): Decision | null {
-  const { seen, cluster } = s;
+  const { observation, cluster } = s;
   if (
     cluster.initialize.kind === 'initialized' ||
     runsAsPrimary(s) ||
-    seen.postgres.dataDirectory.kind !== 'cluster'
+    observation.postgres.dataDirectory.kind !== 'cluster'
   )
     return null;
-  if (followsStranger(seen, cluster, seen.memory)) {
-    const successor = successorOf(seen.postgres, seen.memory.succeeded);
+  if (followsStranger(observation, cluster, observation.memory)) {
+    const successor = successorOf(observation.postgres, observation.memory.succeeded);
     const why = successor === null ? '' : `${successor} replaced this member as the leader; `;
-    return decision(seen, 'campaign.wiped-store', `${why}${STRANGE_STORE}`, [], 1000);
+    return decision(observation, 'campaign.wiped-store', `${why}${STRANGE_STORE}`, [], 1000);
   }
-  if (leaderlessMs(s) >= patienceMs(seen)) return null;
+  if (leaderlessMs(s) >= patienceMs(observation)) return null;
   return decision(
-    seen,
+    observation,
     'campaign.wiped-store',
     'etcd has no record of this cluster; waiting for its primary to restore /initialize',
     [],
@@ -89,12 +89,12 @@ export function wipedStore(s: Situation): Decision | null {
  * was emptied does not before the store knows the cluster, and the others would wait for it (simulator, dec18a-5990).
  */
 export function restoreInitialize(s: Situation): Decision | null {
-  const { seen, cluster } = s;
-  const { control } = seen.postgres;
+  const { observation, cluster } = s;
+  const { control } = observation.postgres;
   if (cluster.initialize.kind !== 'absent' || !runsAsStandby(s) || !control.known) return null;
   const { systemIdentifier } = control.value;
   return decision(
-    seen,
+    observation,
     'campaign.restore-initialize',
     'restoring /initialize so that all members can join the leader race: no primary has restored it',
     [{ do: 'restoreInitialize', systemIdentifier }],
@@ -108,19 +108,19 @@ export function restoreInitialize(s: Situation): Decision | null {
  * to say where it stands.
  */
 export function awaitUnheard(s: Situation): Decision | null {
-  const { seen, cluster } = s;
+  const { observation, cluster } = s;
   const { status, history, members } = cluster;
   if (status.optime !== null || history !== null || !runsAsStandby(s)) return null;
   if (requestedFailover(cluster) !== null) return null;
-  if (leaderlessMs(s) >= seen.settings.ttlMs) return null;
-  const heard = seen.peers.filter(({ answer }) => answer.known).map(({ name }) => name);
+  if (leaderlessMs(s) >= observation.settings.ttlMs) return null;
+  const heard = observation.peers.filter(({ answer }) => answer.known).map(({ name }) => name);
   const unheard = members.find(
     ({ name, leaseId, role }) =>
-      ![seen.name, ...heard].includes(name) && leaseId !== null && role !== 'uninitialized',
+      ![observation.name, ...heard].includes(name) && leaseId !== null && role !== 'uninitialized',
   );
   if (unheard === undefined) return null;
   return decision(
-    seen,
+    observation,
     'campaign.unheard',
     `delaying the leader race: etcd lost the cluster's keys, and ${unheard.name} may be ahead but has not reported its LSN yet`,
     [],

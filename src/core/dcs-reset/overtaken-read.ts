@@ -18,6 +18,9 @@ export function mayBeOvertaken({ now, memory, peers, settings: { ttlMs } }: Obse
 }
 
 /** The release of the leader key, for messages and records only. */
-export function reportedHandover(seen: Observation, cluster: ClusterView): Handover | null {
-  return validHandover({ seen: mayBeOvertaken(seen) ? { memory: seen.memory } : seen, cluster });
+export function reportedHandover(observation: Observation, cluster: ClusterView): Handover | null {
+  return validHandover({
+    observation: mayBeOvertaken(observation) ? { memory: observation.memory } : observation,
+    cluster,
+  });
 }

@@ -7,7 +7,7 @@ const RECHECK_MS = 1000;
 
 /** How long after the loss of the leader key the race starts, unless more WAL arrives. */
 export function backoffMs(s: Situation): number {
-  const { settings, memory } = s.seen;
+  const { settings, memory } = s.observation;
   const { primaryRaceBackoffMs: limit = 0, loopWaitMs } = settings;
   const { leaderlessSince, received } = memory;
   if (limit === 0 || leaderlessSince === null || received === undefined) return 0;
@@ -24,7 +24,7 @@ export function backOff(s: Situation): Decision | null {
   const left = backoffMs(s) - leaderlessMs(s);
   if (left <= 0 || !runsAsStandby(s)) return null;
   return decision(
-    s.seen,
+    s.observation,
     'campaign.backoff',
     `delaying failover for another ${Math.round(left)} ms: primary_race_backoff is set and the old primary may still be sending WAL`,
     [],

@@ -30,17 +30,18 @@ export function supportsFastForward(name: string, cluster: ClusterView): boolean
 
 /** Null: the last attempt has ended, and the next one is not due yet. */
 export function fastForward(s: Situation, rule: string, source: WalSource): Decision | null {
-  const { seen, sql } = s;
-  const { fastForward: last } = seen.memory;
+  const { observation, sql } = s;
+  const { fastForward: last } = observation.memory;
   const lsn = (sql && walPosition(sql)) ?? 0;
   const ended = last?.endedAt;
-  if (ended !== undefined && seen.now - ended < RETRY_MS) return null;
+  if (ended !== undefined && observation.now - ended < RETRY_MS) return null;
   const running = ended === undefined ? last : undefined;
   const targetLsn = running && source.receiving ? running.targetLsn : source.lsn;
-  if (lsn >= targetLsn || (running && idleMs(seen, running.startedAt) >= STALL_MS)) return null;
+  if (lsn >= targetLsn || (running && idleMs(observation, running.startedAt) >= STALL_MS))
+    return null;
   const { upstream: from } = source;
   return decision(
-    seen,
+    observation,
     rule,
     `streaming ${targetLsn - lsn} bytes of missing WAL from ${from.name}, up to ${formatLsn(targetLsn)}, before taking the leader key`,
     [{ do: 'fastForward', from, targetLsn }],
@@ -54,8 +55,8 @@ function idleMs({ memory: { replay, received }, now }: Observation, startedAt: n
 }
 
 /** For the reason of a candidate that waits after an attempt has failed; empty: none has. */
-export function failedFastForward({ seen, sql }: Situation): string {
-  const { fastForward: last } = seen.memory;
+export function failedFastForward({ observation, sql }: Situation): string {
+  const { fastForward: last } = observation.memory;
   if (last === undefined || ((sql && walPosition(sql)) ?? 0) >= last.targetLsn) return '';
   return `; no WAL arrived from ${last.from} (see the walreceiver's error in the PostgreSQL log)`;
 }

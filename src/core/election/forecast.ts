@@ -97,7 +97,7 @@ function check(name: string, vacancy: Vacancy, leaderlessMs: number): Candidacy 
     peers,
     cluster,
     settings: { ...settings, tags },
-    handover: validHandover({ seen: { memory: { lastLeader }, peers }, cluster }),
+    handover: validHandover({ observation: { memory: { lastLeader }, peers }, cluster }),
     requested: settings.paused ? requestedInPause(cluster) : requestedFailover(cluster),
     leaderlessMs,
     unmetFloorMs: leaderlessMs,

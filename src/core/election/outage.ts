@@ -14,11 +14,11 @@ export interface LeaderLoss {
 const FAILED: readonly string[] = ['crashed', 'start failed', 'restart failed', 'stop failed'];
 
 /** Null: the leader key is held, or was released for a switchover or a clean shutdown. */
-export function leaderLoss(seen: Observation, cluster: ClusterView): LeaderLoss | null {
+export function leaderLoss(observation: Observation, cluster: ClusterView): LeaderLoss | null {
   if (cluster.leader !== null || cluster.initialize.kind === 'bootstrapping') return null;
-  const leader = seen.memory.lastLeader?.name ?? cluster.history?.at(-1)?.leader;
+  const leader = observation.memory.lastLeader?.name ?? cluster.history?.at(-1)?.leader;
   if (leader === undefined) return null;
-  const cause = causeOfLoss(seen, cluster, leader);
+  const cause = causeOfLoss(observation, cluster, leader);
   return cause === null ? null : { leader, cause };
 }
 
@@ -32,9 +32,13 @@ export function takeoverLoss(
   return { leader: from, cause: `takeover: ${describeUnreachable(from, unreachable)}` };
 }
 
-function causeOfLoss(seen: Observation, cluster: ClusterView, leader: string): string | null {
+function causeOfLoss(
+  observation: Observation,
+  cluster: ClusterView,
+  leader: string,
+): string | null {
   const member = memberNamed(cluster, leader);
-  const handover = reportedHandover(seen, cluster);
+  const handover = reportedHandover(observation, cluster);
   if (handover !== null) {
     if (requestedFailover(cluster) !== null) return `${leader} released the leader key on request`;
     if (handover.floorLsn !== null && !FAILED.includes(member?.state ?? '')) return null;
@@ -42,29 +46,29 @@ function causeOfLoss(seen: Observation, cluster: ClusterView, leader: string): s
   }
   // Patroni leaves no marker: its switchover shows only in the request.
   if (member?.tenure === null && cluster.failover?.leader === leader) return null;
-  const leaseLives = member !== null && member.leaseId === seen.memory.lastLeader?.leaseId;
+  const leaseLives = member !== null && member.leaseId === observation.memory.lastLeader?.leaseId;
   return leaseLives
     ? `the leader key of ${leader} was deleted`
     : `the lease of ${leader} expired (its host or daemon is down, or could not reach etcd)`;
 }
 
 /** Why there is no primary; null: there is one, or none is expected. */
-export function whyNoPrimary(seen: Observation): string | null {
-  const { cluster, postgres, settings, promise } = seen;
+export function whyNoPrimary(observation: Observation): string | null {
+  const { cluster, postgres, settings, promise } = observation;
   const sql = postgres.sql.known ? postgres.sql.value : null;
-  if (servesHere(seen)) return null;
+  if (servesHere(observation)) return null;
   const streams = sql?.walReceiver?.status === 'streaming';
   if (!cluster.known) {
     if (streams || promise !== null) return null;
     return 'etcd is unreachable, so no leader can be elected, and this member is not connected to a primary';
   }
   const { leader, members, initialize } = cluster.value;
-  if (leader !== null) return whyLeaderIsDown(seen, cluster.value, leader.name);
+  if (leader !== null) return whyLeaderIsDown(observation, cluster.value, leader.name);
   const exists = initialize.kind === 'initialized' || postgres.dataDirectory.kind === 'cluster';
   if (!exists || initialize.kind === 'bootstrapping') return null;
   // In pause and in failsafe mode a primary runs without the leader key.
   if (promise !== null || (settings.paused && (streams || members.some(isPrimary)))) return null;
-  return leaderLoss(seen, cluster.value)?.cause ?? 'no member holds the leader key';
+  return leaderLoss(observation, cluster.value)?.cause ?? 'no member holds the leader key';
 }
 
 /** A primary that refuses the daemon's login still serves others. */
@@ -77,9 +81,13 @@ function servesHere({
   return sql.known ? !sql.value.inRecovery : ready === 'accepting' && !standbySignal;
 }
 
-function whyLeaderIsDown(seen: Observation, cluster: ClusterView, leader: string): string | null {
-  if (leader === seen.name) {
-    const { sql } = seen.postgres;
+function whyLeaderIsDown(
+  observation: Observation,
+  cluster: ClusterView,
+  leader: string,
+): string | null {
+  if (leader === observation.name) {
+    const { sql } = observation.postgres;
     return `this member is the leader, but its PostgreSQL is ${sql.known ? 'not promoted yet' : `unavailable (${sql.why})`}`;
   }
   const member = memberNamed(cluster, leader);

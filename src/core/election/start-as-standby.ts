@@ -10,12 +10,13 @@ const SOON_MS = 250;
 /** The longest pause before a standby that ends right after each start is started again: it may be the one to lead, ms. */
 const LEADERLESS_PAUSE_MS = 5000;
 
-export function endOrphans({ seen }: Situation): Decision | null {
-  if (seen.postgres.postmaster.kind !== 'none' || seen.postgres.orphans === 0) return null;
+export function endOrphans({ observation }: Situation): Decision | null {
+  if (observation.postgres.postmaster.kind !== 'none' || observation.postgres.orphans === 0)
+    return null;
   return decision(
-    seen,
+    observation,
     'campaign.end-orphans',
-    `killing ${seen.postgres.orphans} processes that outlived their postmaster and may still acknowledge commits`,
+    `killing ${observation.postgres.orphans} processes that outlived their postmaster and may still acknowledge commits`,
     [{ do: 'killOrphans' }],
     0,
   );
@@ -23,49 +24,49 @@ export function endOrphans({ seen }: Situation): Decision | null {
 
 /** Whatever it was before: without the lease it is started as a standby, and only as that (field D13). */
 export function startStandby(s: Situation): Decision | null {
-  const { seen } = s;
-  const { postmaster, interrupted, dataDirectory } = seen.postgres;
+  const { observation } = s;
+  const { postmaster, interrupted, dataDirectory } = observation.postgres;
   if (postmaster.kind !== 'none' || dataDirectory.kind !== 'cluster') return null;
   if (interrupted !== null) {
     return decision(
-      seen,
+      observation,
       'campaign.start-standby',
       `the data directory is incomplete (${interrupted} unfinished); waiting for a leader to clone from`,
       [],
       1000,
     );
   }
-  const { parted } = seen.memory;
-  if (parted !== null && requestedFailover(s.cluster) !== seen.name && !isStrayNeeded(s))
+  const { parted } = observation.memory;
+  if (parted !== null && requestedFailover(s.cluster) !== observation.name && !isStrayNeeded(s))
     return decision(
-      seen,
+      observation,
       'campaign.start-standby',
       `not starting PostgreSQL while there is no leader: ${parted.why}; if this member should become the leader, start PostgreSQL manually`,
       [],
       1000,
     );
-  const pause = pauseAfterFailure(seen);
+  const pause = pauseAfterFailure(observation);
   if (pause > 0)
     return decision(
-      seen,
+      observation,
       'campaign.start-standby',
-      `start failed: ${seen.memory.failures.at(-1)?.why ?? ''}; waiting before the next attempt`,
+      `start failed: ${observation.memory.failures.at(-1)?.why ?? ''}; waiting before the next attempt`,
       [],
       Math.min(pause, 1000),
     );
-  const early = pauseAfterEarlyEnds(seen, LEADERLESS_PAUSE_MS);
+  const early = pauseAfterEarlyEnds(observation, LEADERLESS_PAUSE_MS);
   if (early !== null)
-    return decision(seen, 'campaign.start-standby', early.why, [], Math.min(early.ms, 1000));
+    return decision(observation, 'campaign.start-standby', early.why, [], Math.min(early.ms, 1000));
   if (awaitsHeir(s))
     return decision(
-      seen,
+      observation,
       'campaign.start-standby',
       'PostgreSQL crashed and the leader key was released; waiting for a new leader to compare WAL with before starting',
       [],
       SOON_MS,
     );
   return decision(
-    seen,
+    observation,
     'campaign.start-standby',
     'no leader; starting as a standby to join the leader race',
     [{ do: 'startJob', job: { kind: 'start', as: 'standby', upstream: null } }],

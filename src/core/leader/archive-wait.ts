@@ -7,12 +7,12 @@ import { walPosition } from '../model/wal-position.ts';
 import { activeSync, holdsEnd, vouched } from '../sync/eligibility.ts';
 
 /** How long the archive may deliver nothing, ms. 0: this member has every acknowledged commit without it. */
-export function archiveWaitMs(seen: Observation, cluster: ClusterView): number {
-  const { name, settings, postgres } = seen;
+export function archiveWaitMs(observation: Observation, cluster: ClusterView): number {
+  const { name, settings, postgres } = observation;
   const view = { settings, cluster };
   const listed = (activeSync(view)?.standbys.length ?? 0) > 0;
   if (listed && vouched(name, view) !== 'no' && requestedFailover(cluster) === null) return 0;
   const sql = postgres.sql.known ? postgres.sql.value : null;
   const position = { lsn: (sql && walPosition(sql)) ?? 0, timeline: sql?.timeline ?? 0 };
-  return holdsEnd(validHandover({ seen, cluster }), position) ? 0 : hungAfterMs(settings);
+  return holdsEnd(validHandover({ observation, cluster }), position) ? 0 : hungAfterMs(settings);
 }

@@ -26,11 +26,11 @@ export function onlyWatches(
  * Updates what is remembered about PostgreSQL, and nothing that is remembered about etcd.
  * @param since when the activity in `seen.postgres` was queried
  */
-export function rememberActivity(seen: Observation, since: number): Memory {
-  const { memory, settings } = seen;
+export function rememberActivity(observation: Observation, since: number): Memory {
+  const { memory, settings } = observation;
   const { ttlMs, standbyTimeoutMs, paused } = settings;
-  const look = { ...seen, since, ttlMs, standbyTimeoutMs, paused, ended: null };
-  const { streaming, senders, diskSilence } = remember(memory, look);
+  const cycle = { ...observation, since, ttlMs, standbyTimeoutMs, paused, ended: null };
+  const { streaming, senders, diskSilence } = remember(memory, cycle);
   return { ...memory, streaming, diskSilence, ...(senders && { senders }) };
 }
 

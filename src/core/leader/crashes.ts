@@ -44,29 +44,29 @@ export function alsoCrashed({ cluster, name }: Observation): string | null {
  * Each crash allows one attempt, so that a failed switchover ends in a restart in place. A cause that
  * followed the leadership here would follow it to the next member too (rule S11).
  */
-export function leavesAfterCrashes({ seen, ours, cluster }: Situation): boolean {
-  const { memory, now, job, name, settings } = seen;
+export function leavesAfterCrashes({ observation, ours, cluster }: Situation): boolean {
+  const { memory, now, job, name, settings } = observation;
   if (!ours || settings.paused || recentCrashes(memory, now) < CRASHES) return false;
   if (job !== null && memory.crashes.every((at) => at <= job.startedAt)) return false;
-  return alsoCrashed(seen) === null && failoverPossible(cluster, name, settings);
+  return alsoCrashed(observation) === null && failoverPossible(cluster, name, settings);
 }
 
 /** The primary has recovered, so it serves until a standby can take over without losing a commit. */
 function switchOver(s: Situation): Decision | null {
-  const { seen, cluster, sql } = s;
+  const { observation, cluster, sql } = s;
   if (sql === null || !s.mayWrite || !runsAsPrimary(s) || !leavesAfterCrashes(s)) return null;
-  const leastLsn = (sql.currentLsn ?? 0) - seen.settings.maximumLagOnFailover;
+  const leastLsn = (sql.currentLsn ?? 0) - observation.settings.maximumLagOnFailover;
   const caughtUp = sql.walSenders
     .filter(({ state, flushLsn }) => state === 'streaming' && (flushLsn ?? 0) >= leastLsn)
     .map(({ applicationName }) => nameKey(applicationName));
-  const candidates = handoverCandidates(cluster, seen.name, seen.settings).filter((name) =>
-    caughtUp.includes(nameKey(name)),
+  const candidates = handoverCandidates(cluster, observation.name, observation.settings).filter(
+    (name) => caughtUp.includes(nameKey(name)),
   );
   if (candidates.length === 0) return null;
   return decision(
-    seen,
+    observation,
     'lead.crash-loop-switchover',
-    `switching over to ${candidates.join(' or ')}: PostgreSQL crashed ${recentCrashes(seen.memory, seen.now)} times in ${CRASH_WINDOW_MS / 60_000} minutes`,
+    `switching over to ${candidates.join(' or ')}: PostgreSQL crashed ${recentCrashes(observation.memory, observation.now)} times in ${CRASH_WINDOW_MS / 60_000} minutes`,
     [
       {
         do: 'startJob',

@@ -18,7 +18,10 @@ import { endAndResign, FIRST_PHASE, resignAsStandby } from './pending-promotion.
 const RECHECK_MS = 1000;
 
 /** Unlike a failed primary, this member stays a standby and votes for its successor. */
-export function anotherCanBePromoted({ seen: { name, settings }, cluster }: Situation): boolean {
+export function anotherCanBePromoted({
+  observation: { name, settings },
+  cluster,
+}: Situation): boolean {
   const sync = activeSync({ settings, cluster });
   if (sync === null || cluster.full) return failoverPossible(cluster, name, settings);
   const others = cluster.members.filter((one) => one.name !== name && one.state === 'running');
@@ -30,21 +33,21 @@ export function anotherCanBePromoted({ seen: { name, settings }, cluster }: Situ
 
 /** Without another candidate the server keeps running: after a restart it would have to replay again. */
 export function promoteFailed(s: Situation): Decision | null {
-  const { seen, ours } = s;
-  const failed = failedPromotion(seen.memory);
+  const { observation, ours } = s;
+  const failed = failedPromotion(observation.memory);
   if (!ours || failed === null || runsAsPrimary(s)) return null;
   if (anotherCanBePromoted(s))
     return decision(
-      seen,
+      observation,
       'lead.promote-failed',
       `${failed.why}; releasing the leader key`,
-      runsAsStandby(s) ? resignAsStandby(seen) : endAndResign(),
+      runsAsStandby(s) ? resignAsStandby(observation) : endAndResign(),
       RECHECK_MS,
     );
-  const pauseMs = failed.at + rejoinBackoffMs(failed.attempts) - seen.now;
+  const pauseMs = failed.at + rejoinBackoffMs(failed.attempts) - observation.now;
   if (pauseMs <= 0 || !runsAsStandby(s)) return null;
   return decision(
-    seen,
+    observation,
     'lead.promote-failed',
     `${failed.why}; retrying soon because no other member can take over`,
     [],
@@ -53,10 +56,10 @@ export function promoteFailed(s: Situation): Decision | null {
 }
 
 /** Null: no promotion hangs. Replay counts as progress (rule S11), and `pre_promote` has its own timeout. */
-export function whyPromotionHangs({ seen }: Situation): string | null {
-  const job = runningJob(seen);
+export function whyPromotionHangs({ observation }: Situation): string | null {
+  const job = runningJob(observation);
   if (job?.kind !== 'promote' || job.phase === FIRST_PHASE) return null;
-  const idleMs = seen.now - (job.heardAt ?? job.startedAt);
-  if (idleMs < hungAfterMs(seen.settings)) return null;
+  const idleMs = observation.now - (job.heardAt ?? job.startedAt);
+  if (idleMs < hungAfterMs(observation.settings)) return null;
   return `the promotion has made no progress for ${Math.round(idleMs / 1000)} s`;
 }

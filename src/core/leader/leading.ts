@@ -36,7 +36,7 @@ const SOON_MS = 200;
 
 export const leading: readonly Rule[] = [
   { id: 'lead.backup-key', when: returnBackupKey },
-  { id: 'lead.take-over', when: takeOver },
+  { id: 'lead.take-over', when: moveLeaderKey },
   { id: 'lead.foreign-lease', when: foreignLease },
   { id: 'lead.unproven', when: unproven },
   { id: 'lead.unconfirmed', when: unconfirmed },
@@ -51,26 +51,34 @@ export const leading: readonly Rule[] = [
   { id: 'lead.pause', when: pauseBetweenStarts },
   { id: 'lead.restart-in-place', when: restartInPlace },
   { id: 'lead.start-then-promote', when: startThenPromote },
-  { id: 'lead.wait-for-server', when: ({ seen, ours }) => (ours ? waitForServer(seen) : null) },
+  {
+    id: 'lead.wait-for-server',
+    when: ({ observation, ours }) => (ours ? waitForServer(observation) : null),
+  },
 ];
 
 /**
  * The key carries our name under the lease of this node's earlier life: it is ours to move (S8). So is that of
  * a Patroni that looked after this primary before, once nobody renews it any more.
  */
-export function takeOver(s: Situation): Decision | null {
-  const { seen, cluster, ours } = s;
+export function moveLeaderKey(s: Situation): Decision | null {
+  const { observation, cluster, ours } = s;
   const leader = cluster.leader;
-  if (leader === null || leader.name !== seen.name || ours || seen.lease.leaseId === null)
+  if (
+    leader === null ||
+    leader.name !== observation.name ||
+    ours ||
+    observation.lease.leaseId === null
+  )
     return null;
   const former =
     (leader.leaseId !== null &&
-      seen.memory.formerLeaseIds.includes(leader.leaseId) &&
-      !copied(seen)) ||
-    (runsAsPrimary(s) && !wonByTenure(cluster) && abandoned(seen));
-  if (!former && leader.leaseId !== seen.lease.leaseId) return null;
+      observation.memory.formerLeaseIds.includes(leader.leaseId) &&
+      !copied(observation)) ||
+    (runsAsPrimary(s) && !wonByTenure(cluster) && abandoned(observation));
+  if (!former && leader.leaseId !== observation.lease.leaseId) return null;
   return decision(
-    seen,
+    observation,
     'lead.take-over',
     'taking over the leader key that a previous run or attempt of this member acquired',
     [{ do: 'takeOver', leaseId: leader.leaseId, modRevision: leader.modRevision }],
@@ -98,22 +106,22 @@ function abandoned({ vanishedLeaseMs: left, settings }: Observation): boolean {
 }
 
 /** Our name, but a lease we know nothing of: perhaps a second daemon of this name (field D3). */
-export function foreignLease({ seen, cluster, ours }: Situation): Decision | null {
-  if (cluster.leader === null || cluster.leader.name !== seen.name || ours) return null;
+export function foreignLease({ observation, cluster, ours }: Situation): Decision | null {
+  if (cluster.leader === null || cluster.leader.name !== observation.name || ours) return null;
   return decision(
-    seen,
+    observation,
     'lead.foreign-lease',
     'the leader key names this member but has an unknown lease; waiting for it to expire (check for a second daemon with this name)',
-    primaryWithoutLease(seen),
+    primaryWithoutLease(observation),
     SOON_MS,
   );
 }
 
 /** Holding the key is not enough: everything below needs a renewal that was proven (S1, field D6). */
-function unproven({ seen, ours, mayWrite }: Situation): Decision | null {
+function unproven({ observation, ours, mayWrite }: Situation): Decision | null {
   if (!ours || mayWrite) return null;
   return decision(
-    seen,
+    observation,
     'lead.unproven',
     'waiting for a lease renewal: too little confirmed time is left to act as the leader',
     [],
@@ -123,25 +131,31 @@ function unproven({ seen, ours, mayWrite }: Situation): Decision | null {
 
 /** Part of the story of the failover: what its clients had been warned of (field D38, promise P2). */
 function unconfirmed(s: Situation): Decision | null {
-  const { seen, ours, cluster, sql } = s;
+  const { observation, ours, cluster, sql } = s;
   const found = cluster.unconfirmed;
-  if (found === null || !ours || !runsAsPrimary(s) || sql === null || seen.settings.paused)
+  if (found === null || !ours || !runsAsPrimary(s) || sql === null || observation.settings.paused)
     return null;
   const { timeline } = sql;
   if (timeline === null || found.timeline === timeline || historyIsBehind(s, timeline)) return null;
   const left = cluster.history?.find(({ timeline }) => timeline === found.timeline);
   const fate = fateOf(found, left?.switchLsn ?? null, formatLsn(found.lsn));
-  return decision(seen, 'lead.unconfirmed', fate, [{ do: 'tellUnconfirmed', fate }], SOON_MS);
+  return decision(
+    observation,
+    'lead.unconfirmed',
+    fate,
+    [{ do: 'tellUnconfirmed', fate }],
+    SOON_MS,
+  );
 }
 
 function steady(s: Situation): Decision | null {
-  const { seen, ours, sql } = s;
+  const { observation, ours, sql } = s;
   if (!ours || !runsAsPrimary(s) || sql === null) return null;
   const waiting = waitsFor(s);
   return decision(
-    seen,
+    observation,
     'lead.steady',
-    `no action. I am (${seen.name}), the leader with the lock${waiting === null ? '' : `; ${waiting}`}`,
+    `no action. I am (${observation.name}), the leader with the lock${waiting === null ? '' : `; ${waiting}`}`,
     upkeep(s),
     watchMs(s, waiting),
   );
@@ -149,32 +163,34 @@ function steady(s: Situation): Decision | null {
 
 /** The operator's script said no: somebody else is to lead (contract 5.10). */
 function promotionRefused(s: Situation): Decision | null {
-  const { seen, ours } = s;
-  if (!ours || !runsAsStandby(s) || refusalMs(seen) === null) return null;
+  const { observation, ours } = s;
+  if (!ours || !runsAsStandby(s) || refusalMs(observation) === null) return null;
   return decision(
-    seen,
+    observation,
     'lead.pre-promote',
-    `pre_promote did not allow the promotion (${seen.job?.outcome?.why ?? ''}); releasing the leader key`,
-    resignAsStandby(seen),
+    `pre_promote did not allow the promotion (${observation.job?.outcome?.why ?? ''}); releasing the leader key`,
+    resignAsStandby(observation),
     1000,
   );
 }
 
 export function promote(s: Situation): Decision | null {
-  const { seen, ours, cluster, sql } = s;
-  if (!ours || !runsAsStandby(s) || sql === null || seen.settings.standbyCluster) return null;
+  const { observation, ours, cluster, sql } = s;
+  if (!ours || !runsAsStandby(s) || sql === null || observation.settings.standbyCluster)
+    return null;
   const own = sql.timeline ?? 0;
   const { sync, names } = beforePromotion(s);
   const written = sync === null ? [] : [{ do: 'writeSync', ...sync } as const];
   const prepared = [...written, ...firstSlots(s), ...names];
-  const failure = seen.memory.failures.findLast(({ kind }) => kind === 'promote');
+  const failure = observation.memory.failures.findLast(({ kind }) => kind === 'promote');
   const retry = failure === undefined ? '' : `; the last attempt failed: ${failure.why}`;
-  const claim = cluster.timelines?.claims.findLast(([, member]) => member === seen.name)?.[0] ?? 0;
+  const claim =
+    cluster.timelines?.claims.findLast(([, member]) => member === observation.name)?.[0] ?? 0;
   const newest = cluster.timelines?.claims.at(-1)?.[0] ?? 0;
-  if (claim <= own || claim !== newest || seen.memory.promotedHere.includes(claim)) {
-    const next = Math.max(nextTimeline(cluster, own), firstFreeTimeline(seen, own));
+  if (claim <= own || claim !== newest || observation.memory.promotedHere.includes(claim)) {
+    const next = Math.max(nextTimeline(cluster, own), firstFreeTimeline(observation, own));
     return decision(
-      seen,
+      observation,
       'lead.promote',
       `reserving timeline ${next}${retry}`,
       [
@@ -186,7 +202,7 @@ export function promote(s: Situation): Decision | null {
     );
   }
   return decision(
-    seen,
+    observation,
     'lead.promote',
     `promoting: this member holds the leader key and has reserved timeline ${claim}${retry}`,
     [...prepared, { do: 'startJob', job: { kind: 'promote', claim } }],
@@ -196,35 +212,35 @@ export function promote(s: Situation): Decision | null {
 
 /** The server cannot be brought back in the time operators allow: let another lead (contract 5.8). */
 export function giveUp(s: Situation): Decision | null {
-  const { seen, ours, cluster } = s;
+  const { observation, ours, cluster } = s;
   if (
     !ours ||
     runsAsPrimary(s) ||
     runsAsStandby(s) ||
-    !failoverPossible(cluster, seen.name, seen.settings)
+    !failoverPossible(cluster, observation.name, observation.settings)
   )
     return null;
-  const since = seen.memory.primaryDownSince;
-  const down = since === null ? 0 : seen.now - since;
+  const since = observation.memory.primaryDownSince;
+  const down = since === null ? 0 : observation.now - since;
   // One that found a server which an operator was starting has not failed: that one has its time.
-  const found = seen.postgres.postmaster.kind !== 'none';
-  const failed = failedStarts(seen).filter(({ notBegun }) => !(notBegun && found)).length;
-  if (perhapsServes(seen, failed > 0)) return null;
-  if (failed === 0 && down <= seen.settings.primaryStartTimeoutMs) return null;
-  const hasTime = seen.settings.primaryStartTimeoutMs > 0;
-  if (failed === 0 && hasTime && (since === null || isShutDown(seen))) return null;
+  const found = observation.postgres.postmaster.kind !== 'none';
+  const failed = failedStarts(observation).filter(({ notBegun }) => !(notBegun && found)).length;
+  if (perhapsServes(observation, failed > 0)) return null;
+  if (failed === 0 && down <= observation.settings.primaryStartTimeoutMs) return null;
+  const hasTime = observation.settings.primaryStartTimeoutMs > 0;
+  if (failed === 0 && hasTime && (since === null || isShutDown(observation))) return null;
   // A planned stop that ended in nothing: starting again comes first, it loses nothing (F4).
-  if (failed === 0 && afterFailedPlan(seen)) return null;
+  if (failed === 0 && afterFailedPlan(observation)) return null;
   const why =
     failed > 0
-      ? `starting PostgreSQL failed: ${seen.memory.failures.at(-1)?.why ?? ''}`
-      : `PostgreSQL has been down for ${Math.round(down)} ms, primary_start_timeout is ${seen.settings.primaryStartTimeoutMs} ms`;
+      ? `starting PostgreSQL failed: ${observation.memory.failures.at(-1)?.why ?? ''}`
+      : `PostgreSQL has been down for ${Math.round(down)} ms, primary_start_timeout is ${observation.settings.primaryStartTimeoutMs} ms`;
   return decision(
-    seen,
+    observation,
     'lead.give-up',
     `${why}; releasing the leader key`,
-    seen.postgres.postmaster.kind === 'none'
-      ? endAndResign(resignation(seen))
+    observation.postgres.postmaster.kind === 'none'
+      ? endAndResign(resignation(observation))
       : [{ do: 'startJob', job: { kind: 'stop', mode: 'immediate', becomeStandby: true } }],
     SOON_MS,
   );
@@ -249,14 +265,14 @@ function perhapsServes({ postgres }: Observation, startFailed: boolean): boolean
 
 /** A primary that ends again and again right after it was restarted serves nobody (field D69). */
 function crashLoop(s: Situation): Decision | null {
-  const { seen } = s;
-  if (seen.postgres.postmaster.kind !== 'none' || !leavesAfterCrashes(s)) return null;
-  const recent = recentCrashes(seen.memory, seen.now);
+  const { observation } = s;
+  if (observation.postgres.postmaster.kind !== 'none' || !leavesAfterCrashes(s)) return null;
+  const recent = recentCrashes(observation.memory, observation.now);
   return decision(
-    seen,
+    observation,
     'lead.crash-loop',
     `PostgreSQL crashed ${recent} times in ${CRASH_WINDOW_MS / 60_000} minutes; releasing the leader key instead of restarting it in place`,
-    endAndResign(resignation(seen)),
+    endAndResign(resignation(observation)),
     SOON_MS,
   );
 }
@@ -266,24 +282,24 @@ function crashLoop(s: Situation): Decision | null {
  * longer: a standby that holds everything takes over instead.
  */
 function handOverInstead(s: Situation): Decision | null {
-  const { seen, ours, cluster } = s;
-  const sync = activeSync({ settings: seen.settings, cluster });
-  if (!ours || sync === null || seen.postgres.postmaster.kind !== 'none') return null;
+  const { observation, ours, cluster } = s;
+  const sync = activeSync({ settings: observation.settings, cluster });
+  if (!ours || sync === null || observation.postgres.postmaster.kind !== 'none') return null;
   // Nor by a daemon that has not seen it run: /sync may come from a backup then, and who is named there lack what this
   // node has (simulator, n6-0-3518).
-  if (seen.memory.lastRole !== 'primary' || afterFailedPlan(seen)) return null;
+  if (observation.memory.lastRole !== 'primary' || afterFailedPlan(observation)) return null;
   // Who is named would go by the one that stands there, and that is from before (simulator, mc1-497).
-  if (!isOwn(sync, seen.name)) return null;
-  if (!failoverPossible(cluster, seen.name, seen.settings)) return null;
-  const [best = null] = handoverCandidates(cluster, seen.name, seen.settings);
+  if (!isOwn(sync, observation.name)) return null;
+  if (!failoverPossible(cluster, observation.name, observation.settings)) return null;
+  const [best = null] = handoverCandidates(cluster, observation.name, observation.settings);
   // The race ranks the standbys better when the replay of this one is held up.
   const replays = memberNamed(cluster, best ?? '')?.tenure?.replay === undefined;
   const candidate = sync.quorum === 0 && replays ? best : null;
   return decision(
-    seen,
+    observation,
     'lead.sync-hand-over',
     `releasing the leader key: PostgreSQL is down, and ${candidate ?? 'the quorum in /sync'} has every acknowledged commit`,
-    endAndResign({ ...resignation(seen), candidate }),
+    endAndResign({ ...resignation(observation), candidate }),
     SOON_MS,
   );
 }
@@ -299,14 +315,15 @@ const LONGEST_PAUSE_MS = 5000;
  * A server that ends at each start, as with a mistake in postgresql.auto.conf, would be started several times a second for
  * ever, and its log would bury the reason. The first failure is followed by a start at once.
  */
-function pauseBetweenStarts({ seen, ours }: Situation): Decision | null {
-  const failed = failedStarts(seen);
+function pauseBetweenStarts({ observation, ours }: Situation): Decision | null {
+  const failed = failedStarts(observation);
   const last = failed.at(-1);
-  if (!ours || last === undefined || seen.postgres.postmaster.kind !== 'none') return null;
-  const pause = last.at + Math.min(LONGEST_PAUSE_MS, rejoinBackoffMs(failed.length - 1)) - seen.now;
+  if (!ours || last === undefined || observation.postgres.postmaster.kind !== 'none') return null;
+  const pause =
+    last.at + Math.min(LONGEST_PAUSE_MS, rejoinBackoffMs(failed.length - 1)) - observation.now;
   if (pause <= 0) return null;
   return decision(
-    seen,
+    observation,
     'lead.pause',
     `starting PostgreSQL failed (${last.why}), and no other member can take over; trying again in ${Math.ceil(pause / 1000)} s`,
     [],
@@ -323,18 +340,18 @@ const PRIMARY_STATES = [
 ];
 
 /** The data directory was last a primary's, the key never left us: nobody else can have written. */
-export function restartInPlace({ seen, ours, cluster }: Situation): Decision | null {
-  const { postmaster, control, interrupted, standbySignal } = seen.postgres;
+export function restartInPlace({ observation, ours, cluster }: Situation): Decision | null {
+  const { postmaster, control, interrupted, standbySignal } = observation.postgres;
   if (!ours || postmaster.kind !== 'none' || interrupted !== null || !control.known) return null;
-  if (!PRIMARY_STATES.includes(control.value.state) || seen.memory.lastRole === 'replica')
+  if (!PRIMARY_STATES.includes(control.value.state) || observation.memory.lastRole === 'replica')
     return null;
   // The other site may have continued from the shutdown checkpoint, so this timeline has ended.
-  if (seen.memory.standbyCluster !== undefined) return null;
+  if (observation.memory.standbyCluster !== undefined) return null;
   // A fresh clone says "in production" too; only a stop of our own puts the signal beside that.
-  if (standbySignal && seen.memory.lastRole !== 'primary') return null;
+  if (standbySignal && observation.memory.lastRole !== 'primary') return null;
   const door = doorFor(cluster);
   return decision(
-    seen,
+    observation,
     'lead.restart-in-place',
     `PostgreSQL is down (pg_control: ${control.value.state}); starting it again in place${door.door ? ', rejecting clients until the synchronous standbys catch up' : ''}`,
     [{ do: 'startJob', job: { kind: 'start', as: 'primary', ...door } }],
@@ -343,11 +360,11 @@ export function restartInPlace({ seen, ours, cluster }: Situation): Decision | n
 }
 
 /** A standby's directory: it has to be promoted properly, on a timeline of its own. */
-function startThenPromote({ seen, ours }: Situation): Decision | null {
-  const { postmaster, control, interrupted } = seen.postgres;
+function startThenPromote({ observation, ours }: Situation): Decision | null {
+  const { postmaster, control, interrupted } = observation.postgres;
   if (!ours || postmaster.kind !== 'none' || interrupted !== null || !control.known) return null;
   return decision(
-    seen,
+    observation,
     'lead.start-then-promote',
     `PostgreSQL is down (pg_control: ${control.value.state}); starting it as a standby, then promoting it`,
     [{ do: 'startJob', job: { kind: 'start', as: 'standby', upstream: null } }],
@@ -355,18 +372,18 @@ function startThenPromote({ seen, ours }: Situation): Decision | null {
   );
 }
 
-export function waitForServer(seen: Observation): Decision {
-  const { ready, interrupted, sql } = seen.postgres;
+export function waitForServer(observation: Observation): Decision {
+  const { ready, interrupted, sql } = observation.postgres;
   const decided = (why: string, steps: readonly Step[] = []): Decision =>
-    decision(seen, 'lead.wait-for-server', why, steps, SOON_MS);
+    decision(observation, 'lead.wait-for-server', why, steps, SOON_MS);
   if (interrupted !== null)
     return decided(
       `the data directory is incomplete (${interrupted} unfinished); releasing the leader key`,
       [{ do: 'killEverything' }, { do: 'resign', floorLsn: null, timeline: null, candidate: null }],
     );
-  if (stopHangs(seen))
+  if (stopHangs(observation))
     return decided(
-      `stopping PostgreSQL in immediate mode, which empties unlogged tables: ${seen.job?.outcome?.why ?? ''}`,
+      `stopping PostgreSQL in immediate mode, which empties unlogged tables: ${observation.job?.outcome?.why ?? ''}`,
       [{ do: 'startJob', job: { kind: 'stop', mode: 'immediate', becomeStandby: true } }],
     );
   if (ready === 'rejecting') return decided('PostgreSQL is still starting up');

@@ -12,19 +12,20 @@ const SOON_MS = 200;
  * by a daemon that has just begun: whoever replaces data stops it first, and after any other crash clients wait. A
  * member on an older timeline may have more that nobody follows any more.
  */
-export function olderData({ seen, ours, cluster }: Situation): Decision | null {
-  const { postmaster, walEnd } = seen.postgres;
-  if (!ours || postmaster.kind !== 'none' || seen.memory.lastRole !== null || !walEnd.known)
+export function olderData({ observation, ours, cluster }: Situation): Decision | null {
+  const { postmaster, walEnd } = observation.postgres;
+  if (!ours || postmaster.kind !== 'none' || observation.memory.lastRole !== null || !walEnd.known)
     return null;
   const { timeline, lsn } = walEnd.value;
-  const heirs = handoverCandidates(cluster, seen.name, seen.settings);
+  const heirs = handoverCandidates(cluster, observation.name, observation.settings);
   const ahead = cluster.members.filter(
     (member) => isLess(lsn, member.position ?? 0) && (member.timeline ?? 0) >= timeline,
   );
   const candidate = heirs.find((name) => ahead.some((member) => member.name === name));
-  if (candidate === undefined || !failoverPossible(cluster, seen.name, seen.settings)) return null;
+  if (candidate === undefined || !failoverPossible(cluster, observation.name, observation.settings))
+    return null;
   return decision(
-    seen,
+    observation,
     'lead.older-data',
     `the local WAL ends at ${formatLsn(lsn)} on timeline ${timeline}, and ${candidate} is ahead of that, so the local data directory is an older copy; releasing the leader key`,
     endAndResign({ do: 'resign', floorLsn: null, timeline: null, candidate }),

@@ -93,14 +93,14 @@ export function endAndResign(
 }
 
 /** Gives back the key of a standby, which goes on as one unless it may still become a primary. */
-export function resignAsStandby(seen: Observation, resign?: Resign): readonly Step[] {
+export function resignAsStandby(observation: Observation, resign?: Resign): readonly Step[] {
   const steps = endAndResign(resign);
-  return mayStillPromote(seen) ? steps : [...unclaim(seen), ...steps.slice(-1)];
+  return mayStillPromote(observation) ? steps : [...unclaim(observation), ...steps.slice(-1)];
 }
 
 /** This node holds the key as it was won, and has never told PostgreSQL to take the timeline that came with it. */
-export function wonUnasked(seen: Observation): boolean {
-  return unclaim(seen).length > 0;
+export function wonUnasked(observation: Observation): boolean {
+  return unclaim(observation).length > 0;
 }
 
 /**
@@ -122,19 +122,24 @@ function unclaim({ name, cluster, postgres, memory }: Observation): readonly Ste
  * The authority for it has gone. One that says nothing is left to the deadline while nobody else leads,
  * as a former primary may be. In pause nothing is stopped but beside another leader.
  */
-function promotionOver({ seen, cluster, ours, otherLeader }: Situation): Decision | null {
-  if (ours || !promotionPending(seen.postgres, seen.memory.promotionAsked)) return null;
-  const { paused } = seen.settings;
-  const { known } = seen.postgres.sql;
-  if (runningJob(seen) !== null || (otherLeader === null ? paused || !known : paused && !known))
+function promotionOver({ observation, cluster, ours, otherLeader }: Situation): Decision | null {
+  if (ours || !promotionPending(observation.postgres, observation.memory.promotionAsked))
+    return null;
+  const { paused } = observation.settings;
+  const { known } = observation.postgres.sql;
+  if (
+    runningJob(observation) !== null ||
+    (otherLeader === null ? paused || !known : paused && !known)
+  )
     return null;
   // A key of this node's earlier life is taken over, and the promotion with it.
   const { leader } = cluster;
   const former = leader?.leaseId ?? null;
-  const own = leader?.name === seen.name && former !== null;
-  if (own && [...seen.memory.formerLeaseIds, seen.lease.leaseId].includes(former)) return null;
+  const own = leader?.name === observation.name && former !== null;
+  if (own && [...observation.memory.formerLeaseIds, observation.lease.leaseId].includes(former))
+    return null;
   return decision(
-    seen,
+    observation,
     'promotion.over',
     'killing PostgreSQL: lost the leader key while a promotion was pending',
     [

@@ -43,10 +43,10 @@ export function rememberSenders(
 
 /** Added to a routine decision, whose own steps must not wait for a walsender that is slow to exit. */
 export function withAbandonedSenders(decided: Decision, s: Situation): Decision {
-  const { seen, cluster, sql } = s;
+  const { observation, cluster, sql } = s;
   if (sql === null || !ROUTINE.includes(decided.rule)) return decided;
   const suspects = cluster.members
-    .filter((member) => member.name !== seen.name && isDisconnected(member))
+    .filter((member) => member.name !== observation.name && isDisconnected(member))
     .flatMap(({ name }) =>
       sql.walSenders.filter((sender) => serves(sender, name)).map((sender) => ({ name, sender })),
     );
@@ -54,7 +54,7 @@ export function withAbandonedSenders(decided: Decision, s: Situation): Decision 
   const wakeInMs = Math.min(decided.wakeInMs, WATCH_MS);
   for (const { name, sender } of suspects) {
     const { pid, startedAt } = sender;
-    const silentMs = seen.memory.senders?.[pid]?.silentMs ?? 0;
+    const silentMs = observation.memory.senders?.[pid]?.silentMs ?? 0;
     if (silentMs < (isBehind(sender, sql) ? SILENT_MS : IDLE_SILENT_MS)) continue;
     return {
       rule: 'replication.end-sender',

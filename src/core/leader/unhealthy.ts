@@ -40,13 +40,13 @@ export const unfit: readonly Rule[] = [
   { id: 'lead.watchdog', when: unwatched },
 ];
 
-function downMs({ seen }: Situation): number {
-  const { primaryDownSince } = seen.memory;
-  return primaryDownSince === null ? 0 : seen.now - primaryDownSince;
+function downMs({ observation }: Situation): number {
+  const { primaryDownSince } = observation.memory;
+  return primaryDownSince === null ? 0 : observation.now - primaryDownSince;
 }
 
 /** Time since the running job made progress, or since a planned one ended, ms. */
-function jobIdleMs({ seen: { job, now } }: Situation): number {
+function jobIdleMs({ observation: { job, now } }: Situation): number {
   if (job?.outcome === null) return now - Math.max(job.startedAt, job.heardAt ?? job.startedAt);
   if (job === null || !PLANNED.includes(job.kind)) return Number.POSITIVE_INFINITY;
   return now - job.outcome.endedAt;
@@ -60,10 +60,10 @@ function letOthersLead(
   disk: 'answers' | 'perhaps not' = 'perhaps not',
 ): Decision {
   return decision(
-    s.seen,
+    s.observation,
     rule,
     `${why}; killing PostgreSQL and releasing the leader key`,
-    disk === 'answers' || mayStillPromote(s.seen)
+    disk === 'answers' || mayStillPromote(s.observation)
       ? endAndResign()
       : [
           { do: 'killEverything' },
@@ -78,17 +78,17 @@ function letOthersLead(
  * Where nobody else can lead it is ended as well, and started again in place.
  */
 function hung(s: Situation): Decision | null {
-  const { seen, ours, cluster } = s;
-  const { postmaster, silent } = seen.postgres;
-  if (!ours || seen.settings.paused || postmaster.kind !== 'alive' || silent === undefined)
+  const { observation, ours, cluster } = s;
+  const { postmaster, silent } = observation.postgres;
+  if (!ours || observation.settings.paused || postmaster.kind !== 'alive' || silent === undefined)
     return null;
-  const silentMs = hungMs(seen.memory.silence, seen.now, seen.settings);
+  const silentMs = hungMs(observation.memory.silence, observation.now, observation.settings);
   if (silentMs === null) return null;
   const why = `PostgreSQL hangs: no response for ${Math.round(silentMs / 1000)} s (${silent})`;
-  if (failoverPossible(cluster, seen.name, seen.settings))
+  if (failoverPossible(cluster, observation.name, observation.settings))
     return letOthersLead(s, 'lead.hung', why, diskAnswers(s));
   return decision(
-    seen,
+    observation,
     'lead.hung',
     `${why}; killing and restarting it because no other member can take over`,
     [{ do: 'killEverything' }],
@@ -96,24 +96,26 @@ function hung(s: Situation): Decision | null {
   );
 }
 
-function diskAnswers({ seen }: Situation): 'answers' | 'perhaps not' {
-  const { diskPendingSince = seen.now } = seen.postgres;
-  return seen.now - diskPendingSince < UNREADABLE_MS ? 'answers' : 'perhaps not';
+function diskAnswers({ observation }: Situation): 'answers' | 'perhaps not' {
+  const { diskPendingSince = observation.now } = observation.postgres;
+  return observation.now - diskPendingSince < UNREADABLE_MS ? 'answers' : 'perhaps not';
 }
 
 function promotionHangs(s: Situation): Decision | null {
-  const why = s.ours && !s.seen.settings.paused && !runsAsPrimary(s) ? whyPromotionHangs(s) : null;
+  const why =
+    s.ours && !s.observation.settings.paused && !runsAsPrimary(s) ? whyPromotionHangs(s) : null;
   if (why === null || !anotherCanBePromoted(s)) return null;
   return letOthersLead(s, 'lead.promote-hangs', why, diskAnswers(s));
 }
 
 /** Queries are answered from memory, and nothing that is written is ever acknowledged (field D67). */
 function diskHangs(s: Situation): Decision | null {
-  const { seen, ours, cluster } = s;
-  if (!ours || seen.settings.paused || !runsAsPrimary(s)) return null;
-  if (seen.postgres.diskPendingSince === undefined) return null;
-  const silentMs = hungMs(seen.memory.diskSilence, seen.now, seen.settings);
-  if (silentMs === null || !failoverPossible(cluster, seen.name, seen.settings)) return null;
+  const { observation, ours, cluster } = s;
+  if (!ours || observation.settings.paused || !runsAsPrimary(s)) return null;
+  if (observation.postgres.diskPendingSince === undefined) return null;
+  const silentMs = hungMs(observation.memory.diskSilence, observation.now, observation.settings);
+  if (silentMs === null || !failoverPossible(cluster, observation.name, observation.settings))
+    return null;
   const seconds = Math.round(silentMs / 1000);
   return letOthersLead(
     s,
@@ -123,19 +125,26 @@ function diskHangs(s: Situation): Decision | null {
 }
 
 function unreadable(s: Situation): Decision | null {
-  const { seen, ours, cluster } = s;
-  const { dataDirectory, diskPendingSince, interrupted } = seen.postgres;
-  if (!ours || seen.settings.paused || runsAsPrimary(s) || interrupted !== null) return null;
+  const { observation, ours, cluster } = s;
+  const { dataDirectory, diskPendingSince, interrupted } = observation.postgres;
+  if (!ours || observation.settings.paused || runsAsPrimary(s) || interrupted !== null) return null;
   if (dataDirectory.kind !== 'unreadable' && dataDirectory.kind !== 'foreign') return null;
-  if (downMs(s) < UNREADABLE_MS || !failoverPossible(cluster, seen.name, seen.settings))
+  if (
+    downMs(s) < UNREADABLE_MS ||
+    !failoverPossible(cluster, observation.name, observation.settings)
+  )
     return null;
   // A disk that is only busy is late now and then, above all below a server that stops, or recovers. A daemon that
   // leaves has asked for nothing but that stop, and it loses nothing if it comes to its end (F4).
   const late = dataDirectory.kind === 'unreadable' && dataDirectory.late === true;
-  const mayServe = seen.postgres.ready === 'accepting' && runningJob(seen) === null;
-  const patienceMs = seen.stopping || mayServe ? hungAfterMs(seen.settings) : UNREADABLE_MS;
-  const advancedAt = Math.max(diskPendingSince ?? seen.now, runningJob(seen)?.heardAt ?? 0);
-  if (late && seen.now - advancedAt < patienceMs) return null;
+  const mayServe = observation.postgres.ready === 'accepting' && runningJob(observation) === null;
+  const patienceMs =
+    observation.stopping || mayServe ? hungAfterMs(observation.settings) : UNREADABLE_MS;
+  const advancedAt = Math.max(
+    diskPendingSince ?? observation.now,
+    runningJob(observation)?.heardAt ?? 0,
+  );
+  if (late && observation.now - advancedAt < patienceMs) return null;
   return letOthersLead(s, 'lead.unreadable', `data directory: ${dataDirectory.why}`);
 }
 
@@ -144,13 +153,14 @@ function unreadable(s: Situation): Decision | null {
  * that: a primary is stopped, a standby gives the key back (contract 5.10).
  */
 function unwatched(s: Situation): Decision | null {
-  const { seen, ours } = s;
-  const { watchdogFailure: failure, postgres } = seen;
-  if (!ours || seen.settings.paused || failure === null || runningJob(seen) !== null) return null;
-  const standby = runsAsStandby(s) && !mayStillPromote(seen);
+  const { observation, ours } = s;
+  const { watchdogFailure: failure, postgres } = observation;
+  if (!ours || observation.settings.paused || failure === null || runningJob(observation) !== null)
+    return null;
+  const standby = runsAsStandby(s) && !mayStillPromote(observation);
   const safe = standby || (postgres.postmaster.kind === 'none' && postgres.orphans === 0);
   return decision(
-    seen,
+    observation,
     'lead.watchdog',
     `watchdog.mode is required, and ${failure}; ${safe ? 'releasing the leader key' : 'stopping PostgreSQL'}`,
     safe
@@ -161,15 +171,15 @@ function unwatched(s: Situation): Decision | null {
 }
 
 function stuck(s: Situation): Decision | null {
-  const { seen, ours, cluster } = s;
-  if (!ours || seen.settings.paused || runsAsPrimary(s)) return null;
-  const job = runningJob(seen);
-  const planned = PLANNED.includes(job?.kind) || afterFailedPlan(seen);
-  const startMs = seen.settings.primaryStartTimeoutMs || (planned ? PLANNED_MS : 0);
+  const { observation, ours, cluster } = s;
+  if (!ours || observation.settings.paused || runsAsPrimary(s)) return null;
+  const job = runningJob(observation);
+  const planned = PLANNED.includes(job?.kind) || afterFailedPlan(observation);
+  const startMs = observation.settings.primaryStartTimeoutMs || (planned ? PLANNED_MS : 0);
   if (downMs(s) < startMs + STUCK_MS) return null;
   // A promotion may take as long as replay does, and any other job as long as it advances.
   if (job?.kind === 'promote' || jobIdleMs(s) < STUCK_MS) return null;
-  if (!failoverPossible(cluster, seen.name, seen.settings)) return null;
+  if (!failoverPossible(cluster, observation.name, observation.settings)) return null;
   const what = job === null ? 'PostgreSQL has not recovered' : `${job.kind} makes no progress`;
   return letOthersLead(s, 'lead.stuck', `${what} (down for ${Math.round(downMs(s) / 1000)} s)`);
 }

@@ -22,9 +22,9 @@ export function upkeep(s: Situation): readonly Step[] {
 }
 
 /** `/history` does not tell of the present timeline yet. */
-export function historyIsBehind({ seen, cluster }: Situation, timeline: number): boolean {
+export function historyIsBehind({ observation, cluster }: Situation, timeline: number): boolean {
   // Gone, though it was written: somebody removed the cluster's keys (patronictl remove).
   if (cluster.history === null) return timeline > 1;
-  if (seen.memory.historyWrittenFor === timeline) return false;
+  if (observation.memory.historyWrittenFor === timeline) return false;
   return clusterTimeline(cluster.history) !== timeline;
 }

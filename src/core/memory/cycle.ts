@@ -8,7 +8,7 @@ import type {
   Upstream,
 } from '../model/model.ts';
 
-export interface Look {
+export interface CycleObservation {
   /** When it began; not there: at `now`. */
   readonly since?: number;
   readonly now: number;

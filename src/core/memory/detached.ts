@@ -1,6 +1,6 @@
 /** Tracks a standby that does not stream the leader's timeline, and whether replay will let it connect soon. */
 import type { SqlFacts } from '../model/server.ts';
-import type { Look } from './cycle.ts';
+import type { CycleObservation } from './cycle.ts';
 import { replayBacklog } from './replay.ts';
 
 export interface Detached {
@@ -19,7 +19,7 @@ const SAMPLE_MS = 500;
 
 export function rememberDetached(
   before: Detached | undefined,
-  { now, cluster, postgres }: Pick<Look, 'now' | 'cluster' | 'postgres'>,
+  { now, cluster, postgres }: Pick<CycleObservation, 'now' | 'cluster' | 'postgres'>,
 ): Detached | undefined {
   if (postgres.postmaster.kind === 'none') return undefined;
   if (!postgres.sql.known || !cluster.known) return before;

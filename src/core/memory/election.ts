@@ -1,13 +1,13 @@
 /** Remembers the progress of the election that is under way. */
 import type { Memory } from '../model/memory.ts';
 import { hasQuorumOfVotes, openVotes } from '../takeover/votes.ts';
-import type { Look } from './cycle.ts';
+import type { CycleObservation } from './cycle.ts';
 
 type Election = Pick<Memory, 'fastForward' | 'votedSince'>;
 
 export function rememberElection(
   before: Election,
-  { cluster, name, now }: Pick<Look, 'cluster' | 'name' | 'now'>,
+  { cluster, name, now }: Pick<CycleObservation, 'cluster' | 'name' | 'now'>,
 ): Election {
   const { fastForward, votedSince } = before;
   if (!cluster.known) return { fastForward, votedSince };

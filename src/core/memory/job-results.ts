@@ -2,7 +2,7 @@
 
 import { PHASE_STOPPING } from '../model/job-texts.ts';
 import type { Memory } from '../model/memory.ts';
-import type { Look } from './cycle.ts';
+import type { CycleObservation } from './cycle.ts';
 
 /** Failures kept: enough for the longest pause between tries. */
 const FAILURES_KEPT = 10;
@@ -44,27 +44,33 @@ export function withFailure(
   return [...failures, failure].slice(-FAILURES_KEPT);
 }
 
-export function stopRefusedSince(before: Memory, { ended }: Look): number | null {
+export function stopRefusedSince(before: Memory, { ended }: CycleObservation): number | null {
   if (ended === null) return before.stopRefusedSince;
   const stops = ended.kind === 'stop' || ended.kind === 'handover';
   if (!stops || !ended.outcome?.notBegun) return null;
   return before.stopRefusedSince ?? ended.outcome.endedAt;
 }
 
-export function failedHandover(before: Memory, { ended }: Look): Memory['failedHandover'] {
+export function failedHandover(
+  before: Memory,
+  { ended }: CycleObservation,
+): Memory['failedHandover'] {
   if (ended?.kind !== 'handover' || ended.request === undefined) return before.failedHandover;
   if (ended.outcome?.ok !== false) return null;
   return { request: ended.request, why: ended.outcome.why };
 }
 
-export function promotionRefused(before: Memory, { ended }: Look): Memory['promotionRefused'] {
+export function promotionRefused(
+  before: Memory,
+  { ended }: CycleObservation,
+): Memory['promotionRefused'] {
   if (ended?.kind !== 'promote' || ended.outcome === null) return before.promotionRefused;
   if (ended.outcome.refused) return ended.outcome.endedAt;
   return ended.outcome.ok ? null : before.promotionRefused;
 }
 
 /** The job was over before the look began, so any answer came after it. */
-export function answeredSince(before: Memory, { postgres, job, ended }: Look): boolean {
+export function answeredSince(before: Memory, { postgres, job, ended }: CycleObservation): boolean {
   if (job === null || job.outcome === null) return false;
   return postgres.sql.known || (ended === null && before.answeredSince);
 }
@@ -78,27 +84,34 @@ export function underNextLeader(failed: Memory['failures']): Memory['failures'] 
   return failed.filter((one) => one === clone || !['rewind', 'clone'].includes(one.kind));
 }
 
-export function failures(before: Memory, look: Look, healthy: boolean): Memory['failures'] {
-  const known = failedJobs(before, look, healthy);
+export function failures(
+  before: Memory,
+  cycle: CycleObservation,
+  healthy: boolean,
+): Memory['failures'] {
+  const known = failedJobs(before, cycle, healthy);
   const last = known.findLast(({ kind }) => kind === 'promote');
   if (last === undefined) return known;
-  const { postgres, ended } = look;
+  const { postgres, ended } = cycle;
   const succeeded = ended?.kind === 'promote' && ended.outcome?.ok === true;
   if (succeeded || (postgres.sql.known && !postgres.sql.value.inRecovery))
     return known.filter(({ kind }) => kind !== 'promote');
-  if (last.final || !isTooLateToRetry(before, look)) return known;
+  if (last.final || !isTooLateToRetry(before, cycle)) return known;
   return known.map((one) => (one === last ? { ...one, final: true } : one));
 }
 
-function isTooLateToRetry(before: Memory, { now, job, ended, lease, postgres }: Look): boolean {
+function isTooLateToRetry(
+  before: Memory,
+  { now, job, ended, lease, postgres }: CycleObservation,
+): boolean {
   if (ended?.kind === 'promote' && now - ended.startedAt >= PROMOTION_RETRY_MS) return true;
   if (!lease.holdsLeaderKey || job?.outcome === null) return false;
   const waitedMs = now - (before.primaryDownSince ?? now);
   return postgres.postmaster.kind === 'none' || waitedMs >= PROMOTION_RETRY_MS;
 }
 
-function failedJobs(before: Memory, look: Look, healthy: boolean): Memory['failures'] {
-  const { now, ended, job } = look;
+function failedJobs(before: Memory, cycle: CycleObservation, healthy: boolean): Memory['failures'] {
+  const { now, ended, job } = cycle;
   const failed = ended?.outcome?.ok === false && ended.outcome.fenced !== true;
   // A restart whose stop failed has tried no start.
   const stopFailed = ended?.kind === 'restart' && ended.phase === PHASE_STOPPING;
@@ -112,7 +125,7 @@ function failedJobs(before: Memory, look: Look, healthy: boolean): Memory['failu
   // Without a leader nobody streams, and whoever may not promote again leaves the cluster without one.
   const last = before.failures.findLast(({ kind }) => kind === 'promote')?.at ?? now;
   const tries = job?.kind === 'promote' && job.outcome === null;
-  const over = !tries && (now - last >= PROMOTION_FORGOTTEN_MS || isAnotherElection(look));
+  const over = !tries && (now - last >= PROMOTION_FORGOTTEN_MS || isAnotherElection(cycle));
   // A rejoin is over when the standby streams; a promotion that failed leaves a healthy standby behind.
   return before.failures.filter(({ kind }) => (kind === 'promote' ? !over : !healthy));
 }
@@ -121,7 +134,7 @@ function failedJobs(before: Memory, look: Look, healthy: boolean): Memory['failu
  * The one that this node left to others has its primary, or an operator asks for this node under the winner. In the next
  * one they may wait for it (simulator, test-357904).
  */
-function isAnotherElection({ cluster, name: own }: Look): boolean {
+function isAnotherElection({ cluster, name: own }: CycleObservation): boolean {
   if (!cluster.known) return false;
   const { leader, members, failover } = cluster.value;
   if (leader === null || leader.name === own) return false;

@@ -28,9 +28,9 @@ function toNewStore(before: Vacancy, { cluster }: LeaderLook): Vacancy {
 }
 
 /** @param replaced the store is another one than at the last look */
-export function rememberLeader(earlier: Vacancy, look: LeaderLook, replaced: boolean): Vacancy {
-  const before = replaced ? toNewStore(earlier, look) : earlier;
-  const { now, name, cluster, ttlMs } = look;
+export function rememberLeader(earlier: Vacancy, cycle: LeaderLook, replaced: boolean): Vacancy {
+  const before = replaced ? toNewStore(earlier, cycle) : earlier;
+  const { now, name, cluster, ttlMs } = cycle;
   if (!cluster.known)
     return { lastLeader: before.lastLeader, leaderlessSince: before.leaderlessSince };
   const { leader, members, elected } = cluster.value;
@@ -61,7 +61,7 @@ export function rememberLeader(earlier: Vacancy, look: LeaderLook, replaced: boo
     };
   const lastLeader = last ?? presumedLeader(name, members);
   // Until then nobody but an operator's choice could take the key (simulator, z8-0-4415, rk2-116).
-  const isFree = before.held === true && look.held !== true;
+  const isFree = before.held === true && cycle.held !== true;
   return { lastLeader, leaderlessSince: (isFree ? null : before.leaderlessSince) ?? now };
 }
 
@@ -109,10 +109,10 @@ function presumedLeader(name: string, members: readonly Member[]): Memory['lastL
  * store brings it back.
  */
 export function validHandover({
-  seen,
+  observation,
   cluster,
 }: {
-  readonly seen: {
+  readonly observation: {
     readonly memory: Pick<Memory, 'lastLeader'>;
     readonly peers?: Observation['peers'];
   };
@@ -122,9 +122,9 @@ export function validHandover({
   if (marker === null) return null;
   const claimed = cluster.timelines?.claims.at(-1)?.[0] ?? Number.POSITIVE_INFINITY;
   // This store does not know of the next election (simulator, b3-3-1162).
-  if (seen.peers?.some(({ told }) => (told?.claimed ?? 0) > claimed)) return null;
+  if (observation.peers?.some(({ told }) => (told?.claimed ?? 0) > claimed)) return null;
   if (marker.timeline !== null && marker.timeline < (clusterTimeline(cluster.history) ?? 0))
     return null;
-  const last = seen.memory.lastLeader;
+  const last = observation.memory.lastLeader;
   return last !== null && last.name !== marker.leader ? null : marker;
 }

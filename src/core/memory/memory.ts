@@ -16,7 +16,7 @@ import { rememberRemote, remoteSource } from '../standby-cluster/remote.ts';
 import { NO_STREAMING, rememberStreaming } from '../sync/streaming.ts';
 import { isRewound } from '../timeline/manual-promotion.ts';
 import { isRemade, rememberClaim, rememberOwner } from '../timeline/timeline-owner.ts';
-import type { Look } from './cycle.ts';
+import type { CycleObservation } from './cycle.ts';
 import { rememberDetached } from './detached.ts';
 import { rememberElection } from './election.ts';
 import { NO_MEMBERS, rememberMembers } from './former-members.ts';
@@ -86,24 +86,24 @@ export function newMemory(
   };
 }
 
-export function remember(before: Memory, look: Look): Memory {
-  const { now, postgres } = look;
+export function remember(before: Memory, cycle: CycleObservation): Memory {
+  const { now, postgres, cluster } = cycle;
   const sql = postgres.sql.known ? postgres.sql.value : null;
   const streaming = sql?.walReceiver?.status === 'streaming';
-  const found = rememberStore(before.store, before.lastLeader?.name ?? null, now, look.cluster);
-  const successor = look.lease.holdsLeaderKey ? null : successorOf(postgres, before.succeeded);
-  const store = rememberBackup(found, look.name, successor, now, look.cluster);
+  const found = rememberStore(before.store, before.lastLeader?.name ?? null, now, cycle.cluster);
+  const successor = cycle.lease.holdsLeaderKey ? null : successorOf(postgres, before.succeeded);
+  const store = rememberBackup(found, cycle.name, successor, now, cycle.cluster);
   const replaced = store.replaced !== before.store.replaced;
-  const { cluster } = look;
   const isWiped = cluster.known ? cluster.value.initialize.kind !== 'initialized' : before.held;
-  const held = look.paused === true || isWiped === true;
-  const { lastLeader, leaderlessSince } = rememberLeader(before, { ...look, held }, replaced);
+  const held = cycle.paused === true || isWiped === true;
+  const { lastLeader, leaderlessSince } = rememberLeader(before, { ...cycle, held }, replaced);
   const replay = rememberReplay(before.replay, now, postgres);
   // What pg_rewind found at one leader says nothing about the next.
   const moved = lastLeader?.name !== before.lastLeader?.name;
   const known = moved ? { ...before, failures: underNextLeader(before.failures) } : before;
-  const own = look.cluster.known ? memberNamed(look.cluster.value, look.name) : null;
-  const members = rememberMembers(before.members, look.cluster, now, look.ttlMs ?? 30_000);
+  const busy = cycle.job?.outcome === null;
+  const own = cycle.cluster.known ? memberNamed(cycle.cluster.value, cycle.name) : null;
+  const members = rememberMembers(before.members, cycle.cluster, now, cycle.ttlMs ?? 30_000);
   return {
     startedAt: before.startedAt,
     promotedHere: before.promotedHere,
@@ -117,44 +117,44 @@ export function remember(before: Memory, look: Look): Memory {
     members,
     withdrawingSince: before.withdrawingSince,
     lastLeader,
-    unmetFloor: rememberUnmetFloor(before.unmetFloor, look),
+    unmetFloor: rememberUnmetFloor(before.unmetFloor, cycle),
     leaderlessSince,
-    ...rememberElection(before, look),
+    ...rememberElection(before, cycle),
     held,
     memberSince: memberSince(before, now, own),
     memberLeaseId: own?.leaseId ?? null,
-    owner: rememberOwner(before.owner, before.claim, look),
-    claim: rememberClaim(before.claim, look, replaced ? 0 : before.store.claimed),
-    parted: stillParted(before.parted, look),
-    succeeded: rememberSuccessor(before.succeeded, look, look.lease.holdsLeaderKey),
-    primaryDownSince: primaryDownSince(before, look),
+    owner: rememberOwner(before.owner, before.claim, cycle),
+    claim: rememberClaim(before.claim, cycle, replaced ? 0 : before.store.claimed),
+    parted: stillParted(before.parted, cycle),
+    succeeded: rememberSuccessor(before.succeeded, cycle, cycle.lease.holdsLeaderKey),
+    primaryDownSince: primaryDownSince(before, cycle),
     lastRole: sql === null ? before.lastRole : sql.inRecovery ? 'replica' : 'primary',
-    failures: failures(known, look, streaming || sql?.inRecovery === false),
+    failures: failures(known, cycle, streaming || sql?.inRecovery === false),
     notStreamingSince: sql?.inRecovery ? notStreamingSince(before, now, streaming) : null,
-    standbyCluster: rememberRemote(before.standbyCluster, look),
+    standbyCluster: rememberRemote(before.standbyCluster, cycle),
     streamed: streaming,
     receiving: receiving(before, now, sql),
     received: rememberReceived(before.received, now, sql),
     replay,
-    detached: rememberDetached(before.detached, look),
-    stranded: stranded(before, look, replay),
-    ...serverFailures(before, look),
+    detached: rememberDetached(before.detached, cycle),
+    stranded: stranded(before, cycle, replay),
+    ...serverFailures(before, cycle),
     streamAttempts: before.streamAttempts ?? null,
-    senders: rememberSenders(before.senders, look.since ?? now, postgres),
-    stopRefusedSince: stopRefusedSince(before, look),
-    failedHandover: failedHandover(before, look),
-    promotionRefused: promotionRefused(before, look),
-    answeredSince: answeredSince(before, look),
-    streaming: rememberStreaming(before.streaming, look.since ?? now, postgres, look.cluster, {
-      ...look,
+    senders: rememberSenders(before.senders, cycle.since ?? now, postgres),
+    stopRefusedSince: stopRefusedSince(before, cycle),
+    failedHandover: failedHandover(before, cycle),
+    promotionRefused: promotionRefused(before, cycle),
+    answeredSince: answeredSince(before, cycle),
+    streaming: rememberStreaming(before.streaming, cycle.since ?? now, postgres, cycle.cluster, {
+      ...cycle,
       members: members.urls,
     }),
     store,
-    lapsed: look.remoteServers === undefined && lapsed(before, look),
-    revivals: look.lease.revivals,
-    memberSlots: rememberSlots(before.memberSlots, now, look.cluster),
-    silence: rememberSilence(before.silence, now, postgres, look.job?.outcome === null, look.since),
-    diskSilence: rememberDisk(before.diskSilence, now, postgres, look.since),
+    lapsed: cycle.remoteServers === undefined && lapsed(before, cycle),
+    revivals: cycle.lease.revivals,
+    memberSlots: rememberSlots(before.memberSlots, now, cycle.cluster),
+    silence: rememberSilence(before.silence, now, postgres, busy, cycle.since),
+    diskSilence: rememberDisk(before.diskSilence, now, postgres, cycle.since),
   };
 }
 
@@ -164,14 +164,14 @@ function notStreamingSince(before: Memory, now: number, streaming: boolean): num
   return streaming && (streamed || since === null) ? null : (since ?? now);
 }
 
-function stillParted(before: Memory['parted'], look: Look): Memory['parted'] {
-  const { dataDirectory, control, sql } = look.postgres;
+function stillParted(before: Memory['parted'], cycle: CycleObservation): Memory['parted'] {
+  const { dataDirectory, control, sql } = cycle.postgres;
   // An operator has put other data there while this daemon was down: a copy, or a backup that has reached its target.
   const copied = dataDirectory.kind === 'cluster' && dataDirectory.unused === true;
   const promoted = control.known && control.value.timeline > (before?.timeline ?? 0);
   const replaced = copied || promoted || isRewound(before, sql);
   // Who leads with these data after all has been told to by an operator.
-  return isRemade(look) || replaced || look.lease.holdsLeaderKey ? null : before;
+  return isRemade(cycle) || replaced || cycle.lease.holdsLeaderKey ? null : before;
 }
 
 function receiving(before: Memory, now: number, sql: SqlFacts | null): Memory['receiving'] {
@@ -203,7 +203,7 @@ export function rememberAnswer(earlier: Memory, observation: Observation): Memor
  */
 function stranded(
   before: Memory,
-  { now, cluster, postgres }: Look,
+  { now, cluster, postgres }: CycleObservation,
   replay: Replay | null,
 ): Memory['stranded'] {
   if (!cluster.known || !postgres.sql.known) return before.stranded;
@@ -215,7 +215,10 @@ function stranded(
   return before.stranded?.lsn === lsn ? before.stranded : { lsn, since: now };
 }
 
-function lapsed(before: Memory, { now, name, lease, cluster, postgres: { sql } }: Look): boolean {
+function lapsed(
+  before: Memory,
+  { now, name, lease, cluster, postgres: { sql } }: CycleObservation,
+): boolean {
   if (cluster.known && cluster.value.leader?.name !== name) return false;
   // Nobody has ever proven the key that it won, and cannot say how long it was cut off (simulator, ri0-11240).
   if (lease.deadline === null) return before.lapsed || (lease.holdsLeaderKey && !cluster.known);

@@ -2,7 +2,7 @@
 import { childCrashed } from '../leader/crashes.ts';
 import type { Memory, UnplannedStop } from '../model/memory.ts';
 import { rememberEarlyEnds } from './crash-loop.ts';
-import type { Look } from './cycle.ts';
+import type { CycleObservation } from './cycle.ts';
 
 /** Work that ends PostgreSQL on purpose. */
 const STOPPING: readonly string[] = ['stop', 'handover', 'restart', 'reinitialize'];
@@ -15,21 +15,24 @@ const CRASHES_KEPT = 5;
 
 export function serverFailures(
   before: Memory,
-  look: Look,
+  cycle: CycleObservation,
 ): Pick<Memory, 'postmaster' | 'crashes' | 'earlyEnds' | 'checkpointer' | 'unplannedStop'> {
-  const exits = ends(before, look);
-  const { crashed, checkpointer } = children(before, look);
-  if (!crashed) return { ...exits, checkpointer, unplannedStop: unplannedStop(before, look) };
-  const crashes = ledAsPrimary(before, look) ? withCrash(exits.crashes, look.now) : exits.crashes;
-  return { ...exits, crashes, checkpointer, unplannedStop: { at: look.now, kind: 'child' } };
+  const exits = ends(before, cycle);
+  const { crashed, checkpointer } = children(before, cycle);
+  if (!crashed) return { ...exits, checkpointer, unplannedStop: unplannedStop(before, cycle) };
+  const crashes = ledAsPrimary(before, cycle) ? withCrash(exits.crashes, cycle.now) : exits.crashes;
+  return { ...exits, crashes, checkpointer, unplannedStop: { at: cycle.now, kind: 'child' } };
 }
 
 /**
  * An end of a primary that nothing of ours had begun, while the lease was good: then the fence was
  * not it either (field D69).
  */
-function ends(before: Memory, look: Look): Pick<Memory, 'postmaster' | 'crashes' | 'earlyEnds'> {
-  const { now, postgres, job, ended } = look;
+function ends(
+  before: Memory,
+  cycle: CycleObservation,
+): Pick<Memory, 'postmaster' | 'crashes' | 'earlyEnds'> {
+  const { now, postgres, job, ended } = cycle;
   const { postmaster, control } = postgres;
   const early = (unasked: boolean): Memory['earlyEnds'] =>
     rememberEarlyEnds(before.earlyEnds, now, ended ?? job, postmaster, unasked);
@@ -50,12 +53,12 @@ function ends(before: Memory, look: Look): Pick<Memory, 'postmaster' | 'crashes'
   const earlyEnds = early(!meant);
   // Somebody has stopped it: who tries out settings does so again and again.
   const clean = control.known && control.value.state === 'shut down';
-  if (meant || clean || !ledAsPrimary(before, look))
+  if (meant || clean || !ledAsPrimary(before, cycle))
     return { postmaster: null, crashes: before.crashes, earlyEnds };
   return { postmaster: null, crashes: withCrash(before.crashes, now), earlyEnds };
 }
 
-function ledAsPrimary({ lastRole }: Memory, { now, lease }: Look): boolean {
+function ledAsPrimary({ lastRole }: Memory, { now, lease }: CycleObservation): boolean {
   const proven = lease.holdsLeaderKey && lease.deadline !== null && now < lease.deadline;
   return proven && lastRole === 'primary';
 }
@@ -66,7 +69,7 @@ function withCrash(crashes: Memory['crashes'], now: number): Memory['crashes'] {
 
 function children(
   before: Memory,
-  { postgres, job }: Look,
+  { postgres, job }: CycleObservation,
 ): { readonly crashed: boolean; readonly checkpointer: number | null } {
   const { postmaster, sql } = postgres;
   // While a job replaces the server, the process and the answer may be those of different servers.
@@ -81,7 +84,10 @@ function children(
 }
 
 /** In any role. A job that loses its server reports that itself. */
-function unplannedStop(before: Memory, { now, postgres, job, ended }: Look): UnplannedStop | null {
+function unplannedStop(
+  before: Memory,
+  { now, postgres, job, ended }: CycleObservation,
+): UnplannedStop | null {
   const { postmaster, control } = postgres;
   const leftRunning = job?.outcome?.ok === true && LEAVE_RUNNING.includes(job.kind);
   const idle = job === null || (job.outcome !== null && before.answeredSince);
@@ -91,12 +97,12 @@ function unplannedStop(before: Memory, { now, postgres, job, ended }: Look): Unp
   return { at: now, kind: clean ? 'shutdown' : 'postmaster' };
 }
 
-export function primaryDownSince(before: Memory, look: Look): number | null {
-  const { now, postgres, lease, job, ended } = look;
+export function primaryDownSince(before: Memory, cycle: CycleObservation): number | null {
+  const { now, postgres, lease, job, ended } = cycle;
   if (!lease.holdsLeaderKey) return null;
   const { sql, ready, dataDirectory, control } = postgres;
   if (sql.known && !sql.value.inRecovery) return null;
-  if (look.remoteServers !== undefined && (sql.known || ready === 'accepting')) return null;
+  if (cycle.remoteServers !== undefined && (sql.known || ready === 'accepting')) return null;
   // A primary that turns us away is up, unless its directory was taken from under it; a standby serves no writes.
   const standby = control.known && control.value.state === 'in archive recovery';
   if (!sql.known && ready === 'accepting' && dataDirectory.kind === 'cluster' && !standby)

@@ -68,9 +68,10 @@ export function releasesAfterFailedStart(
  * A leader that cannot start may never run as a replica, so no other on_role_change would say that it
  * has lost its role. Every other callback has the role in which PostgreSQL runs or last ran.
  */
-export function tellDemotion(before: Told, decision: Decision, seen: Observation): Telling {
+export function tellDemotion(before: Told, decision: Decision, observation: Observation): Telling {
   const led = before.role !== null && before.role !== 'replica' && before.role !== 'demoted';
-  if (!led || !releasesAfterFailedStart(decision, seen)) return { told: before, event: null };
+  if (!led || !releasesAfterFailedStart(decision, observation))
+    return { told: before, event: null };
   return {
     told: { running: null, role: 'demoted' },
     event: { action: 'on_role_change', role: 'demoted' },

@@ -3,7 +3,7 @@
 import { awaitMembers } from '../dcs-reset/emptied.ts';
 import { returnBackupKey } from '../dcs-reset/restored.ts';
 import { leftBehind, racePaused } from '../election/race.ts';
-import { promote, restartInPlace, takeOver } from '../leader/leading.ts';
+import { moveLeaderKey, promote, restartInPlace } from '../leader/leading.ts';
 import {
   mayStillPromote,
   resignAsStandby,
@@ -29,32 +29,36 @@ import { wantedSlots } from '../slots/slots.ts';
 import { watchMs } from '../sync/synchronous.ts';
 
 export const paused: readonly Rule[] = [
-  { id: 'paused.finish', when: (s) => (s.seen.settings.paused ? finish(s) : null) },
-  { id: 'paused.release', when: (s) => (s.seen.settings.paused ? release(s) : null) },
-  { id: 'paused.keep', when: (s) => (s.seen.settings.paused ? keep(s) : null) },
-  { id: 'paused.candidate', when: (s) => (s.seen.settings.paused ? racePaused(s) : null) },
-  { id: 'paused.rejoin', when: (s) => (s.seen.settings.paused ? rejoin(s) : null) },
-  { id: 'paused.follow', when: (s) => (s.seen.settings.paused ? follow(s) : null) },
+  { id: 'paused.finish', when: (s) => (s.observation.settings.paused ? finish(s) : null) },
+  { id: 'paused.release', when: (s) => (s.observation.settings.paused ? release(s) : null) },
+  { id: 'paused.keep', when: (s) => (s.observation.settings.paused ? keep(s) : null) },
+  { id: 'paused.candidate', when: (s) => (s.observation.settings.paused ? racePaused(s) : null) },
+  { id: 'paused.rejoin', when: (s) => (s.observation.settings.paused ? rejoin(s) : null) },
+  { id: 'paused.follow', when: (s) => (s.observation.settings.paused ? follow(s) : null) },
   {
     id: 'paused.wait',
-    when: (s) => (s.seen.settings.paused ? leave(s) : null),
+    when: (s) => (s.observation.settings.paused ? leave(s) : null),
   },
 ];
 
 /** A machine that was started again in pause comes up without its server: nobody should wait for that. */
-function leave({ seen, cluster }: Situation): Decision {
-  const stopped = seen.postgres.postmaster.kind === 'none';
+function leave({ observation, cluster }: Situation): Decision {
+  const stopped = observation.postgres.postmaster.kind === 'none';
   const why = stopped
     ? 'paused: PostgreSQL is not running and is not started automatically until the cluster is resumed'
     : 'paused: PostgreSQL is left as it is';
-  return decision(seen, 'paused.wait', cluster.leader === null ? `${why}; ${vacant(seen)}` : why);
+  return decision(
+    observation,
+    'paused.wait',
+    cluster.leader === null ? `${why}; ${vacant(observation)}` : why,
+  );
 }
 
 /** What helps, and what has to be known before: the last leader may be a primary that only lacks its daemon. */
 function vacant({ memory, name }: Observation): string {
   const last = memory.lastLeader?.name ?? name;
-  const look = last === name ? '' : ` (make sure first that PostgreSQL of ${last} is stopped)`;
-  return `there is no leader, and none is elected until the cluster is resumed or a manual failover names a member${look}`;
+  const cycle = last === name ? '' : ` (make sure first that PostgreSQL of ${last} is stopped)`;
+  return `there is no leader, and none is elected until the cluster is resumed or a manual failover names a member${cycle}`;
 }
 
 /**
@@ -62,20 +66,22 @@ function vacant({ memory, name }: Observation): string {
  * stopped for a hand-over that came to nothing runs again, and who has won the key for one is promoted.
  */
 function finish(s: Situation): Decision | null {
-  const { seen, ours, mayWrite } = s;
+  const { observation, ours, mayWrite } = s;
   if (!ours) return null;
-  const decided = afterFailedPlan(seen) ? restartInPlace(s) : promoteElected(s);
+  const decided = afterFailedPlan(observation) ? restartInPlace(s) : promoteElected(s);
   if (decided === null) return null;
   if (mayWrite) return { ...decided, rule: 'paused.finish' };
   const why = 'paused: waiting for a lease renewal before starting or promoting the primary';
-  return decision(seen, 'paused.finish', why, [], 1000);
+  return decision(observation, 'paused.finish', why, [], 1000);
 }
 
 /** PostgreSQL was never told to: the tick that took the key did not come to it. */
 function promoteElected(s: Situation): Decision | null {
-  const { seen } = s;
-  if (!runsAsStandby(s) || !wonUnasked(seen) || mayStillPromote(seen)) return null;
-  return failedPromotion(seen.memory) !== null || refusalMs(seen) !== null ? null : promote(s);
+  const { observation } = s;
+  if (!runsAsStandby(s) || !wonUnasked(observation) || mayStillPromote(observation)) return null;
+  return failedPromotion(observation.memory) !== null || refusalMs(observation) !== null
+    ? null
+    : promote(s);
 }
 
 /**
@@ -83,45 +89,48 @@ function promoteElected(s: Situation): Decision | null {
  * else has, and names itself: it is up again soon after the pause (simulator, z8-0-4415).
  */
 function release(s: Situation): Decision | null {
-  const { seen, ours } = s;
+  const { observation, ours } = s;
   if (!ours) return null;
   const running =
-    seen.postgres.postmaster.kind !== 'none' &&
-    !(seen.postgres.sql.known && seen.postgres.sql.value.inRecovery);
+    observation.postgres.postmaster.kind !== 'none' &&
+    !(observation.postgres.sql.known && observation.postgres.sql.value.inRecovery);
   if (running) return null;
   // Others have led since: named, it would take the key after the pause without asking them (simulator, test-318669).
   const returned = returnBackupKey(s);
   if (returned !== null) return { ...returned, rule: 'paused.release' };
-  const ended = resignation(seen);
+  const ended = resignation(observation);
   const { floorLsn } = ended;
   return decision(
-    seen,
+    observation,
     'paused.release',
     'paused, and PostgreSQL is not running as a primary: releasing the leader key',
     [
-      ...(seen.postgres.orphans > 0 ? [{ do: 'killOrphans' } as const] : []),
-      ...resignAsStandby(seen, floorLsn === null ? ended : { ...ended, candidate: seen.name }),
+      ...(observation.postgres.orphans > 0 ? [{ do: 'killOrphans' } as const] : []),
+      ...resignAsStandby(
+        observation,
+        floorLsn === null ? ended : { ...ended, candidate: observation.name },
+      ),
     ],
   );
 }
 
 function keep(s: Situation): Decision | null {
-  const { seen, cluster, ours } = s;
+  const { observation, cluster, ours } = s;
   if (!runsAsPrimary(s)) return null;
   if (ours)
     return decision(
-      seen,
+      observation,
       'paused.keep',
-      `paused. I am (${seen.name}), the leader with the lock`,
+      `paused. I am (${observation.name}), the leader with the lock`,
       upkeep(s),
       watchMs(s),
     );
   if (cluster.leader !== null)
     return (
-      takeOver(s) ??
+      moveLeaderKey(s) ??
       warning(
         decision(
-          seen,
+          observation,
           'paused.keep',
           'paused: continuing to run as a primary without the leader key',
         ),
@@ -130,12 +139,12 @@ function keep(s: Situation): Decision | null {
   const behind = leftBehind(s);
   if (behind !== null)
     return warning(
-      decision(seen, 'paused.keep', `paused: not acquiring the leader key: ${behind}`),
+      decision(observation, 'paused.keep', `paused: not acquiring the leader key: ${behind}`),
     );
   const waits = awaitMembers(s);
   if (waits !== null) return { ...waits, rule: 'paused.keep' };
   return decision(
-    seen,
+    observation,
     'paused.keep',
     'paused: acquiring the free leader key: PostgreSQL is already running as a primary',
     [{ do: 'campaign', claim: null }],
@@ -144,25 +153,25 @@ function keep(s: Situation): Decision | null {
 
 /** What an operator asked for is carried through to the end: a standby that streams (contract 5.13). */
 function rejoin(s: Situation): Decision | null {
-  const { seen, otherLeader } = s;
-  const { postmaster, interrupted, orphans } = seen.postgres;
-  const asked = seen.job?.kind === 'handover' || seen.job?.kind === 'reinitialize';
-  if (!asked || seen.job?.outcome?.ok !== true || otherLeader === null) return null;
+  const { observation, otherLeader } = s;
+  const { postmaster, interrupted, orphans } = observation.postgres;
+  const asked = observation.job?.kind === 'handover' || observation.job?.kind === 'reinitialize';
+  if (!asked || observation.job?.outcome?.ok !== true || otherLeader === null) return null;
   if (postmaster.kind !== 'none' || orphans > 0 || interrupted !== null) return null;
   const target = followUpstream(s, otherLeader);
   if (!target.known) return null;
   const upstream = target.value;
   return decision(
-    seen,
+    observation,
     'paused.rejoin',
-    `paused: starting as a standby of ${upstream?.name ?? 'no upstream'} after the ${seen.job?.kind}`,
+    `paused: starting as a standby of ${upstream?.name ?? 'no upstream'} after the ${observation.job?.kind}`,
     [{ do: 'startJob', job: { kind: 'start', as: 'standby', upstream } }],
     250,
   );
 }
 
 function follow(s: Situation): Decision | null {
-  const { seen, otherLeader, sql } = s;
+  const { observation, otherLeader, sql } = s;
   if (otherLeader === null || !runsAsStandby(s)) return null;
   const target = followTarget(s, otherLeader);
   const upstream = target === null ? null : upstreamOf(target);
@@ -175,9 +184,11 @@ function follow(s: Situation): Decision | null {
   if (slots !== null) steps.push(slots);
   if (!connected && upstream !== null) steps.push({ do: 'follow', upstream });
   const why = `paused: following ${target?.name ?? 'no upstream'}`;
-  const problem = whyNotStreaming(seen);
-  if (problem === null) return decision(seen, 'paused.follow', why, steps);
-  return warning(decision(seen, 'paused.follow', `${why}, but not streaming: ${problem}`, steps));
+  const problem = whyNotStreaming(observation);
+  if (problem === null) return decision(observation, 'paused.follow', why, steps);
+  return warning(
+    decision(observation, 'paused.follow', `${why}, but not streaming: ${problem}`, steps),
+  );
 }
 
 function warning(decided: Decision): Decision {

@@ -34,10 +34,11 @@ function raisedHere({ sql }: Situation): readonly PendingSetting[] {
 
 /** Why the primary may not be restarted with what is raised; null: nothing stands in the way. */
 export function raisedTooEarly(s: Situation): string | null {
-  const { seen, cluster } = s;
+  const { observation, cluster } = s;
   for (const { name, newValue } of raisedHere(s)) {
     const behind = cluster.members.filter(
-      (member) => member.name !== seen.name && member.leaseId !== null && waitsFor(member, name),
+      (member) =>
+        member.name !== observation.name && member.leaseId !== null && waitsFor(member, name),
     );
     if (behind.length > 0)
       return `${name} is raised to ${newValue}: restart ${behind.map((member) => member.name).join(', ')} first, or replay stops there`;
@@ -61,8 +62,8 @@ function waitsFor({ pendingRestart, pendingRestartReason: reason }: Member, name
  * has lost: only what the primary is known to run with tells one from the other.
  */
 function raise(s: Situation): Decision | null {
-  const { seen, otherLeader, sql } = s;
-  const [first] = Object.entries(seen.postgres.replayNeeds ?? {});
+  const { observation, otherLeader, sql } = s;
+  const [first] = Object.entries(observation.postgres.replayNeeds ?? {});
   if (otherLeader === null || first === undefined || !runsAsStandby(s) || !sql?.replayPaused)
     return null;
   const leaving = withdraw(s, 'follow.raise', 'restarting', 'stops');
@@ -70,7 +71,7 @@ function raise(s: Situation): Decision | null {
   const target = followTarget(s, otherLeader);
   const upstream = target === null ? null : upstreamOf(target);
   return decision(
-    seen,
+    observation,
     'follow.raise',
     `restarting the standby: its replay is paused until ${first[0]} is ${first[1]}, as on the primary`,
     [

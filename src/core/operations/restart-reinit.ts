@@ -40,24 +40,24 @@ export const STILL_STARTING = 'postgres is still starting';
 const NO_LEADER = 'Cluster has no leader, can not reinitialize';
 
 function answer(s: Situation, rule: string, text: string, why: string): Decision | null {
-  const { seen } = s;
-  if (seen.request === null) return null;
+  const { observation } = s;
+  if (observation.request === null) return null;
   const told: RequestAnswer = { status: 503, text, why };
   return decision(
-    seen,
+    observation,
     rule,
-    `${seen.request.do} refused: ${why}`,
-    [{ do: 'answer', request: seen.request.id, ...told }],
+    `${observation.request.do} refused: ${why}`,
+    [{ do: 'answer', request: observation.request.id, ...told }],
     SOON_MS,
   );
 }
 
 function restart(s: Situation): Decision | null {
-  const { request } = s.seen;
+  const { request } = s.observation;
   if (request?.do !== 'restart') return null;
   const refuse = (text: string, why: string): Decision | null =>
     answer(s, 'request.restart', text, why);
-  const job = runningJob(s.seen);
+  const job = runningJob(s.observation);
   if (job?.kind === 'start') return refuse(STILL_STARTING, `start ${job.detail}: ${job.phase}`);
   if (job !== null) return refuse(`${job.kind} already in progress`, job.phase);
   const unmet = unmetCondition(s, request.filter);
@@ -67,7 +67,7 @@ function restart(s: Situation): Decision | null {
   if (early !== null) return refuse(`${NOT_SATISFIED}: ${early}`, early);
   const plan = restartAs(s);
   if (typeof plan === 'string') {
-    const starting = s.seen.postgres.ready === 'rejecting';
+    const starting = s.observation.postgres.ready === 'rejecting';
     return refuse(starting ? STILL_STARTING : 'restart failed', plan);
   }
   return begin(s, 'request.restart', plan, request);
@@ -83,7 +83,7 @@ function begin(
   const leaving = runsAsStandby(s) ? withdraw(s, rule, 'restarting', 'stops') : null;
   if (leaving !== null) return leaving;
   return decision(
-    s.seen,
+    s.observation,
     rule,
     `asked to restart PostgreSQL as ${plan.as}`,
     [
@@ -104,7 +104,7 @@ function restartAs(s: Situation):
       readonly door?: true;
     }
   | string {
-  const { seen, otherLeader } = s;
+  const { observation, otherLeader } = s;
   if (runsAsPrimary(s)) {
     // It comes back as a primary, so the authority for that must last (rule S1).
     if (!s.ours) return 'this primary does not hold the leader key';
@@ -119,21 +119,28 @@ function restartAs(s: Situation):
       : "too little confirmed time is left on the leader's lease; check the connection to etcd";
   }
   if (!runsAsStandby(s) && !isLeftStopped(s))
-    return seen.postgres.sql.known ? 'PostgreSQL is not running' : seen.postgres.sql.why;
+    return observation.postgres.sql.known
+      ? 'PostgreSQL is not running'
+      : observation.postgres.sql.why;
   // It would come up as a standby of nobody.
-  if (followsStranger(seen, s.cluster, seen.memory))
+  if (followsStranger(observation, s.cluster, observation.memory))
     return 'this standby follows a primary that etcd has no record of';
-  const { standbyCluster } = seen.settings;
+  const { standbyCluster } = observation.settings;
   // Its primary may only lack a daemon: commits may wait for this standby, and by it others know that it runs.
-  if (seen.settings.paused && !standbyCluster && otherLeader === null && s.sql?.follows === true)
+  if (
+    observation.settings.paused &&
+    !standbyCluster &&
+    otherLeader === null &&
+    s.sql?.follows === true
+  )
     return 'the cluster is paused and has no leader, so this standby would not reconnect; start Tenure on the primary first, or use pg_ctl';
   const upstream = standbyCluster ? standbyUpstream(s) : followUpstream(s, otherLeader);
   return upstream.known ? { as: 'standby', upstream: upstream.value } : upstream.why;
 }
 
 /** A standby that only the pause keeps from being started, as after a reboot; not one that we stopped to compare it. */
-function isLeftStopped({ seen, cluster, otherLeader }: Situation): boolean {
-  const { postgres, settings, memory, job } = seen;
+function isLeftStopped({ observation, cluster, otherLeader }: Situation): boolean {
+  const { postgres, settings, memory, job } = observation;
   const { postmaster, control, standbySignal, interrupted } = postgres;
   if (!settings.paused || otherLeader === null || postmaster.kind !== 'none') return false;
   if (memory.parted !== null || job?.kind === 'stop' || job?.kind === 'rewind') return false;
@@ -149,7 +156,8 @@ function unmetCondition(s: Situation, filter: RestartFilter): string | null {
     const any = (role ?? 'replica') === 'replica' && olderThan === null && !pendingOnly;
     return !any && isLeftStopped(s) ? 'PostgreSQL is a replica that is not running' : null;
   }
-  const inRecoveryAs = s.ours && s.seen.settings.standbyCluster ? 'standby_leader' : 'replica';
+  const inRecoveryAs =
+    s.ours && s.observation.settings.standbyCluster ? 'standby_leader' : 'replica';
   const role = sql.inRecovery ? inRecoveryAs : 'primary';
   if (filter.role !== null && filter.role !== role) return `PostgreSQL is a ${role}`;
   if (filter.olderThan !== null && sql.serverVersion >= filter.olderThan)
@@ -159,12 +167,12 @@ function unmetCondition(s: Situation, filter: RestartFilter): string | null {
 }
 
 function scheduledRestart(s: Situation): Decision | null {
-  const { seen, sql } = s;
-  const plan = seen.scheduledRestart;
-  if (plan === null || seen.settings.paused || runningJob(seen) !== null) return null;
+  const { observation, sql } = s;
+  const plan = observation.scheduledRestart;
+  if (plan === null || observation.settings.paused || runningJob(observation) !== null) return null;
   const drop = (why: string): Decision =>
     decision(
-      seen,
+      observation,
       'request.scheduled-restart',
       `scheduled restart dropped: ${why}`,
       [{ do: 'dropSchedule', why }],
@@ -173,11 +181,11 @@ function scheduledRestart(s: Situation): Decision | null {
   const other = plan.postmasterStartTime;
   if (sql !== null && other !== null && sql.postmasterStartTime !== other)
     return drop('PostgreSQL has been restarted since the restart was scheduled');
-  const state = due(plan.at, seen);
+  const state = due(plan.at, observation);
   if (state.when === 'later') return null;
   const how = restartAs(s);
   // Begun in time, it waits for the leader to name another in /sync: longer than a schedule may be late.
-  if (state.when === 'never' && seen.memory.withdrawingSince === null)
+  if (state.when === 'never' && observation.memory.withdrawingSince === null)
     return drop(typeof how === 'string' ? `${state.why}; ${how}` : state.why);
   const unmet = unmetCondition(s, plan.filter);
   if (unmet !== null) return drop(unmet);
@@ -190,8 +198,8 @@ function scheduledRestart(s: Situation): Decision | null {
 const CANCELLABLE: readonly JobKind[] = ['clone', 'reinitialize', 'rewind', 'start'];
 
 function reinitialize(s: Situation): Decision | null {
-  const { seen, cluster, otherLeader } = s;
-  const { request } = seen;
+  const { observation, cluster, otherLeader } = s;
+  const { request } = observation;
   if (request?.do !== 'reinitialize') return null;
   const refuse = (text: string, why: string): Decision | null =>
     answer(s, 'request.reinitialize', text, why);
@@ -201,13 +209,13 @@ function reinitialize(s: Situation): Decision | null {
       'I am the leader, can not reinitialize',
       'this member holds the leader key; switch over first',
     );
-  const busy = runningJob(seen);
+  const busy = runningJob(observation);
   if (busy !== null && !request.force)
     return refuse(`${busy.kind} already in progress`, busy.phase);
   if (busy !== null) {
     const cancel = CANCELLABLE.includes(busy.kind);
     return decision(
-      seen,
+      observation,
       'request.reinitialize',
       cancel
         ? `cancelling ${busy.kind} to reinitialize`
@@ -216,9 +224,9 @@ function reinitialize(s: Situation): Decision | null {
       SOON_MS,
     );
   }
-  if (!seen.upstream.known && seen.upstream.why.endsWith(LOGIN_PENDING)) {
+  if (!observation.upstream.known && observation.upstream.why.endsWith(LOGIN_PENDING)) {
     const why = `logging in to ${otherLeader.name} before reinitializing`;
-    return decision(seen, 'request.reinitialize', why, [], SOON_MS);
+    return decision(observation, 'request.reinitialize', why, [], SOON_MS);
   }
   return beginReinitialize(s, request, otherLeader);
 }
@@ -228,7 +236,7 @@ function beginReinitialize(
   request: ReinitializeRequest,
   otherLeader: NonNullable<Situation['otherLeader']>,
 ): Decision | null {
-  const { seen } = s;
+  const { observation } = s;
   const from = request.fromLeader ? upstreamOf(otherLeader) : cloneSource(s, otherLeader);
   const problem = from === null ? `${otherLeader.name} has no usable conn_url` : sourceProblem(s);
   // There is a leader: Patroni, which does not ask it first, has no words for this.
@@ -240,7 +248,7 @@ function beginReinitialize(
   const alone = request.fromLeader || isNamed(s);
   const job = { kind: 'reinitialize', from, request: request.id } as const;
   return decision(
-    seen,
+    observation,
     'request.reinitialize',
     `asked to reinitialize from ${alone ? from.name : sourceText(s, from)}`,
     [{ do: 'startJob', job: alone ? { ...job, basebackup: true } : job }],
@@ -249,10 +257,11 @@ function beginReinitialize(
 }
 
 /** A copy is given up only for one that is there to be had (rule S7). */
-function sourceProblem({ seen, cluster }: Situation): string | null {
-  if (!seen.upstream.known) return `the leader cannot be reached: ${seen.upstream.why}`;
-  const { systemIdentifier, inRecovery, name } = seen.upstream.value;
-  if (inRecovery && !seen.settings.standbyCluster) return `${name} is not a primary yet`;
+function sourceProblem({ observation, cluster }: Situation): string | null {
+  if (!observation.upstream.known)
+    return `the leader cannot be reached: ${observation.upstream.why}`;
+  const { systemIdentifier, inRecovery, name } = observation.upstream.value;
+  if (inRecovery && !observation.settings.standbyCluster) return `${name} is not a primary yet`;
   const { initialize } = cluster;
   if (initialize.kind === 'initialized' && initialize.systemIdentifier !== systemIdentifier)
     return `${name} has system identifier ${systemIdentifier}, not the cluster's`;

@@ -23,22 +23,23 @@ export const busy: readonly Rule[] = [
   { id: 'busy.upstream-gone', when: upstreamGone },
   {
     id: 'busy.wait',
-    when: ({ seen }) => {
-      const job = runningJob(seen);
+    when: ({ observation }) => {
+      const job = runningJob(observation);
       if (job === null) return null;
-      const wakeInMs = job.kind === 'promote' ? PROMOTION_CHECK_MS : seen.settings.loopWaitMs;
-      return decision(seen, 'busy.wait', inProgress(jobName(job), job.phase), [], wakeInMs);
+      const wakeInMs =
+        job.kind === 'promote' ? PROMOTION_CHECK_MS : observation.settings.loopWaitMs;
+      return decision(observation, 'busy.wait', inProgress(jobName(job), job.phase), [], wakeInMs);
     },
   },
 ];
 
 /** A start as primary, or a promotion, must not outlive the authority for it. The fence covers the rest. */
-function lostLeadership({ seen, otherLeader }: Situation): Decision | null {
-  const job = runningJob(seen);
-  const pending = promotionPending(seen.postgres, seen.memory.promotionAsked);
+function lostLeadership({ observation, otherLeader }: Situation): Decision | null {
+  const job = runningJob(observation);
+  const pending = promotionPending(observation.postgres, observation.memory.promotionAsked);
   if (job?.kind === 'promote' && otherLeader !== null && pending)
     return decision(
-      seen,
+      observation,
       'busy.lost-leadership',
       `killing PostgreSQL: ${otherLeader.name} acquired the leader key during the promotion`,
       [{ do: 'killEverything' }, { do: 'markStandby' }],
@@ -48,7 +49,7 @@ function lostLeadership({ seen, otherLeader }: Situation): Decision | null {
     (job?.kind === 'start' || job?.kind === 'restart') && job.detail === START_DETAIL.primary;
   if (!asPrimary || otherLeader === null) return null;
   return decision(
-    seen,
+    observation,
     'busy.lost-leadership',
     `cancelling the start as a primary: ${otherLeader.name} acquired the leader key`,
     [{ do: 'cancelJob' }],
@@ -61,21 +62,21 @@ const STARTING_MS = 10_000;
 
 /** A standby that is not consistent yet waits for WAL that only its upstream could send. */
 function upstreamGone(s: Situation): Decision | null {
-  const { seen, otherLeader } = s;
-  const job = runningJob(seen);
+  const { observation, otherLeader } = s;
+  const job = runningJob(observation);
   if (job?.kind !== 'start' || otherLeader === null) return null;
   // A backup that was restored without a leader may need WAL that is not in the archive.
-  const { clonesWithoutLeader, tags, paused } = seen.settings;
+  const { clonesWithoutLeader, tags, paused } = observation.settings;
   const restored =
     clonesWithoutLeader && !tags.nostream && !paused && job.detail === START_DETAIL.standby;
   if (!restored && !job.detail.startsWith(STANDBY_OF)) return null;
   const upstream = restored ? 'no upstream' : job.detail.slice(STANDBY_OF.length);
   if (upstream === otherLeader.name) return null;
-  if (upstream === seen.settings.tags.replicatefrom && !isGone(s, upstream, job.startedAt))
+  if (upstream === observation.settings.tags.replicatefrom && !isGone(s, upstream, job.startedAt))
     return null;
-  if (seen.now - job.startedAt < STARTING_MS) return null;
+  if (observation.now - job.startedAt < STARTING_MS) return null;
   return decision(
-    seen,
+    observation,
     'busy.upstream-gone',
     `cancelling the start as a standby of ${upstream} to follow the leader ${otherLeader.name}`,
     [{ do: 'cancelJob' }],
@@ -97,17 +98,20 @@ const NEEDS_SOURCE: Partial<Record<JobKind, string>> = {
  * is only written to the disk needs nobody any more, nor may a program of the operator, which restores a backup.
  */
 function sourceGone(s: Situation): Decision | null {
-  const { seen } = s;
-  const job = runningJob(seen);
+  const { observation } = s;
+  const job = runningJob(observation);
   if (job === null) return null;
   // A server of the remote cluster never has a member key.
-  if (seen.settings.standbyCluster && seen.memory.memberSlots[slotName(job.detail)] === undefined)
+  if (
+    observation.settings.standbyCluster &&
+    observation.memory.memberSlots[slotName(job.detail)] === undefined
+  )
     return null;
   const phase = NEEDS_SOURCE[job.kind];
   if (phase === undefined || !job.phase.startsWith(phase)) return null;
   if (!isGone(s, job.detail, Math.max(job.startedAt, job.heardAt ?? 0))) return null;
   return decision(
-    seen,
+    observation,
     'busy.source-gone',
     `${job.detail} has left the cluster and sends no data; cancelling the ${job.kind === 'rewind' ? 'rewind' : 'clone'} from it`,
     [{ do: 'cancelJob' }],
@@ -116,8 +120,8 @@ function sourceGone(s: Situation): Decision | null {
 }
 
 /** No member of this name for a ttl, in which nothing else was heard of it either. */
-function isGone({ seen, cluster }: Situation, name: string, heardAt: number): boolean {
+function isGone({ observation, cluster }: Situation, name: string, heardAt: number): boolean {
   if (memberNamed(cluster, name) !== null) return false;
-  const lastSeen = seen.memory.memberSlots[slotName(name)] ?? 0;
-  return seen.now - Math.max(lastSeen, heardAt) > seen.settings.ttlMs;
+  const lastSeen = observation.memory.memberSlots[slotName(name)] ?? 0;
+  return observation.now - Math.max(lastSeen, heardAt) > observation.settings.ttlMs;
 }

@@ -29,41 +29,44 @@ const CANCELLABLE: readonly string[] = ['clone', 'bootstrap', 'start', 'restart'
 export const leaving: readonly Rule[] = [
   {
     id: 'leave.finish-job',
-    when: (s) => (s.seen.stopping ? (endPromotion(s) ?? finishJob(s.seen)) : null),
+    when: (s) => (s.observation.stopping ? (endPromotion(s) ?? finishJob(s.observation)) : null),
   },
-  { id: 'leave.paused', when: (s) => (s.seen.stopping ? leaveSyncPaused(s) : null) },
+  { id: 'leave.paused', when: (s) => (s.observation.stopping ? leaveSyncPaused(s) : null) },
   { id: 'leave.stopped', when: stopped },
   { id: 'leave.hand-over', when: handOver },
   {
     id: 'leave.sync',
     when: (s) =>
-      s.seen.stopping && runsAsStandby(s)
+      s.observation.stopping && runsAsStandby(s)
         ? withdraw(s, 'leave.sync', 'stopping PostgreSQL', 'stops')
         : null,
   },
   { id: 'leave.replaced', when: replaced },
-  { id: 'leave.stop', when: ({ seen }) => (seen.stopping ? stopServer(seen) : null) },
+  {
+    id: 'leave.stop',
+    when: ({ observation }) => (observation.stopping ? stopServer(observation) : null),
+  },
 ];
 
 /**
  * The same without a view of the store: PostgreSQL is stopped, the lease runs out by itself. Not in pause:
  * the store is away for maintenance then as likely as not (contract 5.13).
  */
-export function leaveBlind(seen: Observation): Decision {
+export function leaveBlind(observation: Observation): Decision {
   return (
-    finishJob(seen) ??
-    leavePaused(seen) ??
-    (seen.postgres.postmaster.kind === 'none' && seen.postgres.orphans === 0
+    finishJob(observation) ??
+    leavePaused(observation) ??
+    (observation.postgres.postmaster.kind === 'none' && observation.postgres.orphans === 0
       ? decision(
-          seen,
+          observation,
           'leave.stopped-blind',
           'PostgreSQL is stopped; exiting without updating etcd, which is unreachable',
           [
-            ...markOnce(seen),
+            ...markOnce(observation),
             { do: 'exit', code: 0, message: 'stopped; the lease is left to expire' },
           ],
         )
-      : stopServer(seen))
+      : stopServer(observation))
   );
 }
 
@@ -72,37 +75,40 @@ export function leaveBlind(seen: Observation): Decision {
  * it stays: its PostgreSQL keeps confirming commits, and a restart of the daemon must not end that.
  */
 function leaveSyncPaused(s: Situation): Decision | null {
-  const exit = leavePaused(s.seen);
+  const exit = leavePaused(s.observation);
   if (exit === null || !runsAsStandby(s)) return exit;
   const asking = hasReplacement(s) ? withdraw(s, 'leave.paused', 'exiting', 'stops') : null;
   if (asking !== null) return asking;
   // The member key outlives the daemon, and without nosync a higher sync_priority would bring it back.
-  const replaced = s.seen.memory.withdrawingSince !== null && !isNamed(s);
+  const replaced = s.observation.memory.withdrawingSince !== null && !isNamed(s);
   return replaced ? { ...exit, steps: [{ do: 'withdraw' }, ...exit.steps] } : exit;
 }
 
-function leavePaused(seen: Observation): Decision | null {
-  if (!seen.settings.paused || mayStillPromote(seen)) return null;
-  return decision(seen, 'leave.paused', 'paused: PostgreSQL and the leader key stay as they are', [
-    { do: 'exit', code: 0, message: 'stopped while paused' },
-  ]);
+function leavePaused(observation: Observation): Decision | null {
+  if (!observation.settings.paused || mayStillPromote(observation)) return null;
+  return decision(
+    observation,
+    'leave.paused',
+    'paused: PostgreSQL and the leader key stay as they are',
+    [{ do: 'exit', code: 0, message: 'stopped while paused' }],
+  );
 }
 
-function finishJob(seen: Observation): Decision | null {
-  const job = runningJob(seen);
+function finishJob(observation: Observation): Decision | null {
+  const job = runningJob(observation);
   if (job === null) return null;
   // A primary that was being restarted has to run again before it can hand over without loss. In pause PostgreSQL is
   // left as it is, and nothing would start it before the end of that.
   const restart = job.kind === 'restart';
   const needed =
     (restart && job.detail === START_DETAIL.primary) ||
-    (seen.settings.paused && (restart || job.kind === 'start'));
+    (observation.settings.paused && (restart || job.kind === 'start'));
   // tenure.script_timeout may allow pre_promote much longer.
   const inScript = job.kind === 'promote' && job.phase === FIRST_PHASE;
-  const overdue = inScript && seen.now - job.startedAt >= PROMOTION_MS;
+  const overdue = inScript && observation.now - job.startedAt >= PROMOTION_MS;
   const cancel = overdue || (CANCELLABLE.includes(job.kind) && !needed);
   return decision(
-    seen,
+    observation,
     'leave.finish-job',
     cancel
       ? `cancelling ${job.kind} before stopping`
@@ -113,18 +119,19 @@ function finishJob(seen: Observation): Decision | null {
 }
 
 /** Whoever has all that was received here may lead at once; else this node is given the time to come back first (F4). */
-function endPromotion({ seen, cluster, ours, sql }: Situation): Decision | null {
-  const job = runningJob(seen);
-  if (job?.kind !== 'promote' || !mayStillPromote(seen) || sql === null) return null;
-  if (seen.now - job.startedAt < PROMOTION_MS) return null;
+function endPromotion({ observation, cluster, ours, sql }: Situation): Decision | null {
+  const job = runningJob(observation);
+  if (job?.kind !== 'promote' || !mayStillPromote(observation) || sql === null) return null;
+  if (observation.now - job.startedAt < PROMOTION_MS) return null;
   const end = Math.max(sql.receiveLsn ?? 0, sql.replayLsn ?? 0);
-  const candidates = handoverCandidates(cluster, seen.name, seen.settings);
+  const candidates = handoverCandidates(cluster, observation.name, observation.settings);
   const heir = cluster.members.some(
     ({ name, position }) => candidates.includes(name) && (position ?? 0) >= end,
   );
-  const released = ours && heir && failoverPossible(cluster, seen.name, seen.settings);
+  const released =
+    ours && heir && failoverPossible(cluster, observation.name, observation.settings);
   return decision(
-    seen,
+    observation,
     'leave.finish-job',
     `the promotion has not finished in time for the shutdown; killing PostgreSQL${released ? ' and releasing the leader key' : ''}`,
     released ? endAndResign() : [{ do: 'killEverything' }, { do: 'markStandby' }],
@@ -133,11 +140,11 @@ function endPromotion({ seen, cluster, ours, sql }: Situation): Decision | null 
 }
 
 function stopped(s: Situation): Decision | null {
-  const { seen, ours } = s;
-  if (!seen.stopping || seen.postgres.postmaster.kind !== 'none') return null;
-  if (seen.postgres.orphans > 0) {
+  const { observation, ours } = s;
+  if (!observation.stopping || observation.postgres.postmaster.kind !== 'none') return null;
+  if (observation.postgres.orphans > 0) {
     return decision(
-      seen,
+      observation,
       'leave.stopped',
       'killing processes that outlived their postmaster',
       [{ do: 'killOrphans' }],
@@ -146,27 +153,32 @@ function stopped(s: Situation): Decision | null {
   }
   // A primary that was shut down cleanly, or a member that was elected and not promoted, may hold rows that nobody
   // else has: its lease is left to run out, so that this node can come back first (F4).
-  const { control } = seen.postgres;
+  const { control } = observation.postgres;
   // By its data alone: this daemon may have only just begun, or have stood still since the promotion (simulator, b4-3-159
   // and test-751988). A standby says "shut down in recovery".
   const clean = control.known && control.value.state === 'shut down';
-  const elected = seen.job?.kind === 'promote' && seen.job.outcome?.ok === false;
+  const elected = observation.job?.kind === 'promote' && observation.job.outcome?.ok === false;
   // Also a primary's data that were being started as a standby, to be promoted: pg_control has forgotten their shutdown.
   const unpromoted =
-    control.known && AS_STANDBY.includes(control.value.state) && !seen.settings.standbyCluster;
+    control.known &&
+    AS_STANDBY.includes(control.value.state) &&
+    !observation.settings.standbyCluster;
   const mayHoldMore = clean || elected || unpromoted;
-  const others = othersMayLead(s.cluster, seen.name, seen.settings);
+  const others = othersMayLead(s.cluster, observation.name, observation.settings);
   if (ours && mayHoldMore && others) {
     return decision(
-      seen,
+      observation,
       'leave.stopped',
       'PostgreSQL is stopped, and no other member is known to have all its WAL; leaving the leader key to expire',
-      [...markOnce(seen), { do: 'exit', code: 0, message: 'stopped; the lease is left to expire' }],
+      [
+        ...markOnce(observation),
+        { do: 'exit', code: 0, message: 'stopped; the lease is left to expire' },
+      ],
     );
   }
   const resign = { do: 'resign', floorLsn: null, timeline: null, candidate: null } as const;
-  return decision(seen, 'leave.stopped', 'PostgreSQL is stopped', [
-    ...markOnce(seen),
+  return decision(observation, 'leave.stopped', 'PostgreSQL is stopped', [
+    ...markOnce(observation),
     ...(ours ? [mayHoldMore ? ({ ...resign, ifAlone: true } as const) : resign] : []),
     { do: 'exit', code: 0, message: 'stopped' },
   ]);
@@ -193,16 +205,16 @@ function cannotStop({ memory, settings, job, now }: Observation): boolean {
 }
 
 function handOver(s: Situation): Decision | null {
-  const { seen, ours, cluster } = s;
-  if (!seen.stopping || !ours || !runsAsPrimary(s)) return null;
+  const { observation, ours, cluster } = s;
+  if (!observation.stopping || !ours || !runsAsPrimary(s)) return null;
   // This very one has failed. One that an operator asked for, perhaps long ago, says nothing about it.
-  const { job } = seen;
+  const { job } = observation;
   const failed = job?.outcome?.ok === false;
   if (failed && job.kind === 'handover' && job.request === undefined) return null;
-  if (failed && job.kind === 'stop' && cannotStop(seen)) return null;
-  const candidates = successors(cluster, seen.name, seen.settings);
+  if (failed && job.kind === 'stop' && cannotStop(observation)) return null;
+  const candidates = successors(cluster, observation.name, observation.settings);
   return decision(
-    seen,
+    observation,
     'leave.hand-over',
     candidates.length > 0
       ? `shutting down: switching over to one of ${candidates.join(', ')}`
@@ -219,10 +231,10 @@ function handOver(s: Situation): Decision | null {
 
 /** A primary that others have replaced takes no more writes, not even for the time of a fast stop (S1). */
 function replaced(s: Situation): Decision | null {
-  const { seen, otherLeader } = s;
-  if (!seen.stopping || otherLeader === null || !runsAsPrimary(s)) return null;
+  const { observation, otherLeader } = s;
+  if (!observation.stopping || otherLeader === null || !runsAsPrimary(s)) return null;
   return decision(
-    seen,
+    observation,
     'leave.replaced',
     `stopping PostgreSQL in immediate mode: ${otherLeader.name} is the leader`,
     [{ do: 'startJob', job: { kind: 'stop', mode: 'immediate', becomeStandby: true } }],
@@ -230,14 +242,14 @@ function replaced(s: Situation): Decision | null {
   );
 }
 
-function stopServer(seen: Observation): Decision {
-  const failed = seen.job?.kind === 'stop' && seen.job.outcome?.ok === false;
-  const mode = failed || mayStillPromote(seen) ? 'immediate' : 'fast';
+function stopServer(observation: Observation): Decision {
+  const failed = observation.job?.kind === 'stop' && observation.job.outcome?.ok === false;
+  const mode = failed || mayStillPromote(observation) ? 'immediate' : 'fast';
   return decision(
-    seen,
+    observation,
     'leave.stop',
     failed
-      ? `fast stop failed: ${seen.job?.outcome?.why ?? ''}; stopping in immediate mode`
+      ? `fast stop failed: ${observation.job?.outcome?.why ?? ''}; stopping in immediate mode`
       : 'stopping PostgreSQL',
     [{ do: 'startJob', job: { kind: 'stop', mode, becomeStandby: true } }],
     SOON_MS,

@@ -39,7 +39,7 @@ export const handing: readonly Rule[] = [
 
 /** The request that this node, as the running leader with a proven lease, has to do something about. */
 function asked(s: Situation): FailoverRequest | null {
-  const runs = s.seen.settings.standbyCluster ? runsAsStandby(s) : runsAsPrimary(s);
+  const runs = s.observation.settings.standbyCluster ? runsAsStandby(s) : runsAsPrimary(s);
   return s.ours && s.mayWrite && runs ? s.cluster.failover : null;
 }
 
@@ -50,13 +50,14 @@ function withRequest(s: Situation, answer: Answer): Decision | null {
   const request = asked(s);
   if (request === null) return null;
   if (request.scheduledAt === null) return answer(s, request);
-  if (s.seen.settings.paused || due(request.scheduledAt, s.seen).when === 'later') return null;
+  if (s.observation.settings.paused || due(request.scheduledAt, s.observation).when === 'later')
+    return null;
   return answer(s, request);
 }
 
 function clear(s: Situation, rule: string, why: string): Decision {
   const step: Step = { do: 'clearFailover', modRevision: s.cluster.failover?.modRevision ?? 0 };
-  return decision(s.seen, rule, why, [step], SOON_MS);
+  return decision(s.observation, rule, why, [step], SOON_MS);
 }
 
 function settled(s: Situation): Decision | null {
@@ -71,7 +72,7 @@ function settled(s: Situation): Decision | null {
 
 function voided(s: Situation, { scheduledAt }: FailoverRequest): Decision | null {
   if (scheduledAt === null) return null;
-  const state = due(scheduledAt, s.seen);
+  const state = due(scheduledAt, s.observation);
   return state.when === 'never'
     ? clear(s, 'hand-over.void', `scheduled switchover dropped: ${state.why}`)
     : null;
@@ -86,13 +87,17 @@ export interface LeaderFacts {
   readonly peers: readonly PeerFacts[];
 }
 
-function leaderFacts({ seen: { name, settings, peers }, cluster, sql }: Situation): LeaderFacts {
+function leaderFacts({
+  observation: { name, settings, peers },
+  cluster,
+  sql,
+}: Situation): LeaderFacts {
   const from = { position: sql && walPosition(sql), timeline: sql?.timeline ?? null };
   return { name, from, cluster, settings, peers };
 }
 
 function refused(s: Situation, request: FailoverRequest): Decision | null {
-  const failed = s.seen.memory.failedHandover;
+  const failed = s.observation.memory.failedHandover;
   const why =
     failed?.request === request.modRevision ? failed.why : objection(leaderFacts(s), request);
   return why === null ? null : clear(s, 'hand-over.refused', `request refused: ${why}`);
@@ -119,14 +124,14 @@ function requested(s: Situation, request: FailoverRequest): Decision | null {
   const { able: candidates } = candidatesFor(leader, request);
   const kind = requestedFailover({ failover: request }) === null ? 'switchover' : 'manual failover';
   const why = `stepping down on request, for a ${kind} to ${request.candidate ?? `the best of ${candidates.join(', ')}`}`;
-  if (s.seen.settings.standbyCluster) {
+  if (s.observation.settings.standbyCluster) {
     // A standby leader has no writes to stop, so its PostgreSQL keeps running.
     const { position: floorLsn, timeline } = leader.from;
     const step: Step = { do: 'resign', floorLsn, timeline, candidate: candidates[0] ?? null };
-    return decision(s.seen, 'hand-over.requested', why, [step], SOON_MS);
+    return decision(s.observation, 'hand-over.requested', why, [step], SOON_MS);
   }
   return decision(
-    s.seen,
+    s.observation,
     'hand-over.requested',
     why,
     [

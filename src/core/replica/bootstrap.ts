@@ -4,7 +4,7 @@
  */
 
 import { returnBackupKey } from '../dcs-reset/restored.ts';
-import { takeOver } from '../leader/leading.ts';
+import { moveLeaderKey } from '../leader/leading.ts';
 import { backupOf } from '../model/backup.ts';
 import { REPOSITORY } from '../model/job-texts.ts';
 import type { Decision, Job, Member, Observation, Step, Upstream } from '../model/model.ts';
@@ -25,8 +25,8 @@ const SOON_MS = 250;
 
 export const joining: readonly Rule[] = [
   { id: 'join.unheard-key', when: unheardKey },
-  { id: 'join.unreadable', when: ({ seen }) => unreadableDirectory(seen) },
-  { id: 'join.foreign-directory', when: ({ seen }) => foreignDirectory(seen) },
+  { id: 'join.unreadable', when: ({ observation }) => unreadableDirectory(observation) },
+  { id: 'join.foreign-directory', when: ({ observation }) => foreignDirectory(observation) },
   { id: 'join.other-cluster', when: otherCluster },
   { id: 'join.finish-bootstrap', when: finishBootstrap },
   { id: 'join.bootstrap-failed', when: bootstrapFailed },
@@ -43,79 +43,92 @@ export const joining: readonly Rule[] = [
  * to those of a leader. Only who holds it can release it (simulator, test-9593).
  */
 function unheardKey(s: Situation): Decision | null {
-  const { seen, cluster, ours } = s;
-  if (ours || cluster.leader?.leaseId !== seen.lease.leaseId) return null;
+  const { observation, cluster, ours } = s;
+  if (ours || cluster.leader?.leaseId !== observation.lease.leaseId) return null;
   const settle = (known: Situation, ...first: Step[]): Decision | null => {
-    const decided = returnBackupKey(known) ?? takeOver(known);
+    const decided = returnBackupKey(known) ?? moveLeaderKey(known);
     return decided && { ...decided, rule: 'join.unheard-key', steps: [...first, ...decided.steps] };
   };
-  const unusable = unreadableDirectory(seen) ?? foreignDirectory(seen) ?? otherCluster(s);
+  const unusable =
+    unreadableDirectory(observation) ?? foreignDirectory(observation) ?? otherCluster(s);
   // A primary has its deadline, or is left alone in pause; the lease of a daemon that ends runs out.
-  if (unusable === null ? !empty(seen) : runsAsPrimary(s) || unusable.steps.length > 0) return null;
+  if (unusable === null ? !empty(observation) : runsAsPrimary(s) || unusable.steps.length > 0)
+    return null;
   // The key of a backup waits for word that no primary runs, and a disk that hangs gives none.
   const waits = returnBackupKey(s)?.steps.length === 0;
-  const mayWrite = seen.settings.paused || seen.now < (seen.lease.deadline ?? 0);
+  const mayWrite =
+    observation.settings.paused || observation.now < (observation.lease.deadline ?? 0);
   if (unusable !== null && (mayWrite || !waits)) return settle(s);
   // With SIGKILL pending it is as good as gone, and on a lost volume it may never be more than that (rule S1).
-  const postgres = { ...seen.postgres, postmaster: { kind: 'none' }, orphans: 0 } as const;
-  return settle({ ...s, sql: null, seen: { ...seen, postgres } }, { do: 'killEverything' });
+  const postgres = { ...observation.postgres, postmaster: { kind: 'none' }, orphans: 0 } as const;
+  return settle(
+    { ...s, sql: null, observation: { ...observation, postgres } },
+    { do: 'killEverything' },
+  );
 }
 
 /**
  * Whatever is in it: never touched, never guessed at (S4, S7). Below a server that runs it is the disk that
  * hangs or fails; how long a leader may go on like that is for leader/unhealthy.ts to say.
  */
-export function unreadableDirectory(seen: Observation): Decision | null {
-  const { dataDirectory, diskPendingSince: since } = seen.postgres;
+export function unreadableDirectory(observation: Observation): Decision | null {
+  const { dataDirectory, diskPendingSince: since } = observation.postgres;
   if (dataDirectory.kind !== 'unreadable') return null;
   const { why, late } = dataDirectory;
   if (since === undefined && late !== true)
-    return keptOut(seen, 'join.unreadable', `data directory: ${why}`);
+    return keptOut(observation, 'join.unreadable', `data directory: ${why}`);
   // It may only be slow, as after a crash of the whole machine: that ends no daemon, not even at its start. And it
   // may have answered since the look gave it up.
   const said =
     since === undefined
       ? `data directory: ${why}`
-      : `the data disk has not answered for ${Math.round((seen.now - since) / 1000)} s; waiting for it to respond`;
-  return decision(seen, 'join.unreadable', said, [], 1000);
+      : `the data disk has not answered for ${Math.round((observation.now - since) / 1000)} s; waiting for it to respond`;
+  return decision(observation, 'join.unreadable', said, [], 1000);
 }
 
 /** Not a PostgreSQL cluster: never touched either. */
-export function foreignDirectory(seen: Observation): Decision | null {
-  const { dataDirectory, interrupted } = seen.postgres;
+export function foreignDirectory(observation: Observation): Decision | null {
+  const { dataDirectory, interrupted } = observation.postgres;
   if (dataDirectory.kind !== 'foreign' || interrupted !== null) return null;
-  return keptOut(seen, 'join.foreign-directory', `data directory: ${dataDirectory.why}`);
+  return keptOut(observation, 'join.foreign-directory', `data directory: ${dataDirectory.why}`);
 }
 
 /** At its start the daemon says so and ends; later there may be a server to look after. */
-function keptOut(seen: Observation, rule: string, why: string): Decision {
-  const neverRan = seen.memory.lastRole === null && seen.postgres.postmaster.kind !== 'alive';
-  return decision(seen, rule, why, neverRan ? [{ do: 'exit', code: 1, message: why }] : [], 1000);
+function keptOut(observation: Observation, rule: string, why: string): Decision {
+  const neverRan =
+    observation.memory.lastRole === null && observation.postgres.postmaster.kind !== 'alive';
+  return decision(
+    observation,
+    rule,
+    why,
+    neverRan ? [{ do: 'exit', code: 1, message: why }] : [],
+    1000,
+  );
 }
 
-function otherCluster({ seen, cluster, ours }: Situation): Decision | null {
+function otherCluster({ observation, cluster, ours }: Situation): Decision | null {
   if (cluster.initialize.kind !== 'initialized') return null;
-  if (seen.postgres.interrupted !== null || !seen.postgres.control.known) return null;
-  const own = seen.postgres.control.value.systemIdentifier;
+  if (observation.postgres.interrupted !== null || !observation.postgres.control.known) return null;
+  const own = observation.postgres.control.value.systemIdentifier;
   const expected = cluster.initialize.systemIdentifier;
   if (own === expected) return null;
   const why = `the data directory has system identifier ${own}, but the cluster's is ${expected}: it belongs to another cluster. If that is intended, as after pg_upgrade, see docs/guide/operations.md, "Major upgrade or point-in-time restore"`;
-  if (seen.settings.paused) {
+  if (observation.settings.paused) {
     // Whoever is the cluster's own may have it (contract 5.3.11).
     const resign = { do: 'resign', floorLsn: null, timeline: null, candidate: null } as const;
-    return decision(seen, 'join.other-cluster', why, ours ? [resign] : []);
+    return decision(observation, 'join.other-cluster', why, ours ? [resign] : []);
   }
-  return decision(seen, 'join.other-cluster', why, [{ do: 'exit', code: 1, message: why }]);
+  return decision(observation, 'join.other-cluster', why, [{ do: 'exit', code: 1, message: why }]);
 }
 
 function finishBootstrap(s: Situation): Decision | null {
-  const { seen, cluster } = s;
-  if (cluster.leader !== null || !bootstrapIsOurs(s) || seen.postgres.interrupted !== null)
+  const { observation, cluster } = s;
+  if (cluster.leader !== null || !bootstrapIsOurs(s) || observation.postgres.interrupted !== null)
     return null;
-  if (s.sql === null) return awaitFirstAnswer(seen);
+  if (s.sql === null) return awaitFirstAnswer(observation);
   if (!runsAsPrimary(s)) return null;
   return decision(
-    seen,
+    observation,
     'join.finish-bootstrap',
     'initialized a new cluster',
     [{ do: 'finishBootstrap', systemIdentifier: s.sql.systemIdentifier }],
@@ -124,27 +137,29 @@ function finishBootstrap(s: Situation): Decision | null {
 }
 
 /** On a busy machine the first login outlasts an HA cycle, which does not mean that the bootstrap failed. */
-function awaitFirstAnswer(seen: Observation): Decision | null {
-  const { job, postgres, settings, now } = seen;
+function awaitFirstAnswer(observation: Observation): Decision | null {
+  const { job, postgres, settings, now } = observation;
   if (job?.kind !== 'bootstrap' || !job.outcome?.ok) return null;
   const overdue = now - job.outcome.endedAt >= settings.retryTimeoutMs;
   if (overdue || postgres.postmaster.kind === 'none') return null;
   const why = 'waiting for PostgreSQL to answer after the bootstrap';
-  return decision(seen, 'join.finish-bootstrap', why, [], SOON_MS);
+  return decision(observation, 'join.finish-bootstrap', why, [], SOON_MS);
 }
 
-export function bootstrapIsOurs({ seen, cluster }: Situation): boolean {
-  return cluster.initialize.kind === 'bootstrapping' && cluster.initialize.owner === seen.name;
+export function bootstrapIsOurs({ observation, cluster }: Situation): boolean {
+  return (
+    cluster.initialize.kind === 'bootstrapping' && cluster.initialize.owner === observation.name
+  );
 }
 
 /** Our own bootstrap failed, now or in an earlier life: give the key back, then pause, then try again. */
 function bootstrapFailed(s: Situation): Decision | null {
-  const { seen, cluster } = s;
+  const { observation, cluster } = s;
   if (!bootstrapIsOurs(s) || cluster.initialize.kind !== 'bootstrapping' || runsAsPrimary(s))
     return null;
-  if (seen.postgres.postmaster.kind !== 'none') {
+  if (observation.postgres.postmaster.kind !== 'none') {
     return decision(
-      seen,
+      observation,
       'join.bootstrap-failed',
       'the bootstrap did not finish; stopping PostgreSQL',
       [{ do: 'startJob', job: { kind: 'stop', mode: 'immediate', becomeStandby: false } }],
@@ -155,11 +170,11 @@ function bootstrapFailed(s: Situation): Decision | null {
   const kept = keepBootstrapped(s, modRevision);
   if (kept !== null) return kept;
   const why =
-    seen.job?.kind === 'bootstrap' || seen.job?.kind === 'clone'
-      ? (seen.job.outcome?.why ?? '')
+    observation.job?.kind === 'bootstrap' || observation.job?.kind === 'clone'
+      ? (observation.job.outcome?.why ?? '')
       : 'interrupted in a previous run of the daemon';
   return decision(
-    seen,
+    observation,
     'join.bootstrap-failed',
     `the bootstrap did not finish (${why}); releasing /initialize`,
     [{ do: 'releaseInitialize', modRevision }],
@@ -172,12 +187,12 @@ function bootstrapFailed(s: Situation): Decision | null {
  * cluster that another member made now, this one would stay out (S7, S8; simulator, bootstrapbreaks-232).
  */
 function keepBootstrapped(s: Situation, modRevision: number): Decision | null {
-  const { seen, cluster } = s;
-  const { dataDirectory, interrupted, control, standbySignal } = seen.postgres;
+  const { observation, cluster } = s;
+  const { dataDirectory, interrupted, control, standbySignal } = observation.postgres;
   if (dataDirectory.kind !== 'cluster' || interrupted !== null || !control.known) return null;
   const keep = (how: string, ...steps: Step[]): Decision =>
     decision(
-      seen,
+      observation,
       'join.bootstrap-failed',
       `PostgreSQL exited after the bootstrap; ${how}`,
       steps,
@@ -192,7 +207,9 @@ function keepBootstrapped(s: Situation, modRevision: number): Decision | null {
     });
   }
   // Somebody else may lead, or have led: that is for the rules of an emptied store, which go by member keys.
-  const shown = cluster.members.some((member) => member.name === seen.name && showsData(member));
+  const shown = cluster.members.some(
+    (member) => member.name === observation.name && showsData(member),
+  );
   return shown
     ? null
     : keep('keeping /initialize until the member key shows that this member has a data directory');
@@ -202,8 +219,8 @@ function showsData({ leaseId, role, timeline }: Member): boolean {
   return leaseId !== null && (timeline !== null || !['', 'uninitialized'].includes(role));
 }
 
-export function empty(seen: Observation): boolean {
-  const { dataDirectory, interrupted } = seen.postgres;
+export function empty(observation: Observation): boolean {
+  const { dataDirectory, interrupted } = observation.postgres;
   return (
     dataDirectory.kind === 'absent' || dataDirectory.kind === 'empty' || interrupted === 'bootstrap'
   );
@@ -214,11 +231,11 @@ export function empty(seen: Observation): boolean {
  * there before (something was mounted over it, it was moved) goes on taking writes, so it is ended
  * first (contract 5.3.10).
  */
-function lostDirectory({ seen, ours }: Situation): Decision | null {
-  if (!ours || !empty(seen)) return null;
+function lostDirectory({ observation, ours }: Situation): Decision | null {
+  if (!ours || !empty(observation)) return null;
   const resign = { do: 'resign', floorLsn: null, timeline: null, candidate: null } as const;
   return decision(
-    seen,
+    observation,
     'join.lost-directory',
     'the data directory is empty; killing PostgreSQL and releasing the leader key',
     [{ do: 'killEverything' }, resign],
@@ -227,11 +244,11 @@ function lostDirectory({ seen, ours }: Situation): Decision | null {
 }
 
 /** Whatever still runs there belongs to a data directory that is no more. */
-function lostServer({ seen }: Situation): Decision | null {
-  const { postmaster, orphans } = seen.postgres;
-  if (!empty(seen) || (postmaster.kind !== 'alive' && orphans === 0)) return null;
+function lostServer({ observation }: Situation): Decision | null {
+  const { postmaster, orphans } = observation.postgres;
+  if (!empty(observation) || (postmaster.kind !== 'alive' && orphans === 0)) return null;
   return decision(
-    seen,
+    observation,
     'join.lost-server',
     'killing PostgreSQL: it is running, but its data directory is empty',
     [{ do: 'killEverything' }],
@@ -243,31 +260,34 @@ function lostServer({ seen }: Situation): Decision | null {
  * Why there is a cluster already, though the store does not know it any more: it was wiped. A new one
  * beside it would be empty, and shut out all that have the data. Null: nobody knows of any.
  */
-export function forgotten({ seen, cluster }: Situation): string | null {
-  const holder = cluster.members.find((member) => member.name !== seen.name && showsData(member));
+export function forgotten({ observation, cluster }: Situation): string | null {
+  const holder = cluster.members.find(
+    (member) => member.name !== observation.name && showsData(member),
+  );
   if (holder !== undefined) return `${holder.name} has a data directory`;
-  const last = seen.memory.lastLeader;
+  const last = observation.memory.lastLeader;
   // One that is only presumed may have failed to make the cluster.
   if (last === null || last.modRevision === 0) return null;
   return `${last.name} was its leader (to bootstrap a new cluster, restart this daemon)`;
 }
 
 function bootstrap(s: Situation): Decision | null {
-  const { seen, cluster } = s;
-  if (!empty(seen) || cluster.leader !== null || cluster.initialize.kind !== 'absent') return null;
-  const pause = pauseAfterFailure(seen);
+  const { observation, cluster } = s;
+  if (!empty(observation) || cluster.leader !== null || cluster.initialize.kind !== 'absent')
+    return null;
+  const pause = pauseAfterFailure(observation);
   if (
     forgotten(s) !== null ||
-    !seen.settings.mayBootstrap ||
-    seen.settings.standbyCluster ||
-    seen.settings.tags.nofailover ||
-    seen.settings.paused ||
-    seen.watchdogFailure !== null ||
+    !observation.settings.mayBootstrap ||
+    observation.settings.standbyCluster ||
+    observation.settings.tags.nofailover ||
+    observation.settings.paused ||
+    observation.watchdogFailure !== null ||
     pause > 0
   )
     return null;
   return decision(
-    seen,
+    observation,
     'join.bootstrap',
     'trying to bootstrap a new cluster',
     [{ do: 'raceInitialize' }, { do: 'startJob', job: { kind: 'bootstrap' } }],
@@ -276,9 +296,9 @@ function bootstrap(s: Situation): Decision | null {
 }
 
 function clone(s: Situation): Decision | null {
-  const { seen, otherLeader } = s;
-  if (!empty(seen) || otherLeader === null || seen.settings.paused) return null;
-  const pause = pauseAfterFailure(seen);
+  const { observation, otherLeader } = s;
+  if (!empty(observation) || otherLeader === null || observation.settings.paused) return null;
+  const pause = pauseAfterFailure(observation);
   const from = cloneSource(s, otherLeader);
   if (from === null || pause > 0) {
     const why =
@@ -286,7 +306,7 @@ function clone(s: Situation): Decision | null {
         ? `${otherLeader.name} has not published a usable conn_url`
         : 'backing off after a failed attempt';
     return decision(
-      seen,
+      observation,
       'join.clone',
       `waiting to clone: ${why}`,
       [],
@@ -296,7 +316,7 @@ function clone(s: Situation): Decision | null {
   const leaving = withdraw(s, 'join.clone', 'cloning');
   if (leaving !== null) return leaving;
   return decision(
-    seen,
+    observation,
     'join.clone',
     `the data directory is empty; cloning from ${sourceText(s, from)}`,
     [{ do: 'startJob', job: cloneJob(s, from, 'the data directory is empty') }],
@@ -305,19 +325,25 @@ function clone(s: Situation): Decision | null {
 }
 
 function cloneWithoutLeader(s: Situation): Decision | null {
-  const { seen, cluster } = s;
-  const { settings, postgres } = seen;
+  const { observation, cluster } = s;
+  const { settings, postgres } = observation;
   if (!settings.clonesWithoutLeader || settings.paused || cluster.leader !== null) return null;
   const unfinished = postgres.interrupted === 'clone' && postgres.postmaster.kind === 'none';
-  if (cluster.initialize.kind !== 'initialized' || !(empty(seen) || unfinished)) return null;
+  if (cluster.initialize.kind !== 'initialized' || !(empty(observation) || unfinished)) return null;
   const obstacle =
     trustedWithCommits(s) ??
-    (pauseAfterFailure(seen) > 0 ? 'backing off after a failed attempt' : null);
+    (pauseAfterFailure(observation) > 0 ? 'backing off after a failed attempt' : null);
   if (obstacle !== null)
-    return decision(seen, 'join.no-leader', `not restoring a backup yet: ${obstacle}`, [], 1000);
+    return decision(
+      observation,
+      'join.no-leader',
+      `not restoring a backup yet: ${obstacle}`,
+      [],
+      1000,
+    );
   const from = backupOf(cluster.initialize.systemIdentifier);
   return decision(
-    seen,
+    observation,
     'join.no-leader',
     'trying to bootstrap (without leader): restoring a backup with the no_leader replica methods',
     [{ do: 'startJob', job: { kind: 'clone', from, why: 'there is no leader' } }],
@@ -326,11 +352,11 @@ function cloneWithoutLeader(s: Situation): Decision | null {
 }
 
 /** Why this member could win the leader race without a check of its lag, even with an old backup. */
-function trustedWithCommits({ seen, cluster }: Situation): string | null {
-  const sync = activeSync({ settings: seen.settings, cluster });
-  if (sync !== null && includesName(electors(sync), seen.name))
+function trustedWithCommits({ observation, cluster }: Situation): string | null {
+  const sync = activeSync({ settings: observation.settings, cluster });
+  if (sync !== null && includesName(electors(sync), observation.name))
     return '/sync says that this member has every acknowledged commit, which a backup may not; waiting for a leader (if all other data is lost, turn synchronous_mode off)';
-  if (cluster.handover?.candidate === seen.name)
+  if (cluster.handover?.candidate === observation.name)
     return 'the last leader named this member as its successor, and a backup may lack its commits; waiting for a leader (if all other data is lost, restore on another member)';
   return null;
 }
@@ -341,19 +367,19 @@ function trustedWithCommits({ seen, cluster }: Situation): string | null {
  * would get nothing either (simulator, x-727).
  */
 export function cloneSource(s: Situation, leader: Member): Upstream | null {
-  const { seen, cluster } = s;
+  const { observation, cluster } = s;
   // Whom /sync names may lead as soon as it is consistent: only the leader's copy has everything (S5).
-  if (isNamed(s) || seen.memory.stranded !== null) return upstreamOf(leader);
+  if (isNamed(s) || observation.memory.stranded !== null) return upstreamOf(leader);
   const tagged = cluster.members.filter(
     (member) =>
       member.tags.clonefrom &&
       !member.tags.nostream &&
       !staysBehind(member, s) &&
       member.state === 'running' &&
-      member.name !== seen.name &&
+      member.name !== observation.name &&
       member.name !== leader.name,
   );
-  const source = seen.memory.failures.length > 0 ? undefined : tagged[0];
+  const source = observation.memory.failures.length > 0 ? undefined : tagged[0];
   const member = source ?? memberNamed(cluster, leader.name);
   return member === null ? null : upstreamOf(member);
 }
@@ -375,45 +401,45 @@ export function cloneJob(s: Situation, from: Upstream, why: string): Job {
     from,
     why,
     ...(isNamed(s) && { basebackup: true }),
-    ...(mustKeepData(s.seen) && { oldData: 'keep' }),
+    ...(mustKeepData(s.observation) && { oldData: 'keep' }),
   };
 }
 
 export function sourceText(s: Situation, from: Upstream): string {
-  const restores = s.seen.settings.clonesFromRepository && !isNamed(s);
+  const restores = s.observation.settings.clonesFromRepository && !isNamed(s);
   return restores ? `${REPOSITORY} (if that fails, from ${from.name})` : from.name;
 }
 
 /** An unfinished rewind calls for a clone, but gives no permission to delete what it left (rule S7). */
-function mustKeepData(seen: Observation): boolean {
-  const { postgres, settings } = seen;
+function mustKeepData(observation: Observation): boolean {
+  const { postgres, settings } = observation;
   const mayRemove =
     settings.removeDataDirectoryOnRewindFailure || settings.removeDataDirectoryOnDivergedTimelines;
-  return postgres.interrupted === 'rewind' && !empty(seen) && !mayRemove;
+  return postgres.interrupted === 'rewind' && !empty(observation) && !mayRemove;
 }
 
 /** Remaining pause after failed work, ms; 0 when the next try is due. */
-export function pauseAfterFailure(seen: Observation): number {
-  const { failures } = seen.memory;
+export function pauseAfterFailure(observation: Observation): number {
+  const { failures } = observation.memory;
   const last = failures.at(-1);
   // The first failure is repeated at once: two clones on a fresh primary can step on each other.
   if (last === undefined || failures.length < 2) return 0;
-  return Math.max(0, last.at + rejoinBackoffMs(failures.length - 1) - seen.now);
+  return Math.max(0, last.at + rejoinBackoffMs(failures.length - 1) - observation.now);
 }
 
 function waitForLeader(s: Situation): Decision | null {
-  const { seen, cluster } = s;
-  if (!empty(seen)) return null;
+  const { observation, cluster } = s;
+  if (!empty(observation)) return null;
   const wiped = cluster.initialize.kind === 'absent' ? forgotten(s) : null;
   const why =
     cluster.initialize.kind === 'bootstrapping'
       ? `${cluster.initialize.owner ?? 'another member'} is bootstrapping`
-      : seen.settings.paused
+      : observation.settings.paused
         ? 'paused with an empty data directory'
         : wiped !== null
           ? `etcd has no record of this cluster, but ${wiped}; waiting for its leader`
           : `waiting for leader to bootstrap${ownerless(cluster)}`;
-  return decision(seen, 'join.wait-for-leader', why, [], 1000);
+  return decision(observation, 'join.wait-for-leader', why, [], 1000);
 }
 
 /** All nodes were emptied to begin anew, say, and the store still has the keys of before. */
@@ -430,9 +456,11 @@ const HEIR_MS = 3000;
  * A primary that crashed may have a record that nobody else has. Started now it would recover that, and then
  * stand beside the new leader's history; compared first, it is rewound.
  */
-export function awaitsHeir({ seen, cluster }: Situation): boolean {
-  const { control } = seen.postgres;
+export function awaitsHeir({ observation, cluster }: Situation): boolean {
+  const { control } = observation.postgres;
   const crashed = control.known && control.value.state === 'in production';
-  const since = seen.memory.leaderlessSince ?? seen.now;
-  return crashed && cluster.handover?.leader === seen.name && seen.now - since < HEIR_MS;
+  const since = observation.memory.leaderlessSince ?? observation.now;
+  return (
+    crashed && cluster.handover?.leader === observation.name && observation.now - since < HEIR_MS
+  );
 }

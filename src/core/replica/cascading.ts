@@ -21,25 +21,25 @@ export function followUpstream(s: Situation, leader: Member | null): Known<Upstr
 /** The member named by replicatefrom while it runs and is of use, else the leader; null: nobody. */
 export function followTarget(s: Situation, leader: Member): Member | null {
   if (isTakenTwice(s)) return null;
-  const { seen, cluster } = s;
-  const { nostream, replicatefrom } = seen.settings.tags;
+  const { observation, cluster } = s;
+  const { nostream, replicatefrom } = observation.settings.tags;
   if (nostream) return null;
-  if (replicatefrom === null || replicatefrom === seen.name) return leader;
+  if (replicatefrom === null || replicatefrom === observation.name) return leader;
   const member = memberNamed(cluster, replicatefrom);
   if (member === null || member.state !== 'running') return leader;
   if (isDeposedPrimary(member, cluster)) return leader;
-  if (staysToConfirm(s, seen.name)) return leader;
-  if (startsAnew(seen) || lacksHistories(s, member) || givesNothing(s, member, leader))
+  if (staysToConfirm(s, observation.name)) return leader;
+  if (startsAnew(observation) || lacksHistories(s, member) || givesNothing(s, member, leader))
     return leader;
-  return streamsFrom(seen.name, member, leader, cluster) ? leader : member;
+  return streamsFrom(observation.name, member, leader, cluster) ? leader : member;
 }
 
 /**
  * It came to be named in `/sync` while it streamed from the leader, and no other standby there could take its place:
  * behind its `replicatefrom` member it would confirm nothing, and in strict mode commits would wait for ever.
  */
-export function staysToConfirm({ seen, cluster }: Situation, name: string): boolean {
-  const { synchronousMode, synchronousModeStrict: strict } = seen.settings;
+export function staysToConfirm({ observation, cluster }: Situation, name: string): boolean {
+  const { synchronousMode, synchronousModeStrict: strict } = observation.settings;
   if (synchronousMode === 'off' || !strict || !isSynchronous(name, cluster)) return false;
   const leader = cluster.leader?.name;
   const willing = cluster.members.filter(
@@ -65,8 +65,8 @@ function startsAnew({ job, postgres }: Observation): boolean {
  * PostgreSQL asks for the history of every timeline between its own and that of its upstream. A standby need not
  * have them; whoever was promoted has (simulator, sim-e-76).
  */
-function lacksHistories({ seen, sql }: Situation, member: Member): boolean {
-  const { control } = seen.postgres;
+function lacksHistories({ observation, sql }: Situation, member: Member): boolean {
+  const { control } = observation.postgres;
   const own = sql?.timeline ?? (control.known ? control.value.timeline : null);
   return own !== null && (member.timeline ?? 0) > own + 1;
 }
@@ -87,17 +87,17 @@ const SIDE_BY_SIDE = 16 * 1024 * 1024;
  * The member has what comes next and does not send it: the network between the two is cut, or it was cloned
  * and lacks older WAL, which the leader keeps by its slot. From there the standby catches up, and goes back.
  */
-function givesNothing({ seen, sql }: Situation, member: Member, leader: Member): boolean {
+function givesNothing({ observation, sql }: Situation, member: Member, leader: Member): boolean {
   if (sql === null) return false;
   const more = (member.position ?? 0) - Math.max(sql.receiveLsn ?? 0, sql.replayLsn ?? 0);
-  const { leaderAnswers: answers, receiving } = seen.memory;
+  const { leaderAnswers: answers, receiving } = observation.memory;
   const from = upstreamOf(leader);
   const { walReceiver: receiver } = sql;
   if (receiver !== null) {
     if (receiver.host !== from?.host || receiver.port !== from.port) return false;
-    return more > SIDE_BY_SIDE || seen.now - (receiving?.since ?? 0) < STAYING_MS;
+    return more > SIDE_BY_SIDE || observation.now - (receiving?.since ?? 0) < STAYING_MS;
   }
-  return more > 0 && answeredFor(answers, leader.name, seen.now) >= WAITING_MS;
+  return more > 0 && answeredFor(answers, leader.name, observation.now) >= WAITING_MS;
 }
 
 /** A ring of replicatefrom gets nothing from the leader, whose slots would hold WAL for it until the disk is full. */

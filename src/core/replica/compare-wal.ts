@@ -13,17 +13,17 @@ type Looked = Omit<Observation, 'lease' | 'job' | 'request'>;
 
 /** @param position where the WAL here ends; of a running standby, what it has received */
 export function compare(
-  { seen, cluster }: Pick<Situation, 'seen' | 'cluster'>,
+  { observation, cluster }: Pick<Situation, 'observation' | 'cluster'>,
   leader: Member,
   position: Known<Position>,
 ): Rejoin {
   const upstream = {
     name: leader.name,
-    checkpointDone: checkpointKnown(leader, seen.upstream),
-    facts: seen.upstream,
+    checkpointDone: checkpointKnown(leader, observation.upstream),
+    facts: observation.upstream,
   };
-  const local = localHistory(seen, position);
-  return rejoin(seen.name, local, upstream, cluster.timelines, seen.settings);
+  const local = localHistory(observation, position);
+  return rejoin(observation.name, local, upstream, cluster.timelines, observation.settings);
 }
 
 /**
@@ -31,18 +31,23 @@ export function compare(
  * they were compared will be gone one day, and that leader may fall. Started to take part in the race, such data could
  * win it by their position, or be damaged by the WAL of who does.
  */
-export function rememberParted(seen: Looked): Parted | null {
-  const { upstream, cluster, name, memory } = seen;
-  const { walEnd, control } = seen.postgres;
+export function rememberParted(observation: Looked): Parted | null {
+  const { upstream, cluster, name, memory } = observation;
+  const { walEnd, control } = observation.postgres;
   // A stray timeline whose number a leader has taken since is kept from every race, as any other that parts.
   const firm = memory.parted?.stray === true ? null : memory.parted;
   if (!upstream.known || upstream.value.inRecovery || !walEnd.known || !cluster.known)
-    return firm ?? secondPrimary(seen) ?? memory.parted ?? promotedByHand(seen);
+    return firm ?? secondPrimary(observation) ?? memory.parted ?? promotedByHand(observation);
   // A leader that was upgraded in pause, say, has another cluster's data: should that be taken back, ours are whole.
   if (!control.known || control.value.systemIdentifier !== upstream.value.systemIdentifier)
     return memory.parted;
   const { timelines } = cluster.value;
-  const found = hiddenDivergence(name, localHistory(seen, walEnd), upstream.value, timelines);
+  const found = hiddenDivergence(
+    name,
+    localHistory(observation, walEnd),
+    upstream.value,
+    timelines,
+  );
   const { timeline } = walEnd.value;
   if (found !== null) return firm ?? { timeline, why: found.why };
   // Numbers tell them from this leader's; the next one may take the same number.
@@ -81,21 +86,21 @@ function secondPrimary({ name, cluster, postgres, memory }: Looked): Parted | nu
   };
 }
 
-export function localHistory(seen: Looked, position: Known<Position>): LocalHistory {
-  const { postgres, memory, upstream } = seen;
+export function localHistory(observation: Looked, position: Known<Position>): LocalHistory {
+  const { postgres, memory, upstream } = observation;
   return {
     position,
     control: postgres.control,
     interrupted: postgres.interrupted,
     failures: memory.failures.length,
     rewindFailed: rewindFailed(memory),
-    walGone: isStranded(seen) && upstream.known && lacksWal(upstream.value),
+    walGone: isStranded(observation) && upstream.known && lacksWal(upstream.value),
     promotedHere: memory.promotedHere,
     promotedAs: memory.promotedAs,
     owner: memory.owner,
-    history: seen.ownHistory ?? null,
+    history: observation.ownHistory ?? null,
     parted: memory.parted,
-    unasked: isPrimaryData(postgres) && !hasHandedOver(seen),
+    unasked: isPrimaryData(postgres) && !hasHandedOver(observation),
   };
 }
 

@@ -52,14 +52,14 @@ export const following: readonly Rule[] = [
 
 /** No lease, no writes. There is no time for a fast stop: the new leader is writing already (S1). */
 function demote(s: Situation): Decision | null {
-  const { seen, otherLeader } = s;
-  if (otherLeader === null || seen.postgres.postmaster.kind === 'none') return null;
+  const { observation, otherLeader } = s;
+  if (otherLeader === null || observation.postgres.postmaster.kind === 'none') return null;
   const primary = runsAsPrimary(s);
   // Without the signal file a server that does not answer is, or is about to be, a primary (S4).
-  const perhaps = s.sql === null && !seen.postgres.standbySignal;
+  const perhaps = s.sql === null && !observation.postgres.standbySignal;
   if (!primary && !perhaps) return null;
   return decision(
-    seen,
+    observation,
     'follow.demote',
     `${otherLeader.name} holds the leader key; stopping the local ${primary ? 'primary' : 'server, which may be a primary'}`,
     [{ do: 'startJob', job: { kind: 'stop', mode: 'immediate', becomeStandby: true } }],
@@ -67,44 +67,44 @@ function demote(s: Situation): Decision | null {
   );
 }
 
-function endOrphans({ seen, otherLeader }: Situation): Decision | null {
+function endOrphans({ observation, otherLeader }: Situation): Decision | null {
   if (
     otherLeader === null ||
-    seen.postgres.postmaster.kind !== 'none' ||
-    seen.postgres.orphans === 0
+    observation.postgres.postmaster.kind !== 'none' ||
+    observation.postgres.orphans === 0
   )
     return null;
   return decision(
-    seen,
+    observation,
     'follow.end-orphans',
-    `killing ${seen.postgres.orphans} processes that outlived their postmaster and may still acknowledge commits`,
+    `killing ${observation.postgres.orphans} processes that outlived their postmaster and may still acknowledge commits`,
     [{ do: 'killOrphans' }],
     0,
   );
 }
 
-function endsEarly({ seen, otherLeader }: Situation): Decision | null {
-  if (otherLeader === null || seen.postgres.postmaster.kind !== 'none') return null;
-  const pause = pauseAfterEarlyEnds(seen);
+function endsEarly({ observation, otherLeader }: Situation): Decision | null {
+  if (otherLeader === null || observation.postgres.postmaster.kind !== 'none') return null;
+  const pause = pauseAfterEarlyEnds(observation);
   if (pause === null) return null;
-  return decision(seen, 'follow.ends-early', pause.why, [], Math.min(pause.ms, 1000));
+  return decision(observation, 'follow.ends-early', pause.why, [], Math.min(pause.ms, 1000));
 }
 
 /** A directory that was a standby's when it stopped can be started at once; it is compared later. */
 function restartStandby(s: Situation): Decision | null {
-  const { seen, otherLeader } = s;
-  const { control, interrupted, standbySignal, postmaster } = seen.postgres;
-  const idle = otherLeader && idleRewind(seen, otherLeader);
+  const { observation, otherLeader } = s;
+  const { control, interrupted, standbySignal, postmaster } = observation.postgres;
+  const idle = otherLeader && idleRewind(observation, otherLeader);
   if (idle !== null)
-    return refusal(seen, 'follow.restart-standby', `not starting PostgreSQL: ${idle}`);
+    return refusal(observation, 'follow.restart-standby', `not starting PostgreSQL: ${idle}`);
   if (otherLeader === null || postmaster.kind !== 'none' || interrupted !== null) return null;
-  if (!control.known || !standbySignal || seen.memory.failures.length > 0) return null;
+  if (!control.known || !standbySignal || observation.memory.failures.length > 0) return null;
   // Stopped on purpose to be rewound, cloned or compared (simulator, u-1-622): starting it again would go in circles.
-  const stopped = seen.job?.kind === 'stop' ? seen.job.detail : '';
+  const stopped = observation.job?.kind === 'stop' ? observation.job.detail : '';
   if ([DIVERGED, LOST_ITS_WAY].some((why) => stopped.includes(why))) return null;
   const made =
-    ['clone', 'reinitialize', 'rewind'].includes(seen.job?.kind ?? '') &&
-    seen.job?.outcome?.ok === true;
+    ['clone', 'reinitialize', 'rewind'].includes(observation.job?.kind ?? '') &&
+    observation.job?.outcome?.ok === true;
   if (
     !made &&
     control.value.state !== 'shut down in recovery' &&
@@ -116,13 +116,13 @@ function restartStandby(s: Situation): Decision | null {
   return startStandby(
     s,
     target.value,
-    made ? `after the ${seen.job?.kind}` : 'it was a standby when it stopped',
+    made ? `after the ${observation.job?.kind}` : 'it was a standby when it stopped',
   );
 }
 
-function startStandby({ seen }: Situation, target: Upstream | null, why: string): Decision {
+function startStandby({ observation }: Situation, target: Upstream | null, why: string): Decision {
   return decision(
-    seen,
+    observation,
     'follow.restart-standby',
     `starting as a standby of ${nameOf(target)}: ${why}`,
     [startUnder(target)],
@@ -138,15 +138,16 @@ function nameOf(target: Pick<Member, 'name'> | null): string {
   return target === null ? 'no upstream' : target.name;
 }
 
-function pauseBetweenTries({ seen, otherLeader }: Situation): Decision | null {
-  const pause = pauseAfterFailure(seen);
-  if (otherLeader === null || seen.postgres.postmaster.kind !== 'none' || pause === 0) return null;
-  const last = seen.memory.failures.at(-1);
-  const stuck = last?.kind === 'rewind' && !seen.settings.removeDataDirectoryOnRewindFailure;
+function pauseBetweenTries({ observation, otherLeader }: Situation): Decision | null {
+  const pause = pauseAfterFailure(observation);
+  if (otherLeader === null || observation.postgres.postmaster.kind !== 'none' || pause === 0)
+    return null;
+  const last = observation.memory.failures.at(-1);
+  const stuck = last?.kind === 'rewind' && !observation.settings.removeDataDirectoryOnRewindFailure;
   const help =
     '; if it keeps failing, enable remove_data_directory_on_rewind_failure or run tenurectl reinit';
   return decision(
-    seen,
+    observation,
     'follow.pause',
     `${last?.kind ?? 'work'} failed (${last?.why ?? ''}); trying again in ${Math.round(pause / 1000)} s${stuck ? help : ''}`,
     [],
@@ -155,15 +156,15 @@ function pauseBetweenTries({ seen, otherLeader }: Situation): Decision | null {
 }
 
 function rejoinStopped(s: Situation): Decision | null {
-  const { seen, otherLeader } = s;
-  if (otherLeader === null || seen.postgres.postmaster.kind !== 'none') return null;
-  const verdict = compare(s, otherLeader, seen.postgres.walEnd);
+  const { observation, otherLeader } = s;
+  if (otherLeader === null || observation.postgres.postmaster.kind !== 'none') return null;
+  const verdict = compare(s, otherLeader, observation.postgres.walEnd);
   const target = followUpstream(s, otherLeader);
   const from = upstreamOf(otherLeader);
   const say = (why: string, steps: readonly Step[]): Decision =>
-    decision(seen, 'follow.rejoin', why, steps, SOON_MS);
+    decision(observation, 'follow.rejoin', why, steps, SOON_MS);
   // The first attempt has warned of the loss, and a rewind that keeps being refused discards nothing.
-  const retried = verdict.how === 'rewind' && seen.memory.failures.at(-1)?.kind === 'rewind';
+  const retried = verdict.how === 'rewind' && observation.memory.failures.at(-1)?.kind === 'rewind';
   const note = retried
     ? 'the previous attempt failed'
     : 'if this succeeds, any writes that only this member holds are discarded';
@@ -197,20 +198,20 @@ function rejoinStopped(s: Situation): Decision | null {
     case 'wait':
       return say(verdict.why, []);
     case 'refuse':
-      return refusal(seen, 'follow.rejoin', `not starting PostgreSQL: ${verdict.why}`);
+      return refusal(observation, 'follow.rejoin', `not starting PostgreSQL: ${verdict.why}`);
   }
 }
 
 /** Started by hand or for a race, it would get WAL of the leader that does not fit its data (see `rememberParted`). */
 function partedWhileRunning(s: Situation): Decision | null {
-  const { seen, otherLeader, sql } = s;
-  const { parted } = seen.memory;
+  const { observation, otherLeader, sql } = s;
+  const { parted } = observation.memory;
   if (otherLeader === null || !runsAsStandby(s)) return null;
   const known = [null, parted?.timeline].includes(sql?.timeline ?? null) ? parted : null;
   const why = known?.why ?? mayPart(s, otherLeader);
   if (why === null) return null;
   const stop = decision(
-    seen,
+    observation,
     'follow.parted',
     `stopping the standby: ${why}`,
     [{ do: 'startJob', job: { kind: 'stop', mode: 'fast', becomeStandby: true, why: DIVERGED } }],
@@ -224,25 +225,26 @@ function partedWhileRunning(s: Situation): Decision | null {
  * A Patroni knows of no claims. One that has seen nothing of the promotion here takes the same number, and only a
  * comparison of both, with this server stopped, tells (simulator, p7-183). Null: it has been made, or need not be.
  */
-function mayPart({ seen, sql }: Situation, leader: Member): string | null {
+function mayPart({ observation, sql }: Situation, leader: Member): string | null {
   const timeline = sql?.timeline ?? null;
-  if (leader.tenure !== null || timeline === null || seen.settings.standbyCluster) return null;
-  if (!seen.memory.promotedHere.includes(timeline) || (leader.timeline ?? 0) > timeline)
+  if (leader.tenure !== null || timeline === null || observation.settings.standbyCluster)
     return null;
-  const { kind, detail } = seen.job ?? {};
+  if (!observation.memory.promotedHere.includes(timeline) || (leader.timeline ?? 0) > timeline)
+    return null;
+  const { kind, detail } = observation.job ?? {};
   if (kind === 'start' && detail === `${STANDBY_OF}${leader.name}`) return null;
   return `its WAL must be compared with that of ${leader.name}, which runs Patroni and may also use timeline ${timeline}`;
 }
 
 /** A running standby that does not stream may have gone another way than the leader (S6, field D44). */
 function divergedWhileRunning(s: Situation): Decision | null {
-  const { seen, otherLeader, sql } = s;
+  const { observation, otherLeader, sql } = s;
   if (
     otherLeader === null ||
     sql === null ||
     !runsAsStandby(s) ||
-    !notStreaming(seen) ||
-    !seen.upstream.known
+    !notStreaming(observation) ||
+    !observation.upstream.known
   )
     return null;
   const lsn = Math.max(sql.receiveLsn ?? 0, sql.replayLsn ?? 0);
@@ -254,7 +256,7 @@ function divergedWhileRunning(s: Situation): Decision | null {
   if (verdict.how === 'follow' || verdict.how === 'wait') return null;
   if (verdict.how === 'refuse') {
     return refusal(
-      seen,
+      observation,
       'follow.diverged',
       `standby at ${formatLsn(lsn)} cannot follow ${otherLeader.name}: ${verdict.why}`,
     );
@@ -262,10 +264,10 @@ function divergedWhileRunning(s: Situation): Decision | null {
   // A restart would resume replay, and with it whatever the operator paused it for.
   if (sql.replayPaused) {
     const why = `not stopping the standby to ${verdict.how} it while WAL replay is paused: ${verdict.why}`;
-    return decision(seen, 'follow.diverged', why, [], 1000);
+    return decision(observation, 'follow.diverged', why, [], 1000);
   }
   return decision(
-    seen,
+    observation,
     'follow.diverged',
     `stopping the standby to ${verdict.how} it: ${verdict.why}`,
     [{ do: 'startJob', job: { kind: 'stop', mode: 'fast', becomeStandby: true, why: DIVERGED } }],
@@ -285,18 +287,18 @@ export const LOST_WAY_MS = 20_000;
  * help where the WAL on that way is gone: it would be followed by the next, for ever (simulator, wal1-1081).
  */
 export function lostWay(s: Situation): Decision | null {
-  const { seen, otherLeader, sql } = s;
+  const { observation, otherLeader, sql } = s;
   if (otherLeader === null || sql === null || sql.timeline === null || !runsAsStandby(s))
     return null;
-  const { replay, leaderAnswers: answers, notStreamingSince } = seen.memory;
-  if (notStreamingSince === null || !seen.upstream.known) return null;
+  const { replay, leaderAnswers: answers, notStreamingSince } = observation.memory;
+  if (notStreamingSince === null || !observation.upstream.known) return null;
   // After a long vacancy it has not even tried yet, and a restart would end its clients for nothing.
-  if (answeredFor(answers, otherLeader.name, seen.now) < LOST_WAY_MS) return null;
-  const moves = replay !== null && seen.now - replay.movedAt < LOST_WAY_MS;
-  if (!sql.follows || moves || hasMoreToReplay(replay, seen.now, sql)) return null;
-  if (lacksWal(seen.upstream.value)) return null;
-  const { timeline, inRecovery, lsn: end } = seen.upstream.value;
-  const torn = Math.max(0, ...seen.memory.promotedHere);
+  if (answeredFor(answers, otherLeader.name, observation.now) < LOST_WAY_MS) return null;
+  const moves = replay !== null && observation.now - replay.movedAt < LOST_WAY_MS;
+  if (!sql.follows || moves || hasMoreToReplay(replay, observation.now, sql)) return null;
+  if (lacksWal(observation.upstream.value)) return null;
+  const { timeline, inRecovery, lsn: end } = observation.upstream.value;
+  const torn = Math.max(0, ...observation.memory.promotedHere);
   const lsn = Math.max(sql.receiveLsn ?? 0, sql.replayLsn ?? 0);
   // It wants the rest of a record that a crash broke off, where the leader has not even come to.
   const beyond = timeline === sql.timeline && lsn > end;
@@ -309,7 +311,7 @@ export function lostWay(s: Situation): Decision | null {
       ? `its recovery targets timeline ${torn} of an unfinished promotion, and ${otherLeader.name} is on ${timeline}`
       : `it has not switched from timeline ${sql.timeline} to timeline ${timeline} of ${otherLeader.name}`;
   return decision(
-    seen,
+    observation,
     'follow.lost-way',
     `restarting the standby: ${lost}`,
     [
@@ -324,13 +326,13 @@ export function lostWay(s: Situation): Decision | null {
 
 /** It was away for longer than its slot: it serves what it has, and is no redundancy any more. */
 function walGone(s: Situation): Decision | null {
-  const { seen, otherLeader } = s;
-  const { stranded } = seen.memory;
+  const { observation, otherLeader } = s;
+  const { stranded } = observation.memory;
   if (
     stranded === null ||
-    !isStranded(seen) ||
-    !seen.upstream.known ||
-    !lacksWal(seen.upstream.value)
+    !isStranded(observation) ||
+    !observation.upstream.known ||
+    !lacksWal(observation.upstream.value)
   )
     return null;
   const calm = steady(s);
@@ -350,42 +352,42 @@ function awaitLease(s: Situation): Decision | null {
 }
 
 function diskFull(s: Situation): Decision | null {
-  const decided = s.seen.postgres.walDiskFull ? steady(s) : null;
+  const decided = s.observation.postgres.walDiskFull ? steady(s) : null;
   return decided && whileDiskFull(s, decided);
 }
 
 function replaying(s: Situation): Decision | null {
-  const decided = s.seen.memory.detached === undefined ? null : steady(s);
+  const decided = s.observation.memory.detached === undefined ? null : steady(s);
   return decided && s.sql && whileReplaying(s, s.sql, decided);
 }
 
 function cannotStream(s: Situation): Decision | null {
-  const decided = whyNotStreaming(s.seen) === null ? null : steady(s);
+  const decided = whyNotStreaming(s.observation) === null ? null : steady(s);
   return decided && { ...decided, rule: 'follow.not-streaming' };
 }
 
 /** This member stays out of the cluster until an operator acts. */
-function refusal(seen: Observation, rule: string, why: string): Decision {
-  return { ...decision(seen, rule, why, [], 1000), level: 'error' };
+function refusal(observation: Observation, rule: string, why: string): Decision {
+  return { ...decision(observation, rule, why, [], 1000), level: 'error' };
 }
 
-function notStreaming(seen: Observation): boolean {
-  const since = seen.memory.notStreamingSince;
-  return since !== null && seen.now - since >= NOT_STREAMING_MS;
+function notStreaming(observation: Observation): boolean {
+  const since = observation.memory.notStreamingSince;
+  return since !== null && observation.now - since >= NOT_STREAMING_MS;
 }
 
 function steady(s: Situation): Decision | null {
-  const { seen, otherLeader, sql } = s;
+  const { observation, otherLeader, sql } = s;
   if (otherLeader === null || sql === null || !runsAsStandby(s)) return null;
   const target = followTarget(s, otherLeader);
   const upstream = target === null ? null : upstreamOf(target);
   // Taken away by hand: at its next start, by whomever, it would take writes beside the leader (S8).
-  const steps: Step[] = seen.postgres.standbySignal ? [] : [{ do: 'markStandby' }];
+  const steps: Step[] = observation.postgres.standbySignal ? [] : [{ do: 'markStandby' }];
   const slots = wantedSlots(s);
   if (slots !== null) steps.push(slots);
   if (target !== null && upstream === null) {
     return decision(
-      seen,
+      observation,
       'follow.steady',
       `${target.name} has not published a usable conn_url`,
       steps,
@@ -400,18 +402,18 @@ function steady(s: Situation): Decision | null {
     receiver.port === upstream.port;
   if (!connected) steps.push({ do: 'follow', upstream });
   // Only what it watches counts as time without a stream; and with two to choose from the other one's turn comes soon.
-  const settled = connected && !notStreaming(seen);
+  const settled = connected && !notStreaming(observation);
   return decision(
-    seen,
+    observation,
     'follow.steady',
     standing(
-      seen,
+      observation,
       target?.name === otherLeader.name
-        ? `a ${leaderTitle(seen)} (${target.name})`
+        ? `a ${leaderTitle(observation)} (${target.name})`
         : nameOf(target),
     ),
     steps,
-    settled ? seen.settings.loopWaitMs : 1000,
+    settled ? observation.settings.loopWaitMs : 1000,
   );
 }
 
@@ -419,16 +421,16 @@ function leaderTitle({ settings }: Observation): string {
   return settings.standbyCluster ? 'standby leader' : 'leader';
 }
 
-function waitForServer({ seen, otherLeader }: Situation): Decision | null {
+function waitForServer({ observation, otherLeader }: Situation): Decision | null {
   if (otherLeader === null) return null;
   const why =
-    seen.postgres.ready === 'rejecting'
+    observation.postgres.ready === 'rejecting'
       ? 'still starting up as a standby'
-      : `PostgreSQL's state is unknown: ${seen.postgres.sql.known ? 'it is starting or stopping' : seen.postgres.sql.why}`;
-  const steps: readonly Step[] = stopHangs(seen)
+      : `PostgreSQL's state is unknown: ${observation.postgres.sql.known ? 'it is starting or stopping' : observation.postgres.sql.why}`;
+  const steps: readonly Step[] = stopHangs(observation)
     ? [{ do: 'startJob', job: { kind: 'stop', mode: 'immediate', becomeStandby: true } }]
     : [];
-  return decision(seen, 'follow.wait-for-server', why, steps, SOON_MS);
+  return decision(observation, 'follow.wait-for-server', why, steps, SOON_MS);
 }
 
 /**

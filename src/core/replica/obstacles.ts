@@ -40,16 +40,17 @@ export function streamObstacle({ postgres, memory, now }: Standby): StreamObstac
  * @param steady the decision of a standby that follows the leader
  */
 export function whileReplaying(s: Situation, sql: SqlFacts, steady: Decision): Decision | null {
-  const { memory, now, settings } = s.seen;
+  const { memory, now, settings } = s.observation;
   const { detached } = memory;
   if (detached === undefined || s.otherLeader === null || settings.tags.nostream) return null;
   if (!hasMoreToReplay(memory.replay, now, sql)) return null;
   const detachedMs = now - detached.since;
   const { name: leader, tenure } = s.otherLeader;
-  const awaited = includesName(tenure?.awaited ?? [], s.seen.name);
+  const awaited = includesName(tenure?.awaited ?? [], s.observation.name);
   const hurried = detachedMs < WATCH_FOR_MS || (awaited && sql.replayBlocked);
   const wakeInMs = Math.min(steady.wakeInMs, hurried ? WATCH_MS : 1000);
-  if (detachedMs < CONFLICT_MS && streamObstacle(s.seen) === null) return { ...steady, wakeInMs };
+  if (detachedMs < CONFLICT_MS && streamObstacle(s.observation) === null)
+    return { ...steady, wakeInMs };
   const cause = describeStreamObstacle('replay', replayObstacle(sql));
   const why = `not streaming from ${leader}: ${cause}, and PostgreSQL connects only after it has replayed the WAL that it has`;
   const replaying = { ...steady, rule: 'follow.replaying', why, wakeInMs };
@@ -62,9 +63,9 @@ export function whileReplaying(s: Situation, sql: SqlFacts, steady: Decision): D
 }
 
 /** Each attempt to stream fails and is logged, several times a second, so the standby makes few of them. */
-export function whileDiskFull({ seen, sql }: Situation, steady: Decision): Decision | null {
-  if (sql === null || streamObstacle(seen) !== 'disk-full') return null;
-  const sinceMs = seen.now - (seen.memory.notStreamingSince ?? seen.now);
+export function whileDiskFull({ observation, sql }: Situation, steady: Decision): Decision | null {
+  if (sql === null || streamObstacle(observation) !== 'disk-full') return null;
+  const sinceMs = observation.now - (observation.memory.notStreamingSince ?? observation.now);
   const tries = sinceMs % DISK_RETRY.everyMs < DISK_RETRY.forMs;
   const others = steady.steps.filter((step) => step.do !== 'follow');
   const disconnect: readonly Step[] = sql.follows ? [{ do: 'follow', upstream: null }] : [];

@@ -8,8 +8,8 @@ import { isInconclusive } from '../model/server.ts';
 /** After that people are told, ms: a leader that has just been elected needs a moment. */
 const TELL_MS = 10_000;
 
-export function rememberStreamAttempts(seen: Observation): StreamAttempts | null {
-  const { memory, cluster, upstream, now } = seen;
+export function rememberStreamAttempts(observation: Observation): StreamAttempts | null {
+  const { memory, cluster, upstream, now } = observation;
   if (memory.notStreamingSince === null) return null;
   if (!cluster.known) return memory.streamAttempts ?? null;
   const leader = cluster.value.leader?.name;
@@ -21,9 +21,9 @@ export function rememberStreamAttempts(seen: Observation): StreamAttempts | null
 }
 
 /** Why a standby that should stream does not; null: it does, or has had no need or no time to. */
-export function whyNotStreaming(seen: Observation): string | null {
-  const { memory, now, upstream, postgres, settings } = seen;
-  const attempts = rememberStreamAttempts(seen);
+export function whyNotStreaming(observation: Observation): string | null {
+  const { memory, now, upstream, postgres, settings } = observation;
+  const attempts = rememberStreamAttempts(observation);
   if (attempts === null || settings.tags.nostream || !postgres.sql.known) return null;
   if (now - (memory.notStreamingSince ?? now) < TELL_MS) return null;
   if (attempts.error !== null) return attempts.error;
@@ -31,19 +31,19 @@ export function whyNotStreaming(seen: Observation): string | null {
   // PostgreSQL connects only after it has replayed what is in pg_wal and in the archive.
   const idleMs = now - Math.max(attempts.since, replay?.movedAt ?? 0);
   if (idleMs < TELL_MS || hasMoreToReplay(replay, now, postgres.sql.value)) return null;
-  if (seen.remote !== undefined && !seen.lease.holdsLeaderKey)
+  if (observation.remote !== undefined && !observation.lease.holdsLeaderKey)
     return `no WAL arrives from ${attempts.leader}; see the walreceiver's error in the PostgreSQL log`;
-  const asked = seen.remote?.name ?? attempts.leader;
+  const asked = observation.remote?.name ?? attempts.leader;
   return upstream.known && upstream.value.hasWal === false
     ? `${asked} has removed the WAL that this standby needs next`
     : `${asked} accepts replication connections; see the walreceiver's error in the PostgreSQL log`;
 }
 
 /** "No action" would be believed by whoever looks for the reason of a lag. */
-export function standing(seen: Observation, source: string): string {
-  const { name, memory, now } = seen;
+export function standing(observation: Observation, source: string): string {
+  const { name, memory, now } = observation;
   if (now - (memory.notStreamingSince ?? now) < TELL_MS)
     return `no action. I am (${name}), a secondary, and following ${source}`;
-  const why = whyNotStreaming(seen) ?? 'see the PostgreSQL log';
+  const why = whyNotStreaming(observation) ?? 'see the PostgreSQL log';
   return `I am (${name}), a secondary, following ${source}, but not streaming: ${why}`;
 }

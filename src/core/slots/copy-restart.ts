@@ -16,9 +16,10 @@ const PATIENCE_MS = 60_000;
 export const copyingSlots: readonly Rule[] = [{ id: RULE, when: restartToCopy }];
 
 function restartToCopy(s: Situation): Decision | null {
-  const { seen, cluster, otherLeader, sql } = s;
-  const { copyableSlots } = seen.postgres;
-  if (!copyableSlots || sql === null || !runsAsStandby(s) || seen.settings.paused) return null;
+  const { observation, cluster, otherLeader, sql } = s;
+  const { copyableSlots } = observation.postgres;
+  if (!copyableSlots || sql === null || !runsAsStandby(s) || observation.settings.paused)
+    return null;
   if (otherLeader?.role !== 'primary' || otherLeader.state !== 'running') return null;
   // A restart would end an operator's replay pause, or remove the candidate of a switchover.
   if (sql.replayPaused || cluster.failover?.scheduledAt === null) return null;
@@ -27,13 +28,13 @@ function restartToCopy(s: Situation): Decision | null {
   if (task?.role !== 'copies' || sql.walReceiver?.status !== 'streaming') return null;
   const names = copyableSlots.names.filter((name) => task.slots.some((slot) => slot.name === name));
   const target = followUpstream(s, otherLeader);
-  if (names.length === 0 || !target.known || !hasTurn(s, seen.now - copyableSlots.since))
+  if (names.length === 0 || !target.known || !hasTurn(s, observation.now - copyableSlots.since))
     return null;
   const job = { kind: 'restart', as: 'standby', timeoutMs: null, request: null } as const;
   return (
     withdraw(s, RULE, 'restarting to copy logical slots', 'stops') ??
     decision(
-      seen,
+      observation,
       RULE,
       `restarting the standby to copy logical slots from ${otherLeader.name}: ${names.join(', ')}`,
       [{ do: 'startJob', job: { ...job, upstream: target.value } }],
@@ -43,14 +44,14 @@ function restartToCopy(s: Situation): Decision | null {
 }
 
 /** A restart that failed before PostgreSQL stopped leaves the slots copyable. */
-function restartFailed({ seen: { job, now } }: Situation): boolean {
+function restartFailed({ observation: { job, now } }: Situation): boolean {
   return (
     job?.kind === 'restart' && job.outcome?.ok === false && now - job.outcome.endedAt < PATIENCE_MS
   );
 }
 
 /** Standbys take turns, the synchronous ones last, so that another can replace each of them. */
-function hasTurn({ seen, cluster, otherLeader }: Situation, waitedMs: number): boolean {
+function hasTurn({ observation, cluster, otherLeader }: Situation, waitedMs: number): boolean {
   const standbys = cluster.members.filter(
     ({ name, leaseId, tags }) =>
       name !== otherLeader?.name && leaseId !== null && !tags.nostream && !tags.nofailover,
@@ -58,10 +59,10 @@ function hasTurn({ seen, cluster, otherLeader }: Situation, waitedMs: number): b
   const last = ({ name }: Member): number => Number(isSynchronous(name, cluster));
   const turn = standbys
     .toSorted((one, other) => last(one) - last(other))
-    .findIndex(({ name }) => name === seen.name);
+    .findIndex(({ name }) => name === observation.name);
   const othersStream = standbys.every(
     ({ name, state, replicationState }) =>
-      name === seen.name || (state === 'running' && replicationState === 'streaming'),
+      name === observation.name || (state === 'running' && replicationState === 'streaming'),
   );
   return waitedMs >= turn * TURN_MS + (othersStream ? 0 : PATIENCE_MS);
 }

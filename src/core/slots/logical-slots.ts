@@ -17,24 +17,27 @@ export function keepsCopies({ useSlots, standbyCluster, tags }: Settings): boole
 
 /** Null: no logical slot is configured or to be dropped. */
 export function logicalTask(s: Situation, sql: SqlFacts): LogicalSlotsTask | null {
-  const { seen, cluster, otherLeader } = s;
-  const { logicalSlots: slots = [], ignoreSlots: ignore, paused } = seen.settings;
+  const { observation, cluster, otherLeader } = s;
+  const { logicalSlots: slots = [], ignoreSlots: ignore, paused } = observation.settings;
   if (slots.length === 0 && sql.slots.every(({ type }) => type === 'physical')) return null;
   const feedbackSlot = feedbackSlotOf(s, sql);
-  const standbyRole = keepsCopies(seen.settings) && feedbackSlot !== null ? 'copies' : 'none';
+  const standbyRole =
+    keepsCopies(observation.settings) && feedbackSlot !== null ? 'copies' : 'none';
   const role = sql.inRecovery ? standbyRole : 'primary';
   const isUnwanted = ({ name, type, active, mark }: SlotFacts): boolean => {
-    if (type !== 'logical' || active || !(mark || seen.settings.dropUnknownSlots)) return false;
+    if (type !== 'logical' || active || !(mark || observation.settings.dropUnknownSlots))
+      return false;
     return slots.some((slot) => slot.name === name) ? role === 'none' : isRemoved(name, cluster);
   };
   const unwanted = sql.slots.filter(isUnwanted).map(({ name }) => name);
   if (unwanted.length === 0 && (slots.length === 0 || role === 'none')) return null;
-  const primary = otherLeader && !seen.settings.standbyCluster ? upstreamOf(otherLeader) : null;
+  const primary =
+    otherLeader && !observation.settings.standbyCluster ? upstreamOf(otherLeader) : null;
   const published = cluster.status.slots;
   // On the first timeline no leader change can have lost a slot.
   const asks = role === 'primary' && sql.timeline !== 1;
   const standbys = cluster.members
-    .filter(({ name, state }) => asks && name !== seen.name && ANSWERS_SOON.includes(state))
+    .filter(({ name, state }) => asks && name !== observation.name && ANSWERS_SOON.includes(state))
     .flatMap((member) => upstreamOf(member) ?? []);
   const mayDrop = !paused;
   return { role, slots, published, primary, standbys, feedbackSlot, unwanted, ignore, mayDrop };
@@ -49,32 +52,38 @@ export function failsafeTask({ settings, promise }: Observation): LogicalSlotsTa
 }
 
 /** The slot of the member at the top of this standby's cascade. Null: a `nostream` member interrupts the feedback. */
-function feedbackSlotOf({ seen, cluster, otherLeader }: Situation, sql: SqlFacts): string | null {
-  const passed = [seen.name];
-  let source = memberNamed(cluster, seen.settings.tags.replicatefrom ?? '');
+function feedbackSlotOf(
+  { observation, cluster, otherLeader }: Situation,
+  sql: SqlFacts,
+): string | null {
+  const passed = [observation.name];
+  let source = memberNamed(cluster, observation.settings.tags.replicatefrom ?? '');
   while (source?.state === 'running' && source.name !== otherLeader?.name) {
     if (source.tags.nostream) return null;
-    if (passed.includes(source.name)) return slotName(seen.name);
+    if (passed.includes(source.name)) return slotName(observation.name);
     passed.push(source.name);
     source = memberNamed(cluster, source.tags.replicatefrom ?? '');
   }
   const leader = otherLeader && upstreamOf(otherLeader);
   const direct = sql.walReceiver?.host === leader?.host && sql.walReceiver?.port === leader?.port;
-  return slotName(direct ? seen.name : (passed.at(-1) ?? seen.name));
+  return slotName(direct ? observation.name : (passed.at(-1) ?? observation.name));
 }
 
 /** Copies that would skip changes or decode them wrongly after a promotion, each with the reason. */
-export function unsafeCopies({ seen, cluster }: Situation, sql: SqlFacts): Record<string, string> {
+export function unsafeCopies(
+  { observation, cluster }: Situation,
+  sql: SqlFacts,
+): Record<string, string> {
   const end = Math.max(sql.receiveLsn ?? 0, sql.replayLsn ?? 0);
   // A former primary's slot is a copy like any other once it has replayed another leader's WAL.
   const followed = cluster.timelines?.claims.some(
-    ([timeline, name]) => timeline === sql.timeline && name !== seen.name,
+    ([timeline, name]) => timeline === sql.timeline && name !== observation.name,
   );
   const unsafe: Record<string, string> = {};
   for (const { name, mark, confirmedLsn } of sql.slots) {
     if (mark === undefined || (mark === 'original' && !followed)) continue;
     const confirmed = Math.max(confirmedLsn ?? 0, cluster.status.slots[name] ?? 0);
-    const verified = mark === 'safe' && seen.settings.useSlots;
+    const verified = mark === 'safe' && observation.settings.useSlots;
     if (confirmed > end)
       unsafe[name] =
         `its consumer has confirmed ${formatLsn(confirmed)}, but this member's WAL ends at ${formatLsn(end)}`;

@@ -35,25 +35,25 @@ const NO_CHANGE = { do: 'slots', create: [], drop: [], advance: {} } as const;
  * In pause none is dropped (contract 5.16).
  */
 export function wantedSlots(s: Situation): SlotsStep | null {
-  const { seen, cluster, sql } = s;
-  if (!seen.settings.useSlots || sql === null) return null;
-  const own = slotName(seen.name);
-  const leads = !seen.settings.tags.nofailover;
+  const { observation, cluster, sql } = s;
+  if (!observation.settings.useSlots || sql === null) return null;
+  const own = slotName(observation.name);
+  const leads = !observation.settings.tags.nofailover;
   const source = isSource(s, sql);
   // A member that never leads keeps WAL only for its own standbys, unless a candidate may have to fast-forward from it.
-  const keepsWal = leads || isSynchronous(seen.name, cluster);
+  const keepsWal = leads || isSynchronous(observation.name, cluster);
   const others = streamingMembers(cluster).filter(
     ({ name, tags }) =>
-      name !== seen.name && (keepsWal || source || tags.replicatefrom === seen.name),
+      name !== observation.name && (keepsWal || source || tags.replicatefrom === observation.name),
   );
   const wanted = new Set(others.map(({ name }) => slotName(name)));
-  if (leads) for (const name of seen.settings.permanentSlots) wanted.add(name);
-  const renew = seen.settings.paused ? [] : spoiled(s, sql, wanted);
+  if (leads) for (const name of observation.settings.permanentSlots) wanted.add(name);
+  const renew = observation.settings.paused ? [] : spoiled(s, sql, wanted);
   if (keepsWal) for (const name of retained(cluster)) wanted.add(name);
   const create = [...wanted].filter(
     (wish) => wish !== own && !sql.slots.some(({ name }) => name === wish),
   );
-  const drop = seen.settings.paused ? [] : abandoned(s, sql, wanted, own);
+  const drop = observation.settings.paused ? [] : abandoned(s, sql, wanted, own);
   // Also those that nobody wants any more: as long as the leader has them they would hold WAL here for ever.
   const advance = advances(
     sql,
@@ -82,7 +82,8 @@ export function firstSlots(s: Situation): readonly SlotsStep[] {
   const create = s.sql.slots.every(({ type }) => type === 'logical')
     ? (wantedSlots(s)?.create ?? [])
     : [];
-  const discard = s.sql.inRecovery && !s.seen.settings.standbyCluster ? unsafeCopies(s, s.sql) : {};
+  const discard =
+    s.sql.inRecovery && !s.observation.settings.standbyCluster ? unsafeCopies(s, s.sql) : {};
   if (Object.keys(discard).length > 0) return [{ ...NO_CHANGE, create, discard }];
   return create.length === 0 ? [] : [{ ...NO_CHANGE, create }];
 }
@@ -104,8 +105,8 @@ function retained({ members, status }: ClusterView): readonly string[] {
  * no older WAL is kept for its member. One that was let go keeps nothing, and nobody can stream from it (field D58).
  */
 function spoiled(s: Situation, sql: SqlFacts, wanted: ReadonlySet<string>): string[] {
-  const { seen, cluster } = s;
-  const { control } = seen.postgres;
+  const { observation, cluster } = s;
+  const { control } = observation.postgres;
   const suspects = sql.slots.filter(
     ({ name, type, active, holdsRows, lost }) =>
       type === 'physical' && !active && (lost || holdsRows) && wanted.has(name),
@@ -114,14 +115,16 @@ function spoiled(s: Situation, sql: SqlFacts, wanted: ReadonlySet<string>): stri
   const redoLsn = control.known ? control.value.redoLsn : Number.POSITIVE_INFINITY;
   const comes = ({ name, tags: { replicatefrom } }: Member): boolean =>
     isSource(s, sql)
-      ? [null, seen.name].includes(replicatefrom)
-      : replicatefrom === seen.name && !staysToConfirm(s, name);
+      ? [null, observation.name].includes(replicatefrom)
+      : replicatefrom === observation.name && !staysToConfirm(s, name);
   const elsewhere = cluster.members
     .filter((member) => !comes(member))
     .map(({ name }) => slotName(name));
   return suspects
     .filter(
-      (slot) => slot.name !== slotName(seen.name) && !isIgnored(slot, seen.settings.ignoreSlots),
+      (slot) =>
+        slot.name !== slotName(observation.name) &&
+        !isIgnored(slot, observation.settings.ignoreSlots),
     )
     .filter(({ name, restartLsn, lost }) => {
       const free = (restartLsn ?? 0) >= redoLsn && elsewhere.includes(name);
@@ -132,7 +135,7 @@ function spoiled(s: Situation, sql: SqlFacts, wanted: ReadonlySet<string>): stri
 
 /** Inactive physical slots that nobody comes back for: our own, those of members gone for too long, former permanent ones. */
 function abandoned(
-  { seen: { settings, memory, now }, cluster }: Situation,
+  { observation: { settings, memory, now }, cluster }: Situation,
   sql: SqlFacts,
   wanted: ReadonlySet<string>,
   own: string,
@@ -163,8 +166,8 @@ function streamingMembers({ members }: ClusterView): readonly Member[] {
 }
 
 /** The primary, or the leader of a standby cluster. */
-function isSource({ ours, seen }: Situation, sql: SqlFacts): boolean {
-  return !sql.inRecovery || (ours && seen.settings.standbyCluster);
+function isSource({ ours, observation }: Situation, sql: SqlFacts): boolean {
+  return !sql.inRecovery || (ours && observation.settings.standbyCluster);
 }
 
 /**
@@ -260,12 +263,12 @@ function neededBy(s: Situation, sql: SqlFacts): Record<string, number> {
  * members, before 3.2 no physical ones at all. Nothing would move them here, as long as it leads. Of a permanent one
  * its replicas have none, and a new leader makes it anew: here it keeps no more than what PostgreSQL itself needs.
  */
-function unpublished({ seen, cluster }: Situation, sql: SqlFacts): Record<string, number> {
+function unpublished({ observation, cluster }: Situation, sql: SqlFacts): Record<string, number> {
   const leads = cluster.members.find(({ name }) => name === cluster.leader?.name);
-  const { control } = seen.postgres;
+  const { control } = observation.postgres;
   if (leads?.tenure !== null) return {};
   const redoLsn = control.known ? control.value.redoLsn : 0;
-  const permanent = seen.settings.permanentSlots.map((name) => [name, redoLsn]);
+  const permanent = observation.settings.permanentSlots.map((name) => [name, redoLsn]);
   return { ...Object.fromEntries(permanent), ...heldBy(cluster, sql) };
 }
 
@@ -289,12 +292,12 @@ function advances(
  * The same without a view of the store, by what a leader in failsafe mode sends along (contract 5.4):
  * an outage must not fill the disk with WAL. Null: nothing to do.
  */
-export function promisedSlots(seen: Observation): SlotsStep | null {
-  const { promise, postgres, settings } = seen;
+export function promisedSlots(observation: Observation): SlotsStep | null {
+  const { promise, postgres, settings } = observation;
   if (promise === null || !settings.useSlots || !postgres.sql.known) return null;
   if (!postgres.sql.value.inRecovery) return null;
   const advance = advances(postgres.sql.value, promise.slots);
-  const logical = failsafeTask(seen);
+  const logical = failsafeTask(observation);
   if (logical !== null) return { ...NO_CHANGE, advance, logical };
   return Object.keys(advance).length === 0 ? null : { ...NO_CHANGE, advance };
 }
@@ -312,17 +315,17 @@ export function cascadeSlots(
  * `/status.slots`: every slot with the position up to which its WAL may go (contract 2.3).
  */
 export function publishedSlots(
-  seen: Pick<Observation, 'name' | 'settings'> & { readonly postgres: PostgresFacts | null },
+  observation: Pick<Observation, 'name' | 'settings'> & { readonly postgres: PostgresFacts | null },
 ): Readonly<Record<string, number>> {
-  if (seen.postgres?.sql.known !== true || !seen.settings.useSlots) return {};
-  const sql = seen.postgres.sql.value;
+  if (observation.postgres?.sql.known !== true || !observation.settings.useSlots) return {};
+  const sql = observation.postgres.sql.value;
   const slots: Record<string, number> = {};
   for (const slot of sql.slots) {
     const position = slot.type === 'physical' ? slot.restartLsn : (slot.confirmedLsn ?? null);
     if (position !== null) slots[slot.name] = position;
   }
-  const own = sql.currentLsn ?? (seen.settings.standbyCluster ? sql.replayLsn : null);
-  if (own !== null) slots[slotName(seen.name)] = own;
+  const own = sql.currentLsn ?? (observation.settings.standbyCluster ? sql.replayLsn : null);
+  if (own !== null) slots[slotName(observation.name)] = own;
   return slots;
 }
 
@@ -332,12 +335,12 @@ export interface SlotsStatus extends Pick<ClusterView['status'], 'slots' | 'reta
 }
 
 /** The slots in `/status`. A configured logical slot that the leader lacks stays there, so that no leader recreates it. */
-export function slotsStatus(seen: Observation): SlotsStatus {
-  const { cluster, settings } = seen;
+export function slotsStatus(observation: Observation): SlotsStatus {
+  const { cluster, settings } = observation;
   const lost = Object.entries(cluster.known ? cluster.value.status.slots : {}).filter(([name]) =>
     settings.logicalSlots?.some((slot) => slot.name === name),
   );
-  const retainSlots = retainedSlots(seen);
+  const retainSlots = retainedSlots(observation);
   // The first release reads only retain_slots to know which members an election waits for.
   const mixed =
     cluster.known &&
@@ -348,15 +351,16 @@ export function slotsStatus(seen: Observation): SlotsStatus {
     (name) => !mixed && settings.permanentSlots.includes(name),
   );
   return {
-    slots: { ...Object.fromEntries(lost), ...publishedSlots(seen) },
+    slots: { ...Object.fromEntries(lost), ...publishedSlots(observation) },
     retainSlots,
     ...(permanentSlots.length > 0 && { permanentSlots }),
   };
 }
 
 /** Whether `/status` lacks a logical slot. Until it is there, a new leader would create the slot again. */
-export function hasUnpublishedSlot(seen: Observation, { status }: ClusterView): boolean {
-  return (seen.settings.logicalSlots ?? []).some(
-    ({ name }) => !Object.hasOwn(status.slots, name) && Object.hasOwn(publishedSlots(seen), name),
+export function hasUnpublishedSlot(observation: Observation, { status }: ClusterView): boolean {
+  return (observation.settings.logicalSlots ?? []).some(
+    ({ name }) =>
+      !Object.hasOwn(status.slots, name) && Object.hasOwn(publishedSlots(observation), name),
   );
 }

@@ -19,13 +19,13 @@ export const standbyBootstrap: readonly Rule[] = [
 
 /** No primary will come to write `/initialize`, so any member with data does. */
 function initialize(s: Situation): Decision | null {
-  const { seen, cluster } = s;
-  const { dataDirectory, interrupted, control } = seen.postgres;
+  const { observation, cluster } = s;
+  const { dataDirectory, interrupted, control } = observation.postgres;
   if (dataDirectory.kind !== 'cluster' || interrupted !== null || !control.known) return null;
   const { systemIdentifier } = control.value;
   const write = (step: Step): Decision =>
     decision(
-      seen,
+      observation,
       'standby.initialize',
       `recording the standby cluster with system identifier ${systemIdentifier}`,
       [step],
@@ -44,13 +44,13 @@ function initialize(s: Situation): Decision | null {
 }
 
 function bootstrap(s: Situation): Decision | null {
-  const { seen, cluster } = s;
+  const { observation, cluster } = s;
   if (!mayCopy(s)) return null;
   const job = copyJob(s);
   if (typeof job === 'string')
     return {
       ...decision(
-        seen,
+        observation,
         'standby.bootstrap',
         `cannot bootstrap the standby leader yet: ${job}`,
         [],
@@ -60,7 +60,7 @@ function bootstrap(s: Situation): Decision | null {
     };
   const lock = cluster.initialize.kind === 'absent' ? [{ do: 'raceInitialize' } as const] : [];
   return decision(
-    seen,
+    observation,
     'standby.bootstrap',
     'trying to bootstrap a new standby leader',
     [...lock, { do: 'startJob', job }],
@@ -69,9 +69,9 @@ function bootstrap(s: Situation): Decision | null {
 }
 
 function mayCopy(s: Situation): boolean {
-  const { seen, cluster } = s;
-  const { settings, postgres } = seen;
-  if (!empty(seen) && postgres.interrupted === null) return false;
+  const { observation, cluster } = s;
+  const { settings, postgres } = observation;
+  if (!empty(observation) && postgres.interrupted === null) return false;
   if (postgres.postmaster.kind !== 'none' || postgres.orphans > 0) return false;
   if (cluster.leader !== null || settings.paused || settings.tags.nofailover) return false;
   if (cluster.initialize.kind === 'absent') return settings.mayBootstrap && forgotten(s) === null;
@@ -82,12 +82,12 @@ function mayCopy(s: Situation): boolean {
 /** Or why there can be none now. */
 function copyJob(s: Situation): Job | string {
   const {
-    seen,
+    observation,
     cluster: { initialize: key },
   } = s;
-  const { remote, upstream, settings, memory, postgres } = seen;
+  const { remote, upstream, settings, memory, postgres } = observation;
   const why = 'the standby cluster has no leader';
-  if (pauseAfterFailure(seen) > 0)
+  if (pauseAfterFailure(observation) > 0)
     return `backing off after a failed attempt (${memory.failures.at(-1)?.why})`;
   if (remote !== undefined) return cloneJob(s, remote, why);
   if (settings.clonesWithoutLeader && postgres.interrupted !== 'rewind')

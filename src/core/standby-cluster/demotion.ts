@@ -15,18 +15,21 @@ export const demoting: readonly Rule[] = [
 ];
 
 function demote(s: Situation): Decision | null {
-  const { seen, ours } = s;
+  const { observation, ours } = s;
   if (!ours || !runsAsPrimary(s)) return null;
-  if (seen.settings.paused) {
+  if (observation.settings.paused) {
     const why =
       'paused: standby_cluster is set, but this primary accepts writes until the cluster is resumed';
     return {
-      ...decision(seen, 'standby.demote', why, [...upkeep(s), ...opening(seen, null)]),
+      ...decision(observation, 'standby.demote', why, [
+        ...upkeep(s),
+        ...opening(observation, null),
+      ]),
       level: 'warning',
     };
   }
   return decision(
-    seen,
+    observation,
     'standby.demote',
     'demoting to a standby cluster: shutting the primary down',
     [{ do: 'startJob', job: { kind: 'stop', mode: 'fast', becomeStandby: true, why: DEMOTION } }],
@@ -35,14 +38,14 @@ function demote(s: Situation): Decision | null {
 }
 
 /** Goes by the data directory, so that a daemon restarted in between still publishes it. */
-function demoted({ seen, cluster, ours }: Situation): Decision | null {
-  const { postmaster, control, walEnd } = seen.postgres;
+function demoted({ observation, cluster, ours }: Situation): Decision | null {
+  const { postmaster, control, walEnd } = observation.postgres;
   if (!ours || postmaster.kind !== 'none' || !control.known || !walEnd.known) return null;
   const { timeline, lsn } = walEnd.value;
   const published = cluster.demotion?.timeline === timeline && cluster.demotion.floorLsn === lsn;
   if (control.value.state !== 'shut down' || published || cluster.full) return null;
   return decision(
-    seen,
+    observation,
     'standby.demoted',
     `the primary has shut down; its WAL ends at ${formatLsn(lsn)} on timeline ${timeline}`,
     [{ do: 'writeDemotion', timeline, lsn }],

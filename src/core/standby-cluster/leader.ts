@@ -1,6 +1,6 @@
 /** Rules for the member that holds the leader key of a standby cluster. None of them starts a primary or promotes. */
 import { failoverPossible } from '../election/successors.ts';
-import { foreignLease, giveUp, takeOver, waitForServer } from '../leader/leading.ts';
+import { foreignLease, giveUp, moveLeaderKey, waitForServer } from '../leader/leading.ts';
 import { endAndResign } from '../leader/pending-promotion.ts';
 import { upkeep } from '../leader/upkeep.ts';
 import { pauseAfterEarlyEnds } from '../memory/crash-loop.ts';
@@ -26,25 +26,25 @@ function named(rule: string, decided: Decision | null): Decision | null {
 }
 
 function resumeLeadership(s: Situation): Decision | null {
-  return takeOver(s) ?? (s.seen.settings.paused ? null : foreignLease(s));
+  return moveLeaderKey(s) ?? (s.observation.settings.paused ? null : foreignLease(s));
 }
 
 function cannotRun(s: Situation): Decision | null {
-  const { seen, ours, cluster } = s;
-  if (!ours || seen.settings.paused) return null;
-  const { postmaster, interrupted } = seen.postgres;
+  const { observation, ours, cluster } = s;
+  if (!ours || observation.settings.paused) return null;
+  const { postmaster, interrupted } = observation.postgres;
   const problem =
     interrupted === null
-      ? pauseAfterEarlyEnds(seen)?.why
+      ? pauseAfterEarlyEnds(observation)?.why
       : `the data directory is incomplete (${interrupted} unfinished)`;
   if (
     problem === undefined ||
     postmaster.kind !== 'none' ||
-    !failoverPossible(cluster, seen.name, seen.settings)
+    !failoverPossible(cluster, observation.name, observation.settings)
   )
     return giveUp(s);
   return decision(
-    seen,
+    observation,
     'standby.give-up',
     `releasing the leader key: ${problem}`,
     endAndResign(),
@@ -52,54 +52,63 @@ function cannotRun(s: Situation): Decision | null {
   );
 }
 
-function raise({ seen, ours, sql }: Situation): Decision | null {
-  const [needed] = Object.entries(seen.postgres.replayNeeds ?? {});
-  if (!ours || seen.settings.paused || needed === undefined || !sql?.replayPaused) return null;
+function raise({ observation, ours, sql }: Situation): Decision | null {
+  const [needed] = Object.entries(observation.postgres.replayNeeds ?? {});
+  if (!ours || observation.settings.paused || needed === undefined || !sql?.replayPaused)
+    return null;
   const job = {
     kind: 'restart',
     as: 'standby',
-    upstream: remoteUpstream(seen),
+    upstream: remoteUpstream(observation),
     timeoutMs: null,
     request: null,
   } as const;
   const why = `restarting the standby leader: its replay is paused until ${needed[0]} is ${needed[1]}, as on the remote primary`;
-  return decision(seen, 'standby.raise', why, [{ do: 'startJob', job }], SEARCH_MS);
+  return decision(observation, 'standby.raise', why, [{ do: 'startJob', job }], SEARCH_MS);
 }
 
 function lead(s: Situation): Decision | null {
-  const { seen, ours } = s;
-  const { settings, postgres, upstream: answer } = seen;
+  const { observation, ours } = s;
+  const { settings, postgres, upstream: answer } = observation;
   if (!ours) return null;
-  if (!runsAsStandby(s)) return settings.paused ? null : named('standby.lead', waitForServer(seen));
-  const upstream = remoteUpstream(seen);
+  if (!runsAsStandby(s))
+    return settings.paused ? null : named('standby.lead', waitForServer(observation));
+  const upstream = remoteUpstream(observation);
   const steps: readonly Step[] = [...maintenance(s), { do: 'follow', upstream }];
   const found = streamsFrom(postgres, upstream) && answer.known && !answer.value.inRecovery;
   const wakeInMs = found || !settings.remoteServers?.length ? settings.loopWaitMs : SEARCH_MS;
-  const who = `I am (${seen.name}), the standby leader with the lock`;
-  const problem = replicationProblem(seen, upstream.host !== '');
+  const who = `I am (${observation.name}), the standby leader with the lock`;
+  const problem = replicationProblem(observation, upstream.host !== '');
   if (problem === null)
     return decision(
-      seen,
+      observation,
       'standby.lead',
       `${settings.paused ? 'paused' : 'no action'}. ${who}`,
       steps,
       wakeInMs,
     );
   return {
-    ...decision(seen, 'standby.lead', `${who}, but not streaming: ${problem.why}`, steps, wakeInMs),
+    ...decision(
+      observation,
+      'standby.lead',
+      `${who}, but not streaming: ${problem.why}`,
+      steps,
+      wakeInMs,
+    ),
     level: problem.level,
   };
 }
 
 function replicationProblem(
-  seen: Observation,
+  observation: Observation,
   hasSource: boolean,
 ): { readonly why: string; readonly level: 'warning' | 'error' } | null {
-  if (!seen.settings.remoteServers?.length) return null;
-  const verdict = seen.remote === undefined || hasSource ? null : compareWithUpstream(seen);
+  if (!observation.settings.remoteServers?.length) return null;
+  const verdict =
+    observation.remote === undefined || hasSource ? null : compareWithUpstream(observation);
   if (verdict !== null && verdict.how !== 'follow')
     return { why: verdict.why, level: verdict.how === 'refuse' ? 'error' : 'warning' };
-  const why = whyNotStreaming(seen);
+  const why = whyNotStreaming(observation);
   return why === null ? null : { why, level: 'warning' };
 }
 
@@ -110,7 +119,7 @@ function maintenance(s: Situation): readonly Step[] {
   const own = [null, timelines?.claims.at(-1)?.[0], demotion?.timeline];
   const stillValid = own.includes(s.sql?.timeline ?? null);
   return [
-    ...(s.seen.postgres.standbySignal ? [] : [{ do: 'markStandby' } as const]),
+    ...(s.observation.postgres.standbySignal ? [] : [{ do: 'markStandby' } as const]),
     ...upkeep(s).filter((step) => step.do !== 'writeHistory'),
     ...(sync === null || stillValid
       ? []
@@ -119,13 +128,13 @@ function maintenance(s: Situation): readonly Step[] {
 }
 
 /** The remote cluster may fail over while this cluster's etcd is down. */
-export function followWithoutEtcd(seen: Observation): readonly Step[] {
+export function followWithoutEtcd(observation: Observation): readonly Step[] {
   const {
     settings,
     remote,
     postgres: { sql },
-  } = seen;
+  } = observation;
   if (!settings.standbyCluster || remote === undefined || !sql.known || !sql.value.inRecovery)
     return [];
-  return [{ do: 'follow', upstream: remoteUpstream(seen) }];
+  return [{ do: 'follow', upstream: remoteUpstream(observation) }];
 }

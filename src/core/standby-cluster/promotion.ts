@@ -19,11 +19,12 @@ export function firstFreeTimeline({ memory, remote, upstream }: Observation, own
 
 /** Only a readable `/config` without the section ends a standby cluster. */
 export function unknownConfig(s: Situation): Decision | null {
-  const { seen, cluster, otherLeader } = s;
-  if (seen.settings.standbyCluster || seen.memory.standbyCluster === undefined) return null;
+  const { observation, cluster, otherLeader } = s;
+  if (observation.settings.standbyCluster || observation.memory.standbyCluster === undefined)
+    return null;
   if (cluster.config.kind === 'valid' || otherLeader !== null || !runsAsStandby(s)) return null;
   return decision(
-    seen,
+    observation,
     'standby.unknown-config',
     'not promoting: /config is missing or unreadable, and this was last known to be a standby cluster; restore it with PUT /config',
     [],
@@ -48,10 +49,14 @@ export function withRemoteTimelines(situation: CandidateSituation): CandidateSit
  * A standby leader deletes `/sync` once it is on a remote timeline. Until then that key still says
  * who has every acknowledged commit. Patroni leaves an outdated one behind.
  */
-export function withPendingSync(seen: Observation): Observation {
-  const { settings, cluster, memory } = seen;
-  if (!settings.standbyCluster || !cluster.known || memory.lastLeader?.tenure !== true) return seen;
+export function withPendingSync(observation: Observation): Observation {
+  const { settings, cluster, memory } = observation;
+  if (!settings.standbyCluster || !cluster.known || memory.lastLeader?.tenure !== true)
+    return observation;
   const { leader, sync } = cluster.value;
-  if (leader !== null || sync === null) return seen;
-  return { ...seen, settings: { ...settings, synchronousMode: sync.quorum > 0 ? 'quorum' : 'on' } };
+  if (leader !== null || sync === null) return observation;
+  return {
+    ...observation,
+    settings: { ...settings, synchronousMode: sync.quorum > 0 ? 'quorum' : 'on' },
+  };
 }

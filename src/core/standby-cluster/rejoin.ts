@@ -45,25 +45,25 @@ export const standbyRejoin: readonly Rule[] = [
 /** Whom this member streams from once it runs. */
 export function standbyUpstream(s: Situation): Known<Upstream | null> {
   if (s.otherLeader !== null) return followUpstream(s, s.otherLeader);
-  return { known: true, value: remoteUpstream(s.seen) };
+  return { known: true, value: remoteUpstream(s.observation) };
 }
 
-function starting({ seen }: Situation, why: string, job?: Job): Decision {
+function starting({ observation }: Situation, why: string, job?: Job): Decision {
   return job === undefined
     ? {
-        ...decision(seen, 'standby.start', `not starting PostgreSQL yet: ${why}`, [], 1000),
+        ...decision(observation, 'standby.start', `not starting PostgreSQL yet: ${why}`, [], 1000),
         level: 'warning',
       }
-    : decision(seen, 'standby.start', why, [{ do: 'startJob', job }], SOON_MS);
+    : decision(observation, 'standby.start', why, [{ do: 'startJob', job }], SOON_MS);
 }
 
 function stopped(s: Situation): Decision | null {
-  const { seen, otherLeader } = s;
-  const { postgres, settings } = seen;
+  const { observation, otherLeader } = s;
+  const { postgres, settings } = observation;
   if (settings.paused || postgres.postmaster.kind !== 'none') return null;
   if (postgres.orphans > 0)
     return decision(
-      seen,
+      observation,
       'standby.start',
       'killing processes that outlived their postmaster',
       [{ do: 'killOrphans' }],
@@ -71,22 +71,27 @@ function stopped(s: Situation): Decision | null {
     );
   const delay = whyDelayed(s);
   if (delay !== null) return starting(s, delay);
-  if (isFreshCopy(seen) && seen.memory.failures.at(-1)?.kind !== 'start') return start(s);
-  const verdict = compareWithUpstream(seen);
+  if (isFreshCopy(observation) && observation.memory.failures.at(-1)?.kind !== 'start')
+    return start(s);
+  const verdict = compareWithUpstream(observation);
   if (verdict.how === 'rewind' || verdict.how === 'clone') return repair(s, verdict);
   // A diverged standby leader serves reads without a stream. A replica would mix its leader's WAL into its own.
-  const unsafe = otherLeader !== null && (verdict.how === 'refuse' || seen.memory.parted !== null);
-  const awaited = seen.job?.detail.includes(DIVERGED) && isInconclusive(verdict.why);
+  const unsafe =
+    otherLeader !== null && (verdict.how === 'refuse' || observation.memory.parted !== null);
+  const awaited = observation.job?.detail.includes(DIVERGED) && isInconclusive(verdict.why);
   const held = verdict.how !== 'follow' && (unsafe || awaited || postgres.interrupted !== null);
   return held ? starting(s, verdict.why) : start(s);
 }
 
-function whyDelayed({ seen }: Situation): string | null {
-  const { upstream, memory } = seen;
+function whyDelayed({ observation }: Situation): string | null {
+  const { upstream, memory } = observation;
   const last = memory.failures.at(-1);
-  if (pauseAfterFailure(seen) > 0) return `backing off after a failed ${last?.kind} (${last?.why})`;
-  const idle = upstream.known ? idleRewind(seen, { ...upstream.value, role: 'primary' }) : null;
-  return idle ?? pauseAfterEarlyEnds(seen)?.why ?? null;
+  if (pauseAfterFailure(observation) > 0)
+    return `backing off after a failed ${last?.kind} (${last?.why})`;
+  const idle = upstream.known
+    ? idleRewind(observation, { ...upstream.value, role: 'primary' })
+    : null;
+  return idle ?? pauseAfterEarlyEnds(observation)?.why ?? null;
 }
 
 function start(s: Situation): Decision {
@@ -98,14 +103,15 @@ function start(s: Situation): Decision {
 }
 
 function repair(s: Situation, { how, why }: Rejoin): Decision {
-  const { seen, otherLeader } = s;
+  const { observation, otherLeader } = s;
   // A standby leader that has not reached the remote timeline may have diverged too.
   const caughtUp =
-    seen.upstream.known &&
-    otherLeader?.timeline === seen.upstream.value.timeline &&
+    observation.upstream.known &&
+    otherLeader?.timeline === observation.upstream.value.timeline &&
     otherLeader.replicationState !== null;
-  const local = how === 'clone' && otherLeader !== null && (caughtUp || seen.remote === undefined);
-  const from = local ? cloneSource(s, otherLeader) : (seen.remote ?? null);
+  const local =
+    how === 'clone' && otherLeader !== null && (caughtUp || observation.remote === undefined);
+  const from = local ? cloneSource(s, otherLeader) : (observation.remote ?? null);
   if (from === null) return starting(s, `${why}, and there is no server to ${how} from`);
   const job: Job = how === 'clone' ? cloneJob(s, from, why) : { kind: 'rewind', from, why };
   const text = `${how === 'clone' ? 'cloning' : 'rewinding'} from ${from.name}: ${why}; if this succeeds, any writes that ${from.name} lacks are discarded`;
@@ -114,14 +120,14 @@ function repair(s: Situation, { how, why }: Rejoin): Decision {
 
 /** Stops a standby for the repair. What it cannot repair, a standby leader reports under its own rule. */
 function diverged(s: Situation): Decision | null {
-  const { seen, ours, cluster } = s;
-  const { now, memory, settings, remote } = seen;
+  const { observation, ours, cluster } = s;
+  const { now, memory, settings, remote } = observation;
   if (settings.paused || !runsAsStandby(s) || cluster.leader === null) return null;
   if (now - (memory.notStreamingSince ?? now) < NOT_STREAMING_MS) return null;
-  const { how, why } = compareWithUpstream(seen);
+  const { how, why } = compareWithUpstream(observation);
   if (how === 'rewind' || how === 'clone')
     return decision(
-      seen,
+      observation,
       'standby.diverged',
       `stopping the standby to ${how} it: ${why}`,
       [{ do: 'startJob', job: { kind: 'stop', mode: 'fast', becomeStandby: true, why: DIVERGED } }],
@@ -130,7 +136,7 @@ function diverged(s: Situation): Decision | null {
   if (how === 'refuse' && !ours) {
     const text = `this standby cannot follow the remote cluster: ${why}`;
     return {
-      ...decision(seen, 'standby.diverged', text, [{ do: 'follow', upstream: null }], 1000),
+      ...decision(observation, 'standby.diverged', text, [{ do: 'follow', upstream: null }], 1000),
       level: 'error',
     };
   }
@@ -144,57 +150,59 @@ function diverged(s: Situation): Decision | null {
 
 /** A standby leader that was cloned or rewound lacks older WAL, which the remote primary may still have. */
 function bypassLeader(s: Situation): Decision | null {
-  const { seen, otherLeader, sql } = s;
-  const { now, memory, upstream, postgres } = seen;
-  if (otherLeader === null || sql === null || !runsAsStandby(s) || seen.settings.paused)
+  const { observation, otherLeader, sql } = s;
+  const { now, memory, upstream, postgres } = observation;
+  if (otherLeader === null || sql === null || !runsAsStandby(s) || observation.settings.paused)
     return null;
-  const source = remoteSource(seen);
+  const source = remoteSource(observation);
   if (source === null || (walPosition(sql) ?? 0) >= (otherLeader.position ?? 0)) return null;
   const idleMs = now - Math.max(memory.notStreamingSince ?? now, memory.replay?.movedAt ?? 0);
   const stuck = idleMs >= BYPASS_MS && !hasMoreToReplay(memory.replay, now, sql);
-  const available = seen.remote !== undefined && upstream.known && upstream.value.hasWal !== false;
+  const available =
+    observation.remote !== undefined && upstream.known && upstream.value.hasWal !== false;
   if (!streamsFrom(postgres, source) && !(stuck && available)) return null;
   return decision(
-    seen,
+    observation,
     'standby.bypass',
     `streaming from ${source.name} until this standby has caught up with ${otherLeader.name}`,
-    [{ do: 'follow', upstream: remoteUpstream(seen, source) }],
+    [{ do: 'follow', upstream: remoteUpstream(observation, source) }],
     1000,
   );
 }
 
 /** Without a leader to stream from, a member gets the WAL to finish its start, or to be eligible, from the remote cluster. */
 export function catchUp(s: Situation): Decision | null {
-  const { seen, otherLeader } = s;
-  const { remote, settings, postgres } = seen;
+  const { observation, otherLeader } = s;
+  const { remote, settings, postgres } = observation;
   if (otherLeader !== null || remote === undefined || postgres.postmaster.kind !== 'alive')
     return null;
   if (settings.paused || settings.tags.nostream || !(startsSlowly(s) || lacksWalToLead(s)))
     return null;
   return decision(
-    seen,
+    observation,
     'standby.catch-up',
     `fetching missing WAL from ${remote.name}`,
-    [{ do: 'follow', upstream: remoteUpstream(seen, remote) }],
+    [{ do: 'follow', upstream: remoteUpstream(observation, remote) }],
     1000,
   );
 }
 
 /** The WAL of a starting server cannot be compared, so this is not for a timeline that began in this cluster. */
-function startsSlowly({ seen, cluster }: Situation): boolean {
-  const job = runningJob(seen);
-  const { control } = seen.postgres;
-  if (job?.kind !== 'start' || seen.now - job.startedAt < WAITING_MS || !control.known)
+function startsSlowly({ observation, cluster }: Situation): boolean {
+  const job = runningJob(observation);
+  const { control } = observation.postgres;
+  if (job?.kind !== 'start' || observation.now - job.startedAt < WAITING_MS || !control.known)
     return false;
   const timeline = Math.max(control.value.timeline, control.value.minRecoveryEndTimeline);
   return !cluster.timelines?.claims.some(([reserved]) => reserved === timeline);
 }
 
 function lacksWalToLead(s: Situation): boolean {
-  const { seen, cluster } = s;
-  if (cluster.leader !== null || leaderlessMs(s) < WAITING_MS || runningJob(seen) !== null)
+  const { observation, cluster } = s;
+  if (cluster.leader !== null || leaderlessMs(s) < WAITING_MS || runningJob(observation) !== null)
     return false;
-  if (seen.settings.synchronousMode !== 'off' || remoteSource(seen) === null) return false;
+  if (observation.settings.synchronousMode !== 'off' || remoteSource(observation) === null)
+    return false;
   const chances = ownCandidacy(s);
   return chances?.eligible === false && chances.behind === undefined;
 }

@@ -1,5 +1,5 @@
 /** Which server of the remote cluster a standby cluster follows, and whether the local WAL allows it (rule S6). */
-import type { Look } from '../memory/cycle.ts';
+import type { CycleObservation } from '../memory/cycle.ts';
 import { isAhead, type Position } from '../model/history.ts';
 import type { RemoteMemory } from '../model/memory.ts';
 import type { Known, Observation, PostgresFacts, Upstream, UpstreamFacts } from '../model/model.ts';
@@ -31,7 +31,7 @@ export function remoteServersOf({
 
 export function rememberRemote(
   before: RemoteMemory | undefined,
-  { remoteServers: servers, cluster, postgres: { sql }, name }: Look,
+  { remoteServers: servers, cluster, postgres: { sql }, name }: CycleObservation,
 ): RemoteMemory | undefined {
   if (servers !== undefined)
     return {
@@ -92,10 +92,10 @@ export function localPosition({ sql, walEnd }: PostgresFacts): Known<Position> {
  * Compares the local WAL with that of the server that answered. This cluster's timeline reservations say nothing about
  * another cluster's timelines, so only histories and the WAL itself count.
  */
-export function compareWithUpstream(seen: Observation): Rejoin {
-  const { upstream, postgres, settings, memory } = seen;
+export function compareWithUpstream(observation: Observation): Rejoin {
+  const { upstream, postgres, settings, memory } = observation;
   if (!upstream.known) return { how: 'wait', why: upstream.why };
-  const local = { ...localHistory(seen, localPosition(postgres)), unasked: false };
+  const local = { ...localHistory(observation, localPosition(postgres)), unasked: false };
   const { name, timeline, inRecovery } = upstream.value;
   // With an archive alone there is no primary to rewind from, and the standby leader's later timeline is final.
   const final =
@@ -105,7 +105,13 @@ export function compareWithUpstream(seen: Observation): Rejoin {
   const settled = final || postgres.interrupted !== null;
   const facts = { ...upstream, value: { ...upstream.value, inRecovery: inRecovery && !settled } };
   // The rewind job waits for the remote primary's checkpoint.
-  const verdict = rejoin(seen.name, local, { name, checkpointDone: true, facts }, null, settings);
+  const verdict = rejoin(
+    observation.name,
+    local,
+    { name, checkpointDone: true, facts },
+    null,
+    settings,
+  );
   if (verdict.how !== 'rewind' || !inRecovery) return verdict;
   const why = `${verdict.why}; pg_rewind needs standby_cluster.host`;
   return settings.removeDataDirectoryOnDivergedTimelines
@@ -127,21 +133,27 @@ export function isFreshCopy({
 }
 
 /** The remote server to stream from. One whose history was not compared is never chosen. */
-export function remoteSource(seen: Observation): Upstream | null {
-  const { remote, postgres, memory, settings } = seen;
+export function remoteSource(observation: Observation): Upstream | null {
+  const { remote, postgres, memory, settings } = observation;
   const { servers = [], source = null } = memory.standbyCluster ?? {};
   if (settings.tags.nostream) return null;
   if (remote === undefined)
     return servers.find((server) => streamsFrom(postgres, server)) ?? source;
-  if (isFreshCopy(seen) || (streamsFrom(postgres, remote) && memory.notStreamingSince === null))
+  if (
+    isFreshCopy(observation) ||
+    (streamsFrom(postgres, remote) && memory.notStreamingSince === null)
+  )
     return remote;
   if (!localPosition(postgres).known) return source;
-  return compareWithUpstream(seen).how === 'follow' ? remote : null;
+  return compareWithUpstream(observation).how === 'follow' ? remote : null;
 }
 
 export function remoteUpstream(
-  seen: Observation,
-  server: Upstream | null = remoteSource(seen),
+  observation: Observation,
+  server: Upstream | null = remoteSource(observation),
 ): Upstream {
-  return { ...(server ?? NO_SERVER), remote: seen.lease.holdsLeaderKey ? 'leader' : 'replica' };
+  return {
+    ...(server ?? NO_SERVER),
+    remote: observation.lease.holdsLeaderKey ? 'leader' : 'replica',
+  };
 }

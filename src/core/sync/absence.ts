@@ -24,42 +24,42 @@ function progressOf({ memory }: Observation, { name }: Named): StandbyProgress |
 }
 
 /** The result of the leader's probes, unless a later reply on the replication connection contradicts it. */
-function unreachable(seen: Observation, member: Named): Silent | null {
-  const silent = seen.unreachableStandbys?.[member.name];
+function unreachable(observation: Observation, member: Named): Silent | null {
+  const silent = observation.unreachableStandbys?.[member.name];
   if (silent === undefined) return null;
-  const repliedAfter = progressOf(seen, member)?.repliedAfter ?? Number.NEGATIVE_INFINITY;
+  const repliedAfter = progressOf(observation, member)?.repliedAfter ?? Number.NEGATIVE_INFINITY;
   return repliedAfter > (silent.heardAt + silent.detectedAt) / 2 ? null : silent;
 }
 
 /** The member streams, is reachable, and does not hold up commits. */
 export function canConfirm(s: Situation, sql: SqlFacts, member: Member): boolean {
-  const { seen } = s;
+  const { observation } = s;
   if (!mayConfirm(s, member) || senderOf(s, sql, member) === null) return false;
-  const stalled = isStalled(seen.memory.streaming, member.name, lookedAt(seen));
-  return !stalled && unreachable(seen, member) === null;
+  const stalled = isStalled(observation.memory.streaming, member.name, lookedAt(observation));
+  return !stalled && unreachable(observation, member) === null;
 }
 
 /** The member has had WAL to flush for seconds and has flushed none, whether or not commits wait for it. */
 export function isUnresponsive(s: Situation, sql: SqlFacts, member: Member): boolean {
-  const { seen } = s;
-  const progress = progressOf(seen, member);
+  const { observation } = s;
+  const progress = progressOf(observation, member);
   const flushLsn = senderOf(s, sql, member)?.flushLsn ?? null;
   if (progress === undefined || flushLsn === null || flushLsn >= (sql.currentLsn ?? 0))
     return false;
-  const limitMs = Math.max(UNRESPONSIVE_MS, seen.settings.takeover?.afterMs ?? 0);
-  return lookedAt(seen) - progress.movedAt >= limitMs;
+  const limitMs = Math.max(UNRESPONSIVE_MS, observation.settings.takeover?.afterMs ?? 0);
+  return lookedAt(observation) - progress.movedAt >= limitMs;
 }
 
 /** Time since the member could last confirm commits, or since this server became the primary. */
-function absentMs(seen: Observation, member: Named): number {
-  const progress = progressOf(seen, member);
-  const silent = unreachable(seen, member);
-  const primarySince = seen.memory.streaming.primarySince ?? seen.now;
+function absentMs(observation: Observation, member: Named): number {
+  const progress = progressOf(observation, member);
+  const silent = unreachable(observation, member);
+  const primarySince = observation.memory.streaming.primarySince ?? observation.now;
   // Probably lost with the old leader, as in the loss of a zone: commits have waited since then.
   if (progress === undefined && silent !== null)
-    return lookedAt(seen) - primarySince + takeoverMs(seen);
-  const streamingAt = Math.min(progress?.streamingAt ?? 0, silent?.heardAt ?? seen.now);
-  return lookedAt(seen) - Math.max(streamingAt, primarySince);
+    return lookedAt(observation) - primarySince + takeoverMs(observation);
+  const streamingAt = Math.min(progress?.streamingAt ?? 0, silent?.heardAt ?? observation.now);
+  return lookedAt(observation) - Math.max(streamingAt, primarySince);
 }
 
 /** How long the old leader was silent before this member took over; 0 after another kind of election. */
@@ -70,14 +70,14 @@ function takeoverMs({ cluster, postgres: { sql }, settings }: Observation): numb
 }
 
 /** How much longer commits may wait for the member. */
-export function waitLeftMs(seen: Observation, member: Named): number {
-  const timeoutMs = seen.settings.standbyTimeoutMs ?? seen.settings.ttlMs / 2;
-  return timeoutMs - absentMs(seen, member);
+export function waitLeftMs(observation: Observation, member: Named): number {
+  const timeoutMs = observation.settings.standbyTimeoutMs ?? observation.settings.ttlMs / 2;
+  return timeoutMs - absentMs(observation, member);
 }
 
 /** Whether commits should wait for a member that cannot confirm them now. */
-export function isWorthWaitingFor(seen: Observation, member: Member): boolean {
-  return !cannotStream(member) && waitLeftMs(seen, member) > 0;
+export function isWorthWaitingFor(observation: Observation, member: Member): boolean {
+  return !cannotStream(member) && waitLeftMs(observation, member) > 0;
 }
 
 function cannotStream({ tenure, state }: Member): boolean {
@@ -85,30 +85,32 @@ function cannotStream({ tenure, state }: Member): boolean {
 }
 
 /** Standbys of `/sync` whose member keys are briefly missing. */
-export function awaitedWithoutKey({ seen, cluster }: Situation): readonly Named[] {
-  const bounded = seen.settings.standbyTimeoutMs !== undefined;
-  return keyless(seen, cluster).filter((member) => !bounded || waitLeftMs(seen, member) > 0);
+export function awaitedWithoutKey({ observation, cluster }: Situation): readonly Named[] {
+  const bounded = observation.settings.standbyTimeoutMs !== undefined;
+  return keyless(observation, cluster).filter(
+    (member) => !bounded || waitLeftMs(observation, member) > 0,
+  );
 }
 
 /** The members that commits wait for when no standby confirms them. */
 export function comingBack(s: Situation): readonly Named[] {
-  const { seen, cluster } = s;
+  const { observation, cluster } = s;
   const away = cluster.members
-    .filter((member) => mayConfirm(s, member) && !staysStopped(seen, member))
-    .filter((member) => isWorthWaitingFor(seen, member) && !wasLostEarlier(s, member));
+    .filter((member) => mayConfirm(s, member) && !staysStopped(observation, member))
+    .filter((member) => isWorthWaitingFor(observation, member) && !wasLostEarlier(s, member));
   return [...away, ...awaitedWithoutKey(s)];
 }
 
 /** After a switchover, the old primary is stopped for a moment before it starts as a standby. */
-function staysStopped(seen: Observation, member: Member): boolean {
-  const justDemoted = member.role === 'demoted' && absentMs(seen, member) < DEMOTED_MS;
+function staysStopped(observation: Observation, member: Member): boolean {
+  const justDemoted = member.role === 'demoted' && absentMs(observation, member) < DEMOTED_MS;
   return member.state === 'stopped' && !justDemoted;
 }
 
 /** The previous leader did not rely on the member, and this one has never reached it. Only its key is left. */
-function wasLostEarlier({ seen, cluster }: Situation, member: Member): boolean {
+function wasLostEarlier({ observation, cluster }: Situation, member: Member): boolean {
   if (includesName(cluster.sync?.standbys ?? [], member.name)) return false;
-  return progressOf(seen, member) === undefined && unreachable(seen, member) !== null;
+  return progressOf(observation, member) === undefined && unreachable(observation, member) !== null;
 }
 
 /**
@@ -116,18 +118,18 @@ function wasLostEarlier({ seen, cluster }: Situation, member: Member): boolean {
  * a failover needs their votes, so they stay only long enough to ride out a reconnection.
  */
 export function brieflyAbsent(s: Situation, sql: SqlFacts, able: readonly Member[]): string[] {
-  const { seen, cluster } = s;
+  const { observation, cluster } = s;
   const justLeft = (member: Named): boolean =>
-    absentMs(seen, member) < (seen.settings.takeover?.afterMs ?? DISCONNECTED_MS);
+    absentMs(observation, member) < (observation.settings.takeover?.afterMs ?? DISCONNECTED_MS);
   const stays = (member: Member): boolean => {
     if (!mayConfirm(s, member) || member.state === 'stopped' || cannotStream(member)) return false;
-    if (unreachable(seen, member) !== null) return false;
+    if (unreachable(observation, member) !== null) return false;
     return senderOf(s, sql, member) === null ? justLeft(member) : !isUnresponsive(s, sql, member);
   };
   const missing = cluster.members.filter(
     (member) => includesName(cluster.sync?.standbys ?? [], member.name) && !able.includes(member),
   );
-  return [...missing.filter(stays), ...keyless(seen, cluster).filter(justLeft)].map(
+  return [...missing.filter(stays), ...keyless(observation, cluster).filter(justLeft)].map(
     ({ name }) => name,
   );
 }
@@ -140,7 +142,7 @@ export function describeAbsent(s: Situation, sql: SqlFacts, members: readonly Na
 function whyAbsent(s: Situation, sql: SqlFacts, name: string): string {
   const member = s.cluster.members.find((one) => one.name === name);
   if (member === undefined) return 'no member key';
-  if (unreachable(s.seen, member) !== null) return 'unreachable';
+  if (unreachable(s.observation, member) !== null) return 'unreachable';
   const { streamObstacle, replay } = member.tenure ?? {};
   if (streamObstacle) return describeStreamObstacle(streamObstacle, replay);
   if (member.state !== 'running') return member.state;

@@ -26,7 +26,7 @@ export function beforePromotion(s: Situation): {
   readonly sync: SyncWrite | null;
   readonly names: readonly Step[];
 } {
-  const { settings, name } = s.seen;
+  const { settings, name } = s.observation;
   const { cluster } = s;
   const { sync } = cluster;
   // Left there, it would speak for this leader's writes if the mode is on again before they are known (simulator, se1-58).
@@ -55,7 +55,7 @@ export function beforePromotion(s: Situation): {
     promised.voters.length > 0 ? requireOneOf(remote, firstRequirement(s, promised)) : nobody;
   const text = formatRequirement(required, settings.synchronousMode === 'quorum');
   // Shown is not in force for every process yet, if waiting for that failed (see rememberStreaming).
-  const known = text === '' || s.seen.memory.streaming.inForce?.names === text;
+  const known = text === '' || s.observation.memory.streaming.inForce?.names === text;
   const inForce = known && s.sql?.synchronousStandbyNames === text;
   return {
     sync: same ? null : { content, modRevision: sync?.modRevision ?? 0 },
@@ -67,7 +67,7 @@ export function beforePromotion(s: Situation): {
  * Another one has led since its leader, which a backup of the store, or a mode that was off for a while, leaves there:
  * neither that leader nor its standbys need to have what was written since (simulator, b7-3-1173).
  */
-function isFormer(sync: SyncKey, { cluster, sql, seen: { name } }: Situation): boolean {
+function isFormer(sync: SyncKey, { cluster, sql, observation: { name } }: Situation): boolean {
   // A store that was emptied knows no claim, but these data have come to a later timeline (simulator, h-4-2-205).
   const present = sql?.timeline ?? 0;
   // The timeline that this node has been elected for begins with this promotion.

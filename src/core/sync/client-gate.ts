@@ -60,21 +60,21 @@ function nobodyAsked({ settings, cluster }: View, sql: SqlFacts): boolean {
  * The step that opens the door, once it may be; none where it is open.
  * @param cluster null: the store cannot be read, and only what standbys confirm counts
  */
-export function opening(seen: Observation, cluster: ClusterView | null): readonly Step[] {
-  const { postgres, settings } = seen;
+export function opening(observation: Observation, cluster: ClusterView | null): readonly Step[] {
+  const { postgres, settings } = observation;
   if (postgres.doorShut !== true || !postgres.sql.known || postgres.sql.value.inRecovery) return [];
   const sql = postgres.sql.value;
   const free = cluster !== null && nobodyAsked({ settings, cluster }, sql);
-  return free || held(seen, sql) ? [{ do: 'openDoor' }] : [];
+  return free || held(observation, sql) ? [{ do: 'openDoor' }] : [];
 }
 
 /** What the door is shut for, or why it opens; for people. */
-export function doorWhy(seen: Observation, sql: SqlFacts, opens: boolean): string {
-  const lsn = seen.memory.streaming.recovered?.lsn ?? sql.currentLsn ?? 0;
+export function doorWhy(observation: Observation, sql: SqlFacts, opens: boolean): string {
+  const lsn = observation.memory.streaming.recovered?.lsn ?? sql.currentLsn ?? 0;
   const names = sql.synchronousStandbyNames;
   if (!opens)
     return `rejecting client connections: commits up to ${formatLsn(lsn)} may never have been confirmed; waiting for standbys (${names}) to flush them`;
-  return held(seen, sql)
+  return held(observation, sql)
     ? `accepting client connections: standbys (${names}) have all WAL up to ${formatLsn(lsn)}`
     : 'accepting client connections: no synchronous standby is required';
 }

@@ -105,11 +105,15 @@ export function newestSync(
   if (leader !== null) return sync;
   let newest = sync;
   for (const { told } of peers) {
-    const seen = told && wordOf(told, timelines);
-    if (seen === undefined || (newest?.last === true && seen.leader === newest.leader)) continue;
+    const observation = told && wordOf(told, timelines);
+    if (
+      observation === undefined ||
+      (newest?.last === true && observation.leader === newest.leader)
+    )
+      continue;
     if (sync !== null && isFromBefore(told, sync, timelines)) continue;
-    if (!isNewer(seen, newest && seenOf(newest), timelines)) continue;
-    const { leader, standbys, quorum, revision, timeline = 0 } = seen;
+    if (!isNewer(observation, newest && seenOf(newest), timelines)) continue;
+    const { leader, standbys, quorum, revision, timeline = 0 } = observation;
     const modRevision = sync?.modRevision ?? 0;
     newest = { leader, standbys, quorum, modRevision, former: revision, timeline };
   }
@@ -155,8 +159,8 @@ export function sureOf(newest: SyncKey, own: Omit<SeenSync, 'revision'>): SyncKe
 
 export function seenOf(sync: SyncKey): SeenSync {
   const { leader, standbys, quorum, modRevision, former, timeline = 0 } = sync;
-  const seen = { leader, standbys, quorum, revision: former ?? modRevision };
-  return former === undefined ? seen : { ...seen, timeline };
+  const observation = { leader, standbys, quorum, revision: former ?? modRevision };
+  return former === undefined ? observation : { ...observation, timeline };
 }
 
 /**

@@ -11,9 +11,9 @@ import { inOtherZone } from './zones.ts';
 
 const SOON_MS = 200;
 
-export function isNamed({ seen, cluster }: Situation): boolean {
-  const sync = activeSync({ settings: seen.settings, cluster });
-  return sync !== null && includesName(sync.standbys, seen.name);
+export function isNamed({ observation, cluster }: Situation): boolean {
+  const sync = activeSync({ settings: observation.settings, cluster });
+  return sync !== null && includesName(sync.standbys, observation.name);
 }
 
 /**
@@ -28,13 +28,14 @@ export function withdraw(
   before: string,
   what: 'stops' | 'gives up data' = 'gives up data',
 ): Decision | null {
-  const { seen } = s;
-  const since = seen.memory.withdrawingSince;
+  const { observation } = s;
+  const since = observation.memory.withdrawingSince;
   if (s.otherLeader === null || !isNamed(s)) return null;
-  const asked = what === 'stops' || memberNamed(s.cluster, seen.name)?.tags.nosync === true;
-  if (asked && since !== null && seen.now - since >= 2 * seen.settings.loopWaitMs) return null;
+  const asked = what === 'stops' || memberNamed(s.cluster, observation.name)?.tags.nosync === true;
+  if (asked && since !== null && observation.now - since >= 2 * observation.settings.loopWaitMs)
+    return null;
   return decision(
-    seen,
+    observation,
     rule,
     `asking ${s.otherLeader.name} to replace this member in /sync before ${before}`,
     [{ do: 'withdraw' }],
@@ -46,7 +47,7 @@ export function withdraw(
 export function hasReplacement({
   cluster,
   otherLeader: leader,
-  seen: { settings },
+  observation: { settings },
 }: Situation): boolean {
   const remote = settings.synchronousCrossZone && leader !== null && inOtherZone(settings, leader);
   const named = cluster.sync?.standbys ?? [];

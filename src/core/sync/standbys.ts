@@ -8,7 +8,7 @@ import { inOtherZone, selectsByZone } from './zones.ts';
 /** The one connection of a member that counts: streaming, on the member's own slot. */
 export function senderOf(s: Situation, sql: SqlFacts, member: Member): WalSenderFacts | null {
   const found = sendersOf(sql, member.name).filter(({ state }) => state === 'streaming');
-  if (!s.seen.settings.useSlots) return found.length === 1 ? (found[0] ?? null) : null;
+  if (!s.observation.settings.useSlots) return found.length === 1 ? (found[0] ?? null) : null;
   return found.find((sender) => sender.slotName === slotName(member.name)) ?? null;
 }
 
@@ -22,7 +22,7 @@ export function sendersOf(sql: SqlFacts, name: string): readonly WalSenderFacts[
 /** As far as its name, its tags and its lease go. */
 export function mayConfirm(s: Situation, member: Member): boolean {
   const { tags, name, leaseId } = member;
-  if (name === s.seen.name || leaseId === null || tags.nostream) return false;
+  if (name === s.observation.name || leaseId === null || tags.nostream) return false;
   if (nameProblem(member, s.cluster) !== null) return false;
   return !tags.nosync && tags.syncPriority > 0;
 }
@@ -37,8 +37,12 @@ function nameProblem({ name, tenure }: Member, { members }: ClusterView): string
 }
 
 /** For the leader's log. */
-export function syncNameWarnings(seen: Observation, cluster: ClusterView): readonly string[] {
-  if (seen.settings.synchronousMode === 'off' || cluster.leader?.name !== seen.name) return [];
+export function syncNameWarnings(
+  observation: Observation,
+  cluster: ClusterView,
+): readonly string[] {
+  if (observation.settings.synchronousMode === 'off' || cluster.leader?.name !== observation.name)
+    return [];
   return cluster.members.flatMap((member) => {
     const problem = nameProblem(member, cluster);
     if (problem === null) return [];
@@ -51,13 +55,15 @@ export function syncNameWarnings(seen: Observation, cluster: ClusterView): reado
  * the old primary is right after a switchover.
  */
 export function remoteStandbys(s: Situation, named: readonly string[]): readonly Member[] {
-  const { seen, cluster } = s;
-  if (!selectsByZone(seen.settings)) return [];
+  const { observation, cluster } = s;
+  if (!selectsByZone(observation.settings)) return [];
   const running = cluster.members.filter(({ state }) => state === 'running');
   const cascades = ({ name: own, tags }: Member): boolean =>
-    running.some(({ name }) => name === tags.replicatefrom && name !== seen.name && name !== own);
+    running.some(
+      ({ name }) => name === tags.replicatefrom && name !== observation.name && name !== own,
+    );
   return cluster.members
-    .filter((member) => mayConfirm(s, member) && inOtherZone(member, seen.settings))
+    .filter((member) => mayConfirm(s, member) && inOtherZone(member, observation.settings))
     .filter((one) => includesName(named, one.name) || (running.includes(one) && !cascades(one)));
 }
 

@@ -142,8 +142,8 @@ function unobservedMs(gapMs: number, { ttlMs = 30_000, standbyTimeoutMs }: Strea
   return standbyTimeoutMs === undefined ? 0 : Math.max(0, gapMs - standbyTimeoutMs / 2);
 }
 
-function withoutGap(before: StreamingMemory, now: number, look: StreamingLook): StreamingMemory {
-  const still = unobservedMs(now - (before.lookedAt ?? now), look);
+function withoutGap(before: StreamingMemory, now: number, cycle: StreamingLook): StreamingMemory {
+  const still = unobservedMs(now - (before.lookedAt ?? now), cycle);
   if (still === 0) return before;
   const standbys = Object.entries(before.standbys).map(([name, progress]) => {
     const { movedAt, streamingAt } = progress;
@@ -176,13 +176,13 @@ export function rememberStreaming(
   now: number,
   postgres: Pick<PostgresFacts, 'sql' | 'postmaster'>,
   cluster: Known<ClusterView>,
-  look: StreamingLook,
+  cycle: StreamingLook,
 ): StreamingMemory {
-  const { name, now: answeredAt = now, members: known = {} } = look;
+  const { name, now: answeredAt = now, members: known = {} } = cycle;
   if (postgres.postmaster.kind === 'none') return NO_STREAMING;
   // No answer says nothing about the standbys (S4).
   if (!postgres.sql.known) return earlier;
-  const before = withoutGap(earlier, now, look);
+  const before = withoutGap(earlier, now, cycle);
   const sql = postgres.sql.value;
   const inForce = stillInForce(before.inForce, sql);
   if (sql.inRecovery) return inForce?.lsn === null ? { ...NO_STREAMING, inForce } : NO_STREAMING;

@@ -56,9 +56,9 @@ const LONG_CHECKPOINT_MS = 2000;
 
 /** The checkpoint before a planned stop may take minutes: commits must not wait that long for a dead standby. */
 export function whileServing(waiting: Decision, s: Situation): Decision {
-  const job = runningJob(s.seen);
+  const job = runningJob(s.observation);
   if (job?.phase !== BEFORE_STOP || waiting.steps.length > 0) return waiting;
-  for (const rule of s.seen.now - job.startedAt < LONG_CHECKPOINT_MS ? [] : synchronizing) {
+  for (const rule of s.observation.now - job.startedAt < LONG_CHECKPOINT_MS ? [] : synchronizing) {
     const change = rule.when(s);
     if (change !== null) return change;
   }
@@ -67,15 +67,21 @@ export function whileServing(waiting: Decision, s: Situation): Decision {
 
 /** Adds the missing standbys that commits wait for, which the leader publishes, and the end of that wait. */
 export function withAwaited(decided: Decision, s: Situation): Decision {
-  const { seen, sql } = s;
-  if (seen.settings.synchronousMode === 'off' || !s.ours || !runsAsPrimary(s) || sql === null)
+  const { observation, sql } = s;
+  if (
+    observation.settings.synchronousMode === 'off' ||
+    !s.ours ||
+    !runsAsPrimary(s) ||
+    sql === null
+  )
     return decided;
   const { awaited } = wantedGuarantee(s, sql);
   if (awaited === undefined) return decided;
-  const { waitingSince } = seen.memory.streaming;
+  const { waitingSince } = observation.memory.streaming;
   const isLong =
-    decided.rule === 'lead.steady' && seen.now - (waitingSince ?? seen.now) >= LONG_WAIT_MS;
-  const deadlines = awaited.map((name) => waitLeftMs(seen, { name })).filter((ms) => ms > 0);
+    decided.rule === 'lead.steady' &&
+    observation.now - (waitingSince ?? observation.now) >= LONG_WAIT_MS;
+  const deadlines = awaited.map((name) => waitLeftMs(observation, { name })).filter((ms) => ms > 0);
   const wakeInMs = Math.min(decided.wakeInMs, ...deadlines);
   return { ...decided, awaited, wakeInMs, ...(isLong && { level: 'warning' }) };
 }
@@ -98,66 +104,70 @@ function decided(s: Situation, kind: Step['do']): Decision | null {
   if (next === null || next.step?.do !== kind) return null;
   const rule = kind === 'writeSync' ? 'sync.write' : 'sync.names';
   const steps = [next.step, ...(next.following === undefined ? [] : [next.following])];
-  const { settings, memory, now } = s.seen;
-  const rest = [...upkeep(s), ...opening(s.seen, s.cluster)];
+  const { settings, memory, now } = s.observation;
+  const rest = [...upkeep(s), ...opening(s.observation, s.cluster)];
   // Clients of a new primary wait. Later, a step that fails again and again must not keep the rest from being done.
   const first = commitsComeFirst(memory.streaming, settings.synchronousMode, now);
   const all = first ? [...steps, ...rest] : [...rest, ...steps];
   const { why, level } = next;
-  return { ...decision(s.seen, rule, why, all, SOON_MS), ...(level && { level }) };
+  return { ...decision(s.observation, rule, why, all, SOON_MS), ...(level && { level }) };
 }
 
 /** It runs, and serves nobody yet (field D39). Nothing else waits for that. */
 function behindDoor(s: Situation, sql: SqlFacts): Decision | null {
-  const { seen, cluster } = s;
-  if (seen.postgres.doorShut !== true) return null;
-  const steps = opening(seen, cluster);
+  const { observation, cluster } = s;
+  if (observation.postgres.doorShut !== true) return null;
+  const steps = opening(observation, cluster);
   const opens = steps.length > 0;
-  const why = doorWhy(seen, sql, opens);
+  const why = doorWhy(observation, sql, opens);
   const shutMs = watchMs(s, confirmedLsn(sql) === null ? null : why);
   const wakeInMs = opens ? SOON_MS : shutMs;
-  return decision(seen, 'lead.door', why, [...upkeep(s), ...steps], wakeInMs);
+  return decision(observation, 'lead.door', why, [...upkeep(s), ...steps], wakeInMs);
 }
 
 /** What the leader waits for before synchronous replication is as configured; null: nothing. */
 export function waitsFor(s: Situation): string | null {
-  if (s.seen.settings.synchronousMode === 'off' || s.sql === null) return null;
+  if (s.observation.settings.synchronousMode === 'off' || s.sql === null) return null;
   const next = synchronize(s, s.sql);
   return next?.step === null ? next.why : null;
 }
 
 /** How long a leader may look away, ms. `waiting`: see {@link waitsFor}. */
 export function watchMs(s: Situation, waiting: string | null = null): number {
-  const { synchronousMode, loopWaitMs } = s.seen.settings;
+  const { synchronousMode, loopWaitMs } = s.observation.settings;
   if (synchronousMode === 'off') return loopWaitMs;
   return Math.min(loopWaitMs, waiting !== null && endsSoon(s) ? WAITING_MS : WATCH_MS);
 }
 
 function endsSoon(s: Situation): boolean {
-  const { seen, sql } = s;
-  if (seen.now - (seen.memory.streaming.primarySince ?? seen.now) < RECONNECTING_MS) return true;
+  const { observation, sql } = s;
+  if (
+    observation.now - (observation.memory.streaming.primarySince ?? observation.now) <
+    RECONNECTING_MS
+  )
+    return true;
   return sql === null || wantedGuarantee(s, sql).awaited === undefined;
 }
 
 function synchronize(s: Situation, sql: SqlFacts): Next | null {
-  const { seen, cluster } = s;
+  const { observation, cluster } = s;
   const { sync } = cluster;
-  if (seen.settings.synchronousMode === 'off') return switchedOff(s, sql);
-  if (sync === null || sync.unreadable === true || !isOwn(sync, seen.name))
+  if (observation.settings.synchronousMode === 'off') return switchedOff(s, sql);
+  if (sync === null || sync.unreadable === true || !isOwn(sync, observation.name))
     return write(
       s,
-      { leader: seen.name, standbys: [], quorum: 0 },
+      { leader: observation.name, standbys: [], quorum: 0 },
       'this leader has no synchronous standby yet',
     );
   const wanted = wantedGuarantee(s, sql);
   const promised = { voters: sync.standbys, quorum: sync.quorum };
   const required = parseRequirement(sql.synchronousStandbyNames);
-  if (seen.postgres.doorShut !== true && !isKept(required, promised))
+  if (observation.postgres.doorShut !== true && !isKept(required, promised))
     return {
-      ...write(s, { leader: seen.name, standbys: [], quorum: 0 }, notKept(sql)),
+      ...write(s, { leader: observation.name, standbys: [], quorum: 0 }, notKept(sql)),
       level: 'warning',
     };
-  const { inForce } = seen.memory.streaming;
+  const { inForce } = observation.memory.streaming;
   const state = { promised, required, inForce: inForce !== null, holders: holders(s, sql) };
   const first = nextStep(state, wanted);
   if (first.do === 'nothing' && wanted.awaited) return { why: wanted.why, step: null };
@@ -166,7 +176,8 @@ function synchronize(s: Situation, sql: SqlFacts): Next | null {
     const second = carriedOut(s, nextStep({ ...state, promised: first.next }, wanted), wanted.why);
     if (second?.step?.do === 'setSynchronousNames') return { ...next, following: second.step };
   }
-  if (next?.step?.do !== 'setSynchronousNames' || !seen.memory.streaming.syncUnsettled) return next;
+  if (next?.step?.do !== 'setSynchronousNames' || !observation.memory.streaming.syncUnsettled)
+    return next;
   // It would take effect on a revision that is gone then.
   const { leader, standbys, quorum } = sync;
   return write(s, { leader, standbys, quorum }, 'the outcome of an earlier write is unknown');
@@ -196,15 +207,15 @@ function carriedOut(s: Situation, next: GuaranteeStep, why: string): Next | null
       };
     case 'promise': {
       const { voters, quorum } = next.next;
-      return write(s, { leader: s.seen.name, standbys: union(voters), quorum }, why);
+      return write(s, { leader: s.observation.name, standbys: union(voters), quorum }, why);
     }
     case 'require':
       return names(formatted(s, next.next), why);
   }
 }
 
-function formatted({ seen }: Situation, required: Requirement): string {
-  return formatRequirement(required, seen.settings.synchronousMode === 'quorum');
+function formatted({ observation }: Situation, required: Requirement): string {
+  return formatRequirement(required, observation.settings.synchronousMode === 'quorum');
 }
 
 function write({ cluster }: Situation, content: SyncContent | null, why: string): Next {
@@ -226,8 +237,8 @@ function names(text: string, why: string): Next {
 /** The promise is withdrawn before what keeps it; then the user's own setting applies (contract 5.15). */
 function switchedOff(s: Situation, sql: SqlFacts): Next | null {
   if (s.cluster.sync !== null) return write(s, null, 'synchronous_mode is off');
-  const { userSynchronousStandbyNames: own } = s.seen.settings;
-  const { inForce } = s.seen.memory.streaming;
+  const { userSynchronousStandbyNames: own } = s.observation.settings;
+  const { inForce } = s.observation.memory.streaming;
   // Once: an ALTER SYSTEM may stand above it.
   if (sql.synchronousStandbyNames === own || inForce?.ofUser === true) return null;
   return {
@@ -238,7 +249,7 @@ function switchedOff(s: Situation, sql: SqlFacts): Next | null {
 
 /** Standbys that have flushed all that was acknowledged before the present names came into force. */
 function holders(s: Situation, sql: SqlFacts): readonly string[] {
-  const { inForce } = s.seen.memory.streaming;
+  const { inForce } = s.observation.memory.streaming;
   const lsn = inForce?.lsn ?? null;
   if (lsn === null) return [];
   return s.cluster.members
@@ -251,19 +262,19 @@ function holders(s: Situation, sql: SqlFacts): readonly string[] {
  * that is stalled, or half open, keeps the member's slot from its next connection (protocol S5).
  */
 function endSender(s: Situation, sql: SqlFacts): Decision | null {
-  const { seen, cluster } = s;
-  if (seen.settings.synchronousMode === 'off') return null;
+  const { observation, cluster } = s;
+  if (observation.settings.synchronousMode === 'off') return null;
   for (const { name } of cluster.members) {
     const found = [...sendersOf(sql, name)].sort((a, b) => (a.startedAt < b.startedAt ? -1 : 1));
     const strange = found.find(({ slotName: slot }) => slot !== slotName(name));
-    const progress = seen.memory.streaming.standbys[nameKey(name)];
+    const progress = observation.memory.streaming.standbys[nameKey(name)];
     const stalled =
-      isStalled(seen.memory.streaming, name, lookedAt(seen)) &&
+      isStalled(observation.memory.streaming, name, lookedAt(observation)) &&
       progress !== undefined &&
-      lookedAt(seen) - progress.movedAt >= DEAD_SENDER_MS;
+      lookedAt(observation) - progress.movedAt >= DEAD_SENDER_MS;
     const one =
       found.length > 1
-        ? ((seen.settings.useSlots ? strange : null) ?? found[0])
+        ? ((observation.settings.useSlots ? strange : null) ?? found[0])
         : stalled
           ? found[0]
           : undefined;
@@ -273,7 +284,7 @@ function endSender(s: Situation, sql: SqlFacts): Decision | null {
         ? 'another one has the same application_name'
         : 'the standby has stopped confirming commits';
     return decision(
-      seen,
+      observation,
       'sync.end-sender',
       `terminating the walsender of ${name} (process ${one.pid}): ${what}`,
       [{ do: 'endSender', pid: one.pid, startedAt: one.startedAt }],

@@ -49,7 +49,7 @@ const namesOf = (members: readonly Pick<Member, 'name'>[]): readonly string[] =>
   members.map(({ name }) => name);
 
 export function wantedGuarantee(s: Situation, sql: SqlFacts): Wanted {
-  const { settings } = s.seen;
+  const { settings } = s.observation;
   const zoned = selectsByZone(settings) ? acrossZones(s, sql) : null;
   if (zoned !== null) return zoned;
   const able = confirming(s, sql);
@@ -76,27 +76,29 @@ function reserveRank(s: Situation, sql: SqlFacts, member: Member): number {
 
 /** Standbys that can confirm now, best first. */
 function confirming(s: Situation, sql: SqlFacts): readonly Member[] {
-  const { seen, cluster } = s;
+  const { observation, cluster } = s;
   const named = cluster.sync?.standbys ?? [];
   // Standbys overtake each other all the time, so the one that PostgreSQL already waits for is preferred.
   const asked = parseRequirement(sql.synchronousStandbyNames)?.names ?? [];
   const flushed = (member: Member): number => senderOf(s, sql, member)?.flushLsn ?? 0;
   const late = ({ name }: Member): boolean =>
-    replaysLate(seen.memory.streaming, name, lookedAt(seen));
+    replaysLate(observation.memory.streaming, name, lookedAt(observation));
   // Once another standby has released the commits, this one no longer counts as stalled.
   const heldUp = ({ name }: Member): boolean =>
-    seen.memory.streaming.standbys[nameKey(name)]?.heldUpCommits === true;
-  const bound = seen.settings.maximumLagOnSyncnode;
+    observation.memory.streaming.standbys[nameKey(name)]?.heldUpCommits === true;
+  const bound = observation.settings.maximumLagOnSyncnode;
   const yes = (one: boolean): number => (one ? 1 : 0);
   const connected = cluster.members.filter((member) => canConfirm(s, sql, member));
   const streaming = connected
     .filter(({ state }) => state === 'running')
     .filter((member) => bound <= 0 || (sql.currentLsn ?? 0) - flushed(member) <= bound);
   const current = withoutReplayLag(s, sql, streaming);
-  const isRemote = (member: Member): boolean => inOtherZone(member, seen.settings);
+  const isRemote = (member: Member): boolean => inOtherZone(member, observation.settings);
   // Lag is no reason to give up the last standby in another zone.
   const needed =
-    selectsByZone(seen.settings) && !current.some(isRemote) ? connected.filter(isRemote) : [];
+    selectsByZone(observation.settings) && !current.some(isRemote)
+      ? connected.filter(isRemote)
+      : [];
   return [...current, ...needed].toSorted(
     (a, b) =>
       yes(heldUp(a)) - yes(heldUp(b)) ||
@@ -119,7 +121,7 @@ function withoutReplayLag(
   sql: SqlFacts,
   standbys: readonly Member[],
 ): readonly Member[] {
-  const { remoteApply, maximumLagOnSyncnode: bound } = s.seen.settings;
+  const { remoteApply, maximumLagOnSyncnode: bound } = s.observation.settings;
   if (!remoteApply || bound <= 0) return standbys;
   const replayed = (member: Member): number | undefined => senderOf(s, sql, member)?.replayLsn;
   const best = Math.max(...standbys.map((member) => replayed(member) ?? 0));
@@ -128,22 +130,22 @@ function withoutReplayLag(
 
 /** Null: no standby in another zone streams or is worth waiting for, so the ordinary selection applies. */
 function acrossZones(s: Situation, sql: SqlFacts): Wanted | null {
-  const { seen, cluster } = s;
+  const { observation, cluster } = s;
   const promised = { voters: cluster.sync?.standbys ?? [], quorum: cluster.sync?.quorum ?? 0 };
   const expected = remoteStandbys(s, promised.voters).filter(
-    (member) => isWorthWaitingFor(seen, member) && !streamsWithoutOwnSlot(s, sql, member),
+    (member) => isWorthWaitingFor(observation, member) && !streamsWithoutOwnSlot(s, sql, member),
   );
   const able = confirming(s, sql);
   const staying = brieflyAbsent(s, sql, able);
   const absent = cluster.members.filter(({ name }) => staying.includes(name));
   const isReserve = (member: Member): boolean => reserveRank(s, sql, member) > 0;
-  const selected = selectAcrossZones(seen.settings, able, absent, isReserve);
+  const selected = selectAcrossZones(observation.settings, able, absent, isReserve);
   if (selected !== null) return guarantee(selected, s, sql);
   // The zone of a standby whose member key is briefly missing is unknown.
   const awaited = [...expected, ...awaitedWithoutKey(s)];
   const present = parseRequirement(sql.synchronousStandbyNames);
   if (awaited.length === 0 || present === null) return null;
-  if (confirmsLocally(present, seen.settings, cluster.members)) return null;
+  if (confirmsLocally(present, observation.settings, cluster.members)) return null;
   const required = keeps(present, promised)
     ? present
     : requireOneOf(namesOf(expected), requirementOf(promised));
@@ -151,8 +153,8 @@ function acrossZones(s: Situation, sql: SqlFacts): Wanted | null {
   return { promised, required, why, awaited: namesOf(awaited) };
 }
 
-function waitLimit({ seen }: Situation): string {
-  const isSet = seen.settings.standbyTimeoutMs !== undefined;
+function waitLimit({ observation }: Situation): string {
+  const isSet = observation.settings.standbyTimeoutMs !== undefined;
   return `up to ${isSet ? 'standby_timeout' : 'half of ttl'}`;
 }
 
@@ -171,8 +173,8 @@ function guarantee(promised: Promised, s: Situation, sql: SqlFacts): Wanted {
 }
 
 function withNobody(s: Situation, sql: SqlFacts): Wanted {
-  const { seen, cluster } = s;
-  const { synchronousModeStrict: strict } = seen.settings;
+  const { observation, cluster } = s;
+  const { synchronousModeStrict: strict } = observation.settings;
   const kept = { voters: cluster.sync?.standbys ?? [], quorum: cluster.sync?.quorum ?? 0 };
   const soon = comingBack(s);
   const eligible = cluster.members.filter((member) => mayConfirm(s, member));

@@ -19,16 +19,16 @@ export function isDeposedPrimary(member: Member, { takeovers = [] }: ClusterView
 }
 
 /** Unlike `follow.demote`, this waits neither for a running job nor for the end of a pause. */
-export function stopDeposed({ seen, cluster, otherLeader }: Situation): Decision | null {
-  const { postgres, lease, name } = seen;
+export function stopDeposed({ observation, cluster, otherLeader }: Situation): Decision | null {
+  const { postgres, lease, name } = observation;
   if (otherLeader === null || lease.deadline === null || !wasDeposed(name, cluster)) return null;
   if (postgres.postmaster.kind === 'none' || !perhapsPrimary(postgres)) return null;
   const steps: readonly Step[] =
-    runningJob(seen) === null
+    runningJob(observation) === null
       ? [{ do: 'startJob', job: { kind: 'stop', mode: 'immediate', becomeStandby: true } }]
       : [{ do: 'killEverything' }, { do: 'markStandby' }];
   return decision(
-    seen,
+    observation,
     'takeover.deposed',
     `stopping the local primary: ${otherLeader.name} took the leader key because the synchronous standbys could not reach this member`,
     steps,

@@ -65,23 +65,25 @@ export function describeUnreachable(leader: string, unreachable: Unreachable | u
 
 /** A string says why this member does not vote. */
 function voterOf(s: Situation): Voter | string {
-  const { seen, cluster, sql, otherLeader } = s;
-  const { unreachable, settings } = seen;
-  const obstacle = takeoverObstacle(cluster, settings, seen.promise !== null);
+  const { observation, cluster, sql, otherLeader } = s;
+  const { unreachable, settings } = observation;
+  const obstacle = takeoverObstacle(cluster, settings, observation.promise !== null);
   if (obstacle !== null) return obstacle;
   if (otherLeader === null || cluster.leader === null) return 'no other member is the leader';
   const { modRevision: leaderRevision } = cluster.leader;
-  const listed = isSynchronous(seen.name, cluster);
+  const listed = isSynchronous(observation.name, cluster);
   if (listed && unreachable?.leaderRevision !== leaderRevision)
     return 'the leader is no longer known to be unreachable';
   // A vote from outside /sync does not count, but it offers this standby's WAL and its candidacy.
   if (!listed && !hasQuorumOfVotes(cluster)) return 'too few synchronous standbys have voted';
-  if (sql === null || !runsAsStandby(s) || !isOurs(seen.postgres, cluster))
+  if (sql === null || !runsAsStandby(s) || !isOurs(observation.postgres, cluster))
     return 'PostgreSQL is not running as a standby';
   // After a restart, WAL that it has confirmed may not be replayed yet.
   if (sql.receiveLsn === null) return "the end of this standby's WAL is not known yet";
-  if (seen.request !== null || runningJob(seen) !== null) return 'another operation is in progress';
-  if (isNewStore(seen.memory, seen.now, settings.ttlMs)) return 'etcd was restored or replaced';
+  if (observation.request !== null || runningJob(observation) !== null)
+    return 'another operation is in progress';
+  if (isNewStore(observation.memory, observation.now, settings.ttlMs))
+    return 'etcd was restored or replaced';
   return { ...s, sql, leader: otherLeader.name, leaderRevision };
 }
 
@@ -94,15 +96,15 @@ function asVoter(rule: (voter: Voter) => Decision | null): Rule['when'] {
 
 /** For a synchronous standby that cannot reach the leader and keeps following it; null: it is not in that state. */
 export function whyNoVote(s: Situation): string | null {
-  const { seen, cluster, otherLeader } = s;
-  if (!isSynchronous(seen.name, cluster)) return null;
+  const { observation, cluster, otherLeader } = s;
+  if (!isSynchronous(observation.name, cluster)) return null;
   const why = voterOf(s);
-  if (!seen.unreachable || otherLeader === null || typeof why !== 'string') return null;
-  return `${describeUnreachable(otherLeader.name, seen.unreachable)}; failover waits for its lease because ${why}`;
+  if (!observation.unreachable || otherLeader === null || typeof why !== 'string') return null;
+  return `${describeUnreachable(otherLeader.name, observation.unreachable)}; failover waits for its lease because ${why}`;
 }
 
-function ownVote({ cluster, seen }: Situation): Vote | undefined {
-  return openVotes(cluster).find(({ name }) => name === seen.name);
+function ownVote({ cluster, observation }: Situation): Vote | undefined {
+  return openVotes(cluster).find(({ name }) => name === observation.name);
 }
 
 /** The standby reconnects only in a later cycle, whose read shows whether the vote was used. */
@@ -110,33 +112,33 @@ function withdrawVote(s: Situation): Decision | null {
   const why = ownVote(s) && voterOf(s);
   if (typeof why !== 'string') return null;
   const text = `withdrawing the vote for a takeover: ${why}`;
-  return decision(s.seen, 'takeover.withdraw', text, [{ do: 'withdrawVote' }], 0);
+  return decision(s.observation, 'takeover.withdraw', text, [{ do: 'withdrawVote' }], 0);
 }
 
 function vote(voter: Voter): Decision | null {
-  const { seen, sql, leader, leaderRevision } = voter;
+  const { observation, sql, leader, leaderRevision } = voter;
   const own = ownVote(voter);
-  const cast = own !== undefined && own.lsn !== null && own.leaseId === seen.lease.leaseId;
+  const cast = own !== undefined && own.lsn !== null && own.leaseId === observation.lease.leaseId;
   const disconnected = !sql.follows && sql.walReceiver === null;
   // Streaming from another voter confirms nothing to the leader, so the vote stays true.
-  if (cast && (disconnected || seen.memory.fastForward !== undefined)) return null;
-  const priority = whyNoCandidate(voter) === null ? seen.settings.tags.failoverPriority : 0;
+  if (cast && (disconnected || observation.memory.fastForward !== undefined)) return null;
+  const priority = whyNoCandidate(voter) === null ? observation.settings.tags.failoverPriority : 0;
   return decision(
-    seen,
+    observation,
     'takeover.vote',
-    `disconnecting from the leader to vote for a takeover: ${describeUnreachable(leader, seen.unreachable)}`,
+    `disconnecting from the leader to vote for a takeover: ${describeUnreachable(leader, observation.unreachable)}`,
     [{ do: 'vote', leaderRevision, priority }],
     0,
   );
 }
 
-function whyNoCandidate({ seen, cluster, sql, otherLeader }: Voter): string | null {
-  const { settings, memory, name } = seen;
+function whyNoCandidate({ observation, cluster, sql, otherLeader }: Voter): string | null {
+  const { settings, memory, name } = observation;
   if (staysOutOfRace(settings.tags)) return 'the nofailover tag is set';
-  if (seen.watchdogFailure !== null)
-    return `watchdog.mode is required, and ${seen.watchdogFailure}`;
+  if (observation.watchdogFailure !== null)
+    return `watchdog.mode is required, and ${observation.watchdogFailure}`;
   if (isLeftOut(name, { settings, cluster })) return '/failsafe does not list this member';
-  if (refusalMs(seen) !== null || memory.failures.some(({ kind }) => kind === 'promote'))
+  if (refusalMs(observation) !== null || memory.failures.some(({ kind }) => kind === 'promote'))
     return 'the last promotion of this member failed';
   // Only on the leader's timeline does a higher LSN imply that it has another standby's commits.
   const timeline = Math.max(recordedTimeline(cluster) ?? 0, otherLeader?.timeline ?? 0);
@@ -152,7 +154,7 @@ function ownCandidacy(voter: Voter): CastVote | string {
   return whyNoCandidate(voter) ?? (counts ? own : "this member's own vote does not count yet");
 }
 
-function waitedMs({ seen: { memory, unreachable, now } }: Voter): number {
+function waitedMs({ observation: { memory, unreachable, now } }: Voter): number {
   return now - (memory.votedSince ?? unreachable?.detectedAt ?? now);
 }
 
@@ -178,28 +180,28 @@ function ownTally(voter: Voter): Tally {
 }
 
 function acquire(voter: Voter): Decision | null {
-  const { seen, cluster, sql, leader, leaderRevision } = voter;
+  const { observation, cluster, sql, leader, leaderRevision } = voter;
   const result = ownTally(voter);
   // The transaction deletes the old leader's member key.
   const members = cluster.members.filter(({ name }) => name !== leader);
   const { sync, names } = beforePromotion({ ...voter, cluster: { ...cluster, members } });
   if ('waitFor' in result || sync === null || cluster.config.kind !== 'valid') return null;
   const claim = nextTimeline(cluster, sql.timeline ?? 0);
-  const ttlMs = Math.max(seen.settings.ttlMs, cluster.elected?.ttlMs ?? 0);
+  const ttlMs = Math.max(observation.settings.ttlMs, cluster.elected?.ttlMs ?? 0);
   const takeover = {
     from: leader,
     leaderRevision,
     configRevision: cluster.config.modRevision,
     votes: result.votes.map(({ name, modRevision }) => ({ name, modRevision })),
     // The record also keeps standbys away from the old primary, so it must outlast that one's lease.
-    recordMs: Math.max(seen.settings.takeover?.windowMs ?? 0, 2 * ttlMs),
+    recordMs: Math.max(observation.settings.takeover?.windowMs ?? 0, 2 * ttlMs),
   };
   const voters = result.votes
     .map(({ name }) => name)
     .filter((name) => isSynchronous(name, cluster))
     .join(', ');
   return decision(
-    seen,
+    observation,
     'takeover.acquire',
     `taking the leader key from ${leader} for timeline ${claim}: it can acknowledge no commit without ${voters}`,
     [
@@ -217,7 +219,7 @@ function wait(voter: Voter): Decision {
   const why = 'waitFor' in result ? `; not taking the leader key: ${result.waitFor}` : '';
   const text = `voted for a takeover from ${voter.leader}${why}${failedFastForward(voter)}`;
   const soon = hasQuorumOfVotes(voter.cluster) && waitedMs(voter) < RECHECK_MS;
-  return decision(voter.seen, 'takeover.wait', text, [], soon ? YIELD_MS : RECHECK_MS);
+  return decision(voter.observation, 'takeover.wait', text, [], soon ? YIELD_MS : RECHECK_MS);
 }
 
 /** The longest wait of a new primary whose first commits need a change of `/sync`. */

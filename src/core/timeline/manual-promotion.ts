@@ -49,8 +49,8 @@ const OTHERS_TTLS = 2;
  * nobody else is elected: the operator may have promoted them because the leader was dead.
  */
 export function isStrayNeeded(s: Situation): boolean {
-  const { seen, cluster } = s;
-  const { name, settings, memory } = seen;
+  const { observation, cluster } = s;
+  const { name, settings, memory } = observation;
   if (memory.parted?.stray !== true) return false;
   // Votes would go to them for the number of their timeline, whatever the voters have.
   if (activeSync({ settings, cluster }) !== null)

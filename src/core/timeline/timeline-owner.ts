@@ -36,11 +36,11 @@ interface OwnerLook {
  */
 export function rememberClaim(
   earlier: TimelineOwner | null,
-  look: OwnerLook,
+  cycle: OwnerLook,
   claimed = 0,
 ): TimelineOwner | null {
-  const { cluster } = look;
-  const known = isRemade(look) ? null : earlier;
+  const { cluster } = cycle;
+  const known = isRemade(cycle) ? null : earlier;
   if (!cluster.known) return known;
   const [timeline, leader] = cluster.value.timelines?.claims.at(-1) ?? [];
   const givenBack = known?.timeline === claimed && (timeline ?? 0) < claimed;
@@ -70,11 +70,11 @@ function isCopied(
 export function rememberOwner(
   before: TimelineOwner | null,
   claim: TimelineOwner | null,
-  look: OwnerLook,
+  cycle: OwnerLook,
 ): TimelineOwner | null {
-  const { cluster } = look;
-  const { sql } = look.postgres;
-  if (isRemade(look) || (before !== null && isCopied(before, look))) return null;
+  const { cluster } = cycle;
+  const { sql } = cycle.postgres;
+  if (isRemade(cycle) || (before !== null && isCopied(before, cycle))) return null;
   if (!sql.known || sql.value.timeline === null) return before;
   const { timeline } = sql.value;
   if (before?.timeline === timeline) return before;
@@ -107,7 +107,10 @@ export function takenBy(
   return holder === leader ? null : holder;
 }
 
-export function isTakenTwice({ seen, cluster }: Pick<Situation, 'seen' | 'cluster'>): boolean {
-  const { owner } = seen.memory;
+export function isTakenTwice({
+  observation,
+  cluster,
+}: Pick<Situation, 'observation' | 'cluster'>): boolean {
+  const { owner } = observation.memory;
   return owner !== null && takenBy(owner, cluster.timelines) !== null;
 }

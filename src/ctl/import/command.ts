@@ -1,4 +1,4 @@
-/** `import`: connects the work in src/postgres/import to the cluster's leader, the terminal and signals. */
+/** `import`: connects the work in src/importer to the cluster's leader, the terminal and signals. */
 import type { Clock } from '../../base/clock.ts';
 import type { ImportRequest } from '../../core/model/import.ts';
 import type { Upstream } from '../../core/model/model.ts';

@@ -56,7 +56,7 @@ export class Act {
   }
 
   /** @throws StepRefused, store and PostgreSQL errors: the rest of the steps is not carried out */
-  async carryOut(step: Step, seen: Observation): Promise<void> {
+  async carryOut(step: Step, observation: Observation): Promise<void> {
     const { store, postgres, jobs, name } = this.#options;
     switch (step.do) {
       case 'raceInitialize':
@@ -69,18 +69,18 @@ export class Act {
       case 'restoreInitialize':
         return store.restoreInitialize(step.systemIdentifier);
       case 'finishBootstrap':
-        return this.#finishBootstrap(step.systemIdentifier, seen.settings.ttlMs);
+        return this.#finishBootstrap(step.systemIdentifier, observation.settings.ttlMs);
       case 'campaign':
       case 'claim':
       case 'takeOver':
-        return this.#takeKey(step, clusterOf(seen), seen);
+        return this.#takeKey(step, clusterOf(observation), observation);
       case 'dropLeaderKey':
         return refuseUnless(await store.dropLeaderKey(step), 'the leader key has changed');
       case 'unclaim':
       case 'resign':
-        return this.#resign(step, seen);
+        return this.#resign(step, observation);
       case 'startJob':
-        return this.#starter.begin(step.job, seen);
+        return this.#starter.begin(step.job, observation);
       case 'cancelJob':
         return jobs.cancel();
       case 'vote':
@@ -107,8 +107,8 @@ export class Act {
       case 'writeHistory':
         return this.#writeHistory(
           step.timeline,
-          clusterOf(seen),
-          seen.settings.maximumTimelinesHistory,
+          clusterOf(observation),
+          observation.settings.maximumTimelinesHistory,
         );
       case 'tellUnconfirmed':
       case 'writeInitialize':
@@ -165,9 +165,9 @@ export class Act {
   }
 
   async #changeSlots(step: Extract<Step, { do: 'slots' }>): Promise<void> {
-    const { postgres, journal, log } = this.#options;
+    const { postgres, nodeState, log } = this.#options;
     await postgres.slots(step);
-    journal.slots?.forget(step.drop);
+    nodeState.slots?.forget(step.drop);
     for (const name of step.drop)
       log('info', `dropped replication slot ${name}: no member and no entry of slots needs it`);
   }
@@ -260,21 +260,21 @@ export class Act {
   }
 
   async #finishBootstrap(systemIdentifier: string, ttlMs: number): Promise<void> {
-    const { lease, journal, fence, clock } = this.#options;
+    const { lease, nodeState, fence, clock } = this.#options;
     // The member's lease was renewed ttl / 3 ago at the latest, so this comes before its end.
     const result = await fence.during(clock.now() + ttlMs / 2, () =>
       lease.finishBootstrap(systemIdentifier, this.#options.policy.initialConfig),
     );
     if (!result.won) throw new StepRefused(`could not record the bootstrap in etcd: ${result.why}`);
-    await journal.leading(lease.facts().leaseId);
+    await nodeState.leading(lease.facts().leaseId);
   }
 
   async #takeKey(
     step: Extract<Step, { do: 'campaign' | 'claim' | 'takeOver' }>,
     cluster: ClusterView,
-    seen: Observation,
+    observation: Observation,
   ): Promise<void> {
-    const { lease, store, name, journal, failsafe, measures, clock } = this.#options;
+    const { lease, store, name, nodeState, failsafe, measures, clock } = this.#options;
     const seenTimelines = cluster.timelines?.modRevision ?? 0;
     if (step.do === 'claim') {
       const claimed = await store.claimTimeline(
@@ -287,7 +287,7 @@ export class Act {
     }
     // Given since the look: whoever relies on it must not find a second primary (contract 5.4). Who has handed over does not.
     const promise = failsafe.standing;
-    const freed = validHandover({ seen, cluster })?.leader;
+    const freed = validHandover({ observation, cluster })?.leader;
     if (step.do === 'campaign' && promise !== null && ![name, freed].includes(promise.leader))
       throw new StepRefused(`${promise.leader} remains the leader in failsafe mode`);
     const result =
@@ -295,24 +295,27 @@ export class Act {
         ? await lease.campaign(
             step.claim,
             seenTimelines,
-            () => this.#recordWin(step.claim, seen),
+            () => this.#recordWin(step.claim, observation),
             step.sync,
             step.takeover,
           )
-        : await lease.takeOver(step);
+        : await lease.moveLeaderKey(step);
     if (!result.won) throw new StepRefused(`Could not take out TTL lock: ${result.why}`);
     if (step.do === 'campaign')
-      measures.elected(seen.unreachable?.detectedAt ?? seen.memory.leaderlessSince, clock.now());
+      measures.elected(
+        observation.unreachable?.detectedAt ?? observation.memory.leaderlessSince,
+        clock.now(),
+      );
     // A promotion waits for its record just before it is asked for; what is prepared until then need not.
     if (step.do === 'campaign' && step.claim !== null) return;
-    await journal.leading(lease.facts().leaseId);
+    await nodeState.leading(lease.facts().leaseId);
   }
 
   /** Clients wait: the disk has both, in one write, by the time that the promotion asks for them (F4). */
-  #recordWin(claim: number | null, seen: Observation): void {
-    const { journal, lease, log } = this.#options;
-    const written = [journal.leading(lease.facts().leaseId)];
-    if (claim !== null) written.push(journal.promoting(claim, postmasterOf(seen)));
+  #recordWin(claim: number | null, observation: Observation): void {
+    const { nodeState, lease, log } = this.#options;
+    const written = [nodeState.leading(lease.facts().leaseId)];
+    if (claim !== null) written.push(nodeState.promoting(claim, postmasterOf(observation)));
     Promise.all(written).catch((error: unknown) =>
       log('warning', `could not record the pending promotion in node.record: ${String(error)}`),
     );

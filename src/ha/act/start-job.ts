@@ -42,7 +42,7 @@ export interface JobStarterOptions {
   readonly lease: LeaseKeeper;
   readonly store: Pick<Store, 'read'>;
   readonly jobs: Jobs;
-  readonly journal: NodeState;
+  readonly nodeState: NodeState;
   readonly requests: Requests;
   readonly fence: Pick<Fence, 'ready' | 'readyToLead' | 'during' | 'limit'>;
   /** The operator's own programs. */
@@ -93,14 +93,14 @@ export class JobStarter {
   }
 
   /** @throws StepRefused; Error when another job is in progress */
-  begin(job: Job, seen: Observation): void {
-    const { jobs, postgres, journal, fence } = this.#options;
+  begin(job: Job, observation: Observation): void {
+    const { jobs, postgres, nodeState, fence } = this.#options;
     switch (job.kind) {
       case 'bootstrap':
         jobs.begin('bootstrap', '', async (progress, signal) => {
           await fence.ready();
           const { systemIdentifier } = await postgres.bootstrap(progress, signal);
-          await journal.forgetPromotions();
+          await nodeState.forgetPromotions();
           return `initialized with system identifier ${systemIdentifier}`;
         });
         break;
@@ -114,7 +114,7 @@ export class JobStarter {
             job.basebackup,
             job.oldData,
           );
-          await journal.forgetPromotions();
+          await nodeState.forgetPromotions();
           return `replica has been created from ${source ?? job.from.name}`;
         });
         break;
@@ -126,23 +126,23 @@ export class JobStarter {
         });
         break;
       case 'start':
-        this.#beginStart(job, seen);
+        this.#beginStart(job, observation);
         break;
       case 'stop':
-        if (job.why === DEMOTION) this.#beginDemotion(seen);
-        else this.#beginStop(job, seen);
+        if (job.why === DEMOTION) this.#beginDemotion(observation);
+        else this.#beginStop(job, observation);
         break;
       case 'promote':
-        this.#beginPromotion(job.claim, seen);
+        this.#beginPromotion(job.claim, observation);
         break;
       case 'handover':
-        this.#beginHandover(job, seen);
+        this.#beginHandover(job, observation);
         break;
       case 'restart':
-        this.#beginRestart(job, seen);
+        this.#beginRestart(job, observation);
         break;
       case 'reinitialize':
-        this.#beginReinitialize(job, seen);
+        this.#beginReinitialize(job, observation);
         break;
     }
   }
@@ -179,23 +179,23 @@ export class JobStarter {
     return { timeoutMs: Math.max(1000, settings.primaryStartTimeoutMs), whileAdvancing: false };
   }
 
-  #beginStop({ mode, why, becomeStandby }: JobOf<'stop'>, seen: Observation): void {
+  #beginStop({ mode, why, becomeStandby }: JobOf<'stop'>, observation: Observation): void {
     const { jobs, postgres, scripts, lastView } = this.#options;
     const awaitArchiver = (): boolean => {
-      const cluster = seen.stopping ? lastView() : null;
-      return cluster !== null && !writesNeed(seen, cluster);
+      const cluster = observation.stopping ? lastView() : null;
+      return cluster !== null && !writesNeed(observation, cluster);
     };
     jobs.begin('stop', `${mode}${why === undefined ? '' : `, ${why}`}`, async (progress) => {
       const fast = mode === 'fast';
-      if (fast && mayWait(seen)) {
+      if (fast && mayWait(observation)) {
         // Without etcd the lease is running out, and the shutdown needs the time.
-        if (seen.cluster.known && !awaitArchiver())
+        if (observation.cluster.known && !awaitArchiver())
           await postgres.prepareStop?.({ stopArchiver: true });
         await scripts.beforeStop();
       }
       await postgres.stop(mode, {
         becomeStandby,
-        ...(fast ? this.#fastStopLimits(seen) : { timeoutMs: IMMEDIATE_TIMEOUT_MS }),
+        ...(fast ? this.#fastStopLimits(observation) : { timeoutMs: IMMEDIATE_TIMEOUT_MS }),
         onProgress: () => progress(PHASE_STOPPING),
         awaitArchiver,
       });
@@ -204,7 +204,7 @@ export class JobStarter {
   }
 
   /** Walsenders get longer than in other stops: the other site may be far away. */
-  #beginDemotion(seen: Observation): void {
+  #beginDemotion(observation: Observation): void {
     const { clock, jobs, postgres, scripts, log } = this.#options;
     jobs.begin('stop', `fast, ${DEMOTION}`, async (progress) => {
       await checkpoint({ clock, postgres, log, canWait: false, ...this.#checkpointLimits() });
@@ -213,7 +213,7 @@ export class JobStarter {
       progress(PHASE_STOPPING);
       let sendUntil = Number.NEGATIVE_INFINITY;
       await postgres.stop('fast', {
-        ...this.#fastStopLimits(seen),
+        ...this.#fastStopLimits(observation),
         becomeStandby: true,
         onProgress: () => progress(PHASE_STOPPING),
         onShutDown: () => {
@@ -225,17 +225,21 @@ export class JobStarter {
     });
   }
 
-  #beginStart(job: JobOf<'start'>, seen: Observation): void {
+  #beginStart(job: JobOf<'start'>, observation: Observation): void {
     const { jobs, postgres, fence } = this.#options;
-    if (job.as === 'primary') this.#mustHoldLease(seen.settings.ttlMs);
-    const { timeoutMs, whileAdvancing } = this.#startLimit(job.as, seen, afterFailedPlan(seen));
+    if (job.as === 'primary') this.#mustHoldLease(observation.settings.ttlMs);
+    const { timeoutMs, whileAdvancing } = this.#startLimit(
+      job.as,
+      observation,
+      afterFailedPlan(observation),
+    );
     const detail =
       job.as === 'standby' && job.upstream !== null
         ? `${STANDBY_OF}${job.upstream.name}`
         : START_DETAIL[job.as];
     jobs.begin('start', detail, async (progress, signal) => {
       await (job.as === 'primary' ? fence.readyToLead() : fence.ready());
-      if (job.as === 'primary') this.#mustHoldLease(seen.settings.ttlMs);
+      if (job.as === 'primary') this.#mustHoldLease(observation.settings.ttlMs);
       const upstream = job.as === 'standby' ? job.upstream : null;
       const door = job.as === 'primary' && job.door === true;
       await postgres.start(job.as, upstream, timeoutMs, progress, signal, door, whileAdvancing);
@@ -243,35 +247,35 @@ export class JobStarter {
     });
   }
 
-  #beginPromotion(claim: number, seen: Observation): void {
-    const { jobs, postgres, journal, fence, scripts } = this.#options;
-    this.#mustHoldLease(seen.settings.ttlMs);
+  #beginPromotion(claim: number, observation: Observation): void {
+    const { jobs, postgres, nodeState, fence, scripts } = this.#options;
+    this.#mustHoldLease(observation.settings.ttlMs);
     // An fsync shows no progress. On a hung disk all tries together fail in about stall_timeout.
     const recordMs = this.#stallMs / PROMOTION_TRIES;
-    let asked = mayStillPromote(seen);
+    let asked = mayStillPromote(observation);
     const promoted = async (progress: Progress, signal: AbortSignal): Promise<number> => {
       await scripts.prePromote(signal);
       progress('promoting');
       // On disk before PostgreSQL is told to, but not before it is prepared: both take their time.
-      const record = journal.promoting(claim, postmasterOf(seen), recordMs);
+      const record = nodeState.promoting(claim, postmasterOf(observation), recordMs);
       const recorded = Promise.all([record, fence.readyToLead()]);
       recorded.catch(() => undefined);
       const permission = async (server: ProcessId): Promise<void> => {
         await recorded;
         // Restarted by somebody while the script ran, it is another server that is asked (rule S1).
-        await journal.promoting(claim, server, recordMs);
-        this.#mustHoldLease(seen.settings.ttlMs);
+        await nodeState.promoting(claim, server, recordMs);
+        this.#mustHoldLease(observation.settings.ttlMs);
         asked = true;
       };
       return postgres.promote(claim, this.#stallMs, permission, this.#options.onWritable, {
         onProgress: () => progress('promoting'),
-        archiveWaitMs: archiveWaitMs(seen, clusterOf(seen)),
+        archiveWaitMs: archiveWaitMs(observation, clusterOf(observation)),
       });
     };
     jobs.begin('promote', `to timeline ${claim}`, async (progress, signal) => {
       const timeline = await promoted(progress, signal).catch(async (error: unknown) => {
         // What was never asked for cannot come later: the standby is left as it is.
-        if (!asked) await journal.notAsked(claim).catch(() => undefined);
+        if (!asked) await nodeState.notAsked(claim).catch(() => undefined);
         throw error;
       });
       if (timeline !== claim) {
@@ -279,7 +283,7 @@ export class JobStarter {
           'warning',
           `promoted to timeline ${timeline}, although ${claim} was reserved`,
         );
-        await journal.promoting(timeline, null, recordMs);
+        await nodeState.promoting(timeline, null, recordMs);
       }
       return `promoted to timeline ${timeline}`;
     });
@@ -296,13 +300,13 @@ export class JobStarter {
     }
   }
 
-  #beginHandover(job: JobOf<'handover'>, seen: Observation): void {
+  #beginHandover(job: JobOf<'handover'>, observation: Observation): void {
     const { jobs, postgres, lease, clock, name, log, scripts, lastView } = this.#options;
-    const cluster = clusterOf(seen);
+    const cluster = clusterOf(observation);
     const candidates = upstreamsOf(cluster, job.candidates);
-    const { timeoutMs, limitMs } = this.#fastStopLimits(seen);
+    const { timeoutMs, limitMs } = this.#fastStopLimits(observation);
     // Without a candidate, clients would wait for a primary that does not come.
-    const control = candidates.length > 0 ? this.#poolersOf(seen) : undefined;
+    const control = candidates.length > 0 ? this.#poolersOf(observation) : undefined;
     const work = withPoolers(control, async (progress, _signal, poolers) => {
       // Not the same as nobody to hand over to: then the key is released without asking anybody (F4).
       if (candidates.length === 0 && job.candidates.length > 0)
@@ -314,7 +318,7 @@ export class JobStarter {
           lease,
           name,
           candidates,
-          latecomers: () => this.#latecomers(seen),
+          latecomers: () => this.#latecomers(observation),
           priorityOf: (candidate) =>
             memberNamed(lastView() ?? cluster, candidate)?.tags.failoverPriority ?? 0,
           named: job.named,
@@ -328,12 +332,15 @@ export class JobStarter {
             this.#options.onReleased?.();
             poolers?.release();
           },
-          keepsArchiver: () => this.#keepsArchiver(job, seen),
-          isNeeded: (afterMs) => afterMs >= ELECTION_MS && writesNeed(seen, lastView() ?? cluster),
-          whyCancelled: () => this.#whyCancelled(job, seen),
+          keepsArchiver: () => this.#keepsArchiver(job, observation),
+          isNeeded: (afterMs) =>
+            afterMs >= ELECTION_MS && writesNeed(observation, lastView() ?? cluster),
+          whyCancelled: () => this.#whyCancelled(job, observation),
           beforeStop: () => scripts.beforeStop(),
-          systemIdentifier: seen.postgres.sql.known ? seen.postgres.sql.value.systemIdentifier : '',
-          kept: slotsStatus(seen),
+          systemIdentifier: observation.postgres.sql.known
+            ? observation.postgres.sql.value.systemIdentifier
+            : '',
+          kept: slotsStatus(observation),
           log,
         },
         progress,
@@ -349,12 +356,13 @@ export class JobStarter {
   }
 
   /** The postmaster archives its backlog only where the daemon cannot, and writes do not wait for it. */
-  async #keepsArchiver(job: JobOf<'handover'>, seen: Observation): Promise<boolean> {
+  async #keepsArchiver(job: JobOf<'handover'>, observation: Observation): Promise<boolean> {
     const { postgres, lastView, log } = this.#options;
     const archiver = await postgres.archiver?.();
     if (!archiver) return true;
     if (job.thenStandby && !archiver.library) return false;
-    const needed = job.candidates.length === 0 || commitsNeed(seen, lastView() ?? clusterOf(seen));
+    const needed =
+      job.candidates.length === 0 || commitsNeed(observation, lastView() ?? clusterOf(observation));
     // An archiver that keeps up gets the segment that the shutdown completes.
     if (!needed || archiver.backlog <= 1) return true;
     log(
@@ -364,21 +372,21 @@ export class JobStarter {
     return false;
   }
 
-  #whyCancelled({ request }: JobOf<'handover'>, seen: Observation): string | null {
+  #whyCancelled({ request }: JobOf<'handover'>, observation: Observation): string | null {
     const { lastView, isPaused } = this.#options;
     if (request === null) return null;
-    if (!seen.settings.paused && isPaused?.()) return 'the cluster was paused';
-    const { failover } = lastView() ?? clusterOf(seen);
+    if (!observation.settings.paused && isPaused?.()) return 'the cluster was paused';
+    const { failover } = lastView() ?? clusterOf(observation);
     return failover?.modRevision === request ? null : 'the failover key was removed or replaced';
   }
 
-  async #latecomers(seen: Observation): Promise<readonly Upstream[]> {
+  async #latecomers(observation: Observation): Promise<readonly Upstream[]> {
     const { clock, store } = this.#options;
     const cluster = await freshView(clock, store).catch((cause: unknown) => {
       const text = `cannot read the members from etcd (${String(cause)}); keeping the lease`;
       throw new PostgresError(text, { cause });
     });
-    const names = successors(cluster, seen.name, seen.settings);
+    const names = successors(cluster, observation.name, observation.settings);
     const upstreams = upstreamsOf(cluster, names);
     if (upstreams.length === 0 && names.length > 0)
       throw new PostgresError(`no usable conn_url for ${names.join(', ')}; keeping the lease`);
@@ -386,18 +394,18 @@ export class JobStarter {
   }
 
   /** The lease is renewed meanwhile, and proven again before a primary comes back (S1). */
-  #beginRestart(job: JobOf<'restart'>, seen: Observation): void {
+  #beginRestart(job: JobOf<'restart'>, observation: Observation): void {
     const { clock, jobs, postgres, log, fence, scripts, lease } = this.#options;
     const primary = job.as === 'primary';
-    if (primary) this.#mustHoldLease(seen.settings.ttlMs);
+    if (primary) this.#mustHoldLease(observation.settings.ttlMs);
     const { timeoutMs, whileAdvancing } =
       job.timeoutMs === null
-        ? this.#startLimit(job.as, seen, true)
+        ? this.#startLimit(job.as, observation, true)
         : { timeoutMs: job.timeoutMs, whileAdvancing: false };
     const before = { clock, postgres, log, canWait: primary, ...this.#checkpointLimits() };
-    const work = withPoolers(this.#poolersOf(seen), (progress, signal, poolers) =>
+    const work = withPoolers(this.#poolersOf(observation), (progress, signal, poolers) =>
       this.#answering(job.request, 'restart', 'restarted successfully', async () => {
-        if (seen.postgres.postmaster.kind !== 'none') {
+        if (observation.postgres.postmaster.kind !== 'none') {
           progress(BEFORE_STOP);
           // A replica's is a restartpoint, which spares it replay as well.
           await checkpoint(before).catch((error: unknown) => {
@@ -412,14 +420,14 @@ export class JobStarter {
         // Should this agent die now, whatever starts the directory gets a standby (S8).
         await postgres.stop('fast', {
           becomeStandby: true,
-          ...this.#fastStopLimits(seen),
+          ...this.#fastStopLimits(observation),
           onProgress: () => progress(PHASE_STOPPING),
           awaitArchiver: () => false,
         });
         if (signal.aborted) throw new PostgresError('the restart was cancelled');
         await (primary ? fence.readyToLead() : fence.ready());
         // In pause no deadline is in force, nobody takes its place, and nothing would start it later.
-        const { paused, ttlMs } = seen.settings;
+        const { paused, ttlMs } = observation.settings;
         if (primary && !(paused && lease.leadership !== null)) this.#mustHoldLease(ttlMs);
         progress('starting');
         await postgres.start(
@@ -439,7 +447,7 @@ export class JobStarter {
   }
 
   #beginReinitialize(job: JobOf<'reinitialize'>, { postgres: before }: Observation): void {
-    const { jobs, postgres, journal, requests } = this.#options;
+    const { jobs, postgres, nodeState, requests } = this.#options;
     // A signal file alone in a folder would make it one that no copy may replace.
     const becomeStandby = !['absent', 'empty'].includes(before.dataDirectory.kind);
     jobs.begin('reinitialize', job.from.name, async (progress, signal) => {
@@ -448,7 +456,7 @@ export class JobStarter {
       await postgres.stop('immediate', { becomeStandby, timeoutMs });
       await this.#options.fence.ready();
       const source = await postgres.clone(job.from, progress, signal, job.basebackup, 'discard');
-      await journal.forgetPromotions();
+      await nodeState.forgetPromotions();
       return `reinitialized from ${source ?? job.from.name}`;
     });
     requests.settle(job.request, { status: 200, text: 'reinitialize started', why: null });
@@ -490,9 +498,9 @@ export function postmasterOf({ postgres }: Observation): Memory['promotionAsked'
   return { pid: postmaster.pid, startTicks: postmaster.startTicks };
 }
 
-export function clusterOf(seen: Observation): ClusterView {
-  if (!seen.cluster.known) throw new StepRefused('etcd is unreachable');
-  return seen.cluster.value;
+export function clusterOf(observation: Observation): ClusterView {
+  if (!observation.cluster.known) throw new StepRefused('etcd is unreachable');
+  return observation.cluster.value;
 }
 
 export function refuseUnless(done: boolean, why: string): void {

@@ -49,7 +49,7 @@ interface RecorderOptions extends FailoverStorage {
   readonly postgres: Pick<Postgres, 'history'>;
   readonly job: () => JobState | null;
   readonly mask?: ((text: string) => string) | undefined;
-  readonly say: Log;
+  readonly log: Log;
 }
 
 export class FailoverRecorder implements LoopObserver {
@@ -92,20 +92,20 @@ export class FailoverRecorder implements LoopObserver {
     return failoverHistory(this.#copy?.stored ?? null, this.#copy?.timelines ?? []);
   }
 
-  decided(seen: Observation, { steps, why }: Decision): void {
+  decided(observation: Observation, { steps, why }: Decision): void {
     const previous = this.#seen?.cluster;
     const wasHeld = previous?.known === true && previous.value.leader !== null;
-    this.#seen = seen;
-    if (!seen.cluster.known) this.#readFailedAt = seen.now;
+    this.#seen = observation;
+    if (!observation.cluster.known) this.#readFailedAt = observation.now;
     this.#contained(() => {
       this.#vacancy =
-        takeoverVacancy(seen, steps[0]) ??
-        trackVacancy(this.#vacancy, seen, {
+        takeoverVacancy(observation, steps[0]) ??
+        trackVacancy(this.#vacancy, observation, {
           ...this.#options.key.events,
           wasHeld,
           readFailedAt: this.#readFailedAt,
         });
-      this.#ownWal = trackOwnWal(this.#ownWal, seen);
+      this.#ownWal = trackOwnWal(this.#ownWal, observation);
     });
     if (
       steps.some(
@@ -160,7 +160,7 @@ export class FailoverRecorder implements LoopObserver {
     if (kept !== null && source?.text === text && source.history === cluster.history) return;
     const decoded = text === null ? null : decodeFailovers(text);
     if (text !== null && decoded === null && text !== source?.text)
-      this.#options.say(
+      this.#options.log(
         'warning',
         'tenure/failovers in etcd is invalid; the leader replaces it with its local copy',
       );
@@ -200,7 +200,7 @@ export class FailoverRecorder implements LoopObserver {
 
   /** Returns a function that starts `work` unless it is still running. */
   #background(action: string, work: () => Promise<void>): () => void {
-    const errors = new WarnOnce((text) => this.#options.say('warning', text));
+    const errors = new WarnOnce((text) => this.#options.log('warning', text));
     let running = false;
     return () => {
       if (running) return;
@@ -220,7 +220,7 @@ export class FailoverRecorder implements LoopObserver {
     try {
       work();
     } catch (error) {
-      this.#options.say(
+      this.#options.log(
         'error',
         `unexpected error in the failover records, please report it as a bug: ${messageOf(error)}`,
       );

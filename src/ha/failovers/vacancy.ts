@@ -40,26 +40,26 @@ export interface Witnessed extends LeaderEvents {
 /** A winner that fails to promote does not end the vacancy: its time counts towards the election. */
 export function trackVacancy(
   before: Vacancy | null,
-  seen: Observation,
+  observation: Observation,
   events: Witnessed,
 ): Vacancy | null {
   // A change of the standby leader is no change of the primary.
-  if (seen.settings.standbyCluster) return null;
-  if (!seen.cluster.known) return before;
-  const cluster = seen.cluster.value;
+  if (observation.settings.standbyCluster) return null;
+  if (!observation.cluster.known) return before;
+  const cluster = observation.cluster.value;
   // A cycle can see the new primary before the promotion job does.
-  if (seen.job?.kind === 'promote' && seen.job.outcome === null) return before;
+  if (observation.job?.kind === 'promote' && observation.job.outcome === null) return before;
   const timeline = clusterTimeline(cluster.history) ?? 1;
   const open = before !== null && before.timeline >= timeline ? before : null;
-  if (cluster.leader === null) return open ?? newVacancy(seen, cluster, events, timeline);
+  if (cluster.leader === null) return open ?? newVacancy(observation, cluster, events, timeline);
   const leader = memberNamed(cluster, cluster.leader.name);
   return leader?.role === 'primary' && leader.state === 'running' ? null : open;
 }
 
 /** In a takeover the leader key is never free. Null: `step` is no takeover. */
-export function takeoverVacancy(seen: Observation, step: Step | undefined): Vacancy | null {
-  const { cluster, unreachable } = seen;
-  const loss = takeoverLoss(seen, step);
+export function takeoverVacancy(observation: Observation, step: Step | undefined): Vacancy | null {
+  const { cluster, unreachable } = observation;
+  const loss = takeoverLoss(observation, step);
   if (loss === null || !cluster.known || unreachable === undefined) return null;
   return {
     kind: 'failover',
@@ -68,25 +68,25 @@ export function takeoverVacancy(seen: Observation, step: Step | undefined): Vaca
     timeline: clusterTimeline(cluster.value.history) ?? 1,
     since: unreachable.detectedAt,
     firstPhase: phase('detection', unreachable.detectedAt - unreachable.heardAt),
-    oldWal: oldWal(seen, cluster.value, null),
+    oldWal: oldWal(observation, cluster.value, null),
   };
 }
 
 function newVacancy(
-  seen: Observation,
+  observation: Observation,
   cluster: ClusterView,
   { freed, wasHeld, ...times }: Witnessed,
   timeline: number,
 ): Vacancy | null {
-  const { lastLeader, leaderlessSince } = seen.memory;
-  const handover = reportedHandover(seen, cluster);
-  const loss = leaderLoss(seen, cluster);
+  const { lastLeader, leaderlessSince } = observation.memory;
+  const handover = reportedHandover(observation, cluster);
+  const loss = leaderLoss(observation, cluster);
   const from = loss?.leader ?? handover?.leader ?? lastLeader?.name;
   if (from === undefined) return null;
   const crashLoop =
     memberNamed(cluster, from)?.tenure?.crashLoop === true && cluster.failover === null;
   const watched = freed !== null && freed.revision > (lastLeader?.modRevision ?? 0);
-  const readAt = leaderlessSince ?? seen.now;
+  const readAt = leaderlessSince ?? observation.now;
   // A read can overtake the watch.
   const since = watched ? Math.min(freed.at, readAt) : wasHeld ? readAt : null;
   const cause = handover?.note
@@ -99,8 +99,8 @@ function newVacancy(
     timeline,
     since,
     firstPhase:
-      handover === null ? leaseExpiry(seen, cluster, since, times) : beforeRelease(handover),
-    oldWal: oldWal(seen, cluster, handover),
+      handover === null ? leaseExpiry(observation, cluster, since, times) : beforeRelease(handover),
+    oldWal: oldWal(observation, cluster, handover),
   };
 }
 

@@ -18,7 +18,7 @@ export interface FailsafeOptions {
   readonly peers: Peers;
   readonly lease: LeaseKeeper;
   readonly identity: Identity;
-  readonly journal: NodeState;
+  readonly nodeState: NodeState;
   readonly settings: () => Settings;
   readonly snapshot: () => Snapshot;
   /** False: this node is not healthy enough to lead (rule F2). */
@@ -70,9 +70,9 @@ export class Failsafe {
 
   /** What an earlier life has promised; the journal has been read by then. */
   load(): void {
-    const { clock, journal, hint } = this.#options;
-    const { boot, node } = journal;
-    const save = journal.promised.bind(journal);
+    const { clock, nodeState, hint } = this.#options;
+    const { boot, node } = nodeState;
+    const save = nodeState.promised.bind(nodeState);
     this.#promises ??= new Promises({ clock, boot, save, onChange: hint }, node.promise);
   }
 

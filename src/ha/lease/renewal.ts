@@ -116,7 +116,7 @@ export class LeaseKeeper {
     if (former === null) return this.#adopt(next);
     this.#boundBy(next);
     this.#options.onMove(former.leaseId, next.leaseId);
-    const moved = await this.#options.store.takeOver(this.#options.name, next.leaseId, former);
+    const moved = await this.#options.store.moveLeaderKey(this.#options.name, next.leaseId, former);
     // A renewal has found the key on it before.
     if (this.#next?.leaseId !== next.leaseId) return;
     // Why it could not be moved the next renewal finds out.
@@ -188,10 +188,10 @@ export class LeaseKeeper {
   }
 
   /** Moves the leader key from this node's earlier lease to the present one. */
-  async takeOver(former: FormerKey): Promise<CampaignResult> {
+  async moveLeaderKey(former: FormerKey): Promise<CampaignResult> {
     const result = await this.#withLease((leaseId) => {
       this.#options.onMove(former.leaseId, leaseId);
-      return this.#options.store.takeOver(this.#options.name, leaseId, former);
+      return this.#options.store.moveLeaderKey(this.#options.name, leaseId, former);
     });
     if (result.won) await this.#lead(result.leadership);
     return result;
@@ -381,7 +381,9 @@ export class LeaseKeeper {
   /** To a revision of its own, which the release that may still be on its way cannot hit (S1, S2). */
   async #keepReleased({ leaseId, modRevision }: Leadership): Promise<void> {
     const former = this.#leadership;
-    const moved = await this.#options.store.takeOver(this.#options.name, leaseId, { modRevision });
+    const moved = await this.#options.store.moveLeaderKey(this.#options.name, leaseId, {
+      modRevision,
+    });
     if (this.#leadership !== former) return;
     if (moved.won) await this.#lead(moved.leadership);
     else this.#lose(`an earlier release was not confirmed, and ${moved.why}`, 'info');

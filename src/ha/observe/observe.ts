@@ -38,7 +38,7 @@ import { hasQuorumOfVotes } from '../../core/takeover/votes.ts';
 import type { Peers } from '../../peers/peers.ts';
 import { BRIEFLY_MS, type Postgres } from '../../postgres/postgres.ts';
 import type { Store } from '../../store/store.ts';
-import type { Seen } from './partial-observation.ts';
+import type { PartialObservation } from './partial-observation.ts';
 import { isHeard, needsRecheck, recheckPrimary } from './recheck-primary.ts';
 import { askRemote, needsRemote } from './remote.ts';
 
@@ -66,7 +66,7 @@ export interface Sources {
 }
 
 /** One linearizable read and one round of questions to PostgreSQL, at the same time. */
-export async function look(sources: Sources, settings: Settings): Promise<Seen> {
+export async function look(sources: Sources, settings: Settings): Promise<PartialObservation> {
   const since = sources.clock.now();
   const [view, server] = await Promise.all([readCluster(sources, settings), askServer(sources)]);
   // The daemon may have stood still: what the store said before must not explain what PostgreSQL did since (rd0-21246).
@@ -75,7 +75,9 @@ export async function look(sources: Sources, settings: Settings): Promise<Seen> 
   return { since, now: sources.clock.now(), cluster, ...server };
 }
 
-async function askServer(sources: Sources): Promise<Pick<Seen, 'postgres' | 'silentAt'>> {
+async function askServer(
+  sources: Sources,
+): Promise<Pick<PartialObservation, 'postgres' | 'silentAt'>> {
   const postgres = await sources.postgres.observe({ searchWalEnd: false });
   return isHeard(postgres) ? { postgres } : { postgres, silentAt: sources.clock.now() };
 }
@@ -118,19 +120,23 @@ export interface Frame {
  */
 export async function complete(
   sources: Sources,
-  seen: Seen,
+  observation: PartialObservation,
   frame: Frame,
   news?: AbortSignal,
 ): Promise<Observation> {
-  const cluster = seen.cluster.known ? seen.cluster.value : null;
+  const cluster = observation.cluster.known ? observation.cluster.value : null;
   const busy = frame.job !== null && frame.job.outcome === null;
   const begun = sources.clock.now();
   const matter =
-    cluster !== null && !busy && peersMatter(cluster, seen, frame, sources.clock.wall().getTime());
+    cluster !== null &&
+    !busy &&
+    peersMatter(cluster, observation, frame, sources.clock.wall().getTime());
   const ask = async (): Promise<readonly PeerFacts[]> =>
-    matter ? askPeers(sources, cluster, seen, frame) : [];
+    matter ? askPeers(sources, cluster, observation, frame) : [];
   const whole = async (): Promise<PostgresFacts> => {
-    const facts = needsRecheck(seen, frame) ? await recheckPrimary(sources, seen) : seen.postgres;
+    const facts = needsRecheck(observation, frame)
+      ? await recheckPrimary(sources, observation)
+      : observation.postgres;
     return busy ? facts : await withWalEnd(sources, cluster, facts, frame);
   };
   const server = whole();
@@ -152,7 +158,7 @@ export async function complete(
     ...frame,
     now: sources.clock.now(),
     wallNow: sources.clock.wall().getTime(),
-    cluster: seen.cluster,
+    cluster: observation.cluster,
     postgres,
     peers,
     upstream,
@@ -171,7 +177,7 @@ export async function complete(
  */
 function peersMatter(
   cluster: ClusterView,
-  { now, postgres: { sql } }: Seen,
+  { now, postgres: { sql } }: PartialObservation,
   { name, memory, settings, lease }: Frame,
   wallNow: number,
 ): boolean {
@@ -182,7 +188,7 @@ function peersMatter(
   if (leader !== null)
     return leader.name === name && failover !== null && isNear(failover, wallNow, settings);
   const { lastLeader, leaderlessSince } = memory;
-  const handover = validHandover({ seen: { memory }, cluster });
+  const handover = validHandover({ observation: { memory }, cluster });
   if (isNewStore(memory, now, settings.ttlMs)) return true;
   if (lastLeader !== null && lastLeader.name !== handover?.leader) return true;
   const leaderlessMs = now - (leaderlessSince ?? now);
@@ -209,11 +215,11 @@ function isNear({ scheduledAt }: FailoverRequest, wallNow: number, settings: Set
 async function askPeers(
   { peers, clock }: Sources,
   cluster: ClusterView,
-  seen: Seen,
+  observation: PartialObservation,
   frame: Frame,
 ): Promise<readonly PeerFacts[]> {
-  const { sql } = seen.postgres;
-  const requestMs = ROUND_TRIPS * (seen.now - seen.since);
+  const { sql } = observation.postgres;
+  const requestMs = ROUND_TRIPS * (observation.now - observation.since);
   // Whose key went with an outage of the store may hold more than we do (contract 5.9a).
   const listed = frame.settings.failsafeMode ? (cluster.failsafe ?? {}) : {};
   // A primary takes back its key at once: a member that is down would hold that up (simulator, fd3-901).

@@ -1,7 +1,7 @@
 import type { ClusterView, Known, PostgresFacts } from '../../core/model/model.ts';
 
 /** The first half of an observation: what memory is brought up to date with. */
-export interface Seen {
+export interface PartialObservation {
   /** When the look began: what happened since is not in it. */
   readonly since: number;
   readonly now: number;

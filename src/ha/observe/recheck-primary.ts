@@ -6,7 +6,7 @@
 import { hungMs, SILENT_LOOK_MS } from '../../core/memory/unresponsive.ts';
 import type { Observation, PostgresFacts } from '../../core/model/model.ts';
 import type { Postgres } from '../../postgres/postgres.ts';
-import type { Seen } from './partial-observation.ts';
+import type { PartialObservation } from './partial-observation.ts';
 
 /** Neither the server nor its disk owes an answer. */
 export function isHeard({ silent, diskPendingSince }: PostgresFacts): boolean {
@@ -15,7 +15,7 @@ export function isHeard({ silent, diskPendingSince }: PostgresFacts): boolean {
 
 /** This node leads, its server or disk counts as hung, and that was found a while ago. */
 export function needsRecheck(
-  { now, cluster, silentAt }: Seen,
+  { now, cluster, silentAt }: PartialObservation,
   { name, memory, settings }: Pick<Observation, 'name' | 'memory' | 'settings'>,
 ): boolean {
   if (silentAt === undefined || now - silentAt < SILENT_LOOK_MS) return false;
@@ -31,9 +31,9 @@ export function needsRecheck(
  */
 export async function recheckPrimary(
   { postgres }: { readonly postgres: Postgres },
-  seen: Seen,
+  observation: PartialObservation,
 ): Promise<PostgresFacts> {
-  if (!isHeard(await postgres.observe({ searchWalEnd: false }))) return seen.postgres;
-  const { silent: _, diskPendingSince: __, ...facts } = seen.postgres;
+  if (!isHeard(await postgres.observe({ searchWalEnd: false }))) return observation.postgres;
+  const { silent: _, diskPendingSince: __, ...facts } = observation.postgres;
   return facts;
 }

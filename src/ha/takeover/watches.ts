@@ -23,7 +23,7 @@ export interface WatchesOptions {
   readonly store: Pick<Store, 'read'>;
   readonly postgres: Pick<Postgres, 'observe'>;
   readonly onChange: (why: string) => void;
-  readonly say: Log;
+  readonly log: Log;
 }
 
 interface Wanted {
@@ -106,7 +106,7 @@ export class TakeoverWatches {
     const text = isolated
       ? 'failing the health checks of the primary: the synchronous standbys are unreachable or have left, and etcd does not confirm this leader'
       : 'passing the health checks of the primary again: etcd or the synchronous standbys answer';
-    this.#options.say(isolated ? 'warning' : 'info', text);
+    this.#options.log(isolated ? 'warning' : 'info', text);
     this.#options.onChange(text);
   }
 

@@ -1,6 +1,6 @@
 /** A former primary knows in its next life that another member has taken its place, whatever etcd it asks then. */
 import { expect, it } from 'vitest';
-import type { Look } from '../../../src/core/memory/cycle.ts';
+import type { CycleObservation } from '../../../src/core/memory/cycle.ts';
 import { newMemory, remember } from '../../../src/core/memory/memory.ts';
 import type { Memory } from '../../../src/core/model/memory.ts';
 import type { ClusterView, PostgresFacts } from '../../../src/core/model/model.ts';
@@ -9,13 +9,17 @@ import * as given from '../observations.ts';
 const { checkpointLsn } = given.control();
 const leader = { name: 'n2', leaseId: '7', createRevision: 9, modRevision: 9 };
 
-const look = (postgres: PostgresFacts, by: ClusterView['leader'], change = {}): Look => ({
+const look = (
+  postgres: PostgresFacts,
+  by: ClusterView['leader'],
+  change = {},
+): CycleObservation => ({
   ...{ now: 1, name: 'n1', postgres, job: null, ended: null },
   cluster: given.known(given.cluster({ leader: by })),
   lease: given.ownLease('n1'),
   ...change,
 });
-const remembered = (...looks: readonly Look[]): Memory['succeeded'] =>
+const remembered = (...looks: readonly CycleObservation[]): Memory['succeeded'] =>
   looks.reduce(remember, newMemory(0, { promotedHere: [], leaseId: null })).succeeded;
 
 it('from the first look at the next leader until its data are a standby, or it leads itself', () => {

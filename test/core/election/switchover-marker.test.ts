@@ -12,7 +12,7 @@ it('the marker of a hand-over in a backup is void once others have seen a later 
   const cluster = given.leaderless({ handover, timelines });
   const marker = (claimed: number) => {
     const peers = [{ ...given.silent('n3'), told: { claimed } }];
-    return validHandover({ seen: { memory: given.memory(), peers }, cluster });
+    return validHandover({ observation: { memory: given.memory(), peers }, cluster });
   };
   expect(marker(1)).toBe(handover);
   expect(marker(2)).toBeNull();

@@ -1,7 +1,7 @@
 /** A server that runs and says nothing (rule F2; field D67, contract section 9, issue 10). */
 import { describe, expect, it } from 'vitest';
 import { decide } from '../../../src/core/decide.ts';
-import type { Look } from '../../../src/core/memory/cycle.ts';
+import type { CycleObservation } from '../../../src/core/memory/cycle.ts';
 import { newMemory, remember } from '../../../src/core/memory/memory.ts';
 import { HEARD, type Silence } from '../../../src/core/memory/unresponsive.ts';
 import type { Memory } from '../../../src/core/model/memory.ts';
@@ -117,7 +117,11 @@ const cases: readonly Case[] = [
   },
 ];
 
-const look = (now: number, postgres: PostgresFacts, change: Partial<Look> = {}): Look => ({
+const look = (
+  now: number,
+  postgres: PostgresFacts,
+  change: Partial<CycleObservation> = {},
+): CycleObservation => ({
   now,
   name: 'n1',
   cluster: given.known(given.cluster()),
@@ -127,7 +131,7 @@ const look = (now: number, postgres: PostgresFacts, change: Partial<Look> = {}):
   ended: null,
   ...change,
 });
-const after = (...looks: readonly Look[]): Silence =>
+const after = (...looks: readonly CycleObservation[]): Silence =>
   looks.reduce(remember, newMemory(0, { promotedHere: [], leaseId: null })).silence;
 
 describe('a hung server', () => {
@@ -141,12 +145,12 @@ describe('a hung server', () => {
 });
 
 describe('silence', () => {
-  const since = (looks: readonly Look[]): readonly [number | null, number] => {
+  const since = (looks: readonly CycleObservation[]): readonly [number | null, number] => {
     const said = after(...looks);
     return [said.since, said.looks];
   };
 
-  it.each<[string, readonly Look[], readonly [number | null, number]]>([
+  it.each<[string, readonly CycleObservation[], readonly [number | null, number]]>([
     ['begins with the first look that heard nothing', [look(1, answers), look(2, mute)], [2, 1]],
     ['goes on', [look(1, answers), look(2, mute), look(4000, mute), look(8000, deaf)], [2, 3]],
     ['ends with an answer', [look(1, answers), look(2, mute), look(3, answers)], [null, 0]],

@@ -1,7 +1,7 @@
 /** A standby whose PostgreSQL ends again and again right after its start. */
 import { describe, expect, it } from 'vitest';
 import { decide } from '../../../src/core/decide.ts';
-import type { Look } from '../../../src/core/memory/cycle.ts';
+import type { CycleObservation } from '../../../src/core/memory/cycle.ts';
 import { newMemory, remember } from '../../../src/core/memory/memory.ts';
 import type { Memory } from '../../../src/core/model/memory.ts';
 import type { JobState, Observation, PostgresFacts } from '../../../src/core/model/model.ts';
@@ -15,7 +15,7 @@ const job = (kind: JobState['kind'], endedAt: number, detail = 'as standby of n1
   ...given.ended(kind, true, detail),
   outcome: { ok: true, why: '', endedAt },
 });
-const look = (now: number, postgres: PostgresFacts, last: JobState | null): Look => ({
+const look = (now: number, postgres: PostgresFacts, last: JobState | null): CycleObservation => ({
   now,
   name: 'n2',
   cluster: given.known(given.cluster()),

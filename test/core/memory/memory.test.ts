@@ -1,6 +1,6 @@
 /** What one tick tells the next about ends that nobody asked for (field D69) and requests that failed (D28). */
 import { describe, expect, it, test } from 'vitest';
-import type { Look } from '../../../src/core/memory/cycle.ts';
+import type { CycleObservation } from '../../../src/core/memory/cycle.ts';
 import { newMemory, remember, rememberAnswer } from '../../../src/core/memory/memory.ts';
 import type { Memory } from '../../../src/core/model/memory.ts';
 import type { LeaseFacts, PostgresFacts, WalSenderFacts } from '../../../src/core/model/model.ts';
@@ -51,7 +51,7 @@ it('a leader key that a backup has brought back, after another member took the p
 
 it('a leader that could not prove its key before it was cut off may have lost it meanwhile (simulator, ri0-11240)', () => {
   const lease = given.leaderLease({ deadline: null });
-  const lapsed = (cluster: Look['cluster']): boolean =>
+  const lapsed = (cluster: CycleObservation['cluster']): boolean =>
     after([look(1, up(10), { lease, cluster }), look(2, up(10), { lease })]).lapsed;
   expect(lapsed({ known: false, why: 'no answer in time' })).toBe(true);
   expect(lapsed(given.known(given.cluster()))).toBe(false);
@@ -109,7 +109,7 @@ describe('crashes', () => {
     expect(after(looks).crashes).toEqual([2, 3]);
   });
 
-  it.each<[string, Partial<Look>]>([
+  it.each<[string, Partial<CycleObservation>]>([
     ['by a job in progress', { job: { ...ended('handover'), outcome: null } }],
     ['by a job that has ended', { ended: ended('stop') }],
     ['without a lease', { lease: given.ownLease('n1') }],
@@ -230,7 +230,7 @@ test('a rewind that never ran is remembered as such', () => {
 describe('promotions that failed', () => {
   const standby = given.running(given.standbySql('n1', { walReceiver: null }));
   const free = { cluster: given.known(given.leaderless()), lease: given.ownLease('n1') };
-  const failed = (at: number): Look => {
+  const failed = (at: number): CycleObservation => {
     const job = { ...ended('promote', false), outcome: { ok: false, why: '', endedAt: at } };
     return look(at, standby, { ...free, job, ended: job });
   };
@@ -365,7 +365,11 @@ test('whom a standby receives from, and since when, outlives a connection that i
 
 it('a key that was proven again after its time may have been lost, though no look saw that (simulator, test-161829)', () => {
   const down = { ...up(10), sql: { known: false, why: 'PostgreSQL does not run' } } as const;
-  const seen = (now: number, revivals: number, postgres: Look['postgres'] = down): Look =>
+  const seen = (
+    now: number,
+    revivals: number,
+    postgres: CycleObservation['postgres'] = down,
+  ): CycleObservation =>
     look(now, postgres, {
       lease: given.leaderLease({ revivals }),
       cluster: given.known(given.cluster()),

@@ -5,7 +5,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { RealClock } from '../../../src/base/clock.ts';
 import { messageOf } from '../../../src/base/errors.ts';
 import type { ImportRequest } from '../../../src/core/model/import.ts';
-import { runImport } from '../../../src/postgres/import/import.ts';
+import { runImport } from '../../../src/importer/import.ts';
 import { guarantee } from '../../support/lab/failures.ts';
 import { ACCOUNTS, binDir, Lab, PostgresServer, query, waitFor } from '../../support/lab/index.ts';
 import { run } from '../../support/lab/run.ts';

@@ -131,7 +131,7 @@ async function done(
       },
       beforeStop: note('before_stop', undefined),
     },
-    journal: {
+    nodeState: {
       promoting: async (
         _timeline: number,
         postmaster: Memory['promotionAsked'],

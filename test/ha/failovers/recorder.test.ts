@@ -40,7 +40,7 @@ async function start(copy = JSON.stringify({ stored: STORED, timelines: [] })) {
     },
     job: () => given.ended('promote', true),
     mask: (text) => text.replace('secret', '***'),
-    say: (_, text) => log.push(text),
+    log: (_, text) => log.push(text),
   });
   await recorder.load();
   const cycle = async (seen = given.leader()) => {

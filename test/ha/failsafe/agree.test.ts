@@ -61,7 +61,7 @@ function member({ promised, leader, readAgo }: Given): Failsafe {
       : { leader: promised, until: NOW + TTL / 2, forMs: TTL, boot: 'this' };
   const failsafe = new Failsafe({
     clock: { now: () => NOW } as Clock,
-    journal: {
+    nodeState: {
       boot: 'this',
       node: { promotedHere: [], promotionAsked: null, leaseId: null, promise },
       promised: async () => undefined,

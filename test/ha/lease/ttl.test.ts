@@ -221,7 +221,9 @@ it("ends a primary in time whose key moves from an earlier life's lease of 30 s 
       };
     return transact(compare, effects, ...rest);
   };
-  const taken = keeper.takeOver({ leaseId: null, modRevision }).catch((error: unknown) => error);
+  const taken = keeper
+    .moveLeaderKey({ leaseId: null, modRevision })
+    .catch((error: unknown) => error);
   await expectStoppedFirst(keeper);
   expect(await taken).toBeInstanceOf(Error);
   expect(keeper.facts().holdsLeaderKey).toBe(false);

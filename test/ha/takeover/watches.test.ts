@@ -230,7 +230,7 @@ it.each([
       store: { read: readEtcd },
       postgres: { observe: async () => running(standbySql('n3', { receiveLsn: clock.now() })) },
       onChange: () => undefined,
-      say: () => undefined,
+      log: () => undefined,
     });
     const vote = { leaderRevision: 5, lsn: 1, priority: 1, leaseId: 'lease-n2', modRevision: 50 };
     watches.see(cluster({ votes: voted.map((name) => ({ ...vote, name })) }), settings());

@@ -174,7 +174,7 @@ export const agentVariants: readonly Variant[] = [
     kinds: ['node crash', 'isolate', 'daemon crash', 'kill postmaster', 'disk lost'],
     edits: [
       {
-        find: "if (otherLeader === null || postmaster.kind !== 'none' || interrupted !== null) return null;\n  if (!control.known || !standbySignal || seen.memory.failures.length > 0) return null;",
+        find: "if (otherLeader === null || postmaster.kind !== 'none' || interrupted !== null) return null;\n  if (!control.known || !standbySignal || observation.memory.failures.length > 0) return null;",
         replace:
           "void interrupted; if (otherLeader === null || postmaster.kind !== 'none') return null;\n  if (!control.known || !standbySignal) return null;",
       },
@@ -238,7 +238,7 @@ export const agentVariants: readonly Variant[] = [
     within: 25,
     edits: [
       {
-        find: ' || clock.now() - this.#statusAt >= seen.settings.loopWaitMs * 0.9;',
+        find: ' || clock.now() - this.#statusAt >= observation.settings.loopWaitMs * 0.9;',
         replace: ';',
       },
     ],

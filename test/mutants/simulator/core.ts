@@ -91,11 +91,11 @@ export const coreVariants: readonly Variant[] = [
           "  'in production',\n  'in archive recovery',\n  'shut down in recovery',\n  'shutting down',",
       },
       {
-        find: "|| seen.memory.lastRole === 'replica')",
+        find: "|| observation.memory.lastRole === 'replica')",
         replace: ')',
       },
       {
-        find: "if (standbySignal && seen.memory.lastRole !== 'primary') return null;",
+        find: "if (standbySignal && observation.memory.lastRole !== 'primary') return null;",
         replace: 'void standbySignal;',
       },
     ],
@@ -137,13 +137,13 @@ export const coreVariants: readonly Variant[] = [
     within: 5,
     edits: [
       {
-        find: 'export function decide(seen: Observation): Decision {',
+        find: 'export function decide(observation: Observation): Decision {',
         replace: `let asked = 0;
-export function decide(seen: Observation): Decision {
+export function decide(observation: Observation): Decision {
   asked += 1;
-  return { ...decideFirst(seen), wakeInMs: 1000 + (asked % 7) };
+  return { ...decideFirst(observation), wakeInMs: 1000 + (asked % 7) };
 }
-function decideFirst(seen: Observation): Decision {`,
+function decideFirst(observation: Observation): Decision {`,
       },
     ],
   },
@@ -177,8 +177,8 @@ function decideFirst(seen: Observation): Decision {`,
     kinds: ['isolate', 'node crash', 'cut off store'],
     edits: [
       {
-        find: "['clone', 'reinitialize', 'rewind'].includes(seen.job?.kind ?? '') &&",
-        replace: "['promote'].includes(seen.job?.kind ?? '') &&",
+        find: "['clone', 'reinitialize', 'rewind'].includes(observation.job?.kind ?? '') &&",
+        replace: "['promote'].includes(observation.job?.kind ?? '') &&",
       },
       {
         find: 'if (position.lsn <= shared) return null;',
@@ -194,8 +194,8 @@ function decideFirst(seen: Observation): Decision {`,
     edits: [
       {
         file: 'src/core/election/race.ts',
-        find: 'if (seen.settings.standbyCluster) {',
-        replace: "if (seen.name === '') {",
+        find: 'if (observation.settings.standbyCluster) {',
+        replace: "if (observation.name === '') {",
       },
     ],
   },

@@ -113,7 +113,7 @@ export const foundVariants: readonly Variant[] = [
   {
     name: 'stray-unnoticed',
     what: 'a standby that was promoted by hand takes part in the race after a winner has taken its number (S6)',
-    edits: [{ find: ' ?? promotedByHand(seen)', replace: '' }],
+    edits: [{ find: ' ?? promotedByHand(observation)', replace: '' }],
     within: 60,
     kinds: ['promoted by hand'],
     modes: { synchronous: 'off', failsafe: false, tagged: false, unguarded: false },

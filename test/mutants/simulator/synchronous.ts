@@ -65,8 +65,8 @@ export const synchronousVariants: readonly Variant[] = [
     modes: { ...on, strict: true },
     edits: [
       {
-        find: 'const { synchronousModeStrict: strict } = seen.settings;',
-        replace: 'const strict: boolean = seen.settings.ttlMs < 0;',
+        find: 'const { synchronousModeStrict: strict } = observation.settings;',
+        replace: 'const strict: boolean = observation.settings.ttlMs < 0;',
       },
     ],
   },
@@ -105,7 +105,7 @@ export const synchronousVariants: readonly Variant[] = [
     modes: { ...on, strict: false },
     edits: [
       {
-        find: 'return timeoutMs - absentMs(seen, member);',
+        find: 'return timeoutMs - absentMs(observation, member);',
         replace: 'return -timeoutMs;',
       },
     ],

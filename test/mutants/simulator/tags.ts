@@ -36,7 +36,7 @@ export const tagVariants: readonly Variant[] = [
     modes,
     edits: [
       {
-        find: 'if (replicatefrom === null || replicatefrom === seen.name) return leader;',
+        find: 'if (replicatefrom === null || replicatefrom === observation.name) return leader;',
         replace: "if (replicatefrom === null || replicatefrom !== '') return leader;",
       },
     ],
@@ -49,8 +49,8 @@ export const tagVariants: readonly Variant[] = [
     modes,
     edits: [
       {
-        find: 'answeredFor(answers, otherLeader.name, seen.now) < LOST_WAY_MS',
-        replace: 'seen.now - notStreamingSince < LOST_WAY_MS',
+        find: 'answeredFor(answers, otherLeader.name, observation.now) < LOST_WAY_MS',
+        replace: 'observation.now - notStreamingSince < LOST_WAY_MS',
       },
     ],
   },

@@ -15,7 +15,7 @@ export const mutants: readonly Mutant[] = [
     rule: "lead.foreign-lease: only the lease of this node's own earlier life is taken over",
     test: 'test/core/leader/leading.test.ts',
     name: 'D3',
-    find: 'if (!former && leader.leaseId !== seen.lease.leaseId) return null;',
+    find: 'if (!former && leader.leaseId !== observation.lease.leaseId) return null;',
     replace: 'void former;',
   },
   {
@@ -128,7 +128,7 @@ export const mutants: readonly Mutant[] = [
     rule: 'blind.demote: PostgreSQL is stopped without asking the store',
     test: 'test/core/leader/leading.test.ts',
     name: 'D8',
-    find: 'if (deadline !== null && seen.now < deadline) {',
+    find: 'if (deadline !== null && observation.now < deadline) {',
     replace: 'if (deadline !== null) {',
   },
   {
@@ -146,8 +146,8 @@ export const mutants: readonly Mutant[] = [
     rule: 'campaign.wiped-store: only a primary restores the store',
     test: 'test/core/election/no-leader.test.ts',
     name: 'D20',
-    find: 'if (leaderlessMs(s) >= patienceMs(seen)) return null;',
-    replace: 'if (patienceMs(seen) >= 0) return null;',
+    find: 'if (leaderlessMs(s) >= patienceMs(observation)) return null;',
+    replace: 'if (patienceMs(observation) >= 0) return null;',
   },
   {
     id: 'D20-strange',
@@ -155,7 +155,7 @@ export const mutants: readonly Mutant[] = [
     rule: 'campaign.wiped-store: a standby of an unknown primary is not promoted',
     test: 'test/core/dcs-reset/emptied.test.ts',
     name: 'a running standby',
-    find: 'if (followsStranger(seen, cluster, seen.memory))',
+    find: 'if (followsStranger(observation, cluster, observation.memory))',
     replace: 'if (false as boolean)',
   },
   {
@@ -201,7 +201,7 @@ export const mutants: readonly Mutant[] = [
     test: 'test/core/election/race.test.ts',
     name: 'D34',
     find: 'lsn: Math.max(sql.receiveLsn ?? 0, sql.replayLsn ?? 0)',
-    replace: 'lsn: cluster.members.find((one) => one.name === seen.name)?.position ?? 0',
+    replace: 'lsn: cluster.members.find((one) => one.name === observation.name)?.position ?? 0',
   },
   {
     id: 'D35',

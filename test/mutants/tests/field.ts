@@ -143,7 +143,7 @@ export const fieldMutants: readonly Mutant[] = [
     rule: 'sync: a primary is never its own standby',
     test: 'test/core/field.test.ts',
     name: 'D31',
-    find: 'if (name === s.seen.name || leaseId === null || tags.nostream) return false;',
+    find: 'if (name === s.observation.name || leaseId === null || tags.nostream) return false;',
     replace: 'if (leaseId === null || tags.nostream) return false;',
   },
   {
@@ -161,7 +161,7 @@ export const fieldMutants: readonly Mutant[] = [
     rule: 'sync.write: written for this leader first, in pause too',
     test: 'test/core/sync/synchronous.test.ts',
     name: 'D33',
-    find: 'sync.unreadable === true || !isOwn(sync, seen.name))',
+    find: 'sync.unreadable === true || !isOwn(sync, observation.name))',
     replace: 'sync.unreadable === true)',
   },
   {

@@ -72,7 +72,7 @@ export const healthMutants: readonly Mutant[] = [
     rule: 'work: the record names the server that is asked, before it is',
     test: 'test/ha/act/start-job.test.ts',
     name: 'that somebody has started while pre_promote ran',
-    find: '        await journal.promoting(claim, server, recordMs);\n',
+    find: '        await nodeState.promoting(claim, server, recordMs);\n',
     replace: '        void server;\n',
   },
   {

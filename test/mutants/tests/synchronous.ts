@@ -8,8 +8,8 @@ export const synchronousMutants: readonly Mutant[] = [
     rule: 'sync: a member whose lease is over confirms nothing, and is replaced at once',
     test: 'test/core/sync/synchronous.test.ts',
     name: 'D36',
-    find: 'if (name === s.seen.name || leaseId === null || tags.nostream) return false;',
-    replace: 'if (name === s.seen.name || tags.nostream) return false;',
+    find: 'if (name === s.observation.name || leaseId === null || tags.nostream) return false;',
+    replace: 'if (name === s.observation.name || tags.nostream) return false;',
   },
   {
     id: 'D37',

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { loadConfig, readTls } from '../../src/config/index.ts';
-import { ownCertificateWarnings } from '../../src/doctor/own-certificate.ts';
+import { ownCertificateWarnings } from '../../src/preflight/own-certificate.ts';
 import { file, MINIMAL } from '../config/files.ts';
 import { Authority, type Certificate } from '../support/lab/certificates.ts';
 

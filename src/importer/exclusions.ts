@@ -1,5 +1,5 @@
 /** What the --exclude options leave out of a PostgreSQL source, with everything that depends on it. */
-import type { ImportRequest } from '../../core/model/import.ts';
+import type { ImportRequest } from '../core/model/import.ts';
 import type { Connection } from './connection.ts';
 import { matching } from './patterns.ts';
 import { quotedColumn, USER_SCHEMAS } from './tables.ts';

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { rulesFor } from '../../../src/postgres/import/logins.ts';
+import { rulesFor } from '../../src/importer/logins.ts';
 
 it.each([
   [

@@ -1,6 +1,6 @@
 /** Keeps an imported database from acting on its source. */
 import { lookup } from 'node:dns/promises';
-import { type CopyFacts, disableOutbound, findOutbound } from '../sql/outbound.ts';
+import { type CopyFacts, disableOutbound, findOutbound } from '../postgres/sql/outbound.ts';
 import type { Connection } from './connection.ts';
 import type { Excluded } from './exclusions.ts';
 import type { Job } from './job.ts';

@@ -1,7 +1,7 @@
 /** The publication, slot and subscription of an import. All three have the same name. */
 import { escapeLiteral } from 'pg';
-import { messageOf } from '../../../base/errors.ts';
-import { formatConninfo } from '../../sql/conninfo.ts';
+import { messageOf } from '../../base/errors.ts';
+import { formatConninfo } from '../../postgres/sql/conninfo.ts';
 import type { Connection } from '../connection.ts';
 import type { Job } from '../job.ts';
 import { beginSnapshot, type Table } from '../tables.ts';

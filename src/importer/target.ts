@@ -4,7 +4,7 @@
  */
 import { hash } from 'node:crypto';
 import { escapeIdentifier, escapeLiteral } from 'pg';
-import type { Credentials } from '../options.ts';
+import type { Credentials } from '../postgres/options.ts';
 import type { Connection } from './connection.ts';
 import { contentKey, contentsOf, ForeignContents } from './contents.ts';
 import { emptyTables } from './filling.ts';

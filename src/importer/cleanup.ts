@@ -1,5 +1,5 @@
 /** Undoes an unfinished import. Uses new connections, because the old ones may be lost or busy. */
-import { messageOf } from '../../base/errors.ts';
+import { messageOf } from '../base/errors.ts';
 import type { Connection, Endpoint } from './connection.ts';
 import { ForeignContents } from './contents.ts';
 import { dropPlaceholders } from './handover.ts';

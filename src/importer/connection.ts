@@ -1,9 +1,16 @@
 /** A cancellable connection to one side of an import. Values arrive as text. */
 import type { Client } from 'pg';
-import { messageOf } from '../../base/errors.ts';
-import type { Credentials } from '../options.ts';
-import { clientConfig } from '../sql/connect.ts';
-import { abandon, Dial, newClient, type Row, refusalOf, sqlState } from '../sql/session.ts';
+import { messageOf } from '../base/errors.ts';
+import type { Credentials } from '../postgres/options.ts';
+import { clientConfig } from '../postgres/sql/connect.ts';
+import {
+  abandon,
+  Dial,
+  newClient,
+  type Row,
+  refusalOf,
+  sqlState,
+} from '../postgres/sql/session.ts';
 
 export interface Endpoint {
   readonly side: 'source' | 'target';

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { parseSourceUrl } from '../../../src/postgres/import/source-url.ts';
+import { parseSourceUrl } from '../../src/importer/source-url.ts';
 
 it('prefers the prompt to the URL, and the URL to the environment', () => {
   const url = 'postgres://a%40b:p+%2F@[::1]:6000/my%20db?sslmode=require';

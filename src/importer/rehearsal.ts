@@ -1,6 +1,6 @@
 /** The dry run restores the schema into a temporary database, and creates the roles in a transaction that it rolls back. */
 import { escapeLiteral } from 'pg';
-import { messageOf } from '../../base/errors.ts';
+import { messageOf } from '../base/errors.ts';
 import { removeRehearsal } from './cleanup.ts';
 import type { Connection } from './connection.ts';
 import { type Transfer, withSchema } from './dump.ts';

@@ -3,7 +3,7 @@
  * target: it is another dialect, and would run as a superuser.
  */
 import { escapeIdentifier as quote } from 'pg';
-import { messageOf } from '../../../base/errors.ts';
+import { messageOf } from '../../base/errors.ts';
 import type { Connection } from '../connection.ts';
 import type { Job } from '../job.ts';
 import { checks, columnDefinitions, generationsOf } from './columns.ts';

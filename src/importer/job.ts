@@ -1,5 +1,5 @@
 /** What every step of an import works with: cancellation, connections and progress messages. */
-import type { Clock } from '../../base/clock.ts';
+import type { Clock } from '../base/clock.ts';
 import { Connection, type Endpoint } from './connection.ts';
 
 export interface Operator {

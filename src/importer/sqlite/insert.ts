@@ -1,6 +1,6 @@
 /** Streams the rows of one SQLite table into an existing table, in batches of bounded size. */
 import { escapeLiteral, escapeIdentifier as quote } from 'pg';
-import { messageOf } from '../../../base/errors.ts';
+import { messageOf } from '../../base/errors.ts';
 import { type Comparison, digestOf, hashSql } from '../compare.ts';
 import type { Connection } from '../connection.ts';
 import type { Job } from '../job.ts';

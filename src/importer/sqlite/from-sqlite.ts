@@ -1,6 +1,6 @@
 /** The import of an SQLite file. */
 import { escapeIdentifier as quote } from 'pg';
-import type { ImportRequest } from '../../../core/model/import.ts';
+import type { ImportRequest } from '../../core/model/import.ts';
 import { type Comparison, compare, digestOf } from '../compare.ts';
 import type { Connection } from '../connection.ts';
 import type { Job } from '../job.ts';

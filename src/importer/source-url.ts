@@ -1,6 +1,6 @@
 /** Reads a libpq connection URL. Errors never quote it: any part of a malformed URL may be a password. */
 import { userInfo } from 'node:os';
-import { SSL_MODES, VARIABLES } from '../sql/user-query.ts';
+import { SSL_MODES, VARIABLES } from '../postgres/sql/user-query.ts';
 import type { Endpoint } from './connection.ts';
 
 const DEFAULTS = {

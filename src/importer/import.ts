@@ -1,8 +1,8 @@
 /** Runs one `tenurectl import`, and undoes it if it fails. */
 import { parse } from 'node:path';
-import { messageOf } from '../../base/errors.ts';
-import type { ImportRequest } from '../../core/model/import.ts';
-import type { Credentials } from '../options.ts';
+import { messageOf } from '../base/errors.ts';
+import type { ImportRequest } from '../core/model/import.ts';
+import type { Credentials } from '../postgres/options.ts';
 import { cleanUp, cleanUpAfterFailure, keptNotice } from './cleanup.ts';
 import type { Endpoint } from './connection.ts';
 import { importPostgres } from './from-postgres.ts';

@@ -3,9 +3,9 @@
 import { open, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { escapeIdentifier } from 'pg';
-import { failureOf, type RunResult, run, runOrThrow } from '../exec/run.ts';
-import { parseVersion, Tools } from '../exec/tools.ts';
-import { toolLogin, writePgpass } from '../sql/conninfo.ts';
+import { failureOf, type RunResult, run, runOrThrow } from '../postgres/exec/run.ts';
+import { parseVersion, Tools } from '../postgres/exec/tools.ts';
+import { toolLogin, writePgpass } from '../postgres/sql/conninfo.ts';
 import { type Endpoint, sessionOptions } from './connection.ts';
 import type { Excluded } from './exclusions.ts';
 import type { Job } from './job.ts';

@@ -5,11 +5,11 @@ import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { execa } from 'execa';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
-import { RealClock } from '../../../src/base/clock.ts';
-import type { ImportRequest } from '../../../src/core/model/import.ts';
-import { runImport } from '../../../src/postgres/import/import.ts';
-import { guarantee } from '../../support/lab/failures.ts';
-import { ACCOUNTS, binDir, Lab, PostgresServer } from '../../support/lab/index.ts';
+import { RealClock } from '../../src/base/clock.ts';
+import type { ImportRequest } from '../../src/core/model/import.ts';
+import { runImport } from '../../src/importer/import.ts';
+import { guarantee } from '../support/lab/failures.ts';
+import { ACCOUNTS, binDir, Lab, PostgresServer } from '../support/lab/index.ts';
 
 const HOST = '127.0.0.1';
 

@@ -4,8 +4,8 @@
  * run is the same work followed by a rollback. pgloader cannot take part in a transaction.
  */
 import { escapeIdentifier as quote } from 'pg';
-import { messageOf } from '../../../base/errors.ts';
-import type { ImportRequest } from '../../../core/model/import.ts';
+import { messageOf } from '../../base/errors.ts';
+import type { ImportRequest } from '../../core/model/import.ts';
 import { type Comparison, compare } from '../compare.ts';
 import type { Connection } from '../connection.ts';
 import { requireFillable, requireForeignKeys } from '../filling.ts';

@@ -1,8 +1,8 @@
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { expect, it } from 'vitest';
-import { withScratch } from '../../../src/postgres/import/scratch.ts';
-import { SqliteFile } from '../../../src/postgres/import/sqlite/file.ts';
+import { withScratch } from '../../src/importer/scratch.ts';
+import { SqliteFile } from '../../src/importer/sqlite/file.ts';
 
 const { signal } = new AbortController();
 

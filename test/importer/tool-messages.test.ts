@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { ToolMessages } from '../../../src/postgres/import/tool-messages.ts';
+import { ToolMessages } from '../../src/importer/tool-messages.ts';
 
 it('reports warnings and errors with their details, but no failed statement', () => {
   const warnings: string[] = [];
