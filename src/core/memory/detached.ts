@@ -1,6 +1,7 @@
 /** Tracks a standby that does not stream the leader's timeline, and whether replay will let it connect soon. */
-import type { SqlFacts } from '../model/server.ts';
-import type { CycleObservation } from './cycle.ts';
+import type { ClusterView } from '../model/cluster.ts';
+import type { Known } from '../model/known.ts';
+import type { PostgresFacts, SqlFacts } from '../model/server.ts';
 import { replayBacklog } from './replay.ts';
 
 export interface Detached {
@@ -19,7 +20,7 @@ const SAMPLE_MS = 500;
 
 export function rememberDetached(
   before: Detached | undefined,
-  { now, cluster, postgres }: Pick<CycleObservation, 'now' | 'cluster' | 'postgres'>,
+  { now, cluster, postgres }: { now: number; cluster: Known<ClusterView>; postgres: PostgresFacts },
 ): Detached | undefined {
   if (postgres.postmaster.kind === 'none') return undefined;
   if (!postgres.sql.known || !cluster.known) return before;

@@ -7,8 +7,9 @@ import type { Replay } from '../memory/replay.ts';
 import type { DiskSilence, Silence } from '../memory/unresponsive.ts';
 import type { StreamingMemory } from '../sync/streaming.ts';
 import type { FormerMembers, LastLeader, Parted, TimelineOwner, Told } from './dcs-records.ts';
-import type { JobKind, Upstream } from './model.ts';
+import type { JobKind } from './job-kind.ts';
 import type { Successor } from './server.ts';
+import type { Upstream } from './upstream.ts';
 
 /** Flat, because `journal.jsonl` stores it under these field names. */
 export interface Memory

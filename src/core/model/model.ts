@@ -21,6 +21,7 @@ import type { Backup } from './backup.ts';
 import type { ClusterView, SyncWrite } from './cluster.ts';
 import type { PeerWord } from './dcs-records.ts';
 import type { HistoryEntry } from './history.ts';
+import type { JobKind } from './job-kind.ts';
 import type { Known } from './known.ts';
 import type { Memory } from './memory.ts';
 import type { ReplayLag } from './replay-obstacle.ts';
@@ -28,11 +29,14 @@ import type { LocalRequest, RequestAnswer, ScheduledRestart } from './requests.t
 import type { PostgresFacts, UpstreamFacts } from './server.ts';
 import type { Settings, Tags } from './settings.ts';
 import type { Silent, Takeover, Unreachable } from './takeover.ts';
+import type { Upstream } from './upstream.ts';
 
 export type * from './cluster.ts';
+export type * from './job-kind.ts';
 export type * from './known.ts';
 export type * from './requests.ts';
 export type * from './server.ts';
+export type * from './upstream.ts';
 
 /** A peer's own answer on `GET /patroni` (contract 3.3). */
 export interface PeerFacts {
@@ -54,29 +58,6 @@ export interface PeerFacts {
   /** It gives no such answer now: this is its word of then, monotonic ms. */
   readonly toldAt?: number;
 }
-
-/** Where to follow, clone or rewind from. */
-export interface Upstream {
-  readonly name: string;
-  /** Empty only with `remote`: no server is streamed from. */
-  readonly host: string;
-  readonly port: number;
-  /** It is outside this standby cluster, and is followed as the standby leader or as a replica. */
-  readonly remote?: 'leader' | 'replica';
-  /** A failover candidate fetches missing WAL from it, so recovery_min_apply_delay does not apply. */
-  readonly fastForward?: true;
-}
-
-export type JobKind =
-  | 'bootstrap'
-  | 'clone'
-  | 'rewind'
-  | 'start'
-  | 'stop'
-  | 'promote'
-  | 'handover'
-  | 'restart'
-  | 'reinitialize';
 
 export interface JobState {
   readonly kind: JobKind;

@@ -1,0 +1,10 @@
+export type JobKind =
+  | 'bootstrap'
+  | 'clone'
+  | 'rewind'
+  | 'start'
+  | 'stop'
+  | 'promote'
+  | 'handover'
+  | 'restart'
+  | 'reinitialize';
