@@ -1,7 +1,5 @@
-/** Versions that we publish (design section 4). */
+/** Tenure's own version, published in the `tenure` objects. Keep it equal to that of package.json. */
+export const TENURE_VERSION = '0.2.0';
 
-/** Ours. */
-export const TENURE_VERSION = '0.1.0';
-
-/** Patroni's protocol, as its peers and tools read it. */
+/** The Patroni release whose protocol Tenure speaks. Patroni's members and tools read it as `version`. */
 export const PATRONI_PROTOCOL_VERSION = '4.1.4';
