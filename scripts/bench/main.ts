@@ -1,6 +1,6 @@
 /**
- * npm run bench: the table of docs/design/performance.md for one or two daemons, given by command, with the
- * same configuration. Patroni gets HAProxy's httpchk.cfg, any other daemon haproxy.cfg.
+ * npm run bench: the rows of docs/design/performance.md, and others, for one or two daemons, given by
+ * command, with the same configuration. Patroni gets HAProxy's httpchk.cfg, other daemons haproxy.cfg.
  * Exit codes: 0 all rows measured; 1 a round failed;
  * 2 bad arguments; 3 a ratio was asked for and there is none. Stopped early, it prints what it has.
  */

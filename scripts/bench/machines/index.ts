@@ -2,7 +2,12 @@
 import type { SiteMeasurement } from '../measurement.ts';
 import { idleBehindChecks } from './idle.ts';
 import * as members from './members.ts';
-import { powerLoss, powerLossAt300ms, powerLossWithEtcdLeader } from './power-loss.ts';
+import {
+  powerLoss,
+  powerLossAt300ms,
+  powerLossWithEtcdLeader,
+  powerLossWithoutTakeover,
+} from './power-loss.ts';
 import { frozen, killed, postmasterKilled, switchover } from './processes.ts';
 import { replayBlocked, replayDelayed, replayLagging, replayPaused } from './replay.ts';
 import { diskHangs, slowRepository } from './storage.ts';
@@ -12,6 +17,7 @@ export function machineMeasurements(idleSeconds: number): readonly SiteMeasureme
     powerLoss,
     powerLossWithEtcdLeader,
     powerLossAt300ms,
+    powerLossWithoutTakeover,
     replayBlocked,
     replayLagging,
     replayPaused,

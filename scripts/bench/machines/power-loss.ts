@@ -18,6 +18,14 @@ export const powerLoss: SiteMeasurement = {
   besidePatroni: true,
 };
 
+/** Patroni ignores `takeover_after`, so its figure for this row is that of `power-loss`. */
+export const powerLossWithoutTakeover = outageMeasurement({
+  row: 'power-loss-no-takeover',
+  site: () => ({ dcs: { tenure: { takeover_after: undefined } } }),
+  // Both daemons wait for the lease here. Tenure's renewal interval is half of `loop_wait`.
+  prepare: (_site, turn) => spreadOver(DEFAULT.loop_wait * 1000, turn),
+});
+
 export const powerLossAt300ms = outageMeasurement({
   row: 'power-loss-300ms',
   site: () => ({ dcs: { tenure: { takeover_after: '300ms' } } }),

@@ -20,6 +20,7 @@ export const MACHINE_ROWS = [
     ...figure,
   },
   fault('power-loss-300ms', 'power loss with `takeover_after: 300ms`', 1),
+  { id: 'power-loss-no-takeover', title: 'power loss without takeover', target: {}, ...outage },
   fault('replay-blocked', 'power loss while a query blocks replay on a standby', 3.5),
   fault('replay-lagging', 'power loss while a standby lags in replay', 3.5),
   fault('replay-paused', 'power loss while replay is paused on a standby', 3.5),
