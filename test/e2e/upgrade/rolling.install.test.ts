@@ -1,4 +1,4 @@
-/** The procedures of docs/guide/upgrading.md, from the release that scripts/build/upgrade-test.sh has built. */
+/** The procedures of docs/guide/upgrading.md, from each release that scripts/build/upgrade-test.sh has built. */
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { open } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -16,8 +16,9 @@ import {
 import { guardIs } from '../cluster/guarded.ts';
 import { everyRow } from '../cluster/rows.ts';
 
-const PREVIOUS = process.env.TENURE_TEST_PREVIOUS;
-if (!PREVIOUS) throw new Error('run this file with `npm run test:upgrade`');
+/** A folder with one built checkout for each earlier release. */
+const RELEASES = process.env.TENURE_TEST_PREVIOUS;
+if (!RELEASES) throw new Error('run this file with `npm run test:upgrade`');
 
 const DEADLINE_MS = 60_000;
 const daemonOf = (release: string): string[] => [join(release, 'bin/tenure')];
@@ -66,12 +67,16 @@ beforeEach(async () => {
 });
 afterAll(() => lab?.close());
 
-it.each(['off', 'on'])(
-  'upgrades node by node under a writer, with synchronous_mode %s',
+const CASES = readdirSync(RELEASES).flatMap((release) =>
+  ['off', 'on'].map((mode) => [release, mode, join(RELEASES, release)] as const),
+);
+
+it.each(CASES)(
+  'upgrades from %s node by node under a writer, with synchronous_mode %s',
   { timeout: 400_000 },
-  async (mode) => {
+  async (_release, mode, previous) => {
     const cluster = await Cluster.start(lab, {
-      daemon: daemonOf(PREVIOUS),
+      daemon: daemonOf(previous),
       dcs: {
         ttl: 30,
         retry_timeout: 10,
@@ -105,7 +110,7 @@ it.each(['off', 'on'])(
 
     // The previous release records a promotion in state_dir.
     await expectLeader(first);
-    await switchOver(PREVIOUS, second);
+    await switchOver(previous, second);
     const recorded = await promotions(second);
     expect(recorded).not.toEqual([]);
 
@@ -113,7 +118,7 @@ it.each(['off', 'on'])(
     await restartWith(CHECKOUT, first);
     await expectLeader(second);
     await switchOver(CHECKOUT, first);
-    await switchOver(PREVIOUS, third);
+    await switchOver(previous, third);
     await restartWith(CHECKOUT, second);
     await expectLeader(third);
 
@@ -131,7 +136,7 @@ it.each(['off', 'on'])(
     expect(await promotions(second)).toEqual([...recorded, expect.any(Number)]);
 
     // A standby can go back.
-    await restartWith(PREVIOUS, first);
+    await restartWith(previous, first);
     await expectLeader(second);
 
     await writer.stop();
