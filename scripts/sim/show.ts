@@ -1,5 +1,5 @@
 /** What `npm run sim` prints. */
-import { rules } from '../../src/core/decide.ts';
+import { RULES } from '../../src/core/model/rules.ts';
 import type { Totals } from '../../test/sim/totals.ts';
 
 export class Progress {
@@ -51,7 +51,8 @@ export function showTotals(totals: Totals, seconds: number): void {
 }
 
 export function showRules({ rules: decided }: Totals): void {
-  const never = rules.filter(({ id }) => !(id in decided)).map(({ id }) => id);
+  const rules = Object.keys(RULES);
+  const never = rules.filter((id) => !(id in decided));
   console.log(
     `rules: ${rules.length - never.length} of ${rules.length} used; unused: ${never.join(', ') || 'none'}`,
   );

@@ -38,29 +38,29 @@ import { firstStandbyMs, takingOver } from './takeover/rules.ts';
 
 /** A rule of this situation only while the given condition holds. */
 function only(condition: (s: Situation) => boolean, rules: readonly Rule[]): readonly Rule[] {
-  return rules.map((rule) => ({ id: rule.id, when: (s) => (condition(s) ? rule.when(s) : null) }));
+  return rules.map((rule) => (s) => (condition(s) ? rule(s) : null));
 }
 
 const inStandbyCluster = ({ observation }: Situation): boolean =>
   observation.settings.standbyCluster;
 
 /** Every rule, in the order in which they are tried. */
-export const rules: readonly Rule[] = [
+const rules: readonly Rule[] = [
   ...promoting,
   ...withoutDisk,
-  { id: 'takeover.deposed', when: stopDeposed },
+  stopDeposed,
   ...leaving,
   ...unfit,
   ...takingOver,
   ...requesting,
-  ...only(inStandbyCluster, [{ id: 'standby.catch-up', when: catchUp }]),
+  ...only(inStandbyCluster, [catchUp]),
   ...busy,
   ...only(inStandbyCluster, standbyBootstrap),
   ...joining,
   ...only(inStandbyCluster, demoting),
   ...handing,
   ...only(inStandbyCluster, standbyLeading),
-  { id: 'standby.unknown-config', when: unknownConfig },
+  unknownConfig,
   ...synchronizing,
   ...paused,
   ...crashing,
@@ -76,7 +76,7 @@ export function decide(observation: Observation): Decision {
   if (!observation.cluster.known) return blind(observation, observation.cluster.why);
   const view = situation(withPendingSync(observation), observation.cluster.value);
   for (const rule of rules) {
-    const decided = rule.when(view);
+    const decided = rule(view);
     if (decided === null) continue;
     // A primary that is not demoted yet keeps its synchronous standbys, although the mode counts as off.
     const served = inStandbyCluster(view)

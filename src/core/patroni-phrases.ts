@@ -1,6 +1,8 @@
 /** Adds the phrases of Patroni's log that runbooks and alerts search for, where they are true of Tenure. */
+
 import { releasesAfterFailedStart } from './model/events.ts';
 import type { Decision, Job, JobState, Observation } from './model/model.ts';
+import { standbyLsn } from './model/wal-position.ts';
 
 /** The reason of a decision as the log shows it. */
 export function loggedReason(decision: Decision, observation: Observation): string {
@@ -82,6 +84,6 @@ function positionOf({
   postgres: { sql },
 }: Observation): { readonly timeline: number | null; readonly lsn: number } | null {
   if (!sql.known) return null;
-  const { timeline, receiveLsn, replayLsn } = sql.value;
-  return { timeline, lsn: Math.max(receiveLsn ?? 0, replayLsn ?? 0) };
+  const { timeline } = sql.value;
+  return { timeline, lsn: standbyLsn(sql.value) };
 }

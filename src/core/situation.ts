@@ -12,6 +12,7 @@ import type {
   Step,
   Upstream,
 } from './model/model.ts';
+import type { RuleId } from './model/rules.ts';
 import { awaitOthersMs, promotionMarginMs } from './model/timing.ts';
 import { newestSync } from './sync/eligibility.ts';
 
@@ -30,10 +31,8 @@ export interface Situation {
   readonly otherLeader: Member | null;
 }
 
-export interface Rule {
-  readonly id: string;
-  readonly when: (situation: Situation) => Decision | null;
-}
+/** Returns null when the rule does not apply. The decision carries the rule's id. */
+export type Rule = (situation: Situation) => Decision | null;
 
 export function situation(observation: Observation, view: ClusterView): Situation {
   const sync = newestSync(observation.name, view, observation.peers);
@@ -114,7 +113,7 @@ export function upstreamOf(member: Member): Upstream | null {
 /** Shorthand: the longest wait is loop_wait unless the rule wants to look again sooner. */
 export function decision(
   observation: Observation,
-  rule: string,
+  rule: RuleId,
   why: string,
   steps: readonly Step[] = [],
   wakeInMs: number = observation.settings.loopWaitMs,

@@ -1,6 +1,7 @@
 /** `why`: each daemon's latest decision, the cluster's problems, and who would win a failover. */
 
 import { within } from '../base/clock.ts';
+import type { RuleId } from '../core/model/rules.ts';
 import { inProgress } from '../core/operations/job-progress.ts';
 import type { ClusterStatus, MemberStatus } from '../protocol/cluster-status.ts';
 import { type Format, printRows } from './formats.ts';
@@ -176,7 +177,7 @@ function takeoverLine({ takeover }: ClusterStatus): string[] {
 }
 
 /** Rules whose reason is the progress of the running job. */
-const PROGRESS_RULES: readonly string[] = ['busy.wait', 'blind.busy'];
+const PROGRESS_RULES: readonly string[] = ['busy.wait', 'blind.busy'] satisfies RuleId[];
 
 /** Appends a running or failed job to the reason, unless that would repeat it. */
 function withJob({ rule, why: reason, job }: NonNullable<State['tenure']>): string {

@@ -1,7 +1,9 @@
 /** Builds the JSON log's fields for decisions, jobs and the member's position. */
+
 import type { Fields } from '../base/log/log.ts';
 import { formatLsn } from '../core/model/lsn.ts';
 import type { Decision, JobState } from '../core/model/model.ts';
+import { walPosition } from '../core/model/wal-position.ts';
 import type { Snapshot } from '../status/status.ts';
 
 /** As last observed; what is unknown is omitted. */
@@ -9,8 +11,8 @@ export function positionFields({ name, cluster, postgres, leaderDeadline }: Snap
   // A promotion ends before the next read of etcd shows the key that was just taken.
   const leader = leaderDeadline !== null ? name : cluster?.leader?.name;
   if (!postgres?.sql.known) return { leader };
-  const { inRecovery, timeline, currentLsn, receiveLsn, replayLsn } = postgres.sql.value;
-  const lsn = inRecovery ? Math.max(receiveLsn ?? 0, replayLsn ?? 0) : currentLsn;
+  const { timeline } = postgres.sql.value;
+  const lsn = walPosition(postgres.sql.value);
   return { leader, timeline: timeline ?? undefined, lsn: lsn ? formatLsn(lsn) : undefined };
 }
 

@@ -239,7 +239,7 @@ export class Loop {
     let partial = await look(sources, this.#options.settings());
     const obstacle = await this.#options.onSeen(partial);
     if (obstacle !== null) {
-      const decision = { rule: 'start.refused', why: obstacle };
+      const decision = { rule: 'start.refused', why: obstacle } as const;
       return { exit: { code: 1, message: obstacle }, waitMs: 0, decision };
     }
     // The leader key was moved meanwhile: the view is older than this node's own write (S3).

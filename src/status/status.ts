@@ -36,6 +36,7 @@ import { replicationState } from '../core/model/replication-state.ts';
 import type { Settings } from '../core/model/settings.ts';
 import type { StreamObstacle } from '../core/model/stream-obstacle.ts';
 import type { Unreachable } from '../core/model/takeover.ts';
+import { standbyLsn } from '../core/model/wal-position.ts';
 import { streamObstacle } from '../core/replica/obstacles.ts';
 import { wasDeposed } from '../core/takeover/deposed.ts';
 import { knownElections } from '../core/timeline/timeline-owner.ts';
@@ -389,7 +390,7 @@ export class Status implements StatusSource {
   record(checkpointDone: boolean): MemberRecord & Published {
     const now = this.snapshot();
     const sql = now.postgres?.sql.known === true ? now.postgres.sql.value : null;
-    const received = sql === null ? null : Math.max(sql.receiveLsn ?? 0, sql.replayLsn ?? 0);
+    const received = sql === null ? null : standbyLsn(sql);
     const positive = (lsn: number | null): number | null =>
       lsn === null || lsn === 0 ? null : lsn;
     return {

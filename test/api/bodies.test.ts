@@ -162,7 +162,7 @@ describe('GET /patroni (C-3.3)', () => {
     } as const;
     expect(body('patroni', primary({ leaderDeadline: NOW + 1500.7, job })).tenure).toEqual({
       version: TENURE_VERSION,
-      rule: 'lead.hold',
+      rule: 'lead.steady',
       why: 'the lease is proven',
       lease: { holder: 'n1', time_left_ms: 1500 },
       store_read_ms: 1000,

@@ -158,7 +158,7 @@ describe('ours', () => {
       tenure_child_processes_started_total: '7',
       'tenure_guard_state{state="armed"}': '1',
       'tenure_guard_state{state="fired"}': '0',
-      'tenure_rule{rule="lead.hold"}': '1',
+      'tenure_rule{rule="lead.steady"}': '1',
       'tenure_watchdog_state{state="off"}': '1',
       'tenure_watchdog_state{state="failed"}': '0',
       tenure_unconfirmed_commits: '0',

@@ -211,7 +211,7 @@ export const primary = (change: Partial<Snapshot> = {}): Snapshot => ({
   role: 'primary',
   paused: false,
   leaderDeadline: NOW + 20_000,
-  decision: { rule: 'lead.hold', why: 'the lease is proven' },
+  decision: { rule: 'lead.steady', why: 'the lease is proven' },
   job: null,
   leaderlessSince: null,
   nextTickDue: NOW + 9_000,
@@ -236,6 +236,6 @@ export const replica = (change: Partial<Snapshot> = {}): Snapshot => ({
   postgres: postgres(replicaSql()),
   role: 'replica',
   leaderDeadline: null,
-  decision: { rule: 'follow.leader', why: 'n1 leads' },
+  decision: { rule: 'follow.steady', why: 'n1 leads' },
   ...change,
 });

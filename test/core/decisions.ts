@@ -1,9 +1,11 @@
 /** Tables of "given, decides, because": each row is one situation and what is done in it. */
+
 import { expect, it } from 'vitest';
 import { decide } from '../../src/core/decide.ts';
-import { documentedLevels, RULES_BY_SUBJECT } from '../../src/core/documentation.ts';
+import { documentedLevels } from '../../src/core/documentation.ts';
 import { levelOf } from '../../src/core/log-level.ts';
 import type { Observation, Step } from '../../src/core/model/model.ts';
+import { RULES } from '../../src/core/model/rules.ts';
 
 type Subset<T> = { readonly [K in keyof T]?: Subset<T[K]> };
 /** A step's name, or the step with those of its arguments that matter. */
@@ -43,12 +45,6 @@ export function switchesOverTo(
   return { do: 'startJob', job: { kind: 'handover', candidates, named } };
 }
 
-const LEVELS = new Map(
-  Object.values(RULES_BY_SUBJECT)
-    .flatMap((entries) => Object.entries(entries))
-    .map(([rule, entry]) => [rule, documentedLevels(rule, entry)]),
-);
-
 export function itDecides(cases: readonly Case[]): void {
   // Vitest shortens `$field` in a title, and the mutants select their tests by title.
   const titled = cases.map(
@@ -60,6 +56,8 @@ export function itDecides(cases: readonly Case[]): void {
     expect(decision.steps, decision.why).toMatchObject(
       steps.map((step) => (typeof step === 'string' ? { do: step } : step)),
     );
-    expect(LEVELS.get(rule), 'the levels in rules.md').toContain(levelOf(decision));
+    expect(documentedLevels(RULES[decision.rule]), 'the levels in rules.md').toContain(
+      levelOf(decision),
+    );
   });
 }

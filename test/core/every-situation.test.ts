@@ -1,9 +1,10 @@
 /** Field D66: no situation without a rule, no rule that never applies, no decision that cannot be carried out. */
 
 import { describe, expect, it } from 'vitest';
-import { decide, rules } from '../../src/core/decide.ts';
+import { decide } from '../../src/core/decide.ts';
 import { promotionPending } from '../../src/core/leader/pending-promotion.ts';
 import type { Decision, Observation } from '../../src/core/model/model.ts';
+import { RULES } from '../../src/core/model/rules.ts';
 import { cases as fastForwardCases } from './election/fast-forward-cases.ts';
 import * as given from './observations.ts';
 import { servers } from './servers.ts';
@@ -51,6 +52,10 @@ function* situations(): Generator<Observation> {
   );
 }
 
+/** Not decided by the ordered rules in decide.ts, and tested elsewhere. */
+const OUTSIDE_THE_TABLE =
+  /^(blind\..*|leave\.stopped-blind|replication\.end-sender|start\.refused|loop\.error|none)$/;
+
 describe('every situation', () => {
   it('has a rule, a reason, at most one job, and steps that can be carried out', () => {
     const used = new Set<string>();
@@ -95,7 +100,7 @@ describe('every situation', () => {
         expect.fail(`${decision.rule} starts a directory that is not whole (S7)`);
     }
     expect(count).toBeGreaterThan(100_000);
-    const dead = rules.map((rule) => rule.id).filter((id) => !used.has(id));
+    const dead = Object.keys(RULES).filter((id) => !used.has(id) && !OUTSIDE_THE_TABLE.test(id));
     expect(dead).toEqual([]);
   }, 180_000);
 
@@ -104,10 +109,5 @@ describe('every situation', () => {
       const observation = given.replica({ postgres });
       expect(decide(observation)).toEqual(decide(structuredClone(observation)));
     }
-  });
-
-  it('names each rule once', () => {
-    const ids = rules.map((rule) => rule.id);
-    expect(new Set(ids).size).toBe(ids.length);
   });
 });

@@ -4,7 +4,7 @@ import { decision, sameReason } from '../../src/core/situation.ts';
 import * as given from './observations.ts';
 
 const same = (one: string, other: string): boolean =>
-  sameReason(decision(given.replica(), 'rule', one), decision(given.replica(), 'rule', other));
+  sameReason(decision(given.replica(), 'none', one), decision(given.replica(), 'none', other));
 
 it.each([
   ['node1', 'node2'],

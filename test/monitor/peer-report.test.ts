@@ -42,7 +42,7 @@ test('reads /patroni from an older daemon and from Patroni', async () => {
   expect(await fetchReport(old)).toMatchObject({
     server: { lsn: END },
     statistics: null,
-    decisions: [{ rule: 'follow.leader' }],
+    decisions: [{ rule: 'follow.steady' }],
   });
   await fetchReport({ ...old, tenure: null });
   expect(old.paths).toEqual(['/api/db/node', '/patroni', '/patroni']);

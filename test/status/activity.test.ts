@@ -22,7 +22,8 @@ const status = new Status({ scope: 's', name: 'n2', connUrl: '', apiUrl: '' }, g
 });
 
 it('keeps the last 20 decisions, newest first and masked', () => {
-  for (let n = 1; n <= 25; n++) status.decisionChanged({ rule: 'r', why: `secret ${n}` }, 'info');
+  for (let n = 1; n <= 25; n++)
+    status.decisionChanged({ rule: 'none', why: `secret ${n}` }, 'info');
   const reasons = status.recentDecisions().map(({ why }) => why);
   expect([reasons.length, reasons[0], reasons.at(-1)]).toEqual([20, '*** 25', '*** 6']);
 });

@@ -1,6 +1,8 @@
 /** POST /failsafe: a leader that cannot reach the store asks to go on (C-3.6, C-5.4). */
+
 import { z } from 'zod';
 import { isObject } from '../../base/objects.ts';
+import { standbyLsn } from '../../core/model/wal-position.ts';
 import { servingPostgres } from '../facts.ts';
 import type { Operator, Reply } from '../operator.ts';
 import { withSchema } from '../route.ts';
@@ -32,7 +34,7 @@ async function answerLeader(
   const refusal = await operator.agree({ leader: name, ttlMs: tenure?.ttl_ms ?? null, slots });
   if (refusal !== null) return { status: refusal.status, body: refusal.text };
   const sql = servingPostgres(operator.snapshot());
-  const position = sql === null ? 0 : Math.max(sql.receiveLsn ?? 0, sql.replayLsn ?? 0);
+  const position = sql === null ? 0 : standbyLsn(sql);
   return { status: 200, body: 'Accepted', headers: position === 0 ? {} : { lsn: `${position}` } };
 }
 

@@ -3,9 +3,11 @@
  * A standby of a standby confirms nothing to the old primary, and the ordinary rules then judge the candidate by its
  * new LSN, so a failed attempt costs only time.
  */
+
 import { formatLsn } from '../model/lsn.ts';
 import type { Memory } from '../model/memory.ts';
 import type { ClusterView, Decision, Observation, Upstream } from '../model/model.ts';
+import type { RuleId } from '../model/rules.ts';
 import { walPosition } from '../model/wal-position.ts';
 import { decision, memberNamed, type Situation } from '../situation.ts';
 
@@ -29,7 +31,7 @@ export function supportsFastForward(name: string, cluster: ClusterView): boolean
 }
 
 /** Null: the last attempt has ended, and the next one is not due yet. */
-export function fastForward(s: Situation, rule: string, source: WalSource): Decision | null {
+export function fastForward(s: Situation, rule: RuleId, source: WalSource): Decision | null {
   const { observation, sql } = s;
   const { fastForward: last } = observation.memory;
   const lsn = (sql && walPosition(sql)) ?? 0;

@@ -9,6 +9,7 @@ import { validHandover } from '../memory/last-leader.ts';
 import { clusterTimeline } from '../model/history.ts';
 import type { Decision, Observation } from '../model/model.ts';
 import { replayLag } from '../model/replay-obstacle.ts';
+import { standbyLsn } from '../model/wal-position.ts';
 import {
   decision,
   leaderlessMs,
@@ -40,26 +41,26 @@ const YIELD_MS = 50;
 const PROMISE_MS = 20;
 
 export const campaigning: readonly Rule[] = [
-  { id: 'campaign.no-lease', when: (s) => orStart(s, noLease(s)) },
-  { id: 'campaign.stale-primary', when: stalePrimary },
-  { id: 'campaign.wait-for-members', when: awaitMembers },
-  { id: 'campaign.keep', when: keep },
-  { id: 'campaign.failsafe', when: (s) => orStart(s, failsafe(s)) },
-  { id: 'campaign.new-store', when: (s) => orStart(s, awaitFormerLeader(s)) },
-  { id: 'campaign.vanished-lease', when: (s) => orStart(s, vanishedLease(s)) },
-  { id: 'campaign.still-paused', when: (s) => orStart(s, stillPaused(s)) },
-  { id: 'campaign.wiped-store', when: wipedStore },
-  { id: 'campaign.restore-initialize', when: restoreInitialize },
-  { id: 'campaign.unheard', when: awaitUnheard },
-  { id: 'campaign.backoff', when: backOff },
-  { id: 'campaign.fast-forward', when: fetchMissingWal },
-  { id: 'campaign.promise', when: promise },
-  { id: 'campaign.pre-promote', when: keptBack },
-  { id: 'campaign.stand-still', when: standStill },
-  { id: 'campaign.race', when: race },
-  { id: 'campaign.end-orphans', when: endOrphans },
-  { id: 'campaign.start-standby', when: startStandby },
-  { id: 'campaign.wait-for-server', when: waitForServer },
+  (s) => orStart(s, noLease(s)),
+  stalePrimary,
+  awaitMembers,
+  keep,
+  (s) => orStart(s, failsafe(s)),
+  (s) => orStart(s, awaitFormerLeader(s)),
+  (s) => orStart(s, vanishedLease(s)),
+  (s) => orStart(s, stillPaused(s)),
+  wipedStore,
+  restoreInitialize,
+  awaitUnheard,
+  backOff,
+  fetchMissingWal,
+  promise,
+  keptBack,
+  standStill,
+  race,
+  endOrphans,
+  startStandby,
+  waitForServer,
 ];
 
 function noLease({ observation }: Situation): Decision | null {
@@ -229,7 +230,7 @@ function ownFacts(s: Situation): CandidateSituation | null {
     name: observation.name,
     position: {
       timeline: sql.timeline ?? 0,
-      lsn: Math.max(sql.receiveLsn ?? 0, sql.replayLsn ?? 0),
+      lsn: standbyLsn(sql),
     },
     replay: replayLag(sql),
     peers: observation.peers,

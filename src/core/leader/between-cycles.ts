@@ -3,15 +3,17 @@
  * rules are tried on the last observation with fresh activity, and a cycle runs as soon as they would decide otherwise.
  * Nothing is ever carried out on that result, since its view of etcd is old (rule S3).
  */
+
 import { decide } from '../decide.ts';
 import { remember } from '../memory/memory.ts';
 import type { Memory } from '../model/memory.ts';
 import type { Decision, Observation } from '../model/model.ts';
 import { nameKey } from '../model/names.ts';
+import type { RuleId } from '../model/rules.ts';
 import { sameReason } from '../situation.ts';
 import { WATCH_MS } from '../sync/synchronous.ts';
 
-const STEADY: readonly string[] = ['lead.steady', 'paused.keep'];
+const STEADY: readonly RuleId[] = ['lead.steady', 'paused.keep'];
 
 /** The decision asks for the next HA cycle only in order to watch the standbys. */
 export function onlyWatches(

@@ -12,7 +12,7 @@ export const CRASH_WINDOW_MS = 300_000;
 const PUBLISHED_MS = 2 * CRASH_WINDOW_MS;
 const SOON_MS = 200;
 
-export const crashing: readonly Rule[] = [{ id: 'lead.crash-loop-switchover', when: switchOver }];
+export const crashing: readonly Rule[] = [switchOver];
 
 /**
  * With restart_after_crash the postmaster survives the crash of a child and replaces all its

@@ -35,26 +35,23 @@ import { historyIsBehind, upkeep } from './upkeep.ts';
 const SOON_MS = 200;
 
 export const leading: readonly Rule[] = [
-  { id: 'lead.backup-key', when: returnBackupKey },
-  { id: 'lead.take-over', when: moveLeaderKey },
-  { id: 'lead.foreign-lease', when: foreignLease },
-  { id: 'lead.unproven', when: unproven },
-  { id: 'lead.unconfirmed', when: unconfirmed },
-  { id: 'lead.steady', when: steady },
-  { id: 'lead.pre-promote', when: promotionRefused },
-  { id: 'lead.promote-failed', when: promoteFailed },
-  { id: 'lead.promote', when: promote },
-  { id: 'lead.older-data', when: olderData },
-  { id: 'lead.give-up', when: giveUp },
-  { id: 'lead.crash-loop', when: crashLoop },
-  { id: 'lead.sync-hand-over', when: handOverInstead },
-  { id: 'lead.pause', when: pauseBetweenStarts },
-  { id: 'lead.restart-in-place', when: restartInPlace },
-  { id: 'lead.start-then-promote', when: startThenPromote },
-  {
-    id: 'lead.wait-for-server',
-    when: ({ observation, ours }) => (ours ? waitForServer(observation) : null),
-  },
+  returnBackupKey,
+  moveLeaderKey,
+  foreignLease,
+  unproven,
+  unconfirmed,
+  steady,
+  promotionRefused,
+  promoteFailed,
+  promote,
+  olderData,
+  giveUp,
+  crashLoop,
+  handOverInstead,
+  pauseBetweenStarts,
+  restartInPlace,
+  startThenPromote,
+  ({ observation, ours }) => (ours ? waitForServer(observation) : null),
 ];
 
 /**

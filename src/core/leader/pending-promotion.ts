@@ -12,7 +12,7 @@ type Resign = Extract<Step, { do: 'resign' }>;
 
 const SOON_MS = 200;
 
-export const promoting: readonly Rule[] = [{ id: 'promotion.over', when: promotionOver }];
+export const promoting: readonly Rule[] = [promotionOver];
 
 /** The very server that was told to promote may be there, and is not known to have done it. */
 export function promotionPending(

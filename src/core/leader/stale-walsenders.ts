@@ -6,6 +6,7 @@
 import type { Memory, SenderActivity } from '../model/memory.ts';
 import type { Decision, Member, PostgresFacts, SqlFacts, WalSenderFacts } from '../model/model.ts';
 import { nameKey, slotName } from '../model/names.ts';
+import type { RuleId } from '../model/rules.ts';
 import type { Situation } from '../situation.ts';
 
 const SILENT_MS = 5000;
@@ -13,7 +14,7 @@ const SILENT_MS = 5000;
 const IDLE_SILENT_MS = 15_000;
 const WATCH_MS = 1000;
 /** Decisions that leave a running server as it is. */
-const ROUTINE: readonly string[] = [
+const ROUTINE: readonly RuleId[] = [
   'lead.steady',
   'lead.door',
   'follow.steady',

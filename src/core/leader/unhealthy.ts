@@ -2,9 +2,11 @@
  * Rules for a leader whose disk, PostgreSQL, job or required watchdog has failed: it releases the leader key only after
  * PostgreSQL can no longer accept writes (rules S1, F2; field D10, D67).
  */
+
 import { failoverPossible } from '../election/successors.ts';
 import { hungAfterMs, hungMs } from '../memory/unresponsive.ts';
 import type { Decision, JobKind } from '../model/model.ts';
+import type { RuleId } from '../model/rules.ts';
 import {
   afterFailedPlan,
   decision,
@@ -28,17 +30,9 @@ const PLANNED: readonly (JobKind | undefined)[] = ['handover', 'restart', 'start
 const SOON_MS = 250;
 
 /** Also for a daemon that was told to stop: on such a disk no stop comes to its end, and the key would stay. */
-export const withoutDisk: readonly Rule[] = [
-  { id: 'lead.disk-hangs', when: diskHangs },
-  { id: 'lead.unreadable', when: unreadable },
-];
+export const withoutDisk: readonly Rule[] = [diskHangs, unreadable];
 
-export const unfit: readonly Rule[] = [
-  { id: 'lead.hung', when: hung },
-  { id: 'lead.promote-hangs', when: promotionHangs },
-  { id: 'lead.stuck', when: stuck },
-  { id: 'lead.watchdog', when: unwatched },
-];
+export const unfit: readonly Rule[] = [hung, promotionHangs, stuck, unwatched];
 
 function downMs({ observation }: Situation): number {
   const { primaryDownSince } = observation.memory;
@@ -55,7 +49,7 @@ function jobIdleMs({ observation: { job, now } }: Situation): number {
 /** Nothing is written to a disk that does not answer, or to a directory that is not ours. */
 function letOthersLead(
   s: Situation,
-  rule: string,
+  rule: RuleId,
   why: string,
   disk: 'answers' | 'perhaps not' = 'perhaps not',
 ): Decision {

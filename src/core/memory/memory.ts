@@ -7,6 +7,7 @@ import { rememberSenders } from '../leader/stale-walsenders.ts';
 import type { Memory } from '../model/memory.ts';
 import type { Member, Observation, SqlFacts } from '../model/model.ts';
 import { formerLeases, type NodeRecord } from '../model/node-record.ts';
+import { standbyLsn } from '../model/wal-position.ts';
 import { rememberParted } from '../replica/compare-wal.ts';
 import { rememberSuccessor, successorOf } from '../replica/identity.ts';
 import { rememberStreamAttempts } from '../replica/standby-state.ts';
@@ -207,10 +208,10 @@ function stranded(
   replay: Replay | null,
 ): Memory['stranded'] {
   if (!cluster.known || !postgres.sql.known) return before.stranded;
-  const { inRecovery, receiveLsn, replayLsn } = postgres.sql.value;
+  const { inRecovery, receiveLsn } = postgres.sql.value;
   if (!inRecovery || receiveLsn === null) return null;
   if (hasMoreToReplay(replay, now, postgres.sql.value)) return null;
-  const lsn = Math.max(receiveLsn, replayLsn ?? 0);
+  const lsn = standbyLsn(postgres.sql.value);
   if (lsn >= (cluster.value.status.optime ?? 0)) return null;
   return before.stranded?.lsn === lsn ? before.stranded : { lsn, since: now };
 }

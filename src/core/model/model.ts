@@ -17,6 +17,7 @@
  * `deadline`; every WAL position (`…Lsn`, `position`) is a number of bytes; names of keys and of
  * PostgreSQL settings keep their own spelling.
  */
+
 import type { Backup } from './backup.ts';
 import type { ClusterView, SyncWrite } from './cluster.ts';
 import type { PeerWord } from './dcs-records.ts';
@@ -26,6 +27,7 @@ import type { Known } from './known.ts';
 import type { Memory } from './memory.ts';
 import type { ReplayLag } from './replay-obstacle.ts';
 import type { LocalRequest, RequestAnswer, ScheduledRestart } from './requests.ts';
+import type { RuleId } from './rules.ts';
 import type { PostgresFacts, UpstreamFacts } from './server.ts';
 import type { Settings, Tags } from './settings.ts';
 import type { Silent, Takeover, Unreachable } from './takeover.ts';
@@ -299,13 +301,13 @@ export type Job =
 
 export interface Decision {
   /** Stable id of the rule, such as `lead.restart-in-place`. */
-  readonly rule: string;
+  readonly rule: RuleId;
   /** One sentence for people: the same everywhere it is shown. */
   readonly why: string;
   readonly steps: readonly Step[];
   /** Longest wait until the next look, ms. */
   readonly wakeInMs: number;
-  /** Log level, for a rule whose outcomes differ in severity; absent: see log-level.ts. */
+  /** Log level, for a rule whose outcomes differ in severity; absent: see rules.ts. */
   readonly level?: 'info' | 'warning' | 'error';
   /** The missing standbys that this leader's commits wait for; published in its member key. */
   readonly awaited?: readonly string[] | undefined;

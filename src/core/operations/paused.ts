@@ -29,16 +29,13 @@ import { wantedSlots } from '../slots/slots.ts';
 import { watchMs } from '../sync/synchronous.ts';
 
 export const paused: readonly Rule[] = [
-  { id: 'paused.finish', when: (s) => (s.observation.settings.paused ? finish(s) : null) },
-  { id: 'paused.release', when: (s) => (s.observation.settings.paused ? release(s) : null) },
-  { id: 'paused.keep', when: (s) => (s.observation.settings.paused ? keep(s) : null) },
-  { id: 'paused.candidate', when: (s) => (s.observation.settings.paused ? racePaused(s) : null) },
-  { id: 'paused.rejoin', when: (s) => (s.observation.settings.paused ? rejoin(s) : null) },
-  { id: 'paused.follow', when: (s) => (s.observation.settings.paused ? follow(s) : null) },
-  {
-    id: 'paused.wait',
-    when: (s) => (s.observation.settings.paused ? leave(s) : null),
-  },
+  (s) => (s.observation.settings.paused ? finish(s) : null),
+  (s) => (s.observation.settings.paused ? release(s) : null),
+  (s) => (s.observation.settings.paused ? keep(s) : null),
+  (s) => (s.observation.settings.paused ? racePaused(s) : null),
+  (s) => (s.observation.settings.paused ? rejoin(s) : null),
+  (s) => (s.observation.settings.paused ? follow(s) : null),
+  (s) => (s.observation.settings.paused ? leave(s) : null),
 ];
 
 /** A machine that was started again in pause comes up without its server: nobody should wait for that. */

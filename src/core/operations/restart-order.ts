@@ -8,7 +8,7 @@ import { withdraw } from '../sync/leave-sync.ts';
 
 const SOON_MS = 200;
 
-export const raising: readonly Rule[] = [{ id: 'follow.raise', when: raise }];
+export const raising: readonly Rule[] = [raise];
 
 /** Names of PostgreSQL's settings. */
 export const STANDBY_NEEDS: readonly string[] = [

@@ -7,6 +7,7 @@ import type {
   RestartFilter,
   RestartRequest,
 } from '../model/requests.ts';
+import type { RuleId } from '../model/rules.ts';
 import { due } from '../model/schedule.ts';
 import { LOGIN_PENDING } from '../model/server.ts';
 import { cloneSource, sourceText } from '../replica/bootstrap.ts';
@@ -28,18 +29,14 @@ import { raisedTooEarly } from './restart-order.ts';
 
 const SOON_MS = 200;
 
-export const requesting: readonly Rule[] = [
-  { id: 'request.restart', when: restart },
-  { id: 'request.reinitialize', when: reinitialize },
-  { id: 'request.scheduled-restart', when: scheduledRestart },
-];
+export const requesting: readonly Rule[] = [restart, reinitialize, scheduledRestart];
 
 /** Words of contract 3.6, each with the reason in ours. */
 const NOT_SATISFIED = 'restart conditions are not satisfied';
 export const STILL_STARTING = 'postgres is still starting';
 const NO_LEADER = 'Cluster has no leader, can not reinitialize';
 
-function answer(s: Situation, rule: string, text: string, why: string): Decision | null {
+function answer(s: Situation, rule: RuleId, text: string, why: string): Decision | null {
   const { observation } = s;
   if (observation.request === null) return null;
   const told: RequestAnswer = { status: 503, text, why };
@@ -75,7 +72,7 @@ function restart(s: Situation): Decision | null {
 
 function begin(
   s: Situation,
-  rule: string,
+  rule: RuleId,
   plan: Exclude<ReturnType<typeof restartAs>, string>,
   { timeoutMs, id }: Pick<RestartRequest, 'timeoutMs'> & { readonly id?: number },
 ): Decision {

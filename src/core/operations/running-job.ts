@@ -18,18 +18,14 @@ import { inProgress } from './job-progress.ts';
 const PROMOTION_CHECK_MS = 1000;
 
 export const busy: readonly Rule[] = [
-  { id: 'busy.lost-leadership', when: lostLeadership },
-  { id: 'busy.source-gone', when: sourceGone },
-  { id: 'busy.upstream-gone', when: upstreamGone },
-  {
-    id: 'busy.wait',
-    when: ({ observation }) => {
-      const job = runningJob(observation);
-      if (job === null) return null;
-      const wakeInMs =
-        job.kind === 'promote' ? PROMOTION_CHECK_MS : observation.settings.loopWaitMs;
-      return decision(observation, 'busy.wait', inProgress(jobName(job), job.phase), [], wakeInMs);
-    },
+  lostLeadership,
+  sourceGone,
+  upstreamGone,
+  ({ observation }) => {
+    const job = runningJob(observation);
+    if (job === null) return null;
+    const wakeInMs = job.kind === 'promote' ? PROMOTION_CHECK_MS : observation.settings.loopWaitMs;
+    return decision(observation, 'busy.wait', inProgress(jobName(job), job.phase), [], wakeInMs);
   },
 ];
 

@@ -10,6 +10,7 @@ import { endAndResign, FIRST_PHASE, mayStillPromote } from '../leader/pending-pr
 import { hungAfterMs } from '../memory/unresponsive.ts';
 import { START_DETAIL } from '../model/job-texts.ts';
 import type { Decision, Observation, Step } from '../model/model.ts';
+import { standbyLsn } from '../model/wal-position.ts';
 import { AS_STANDBY } from '../replica/identity.ts';
 import {
   decision,
@@ -27,25 +28,16 @@ const PROMOTION_MS = 60_000;
 const CANCELLABLE: readonly string[] = ['clone', 'bootstrap', 'start', 'restart', 'reinitialize'];
 
 export const leaving: readonly Rule[] = [
-  {
-    id: 'leave.finish-job',
-    when: (s) => (s.observation.stopping ? (endPromotion(s) ?? finishJob(s.observation)) : null),
-  },
-  { id: 'leave.paused', when: (s) => (s.observation.stopping ? leaveSyncPaused(s) : null) },
-  { id: 'leave.stopped', when: stopped },
-  { id: 'leave.hand-over', when: handOver },
-  {
-    id: 'leave.sync',
-    when: (s) =>
-      s.observation.stopping && runsAsStandby(s)
-        ? withdraw(s, 'leave.sync', 'stopping PostgreSQL', 'stops')
-        : null,
-  },
-  { id: 'leave.replaced', when: replaced },
-  {
-    id: 'leave.stop',
-    when: ({ observation }) => (observation.stopping ? stopServer(observation) : null),
-  },
+  (s) => (s.observation.stopping ? (endPromotion(s) ?? finishJob(s.observation)) : null),
+  (s) => (s.observation.stopping ? leaveSyncPaused(s) : null),
+  stopped,
+  handOver,
+  (s) =>
+    s.observation.stopping && runsAsStandby(s)
+      ? withdraw(s, 'leave.sync', 'stopping PostgreSQL', 'stops')
+      : null,
+  replaced,
+  ({ observation }) => (observation.stopping ? stopServer(observation) : null),
 ];
 
 /**
@@ -123,7 +115,7 @@ function endPromotion({ observation, cluster, ours, sql }: Situation): Decision 
   const job = runningJob(observation);
   if (job?.kind !== 'promote' || !mayStillPromote(observation) || sql === null) return null;
   if (observation.now - job.startedAt < PROMOTION_MS) return null;
-  const end = Math.max(sql.receiveLsn ?? 0, sql.replayLsn ?? 0);
+  const end = standbyLsn(sql);
   const candidates = handoverCandidates(cluster, observation.name, observation.settings);
   const heir = cluster.members.some(
     ({ name, position }) => candidates.includes(name) && (position ?? 0) >= end,

@@ -14,6 +14,7 @@ import type {
   PeerFacts,
   Step,
 } from '../model/model.ts';
+import type { RuleId } from '../model/rules.ts';
 import { due } from '../model/schedule.ts';
 import type { Settings } from '../model/settings.ts';
 import { staysOutOfRace } from '../model/tags.ts';
@@ -31,10 +32,10 @@ import { activeSync, isSynchronous } from '../sync/eligibility.ts';
 const SOON_MS = 200;
 
 export const handing: readonly Rule[] = [
-  { id: 'hand-over.settled', when: (s) => (asked(s) === null ? null : settled(s)) },
-  { id: 'hand-over.void', when: (s) => withRequest(s, voided) },
-  { id: 'hand-over.refused', when: (s) => withRequest(s, refused) },
-  { id: 'hand-over.requested', when: (s) => withRequest(s, requested) },
+  (s) => (asked(s) === null ? null : settled(s)),
+  (s) => withRequest(s, voided),
+  (s) => withRequest(s, refused),
+  (s) => withRequest(s, requested),
 ];
 
 /** The request that this node, as the running leader with a proven lease, has to do something about. */
@@ -55,7 +56,7 @@ function withRequest(s: Situation, answer: Answer): Decision | null {
   return answer(s, request);
 }
 
-function clear(s: Situation, rule: string, why: string): Decision {
+function clear(s: Situation, rule: RuleId, why: string): Decision {
   const step: Step = { do: 'clearFailover', modRevision: s.cluster.failover?.modRevision ?? 0 };
   return decision(s.observation, rule, why, [step], SOON_MS);
 }

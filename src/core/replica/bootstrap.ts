@@ -8,6 +8,7 @@ import { moveLeaderKey } from '../leader/leading.ts';
 import { backupOf } from '../model/backup.ts';
 import { REPOSITORY } from '../model/job-texts.ts';
 import type { Decision, Job, Member, Observation, Step, Upstream } from '../model/model.ts';
+import type { RuleId } from '../model/rules.ts';
 import { rejoinBackoffMs } from '../model/timing.ts';
 import {
   decision,
@@ -24,18 +25,18 @@ import { includesName } from '../sync/quorum.ts';
 const SOON_MS = 250;
 
 export const joining: readonly Rule[] = [
-  { id: 'join.unheard-key', when: unheardKey },
-  { id: 'join.unreadable', when: ({ observation }) => unreadableDirectory(observation) },
-  { id: 'join.foreign-directory', when: ({ observation }) => foreignDirectory(observation) },
-  { id: 'join.other-cluster', when: otherCluster },
-  { id: 'join.finish-bootstrap', when: finishBootstrap },
-  { id: 'join.bootstrap-failed', when: bootstrapFailed },
-  { id: 'join.lost-directory', when: lostDirectory },
-  { id: 'join.lost-server', when: lostServer },
-  { id: 'join.bootstrap', when: bootstrap },
-  { id: 'join.clone', when: clone },
-  { id: 'join.no-leader', when: cloneWithoutLeader },
-  { id: 'join.wait-for-leader', when: waitForLeader },
+  unheardKey,
+  ({ observation }) => unreadableDirectory(observation),
+  ({ observation }) => foreignDirectory(observation),
+  otherCluster,
+  finishBootstrap,
+  bootstrapFailed,
+  lostDirectory,
+  lostServer,
+  bootstrap,
+  clone,
+  cloneWithoutLeader,
+  waitForLeader,
 ];
 
 /**
@@ -94,7 +95,7 @@ export function foreignDirectory(observation: Observation): Decision | null {
 }
 
 /** At its start the daemon says so and ends; later there may be a server to look after. */
-function keptOut(observation: Observation, rule: string, why: string): Decision {
+function keptOut(observation: Observation, rule: RuleId, why: string): Decision {
   const neverRan =
     observation.memory.lastRole === null && observation.postgres.postmaster.kind !== 'alive';
   return decision(

@@ -4,6 +4,7 @@ import { answeredFor } from '../memory/leader-answers.ts';
 import { LOST_ITS_WAY } from '../model/job-texts.ts';
 import type { ClusterView, Known, Member, Observation, Upstream } from '../model/model.ts';
 import { syncNameProblem } from '../model/names.ts';
+import { standbyLsn } from '../model/wal-position.ts';
 import { memberNamed, type Situation, upstreamOf } from '../situation.ts';
 import { isSynchronous } from '../sync/eligibility.ts';
 import { isDeposedPrimary } from '../takeover/deposed.ts';
@@ -89,7 +90,7 @@ const SIDE_BY_SIDE = 16 * 1024 * 1024;
  */
 function givesNothing({ observation, sql }: Situation, member: Member, leader: Member): boolean {
   if (sql === null) return false;
-  const more = (member.position ?? 0) - Math.max(sql.receiveLsn ?? 0, sql.replayLsn ?? 0);
+  const more = (member.position ?? 0) - standbyLsn(sql);
   const { leaderAnswers: answers, receiving } = observation.memory;
   const from = upstreamOf(leader);
   const { walReceiver: receiver } = sql;

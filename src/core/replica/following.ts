@@ -8,6 +8,8 @@ import type { Position } from '../model/history.ts';
 import { DIVERGED, LOST_ITS_WAY, STANDBY_OF } from '../model/job-texts.ts';
 import { formatLsn } from '../model/lsn.ts';
 import type { Decision, Known, Member, Observation, Step, Upstream } from '../model/model.ts';
+import type { RuleId } from '../model/rules.ts';
+import { standbyLsn } from '../model/wal-position.ts';
 import {
   decision,
   type Rule,
@@ -31,23 +33,23 @@ const SOON_MS = 250;
 const NOT_STREAMING_MS = 1000;
 
 export const following: readonly Rule[] = [
-  { id: 'follow.backup-key', when: dropBackupKey },
-  { id: 'follow.demote', when: demote },
-  { id: 'follow.end-orphans', when: endOrphans },
-  { id: 'follow.ends-early', when: endsEarly },
-  { id: 'follow.restart-standby', when: restartStandby },
-  { id: 'follow.pause', when: pauseBetweenTries },
-  { id: 'follow.rejoin', when: rejoinStopped },
-  { id: 'follow.parted', when: partedWhileRunning },
-  { id: 'follow.diverged', when: divergedWhileRunning },
-  { id: 'follow.lost-way', when: lostWay },
-  { id: 'follow.wal-gone', when: walGone },
-  { id: 'takeover.unavailable', when: awaitLease },
-  { id: 'follow.disk-full', when: diskFull },
-  { id: 'follow.replaying', when: replaying },
-  { id: 'follow.not-streaming', when: cannotStream },
-  { id: 'follow.steady', when: steady },
-  { id: 'follow.wait-for-server', when: waitForServer },
+  dropBackupKey,
+  demote,
+  endOrphans,
+  endsEarly,
+  restartStandby,
+  pauseBetweenTries,
+  rejoinStopped,
+  partedWhileRunning,
+  divergedWhileRunning,
+  lostWay,
+  walGone,
+  awaitLease,
+  diskFull,
+  replaying,
+  cannotStream,
+  steady,
+  waitForServer,
 ];
 
 /** No lease, no writes. There is no time for a fast stop: the new leader is writing already (S1). */
@@ -247,7 +249,7 @@ function divergedWhileRunning(s: Situation): Decision | null {
     !observation.upstream.known
   )
     return null;
-  const lsn = Math.max(sql.receiveLsn ?? 0, sql.replayLsn ?? 0);
+  const lsn = standbyLsn(sql);
   const position: Known<Position> =
     sql.timeline === null
       ? { known: false, why: 'no timeline yet' }
@@ -299,7 +301,7 @@ export function lostWay(s: Situation): Decision | null {
   if (lacksWal(observation.upstream.value)) return null;
   const { timeline, inRecovery, lsn: end } = observation.upstream.value;
   const torn = Math.max(0, ...observation.memory.promotedHere);
-  const lsn = Math.max(sql.receiveLsn ?? 0, sql.replayLsn ?? 0);
+  const lsn = standbyLsn(sql);
   // It wants the rest of a record that a crash broke off, where the leader has not even come to.
   const beyond = timeline === sql.timeline && lsn > end;
   if (inRecovery || (timeline === sql.timeline && torn <= timeline && !beyond)) return null;
@@ -367,7 +369,7 @@ function cannotStream(s: Situation): Decision | null {
 }
 
 /** This member stays out of the cluster until an operator acts. */
-function refusal(observation: Observation, rule: string, why: string): Decision {
+function refusal(observation: Observation, rule: RuleId, why: string): Decision {
   return { ...decision(observation, rule, why, [], 1000), level: 'error' };
 }
 

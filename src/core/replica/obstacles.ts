@@ -53,7 +53,7 @@ export function whileReplaying(s: Situation, sql: SqlFacts, steady: Decision): D
     return { ...steady, wakeInMs };
   const cause = describeStreamObstacle('replay', replayObstacle(sql));
   const why = `not streaming from ${leader}: ${cause}, and PostgreSQL connects only after it has replayed the WAL that it has`;
-  const replaying = { ...steady, rule: 'follow.replaying', why, wakeInMs };
+  const replaying: Decision = { ...steady, rule: 'follow.replaying', why, wakeInMs };
   if (!awaited || !sql.replayBlocked) return replaying;
   const step: Step = {
     do: 'endConflicts',

@@ -13,7 +13,7 @@ const TURN_MS = 2000;
 /** How long a standby waits for another that is not streaming, ms. */
 const PATIENCE_MS = 60_000;
 
-export const copyingSlots: readonly Rule[] = [{ id: RULE, when: restartToCopy }];
+export const copyingSlots: readonly Rule[] = [restartToCopy];
 
 function restartToCopy(s: Situation): Decision | null {
   const { observation, cluster, otherLeader, sql } = s;

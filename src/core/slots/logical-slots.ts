@@ -1,9 +1,11 @@
 /** Which permanent logical slots a member keeps, and which copies must not survive its promotion. */
+
 import type { LogicalSlotsTask } from '../model/logical-slots.ts';
 import { formatLsn } from '../model/lsn.ts';
 import type { Observation, SlotFacts, SqlFacts } from '../model/model.ts';
 import { slotName } from '../model/names.ts';
 import type { Settings } from '../model/settings.ts';
+import { standbyLsn } from '../model/wal-position.ts';
 import { memberNamed, type Situation, upstreamOf } from '../situation.ts';
 import { DETECTS_CONFLICTS, NOT_VERIFIED } from './logical-plan.ts';
 import { isRemoved } from './ownership.ts';
@@ -74,7 +76,7 @@ export function unsafeCopies(
   { observation, cluster }: Situation,
   sql: SqlFacts,
 ): Record<string, string> {
-  const end = Math.max(sql.receiveLsn ?? 0, sql.replayLsn ?? 0);
+  const end = standbyLsn(sql);
   // A former primary's slot is a copy like any other once it has replayed another leader's WAL.
   const followed = cluster.timelines?.claims.some(
     ([timeline, name]) => timeline === sql.timeline && name !== observation.name,

@@ -12,10 +12,7 @@ import { decision, leaderlessMs, type Rule, runsAsPrimary, type Situation } from
 
 const SOON_MS = 250;
 
-export const standbyBootstrap: readonly Rule[] = [
-  { id: 'standby.initialize', when: initialize },
-  { id: 'standby.bootstrap', when: bootstrap },
-];
+export const standbyBootstrap: readonly Rule[] = [initialize, bootstrap];
 
 /** No primary will come to write `/initialize`, so any member with data does. */
 function initialize(s: Situation): Decision | null {

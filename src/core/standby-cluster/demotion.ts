@@ -9,10 +9,7 @@ import { opening } from '../sync/client-gate.ts';
 const SOON_MS = 200;
 
 /** Before the rules of synchronous replication, which would release waiting commits now that the mode counts as off. */
-export const demoting: readonly Rule[] = [
-  { id: 'standby.demote', when: demote },
-  { id: 'standby.demoted', when: demoted },
-];
+export const demoting: readonly Rule[] = [demote, demoted];
 
 function demote(s: Situation): Decision | null {
   const { observation, ours } = s;

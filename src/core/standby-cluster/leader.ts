@@ -1,10 +1,12 @@
 /** Rules for the member that holds the leader key of a standby cluster. None of them starts a primary or promotes. */
+
 import { failoverPossible } from '../election/successors.ts';
 import { foreignLease, giveUp, moveLeaderKey, waitForServer } from '../leader/leading.ts';
 import { endAndResign } from '../leader/pending-promotion.ts';
 import { upkeep } from '../leader/upkeep.ts';
 import { pauseAfterEarlyEnds } from '../memory/crash-loop.ts';
 import type { Decision, Observation, Step } from '../model/model.ts';
+import type { RuleId } from '../model/rules.ts';
 import { whyNotStreaming } from '../replica/standby-state.ts';
 import { decision, type Rule, runsAsStandby, type Situation } from '../situation.ts';
 import { standbyRejoin } from './rejoin.ts';
@@ -14,14 +16,14 @@ import { compareWithUpstream, remoteUpstream, streamsFrom } from './remote.ts';
 const SEARCH_MS = 1000;
 
 export const standbyLeading: readonly Rule[] = [
-  { id: 'standby.take-over', when: (s) => named('standby.take-over', resumeLeadership(s)) },
-  { id: 'standby.give-up', when: (s) => named('standby.give-up', cannotRun(s)) },
+  (s) => named('standby.take-over', resumeLeadership(s)),
+  (s) => named('standby.give-up', cannotRun(s)),
   ...standbyRejoin,
-  { id: 'standby.raise', when: raise },
-  { id: 'standby.lead', when: lead },
+  raise,
+  lead,
 ];
 
-function named(rule: string, decided: Decision | null): Decision | null {
+function named(rule: RuleId, decided: Decision | null): Decision | null {
   return decided && { ...decided, rule };
 }
 

@@ -36,11 +36,7 @@ export const WAITING_MS = 5000;
 /** How long a replica waits for WAL from a standby leader that is ahead, ms. */
 const BYPASS_MS = 30_000;
 
-export const standbyRejoin: readonly Rule[] = [
-  { id: 'standby.start', when: stopped },
-  { id: 'standby.diverged', when: diverged },
-  { id: 'standby.bypass', when: bypassLeader },
-];
+export const standbyRejoin: readonly Rule[] = [stopped, diverged, bypassLeader];
 
 /** Whom this member streams from once it runs. */
 export function standbyUpstream(s: Situation): Known<Upstream | null> {

@@ -1,9 +1,11 @@
 /** Which server of the remote cluster a standby cluster follows, and whether the local WAL allows it (rule S6). */
+
 import type { CycleObservation } from '../memory/cycle.ts';
 import { isAhead, type Position } from '../model/history.ts';
 import type { RemoteMemory } from '../model/memory.ts';
 import type { Known, Observation, PostgresFacts, Upstream, UpstreamFacts } from '../model/model.ts';
 import type { Settings } from '../model/settings.ts';
+import { standbyLsn } from '../model/wal-position.ts';
 import { localHistory } from '../replica/compare-wal.ts';
 import { type Rejoin, rejoin } from '../replica/rewind-or-clone.ts';
 
@@ -83,9 +85,9 @@ export function bestAnswer(
 
 export function localPosition({ sql, walEnd }: PostgresFacts): Known<Position> {
   if (!sql.known) return walEnd;
-  const { timeline, receiveLsn, replayLsn } = sql.value;
+  const { timeline } = sql.value;
   if (timeline === null) return { known: false, why: 'no timeline yet' };
-  return { known: true, value: { timeline, lsn: Math.max(receiveLsn ?? 0, replayLsn ?? 0) } };
+  return { known: true, value: { timeline, lsn: standbyLsn(sql.value) } };
 }
 
 /**

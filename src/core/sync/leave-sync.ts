@@ -4,6 +4,7 @@
  */
 
 import type { Decision } from '../model/model.ts';
+import type { RuleId } from '../model/rules.ts';
 import { decision, memberNamed, type Situation } from '../situation.ts';
 import { activeSync } from './eligibility.ts';
 import { includesName } from './quorum.ts';
@@ -24,7 +25,7 @@ export function isNamed({ observation, cluster }: Situation): boolean {
  */
 export function withdraw(
   s: Situation,
-  rule: string,
+  rule: RuleId,
   before: string,
   what: 'stops' | 'gives up data' = 'gives up data',
 ): Decision | null {

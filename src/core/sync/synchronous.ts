@@ -45,10 +45,10 @@ const RECONNECTING_MS = 3000;
 const LONG_WAIT_MS = 1000;
 
 export const synchronizing: readonly Rule[] = [
-  { id: 'sync.end-sender', when: leads(endSender) },
-  { id: 'sync.write', when: leads((s) => decided(s, 'writeSync')) },
-  { id: 'sync.names', when: leads((s) => decided(s, 'setSynchronousNames')) },
-  { id: 'lead.door', when: leads(behindDoor) },
+  leads(endSender),
+  leads((s) => decided(s, 'writeSync')),
+  leads((s) => decided(s, 'setSynchronousNames')),
+  leads(behindDoor),
 ];
 
 /** A checkpoint that ends sooner is not worth changing the failover candidates for, ms. */
@@ -59,7 +59,7 @@ export function whileServing(waiting: Decision, s: Situation): Decision {
   const job = runningJob(s.observation);
   if (job?.phase !== BEFORE_STOP || waiting.steps.length > 0) return waiting;
   for (const rule of s.observation.now - job.startedAt < LONG_CHECKPOINT_MS ? [] : synchronizing) {
-    const change = rule.when(s);
+    const change = rule(s);
     if (change !== null) return change;
   }
   return { ...waiting, wakeInMs: Math.min(waiting.wakeInMs, watchMs(s)) };
@@ -86,7 +86,7 @@ export function withAwaited(decided: Decision, s: Situation): Decision {
   return { ...decided, awaited, wakeInMs, ...(isLong && { level: 'warning' }) };
 }
 
-function leads(rule: (s: Situation, sql: SqlFacts) => Decision | null): Rule['when'] {
+function leads(rule: (s: Situation, sql: SqlFacts) => Decision | null): Rule {
   return (s) =>
     s.ours && s.mayWrite && runsAsPrimary(s) && s.sql !== null ? rule(s, s.sql) : null;
 }

@@ -44,11 +44,11 @@ const FIRST_STANDBY_MS = 10;
  * every rule that can point PostgreSQL at an upstream.
  */
 export const takingOver: readonly Rule[] = [
-  { id: 'takeover.withdraw', when: withdrawVote },
-  { id: 'takeover.vote', when: asVoter(vote) },
-  { id: 'takeover.fast-forward', when: asVoter(fetchMissingWal) },
-  { id: 'takeover.acquire', when: asVoter(acquire) },
-  { id: 'takeover.wait', when: asVoter(wait) },
+  withdrawVote,
+  asVoter(vote),
+  asVoter(fetchMissingWal),
+  asVoter(acquire),
+  asVoter(wait),
 ];
 
 interface Voter extends Situation {
@@ -87,7 +87,7 @@ function voterOf(s: Situation): Voter | string {
   return { ...s, sql, leader: otherLeader.name, leaderRevision };
 }
 
-function asVoter(rule: (voter: Voter) => Decision | null): Rule['when'] {
+function asVoter(rule: (voter: Voter) => Decision | null): Rule {
   return (s) => {
     const voter = voterOf(s);
     return typeof voter === 'string' ? null : rule(voter);

@@ -30,6 +30,7 @@ import type {
 import { due } from '../../core/model/schedule.ts';
 import { NOT_QUERIED, QUERY_ABANDONED } from '../../core/model/server.ts';
 import type { Settings } from '../../core/model/settings.ts';
+import { standbyLsn } from '../../core/model/wal-position.ts';
 import { isStranded } from '../../core/replica/compare-wal.ts';
 import { LOST_WAY_MS } from '../../core/replica/following.ts';
 import { memberNamed, upstreamOf } from '../../core/situation.ts';
@@ -195,11 +196,11 @@ function peersMatter(
   if (failover === null && awaitsNamed(handover, cluster, name, leaderlessMs)) return false;
   const floor = handover?.floorLsn ?? null;
   if (handover?.candidate !== name || !sql.known) return true;
-  const { inRecovery, receiveLsn, replayLsn } = sql.value;
+  const { inRecovery } = sql.value;
   const view = { settings, cluster };
   const holds = activeSync(view) !== null && vouched(name, view) === 'alone';
   if (floor === null) return failover !== null || !inRecovery || !holds;
-  return !inRecovery || Math.max(receiveLsn ?? 0, replayLsn ?? 0) < floor;
+  return !inRecovery || standbyLsn(sql.value) < floor;
 }
 
 /** More than a look takes, ms. */
@@ -357,7 +358,7 @@ function stuckAt(now: number, { sql }: PostgresFacts, frame: Frame): number | nu
   const tried = notStreamingSince !== null && answeredMs >= LOST_WAY_MS / 2;
   // One that is to stream from nobody has no use for the answer.
   if (!tried || !sql.known || !sql.value.follows) return strandedAt(now, frame);
-  return Math.max(sql.value.receiveLsn ?? 0, sql.value.replayLsn ?? 0);
+  return standbyLsn(sql.value);
 }
 
 function hasToCompare(facts: PostgresFacts, frame: Frame): boolean {

@@ -217,7 +217,7 @@ describe('switchover and failover', () => {
   });
 
   test('the key emptied while the leader stays: it has failed, and the leader says why', async () => {
-    const decision = { rule: 'hand-over.refused', why: 'request refused: n2 missed it' };
+    const decision = { rule: 'hand-over.refused', why: 'request refused: n2 missed it' } as const;
     scene.snapshot = { ...scene.snapshot, decision };
     scene.onFailover = () => scene.change({ failover: null });
     const answer = await ask('POST', '/switchover', { leader: 'n1', candidate: 'n2' });
@@ -253,7 +253,7 @@ describe('switchover and failover', () => {
     ['n1', 'see GET /patroni on n2'],
   ])('nobody leads after it: %s says why, and that the request stands', async (name, why) => {
     const clock = new ManualClock();
-    const decision = { rule: 'campaign.race', why: 'not taking the lease: n3 is ahead' };
+    const decision = { rule: 'campaign.race', why: 'not taking the lease: n3 is ahead' } as const;
     scene.snapshot = { ...scene.snapshot, name, decision };
     scene.change({ leader: null });
     const awaited = { action: 'failover', candidate: 'n2', from: null } as const;

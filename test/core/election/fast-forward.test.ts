@@ -20,7 +20,7 @@ itDecides(cases);
 it('remembers an attempt until the standby may follow a leader again', () => {
   const from = { name: 'n3', host: 'h', port: 1 };
   const fetching = {
-    rule: '',
+    rule: 'campaign.fast-forward' as const,
     why: '',
     wakeInMs: 0,
     steps: [{ do: 'fastForward', from, targetLsn: 9 } as const],

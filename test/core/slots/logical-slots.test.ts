@@ -85,7 +85,7 @@ it.each<[string, Scene, string | undefined]>([
   ['a synchronous standby before its turn', SYNCHRONOUS, undefined],
   ['a synchronous standby in its turn', { ...SYNCHRONOUS, waitedMs: 2000 }, 'withdraw'],
 ])('restart for a copy: %s', (_what, scene, step) => {
-  expect(copyingSlots[0]?.when(standby(scene))?.steps[0]?.do).toBe(step);
+  expect(copyingSlots[0]?.(standby(scene))?.steps[0]?.do).toBe(step);
 });
 
 it.each<[string, Partial<SlotFacts>, Scene, boolean]>([

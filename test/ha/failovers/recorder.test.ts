@@ -9,7 +9,7 @@ import type { KeyValueStore } from '../../../src/store/keyvalue.ts';
 import * as given from '../../core/observations.ts';
 
 const keys = keysOf('service', 's');
-const IDLE = { rule: 'idle', why: '', steps: [], wakeInMs: 0 };
+const IDLE = { rule: 'lead.steady' as const, why: '', steps: [], wakeInMs: 0 };
 const STORED = {
   systemIdentifier: given.SYSTEM,
   totals: { failovers: 7, switchovers: 0 },

@@ -45,8 +45,8 @@ export const coreVariants: readonly Variant[] = [
     kinds: ['delete leader key', 'cut off store', 'daemon pause'],
     edits: [
       {
-        find: "  { id: 'campaign.vanished-lease', when: (s) => orStart(s, vanishedLease(s)) },",
-        replace: "  { id: 'campaign.vanished-lease', when: (s) => (vanishedLease(s), null) },",
+        find: '  (s) => orStart(s, vanishedLease(s)),',
+        replace: '  (s) => (vanishedLease(s), null),',
       },
     ],
   },
@@ -107,8 +107,8 @@ export const coreVariants: readonly Variant[] = [
     kinds: ['daemon pause', 'machine pause', 'cut off store'],
     edits: [
       {
-        find: "  { id: 'follow.demote', when: demote },",
-        replace: "  { id: 'follow.demote', when: (s) => (demote(s), null) },",
+        find: '  dropBackupKey,\n  demote,',
+        replace: '  dropBackupKey,\n  (s) => (demote(s), null),',
       },
       {
         find: 'if (policy.settings.paused) return;',
@@ -122,12 +122,8 @@ export const coreVariants: readonly Variant[] = [
     within: 500,
     edits: [
       {
-        find: "  { id: 'follow.steady', when: steady },",
-        replace: "  { id: 'follow.steady', when: (s) => (steady(s), null) },",
-      },
-      {
-        find: "  { id: 'follow.wait-for-server', when: waitForServer },",
-        replace: "  { id: 'follow.wait-for-server', when: (s) => (waitForServer(s), null) },",
+        find: '  steady,\n  waitForServer,',
+        replace: '  (s) => (steady(s), null),\n  (s) => (waitForServer(s), null),',
       },
     ],
   },

@@ -25,8 +25,8 @@ export const failsafeVariants: readonly Variant[] = [
     modes,
     edits: [
       {
-        find: "  { id: 'campaign.failsafe', when: (s) => orStart(s, failsafe(s)) },",
-        replace: "  { id: 'campaign.failsafe', when: (s) => (failsafe(s), null) },",
+        find: '  (s) => orStart(s, failsafe(s)),',
+        replace: '  (s) => (failsafe(s), null),',
       },
       {
         find: "if (step.do === 'campaign' && promise !== null && ![name, freed].includes(promise.leader))",

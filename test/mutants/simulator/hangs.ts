@@ -15,8 +15,8 @@ export const hangVariants: readonly Variant[] = [
     edits: [
       {
         file,
-        find: "{ id: 'lead.hung', when: hung }",
-        replace: "{ id: 'lead.hung', when: (s) => (hung(s), null) }",
+        find: '[hung,',
+        replace: '[(s) => (hung(s), null),',
       },
     ],
   },
@@ -40,8 +40,8 @@ export const hangVariants: readonly Variant[] = [
     edits: [
       {
         file,
-        find: "{ id: 'lead.disk-hangs', when: diskHangs }",
-        replace: "{ id: 'lead.disk-hangs', when: (s) => (diskHangs(s), null) }",
+        find: '[diskHangs,',
+        replace: '[(s) => (diskHangs(s), null),',
       },
     ],
   },

@@ -200,7 +200,7 @@ export const mutants: readonly Mutant[] = [
     rule: 'campaign.race: own fresh position, received WAL included, is held against the lag limit',
     test: 'test/core/election/race.test.ts',
     name: 'D34',
-    find: 'lsn: Math.max(sql.receiveLsn ?? 0, sql.replayLsn ?? 0)',
+    find: 'lsn: standbyLsn(sql)',
     replace: 'lsn: cluster.members.find((one) => one.name === observation.name)?.position ?? 0',
   },
   {
@@ -330,7 +330,7 @@ export const mutants: readonly Mutant[] = [
     rule: 'lead.crash-loop: after three ends in five minutes another member leads',
     test: 'test/core/leader/leading.test.ts',
     name: 'D69: the third',
-    find: "  { id: 'lead.crash-loop', when: crashLoop },\n",
+    find: '  crashLoop,\n',
     replace: '',
   },
   {

@@ -26,8 +26,8 @@ export const fieldMutants: readonly Mutant[] = [
     rule: 'lead.stuck: killed, and the lease released, beyond primary_start_timeout and 30 s',
     test: 'test/core/leader/leading.test.ts',
     name: 'D11',
-    find: "  { id: 'lead.stuck', when: stuck },\n",
-    replace: '',
+    find: ' stuck, unwatched',
+    replace: ' unwatched',
   },
   {
     id: 'D12',
@@ -179,7 +179,7 @@ export const fieldMutants: readonly Mutant[] = [
     rule: 'campaign.race: what was received counts; it is replayed before the first write',
     test: 'test/core/election/race.test.ts',
     name: 'D42',
-    find: 'lsn: Math.max(sql.receiveLsn ?? 0, sql.replayLsn ?? 0)',
+    find: 'lsn: standbyLsn(sql)',
     replace: 'lsn: sql.replayLsn ?? 0',
   },
   {

@@ -8,8 +8,8 @@ export const healthMutants: readonly Mutant[] = [
     rule: 'lead.hung: killed and released after max(ttl, 10 s) without a sign of life',
     test: 'test/core/leader/hung.test.ts',
     name: 'a primary that has said nothing',
-    find: "  { id: 'lead.hung', when: hung },\n",
-    replace: '',
+    find: '[hung, ',
+    replace: '[',
   },
   {
     id: 'D67',
@@ -17,8 +17,8 @@ export const healthMutants: readonly Mutant[] = [
     rule: 'lead.disk-hangs: killed and released after max(ttl, 10 s) in which nothing could be written',
     test: 'test/core/leader/disk-hangs.test.ts',
     name: 'D67',
-    find: "  { id: 'lead.disk-hangs', when: diskHangs },\n",
-    replace: '',
+    find: '[diskHangs, ',
+    replace: '[',
   },
   {
     id: 'D67, a busy disk',
@@ -90,7 +90,7 @@ export const healthMutants: readonly Mutant[] = [
     rule: 'lead.pre-promote: the key goes back at once',
     test: 'test/core/election/pre-promote.test.ts',
     name: 'a standby that has won',
-    find: "  { id: 'lead.pre-promote', when: promotionRefused },\n",
+    find: '  promotionRefused,\n',
     replace: '',
   },
   {
@@ -99,7 +99,7 @@ export const healthMutants: readonly Mutant[] = [
     rule: 'campaign.pre-promote: others have ttl',
     test: 'test/core/election/pre-promote.test.ts',
     name: 'little after the refusal',
-    find: "  { id: 'campaign.pre-promote', when: keptBack },\n",
+    find: '  keptBack,\n',
     replace: '',
   },
   {

@@ -46,8 +46,8 @@ export const storageMutants: readonly Mutant[] = [
     rule: 'lead.unreadable: everything is killed, and the lease released',
     test: 'test/core/leader/leading.test.ts',
     name: 'D67',
-    find: "  { id: 'lead.unreadable', when: unreadable },\n",
-    replace: '',
+    find: 'diskHangs, unreadable]',
+    replace: 'diskHangs]',
   },
   {
     id: 'copies elsewhere',

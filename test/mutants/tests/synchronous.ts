@@ -36,7 +36,7 @@ export const synchronousMutants: readonly Mutant[] = [
     rule: 'lead.sync-hand-over: a standby that holds everything takes over, nothing is started in place',
     test: 'test/core/election/race-synchronous.test.ts',
     name: 'D39',
-    find: "  { id: 'lead.sync-hand-over', when: handOverInstead },\n",
+    find: '  handOverInstead,\n',
     replace: '',
   },
   {
