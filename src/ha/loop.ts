@@ -11,15 +11,13 @@ import { decide } from '../core/decide.ts';
 import { rememberFastForward } from '../core/election/fast-forward.ts';
 import { onlyWatches } from '../core/leader/between-cycles.ts';
 import { wonByTenure } from '../core/leader/leading.ts';
-import { mayStillPromote, promotionPending } from '../core/leader/pending-promotion.ts';
+import { mayStillPromote } from '../core/leader/pending-promotion.ts';
 import { levelOf } from '../core/log-level.ts';
 import { remember, rememberAnswer } from '../core/memory/memory.ts';
 import {
-  rememberHistoryWritten,
-  rememberNamesInForce,
+  type MemoryEvent,
+  rememberEvent,
   rememberPersisted,
-  rememberPromotionFailure,
-  rememberSyncWrite,
   rememberWithdrawal,
 } from '../core/memory/transitions.ts';
 import type { Memory } from '../core/model/memory.ts';
@@ -31,7 +29,6 @@ import { loggedReason } from '../core/patroni-phrases.ts';
 import { perhapsPrimary } from '../core/replica/identity.ts';
 import { sameReason } from '../core/situation.ts';
 import { remoteServersOf } from '../core/standby-cluster/remote.ts';
-import type { NamesInForce } from '../core/sync/streaming.ts';
 import type { Fence } from '../fence/fence.ts';
 import type { DecisionLog, NodeState } from '../state/state.ts';
 import type { Status } from '../status/status.ts';
@@ -40,6 +37,7 @@ import { type Act, StepRefused } from './act/act.ts';
 import { isHurried, type Jobs } from './act/jobs.ts';
 import { watchPrimary } from './between-cycles.ts';
 import type { Failsafe } from './failsafe/failsafe.ts';
+import type { Fencing } from './fencing.ts';
 import { FirstCheckpoint } from './first-checkpoint.ts';
 import { type HintCode, Incidents } from './incidents.ts';
 import type { LeaseKeeper } from './lease/renewal.ts';
@@ -72,7 +70,8 @@ export interface LoopOptions {
   readonly clock: Clock;
   readonly name: string;
   readonly lease: LeaseKeeper;
-  readonly fence: Fence;
+  readonly fence: Pick<Fence, 'limit' | 'watchdog'>;
+  readonly fencing: Pick<Fencing, 'handle'>;
   readonly jobs: Jobs;
   readonly requests: Requests;
   readonly failsafe: Pick<Failsafe, 'standing'> & Partial<Pick<Failsafe, 'cascadePositions'>>;
@@ -168,18 +167,6 @@ export class Loop {
     }
   }
 
-  historyWritten(timeline: number): void {
-    this.#memory = rememberHistoryWritten(this.#memory, timeline);
-  }
-
-  syncWrite(state: 'sent' | 'settled'): void {
-    this.#memory = rememberSyncWrite(this.#memory, state);
-  }
-
-  namesInForce(inForce: NamesInForce | null): void {
-    this.#memory = rememberNamesInForce(this.#memory, inForce);
-  }
-
   /** Ticks until a decision says to exit. Never rejects. */
   async run(): Promise<Exit> {
     const { clock, status, measures } = this.#options;
@@ -260,7 +247,8 @@ export class Loop {
     this.#memory = rememberPersisted(memory, node, slots?.track(partial, settings.permanentSlots));
     status.sawPostgres(partial.postgres, partial.since);
     status.looked(partial.cluster, this.#memory);
-    this.#standDown(partial);
+    const { postgres, since } = partial;
+    this.#options.fencing.handle({ kind: 'observation', postgres, since });
     this.#options.beforeDecision?.(partial, settings);
     recordPromotion(this.#options, partial.postgres);
     recordElected(this.#options, this.#memory);
@@ -365,23 +353,6 @@ export class Loop {
     lease.allow(leaseDeadline(askedAt, life.leftMs - 1000));
   }
 
-  /** The fence stands down only on proof that there is nothing to stop (rule S1). */
-  #standDown({ postgres, since }: PartialObservation): void {
-    const { lease, fence, jobs } = this.#options;
-    const quiet =
-      (postgres.postmaster.kind === 'none' && postgres.orphans === 0) ||
-      (postgres.sql.known &&
-        postgres.sql.value.inRecovery &&
-        !promotionPending(postgres, this.#memory.promotionAsked));
-    if (this.#options.settings().paused) fence.disarm();
-    if (!quiet || jobs.running || lease.facts().holdsLeaderKey) return;
-    // Work that ended during the look may have started what the look did not see.
-    const ended = jobs.state?.outcome?.endedAt ?? Number.NEGATIVE_INFINITY;
-    if (ended >= since) return;
-    fence.disarm();
-    lease.clearDeadline();
-  }
-
   /** Asked as long as decisions say so; published before anything else is done. */
   #withdraw(decision: Decision): void {
     const { jobs, clock, status } = this.#options;
@@ -410,9 +381,10 @@ export class Loop {
   /** False when a step failed; but for upkeep the rest was not carried out then. */
   async #act(decision: Decision, observation: Observation): Promise<boolean> {
     const failures: string[] = [];
+    const events: MemoryEvent[] = [];
     for (const step of decision.steps) {
       try {
-        await this.#options.act.carryOut(step, observation);
+        await this.#options.act.carryOut(step, observation, events);
         this.#incidents.carriedOut(step, observation);
       } catch (error) {
         const text = `step ${step.do} failed: ${messageOf(error)}`;
@@ -424,11 +396,12 @@ export class Loop {
         failures.push(text);
         if (UPKEEP.includes(step.do)) continue;
         if (begins(decision, 'promote') && this.#options.lease.leadership !== null)
-          this.#memory = rememberPromotionFailure(this.#memory, text, this.#options.clock.now());
+          events.push({ kind: 'promotion-failed', why: text, at: this.#options.clock.now() });
         await this.#forgetUnasked(decision, observation);
         break;
       }
     }
+    this.#memory = events.reduce(rememberEvent, this.#memory);
     this.#failures = failures;
     return failures.length === 0;
   }

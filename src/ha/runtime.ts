@@ -1,28 +1,19 @@
 /**
- * The running agent over given interfaces: loop, lease keeper, fence, jobs and status, connected.
- * It knows neither etcd nor PostgreSQL nor files; the daemon gives it the real ones, the simulator
- * its own.
+ * Wires the HA loop, the lease, fencing, jobs and the status together. etcd, PostgreSQL and the state
+ * files are interfaces, which the daemon and the simulator implement.
  */
 
-import { type Clock, within } from '../base/clock.ts';
-import { messageOf } from '../base/errors.ts';
+import type { Clock } from '../base/clock.ts';
 import type { Log } from '../base/log/log.ts';
 import { Measures } from '../base/measures.ts';
 import { WarnOnce } from '../base/warn-once.ts';
-import { mayTakeWrites, promotionPending } from '../core/leader/pending-promotion.ts';
 import { newMemory } from '../core/memory/memory.ts';
 import type { CallbackEvent } from '../core/model/events.ts';
 import type { JobState } from '../core/model/model.ts';
 import type { Settings } from '../core/model/settings.ts';
 import { longestTickMs } from '../core/model/timing.ts';
 import { loggedOutcome } from '../core/patroni-phrases.ts';
-import {
-  followsStranger,
-  isOurs,
-  mayBeOurs,
-  perhapsPrimary,
-  standsBy,
-} from '../core/replica/identity.ts';
+import { isOurs } from '../core/replica/identity.ts';
 import { jobName } from '../core/situation.ts';
 import { idleSlots } from '../core/slots/idle-slots.ts';
 import { wasDeposed } from '../core/takeover/deposed.ts';
@@ -38,11 +29,13 @@ import type { Store } from '../store/store.ts';
 import { Act } from './act/act.ts';
 import { Jobs } from './act/jobs.ts';
 import type { PoolerControl } from './act/poolers.ts';
+import { ConfigurationApplier } from './apply-configuration.ts';
 import { CallbackTracker } from './callbacks.ts';
 import { checkDuplicateName } from './duplicate-name.ts';
 import { type FailoverHistory, failoverHistory } from './failovers/list.ts';
 import { FailoverRecorder, type FailoverStorage } from './failovers/recorder.ts';
 import { Failsafe } from './failsafe/failsafe.ts';
+import { Fencing } from './fencing.ts';
 import type { HintCode } from './incidents.ts';
 import { LeaseKeeper } from './lease/renewal.ts';
 import { jobFields } from './log-fields.ts';
@@ -84,11 +77,6 @@ export interface RuntimeOptions {
   readonly onSeen?: () => Promise<void>;
 }
 
-/** After new settings: for the server to have read them and to say which need a restart, ms. */
-const SETTLED_MS = 250;
-/** A disk that hangs must not stop the HA loop, ms. */
-const PERSIST_MS = 1000;
-
 export class Runtime {
   readonly status: Status;
   readonly requests: Requests;
@@ -97,6 +85,8 @@ export class Runtime {
   readonly #jobs: Jobs;
   readonly #lease: LeaseKeeper;
   readonly #fence: Fence;
+  readonly #fencing: Fencing;
+  readonly #configuration: ConfigurationApplier;
   readonly #measures: Measures;
   readonly #recorder: FailoverRecorder | undefined;
   readonly #watches: TakeoverWatches;
@@ -106,20 +96,11 @@ export class Runtime {
   /** No other daemon of this name was found when the store could first be read. */
   #unique = false;
   readonly #problems = new WarnOnce((text) => this.#options.log('warning', text));
-  readonly #unapplied = new WarnOnce((text) => this.#options.log('warning', text));
   readonly #callbacks: CallbackTracker;
-  /** The policy in force has been applied. */
-  #applied = false;
-  /** The store has been seen, and says nothing against it that this PostgreSQL gets our settings. */
-  #adopted = false;
-  /** A pause has ended, and no lease was proven since. */
-  #pauseEnded = false;
-  /** See {@link #reviewFence}. */
-  #unfenced = false;
 
   constructor(options: RuntimeOptions) {
     this.#options = options;
-    const { clock, store, postgres, policy, identity, log } = options;
+    const { clock, store, policy, identity, log } = options;
     this.#callbacks = new CallbackTracker((event) => options.tell?.(event));
     this.#measures = options.measures ?? new Measures();
     this.requests = new Requests((why) => this.hint(why));
@@ -134,13 +115,8 @@ export class Runtime {
       name: identity.name,
       log,
       onChange: (why) => this.hint(why),
-      onDeadline: (deadline, ttlMs, proven) => {
-        if (policy.settings.paused) return;
-        if (proven) this.#pauseEnded = false;
-        if (this.#unfenced) return;
-        if (proven) this.#fence.extend(deadline, ttlMs);
-        else this.#fence.arm(deadline, ttlMs);
-      },
+      onDeadline: (deadline, ttlMs, proven) =>
+        this.#fencing.handle({ kind: 'deadline-moved', deadline, ttlMs, proven }),
       healthy: () => this.#healthy(),
       onMissed: () => {
         this.#measures.renewalsMissed += 1;
@@ -159,22 +135,7 @@ export class Runtime {
       hint: (why) => this.hint(why),
       log,
     });
-    this.#fence = new Fence({
-      clock,
-      postgres,
-      guard: options.guard,
-      ...(options.watchdog && { watchdog: options.watchdog }),
-      look: () => this.freshen(),
-      mayTakeWrites: () => this.#mayTakeWrites(),
-      log,
-      onShot: (stage) => {
-        this.status.serverGone(`PostgreSQL was fenced: ${stage}`, 'fenced');
-        this.#jobs.fenced();
-        // A start as primary would only come after the shot, if this process stood still (simulator, z1-0-2794).
-        this.#jobs.cancel();
-        this.#loop?.hint(`PostgreSQL was fenced: ${stage}`, 'fenced');
-      },
-    });
+    this.#fence = this.#newFence();
     this.#watches = this.#newWatches();
     const job = (): ReturnType<Status['snapshot']>['job'] => this.#jobs.state;
     this.status = new Status(identity, policy.settings, {
@@ -192,33 +153,27 @@ export class Runtime {
     this.#recorder =
       options.failovers &&
       new FailoverRecorder({ ...options, ...options.failovers, name: identity.name, job });
-    this.status.writesUnbounded = () => this.#pauseEnded && this.#mayTakeWrites();
+    const parts = { ...options, lease: this.#lease, jobs: this.#jobs, status: this.status };
+    this.#fencing = new Fencing({ ...parts, fence: this.#fence });
+    this.status.writesUnbounded = () => this.#fencing.writesUnbounded;
+    this.#configuration = new ConfigurationApplier({
+      ...parts,
+      name: identity.name,
+      fencing: this.#fencing,
+      onApplied: () => this.#callbacks.reloaded(),
+      hint: (why) => this.hint(why),
+    });
   }
 
   /**
-   * The first look, before anything is begun or shown. A primary found running gets its time to be
-   * proven: what its guard still gives it, or a new guard's (S8).
-   * @throws GuardError there is no guard and none can be started
+   * Observes PostgreSQL and sets up fencing, before the daemon acts or answers requests.
+   * @throws GuardError no guard runs, and none can be started
    */
-  async lookFirst(): Promise<void> {
-    const { clock, postgres, policy } = this.#options;
-    // By now it is what an earlier life had of /config: the store may be away, and the cluster paused.
-    this.status.settings = policy.settings;
+  lookFirst(): Promise<void> {
+    // These include the saved copy of /config: etcd may be unreachable while the cluster is paused.
+    this.status.settings = this.#options.policy.settings;
     this.failsafe.load();
-    const inForce = await this.#fence.open();
-    const startedAt = clock.now();
-    const { ttlMs, retryTimeoutMs, paused } = policy.settings;
-    const deadline = inForce ?? startedAt + retryTimeoutMs;
-    const { promotionAsked, leaseId } = this.#options.nodeState.node;
-    // What led in an earlier life may hang, and with it the look, while it goes on to serve clients.
-    const mayServe = leaseId !== null && !paused && deadline > startedAt;
-    if (mayServe && !(await postgres.standsBy())) this.#fence.arm(deadline, ttlMs);
-    const facts = await postgres.observe({ searchWalEnd: false });
-    this.status.sawPostgres(facts, startedAt);
-    const guarded = perhapsPrimary(facts) || promotionPending(facts, promotionAsked);
-    // Nothing that it does later would stand the fence down before it answers.
-    if (!guarded && inForce === null && standsBy(facts)) this.#fence.disarm();
-    this.#lease.begin(ttlMs, retryTimeoutMs, guarded ? deadline : null);
+    return this.#fencing.start();
   }
 
   /** Ticks until told to stop, or until going on would be wrong. Never rejects for a known cause. */
@@ -243,7 +198,7 @@ export class Runtime {
       this.#watches.stop();
       await this.failsafe.end();
       await this.#lease.end();
-      this.#fence.close(this.status.snapshot().paused || !this.#mayTakeWrites());
+      this.#fencing.handle({ kind: 'daemon-exits', paused: this.status.snapshot().paused });
     }
   }
 
@@ -271,52 +226,9 @@ export class Runtime {
     this.#loop?.stop();
   }
 
-  /** The policy has changed: tells every part that depends on it. False: not all could follow; to be repeated. */
-  async applyPolicy(): Promise<boolean> {
-    const { policy, postgres } = this.#options;
-    this.#heed(policy.settings);
-    try {
-      await this.#lease.configure(policy.settings.ttlMs, policy.settings.retryTimeoutMs);
-      const { postgres: found } = this.status;
-      if (!this.#adopted && found !== null && !perhapsPrimary(found)) return false;
-      await postgres.configure(policy.server);
-      // A changed ttl has moved the leader key to a new lease: the next life must know it as its own.
-      const { holdsLeaderKey, leaseId } = this.#lease.facts();
-      if (holdsLeaderKey) await this.#options.nodeState.leading(leaseId);
-      this.#callbacks.reloaded();
-      this.#unapplied.see();
-      return true;
-    } catch (error) {
-      const text = messageOf(error);
-      this.#unapplied.see(`could not apply the configuration: ${text}`);
-      this.#applied = false;
-      return false;
-    }
-  }
-
-  /** What of the policy needs no server: a disk that hangs must not keep the fence from being armed. */
-  #heed(settings: Settings): void {
-    const { store } = this.#options;
-    const resumed = this.status.snapshot().paused && !settings.paused;
-    this.status.settings = settings;
-    store.retryTimeoutMs = settings.retryTimeoutMs;
-    // By then every deadline that was proven before is over (S3).
-    store.forgetAfterMs = settings.ttlMs + settings.retryTimeoutMs;
-    if (resumed) this.#endPause(settings);
-  }
-
-  /**
-   * The deadline is in force again, and perhaps no renewal follows that would arm the fence (S1).
-   * One that passed during the pause was not in force: as after a start, leadership is to be proven.
-   */
-  #endPause({ ttlMs, retryTimeoutMs }: Settings): void {
-    const now = this.#options.clock.now();
-    this.#pauseEnded = true;
-    const { deadline } = this.#lease.facts();
-    const until = deadline !== null && deadline > now ? deadline : now + retryTimeoutMs;
-    this.#lease.allow(until);
-    if (!this.#unfenced) this.#fence.arm(until, ttlMs);
-    this.#lease.hurry();
+  /** After a reload. Returns false if a part could not be applied yet. */
+  applyPolicy(): Promise<boolean> {
+    return this.#configuration.apply();
   }
 
   /** A look at PostgreSQL that begins now or later. */
@@ -338,6 +250,26 @@ export class Runtime {
       jobFields(job),
     );
     this.hint(`${job.kind} has ended`);
+  }
+
+  #newFence(): Fence {
+    const { clock, postgres, guard, watchdog, log } = this.#options;
+    return new Fence({
+      clock,
+      postgres,
+      guard,
+      ...(watchdog && { watchdog }),
+      look: () => this.freshen(),
+      mayTakeWrites: () => this.#fencing.mayTakeWrites(),
+      log,
+      onShot: (stage) => {
+        this.status.serverGone(`PostgreSQL was fenced: ${stage}`, 'fenced');
+        this.#jobs.fenced();
+        // If this process was frozen, a pending start as primary would run after the fencing.
+        this.#jobs.cancel();
+        this.#loop?.hint(`PostgreSQL was fenced: ${stage}`, 'fenced');
+      },
+    });
   }
 
   #newWatches(): TakeoverWatches {
@@ -376,7 +308,7 @@ export class Runtime {
       lastView: () => this.status.snapshot().cluster,
       isPaused: () => policy.settings.paused,
       timeouts: () => policy.server.timeouts,
-      onReleased: () => this.#fence.disarm(),
+      onReleased: () => this.#fencing.handle({ kind: 'leader-key-released' }),
       onWritable: (timeline) => {
         this.#recorder?.writable(timeline);
         if (this.status.promoted(timeline)) return;
@@ -385,14 +317,12 @@ export class Runtime {
           () => undefined,
         );
       },
-      onHistoryWritten: (timeline) => this.#loop?.historyWritten(timeline),
-      onSyncWrite: (state) => this.#loop?.syncWrite(state),
-      onNamesInForce: (names) => this.#loop?.namesInForce(names),
     });
     return new Loop({
       ...common,
       sources: { clock, store, postgres, peers },
       act,
+      fencing: this.#fencing,
       status: this.status,
       publisher: new Publisher({
         clock,
@@ -412,10 +342,7 @@ export class Runtime {
       },
       memory: newMemory(clock.now(), nodeState.node, nodeState.boot),
       settings: () => policy.settings,
-      beforeDecision: (observation, settings) => {
-        this.#reviewFence(observation, settings);
-        this.#reviewTakeover(observation, settings);
-      },
+      beforeDecision: (observation, settings) => this.#reviewTakeover(observation, settings),
       unreachable: () => this.#watches.unreachable,
       unreachableStandbys: () => this.#watches.standbys.unreachable,
       onSeen: (observation) => this.#onSeen(observation),
@@ -433,7 +360,7 @@ export class Runtime {
       standbyCluster: this.#options.policy.settings.standbyCluster,
     });
     if (!cluster.known) return null;
-    const { identity, peers, policy, postgres: local, nodeState, log } = this.#options;
+    const { identity, peers, nodeState, log } = this.#options;
     if (!this.#unique) {
       const stopped = postgres.postmaster.kind === 'none' && !this.status.postgres?.sql.known;
       const duplicate = await checkDuplicateName(
@@ -450,45 +377,9 @@ export class Runtime {
     }
     const idle = postgres.sql.known ? idleSlots(postgres.sql.value, cluster.value) : [];
     this.#problems.see(...cluster.value.problems, ...idle);
-    if (policy.see(cluster.value)) this.#applied = false;
-    const saving = policy.persist?.() ?? null;
-    if (saving !== null)
-      await within(this.#options.clock, PERSIST_MS, 'state_dir', saving).catch(() => undefined);
-    // A running server of another cluster must not get our configuration, nor our deadline.
-    const ours = mayBeOurs(postgres, cluster.value);
-    const found = { name: identity.name, postgres, job: this.#jobs.state };
-    this.#adopted ||= ours && !followsStranger(found, cluster.value);
-    const mute = postgres.dataDirectory.kind === 'unreadable';
-    if (!this.#applied && (ours || mute)) this.#heed(policy.settings);
-    if (!this.#applied && ours && this.#adopted) {
-      // Before it, as a reload may fail meanwhile. On a full disk each try does, for hours perhaps.
-      this.#applied = true;
-      const soonMs = (await this.applyPolicy()) ? SETTLED_MS : 8 * SETTLED_MS;
-      this.#options.clock.after(soonMs, () => this.hint('checking the new settings'));
-    } else if (local.unjudged && ours)
-      await local.configure(policy.server).catch(() => {
-        this.#applied = false;
-      });
+    await this.#configuration.update(cluster.value, postgres);
     if (isOurs(postgres, cluster.value)) await this.#options.onSeen?.();
     return null;
-  }
-
-  /**
-   * A standby leader accepts no writes, so neither the guard nor the watchdog may stop it when its lease ends. The fence
-   * is armed again before any decision that could promote it (rule S1).
-   */
-  #reviewFence(
-    { postgres }: PartialObservation,
-    { standbyCluster, paused, ttlMs }: Settings,
-  ): void {
-    const mayWrite = perhapsPrimary(postgres);
-    const unfenced = standbyCluster && !mayWrite && (this.#unfenced || !this.#mayTakeWrites());
-    if (unfenced === this.#unfenced) return;
-    this.#unfenced = unfenced;
-    const { deadline } = this.#lease.facts();
-    if (unfenced) this.#fence.disarm();
-    else if (!paused && deadline !== null && (mayWrite || deadline > this.#options.clock.now()))
-      this.#fence.extend(deadline, ttlMs);
   }
 
   #reviewTakeover({ cluster }: PartialObservation, settings: Settings): void {
@@ -507,12 +398,6 @@ export class Runtime {
   #healthy(): boolean {
     const now = this.#options.clock.now();
     return now - (this.#loop?.lastTick ?? now) < longestTickMs(this.#options.policy.settings);
-  }
-
-  #mayTakeWrites(): boolean {
-    const { postgres, seenSince } = this.status;
-    const { promotionAsked } = this.#options.nodeState.node;
-    return mayTakeWrites({ postgres, job: this.#jobs.state, seenSince, promotionAsked });
   }
 
   async #lookAtPostgres(): Promise<void> {

@@ -93,13 +93,13 @@ async function play(
     lease: {
       leadership: null,
       facts: () => ({ ...lease, deadline }),
-      clearDeadline: nothing,
       allow: (until: number) => {
         allowed.push(until - clock.now());
         deadline = until;
       },
     },
-    fence: { limit: (facts: unknown) => facts, watchdog: { failure: null }, disarm: nothing },
+    fence: { limit: (facts: unknown) => facts, watchdog: { failure: null } },
+    fencing: { handle: nothing },
     jobs: { state: null, running: false, takeEnded: () => null },
     requests: { waiting: null, scheduled: null },
     failsafe: { standing: null },
@@ -299,6 +299,7 @@ async function looksWhilePromoted(leadership: object | null): Promise<readonly n
     },
     lease: { leadership, facts: () => lease },
     fence: { limit: (facts: unknown) => facts, watchdog: { failure: null } },
+    fencing: { handle: nothing },
     jobs: {
       state: { ...given.ended('promote', true), outcome: null },
       running: true,

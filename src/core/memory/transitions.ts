@@ -5,21 +5,29 @@ import type { NodeRecord } from '../model/node-record.ts';
 import type { NamesInForce } from '../sync/streaming.ts';
 import { withFailure } from './job-results.ts';
 
-/** A step between winning the leader key and the promotion job counts as a failed promotion. */
-export function rememberPromotionFailure(memory: Memory, why: string, at: number): Memory {
-  return { ...memory, failures: withFailure(memory.failures, { kind: 'promote', at, why }) };
-}
+/** What a step did that the next observation cannot show. */
+export type MemoryEvent =
+  /** A step between winning the leader key and the promotion job failed. */
+  | { readonly kind: 'promotion-failed'; readonly why: string; readonly at: number }
+  | { readonly kind: 'history-written'; readonly timeline: number }
+  /** Until etcd has answered, the outcome of a write of `/sync` is unknown. */
+  | { readonly kind: 'sync-write'; readonly settled: boolean }
+  /** Null: it is unknown which `synchronous_standby_names` is in effect. */
+  | { readonly kind: 'names-in-force'; readonly inForce: NamesInForce | null };
 
-export function rememberHistoryWritten(memory: Memory, timeline: number): Memory {
-  return { ...memory, historyWrittenFor: timeline };
-}
-
-export function rememberSyncWrite(memory: Memory, state: 'sent' | 'settled'): Memory {
-  return { ...memory, streaming: { ...memory.streaming, syncUnsettled: state === 'sent' } };
-}
-
-export function rememberNamesInForce(memory: Memory, inForce: NamesInForce | null): Memory {
-  return { ...memory, streaming: { ...memory.streaming, inForce } };
+export function rememberEvent(memory: Memory, event: MemoryEvent): Memory {
+  switch (event.kind) {
+    case 'promotion-failed': {
+      const { at, why } = event;
+      return { ...memory, failures: withFailure(memory.failures, { kind: 'promote', at, why }) };
+    }
+    case 'history-written':
+      return { ...memory, historyWrittenFor: event.timeline };
+    case 'sync-write':
+      return { ...memory, streaming: { ...memory.streaming, syncUnsettled: !event.settled } };
+    case 'names-in-force':
+      return { ...memory, streaming: { ...memory.streaming, inForce: event.inForce } };
+  }
 }
 
 /** Promotions come from the record on disk: a failed one has also used up its timeline (rule S6). */

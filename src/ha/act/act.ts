@@ -6,9 +6,9 @@
 import type { Measures } from '../../base/measures.ts';
 import { othersMayLead } from '../../core/election/successors.ts';
 import { validHandover } from '../../core/memory/last-leader.ts';
+import type { MemoryEvent } from '../../core/memory/transitions.ts';
 import { recordedHistory } from '../../core/model/history.ts';
 import type { ClusterView, Observation, Step } from '../../core/model/model.ts';
-import type { NamesInForce } from '../../core/sync/streaming.ts';
 import { StoreRefused } from '../../store/keyvalue.ts';
 import type { Leadership, Store } from '../../store/store.ts';
 import type { Failsafe } from '../failsafe/failsafe.ts';
@@ -33,12 +33,6 @@ export interface ActOptions extends JobStarterOptions {
   readonly policy: Readonly<
     Record<'initialConfig' | 'lastConfig', Readonly<Record<string, unknown>>>
   >;
-  /** `/history` is up to date for this timeline. */
-  readonly onHistoryWritten: (timeline: number) => void;
-  /** Between the two, what becomes of a write of `/sync` is not known. */
-  readonly onSyncWrite: (state: 'sent' | 'settled') => void;
-  /** synchronous_standby_names came into force; null: from now on it is not known which are. */
-  readonly onNamesInForce: (names: NamesInForce | null) => void;
 }
 
 const ORPHANS_TIMEOUT_MS = 5_000;
@@ -55,8 +49,11 @@ export class Act {
     this.#starter = new JobStarter(options);
   }
 
-  /** @throws StepRefused, store and PostgreSQL errors: the rest of the steps is not carried out */
-  async carryOut(step: Step, observation: Observation): Promise<void> {
+  /**
+   * @param events receives what the next decision must know, also if the step then fails
+   * @throws StepRefused, or an error of etcd or PostgreSQL
+   */
+  async carryOut(step: Step, observation: Observation, events: MemoryEvent[]): Promise<void> {
     const { store, postgres, jobs, name } = this.#options;
     switch (step.do) {
       case 'raceInitialize':
@@ -94,7 +91,7 @@ export class Act {
       case 'writeSync':
       case 'setSynchronousNames':
       case 'endSender':
-        return this.#synchronize(step);
+        return this.#synchronize(step, events);
       case 'openDoor':
         return this.#openDoor();
       case 'killEverything':
@@ -105,11 +102,7 @@ export class Act {
         await postgres.killOrphans(ORPHANS_TIMEOUT_MS);
         return;
       case 'writeHistory':
-        return this.#writeHistory(
-          step.timeline,
-          clusterOf(observation),
-          observation.settings.maximumTimelinesHistory,
-        );
+        return this.#writeHistory(step.timeline, observation, events);
       case 'tellUnconfirmed':
       case 'writeInitialize':
       case 'writeDemotion':
@@ -208,18 +201,19 @@ export class Act {
 
   async #synchronize(
     step: Extract<Step, { do: 'writeSync' | 'setSynchronousNames' | 'endSender' }>,
+    events: MemoryEvent[],
   ): Promise<void> {
     const { store, postgres } = this.#options;
     switch (step.do) {
       case 'writeSync': {
         const leadership = this.#leadership();
-        this.#options.onSyncWrite('sent');
+        events.push({ kind: 'sync-write', settled: false });
         const written = await store.writeSync(leadership, step.content, step.modRevision);
-        this.#options.onSyncWrite('settled');
+        events.push({ kind: 'sync-write', settled: true });
         return refuseUnless(written, 'no longer the leader, or /sync has changed');
       }
       case 'setSynchronousNames':
-        return this.#setSynchronousNames(step.names);
+        return this.#setSynchronousNames(step.names, events);
       case 'endSender':
         return postgres.endSender(step.pid, step.startedAt);
     }
@@ -241,7 +235,7 @@ export class Act {
   }
 
   /** The store was told before, as leader; that must still be so when commits stop waiting (S2). */
-  async #setSynchronousNames(names: string | null): Promise<void> {
+  async #setSynchronousNames(names: string | null, events: MemoryEvent[]): Promise<void> {
     const { postgres, lease, clock } = this.#options;
     this.#leadership();
     const { deadline } = lease.facts();
@@ -250,13 +244,10 @@ export class Act {
       'the leader lease was not renewed in time',
     );
     // Late, they may come into force behind our back: then nothing may rely on the former ones.
-    this.#options.onNamesInForce(null);
-    const inForce = await postgres.setSynchronousNames(names, NAMES_TIMEOUT_MS);
-    this.#options.onNamesInForce({
-      names: inForce.names,
-      lsn: inForce.flushedLsn,
-      ofUser: names === null,
-    });
+    events.push({ kind: 'names-in-force', inForce: null });
+    const applied = await postgres.setSynchronousNames(names, NAMES_TIMEOUT_MS);
+    const inForce = { names: applied.names, lsn: applied.flushedLsn, ofUser: names === null };
+    events.push({ kind: 'names-in-force', inForce });
   }
 
   async #finishBootstrap(systemIdentifier: string, ttlMs: number): Promise<void> {
@@ -358,8 +349,14 @@ export class Act {
     );
   }
 
-  async #writeHistory(timeline: number, cluster: ClusterView, maximum: number): Promise<void> {
+  async #writeHistory(
+    timeline: number,
+    observation: Observation,
+    events: MemoryEvent[],
+  ): Promise<void> {
     const { postgres, store, name } = this.#options;
+    const cluster = clusterOf(observation);
+    const maximum = observation.settings.maximumTimelinesHistory;
     const { entries, writtenAt } = await postgres.history(timeline);
     // Whoever reserved this timeline led it; only its own leader knows that it was this node.
     const leader =
@@ -367,7 +364,7 @@ export class Act {
     const newest = { at: isoWithZone(writtenAt), leader };
     const rows = recordedHistory(cluster.history ?? [], entries, newest, maximum);
     refuseUnless(await store.writeHistory(this.#leadership(), rows), 'no longer the leader');
-    this.#options.onHistoryWritten(timeline);
+    events.push({ kind: 'history-written', timeline });
   }
 }
 

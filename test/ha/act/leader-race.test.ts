@@ -24,7 +24,7 @@ function campaign(handover: typeof MARKER | null): Promise<void> {
     log: () => undefined,
   } as unknown as ActOptions;
   const cluster = given.known(given.leaderless({ handover }));
-  return new Act(options).carryOut({ do: 'campaign', claim: 2 }, given.contender({ cluster }));
+  return new Act(options).carryOut({ do: 'campaign', claim: 2 }, given.contender({ cluster }), []);
 }
 
 it('keeps a member from taking the key, also when it was given since the look', async () => {

@@ -15,7 +15,7 @@ function resign(stopping: boolean, error: Error, told: string[] = []): Promise<v
     lease: { resign: () => Promise.reject(error) },
     log: (_level: string, text: string) => told.push(text),
   } as unknown as ActOptions;
-  return new Act(options).carryOut(RESIGN, given.leader({ stopping }));
+  return new Act(options).carryOut(RESIGN, given.leader({ stopping }), []);
 }
 
 it('leaves the key to run out where the store refuses', async () => {
@@ -82,7 +82,7 @@ it.each<[string, readonly (readonly [number, 'nobody' | 'others'])[], string]>([
       lease: { resign: async () => done.push('released') > 0 },
       log: (_level: string, text: string) => done.push(text),
     } as unknown as ActOptions;
-    await new Act(options).carryOut({ ...RESIGN, ifAlone: true }, seen);
+    await new Act(options).carryOut({ ...RESIGN, ifAlone: true }, seen, []);
     expect(done).toEqual([expect.stringContaining(outcome)]);
   },
 );
@@ -93,6 +93,6 @@ it('S1: ends also what is about to start PostgreSQL, as the lease is given away 
     jobs: { cancel: () => done.push('cancel') },
     postgres: { killEverything: () => done.push('kill') },
   } as unknown as ActOptions;
-  await new Act(options).carryOut({ do: 'killEverything' }, given.leader());
+  await new Act(options).carryOut({ do: 'killEverything' }, given.leader(), []);
   expect(done).toEqual(['cancel', 'kill']);
 });

@@ -1,10 +1,11 @@
 /** Steps of synchronous replication prove again what they rely on (rules S2, S5). */
 import { beforeEach, describe, expect, it } from 'vitest';
+import type { MemoryEvent } from '../../../src/core/memory/transitions.ts';
 import type { Step } from '../../../src/core/model/model.ts';
 import { Act, type ActOptions } from '../../../src/ha/act/act.ts';
 import * as given from '../../core/observations.ts';
 
-let told: unknown[];
+let events: MemoryEvent[];
 let deadline: number | null;
 let leads: boolean;
 let postgres: () => Promise<{ names: string; flushedLsn: number | null }>;
@@ -12,7 +13,7 @@ let store: () => Promise<boolean>;
 let calls: string[];
 
 beforeEach(() => {
-  told = [];
+  events = [];
   calls = [];
   deadline = 1000;
   leads = true;
@@ -41,11 +42,12 @@ function act(step: Step): Promise<void> {
         return store();
       },
     },
-    onNamesInForce: (names: unknown) => told.push(names),
-    onSyncWrite: (state: unknown) => told.push(state),
   } as unknown as ActOptions;
-  return new Act(options).carryOut(step, given.leader());
+  return new Act(options).carryOut(step, given.leader(), events);
 }
+
+const namesReported = () => events.map((event) => event.kind === 'names-in-force' && event.inForce);
+const writesSettled = () => events.map((event) => event.kind === 'sync-write' && event.settled);
 
 const names: Step = { do: 'setSynchronousNames', names: '"n2"' };
 const sync: Step = {
@@ -57,13 +59,13 @@ const sync: Step = {
 describe('setting names', () => {
   it('tells what was in force before as unknown first, then what is', async () => {
     await act(names);
-    expect(told).toEqual([null, { names: '"n2"', lsn: 77, ofUser: false }]);
+    expect(namesReported()).toEqual([null, { names: '"n2"', lsn: 77, ofUser: false }]);
   });
 
   it('that may come into force late leaves it unknown', async () => {
     postgres = () => Promise.reject(new Error('not in time'));
     await expect(act(names)).rejects.toThrow('not in time');
-    expect(told).toEqual([null]);
+    expect(namesReported()).toEqual([null]);
   });
 
   it.each([
@@ -80,7 +82,7 @@ describe('setting names', () => {
   it('on a standby, before its promotion, says that nothing was acknowledged under others', async () => {
     postgres = async () => ({ names: '"n2"', flushedLsn: null });
     await act(names);
-    expect(told).toEqual([null, { names: '"n2"', lsn: null, ofUser: false }]);
+    expect(namesReported()).toEqual([null, { names: '"n2"', lsn: null, ofUser: false }]);
   });
 });
 
@@ -96,13 +98,13 @@ describe('D39: letting clients in', () => {
       },
       log: (_level: string, text: string) => said.push(text),
     } as unknown as ActOptions);
-    await acting.carryOut({ do: 'openDoor' }, given.leader());
-    await acting.carryOut({ do: 'openDoor' }, given.leader());
+    await acting.carryOut({ do: 'openDoor' }, given.leader(), []);
+    await acting.carryOut({ do: 'openDoor' }, given.leader(), []);
     expect(said).toEqual([
       'could not restore client access in pg_hba.conf: Error: pg_hba.conf, line 3',
     ]);
     works = true;
-    await acting.carryOut({ do: 'openDoor' }, given.leader());
+    await acting.carryOut({ do: 'openDoor' }, given.leader(), []);
     expect(said.at(-1)).toBe('pg_hba.conf admits clients again');
   });
 });
@@ -110,16 +112,16 @@ describe('D39: letting clients in', () => {
 describe('writing /sync', () => {
   it('is settled by an answer, whatever it is', async () => {
     await act(sync);
-    expect(told).toEqual(['sent', 'settled']);
+    expect(writesSettled()).toEqual([false, true]);
     store = async () => false;
     await expect(act(sync)).rejects.toThrow('/sync has changed');
-    expect(told.slice(2)).toEqual(['sent', 'settled']);
+    expect(writesSettled().slice(2)).toEqual([false, true]);
   });
 
   it('stays open without one', async () => {
     store = () => Promise.reject(new Error('no answer'));
     await expect(act(sync)).rejects.toThrow('no answer');
-    expect(told).toEqual(['sent']);
+    expect(writesSettled()).toEqual([false]);
   });
 
   it('needs the leader key', async () => {

@@ -9,8 +9,8 @@ export const agentVariants: readonly Variant[] = [
     kinds: ['cut off store', 'isolate', 'store outage'],
     edits: [
       {
-        find: 'if (policy.settings.paused) return;',
-        replace: 'if (policy.settings.paused || deadline > 0) return;',
+        find: 'if (settings.paused) return { state: before, actions: [] };',
+        replace: 'if (settings.paused || deadline > 0) return { state: before, actions: [] };',
       },
     ],
   },

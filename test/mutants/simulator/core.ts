@@ -111,8 +111,8 @@ export const coreVariants: readonly Variant[] = [
         replace: '  dropBackupKey,\n  (s) => (demote(s), null),',
       },
       {
-        find: 'if (policy.settings.paused) return;',
-        replace: 'if (policy.settings.paused || deadline > 0) return;',
+        find: 'if (settings.paused) return { state: before, actions: [] };',
+        replace: 'if (settings.paused || deadline > 0) return { state: before, actions: [] };',
       },
     ],
   },

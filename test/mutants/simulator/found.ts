@@ -9,7 +9,7 @@ export const foundVariants: readonly Variant[] = [
     kinds: ['pause, then cut'],
     edits: [
       {
-        find: 'if (resumed) this.#endPause(settings);',
+        find: "if (resumed) fencing.handle({ kind: 'pause-ended' });",
         replace: 'void resumed;',
       },
     ],

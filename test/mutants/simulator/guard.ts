@@ -28,8 +28,8 @@ export const guardVariants: readonly Variant[] = [
     kinds: ['daemon crash', 'cut off store', 'isolate', 'store outage'],
     edits: [
       {
-        find: 'const deadline = inForce ?? startedAt + retryTimeoutMs;',
-        replace: 'const deadline = startedAt + retryTimeoutMs + 0 * (inForce ?? 0);',
+        find: 'return guardDeadline ?? now + retryTimeoutMs;',
+        replace: 'return now + retryTimeoutMs;',
       },
     ],
   },
@@ -44,8 +44,9 @@ export const guardVariants: readonly Variant[] = [
         replace: '    this.#stopRequested = true;\n    this.#fence.disarm();\n',
       },
       {
-        find: 'if (policy.settings.paused) return;',
-        replace: 'if (policy.settings.paused || this.#stopRequested) return;',
+        find: "this.#fencing.handle({ kind: 'deadline-moved', deadline, ttlMs, proven })",
+        replace:
+          "this.#stopRequested || this.#fencing.handle({ kind: 'deadline-moved', deadline, ttlMs, proven })",
       },
     ],
   },
