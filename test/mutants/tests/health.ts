@@ -90,8 +90,8 @@ export const healthMutants: readonly Mutant[] = [
     rule: 'lead.pre-promote: the key goes back at once',
     test: 'test/core/election/pre-promote.test.ts',
     name: 'a standby that has won',
-    find: '  promotionRefused,\n',
-    replace: '',
+    find: '  steady,\n  promotionRefused,\n',
+    replace: '  steady,\n',
   },
   {
     id: 'pre_promote, the race',
