@@ -17,9 +17,8 @@ export interface FencingState {
 
 export const INITIAL_FENCING: FencingState = { exempt: false, unprovenAfterPause: false };
 
-/** What holds when an event occurs. All instants are monotonic ms. */
+/** What holds when an event occurs. */
 export interface FencingFacts {
-  readonly now: number;
   readonly settings: Pick<Settings, 'paused' | 'standbyCluster' | 'ttlMs' | 'retryTimeoutMs'>;
   readonly lease: Pick<LeaseFacts, 'deadline' | 'holdsLeaderKey'>;
   readonly job: JobState | null;
@@ -28,6 +27,7 @@ export interface FencingFacts {
   readonly mayTakeWrites: boolean;
 }
 
+/** All instants are monotonic ms. */
 export type FencingEvent =
   /** The daemon has started, and {@link mayStillServe} holds. PostgreSQL has not been queried yet. */
   | { readonly kind: 'former-leader'; readonly deadline: number; readonly isStandby: boolean }
@@ -47,7 +47,7 @@ export type FencingEvent =
     }
   /** In every HA cycle, before the decision. `since` is when the observation began. */
   | { readonly kind: 'observation'; readonly postgres: PostgresFacts; readonly since: number }
-  | { readonly kind: 'pause-ended' }
+  | { readonly kind: 'pause-ended'; readonly now: number }
   /** In a switchover, after the shutdown checkpoint. */
   | { readonly kind: 'leader-key-released' }
   | { readonly kind: 'daemon-exits'; readonly paused: boolean };
@@ -55,6 +55,7 @@ export type FencingEvent =
 export type FencingAction =
   /** Sets the deadline. `extend` also keeps the watchdog from resetting the machine until then. */
   | { readonly do: 'arm' | 'extend'; readonly deadline: number; readonly ttlMs: number }
+  | { readonly do: 'extendUnlessPassed'; readonly deadline: number; readonly ttlMs: number }
   | { readonly do: 'disarm' }
   /** Unless `safe`, the guard and the watchdog stay armed after the daemon has exited. */
   | { readonly do: 'close'; readonly safe: boolean }
@@ -84,9 +85,10 @@ export function startupDeadline(
 export function mayStillServe(
   previousLeaseId: string | null,
   deadline: number,
-  { now, settings }: Pick<FencingFacts, 'now' | 'settings'>,
+  now: number,
+  paused: boolean,
 ): boolean {
-  return previousLeaseId !== null && !settings.paused && deadline > now;
+  return previousLeaseId !== null && !paused && deadline > now;
 }
 
 export function fencingPolicy(
@@ -108,7 +110,7 @@ export function fencingPolicy(
     case 'observation':
       return afterObservation(state, event, facts);
     case 'pause-ended':
-      return afterPause(state, facts);
+      return afterPause(state, event.now, facts);
     case 'leader-key-released':
       return { state, actions: [DISARM] };
     case 'daemon-exits':
@@ -145,7 +147,7 @@ function afterObservation(
   event: EventOf<'observation'>,
   facts: FencingFacts,
 ): FencingResult {
-  const { now, settings, lease } = facts;
+  const { settings, lease } = facts;
   const actions: FencingAction[] = settings.paused ? [DISARM] : [];
   const idle = hasNothingToStop(event, facts);
   if (idle) actions.push(DISARM, { do: 'clearDeadline' });
@@ -159,8 +161,9 @@ function afterObservation(
 
   // The exemption has ended, and this cycle's decision could promote the server.
   const deadline = idle ? null : lease.deadline;
-  if (!settings.paused && deadline !== null && (mayBePrimary || deadline > now))
-    actions.push({ do: 'extend', deadline, ttlMs: settings.ttlMs });
+  const extend = mayBePrimary ? 'extend' : 'extendUnlessPassed';
+  if (!settings.paused && deadline !== null)
+    actions.push({ do: extend, deadline, ttlMs: settings.ttlMs });
   return { state, actions };
 }
 
@@ -183,7 +186,11 @@ function hasNothingToStop(
  * The fence is armed at once, because the next renewal may never succeed. If the deadline passed during
  * the pause, the primary gets `retry_timeout` to prove its leadership, as after a start of the daemon.
  */
-function afterPause(before: FencingState, { now, settings, lease }: FencingFacts): FencingResult {
+function afterPause(
+  before: FencingState,
+  now: number,
+  { settings, lease }: FencingFacts,
+): FencingResult {
   const { ttlMs, retryTimeoutMs } = settings;
   const deadline =
     lease.deadline !== null && lease.deadline > now ? lease.deadline : now + retryTimeoutMs;

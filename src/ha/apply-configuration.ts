@@ -97,13 +97,13 @@ export class ConfigurationApplier {
 
   /** Needs no disk, so that a hung disk cannot keep the fence disarmed after a pause. */
   #applyToDaemon(): void {
-    const { policy, store, status, fencing } = this.#options;
+    const { clock, policy, store, status, fencing } = this.#options;
     const { settings } = policy;
     const resumed = status.snapshot().paused && !settings.paused;
     status.settings = settings;
     store.retryTimeoutMs = settings.retryTimeoutMs;
     // After this time, every deadline that was proven earlier has passed (rule S3).
     store.forgetAfterMs = settings.ttlMs + settings.retryTimeoutMs;
-    if (resumed) fencing.handle({ kind: 'pause-ended' });
+    if (resumed) fencing.handle({ kind: 'pause-ended', now: clock.now() });
   }
 }

@@ -58,7 +58,7 @@ export class Fencing {
     const now = clock.now();
     const { settings } = policy;
     const deadline = startupDeadline(guardDeadline, now, settings.retryTimeoutMs);
-    if (mayStillServe(nodeState.node.leaseId, deadline, { now, settings }))
+    if (mayStillServe(nodeState.node.leaseId, deadline, now, settings.paused))
       this.handle({ kind: 'former-leader', deadline, isStandby: await postgres.standsBy() });
     const facts = await postgres.observe({ searchWalEnd: false });
     status.sawPostgres(facts, now);
@@ -68,9 +68,8 @@ export class Fencing {
 
   /** Synchronous, so that the fence has a new deadline as soon as the lease has. */
   handle(event: FencingEvent): void {
-    const { clock, policy, lease, jobs, nodeState } = this.#options;
+    const { policy, lease, jobs, nodeState } = this.#options;
     const { state, actions } = fencingPolicy(this.#state, event, {
-      now: clock.now(),
       settings: policy.settings,
       lease: lease.facts(),
       job: jobs.state,
@@ -83,12 +82,15 @@ export class Fencing {
   }
 
   #carryOut(action: FencingAction): void {
-    const { fence, lease, policy } = this.#options;
+    const { clock, fence, lease, policy } = this.#options;
     const { ttlMs, retryTimeoutMs } = policy.settings;
     switch (action.do) {
       case 'arm':
       case 'extend':
         fence[action.do](action.deadline, action.ttlMs);
+        break;
+      case 'extendUnlessPassed':
+        if (action.deadline > clock.now()) fence.extend(action.deadline, action.ttlMs);
         break;
       case 'disarm':
         fence.disarm();

@@ -13,7 +13,6 @@ import * as given from './observations.ts';
 const NOW = 1000;
 const SETTINGS = { paused: false, standbyCluster: false, ttlMs: 30_000, retryTimeoutMs: 10_000 };
 const FACTS: FencingFacts = {
-  now: NOW,
   settings: SETTINGS,
   lease: { deadline: 5000, holdsLeaderKey: false },
   job: null,
@@ -72,7 +71,7 @@ const job = (endedAt: number | null) => ({
     outcome: endedAt === null ? null : { ok: true, why: '', endedAt },
   },
 });
-const RESUMED: FencingEvent = { kind: 'pause-ended' };
+const RESUMED: FencingEvent = { kind: 'pause-ended', now: NOW };
 
 describe('the fencing policy (S1)', () => {
   // biome-ignore format: one row for each case
@@ -100,9 +99,8 @@ describe('the fencing policy (S1)', () => {
     ['a pause disarms it on a primary', observed(primary), PAUSED, 'disarm'],
     ['a standby leader is disarmed', observed(), { ...STANDBY_CLUSTER, ...LEADING, mayTakeWrites: false }, 'disarm'],
     ['unless it may accept writes', observed(), { ...STANDBY_CLUSTER, ...LEADING }, ''],
-    ['it is armed again before its promotion', observed(), { ...EXEMPT, ...LEADING }, 'extend 5000 30000'],
-    ['but not with a deadline that has passed', observed(), { ...EXEMPT, ...EXPIRED }, ''],
-    ['unless it is a primary already', observed(primary), { ...EXEMPT, ...EXPIRED }, 'extend 1000 30000'],
+    ['it is armed again before its promotion', observed(), { ...EXEMPT, ...LEADING }, 'extendUnlessPassed 5000 30000'],
+    ['even after the deadline if it is a primary already', observed(primary), { ...EXEMPT, ...EXPIRED }, 'extend 1000 30000'],
     ['its standbys stay disarmed', observed(), EXEMPT, 'disarm, clearDeadline'],
     ['the end of a pause restores the deadline', RESUMED, {}, 'allowUntil 5000, arm 5000 30000, renewNow'],
     ['or grants retry_timeout if it has passed', RESUMED, EXPIRED, 'allowUntil 11000, arm 11000 30000, renewNow'],
@@ -128,9 +126,9 @@ describe('the fencing policy (S1)', () => {
   });
 
   it('fences before the first query only what may still serve', () => {
-    expect(mayStillServe('lease', 1001, FACTS)).toBe(true);
-    expect(mayStillServe(null, 1001, FACTS)).toBe(false);
-    expect(mayStillServe('lease', NOW, FACTS)).toBe(false);
-    expect(mayStillServe('lease', 1001, { ...FACTS, ...PAUSED })).toBe(false);
+    expect(mayStillServe('lease', 1001, NOW, false)).toBe(true);
+    expect(mayStillServe(null, 1001, NOW, false)).toBe(false);
+    expect(mayStillServe('lease', NOW, NOW, false)).toBe(false);
+    expect(mayStillServe('lease', 1001, NOW, true)).toBe(false);
   });
 });

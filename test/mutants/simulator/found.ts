@@ -9,7 +9,7 @@ export const foundVariants: readonly Variant[] = [
     kinds: ['pause, then cut'],
     edits: [
       {
-        find: "if (resumed) fencing.handle({ kind: 'pause-ended' });",
+        find: "if (resumed) fencing.handle({ kind: 'pause-ended', now: clock.now() });",
         replace: 'void resumed;',
       },
     ],
