@@ -1,6 +1,5 @@
 /** Defines a rule, the situation that it is given, and the predicates that rules share. */
 
-import { LOST_ITS_WAY, PHASE_STOPPING } from './model/job-texts.ts';
 import { unfinished } from './model/member-state.ts';
 import type {
   ClusterView,
@@ -143,7 +142,7 @@ export function runsAsPrimary(situation: Situation): boolean {
 
 /** A stop was begun and did not end in time; nothing else will end it. A restart may have come further. */
 export function stopHangs({ job, postgres, memory }: Observation): boolean {
-  const restarts = job?.kind === 'restart' && job.phase === PHASE_STOPPING;
+  const restarts = job?.kind === 'restart' && job.stage === 'stopping';
   const stops = job?.kind === 'stop' || job?.kind === 'handover' || restarts;
   if (!stops || job.outcome?.ok !== false || job.outcome.notBegun) return false;
   // One that failed and left PostgreSQL as it was is no reason to end it at a later look without an answer.
@@ -177,8 +176,13 @@ export function runningJob(observation: Observation): Observation['job'] {
 }
 
 /** What a job is called. A bootstrap has nothing to add to its kind. */
-export function jobName({ kind, detail }: Pick<JobState, 'kind' | 'detail'>): string {
-  return detail === '' ? kind : `${kind} ${detail.replace(LOST_ITS_WAY, 'recovery is stuck')}`;
+export function jobName({
+  kind,
+  detail,
+  cause,
+}: Pick<JobState, 'kind' | 'detail' | 'cause'>): string {
+  if (cause === 'lost its way') return `${kind} ${detail.replace(cause, 'recovery is stuck')}`;
+  return detail === '' ? kind : `${kind} ${detail}`;
 }
 
 /** LSNs and measurements change in every cycle. Digits in names, addresses and timelines are news. */

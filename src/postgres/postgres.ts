@@ -2,9 +2,17 @@
  * The seam to the local PostgreSQL: facts out, work in. Owned by the loop; the simulator implements
  * the same interface. Nothing here decides anything about the cluster.
  */
+
+import { TimeoutError } from '../base/clock.ts';
 import type { Activity } from '../core/model/activity.ts';
 import type { Backup } from '../core/model/backup.ts';
-import type { PostgresFacts, Upstream, UpstreamFacts, WalPoint } from '../core/model/model.ts';
+import type {
+  JobStage,
+  PostgresFacts,
+  Upstream,
+  UpstreamFacts,
+  WalPoint,
+} from '../core/model/model.ts';
 import type { LogicalSlot } from '../core/model/settings.ts';
 import type { OwnMethod, ToolOptions } from './options.ts';
 
@@ -100,8 +108,8 @@ export interface Asking {
  */
 export const BRIEFLY_MS = 100;
 
-/** What the work reports while it runs; shown to people, never decided on. */
-export type Progress = (phase: string, percent?: number) => void;
+/** Reports a job's progress. `phase` and `percent` are for display; rules read `stage`, which defaults to `other`. */
+export type Progress = (phase: string, percent?: number, stage?: JobStage) => void;
 
 /** A process for as long as it lives: its pid alone comes back. */
 export interface ProcessId {
@@ -347,6 +355,18 @@ export interface Postgres {
 /** PostgreSQL, or a tool of it, failed or gave no answer; the message says what was run and what it said last. */
 export class PostgresError extends Error {
   override readonly name: string = 'PostgresError';
+}
+
+/** The caller stopped waiting for a login, which continues and will serve a later call. */
+export class LoginPending extends TimeoutError {
+  constructor() {
+    super('login still in progress');
+  }
+}
+
+/** Also finds a {@link LoginPending} that was wrapped to name the server. */
+export function isLoginPending(error: unknown): boolean {
+  return error instanceof LoginPending || (error instanceof Error && isLoginPending(error.cause));
 }
 
 /** It ended before anything was done, by what may be over soon: it says nothing about the next try. */

@@ -157,6 +157,8 @@ describe('GET /patroni (C-3.3)', () => {
       kind: 'clone',
       startedAt: NOW - 1_500,
       outcome: null,
+      stage: 'reading-source',
+      source: 'n1',
       phase: 'copying',
       detail: 'n1',
     } as const;

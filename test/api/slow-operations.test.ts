@@ -17,7 +17,7 @@ const SWITCHOVER = { action: 'switchover', candidate: 'n2', from: 'n1' } as cons
 const KEY = { name: 'n2', leaseId: '2', createRevision: 30, modRevision: 30 };
 
 function running(kind: JobKind): JobState {
-  return { kind, startedAt: 0, outcome: null, phase: 'stopping', detail: '' };
+  return { kind, startedAt: 0, outcome: null, stage: 'stopping', phase: 'stopping', detail: '' };
 }
 
 async function pass(clock: ManualClock, seconds: number): Promise<void> {

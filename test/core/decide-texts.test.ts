@@ -18,13 +18,13 @@ it('names neither a phase that has not begun nor etcd twice', () => {
 });
 
 it('says why a stuck standby is stopped', () => {
-  expect(jobName({ kind: 'stop', detail: 'fast, lost its way' })).toBe(
+  expect(jobName({ kind: 'stop', ...given.stoppedFor('lost its way') })).toBe(
     'stop fast, recovery is stuck',
   );
 });
 
 it('does not blame the leader for a query that was abandoned', () => {
-  const upstream = given.unknown('not waited for: changed: members/n1');
+  const upstream = given.unknown('not waited for: changed: members/n1', 'abandoned');
   expect(decide(given.replica({ postgres: given.stopped('shut down'), upstream })).why).toBe(
     'waiting for n1 to report its timeline',
   );

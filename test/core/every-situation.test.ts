@@ -42,6 +42,7 @@ function* situations(): Generator<Observation> {
     job: {
       kind: 'promote',
       detail: '',
+      stage: 'other',
       phase: 'promoting',
       startedAt: given.NOW - 60_000,
       outcome: null,

@@ -17,7 +17,7 @@ const restores = [
 const failure = { kind: 'clone', at: given.NOW, why: 'no backup' } as const;
 const handover = { leader: 'n1', candidate: 'n2', floorLsn: 5000, timeline: 1, modRevision: 9 };
 const starting = {
-  ...given.ended('start', true, 'as standby'),
+  ...given.ended('start', true, given.asStandby()),
   startedAt: given.NOW - 20_000,
   outcome: null,
 };

@@ -3,6 +3,8 @@
 import { FIRST_STORE } from '../../src/core/dcs-reset/detection.ts';
 import { NO_MEMBERS } from '../../src/core/memory/former-members.ts';
 import { DISK_HEARD, HEARD } from '../../src/core/memory/unresponsive.ts';
+import { type JobPurpose, purposeOf } from '../../src/core/model/job-texts.ts';
+import type { Inconclusive, Known } from '../../src/core/model/known.ts';
 import type { Memory } from '../../src/core/model/memory.ts';
 import type {
   ClusterView,
@@ -179,7 +181,10 @@ export const standbySql = (leader = 'n1', change: Partial<SqlFacts> = {}): SqlFa
 
 const alive = { kind: 'alive', pid: 100, startTicks: 1, adopted: false } as const;
 const known = <T>(value: T): { known: true; value: T } => ({ known: true, value });
-export const unknown = (why: string): { known: false; why: string } => ({ known: false, why });
+export const unknown = (
+  why: string,
+  code?: Inconclusive,
+): Extract<Known<never>, { known: false }> => ({ known: false, why, ...(code && { code }) });
 
 export const running = (sql: SqlFacts, change: Partial<PostgresFacts> = {}): PostgresFacts => ({
   dataDirectory: { kind: 'cluster', majorVersion: 15 },
@@ -319,9 +324,25 @@ export const upstream = (change: Partial<UpstreamFacts> = {}): UpstreamFacts => 
   ...change,
 });
 
-export const ended = (kind: JobState['kind'], ok: boolean, detail = '', why = ''): JobState => ({
+const serverNamed = (name: string) => ({ name, host: name, port: 5432 });
+export const asPrimary = purposeOf({ kind: 'start', as: 'primary' });
+export const asStandby = (of?: string): JobPurpose =>
+  purposeOf({ kind: 'start', as: 'standby', upstream: of === undefined ? null : serverNamed(of) });
+export const copyOf = (name: string): JobPurpose =>
+  purposeOf({ kind: 'rewind', from: serverNamed(name), why: '' });
+export const stoppedFor = (why: NonNullable<JobState['cause']>): JobPurpose =>
+  purposeOf({ kind: 'stop', mode: 'fast', becomeStandby: true, why });
+
+/** @param purpose a string sets the display text only */
+export const ended = (
+  kind: JobState['kind'],
+  ok: boolean,
+  purpose: JobPurpose | string = '',
+  why = '',
+): JobState => ({
   kind,
-  detail,
+  ...(typeof purpose === 'string' ? { detail: purpose } : purpose),
+  stage: 'other',
   phase: '',
   startedAt: NOW - 100,
   outcome: { ok, why, endedAt: NOW - 50 },
@@ -337,7 +358,7 @@ export const replica = (change: Partial<Observation> = {}): Observation => ({
   postgres: running(standbySql()),
   lease: ownLease('n2'),
   peers: [],
-  upstream: unknown('not asked'),
+  upstream: unknown('not asked', 'not-queried'),
   vanishedLeaseMs: known(0),
   vanishedTtlMs: 0,
   job: null,

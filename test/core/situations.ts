@@ -138,20 +138,21 @@ const memories: readonly Memory[] = [
 const jobs: readonly Observation['job'][] = [
   null,
   {
-    ...given.ended('clone', true, 'gone'),
+    ...given.ended('clone', true, given.copyOf('gone')),
     outcome: null,
+    stage: 'reading-source',
     phase: 'copying',
     startedAt: given.NOW - 60_000,
   },
-  { ...given.ended('start', true, 'as primary'), outcome: null },
+  { ...given.ended('start', true, given.asPrimary), outcome: null },
   {
-    ...given.ended('start', true, 'as standby of gone'),
+    ...given.ended('start', true, given.asStandby('gone')),
     outcome: null,
     startedAt: given.NOW - 20_000,
   },
   { ...given.ended('promote', true), outcome: null },
   given.ended('handover', false, '', 'nobody caught up'),
-  given.ended('reinitialize', true, 'n1'),
+  given.ended('reinitialize', true, given.copyOf('n1')),
   given.ended('stop', false, 'fast', 'timeout'),
 ];
 const modes: readonly Pick<Observation, 'stopping' | 'settings'>[] = [

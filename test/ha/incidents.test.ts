@@ -59,7 +59,11 @@ it.each([false, true])('a standby keeps the last real error (paused: %s)', (paus
     memory: given.memory({ notStreamingSince: given.NOW - 10_000 }),
   });
   const memory = rememberAnswer(seen.memory, seen);
-  const decision = decide({ ...seen, memory, upstream: given.unknown('not waited for: changed') });
+  const decision = decide({
+    ...seen,
+    memory,
+    upstream: given.unknown('not waited for: changed', 'abandoned'),
+  });
   expect(decision.why).toContain('password authentication failed');
   expect(levelOf(decision)).toBe('warning');
 });

@@ -30,15 +30,18 @@ it('keeps the last 20 decisions, newest first and masked', () => {
 
 it("shows pg_rewind's percentage only while the tool reports one", async () => {
   const shown: unknown[] = [];
-  jobs.begin('rewind', 'n1', async (progress) => {
-    const output = new RewindOutput();
-    output.read(' 21504/53012 kB (40%) copied');
-    progress(output.phase, output.percent);
-    shown.push(status.jobProgress());
-    progress('a secret');
-    shown.push(status.jobProgress());
-    return 'done';
-  });
+  jobs.begin(
+    { kind: 'rewind', from: { name: 'n1', host: 'n1', port: 5432 }, why: '' },
+    async (progress) => {
+      const output = new RewindOutput();
+      output.read(' 21504/53012 kB (40%) copied');
+      progress(output.phase, output.percent);
+      shown.push(status.jobProgress());
+      progress('a secret');
+      shown.push(status.jobProgress());
+      return 'done';
+    },
+  );
   await jobs.idle();
   expect([...shown, status.jobProgress()]).toMatchObject([
     { kind: 'rewind', percent: 40 },

@@ -67,7 +67,13 @@ test('one late answer changes nothing for clients, and shows in everything else'
 });
 
 const other = { kind: 'alive', pid: 100, startTicks: 2, adopted: false } as const;
-const job1 = { kind: 'restart', startedAt: 0, phase: '', detail: 'as primary' } as const;
+const job1 = {
+  kind: 'restart',
+  startedAt: 0,
+  stage: 'other',
+  phase: '',
+  ...given.asPrimary,
+} as const;
 test.each<[string, () => void]>([
   ['the lease has run out', () => (deadline = now)],
   ['another postmaster', () => see({ ...late, postmaster: other })],
@@ -88,6 +94,7 @@ test('nor does one late answer right after a promotion, when all clients come at
   const promotion = {
     kind: 'promote',
     startedAt: now,
+    stage: 'other',
     phase: '',
     detail: 'to timeline 2',
   } as const;

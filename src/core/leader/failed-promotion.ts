@@ -13,7 +13,7 @@ import {
   type Situation,
 } from '../situation.ts';
 import { activeSync, isSynchronous, vouched } from '../sync/eligibility.ts';
-import { endAndResign, FIRST_PHASE, resignAsStandby } from './pending-promotion.ts';
+import { endAndResign, resignAsStandby } from './pending-promotion.ts';
 
 const RECHECK_MS = 1000;
 
@@ -58,7 +58,7 @@ export function promoteFailed(s: Situation): Decision | null {
 /** Null: no promotion hangs. Replay counts as progress (rule S11), and `pre_promote` has its own timeout. */
 export function whyPromotionHangs({ observation }: Situation): string | null {
   const job = runningJob(observation);
-  if (job?.kind !== 'promote' || job.phase === FIRST_PHASE) return null;
+  if (job?.kind !== 'promote' || job.stage === 'beginning') return null;
   const idleMs = observation.now - (job.heardAt ?? job.startedAt);
   if (idleMs < hungAfterMs(observation.settings)) return null;
   return `the promotion has made no progress for ${Math.round(idleMs / 1000)} s`;

@@ -3,7 +3,6 @@
  * complete at any later time (rule S1).
  */
 
-import { START_DETAIL } from '../model/job-texts.ts';
 import type { Memory } from '../model/memory.ts';
 import type { Decision, JobState, Observation, PostgresFacts, Step } from '../model/model.ts';
 import { decision, type Rule, runningJob, type Situation } from '../situation.ts';
@@ -41,10 +40,9 @@ export function mayTakeWrites({ postgres, job, seenSince, promotionAsked }: Serv
   // An operator's script may outlast the watchdog; after it the fence is asked again (simulator, w38s-633).
   if (running && stopped && seenSince > job.startedAt && awaitsScript(job)) return false;
   // A postmaster that has written its shutdown checkpoint never serves again, however long it archives.
-  if (running && job.phase === KEY_RELEASED) return false;
+  if (running && job.stage === 'key-released') return false;
   if (running && job.kind === 'promote') return true;
-  const starts = job?.kind === 'start' || job?.kind === 'restart';
-  if (running && starts && job.detail === START_DETAIL.primary) return true;
+  if (running && job.role === 'primary') return true;
   if (postgres === null) return true;
   // What was seen before the last work ended says nothing of what it left running.
   if (job !== null && job.outcome !== null && seenSince <= job.outcome.endedAt) return true;
@@ -53,16 +51,9 @@ export function mayTakeWrites({ postgres, job, seenSince, promotionAsked }: Serv
   return !(postgres.sql.known && postgres.sql.value.inRecovery);
 }
 
-/** The phase of a job until it tells of another: of a promotion, up to the end of `pre_promote`. */
-export const FIRST_PHASE = 'beginning';
-/** The phase of a restart or a switchover up to the end of `before_stop`. */
-export const BEFORE_STOP = 'checkpoint while serving';
-/** The last phase of a switchover. */
-export const KEY_RELEASED = 'leader key released; waiting for PostgreSQL to exit';
-
-/** The phases in which `pre_promote` and `before_stop` run. */
-function awaitsScript({ kind, phase }: JobState): boolean {
-  return kind === 'promote' ? phase === FIRST_PHASE : kind === 'restart' && phase === BEFORE_STOP;
+/** The stages in which `pre_promote` and `before_stop` run. */
+function awaitsScript({ kind, stage }: JobState): boolean {
+  return kind === 'promote' ? stage === 'beginning' : kind === 'restart' && stage === 'before-stop';
 }
 
 /** The same of a server that is known to be a standby: one that says nothing may have done it long ago. */

@@ -1,6 +1,5 @@
 /** Backs off the starts of a standby that keeps exiting shortly after starting. */
 
-import { START_DETAIL } from '../model/job-texts.ts';
 import type { Memory } from '../model/memory.ts';
 import type { JobKind, JobState, Observation, PostmasterProcess } from '../model/model.ts';
 import { rejoinBackoffMs } from '../model/timing.ts';
@@ -19,7 +18,7 @@ export function rememberEarlyEnds(
 ): Memory['earlyEnds'] {
   const outcome = job?.outcome ?? null;
   if (job !== null && outcome === null) return before;
-  const started = job?.detail.startsWith(START_DETAIL.standby) === true && outcome?.ok === true;
+  const started = job?.role === 'standby' && outcome?.ok === true;
   const early = started && now - outcome.endedAt < EARLY_MS;
   if (unasked) return early ? { count: (before?.count ?? 0) + 1, at: now } : null;
   const repaired = job !== null && REPAIRS.includes(job.kind) && outcome?.ok === true;

@@ -1,6 +1,5 @@
 /** Remembers failed jobs, for backoff and for the choice of the next step. */
 
-import { PHASE_STOPPING } from '../model/job-texts.ts';
 import type { Memory } from '../model/memory.ts';
 import type { CycleObservation } from './cycle.ts';
 
@@ -114,7 +113,7 @@ function failedJobs(before: Memory, cycle: CycleObservation, healthy: boolean): 
   const { now, ended, job } = cycle;
   const failed = ended?.outcome?.ok === false && ended.outcome.fenced !== true;
   // A restart whose stop failed has tried no start.
-  const stopFailed = ended?.kind === 'restart' && ended.phase === PHASE_STOPPING;
+  const stopFailed = ended?.kind === 'restart' && ended.stage === 'stopping';
   if (failed && !stopFailed && COUNTED.includes(ended.kind)) {
     const { endedAt: at, why, notBegun } = ended.outcome;
     const failure = { kind: ended.kind, at, why, ...(notBegun ? { notBegun } : {}) };

@@ -1,22 +1,50 @@
-/** The phases and details of a job that decisions depend on. The decision log stores them, so their values are fixed. */
-
-export const PHASE_STOPPING = 'stopping';
-/** Starts every phase in which a clone reads from its source. */
-export const PHASE_COPYING = 'copying';
-/** Starts every phase in which a rewind reads from its source. */
-export const PHASE_REWINDING = 'pg_rewind';
+/** Derives a job's display texts from its typed fields. No rule reads the texts, but the REST API and the logs show them. */
+import type { Job, JobState } from './model.ts';
 
 /** Shown instead of a member's name as the source of a clone. */
 export const REPOSITORY = 'the backup repository';
 
-/** The detail of a start or restart, by role. */
-export const START_DETAIL = { primary: 'as primary', standby: 'as standby' } as const;
-/** Precedes the upstream's name in the detail of a start. */
-export const STANDBY_OF = `${START_DETAIL.standby} of `;
+/** The `phase` of each stage that has a fixed text. */
+export const STAGE_TEXT = {
+  beginning: 'beginning',
+  'before-stop': 'checkpoint while serving',
+  stopping: 'stopping',
+  'key-released': 'leader key released; waiting for PostgreSQL to exit',
+} as const satisfies Partial<Record<JobState['stage'], string>>;
 
-/** In the detail of a stop: the standby's WAL is to be compared with the leader's. */
-export const DIVERGED = 'diverged';
-/** In the detail of a stop: the standby did not switch to the leader's timeline. */
-export const LOST_ITS_WAY = 'lost its way';
-/** In the detail of a stop: the cluster becomes a standby cluster. */
-export const DEMOTION = 'cluster demotion';
+export type JobPurpose = Pick<
+  JobState,
+  'detail' | 'role' | 'upstream' | 'source' | 'cause' | 'request'
+>;
+
+/** The fields of a job's state that stay the same while it runs. */
+export function purposeOf(job: Job): JobPurpose {
+  switch (job.kind) {
+    case 'bootstrap':
+      return { detail: '' };
+    case 'clone':
+    case 'rewind':
+    case 'reinitialize':
+      return { source: job.from.name, detail: job.from.name };
+    case 'start':
+      if (job.as === 'primary' || job.upstream === null)
+        return { role: job.as, detail: `as ${job.as}` };
+      return {
+        role: job.as,
+        upstream: job.upstream.name,
+        detail: `as standby of ${job.upstream.name}`,
+      };
+    case 'restart':
+      return { role: job.as, detail: `as ${job.as}` };
+    case 'stop':
+      if (job.why === undefined) return { detail: job.mode };
+      return { cause: job.why, detail: `${job.mode}, ${job.why}` };
+    case 'promote':
+      return { detail: `to timeline ${job.claim}` };
+    case 'handover':
+      return {
+        detail: `to ${job.candidates.join(', ') || 'nobody'}`,
+        ...(job.request !== null && { request: job.request }),
+      };
+  }
+}

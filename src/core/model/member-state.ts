@@ -1,6 +1,5 @@
 /** The state and the role in which a member shows itself: in its key, to health checks and to operators (contract 2.5). */
 
-import { DEMOTION, PHASE_STOPPING, START_DETAIL } from './job-texts.ts';
 import type { Memory } from './memory.ts';
 import type { JobState, MemberRole, MemberState, PostgresFacts } from './model.ts';
 
@@ -34,7 +33,7 @@ export function isEnding(job: JobState | null): boolean {
 function isStopping(latest: JobState | null): boolean {
   const job = unfinished(latest);
   // These begin with a checkpoint, during which clients are still served.
-  const planned = job?.kind === 'handover' || job?.detail.endsWith(DEMOTION);
+  const planned = job?.kind === 'handover' || job?.cause === 'cluster demotion';
   return planned ? job?.stoppingSince !== undefined : job?.kind === 'stop';
 }
 
@@ -56,7 +55,7 @@ export function memberState({
   if (job?.kind === 'bootstrap') return 'initializing new cluster';
   if (job?.kind === 'clone') return 'creating replica';
   if (job?.kind === 'reinitialize')
-    return job.phase === PHASE_STOPPING ? 'stopping' : 'creating replica';
+    return job.stage === 'stopping' ? 'stopping' : 'creating replica';
   if (isRestarting(latest)) return 'restarting';
   if (job?.kind === 'start') return 'starting';
   if (isStopping(latest)) return 'stopping';
@@ -86,7 +85,7 @@ function serverRole({ postgres, job, memory, holdsLeaderKey }: MemberFacts): Mem
   if (postgres === null) return 'uninitialized';
   if (postgres.sql.known) return postgres.sql.value.inRecovery ? 'replica' : 'primary';
   // A restart changes nothing but the process (appendix E).
-  if (isRestarting(job)) return job?.detail === START_DETAIL.primary ? 'primary' : 'replica';
+  if (isRestarting(job)) return job?.role === 'primary' ? 'primary' : 'replica';
   const { kind } = postgres.dataDirectory;
   if (kind === 'absent' || kind === 'empty' || postgres.interrupted !== null)
     return 'uninitialized';

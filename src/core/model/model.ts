@@ -61,6 +61,28 @@ export interface PeerFacts {
   readonly toldAt?: number;
 }
 
+/** How far a job has come, in the distinctions that rules need. */
+export type JobStage =
+  /** No progress has been reported yet. A promotion stays here until `pre_promote` has ended. */
+  | 'beginning'
+  /** A restart or switchover until `before_stop` has ended. PostgreSQL still serves. */
+  | 'before-stop'
+  | 'stopping'
+  /** A switchover has released the leader key and waits for the postmaster to exit. */
+  | 'key-released'
+  /** pg_basebackup or pg_rewind is reading from the job's source. */
+  | 'reading-source'
+  | 'other';
+
+/** Why a server is stopped, where that decides what happens next. The decision log stores these values. */
+export type StopCause =
+  /** The standby's WAL is to be compared with the leader's. */
+  | 'diverged'
+  /** The standby did not switch to the leader's timeline. */
+  | 'lost its way'
+  /** The cluster becomes a standby cluster. */
+  | 'cluster demotion';
+
 export interface JobState {
   readonly kind: JobKind;
   readonly startedAt: number;
@@ -76,14 +98,23 @@ export interface JobState {
     /** The fence or the guard ended PostgreSQL meanwhile: that it failed says nothing of the server. */
     readonly fenced?: true;
   } | null;
-  /** For the log and for people: where it stands. */
+  readonly stage: JobStage;
+  /** Display text for the progress. Rules read `stage`. */
   readonly phase: string;
   /** How much pg_basebackup or pg_rewind has copied, while one of them runs. */
   readonly percent?: number | undefined;
   /** When it last said how far it is: a copy does so as long as data comes. */
   readonly heardAt?: number;
-  /** For start, restart: as what; for clone, rewind, reinitialize: from whom. */
+  /** Display text for the purpose. Rules read `role`, `upstream`, `source` and `cause`. */
   readonly detail: string;
+  /** For start and restart: the role that PostgreSQL starts in. */
+  readonly role?: 'primary' | 'standby';
+  /** For the start of a standby: the name of its upstream. Absent: it has none. */
+  readonly upstream?: string;
+  /** For clone, rewind and reinitialize: the name of the server to copy from. */
+  readonly source?: string;
+  /** For stop. */
+  readonly cause?: StopCause;
   /** For handover: mod_revision of the request in the failover key that asked for it. */
   readonly request?: number;
   /** Since when PostgreSQL is being stopped by it, and refuses clients. */
@@ -265,7 +296,7 @@ export type Job =
       readonly kind: 'stop';
       readonly mode: 'fast' | 'immediate';
       readonly becomeStandby: boolean;
-      readonly why?: 'diverged' | 'lost its way' | 'cluster demotion';
+      readonly why?: StopCause;
     }
   | { readonly kind: 'promote'; readonly claim: number }
   /** Checkpoint, fast stop, wait for a candidate to hold the end of it, release (rule F4). */

@@ -212,17 +212,3 @@ export interface Successor {
   /** Latest checkpoint of the data here, bytes: with another one they have been in use since. */
   readonly checkpointLsn: number;
 }
-
-/** Ends the reason why a server's facts are unknown while the daemon is still logging in to it. */
-export const LOGIN_PENDING = 'login still in progress';
-/** The reason why a fact is unknown that this HA cycle did not need. */
-export const NOT_QUERIED = 'not asked';
-/** Starts the reason why a fact is unknown whose query was abandoned for a newer event. */
-export const QUERY_ABANDONED = 'not waited for';
-
-/** The daemon did not wait for an answer, so the reason says nothing about the connection. */
-export function isInconclusive(why: string): boolean {
-  return (
-    why.startsWith(NOT_QUERIED) || why.startsWith(QUERY_ABANDONED) || why.endsWith(LOGIN_PENDING)
-  );
-}

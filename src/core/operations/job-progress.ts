@@ -1,7 +1,7 @@
 /** The text for a running job. */
-import { FIRST_PHASE } from '../leader/pending-promotion.ts';
+import { STAGE_TEXT } from '../model/job-texts.ts';
 
 /** Names the phase once the job has reported one. */
-export function inProgress(job: string, phase: string = FIRST_PHASE): string {
-  return phase === FIRST_PHASE ? `${job} in progress` : `${job} in progress: ${phase}`;
+export function inProgress(job: string, phase: string = STAGE_TEXT.beginning): string {
+  return phase === STAGE_TEXT.beginning ? `${job} in progress` : `${job} in progress: ${phase}`;
 }

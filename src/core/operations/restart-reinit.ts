@@ -9,7 +9,6 @@ import type {
 } from '../model/requests.ts';
 import type { RuleId } from '../model/rules.ts';
 import { due } from '../model/schedule.ts';
-import { LOGIN_PENDING } from '../model/server.ts';
 import { cloneSource, sourceText } from '../replica/bootstrap.ts';
 import { followUpstream } from '../replica/cascading.ts';
 import { AS_STANDBY, followsStranger, isOurs } from '../replica/identity.ts';
@@ -221,7 +220,7 @@ function reinitialize(s: Situation): Decision | null {
       SOON_MS,
     );
   }
-  if (!observation.upstream.known && observation.upstream.why.endsWith(LOGIN_PENDING)) {
+  if (!observation.upstream.known && observation.upstream.code === 'login-pending') {
     const why = `logging in to ${otherLeader.name} before reinitializing`;
     return decision(observation, 'request.reinitialize', why, [], SOON_MS);
   }

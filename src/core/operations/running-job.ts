@@ -1,8 +1,7 @@
 /** A job is in progress on the local PostgreSQL (rule S9). */
 
 import { promotionPending } from '../leader/pending-promotion.ts';
-import { PHASE_COPYING, PHASE_REWINDING, STANDBY_OF, START_DETAIL } from '../model/job-texts.ts';
-import type { Decision, JobKind } from '../model/model.ts';
+import type { Decision } from '../model/model.ts';
 import { slotName } from '../model/names.ts';
 import {
   decision,
@@ -41,9 +40,7 @@ function lostLeadership({ observation, otherLeader }: Situation): Decision | nul
       [{ do: 'killEverything' }, { do: 'markStandby' }],
       100,
     );
-  const asPrimary =
-    (job?.kind === 'start' || job?.kind === 'restart') && job.detail === START_DETAIL.primary;
-  if (!asPrimary || otherLeader === null) return null;
+  if (job?.role !== 'primary' || otherLeader === null) return null;
   return decision(
     observation,
     'busy.lost-leadership',
@@ -63,10 +60,9 @@ function upstreamGone(s: Situation): Decision | null {
   if (job?.kind !== 'start' || otherLeader === null) return null;
   // A backup that was restored without a leader may need WAL that is not in the archive.
   const { clonesWithoutLeader, tags, paused } = observation.settings;
-  const restored =
-    clonesWithoutLeader && !tags.nostream && !paused && job.detail === START_DETAIL.standby;
-  if (!restored && !job.detail.startsWith(STANDBY_OF)) return null;
-  const upstream = restored ? 'no upstream' : job.detail.slice(STANDBY_OF.length);
+  const restored = clonesWithoutLeader && !tags.nostream && !paused && job.role === 'standby';
+  if (!restored && job.upstream === undefined) return null;
+  const upstream = job.upstream ?? 'no upstream';
   if (upstream === otherLeader.name) return null;
   if (upstream === observation.settings.tags.replicatefrom && !isGone(s, upstream, job.startedAt))
     return null;
@@ -80,13 +76,6 @@ function upstreamGone(s: Situation): Decision | null {
   );
 }
 
-/** Phases in which a job depends on its source. */
-const NEEDS_SOURCE: Partial<Record<JobKind, string>> = {
-  clone: PHASE_COPYING,
-  reinitialize: PHASE_COPYING,
-  rewind: PHASE_REWINDING,
-};
-
 /**
  * A clone or rewind from a member that is gone cannot finish. After an outage of
  * the store members' keys are gone for a moment, and hours of copying are not thrown away for that: a source
@@ -96,20 +85,18 @@ const NEEDS_SOURCE: Partial<Record<JobKind, string>> = {
 function sourceGone(s: Situation): Decision | null {
   const { observation } = s;
   const job = runningJob(observation);
-  if (job === null) return null;
+  if (job?.source === undefined || job.stage !== 'reading-source') return null;
   // A server of the remote cluster never has a member key.
   if (
     observation.settings.standbyCluster &&
-    observation.memory.memberSlots[slotName(job.detail)] === undefined
+    observation.memory.memberSlots[slotName(job.source)] === undefined
   )
     return null;
-  const phase = NEEDS_SOURCE[job.kind];
-  if (phase === undefined || !job.phase.startsWith(phase)) return null;
-  if (!isGone(s, job.detail, Math.max(job.startedAt, job.heardAt ?? 0))) return null;
+  if (!isGone(s, job.source, Math.max(job.startedAt, job.heardAt ?? 0))) return null;
   return decision(
     observation,
     'busy.source-gone',
-    `${job.detail} has left the cluster and sends no data; cancelling the ${job.kind === 'rewind' ? 'rewind' : 'clone'} from it`,
+    `${job.source} has left the cluster and sends no data; cancelling the ${job.kind === 'rewind' ? 'rewind' : 'clone'} from it`,
     [{ do: 'cancelJob' }],
     100,
   );

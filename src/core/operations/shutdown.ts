@@ -6,9 +6,8 @@ import {
   othersMayLead,
   successors,
 } from '../election/successors.ts';
-import { endAndResign, FIRST_PHASE, mayStillPromote } from '../leader/pending-promotion.ts';
+import { endAndResign, mayStillPromote } from '../leader/pending-promotion.ts';
 import { hungAfterMs } from '../memory/unresponsive.ts';
-import { START_DETAIL } from '../model/job-texts.ts';
 import type { Decision, Observation, Step } from '../model/model.ts';
 import { standbyLsn } from '../model/wal-position.ts';
 import { AS_STANDBY } from '../replica/identity.ts';
@@ -93,10 +92,10 @@ function finishJob(observation: Observation): Decision | null {
   // left as it is, and nothing would start it before the end of that.
   const restart = job.kind === 'restart';
   const needed =
-    (restart && job.detail === START_DETAIL.primary) ||
+    (restart && job.role === 'primary') ||
     (observation.settings.paused && (restart || job.kind === 'start'));
   // tenure.script_timeout may allow pre_promote much longer.
-  const inScript = job.kind === 'promote' && job.phase === FIRST_PHASE;
+  const inScript = job.kind === 'promote' && job.stage === 'beginning';
   const overdue = inScript && observation.now - job.startedAt >= PROMOTION_MS;
   const cancel = overdue || (CANCELLABLE.includes(job.kind) && !needed);
   return decision(

@@ -1,7 +1,6 @@
 /** Whom a standby streams from: the leader, or the member that its tags name (contract 5.10.3). */
 
 import { answeredFor } from '../memory/leader-answers.ts';
-import { LOST_ITS_WAY } from '../model/job-texts.ts';
 import type { ClusterView, Known, Member, Observation, Upstream } from '../model/model.ts';
 import { syncNameProblem } from '../model/names.ts';
 import { standbyLsn } from '../model/wal-position.ts';
@@ -57,9 +56,7 @@ export function staysToConfirm({ observation, cluster }: Situation, name: string
 
 /** A start compares the own histories with a leader's only: a standby may have lost its way itself. */
 function startsAnew({ job, postgres }: Observation): boolean {
-  return (
-    postgres.postmaster.kind === 'none' && job?.kind === 'stop' && job.detail.includes(LOST_ITS_WAY)
-  );
+  return postgres.postmaster.kind === 'none' && job?.cause === 'lost its way';
 }
 
 /**

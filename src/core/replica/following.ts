@@ -5,7 +5,6 @@ import { pauseAfterEarlyEnds } from '../memory/crash-loop.ts';
 import { answeredFor } from '../memory/leader-answers.ts';
 import { hasMoreToReplay } from '../memory/replay.ts';
 import type { Position } from '../model/history.ts';
-import { DIVERGED, LOST_ITS_WAY, STANDBY_OF } from '../model/job-texts.ts';
 import { formatLsn } from '../model/lsn.ts';
 import type { Decision, Known, Member, Observation, Step, Upstream } from '../model/model.ts';
 import type { RuleId } from '../model/rules.ts';
@@ -102,8 +101,8 @@ function restartStandby(s: Situation): Decision | null {
   if (otherLeader === null || postmaster.kind !== 'none' || interrupted !== null) return null;
   if (!control.known || !standbySignal || observation.memory.failures.length > 0) return null;
   // Stopped on purpose to be rewound, cloned or compared (simulator, u-1-622): starting it again would go in circles.
-  const stopped = observation.job?.kind === 'stop' ? observation.job.detail : '';
-  if ([DIVERGED, LOST_ITS_WAY].some((why) => stopped.includes(why))) return null;
+  const cause = observation.job?.cause;
+  if (cause === 'diverged' || cause === 'lost its way') return null;
   const made =
     ['clone', 'reinitialize', 'rewind'].includes(observation.job?.kind ?? '') &&
     observation.job?.outcome?.ok === true;
@@ -216,7 +215,7 @@ function partedWhileRunning(s: Situation): Decision | null {
     observation,
     'follow.parted',
     `stopping the standby: ${why}`,
-    [{ do: 'startJob', job: { kind: 'stop', mode: 'fast', becomeStandby: true, why: DIVERGED } }],
+    [{ do: 'startJob', job: { kind: 'stop', mode: 'fast', becomeStandby: true, why: 'diverged' } }],
     SOON_MS,
   );
   // A mere comparison is part of every switchover to Patroni.
@@ -233,8 +232,7 @@ function mayPart({ observation, sql }: Situation, leader: Member): string | null
     return null;
   if (!observation.memory.promotedHere.includes(timeline) || (leader.timeline ?? 0) > timeline)
     return null;
-  const { kind, detail } = observation.job ?? {};
-  if (kind === 'start' && detail === `${STANDBY_OF}${leader.name}`) return null;
+  if (observation.job?.upstream === leader.name) return null;
   return `its WAL must be compared with that of ${leader.name}, which runs Patroni and may also use timeline ${timeline}`;
 }
 
@@ -272,7 +270,7 @@ function divergedWhileRunning(s: Situation): Decision | null {
     observation,
     'follow.diverged',
     `stopping the standby to ${verdict.how} it: ${verdict.why}`,
-    [{ do: 'startJob', job: { kind: 'stop', mode: 'fast', becomeStandby: true, why: DIVERGED } }],
+    [{ do: 'startJob', job: { kind: 'stop', mode: 'fast', becomeStandby: true, why: 'diverged' } }],
     SOON_MS,
   );
 }
@@ -319,7 +317,7 @@ export function lostWay(s: Situation): Decision | null {
     [
       {
         do: 'startJob',
-        job: { kind: 'stop', mode: 'fast', becomeStandby: true, why: LOST_ITS_WAY },
+        job: { kind: 'stop', mode: 'fast', becomeStandby: true, why: 'lost its way' },
       },
     ],
     SOON_MS,

@@ -14,7 +14,6 @@ import type {
   TimelineClaims,
   UpstreamFacts,
 } from '../model/model.ts';
-import { QUERY_ABANDONED } from '../model/server.ts';
 import type { Settings } from '../model/settings.ts';
 import { takenBy } from '../timeline/timeline-owner.ts';
 
@@ -60,7 +59,7 @@ export function rejoin(
   settings: Settings,
 ): Rejoin {
   if (!leader.facts.known) {
-    if (leader.facts.why.startsWith(QUERY_ABANDONED))
+    if (leader.facts.code === 'abandoned')
       return { how: 'wait', why: `waiting for ${leader.name} to report its timeline` };
     return { how: 'wait', why: `cannot ask ${leader.name} for its timeline: ${leader.facts.why}` };
   }

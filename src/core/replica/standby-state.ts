@@ -1,9 +1,9 @@
 /** Describes a running standby, including why it is not streaming. */
 
 import { hasMoreToReplay } from '../memory/replay.ts';
+import { isInconclusive } from '../model/known.ts';
 import type { StreamAttempts } from '../model/memory.ts';
 import type { Observation } from '../model/model.ts';
-import { isInconclusive } from '../model/server.ts';
 
 /** After that people are told, ms: a leader that has just been elected needs a moment. */
 const TELL_MS = 10_000;
@@ -17,7 +17,7 @@ export function rememberStreamAttempts(observation: Observation): StreamAttempts
   const before = memory.streamAttempts?.leader === leader ? memory.streamAttempts : null;
   const attempts = before ?? { leader, since: now, error: null };
   if (upstream.known) return { ...attempts, error: null };
-  return isInconclusive(upstream.why) ? attempts : { ...attempts, error: upstream.why };
+  return isInconclusive(upstream) ? attempts : { ...attempts, error: upstream.why };
 }
 
 /** Why a standby that should stream does not; null: it does, or has had no need or no time to. */

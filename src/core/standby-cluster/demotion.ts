@@ -1,6 +1,5 @@
 /** Turns the primary into a standby leader, without releasing the leader key. */
 import { upkeep } from '../leader/upkeep.ts';
-import { DEMOTION } from '../model/job-texts.ts';
 import { formatLsn } from '../model/lsn.ts';
 import type { Decision } from '../model/model.ts';
 import { decision, type Rule, runsAsPrimary, type Situation } from '../situation.ts';
@@ -29,7 +28,12 @@ function demote(s: Situation): Decision | null {
     observation,
     'standby.demote',
     'demoting to a standby cluster: shutting the primary down',
-    [{ do: 'startJob', job: { kind: 'stop', mode: 'fast', becomeStandby: true, why: DEMOTION } }],
+    [
+      {
+        do: 'startJob',
+        job: { kind: 'stop', mode: 'fast', becomeStandby: true, why: 'cluster demotion' },
+      },
+    ],
     SOON_MS,
   );
 }

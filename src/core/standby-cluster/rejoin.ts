@@ -3,9 +3,8 @@
 import { ownCandidacy } from '../election/race.ts';
 import { pauseAfterEarlyEnds } from '../memory/crash-loop.ts';
 import { hasMoreToReplay } from '../memory/replay.ts';
-import { DIVERGED } from '../model/job-texts.ts';
+import { isInconclusive } from '../model/known.ts';
 import type { Decision, Job, Known, Upstream } from '../model/model.ts';
-import { isInconclusive } from '../model/server.ts';
 import { walPosition } from '../model/wal-position.ts';
 import { cloneJob, cloneSource, pauseAfterFailure } from '../replica/bootstrap.ts';
 import { followUpstream } from '../replica/cascading.ts';
@@ -74,7 +73,7 @@ function stopped(s: Situation): Decision | null {
   // A diverged standby leader serves reads without a stream. A replica would mix its leader's WAL into its own.
   const unsafe =
     otherLeader !== null && (verdict.how === 'refuse' || observation.memory.parted !== null);
-  const awaited = observation.job?.detail.includes(DIVERGED) && isInconclusive(verdict.why);
+  const awaited = observation.job?.cause === 'diverged' && isInconclusive(observation.upstream);
   const held = verdict.how !== 'follow' && (unsafe || awaited || postgres.interrupted !== null);
   return held ? starting(s, verdict.why) : start(s);
 }
@@ -126,7 +125,12 @@ function diverged(s: Situation): Decision | null {
       observation,
       'standby.diverged',
       `stopping the standby to ${how} it: ${why}`,
-      [{ do: 'startJob', job: { kind: 'stop', mode: 'fast', becomeStandby: true, why: DIVERGED } }],
+      [
+        {
+          do: 'startJob',
+          job: { kind: 'stop', mode: 'fast', becomeStandby: true, why: 'diverged' },
+        },
+      ],
       SOON_MS,
     );
   if (how === 'refuse' && !ours) {

@@ -6,7 +6,6 @@
  * standby may return soon, and never in strict mode.
  */
 
-import { BEFORE_STOP } from '../leader/pending-promotion.ts';
 import { upkeep } from '../leader/upkeep.ts';
 import type { SyncContent } from '../model/cluster.ts';
 import type { Decision, SqlFacts, Step } from '../model/model.ts';
@@ -57,7 +56,7 @@ const LONG_CHECKPOINT_MS = 2000;
 /** The checkpoint before a planned stop may take minutes: commits must not wait that long for a dead standby. */
 export function whileServing(waiting: Decision, s: Situation): Decision {
   const job = runningJob(s.observation);
-  if (job?.phase !== BEFORE_STOP || waiting.steps.length > 0) return waiting;
+  if (job?.stage !== 'before-stop' || waiting.steps.length > 0) return waiting;
   for (const rule of s.observation.now - job.startedAt < LONG_CHECKPOINT_MS ? [] : synchronizing) {
     const change = rule(s);
     if (change !== null) return change;

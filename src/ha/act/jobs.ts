@@ -1,9 +1,8 @@
 /** The one piece of long work on the local PostgreSQL (rule S9). */
 import type { Clock } from '../../base/clock.ts';
 import { messageOf } from '../../base/errors.ts';
-import { FIRST_PHASE } from '../../core/leader/pending-promotion.ts';
-import { PHASE_STOPPING } from '../../core/model/job-texts.ts';
-import type { JobKind, JobState } from '../../core/model/model.ts';
+import { purposeOf, STAGE_TEXT } from '../../core/model/job-texts.ts';
+import type { Job, JobStage, JobState } from '../../core/model/model.ts';
 import { GuardError } from '../../fence/guard.ts';
 import { PromotionRefused } from '../../postgres/exec/scripts.ts';
 import { NotBegun, type Progress } from '../../postgres/postgres.ts';
@@ -23,6 +22,11 @@ export function isHurried(job: JobState | null, now: number): boolean {
 }
 
 export type JobBody = (progress: Progress, signal: AbortSignal) => Promise<string>;
+
+/** Reports a stage that has a fixed text. */
+export function reportStage(progress: Progress, stage: keyof typeof STAGE_TEXT): void {
+  progress(STAGE_TEXT[stage], undefined, stage);
+}
 
 export class Jobs {
   readonly #clock: Clock;
@@ -66,15 +70,17 @@ export class Jobs {
    * Begins `work`; does not wait for it. What it returns or throws becomes the outcome.
    * @throws Error when another job is in progress
    */
-  begin(kind: JobKind, detail: string, work: JobBody, request?: number): void {
+  begin(job: Job, work: JobBody): void {
+    const { kind } = job;
     if (this.running)
       throw new Error(`${this.#state?.kind ?? 'a job'} is in progress, ${kind} cannot begin`);
     const abort = new AbortController();
     this.#abort = abort;
     const startedAt = this.#clock.now();
-    const asked = request === undefined ? {} : { request };
-    this.#state = { kind, detail, startedAt, outcome: null, phase: FIRST_PHASE, ...asked };
-    const progress: Progress = (phase, percent) => this.#progress(phase, percent);
+    const first = { stage: 'beginning', phase: STAGE_TEXT.beginning } as const;
+    this.#state = { kind, ...purposeOf(job), startedAt, outcome: null, ...first };
+    const progress: Progress = (phase, percent, stage = 'other') =>
+      this.#progress(phase, percent, stage);
     this.#current = work(progress, abort.signal).then(
       (why) => this.#end(true, why),
       (error: unknown) =>
@@ -101,12 +107,12 @@ export class Jobs {
     return this.#current;
   }
 
-  #progress(phase: string, percent: number | undefined): void {
+  #progress(phase: string, percent: number | undefined, stage: JobStage): void {
     if (this.#state === null || this.#state.outcome !== null) return;
     const heardAt = this.#clock.now();
-    const stops = phase === PHASE_STOPPING && this.#state.stoppingSince === undefined;
+    const stops = stage === 'stopping' && this.#state.stoppingSince === undefined;
     const stopping = stops ? { stoppingSince: heardAt } : {};
-    this.#state = { ...this.#state, phase, percent, heardAt, ...stopping };
+    this.#state = { ...this.#state, stage, phase, percent, heardAt, ...stopping };
     // Whoever is shown this node's state learns at once that it refuses clients now (D7).
     if (stops) this.#onStopping();
   }

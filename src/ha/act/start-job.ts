@@ -6,9 +6,8 @@ import { DEFAULT_STALL_MS } from '../../base/progress.ts';
 import { requestedFailover } from '../../core/election/requested-candidate.ts';
 import { successors } from '../../core/election/successors.ts';
 import { archiveWaitMs } from '../../core/leader/archive-wait.ts';
-import { BEFORE_STOP, mayStillPromote } from '../../core/leader/pending-promotion.ts';
+import { mayStillPromote } from '../../core/leader/pending-promotion.ts';
 import { PROMOTION_TRIES } from '../../core/memory/job-results.ts';
-import { DEMOTION, PHASE_STOPPING, STANDBY_OF, START_DETAIL } from '../../core/model/job-texts.ts';
 import type { Memory } from '../../core/model/memory.ts';
 import type { ClusterView, Job, Observation, Upstream } from '../../core/model/model.ts';
 import { promotionMarginMs } from '../../core/model/timing.ts';
@@ -32,7 +31,7 @@ import type { Store } from '../../store/store.ts';
 import type { LeaseKeeper } from '../lease/renewal.ts';
 import { freshView } from '../observe/fresh-view.ts';
 import type { Requests } from '../requests.ts';
-import type { Jobs } from './jobs.ts';
+import { type Jobs, reportStage } from './jobs.ts';
 import { type PoolerControl, withPoolers } from './poolers.ts';
 import { checkpoint, type SwitchoverOptions, switchOver } from './switchover.ts';
 
@@ -97,7 +96,7 @@ export class JobStarter {
     const { jobs, postgres, nodeState, fence } = this.#options;
     switch (job.kind) {
       case 'bootstrap':
-        jobs.begin('bootstrap', '', async (progress, signal) => {
+        jobs.begin(job, async (progress, signal) => {
           await fence.ready();
           const { systemIdentifier } = await postgres.bootstrap(progress, signal);
           await nodeState.forgetPromotions();
@@ -105,7 +104,7 @@ export class JobStarter {
         });
         break;
       case 'clone':
-        jobs.begin('clone', job.from.name, async (progress, signal) => {
+        jobs.begin(job, async (progress, signal) => {
           await fence.ready();
           const source = await postgres.clone(
             job.from,
@@ -119,7 +118,7 @@ export class JobStarter {
         });
         break;
       case 'rewind':
-        jobs.begin('rewind', job.from.name, async (progress, signal) => {
+        jobs.begin(job, async (progress, signal) => {
           await fence.ready();
           await postgres.rewind(job.from, progress, signal);
           return `rewound to ${job.from.name}: ${job.why}`;
@@ -129,11 +128,11 @@ export class JobStarter {
         this.#beginStart(job, observation);
         break;
       case 'stop':
-        if (job.why === DEMOTION) this.#beginDemotion(observation);
+        if (job.why === 'cluster demotion') this.#beginDemotion(job, observation);
         else this.#beginStop(job, observation);
         break;
       case 'promote':
-        this.#beginPromotion(job.claim, observation);
+        this.#beginPromotion(job, observation);
         break;
       case 'handover':
         this.#beginHandover(job, observation);
@@ -179,13 +178,14 @@ export class JobStarter {
     return { timeoutMs: Math.max(1000, settings.primaryStartTimeoutMs), whileAdvancing: false };
   }
 
-  #beginStop({ mode, why, becomeStandby }: JobOf<'stop'>, observation: Observation): void {
+  #beginStop(job: JobOf<'stop'>, observation: Observation): void {
+    const { mode, becomeStandby } = job;
     const { jobs, postgres, scripts, lastView } = this.#options;
     const awaitArchiver = (): boolean => {
       const cluster = observation.stopping ? lastView() : null;
       return cluster !== null && !writesNeed(observation, cluster);
     };
-    jobs.begin('stop', `${mode}${why === undefined ? '' : `, ${why}`}`, async (progress) => {
+    jobs.begin(job, async (progress) => {
       const fast = mode === 'fast';
       if (fast && mayWait(observation)) {
         // Without etcd the lease is running out, and the shutdown needs the time.
@@ -196,7 +196,7 @@ export class JobStarter {
       await postgres.stop(mode, {
         becomeStandby,
         ...(fast ? this.#fastStopLimits(observation) : { timeoutMs: IMMEDIATE_TIMEOUT_MS }),
-        onProgress: () => progress(PHASE_STOPPING),
+        onProgress: () => reportStage(progress, 'stopping'),
         awaitArchiver,
       });
       return 'PostgreSQL is stopped';
@@ -204,18 +204,18 @@ export class JobStarter {
   }
 
   /** Walsenders get longer than in other stops: the other site may be far away. */
-  #beginDemotion(observation: Observation): void {
+  #beginDemotion(job: JobOf<'stop'>, observation: Observation): void {
     const { clock, jobs, postgres, scripts, log } = this.#options;
-    jobs.begin('stop', `fast, ${DEMOTION}`, async (progress) => {
+    jobs.begin(job, async (progress) => {
       await checkpoint({ clock, postgres, log, canWait: false, ...this.#checkpointLimits() });
       await postgres.prepareStop?.({});
       await scripts.beforeStop();
-      progress(PHASE_STOPPING);
+      reportStage(progress, 'stopping');
       let sendUntil = Number.NEGATIVE_INFINITY;
       await postgres.stop('fast', {
         ...this.#fastStopLimits(observation),
         becomeStandby: true,
-        onProgress: () => progress(PHASE_STOPPING),
+        onProgress: () => reportStage(progress, 'stopping'),
         onShutDown: () => {
           sendUntil = clock.now() + HANDOVER_PATIENCE_MS;
         },
@@ -233,11 +233,7 @@ export class JobStarter {
       observation,
       afterFailedPlan(observation),
     );
-    const detail =
-      job.as === 'standby' && job.upstream !== null
-        ? `${STANDBY_OF}${job.upstream.name}`
-        : START_DETAIL[job.as];
-    jobs.begin('start', detail, async (progress, signal) => {
+    jobs.begin(job, async (progress, signal) => {
       await (job.as === 'primary' ? fence.readyToLead() : fence.ready());
       if (job.as === 'primary') this.#mustHoldLease(observation.settings.ttlMs);
       const upstream = job.as === 'standby' ? job.upstream : null;
@@ -247,7 +243,8 @@ export class JobStarter {
     });
   }
 
-  #beginPromotion(claim: number, observation: Observation): void {
+  #beginPromotion(job: JobOf<'promote'>, observation: Observation): void {
+    const { claim } = job;
     const { jobs, postgres, nodeState, fence, scripts } = this.#options;
     this.#mustHoldLease(observation.settings.ttlMs);
     // An fsync shows no progress. On a hung disk all tries together fail in about stall_timeout.
@@ -272,7 +269,7 @@ export class JobStarter {
         archiveWaitMs: archiveWaitMs(observation, clusterOf(observation)),
       });
     };
-    jobs.begin('promote', `to timeline ${claim}`, async (progress, signal) => {
+    jobs.begin(job, async (progress, signal) => {
       const timeline = await promoted(progress, signal).catch(async (error: unknown) => {
         // What was never asked for cannot come later: the standby is left as it is.
         if (!asked) await nodeState.notAsked(claim).catch(() => undefined);
@@ -346,8 +343,7 @@ export class JobStarter {
         progress,
       );
     });
-    const detail = `to ${job.candidates.join(', ') || 'nobody'}`;
-    jobs.begin('handover', detail, work, job.request ?? undefined);
+    jobs.begin(job, work);
   }
 
   /** Only a running primary has clients to hold. */
@@ -406,7 +402,7 @@ export class JobStarter {
     const work = withPoolers(this.#poolersOf(observation), (progress, signal, poolers) =>
       this.#answering(job.request, 'restart', 'restarted successfully', async () => {
         if (observation.postgres.postmaster.kind !== 'none') {
-          progress(BEFORE_STOP);
+          reportStage(progress, 'before-stop');
           // A replica's is a restartpoint, which spares it replay as well.
           await checkpoint(before).catch((error: unknown) => {
             throw new StepRefused(messageOf(error));
@@ -416,12 +412,12 @@ export class JobStarter {
           if (poolers) await poolers.pause();
         }
         if (signal.aborted) throw new PostgresError('the restart was cancelled');
-        progress(PHASE_STOPPING);
+        reportStage(progress, 'stopping');
         // Should this agent die now, whatever starts the directory gets a standby (S8).
         await postgres.stop('fast', {
           becomeStandby: true,
           ...this.#fastStopLimits(observation),
-          onProgress: () => progress(PHASE_STOPPING),
+          onProgress: () => reportStage(progress, 'stopping'),
           awaitArchiver: () => false,
         });
         if (signal.aborted) throw new PostgresError('the restart was cancelled');
@@ -442,7 +438,7 @@ export class JobStarter {
         return `PostgreSQL is up again as ${job.as}`;
       }),
     );
-    jobs.begin('restart', START_DETAIL[job.as], work);
+    jobs.begin(job, work);
     if (job.request !== null) this.#options.requests.begun(job.request);
   }
 
@@ -450,8 +446,8 @@ export class JobStarter {
     const { jobs, postgres, nodeState, requests } = this.#options;
     // A signal file alone in a folder would make it one that no copy may replace.
     const becomeStandby = !['absent', 'empty'].includes(before.dataDirectory.kind);
-    jobs.begin('reinitialize', job.from.name, async (progress, signal) => {
-      progress(PHASE_STOPPING);
+    jobs.begin(job, async (progress, signal) => {
+      reportStage(progress, 'stopping');
       const timeoutMs = IMMEDIATE_TIMEOUT_MS;
       await postgres.stop('immediate', { becomeStandby, timeoutMs });
       await this.#options.fence.ready();

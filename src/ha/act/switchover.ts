@@ -6,8 +6,6 @@ import { type Clock, TimeoutError, within } from '../../base/clock.ts';
 import { messageOf } from '../../base/errors.ts';
 import type { Log } from '../../base/log/log.ts';
 import { DEFAULT_STALL_MS, ProgressWatch } from '../../base/progress.ts';
-import { BEFORE_STOP, KEY_RELEASED } from '../../core/leader/pending-promotion.ts';
-import { PHASE_STOPPING } from '../../core/model/job-texts.ts';
 import { formatLsn } from '../../core/model/lsn.ts';
 import type { Upstream, WalPoint } from '../../core/model/model.ts';
 import { slotName } from '../../core/model/names.ts';
@@ -15,6 +13,7 @@ import type { Postgres, Progress } from '../../postgres/postgres.ts';
 import { NotBegun, PostgresError } from '../../postgres/postgres.ts';
 import type { StatusContent } from '../../store/codec/codecs.ts';
 import type { LeaseKeeper } from '../lease/renewal.ts';
+import { reportStage } from './jobs.ts';
 
 /** Between two questions to the candidates; PostgreSQL has no event for a standby's flush. */
 const ASK_EVERY_MS = 10;
@@ -80,7 +79,7 @@ export interface SwitchoverOptions {
 export async function switchOver(options: SwitchoverOptions, progress: Progress): Promise<string> {
   const asking = new AbortController();
   try {
-    progress(BEFORE_STOP);
+    reportStage(progress, 'before-stop');
     const { stopArchiver } = await prepare(options, asking.signal);
     return await stopAndRelease(options, stopArchiver, progress, () => asking.abort());
   } finally {
@@ -134,16 +133,17 @@ async function stopAndRelease(
   onSettled: () => void,
 ): Promise<string> {
   const { clock } = options;
-  let phase = PHASE_STOPPING;
-  const progress = (next: string = phase): void => {
-    phase = next;
-    report(phase);
+  // The stop's signs of progress repeat the last report, which may be of a later stage.
+  let last: Parameters<Progress>;
+  const progress: Progress = (...next) => {
+    last = next;
+    report(...next);
   };
-  progress();
+  reportStage(progress, 'stopping');
   let releasedAt: number | null = null;
   const onReleased = (outcome: string): string => {
     releasedAt = clock.now();
-    progress(KEY_RELEASED);
+    reportStage(progress, 'key-released');
     options.onReleased?.();
     return outcome;
   };
@@ -155,7 +155,7 @@ async function stopAndRelease(
     becomeStandby: true,
     timeoutMs: options.stopTimeoutMs,
     limitMs: options.stopLimitMs,
-    onProgress: progress,
+    onProgress: () => report(...last),
     awaitArchiver: () =>
       !archiverStopped &&
       (releasedAt === null ? !settled : !options.isNeeded?.(clock.now() - releasedAt)),

@@ -28,7 +28,6 @@ import type {
   UpstreamFacts,
 } from '../../core/model/model.ts';
 import { due } from '../../core/model/schedule.ts';
-import { NOT_QUERIED, QUERY_ABANDONED } from '../../core/model/server.ts';
 import type { Settings } from '../../core/model/settings.ts';
 import { standbyLsn } from '../../core/model/wal-position.ts';
 import { isStranded } from '../../core/replica/compare-wal.ts';
@@ -42,6 +41,7 @@ import type { Store } from '../../store/store.ts';
 import type { PartialObservation } from './partial-observation.ts';
 import { isHeard, needsRecheck, recheckPrimary } from './recheck-primary.ts';
 import { askRemote, needsRemote } from './remote.ts';
+import { QueryAbandoned, unanswered } from './unanswered.ts';
 
 const PEER_TIMEOUT_MS = 2000;
 const UPSTREAM_TIMEOUT_MS = 2000;
@@ -243,7 +243,7 @@ async function askPeers(
   return withTold([...answers, ...counted], frame.memory, now);
 }
 
-const NOT_ASKED: Known<never> = { known: false, why: NOT_QUERIED };
+const NOT_ASKED: Known<never> = { known: false, why: 'not asked', code: 'not-queried' };
 
 async function askUpstream(
   { postgres, clock }: Sources,
@@ -281,7 +281,7 @@ async function askUpstream(
       await within(clock, DESPITE_NEWS_MS, upstream.name, answer).catch(() => undefined);
     return { known: true, value: await (hurried ? orNews(answer, news) : answer) };
   } catch (error) {
-    return { known: false, why: messageOf(error) };
+    return unanswered(error);
   }
 }
 
@@ -314,7 +314,7 @@ async function withRemote(
     if (follows && facts.inRecovery) return { upstream: ofLeader };
     return { upstream: { known: true, value: facts }, remote: server };
   } catch (error) {
-    return { upstream: follows ? ofLeader : { known: false, why: messageOf(error) } };
+    return { upstream: follows ? ofLeader : unanswered(error) };
   }
 }
 
@@ -333,11 +333,11 @@ async function historyOf(
 
 /**
  * A leader whose machine has fallen gives no answer, and when its key goes the election waits for nothing else.
- * @throws Error there are news
+ * @throws QueryAbandoned
  */
 function orNews<T>(answer: Promise<T>, news: AbortSignal): Promise<T> {
   return new Promise((resolve, reject) => {
-    const giveUp = (): void => reject(new Error(`${QUERY_ABANDONED}: ${news.reason}`));
+    const giveUp = (): void => reject(new QueryAbandoned(news.reason));
     news.addEventListener('abort', giveUp, { once: true });
     answer.then(resolve, reject).finally(() => news.removeEventListener('abort', giveUp));
     // An answer that is there already comes first.

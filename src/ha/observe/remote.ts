@@ -2,10 +2,9 @@
 import { type Clock, within } from '../../base/clock.ts';
 import { messageOf } from '../../base/errors.ts';
 import type { ClusterView, Observation, PostgresFacts, Upstream } from '../../core/model/model.ts';
-import { isInconclusive } from '../../core/model/server.ts';
 import { NOT_STREAMING_MS, WAITING_MS } from '../../core/standby-cluster/rejoin.ts';
 import { bestAnswer, type RemoteAnswer, streamsFrom } from '../../core/standby-cluster/remote.ts';
-import { type Asking, BRIEFLY_MS, type Postgres } from '../../postgres/postgres.ts';
+import { type Asking, BRIEFLY_MS, isLoginPending, type Postgres } from '../../postgres/postgres.ts';
 
 const TIMEOUT_MS = 2000;
 /** After one primary has answered, for another on a later timeline, ms. */
@@ -54,7 +53,7 @@ export async function askRemote(
 ): Promise<RemoteAnswer> {
   const { servers, local, systemIdentifier } = question;
   const answers: RemoteAnswer[] = [];
-  const errors: string[] = [];
+  const errors: unknown[] = [];
   const primary = Promise.withResolvers<void>();
   const ask = async (server: Upstream): Promise<void> => {
     try {
@@ -66,7 +65,7 @@ export async function askRemote(
       answers.push({ server, facts });
       if (!facts.inRecovery) primary.resolve();
     } catch (error) {
-      errors.push(messageOf(error));
+      errors.push(error);
     }
   };
   const current = servers.find((server) => streamsFrom(local, server));
@@ -80,7 +79,7 @@ export async function askRemote(
   const best = bestAnswer(answers, local);
   const doubtful = question.beforePromotion && best?.facts.inRecovery && errors.length > 0;
   if (best === null || doubtful)
-    throw new Error(errors.find(isInconclusive) ?? errors.sort().join('; '));
+    throw errors.find(isLoginPending) ?? new Error(errors.map(messageOf).sort().join('; '));
   return best;
 }
 

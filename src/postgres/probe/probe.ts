@@ -1,4 +1,5 @@
 /** Collects the state of the local server for one HA cycle, in bounded time. */
+
 import { access, readdir, readFile, stat } from 'node:fs/promises';
 import { TimeoutError, within } from '../../base/clock.ts';
 import { messageOf } from '../../base/errors.ts';
@@ -16,9 +17,10 @@ import type {
 } from '../../core/model/model.ts';
 import { isGateClosed } from '../conf/client-gate.ts';
 import { type Parts, readControl, timeoutsOf } from '../parts.ts';
+import { LoginPending } from '../postgres.ts';
 import { isAside } from '../provision/swap.ts';
 import { localReplicationSession, presentTarget } from '../sql/local-session.ts';
-import { isSilence, LoginPending, readiness, type Session, sqlState } from '../sql/session.ts';
+import { isSilence, readiness, type Session, sqlState } from '../sql/session.ts';
 import { SessionPool } from '../sql/session-pool.ts';
 import { parseIdentity } from '../sql/upstream.ts';
 import type { ControlData } from '../wal/controlfile.ts';

@@ -1,12 +1,14 @@
 /** The monitoring query. It has its own session, so that it cannot hold up the HA loop's. */
+
 import { statfs } from 'node:fs/promises';
 import { within } from '../../base/clock.ts';
 import { messageOf } from '../../base/errors.ts';
 import type { Statistics, StatisticsResult } from '../../core/model/statistics.ts';
 import type { Parts } from '../parts.ts';
+import { LoginPending } from '../postgres.ts';
 import { localSession } from '../sql/local-session.ts';
 import { ACTIVITY, SENDERS, SLOTS } from '../sql/lock-free-views.ts';
-import { LoginPending, readiness } from '../sql/session.ts';
+import { readiness } from '../sql/session.ts';
 import { SessionPool } from '../sql/session-pool.ts';
 
 /** The wait for the login, and again for the query. A slower login continues and serves a later read. */

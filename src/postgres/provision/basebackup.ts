@@ -1,6 +1,6 @@
 /** Runs pg_basebackup: its options, its progress and its retry. */
 
-import { PHASE_COPYING } from '../../core/model/job-texts.ts';
+import type { JobStage } from '../../core/model/model.ts';
 import { failureOf, type RunResult, run } from '../exec/run.ts';
 import { BASEBACKUP_OWN, toolArguments } from '../exec/tool-options.ts';
 import { KEEPALIVES, limitHint, localToolLimits, type Source } from '../exec/tool-progress.ts';
@@ -59,10 +59,12 @@ async function runOnce(
 ): Promise<RunResult> {
   const { pgpassPath, replication } = parts.options;
   let stage: 'checkpoint' | 'transfer' | 'other' = 'other';
-  let phase = PHASE_COPYING;
+  let phase = 'copying';
+  let jobStage: JobStage = 'reading-source';
   let copied: number | undefined;
   let lines = 0;
-  progress(phase);
+  const report = (): void => progress(phase, copied, jobStage);
+  report();
   const login = await toolLogin(pgpassPath, 'postgres', replication, source.upstream, KEEPALIVES);
   return await run({
     file,
@@ -80,7 +82,7 @@ async function runOnce(
       );
       return `${lines} ${activityOf(watched)}`;
     },
-    onProgress: () => progress(phase, copied),
+    onProgress: report,
     onLine: (line) => {
       lines += 1;
       if (line.includes('waiting for checkpoint')) stage = 'checkpoint';
@@ -88,10 +90,15 @@ async function runOnce(
       else if (line.includes('write-ahead log end point')) stage = 'other';
       const [, total, percent] = /^\s*\d+\/(\d+) kB \((\d+)%\)/.exec(line) ?? [];
       if (total !== undefined) room.needed(Number(total) * 1024);
-      if (percent !== undefined) phase = `${PHASE_COPYING}: ${percent} %`;
-      else if (line.includes(': syncing data to disk')) phase = 'syncing the copy';
-      if (percent !== undefined) copied = Number(percent);
-      progress(phase, copied);
+      if (percent !== undefined) {
+        phase = `copying: ${percent} %`;
+        jobStage = 'reading-source';
+        copied = Number(percent);
+      } else if (line.includes(': syncing data to disk')) {
+        phase = 'syncing the copy';
+        jobStage = 'other';
+      }
+      report();
     },
   });
 }

@@ -1,7 +1,7 @@
 /** Runs pg_rewind and follows its output, to know whether it has changed the data directory. */
 import { resolve } from 'node:path';
-import { PHASE_REWINDING } from '../../core/model/job-texts.ts';
 import { parseLsn } from '../../core/model/lsn.ts';
+import type { JobStage } from '../../core/model/model.ts';
 import { commandEnvironment, type RunResult, run } from '../exec/run.ts';
 import { REWIND_OWN, toolArguments } from '../exec/tool-options.ts';
 import { KEEPALIVES, type Source } from '../exec/tool-progress.ts';
@@ -47,7 +47,11 @@ export class RewindOutput {
 
   get phase(): string {
     if (this.stage === 'syncing') return 'syncing the data directory';
-    return this.stage === 'copying' ? `${PHASE_REWINDING}: copying` : PHASE_REWINDING;
+    return this.stage === 'copying' ? 'pg_rewind: copying' : 'pg_rewind';
+  }
+
+  get jobStage(): JobStage {
+    return this.stage === 'syncing' ? 'other' : 'reading-source';
   }
 }
 
@@ -72,7 +76,7 @@ export async function runRewind(
     [['target_session_attrs', 'read-write'], ...KEEPALIVES],
   );
   const { stallMs, rewindMs } = timeoutsOf(parts);
-  progress(output.phase);
+  progress(output.phase, undefined, output.jobStage);
   return await run({
     file: resolve(await toolFor(parts, 'pg_rewind')),
     args: [
@@ -95,10 +99,10 @@ export async function runRewind(
     timeoutMs: rewindMs,
     measure: (processes) =>
       output.stage === 'listing' ? source.liveness() : activityOf(processes),
-    onProgress: () => progress(output.phase, output.percent),
+    onProgress: () => progress(output.phase, output.percent, output.jobStage),
     onLine: (line) => {
       output.read(line);
-      progress(output.phase, output.percent);
+      progress(output.phase, output.percent, output.jobStage);
     },
   });
 }

@@ -3,8 +3,8 @@
  * with LoginPending, and find the session ready when they ask again (rule S11).
  */
 import { type Clock, TimeoutError } from '../../base/clock.ts';
-import { type Asking, PostgresError } from '../postgres.ts';
-import { LoginPending, type Row, type Session, sqlState } from './session.ts';
+import { type Asking, LoginPending, PostgresError } from '../postgres.ts';
+import { type Row, type Session, sqlState } from './session.ts';
 
 export type Query = (command: string) => Promise<Row[]>;
 

@@ -9,8 +9,7 @@ import { messageOf } from '../../base/errors.ts';
 import { connectionProblem, type TlsNames, tlsProblem } from '../../base/net/tls.ts';
 import { CancelledError } from '../../base/progress.ts';
 import type { PostgresFacts } from '../../core/model/model.ts';
-import { LOGIN_PENDING } from '../../core/model/server.ts';
-import { PostgresError } from '../postgres.ts';
+import { LoginPending, PostgresError } from '../postgres.ts';
 import { connectedWithoutTls } from './ssl-request.ts';
 
 export type Row = Readonly<Record<string, string | null>>;
@@ -255,13 +254,6 @@ export async function ask(
   answer.catch(() => undefined);
   const { rows } = await within(clock, timeoutMs, 'PostgreSQL', answer);
   return rows;
-}
-
-/** The caller stopped waiting for a login, which continues and will serve a later call. */
-export class LoginPending extends TimeoutError {
-  constructor() {
-    super(LOGIN_PENDING);
-  }
 }
 
 export interface LoginWait {

@@ -10,7 +10,7 @@ import type { Upstream, UpstreamFacts } from '../../core/model/model.ts';
 import type { WalPoint } from '../../core/model/server.ts';
 import { type Parts, readControl } from '../parts.ts';
 import type { Asking } from '../postgres.ts';
-import { LoginPending } from '../sql/session.ts';
+import { LoginPending } from '../postgres.ts';
 import { readHistory } from './history.ts';
 import { isNewCopy } from './wal-end.ts';
 import { beforeHeader, isPageAt, segmentName, WAL_PAGE } from './wal-math.ts';

@@ -51,7 +51,7 @@ const allStarted = (
     given.running(given.standbySql('n1', { follows: false, walReceiver: null })),
     {
       peers,
-      job: given.ended('start', true, 'as standby'),
+      job: given.ended('start', true, given.asStandby()),
       memory: given.memory({ lastLeader: null, leaderlessSince: given.NOW - leaderlessMs }),
     },
     {
@@ -130,7 +130,7 @@ const cases: readonly Case[] = [
     given: 'the same, started to take part in the race',
     observation: onStrangeStore(
       given.running(given.standbySql('n1', { follows: false, walReceiver: null })),
-      { job: given.ended('start', true, 'as standby') },
+      { job: given.ended('start', true, given.asStandby()) },
     ),
     rule: 'campaign.restore-initialize',
     steps: ['restoreInitialize'],

@@ -49,7 +49,7 @@ describe('a primary that holds the lease', () => {
       observation: given.leader({
         postgres: RECOVERING,
         settings: atOnce,
-        job: { ...given.ended('restart', true, 'as primary'), startedAt: 0, outcome: null },
+        job: { ...given.ended('restart', true, given.asPrimary), startedAt: 0, outcome: null },
         memory: downFor(31_000),
       }),
       rule: 'busy.wait',

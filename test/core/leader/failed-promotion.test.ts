@@ -27,12 +27,13 @@ const winner = (failed: Memory['failures'], change: Partial<Observation> = {}): 
     memory: given.memory({ lastRole: 'replica', failures: failed }),
     ...change,
   });
-const promoting = (phase: string, idleMs: number): Partial<Observation> => ({
+const promoting = (stage: 'beginning' | 'other', idleMs: number): Partial<Observation> => ({
   settings: { ...QUORUM, hangTimeoutMs: 10_000 },
   job: {
     kind: 'promote',
     detail: '',
-    phase,
+    stage,
+    phase: '',
     startedAt: 0,
     heardAt: given.NOW - idleMs,
     outcome: null,
@@ -63,14 +64,14 @@ const cases: readonly Case[] = [
   },
   {
     given: 'a promotion without progress for hang_timeout',
-    observation: winner([], promoting('promoting', 10_000)),
+    observation: winner([], promoting('other', 10_000)),
     rule: 'lead.promote-hangs',
     steps: ['killEverything', 'markStandby', 'resign'],
     because: 'another member can take writes',
   },
   {
     given: 'a long promotion that advances',
-    observation: winner([], promoting('promoting', 9000)),
+    observation: winner([], promoting('other', 9000)),
     rule: 'busy.wait',
     steps: [],
     because: 'slow is not dead',

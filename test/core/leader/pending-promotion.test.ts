@@ -1,10 +1,6 @@
 /** A promotion that was asked for and has not come about: nobody else leads beside it (rules S1, S8). */
 import { describe, expect, it } from 'vitest';
-import {
-  BEFORE_STOP,
-  mayTakeWrites,
-  promotionPending,
-} from '../../../src/core/leader/pending-promotion.ts';
+import { mayTakeWrites, promotionPending } from '../../../src/core/leader/pending-promotion.ts';
 import type { Memory } from '../../../src/core/model/memory.ts';
 import type { Observation } from '../../../src/core/model/model.ts';
 import { type Case, itDecides, stops } from '../decisions.ts';
@@ -229,14 +225,19 @@ describe('a promotion that is pending', () => {
 it.each([
   ['promote', 'beginning', 2, false],
   ['promote', 'beginning', 1, true],
-  ['promote', 'promoting', 2, true],
-  ['restart', BEFORE_STOP, 2, false],
+  ['promote', 'other', 2, true],
+  ['restart', 'before-stop', 2, false],
   ['restart', 'stopping', 2, true],
   ['start', 'beginning', 2, true],
 ] as const)(
   'D4: %s, %s, begun at 1 and seen stopped at %i, may take writes: %s',
-  (kind, phase, seenSince, may) => {
-    const job = { kind, phase, detail: 'as primary', startedAt: 1, outcome: null };
+  (kind, stage, seenSince, may) => {
+    const job = {
+      ...given.ended(kind, true, kind === 'promote' ? '' : given.asPrimary),
+      stage,
+      startedAt: 1,
+      outcome: null,
+    };
     const postgres = given.stopped('shut down');
     expect(mayTakeWrites({ postgres, job, seenSince, promotionAsked: null })).toBe(may);
   },

@@ -11,8 +11,12 @@ import * as given from '../observations.ts';
 const down = given.stopped('in archive recovery', { standbySignal: true });
 const up = given.running(given.standbySql());
 
-const job = (kind: JobState['kind'], endedAt: number, detail = 'as standby of n1'): JobState => ({
-  ...given.ended(kind, true, detail),
+const job = (
+  kind: JobState['kind'],
+  endedAt: number,
+  purpose = given.asStandby('n1'),
+): JobState => ({
+  ...given.ended(kind, true, purpose),
   outcome: { ok: true, why: '', endedAt },
 });
 const look = (now: number, postgres: PostgresFacts, last: JobState | null): CycleObservation => ({
@@ -54,13 +58,15 @@ describe('ends right after the start', () => {
 
   it('are forgotten with the data that they were about', () => {
     const memory = given.memory({ earlyEnds: { count: 3, at: 0 } });
-    expect(remember(memory, look(100, down, job('clone', 50, 'n1'))).earlyEnds).toBeNull();
+    expect(
+      remember(memory, look(100, down, job('clone', 50, given.copyOf('n1')))).earlyEnds,
+    ).toBeNull();
   });
 
   it('are none of a primary, nor those that were asked for', () => {
-    expect(after([500, 500], (kind, at) => job(kind, at, 'as primary'))).toBeNull();
+    expect(after([500, 500], (kind, at) => job(kind, at, given.asPrimary))).toBeNull();
     const running = given.memory({ postmaster: { pid: 100, startTicks: 1 } });
-    const stopping = { ...job('stop', 0, 'fast'), outcome: null };
+    const stopping = { ...job('stop', 0, { detail: 'fast' }), outcome: null };
     expect(remember(running, look(100, down, stopping)).earlyEnds).toBeNull();
   });
 });
@@ -68,7 +74,7 @@ describe('ends right after the start', () => {
 const ended = (count: number, ago: number, change: Partial<Observation> = {}): Observation =>
   given.replica({
     postgres: down,
-    job: given.ended('start', true, 'as standby of n1'),
+    job: given.ended('start', true, given.asStandby('n1')),
     memory: given.memory({ earlyEnds: { count, at: given.NOW - ago } }),
     ...change,
   });

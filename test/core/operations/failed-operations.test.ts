@@ -22,7 +22,7 @@ const alone = given.known(given.cluster({ members: [given.member('n1')] }));
 
 describe('a stop that failed', () => {
   const notBegun = { ok: false, why: 'cannot write standby.signal', endedAt: given.NOW - 50 };
-  const restart = { kind: 'restart', detail: 'as primary' } as const;
+  const restart = { kind: 'restart', ...given.asPrimary } as const;
 
   itDecides([
     {
@@ -36,7 +36,7 @@ describe('a stop that failed', () => {
       given: 'a standby that gives no answer long after a restart that failed',
       observation: given.replica({
         postgres: { ...mute, standbySignal: true },
-        job: failed({ kind: 'restart', detail: 'as standby', phase: 'stopping' }),
+        job: failed({ kind: 'restart', ...given.asStandby(), stage: 'stopping' }),
         memory: given.memory({ lastRole: 'replica', answeredSince: true }),
       }),
       rule: 'follow.wait-for-server',
@@ -59,7 +59,7 @@ describe('a stop that failed', () => {
       observation: given.leader({
         cluster: alone,
         postgres: mute,
-        job: failed({ ...restart, phase: 'stopping' }),
+        job: failed({ ...restart, stage: 'stopping' }),
         memory: primary,
       }),
       rule: 'lead.wait-for-server',
@@ -245,7 +245,7 @@ describe('in pause', () => {
 });
 
 describe('SIGTERM while a standby is being restarted', () => {
-  const job = { ...failed({ kind: 'restart', detail: 'as standby' }), outcome: null };
+  const job = { ...failed({ kind: 'restart', ...given.asStandby() }), outcome: null };
 
   itDecides([
     {

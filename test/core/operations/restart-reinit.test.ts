@@ -341,7 +341,7 @@ it('a look of 2 s does not make a schedule void at loop_wait 1', () => {
 });
 
 it('a reinitialization waits for a slow login to the leader', () => {
-  const upstream = given.unknown('n1: login still in progress');
+  const upstream = given.unknown('n1: login still in progress', 'login-pending');
   const decided = decide(given.replica({ request: reinitialize(), upstream }));
   expect(decided).toMatchObject({ rule: 'request.reinitialize', steps: [] });
 });

@@ -11,7 +11,11 @@ const jobOf = (observation: Observation): Job | null => {
 
 describe('a copy whose source has no member key', () => {
   /** n1 is away; it was last seen and last heard so long ago, ms. */
-  const copying = (seenAgo: number, heardAgo: number, phase = 'copying: 97 %'): Observation =>
+  const copying = (
+    seenAgo: number,
+    heardAgo: number,
+    stage: 'reading-source' | 'other' = 'reading-source',
+  ): Observation =>
     given.replica({
       name: 'n3',
       postgres: given.emptyDirectory(),
@@ -19,8 +23,9 @@ describe('a copy whose source has no member key', () => {
       memory: given.memory({ memberSlots: { n1: given.NOW - seenAgo } }),
       job: {
         kind: 'clone',
-        detail: 'n1',
-        phase,
+        ...given.copyOf('n1'),
+        stage,
+        phase: '',
         startedAt: given.NOW - 40_000_000,
         heardAt: given.NOW - heardAgo,
         outcome: null,
@@ -32,8 +37,7 @@ describe('a copy whose source has no member key', () => {
     ['data still comes, however long it has been away', copying(10 * ttl, 1000), 'busy.wait'],
     ['an outage of the store has just ended', copying(1000, 10 * ttl), 'busy.wait'],
     ['nothing has come for longer than ttl', copying(2 * ttl, ttl + 1), 'busy.source-gone'],
-    ['it is all here', copying(2 * ttl, 2 * ttl, 'syncing the copy'), 'busy.wait'],
-    ['it comes from a backup', copying(2 * ttl, 2 * ttl, 'running pgbackrest'), 'busy.wait'],
+    ['it is all here, or comes from a backup', copying(2 * ttl, 2 * ttl, 'other'), 'busy.wait'],
   ])('%s: %s', (_when, observation, rule) => {
     expect(decide(observation).rule).toBe(rule);
   });
@@ -107,7 +111,7 @@ describe('a standby whose WAL is gone at the leader', () => {
     standbySignal: true,
     walEnd: given.known({ timeline: 1, lsn: 4000 }),
   });
-  const stop = given.ended('stop', true, 'fast, diverged');
+  const stop = given.ended('stop', true, given.stoppedFor('diverged'));
 
   it('says so, and goes on serving', () => {
     expect(decide(stuck(false))).toMatchObject({

@@ -94,7 +94,7 @@ test('a former leader is compared with a Patroni, which may have taken the numbe
   expect(runs({})).toBe('follow.parted');
   expect([runs({ timeline: 2 }), runs({}, [])]).toEqual(['follow.steady', 'follow.steady']);
   expect(runs({ tenure: given.member('n1').tenure })).toBe('follow.steady');
-  const started = given.ended('start', true, 'as standby of n1');
+  const started = given.ended('start', true, given.asStandby('n1'));
   const leader = given.member('n1', { tenure: null, timeline: 1 });
   const cluster = given.known(given.cluster({ members: [leader, given.member('n2')] }));
   const memory = given.memory({ promotedHere: [1] });

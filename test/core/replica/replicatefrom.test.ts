@@ -55,7 +55,7 @@ it.each([
     cluster: given.known(given.cluster({ members })),
     memory: given.memory({ memberSlots: { n3: given.NOW - awayMs } }),
     job: {
-      ...given.ended('start', true, 'as standby of n3'),
+      ...given.ended('start', true, given.asStandby('n3')),
       outcome: null,
       startedAt: given.NOW - 70_000,
     },
@@ -84,7 +84,7 @@ describe('a standby that has lost its way', () => {
     given.replica({
       settings: given.settings({ tags: { ...given.plainTags, replicatefrom: 'n3' } }),
       postgres: given.stopped('shut down in recovery', { standbySignal: true }),
-      job: given.ended('stop', true, 'fast, lost its way'),
+      job: given.ended('stop', true, given.stoppedFor('lost its way')),
       upstream: given.known(given.upstream({ sameWal })),
     });
 

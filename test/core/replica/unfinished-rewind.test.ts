@@ -2,11 +2,12 @@ import { expect, it } from 'vitest';
 import { decide } from '../../../src/core/decide.ts';
 import * as given from '../observations.ts';
 
-const rewinding = (phase: string, heardAgo: number) =>
+const rewinding = (stage: 'reading-source' | 'other', heardAgo: number) =>
   ({
     kind: 'rewind',
-    detail: 'gone',
-    phase,
+    ...given.copyOf('gone'),
+    stage,
+    phase: '',
     startedAt: 0,
     heardAt: given.NOW - heardAgo,
     outcome: null,
@@ -14,17 +15,19 @@ const rewinding = (phase: string, heardAgo: number) =>
 const { ttlMs } = given.settings();
 
 it.each([
-  ['pg_rewind: copying', ttlMs + 1, 'busy.source-gone'],
-  ['pg_rewind: copying', 1000, 'busy.wait'],
-  ['crash recovery', ttlMs + 1, 'busy.wait'],
-  ['syncing the data directory', ttlMs + 1, 'busy.wait'],
-])('without its source, a rewind in "%s" that was idle for %d ms: %s', (phase, ago, rule) => {
-  expect(decide(given.replica({ job: rewinding(phase, ago) })).rule).toBe(rule);
-});
+  ['reading-source', ttlMs + 1, 'busy.source-gone'],
+  ['reading-source', 1000, 'busy.wait'],
+  ['other', ttlMs + 1, 'busy.wait'],
+] as const)(
+  'without its source, a rewind in "%s" that was idle for %d ms: %s',
+  (stage, ago, rule) => {
+    expect(decide(given.replica({ job: rewinding(stage, ago) })).rule).toBe(rule);
+  },
+);
 
 it('a forced reinitialize cancels a rewind', () => {
   const request = { id: 1, do: 'reinitialize', force: true, fromLeader: false } as const;
-  const { steps } = decide(given.replica({ job: rewinding('pg_rewind', 0), request }));
+  const { steps } = decide(given.replica({ job: rewinding('reading-source', 0), request }));
   expect(steps).toEqual([{ do: 'cancelJob' }]);
 });
 

@@ -1,5 +1,4 @@
 /** Decisions in a standby cluster: n1 is the standby leader, and the remote cluster has the servers r8 and r9. */
-import { BEFORE_STOP } from '../../../src/core/leader/pending-promotion.ts';
 import type { Memory } from '../../../src/core/model/memory.ts';
 import type {
   ClusterView,
@@ -405,7 +404,12 @@ export const cases: readonly Case[] = [
   {
     given: 'the section during the long checkpoint of a restart',
     observation: leader(primary, keys({ sync }), {
-      job: { ...given.ended('restart', true), outcome: null, phase: BEFORE_STOP, startedAt: 0 },
+      job: {
+        ...given.ended('restart', true),
+        outcome: null,
+        stage: 'before-stop' as const,
+        startedAt: 0,
+      },
     }),
     rule: 'busy.wait',
     steps: [],

@@ -1,7 +1,6 @@
 /** The primary serves clients during the checkpoint before a planned stop, which may take minutes. */
 import { expect, it } from 'vitest';
 import { decide } from '../../../src/core/decide.ts';
-import { BEFORE_STOP } from '../../../src/core/leader/pending-promotion.ts';
 import * as given from '../observations.ts';
 import { done, leading, sender } from './synchronous-scenes.ts';
 
@@ -23,12 +22,12 @@ it.each([
     const job = {
       ...given.ended(kind, true, ''),
       outcome: null,
-      phase: BEFORE_STOP,
+      stage: 'before-stop' as const,
       startedAt: given.NOW - 5000,
     };
     const seen = { ...lostStandby, job, stopping };
     expect(decide(seen).rule).toMatch(/^sync\./);
     expect(done(seen)).toEqual(done(lostStandby));
-    expect(done({ ...seen, job: { ...job, phase: 'stopping' } })).toEqual([]);
+    expect(done({ ...seen, job: { ...job, stage: 'stopping' } })).toEqual([]);
   },
 );

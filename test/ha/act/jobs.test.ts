@@ -15,7 +15,7 @@ it.each([
     const jobs = new Jobs(clock, () => undefined);
     if (!fenced) jobs.fenced();
     clock.advance(10);
-    jobs.begin('start', 'as primary', async () => {
+    jobs.begin({ kind: 'start', as: 'primary' }, async () => {
       if (fenced) jobs.fenced();
       throw new Error('PostgreSQL ended while starting');
     });

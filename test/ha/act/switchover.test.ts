@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { TimeoutError } from '../../../src/base/clock.ts';
 import type { Handover, Upstream, UpstreamFacts, WalPoint } from '../../../src/core/model/model.ts';
-import { Jobs } from '../../../src/ha/act/jobs.ts';
+import { Jobs, reportStage } from '../../../src/ha/act/jobs.ts';
 import { type SwitchoverOptions, switchOver } from '../../../src/ha/act/switchover.ts';
 import { PostgresError } from '../../../src/postgres/postgres.ts';
 import type { StatusContent } from '../../../src/store/codec/codecs.ts';
@@ -350,14 +350,17 @@ describe('jobs', () => {
     const jobs = new Jobs(new ManualClock(), () => undefined);
     let end: (why: string) => void = () => undefined;
     const begun: string[] = [];
-    jobs.begin('handover', 'to n2', () => {
-      begun.push('handover');
-      return new Promise((resolve) => {
-        end = resolve;
-      });
-    });
+    jobs.begin(
+      { kind: 'handover', candidates: ['n2'], named: null, request: null, thenStandby: true },
+      () => {
+        begun.push('handover');
+        return new Promise((resolve) => {
+          end = resolve;
+        });
+      },
+    );
     const second = (): void =>
-      jobs.begin('stop', 'immediate', async () => {
+      jobs.begin({ kind: 'stop', mode: 'immediate', becomeStandby: true }, async () => {
         begun.push('stop');
         return '';
       });
@@ -376,12 +379,15 @@ describe('jobs', () => {
       () => undefined,
       () => told.push(jobs.state?.stoppingSince),
     );
-    jobs.begin('restart', 'as primary', async (progress) => {
-      progress('checkpoint while serving');
-      clock.advance(40);
-      progress('stopping');
-      return '';
-    });
+    jobs.begin(
+      { kind: 'restart', as: 'primary', upstream: null, timeoutMs: null, request: null },
+      async (progress) => {
+        reportStage(progress, 'before-stop');
+        clock.advance(40);
+        reportStage(progress, 'stopping');
+        return '';
+      },
+    );
     expect(told).toEqual([1_000_040]);
   });
 });

@@ -284,7 +284,7 @@ it('a reinitialization of an empty data directory has its source asked too (S7)'
   const postgres = given.emptyDirectory();
   const seen = { since: 0, now: 0, cluster: given.known(given.cluster()), postgres };
   const request = { do: 'reinitialize', id: 1, force: true, fromLeader: false } as const;
-  const cancelled = given.ended('clone', false, 'n1', 'the clone was cancelled');
+  const cancelled = given.ended('clone', false, given.copyOf('n1'), 'the clone was cancelled');
   const frame = given.replica({ request, job: cancelled });
   const observation = await complete(sources, seen, frame);
   expect(observation.upstream.known).toBe(true);
@@ -324,7 +324,7 @@ it('a leader that gives no answer is not waited for when there are news: its key
   const memory = given.memory({ lastRole: 'replica', notStreamingSince: 0 });
   const frame = given.replica({ memory });
   const found = await complete(sources as unknown as Sources, seen, frame, news.signal);
-  expect(found.upstream).toEqual(given.unknown('not waited for: changed: leader'));
+  expect(found.upstream).toEqual(given.unknown('not waited for: changed: leader', 'abandoned'));
 });
 
 it.each([

@@ -114,7 +114,7 @@ async function copy(
 ): Promise<{ readonly source: Machine; readonly walFrom: number }> {
   let why = '';
   for (let attempt = 1; attempt <= 2 && !signal.aborted; attempt += 1) {
-    progress('copying');
+    progress('copying', undefined, 'reading-source');
     world.trap('copying', machine);
     const source = world.machine(from.name);
     const generation = source?.server.generation;
@@ -184,7 +184,7 @@ export async function rewindDirectory(
   disk.marker = { kind: 'rewind', beside: false };
   const crashed = !disk.control.state.startsWith('shut down');
   if (crashed) disk.standbySignal = false;
-  progress('pg_rewind');
+  progress('pg_rewind', undefined, 'reading-source');
   await clock.wait(chance.between(20, 100));
   const source = world.machine(from.name);
   const reachable = (): boolean =>
@@ -212,7 +212,7 @@ export async function rewindDirectory(
   }
   world.witness.discarding(machine, disk.wal, 'rewind', source);
   disk.broken = 'rewind';
-  progress('pg_rewind: copying');
+  progress('pg_rewind: copying', undefined, 'reading-source');
   const steps = chance.whole(2, 15);
   const { generation } = source.server;
   for (let step = 0; step < steps; step += 1) {
