@@ -1,6 +1,7 @@
 /** Reads etcd and asks every member, once for all the requests that are waiting. */
 
 import { within } from '../base/clock.ts';
+import { SingleFlight } from '../base/single-flight.ts';
 import type { ClusterView, PeerFacts } from '../core/model/model.ts';
 import type { Operator } from './operator.ts';
 import { PEER_MS } from './write/switchover.ts';
@@ -17,8 +18,10 @@ const ETCD_MS = 2500;
 
 export class ClusterSampler {
   readonly #operator: Operator;
-  #ready: Promise<unknown> = Promise.resolve();
-  #next: Promise<ClusterSample | null> | null = null;
+  readonly #samples = new SingleFlight(
+    () => this.#take().catch(() => null),
+    () => this.#operator.clock.wait(INTERVAL_MS),
+  );
 
   constructor(operator: Operator) {
     this.#operator = operator;
@@ -26,14 +29,7 @@ export class ClusterSampler {
 
   /** A sample begun after this call, so it shows what the caller has just changed. Null: etcd cannot be read. */
   sample(): Promise<ClusterSample | null> {
-    if (this.#next !== null) return this.#next;
-    const next = this.#ready.then(() => {
-      this.#next = null;
-      return this.#take().catch(() => null);
-    });
-    this.#next = next;
-    this.#ready = next.then(() => this.#operator.clock.wait(INTERVAL_MS));
-    return next;
+    return this.#samples.run();
   }
 
   async #take(): Promise<ClusterSample> {
