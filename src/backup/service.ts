@@ -1,5 +1,7 @@
 /** A member's backup loop. It runs beside the HA loop, which never waits for it. */
+
 import { messageOf } from '../base/errors.ts';
+import { WarnOnce } from '../base/warn-once.ts';
 import type { BackupSection } from '../config/schema/backup.ts';
 import type { BackupStatus } from '../protocol/backup-status.ts';
 import type { Snapshot } from '../status/status.ts';
@@ -33,7 +35,10 @@ export class BackupService {
   #coordinator: Coordinator | null = null;
   /** The job or the TLS server that runs on this member. */
   #activity: Activity | null = null;
-  readonly #warned = new Set<string>();
+  readonly #failures = new WarnOnce((what, error: unknown) => {
+    if (!this.#closed.signal.aborted)
+      this.#options.log('warning', `cannot ${what}: ${messageOf(error)}`);
+  });
 
   constructor(options: ServiceOptions) {
     this.#options = options;
@@ -81,12 +86,10 @@ export class BackupService {
   async #try(what: string, work: () => Promise<unknown>): Promise<boolean> {
     try {
       await work();
-      this.#warned.delete(what);
+      this.#failures.forget(what);
       return true;
     } catch (error) {
-      if (!this.#warned.has(what) && !this.#closed.signal.aborted)
-        this.#options.log('warning', `cannot ${what}: ${messageOf(error)}`);
-      this.#warned.add(what);
+      this.#failures.warn(what, error);
       return false;
     }
   }

@@ -2,6 +2,7 @@
  * Keeps one guard process: tells it the deadline, has it confirm, notices when it is killed, stopped
  * or silent, and then puts another in its place with the same deadline (rule S1).
  */
+
 import { rm, stat } from 'node:fs/promises';
 import { uptime } from 'node:os';
 import { type Clock, within } from '../base/clock.ts';
@@ -9,6 +10,7 @@ import { messageOf } from '../base/errors.ts';
 import { makePrivateFolder } from '../base/files.ts';
 import type { Log } from '../base/log/log.ts';
 import { isAlive, type ProcessIdentity, readProcess, signalProcess } from '../base/proc.ts';
+import { WarnOnce } from '../base/warn-once.ts';
 import type { GuardFacts } from '../core/model/model.ts';
 import { fenceStages } from '../core/model/timing.ts';
 import { waitUntilGone } from '../postgres/process/wait-for-exit.ts';
@@ -56,7 +58,9 @@ export class GuardKeeper implements Guard {
   #silentSince: number | null = null;
   #shotTold = 0;
   #replacing: Promise<void> | null = null;
-  #complaint = '';
+  readonly #failures = new WarnOnce((error, why: string) =>
+    this.#options.log('error', `the guard ${why} and could not be replaced: ${error}`),
+  );
   /** The adopted guard is of the first release: it knows the data directory only by its inode number. */
   #outdated = false;
 
@@ -234,12 +238,9 @@ export class GuardKeeper implements Guard {
       const pid = (this.#link as GuardLink | null)?.identity.pid;
       const what = former === null ? 'the guard' : `the guard process ${former.pid}`;
       log('warning', `${what} ${why}; replaced it with process ${pid}`);
-      this.#complaint = '';
+      this.#failures.clear();
     } catch (error) {
-      const text = messageOf(error);
-      if (text !== this.#complaint)
-        log('error', `the guard ${why} and could not be replaced: ${text}`);
-      this.#complaint = text;
+      this.#failures.seeOnly(messageOf(error), why);
     }
   }
 

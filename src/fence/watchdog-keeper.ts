@@ -2,9 +2,11 @@
  * Keeps the hardware watchdog: active while this node leads, kept alive by proven renewals and by
  * nothing else, turned off on proof that nothing is left to reset the machine for (contract 5.18).
  */
+
 import type { Clock } from '../base/clock.ts';
 import { messageOf } from '../base/errors.ts';
 import type { Log } from '../base/log/log.ts';
+import { WarnOnce } from '../base/warn-once.ts';
 import type { WatchdogFacts } from '../core/model/model.ts';
 import {
   keepsTooLong,
@@ -54,7 +56,7 @@ export class WatchdogKeeper implements Watchdog {
   #closed = false;
   #failure: { readonly why: string; readonly at: number } | null = null;
   #checked: { readonly at: number; readonly why: string | null } | null = null;
-  #complaint = '';
+  readonly #problems = new WarnOnce((text) => this.#logProblem(text));
   /** Ends the keep-alives of a device that nothing turns off; null: it is not fed so. */
   #feeding: (() => void) | null = null;
 
@@ -246,7 +248,7 @@ export class WatchdogKeeper implements Watchdog {
     }
     this.#failure = null;
     this.#checked = null;
-    this.#complaint = '';
+    this.#problems.clear();
     log(
       'info',
       `the watchdog ${name} (${device.identity}) is active with a timeout of ${device.timeoutMs} ms`,
@@ -303,17 +305,16 @@ export class WatchdogKeeper implements Watchdog {
     const text = why.includes(this.#options.device) ? why : `${this.#options.device}: ${why}`;
     this.#failure = { why: text, at: this.#options.clock.now() };
     this.#checked = null;
-    this.#complain(text);
+    this.#problems.see(text);
     this.#options.onChange('the watchdog cannot be used');
   }
 
-  #complain(text: string): void {
+  #logProblem(text: string): void {
     const { log, policy, driver } = this.#options;
     // Most machines have none, and by default one is used only where there is one.
     const missing = driver.obstacle()?.includes('ENOENT') === true;
     const level = policy.mode === 'required' ? 'error' : missing ? 'info' : 'warning';
-    if (text !== this.#complaint) log(level, text);
-    this.#complaint = text;
+    log(level, text);
   }
 
   #letGo(off: boolean): void {

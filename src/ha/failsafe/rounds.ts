@@ -3,8 +3,10 @@
  * members of `/failsafe` are asked in parallel whether this node may go on. One rule: only if every one
  * of them has agreed, writes may go on for one ttl from the time of asking (rule S1).
  */
+
 import type { Clock } from '../../base/clock.ts';
 import type { Log } from '../../base/log/log.ts';
+import { WarnOnce } from '../../base/warn-once.ts';
 import { slotName } from '../../core/model/names.ts';
 import { leaderRenewalMs } from '../../core/model/timing.ts';
 import type { FailsafeAnswer, Peers } from '../../peers/peers.ts';
@@ -39,7 +41,12 @@ export class Rounds {
   #stop: AbortController | null = null;
   #running: Promise<void> = Promise.resolve();
   #agreed = false;
-  #said = '';
+  readonly #outcomes = new WarnOnce((text, agreed: boolean) => {
+    if (this.#options.situation().allowed)
+      this.#options.log('warning', text, {
+        event: agreed ? 'failsafe.active' : 'failsafe.refused',
+      });
+  });
   /** What the members said in the last round: their positions are what their slots may move to. */
   #positions: Readonly<Record<string, number>> = {};
 
@@ -70,7 +77,7 @@ export class Rounds {
     this.#stop?.abort();
     this.#stop = null;
     this.#agreed = false;
-    this.#said = '';
+    this.#outcomes.clear();
     this.#positions = {};
   }
 
@@ -127,12 +134,7 @@ export class Rounds {
       refusal === null
         ? 'etcd is unreachable; continuing as the leader in failsafe mode: all members have agreed (continue to run as a leader because failsafe mode is enabled and all members are accessible)'
         : `etcd is unreachable, and failsafe mode cannot keep this member the leader: ${refusal}`;
-    if (text === this.#said) return;
-    this.#said = text;
-    if (this.#options.situation().allowed)
-      this.#options.log('warning', text, {
-        event: refusal === null ? 'failsafe.active' : 'failsafe.refused',
-      });
+    this.#outcomes.seeOnly(text, refusal === null);
   }
 }
 
