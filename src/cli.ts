@@ -8,9 +8,9 @@ import { join } from 'node:path';
 import { CommanderError } from 'commander';
 import { RealClock } from './base/clock.ts';
 import { messageOf } from './base/errors.ts';
-import { type Globals, run, type Wiring } from './ctl/program.ts';
+import { run, type Wiring } from './ctl/program.ts';
 import { HttpMemberApi } from './ctl/rest.ts';
-import { CtlError, NoClusterName, type Session } from './ctl/session.ts';
+import { CtlError, type Globals, NoClusterName, type Session } from './ctl/session.ts';
 import { StreamTerminal } from './ctl/terminal.ts';
 
 /** For one operation on etcd, ms: a login to one that is busy takes seconds. */
@@ -32,7 +32,7 @@ const wiring: Wiring = {
   runSql: async (request) =>
     (await import('./postgres/sql/user-query.ts')).runUserQuery(request, env),
   backup: async (globals) => {
-    const { Commands } = await import('./backup/commands.ts');
+    const { Commands } = await import('./ctl/backup/commands.ts');
     const { dcsUrl: storeUrl = env.DCS_URL || undefined, insecure = false } = globals;
     return new Commands({ path: configFile(globals), storeUrl, insecure }, env, terminal);
   },

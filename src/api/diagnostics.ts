@@ -1,6 +1,6 @@
 /** The route that `tenurectl doctor` reads. It is a POST because it makes the member log in to the others. */
 
-import { diagnosticsSchema } from '../protocol/diagnostics-schema.ts';
+import { diagnosticsSchema } from '../protocol/diagnostics.ts';
 import { reply } from './operator.ts';
 import type { Route } from './route.ts';
 

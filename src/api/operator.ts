@@ -2,7 +2,6 @@
 
 import type { Clock } from '../base/clock.ts';
 import type { PeerTls } from '../base/net/http.ts';
-import type { Diagnostics } from '../core/model/diagnostics.ts';
 import type {
   ClusterView,
   LocalRequest,
@@ -10,9 +9,10 @@ import type {
   RequestAnswer,
   ScheduledRestart,
 } from '../core/model/model.ts';
-import type { Pool, PoolerReport } from '../core/model/poolers.ts';
 import type { Settings } from '../core/model/settings.ts';
 import type { ClusterStatus } from '../protocol/cluster-status.ts';
+import type { Diagnostics } from '../protocol/diagnostics.ts';
+import type { Pool, PoolerReport } from '../protocol/poolers.ts';
 import type { Snapshot } from '../status/status.ts';
 import type { Store } from '../store/store.ts';
 

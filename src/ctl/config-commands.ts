@@ -1,6 +1,7 @@
 /** `show-config` and `edit-config`. An edit is written only if `/config` has not changed since it was read. */
 
 import { createReadStream } from 'node:fs';
+import { structuredPatch } from 'diff';
 import { messageOf } from '../base/errors.ts';
 import { isObject } from '../base/objects.ts';
 import { isTooDeep, MAX_DEPTH, TOO_DEEP } from '../core/model/input-limits.ts';
@@ -11,7 +12,6 @@ import { merge } from '../protocol/merge-patch.ts';
 import { yamlText } from './formats.ts';
 import { CtlError, type Done, type Session } from './session.ts';
 import { limitedText } from './terminal.ts';
-import { difference } from './unified-diff.ts';
 
 type Fields = Readonly<Record<string, unknown>>;
 
@@ -121,6 +121,21 @@ async function replaceConfig(
     throw new CtlError('Config modification aborted due to concurrent changes');
   terminal.say('Configuration changed');
   return true;
+}
+
+/** The lines of `diff -u`, without file names; [] when the texts are the same. */
+export function difference(before: string, after: string): readonly string[] {
+  const terminated = (text: string): string => `${text.trimEnd()}\n`;
+  const range = (start: number, length: number): string =>
+    length === 1 ? `${start}` : `${start},${length}`;
+  const { hunks } = structuredPatch('', '', terminated(before), terminated(after), '', '', {
+    context: 3,
+  });
+  const lines = hunks.flatMap((hunk) => [
+    `@@ -${range(hunk.oldStart, hunk.oldLines)} +${range(hunk.newStart, hunk.newLines)} @@`,
+    ...hunk.lines,
+  ]);
+  return lines.length === 0 ? [] : ['--- ', '+++ ', ...lines];
 }
 
 function showDifference({ terminal }: Session, before: string, after: string): void {

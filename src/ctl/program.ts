@@ -2,7 +2,7 @@
 import { parseArgs } from 'node:util';
 import { Command, InvalidArgumentError, Option } from 'commander';
 import { TENURE_VERSION } from '../base/version.ts';
-import { addBackup, type BackupCommands } from './backup.ts';
+import { addBackup, type BackupCommands } from './backup/arguments.ts';
 import { type EditTools, editConfig, showConfig } from './config-commands.ts';
 import { FORMATS, type Format } from './formats.ts';
 import { addImport } from './import/arguments.ts';
@@ -20,23 +20,20 @@ import { ROLES, type Role } from './member-selection.ts';
 import { setPause } from './pause.ts';
 import { type QueryOptions, query, type RunSql } from './query.ts';
 import { remove } from './remove.ts';
-import { CtlError, type Done, NoClusterName, type Session, type Terminal } from './session.ts';
+import {
+  CtlError,
+  type Done,
+  type Globals,
+  NoClusterName,
+  type Session,
+  type Terminal,
+} from './session.ts';
 import { demoteCluster, promoteCluster } from './sites/cluster-role.ts';
 import type { SiteOptions } from './sites/switchover-site.ts';
 import { dsn, history, type ListOptions, list, version } from './status-commands.ts';
 import { type HandoverOptions, handOver } from './switchover.ts';
 import { dryRun } from './switchover-plan.ts';
 import { why } from './why.ts';
-
-/** Options of every command. */
-export interface Globals {
-  readonly configFile?: string;
-  readonly dcsUrl?: string | undefined;
-  readonly insecure?: boolean;
-  readonly strict?: boolean;
-  /** `configFile` describes another site than the environment does. */
-  readonly otherSite?: boolean;
-}
 
 /** What is behind the commands; src/cli.ts has the real one. */
 export interface Wiring {

@@ -1,7 +1,7 @@
 /** `query`: runs SQL on a member that is selected by role or name. */
 import { readFile } from 'node:fs/promises';
 import { messageOf } from '../base/errors.ts';
-import type { QueryOutcome, QueryRequest } from '../core/model/query.ts';
+import type { QueryOutcome, QueryRequest } from '../postgres/sql/user-query-types.ts';
 import { type Format, printRows } from './formats.ts';
 import { addressOf, checkChoice, type MemberChoice, type Role } from './member-selection.ts';
 import { CtlError, type Done, type Session, type Terminal } from './session.ts';

@@ -1,8 +1,18 @@
 /** What a command is given to work with. Only src/cli.ts knows what is behind it. */
 import type { Clock } from '../base/clock.ts';
-import type { EtcdEndpointFacts } from '../core/model/diagnostics.ts';
 import type { Member } from '../core/model/model.ts';
+import type { EtcdEndpointFacts } from '../protocol/diagnostics.ts';
 import type { ClusterStore } from '../store/cluster.ts';
+
+/** Options of every command. */
+export interface Globals {
+  readonly configFile?: string;
+  readonly dcsUrl?: string | undefined;
+  readonly insecure?: boolean;
+  readonly strict?: boolean;
+  /** `configFile` describes another site than the environment does. */
+  readonly otherSite?: boolean;
+}
 
 export interface Session {
   readonly clock: Clock;

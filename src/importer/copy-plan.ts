@@ -1,9 +1,10 @@
 /** The steps in which a full import of a PostgreSQL database differs from one with --data-only. */
-import type { ImportRequest } from '../core/model/import.ts';
+
 import type { Connection } from './connection.ts';
 import type { DumpTools } from './dump.ts';
 import type { Excluded } from './exclusions.ts';
 import type { Job } from './job.ts';
+import type { ImportRequest } from './request.ts';
 import type { Table } from './tables.ts';
 import type { Target } from './target.ts';
 

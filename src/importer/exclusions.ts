@@ -1,7 +1,8 @@
 /** What the --exclude options leave out of a PostgreSQL source, with everything that depends on it. */
-import type { ImportRequest } from '../core/model/import.ts';
+
 import type { Connection } from './connection.ts';
 import { matching } from './patterns.ts';
+import type { ImportRequest } from './request.ts';
 import { quotedColumn, USER_SCHEMAS } from './tables.ts';
 
 export interface Excluded {

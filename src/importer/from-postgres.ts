@@ -2,7 +2,7 @@
  * The import of a PostgreSQL database. Both methods dump one snapshot and compare the copy with it.
  * The logical method takes that snapshot from a replication slot, and then applies the later changes.
  */
-import type { ImportRequest } from '../core/model/import.ts';
+
 import { checkServer, requireReadable } from './checks.ts';
 import { compareDatabases } from './compare.ts';
 import type { Endpoint } from './connection.ts';
@@ -16,6 +16,7 @@ import { cutOver } from './logical/cutover.ts';
 import { Replication } from './logical/replication.ts';
 import { unreplicatedState } from './logical/unreplicated.ts';
 import { comparable } from './outbound.ts';
+import type { ImportRequest } from './request.ts';
 import { beginSnapshot, listTables, type Table } from './tables.ts';
 import type { Target } from './target.ts';
 

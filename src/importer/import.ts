@@ -1,12 +1,12 @@
 /** Runs one `tenurectl import`, and undoes it if it fails. */
 import { parse } from 'node:path';
 import { messageOf } from '../base/errors.ts';
-import type { ImportRequest } from '../core/model/import.ts';
 import type { Credentials } from '../postgres/options.ts';
 import { cleanUp, cleanUpAfterFailure, keptNotice } from './cleanup.ts';
 import type { Endpoint } from './connection.ts';
 import { importPostgres } from './from-postgres.ts';
 import { Job, type Operator, printable } from './job.ts';
+import type { ImportRequest } from './request.ts';
 import { parseSourceUrl } from './source-url.ts';
 import { Target } from './target.ts';
 

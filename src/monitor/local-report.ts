@@ -1,7 +1,7 @@
 /** Builds this member's report. All daemons that ask for it share one monitoring query. */
 import type { Clock } from '../base/clock.ts';
 import type { Known, SqlFacts } from '../core/model/model.ts';
-import type { StatisticsResult } from '../core/model/statistics.ts';
+import type { StatisticsResult } from '../protocol/statistics.ts';
 import type { Snapshot } from '../status/status.ts';
 import { type MonitorFields, notRunning } from './report.ts';
 import { SharedRead } from './shared-read.ts';

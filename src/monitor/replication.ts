@@ -1,9 +1,9 @@
 /** A standby's upstream and lag. Pure. */
 import { formatLsn } from '../core/model/lsn.ts';
 import { nameKey } from '../core/model/names.ts';
-import type { SenderStatistics } from '../core/model/statistics.ts';
 import { upstreamOf } from '../core/situation.ts';
 import type { ReplicationStatus } from '../protocol/cluster-status.ts';
+import type { SenderStatistics } from '../protocol/statistics.ts';
 import { type Collected, type CollectedMember, primaryOf, sampledAt } from './collected.ts';
 import { ageBeyond } from './wal-times.ts';
 

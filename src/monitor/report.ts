@@ -6,9 +6,9 @@ import { z } from 'zod';
 import { isObject } from '../base/objects.ts';
 import { parseJson } from '../core/model/input-limits.ts';
 import type { PeerFacts } from '../core/model/model.ts';
-import type { SenderStatistics, Statistics } from '../core/model/statistics.ts';
 import { peerFacts } from '../peers/peers.ts';
 import type { DecisionSummary, JobProgress } from '../protocol/cluster-status.ts';
+import type { SenderStatistics, Statistics } from '../protocol/statistics.ts';
 import { decisionSummary, jobProgress, lsnBytes, statistics } from '../protocol/status-schemas.ts';
 
 /** The field `monitor` of a report. */

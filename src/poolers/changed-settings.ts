@@ -1,5 +1,5 @@
 /** The PgBouncer settings that a pause sets to 0 for a while, and their restoration. */
-import type { ChangedSetting } from '../core/model/poolers.ts';
+import type { ChangedSetting } from '../protocol/poolers.ts';
 import type { PgBouncer } from './pgbouncer.ts';
 
 /** The values before the pause. */

@@ -1,5 +1,5 @@
 /** Collects what `tenurectl doctor` needs to know about a pooler. */
-import type { PoolerDiagnostics } from '../core/model/poolers.ts';
+import type { PoolerDiagnostics } from '../protocol/diagnostics.ts';
 import { changedSettings } from './changed-settings.ts';
 import type { PoolerSettings } from './context.ts';
 import type { Discovery } from './discovery.ts';

@@ -2,8 +2,9 @@
  * Selects the databases of a pooler that lead to the local primary. A route's address does not say
  * where it leads, so the pooler's server connections are looked up in pg_stat_activity.
  */
-import type { RouteCheck } from '../core/model/poolers.ts';
+
 import type { Row } from '../postgres/sql/session.ts';
+import type { RouteCheck } from '../protocol/poolers.ts';
 import type { Context } from './context.ts';
 import { addressOf } from './endpoints.ts';
 import type { Database, PgBouncer } from './pgbouncer.ts';

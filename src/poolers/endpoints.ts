@@ -4,7 +4,7 @@ import { attempt } from '../base/attempt.ts';
 import type { Clock } from '../base/clock.ts';
 import { sharedLookup } from '../base/net/dns.ts';
 import type { PoolerUrl } from '../config/schema/poolers.ts';
-import type { PoolerReport } from '../core/model/poolers.ts';
+import type { PoolerReport } from '../protocol/poolers.ts';
 import { COMMAND_MS, type Endpoint } from './pgbouncer.ts';
 
 const systemLookup = sharedLookup();

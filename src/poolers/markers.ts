@@ -5,7 +5,7 @@
 import { z } from 'zod';
 import type { Clock } from '../base/clock.ts';
 import { parseJson } from '../core/model/input-limits.ts';
-import { ROUTE_CHECKS } from '../core/model/poolers.ts';
+import { ROUTE_CHECKS } from '../protocol/poolers.ts';
 import type { Change, Compare, KeyValueStore, Operation } from '../store/keyvalue.ts';
 import type { OriginalSettings } from './changed-settings.ts';
 import type { Route } from './discovery.ts';

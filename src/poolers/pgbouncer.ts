@@ -3,10 +3,10 @@ import { readFile } from 'node:fs/promises';
 import { type Clock, TimeoutError } from '../base/clock.ts';
 import { messageOf } from '../base/errors.ts';
 import type { PoolerUrl } from '../config/schema/poolers.ts';
-import type { ChangedSetting, Pool } from '../core/model/poolers.ts';
 import { clientConfig } from '../postgres/sql/connect.ts';
 import { PoolerConnection } from '../postgres/sql/pooler-connection.ts';
 import { type Row, sqlState } from '../postgres/sql/session.ts';
+import type { ChangedSetting, Pool } from '../protocol/poolers.ts';
 
 /** For a login and a command that does not wait for clients, ms. */
 export const COMMAND_MS = 2000;

@@ -2,8 +2,9 @@
 import { attempt } from '../base/attempt.ts';
 import { within } from '../base/clock.ts';
 import { messageOf } from '../base/errors.ts';
-import type { Pool, PoolerDiagnostics, PoolerReport } from '../core/model/poolers.ts';
 import { SharedRead } from '../monitor/shared-read.ts';
+import type { PoolerDiagnostics } from '../protocol/diagnostics.ts';
+import type { Pool, PoolerReport } from '../protocol/poolers.ts';
 import { readSettings } from './changed-settings.ts';
 import type { Context } from './context.ts';
 import { diagnose } from './diagnostics.ts';

@@ -3,10 +3,10 @@
  * server login PgBouncer rejects clients, and it keeps connections that it has opened to a standby.
  */
 import { exchange } from '../base/net/http.ts';
-import type { RouteCheck } from '../core/model/poolers.ts';
 import { clientConfig } from '../postgres/sql/connect.ts';
 import { PoolerConnection } from '../postgres/sql/pooler-connection.ts';
 import type { Row } from '../postgres/sql/session.ts';
+import type { RouteCheck } from '../protocol/poolers.ts';
 import type { Context } from './context.ts';
 import { addressOf, isLocal } from './endpoints.ts';
 import { COMMAND_MS, type Database, type PgBouncer } from './pgbouncer.ts';

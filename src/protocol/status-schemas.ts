@@ -1,6 +1,5 @@
 /** Schemas of the status model, for peers' reports and the OpenAPI document. An idle daemon builds none. */
 import { z } from 'zod';
-import type { Statistics } from '../core/model/statistics.ts';
 import { backupStatus } from './backup-schema.ts';
 import type {
   ArchiveStatus,
@@ -66,17 +65,22 @@ export const decisionSummary = (): z.ZodType<DecisionSummary> =>
     level: z.enum(['info', 'warning', 'error']),
   });
 
-export const statistics = (): z.ZodType<Statistics> =>
+export const statistics = () =>
   z.object({
     inRecovery: z.boolean(),
+    /** PostgreSQL's clock, ISO 8601. */
     time: z.string(),
+    /** The flush LSN of a primary, the replay LSN of a standby. */
     lsn: lsnBytes(),
     receiveLsn: lsnBytes(),
     replayPaused: z.boolean(),
+    /** Null: no WAL receiver is streaming. */
     receiver: z.object({ host: text(), port: number() }).nullable(),
     connections: connections(),
+    /** Newest connection first. */
     senders: z.array(
       z.object({
+        /** The standby's application_name. */
         name: z.string(),
         syncState: text(),
         sentLsn: lsnBytes(),

@@ -33,12 +33,13 @@ import type {
   CampaignResult,
   Leadership,
   LeaseLife,
+  NewVote,
   Renewal,
   RenewOptions,
   Store,
 } from './store.ts';
 import { writeSync } from './sync.ts';
-import { deleteVote, type NewVote, writeVote } from './takeover.ts';
+import { deleteVote, writeVote } from './takeover.ts';
 import { WriteCache, writeOnce } from './write-cache.ts';
 
 export interface ClusterStoreOptions {

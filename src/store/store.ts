@@ -12,15 +12,16 @@ import type {
   TimelineClaims,
   Unconfirmed,
 } from '../core/model/model.ts';
-import type { Takeover } from '../core/model/takeover.ts';
+import type { Takeover, Vote } from '../core/model/takeover.ts';
 import type { StatusContent } from './codec/codecs.ts';
 import type { PublishedMember } from './codec/members.ts';
 import type { NewFailover } from './operators.ts';
-import type { NewVote } from './takeover.ts';
 
 export type { StatusContent } from './codec/codecs.ts';
 export type { PublishedMember } from './codec/members.ts';
 export type { NewFailover } from './operators.ts';
+
+export type NewVote = Omit<Vote, 'modRevision' | 'leaseId'> & { readonly leaseId: string };
 
 /** What a leader shows with every write (rule S2): its lease and the mod_revision of its key. */
 export interface Leadership {

@@ -1,12 +1,12 @@
 /** The writes of a takeover: votes, and what it adds to the transaction that acquires the leader key (rule S13). */
-import type { Takeover, Vote } from '../core/model/takeover.ts';
+
+import type { Takeover } from '../core/model/takeover.ts';
 import type { Calls } from './calls.ts';
 import { memberKey } from './codec/keys.ts';
 import { encodeTakeover, encodeVote, takeoverKey, voteKey } from './codec/takeover-keys.ts';
 import type { Compare, Operation } from './keyvalue.ts';
 import { grantLease } from './leases.ts';
-
-export type NewVote = Omit<Vote, 'modRevision' | 'leaseId'> & { readonly leaseId: string };
+import type { NewVote } from './store.ts';
 
 export interface Terms {
   readonly compare: readonly Compare[];

@@ -2,12 +2,12 @@
 import { setImmediate } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import type { Work } from '../../src/backup/local-work.ts';
-import { cancelJob } from '../../src/backup/request.ts';
 import { BackupService } from '../../src/backup/service.ts';
 import type { BackupMark } from '../../src/backup/state.ts';
 import { StateKey } from '../../src/backup/state-key.ts';
 import { backupSchema } from '../../src/config/schema/backup.ts';
 import type { ClusterView } from '../../src/core/model/model.ts';
+import { cancelJob } from '../../src/ctl/backup/request.ts';
 import { keysOf } from '../../src/store/codec/keys.ts';
 import { ManualClock } from '../store/manual-clock.ts';
 import { MemoryStore } from '../store/memory.ts';

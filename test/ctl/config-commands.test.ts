@@ -4,8 +4,8 @@ import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
+import { difference } from '../../src/ctl/config-commands.ts';
 import { edit } from '../../src/ctl/editor.ts';
-import { difference } from '../../src/ctl/unified-diff.ts';
 import { Scene } from './scene.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'ctl-'));

@@ -6,8 +6,8 @@ import { DatabaseSync } from 'node:sqlite';
 import { execa } from 'execa';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { RealClock } from '../../src/base/clock.ts';
-import type { ImportRequest } from '../../src/core/model/import.ts';
 import { runImport } from '../../src/importer/import.ts';
+import type { ImportRequest } from '../../src/importer/request.ts';
 import { guarantee } from '../support/lab/failures.ts';
 import { ACCOUNTS, binDir, Lab, PostgresServer } from '../support/lab/index.ts';
 

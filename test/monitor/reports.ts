@@ -1,7 +1,7 @@
 /** Reports of the cluster in test/api/snapshots.ts: n1 leads, n2 and n3 stream, n3 is synchronous. */
 import { patroniBody } from '../../src/api/patroni.ts';
-import type { SenderStatistics, Statistics } from '../../src/core/model/statistics.ts';
 import { type MonitorFields, parseReport, type Report } from '../../src/monitor/report.ts';
+import type { SenderStatistics, Statistics } from '../../src/protocol/statistics.ts';
 import { primary, primarySql, replica } from '../api/snapshots.ts';
 
 export const END = primarySql().currentLsn ?? 0;

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
-import type { PoolerDiagnostics } from '../../src/core/model/poolers.ts';
 import { examine } from '../../src/ctl/doctor/examine.ts';
+import type { PoolerDiagnostics } from '../../src/protocol/diagnostics.ts';
 import { factsWith, known, UNKNOWN } from '../ctl/doctor/facts.ts';
 
 const GUIDE = readFileSync(new URL('../../docs/guide/pgbouncer.md', import.meta.url), 'utf8');

@@ -31,8 +31,8 @@ const SHARED = ['core', 'base'];
 const LIBRARY: Record<string, string[]> = {
   core: [],
   base: [],
-  store: SHARED,
-  postgres: SHARED,
+  store: [...SHARED, 'protocol types'],
+  postgres: [...SHARED, 'protocol types'],
   peers: SHARED,
   status: [...SHARED, 'protocol types'],
   protocol: SHARED,
@@ -42,9 +42,17 @@ const LIBRARY: Record<string, string[]> = {
   monitor: [...SHARED, 'peers', 'protocol', 'status'],
   ha: [...SHARED, 'store', 'postgres', 'peers', 'fence', 'state', 'status', 'protocol types'],
   api: [...SHARED, 'status', 'protocol', 'store types'],
-  poolers: [...SHARED, 'postgres', 'monitor', 'config types', 'status types', 'store types'],
-  ctl: [...SHARED, 'protocol', 'store'],
-  backup: [...SHARED, 'config', 'postgres', 'store', 'ctl', 'status types', 'protocol'],
+  poolers: [
+    ...SHARED,
+    'postgres',
+    'monitor',
+    'protocol',
+    'config types',
+    'status types',
+    'store types',
+  ],
+  ctl: [...SHARED, 'protocol', 'store', 'backup', 'config', 'importer types', 'postgres types'],
+  backup: [...SHARED, 'config', 'postgres', 'store', 'status types', 'protocol'],
   importer: [...SHARED, 'postgres'],
   preflight: [...SHARED, 'config', 'postgres'],
 };
@@ -58,6 +66,18 @@ const MAY_IMPORT: Record<string, string[]> = {
 };
 
 const folderOf = (file: string): string => relative('src', file).split('/')[0] as string;
+
+/** One path for each import that closes a cycle. Imports of types count. */
+function cycles(sources: readonly string[]): string[] {
+  const found: string[] = [];
+  const unvisited = new Set(sources);
+  const visit = (file: string, path: readonly string[]): void => {
+    if (path.includes(file)) found.push([...path.slice(path.indexOf(file)), file].join(' -> '));
+    else if (unvisited.delete(file)) for (const { to } of imports(file)) visit(to, [...path, file]);
+  };
+  for (const file of sources) visit(file, []);
+  return found;
+}
 
 describe('the architecture', () => {
   it('has an import rule for every folder', () => {
@@ -73,6 +93,10 @@ describe('the architecture', () => {
         .map(({ to }) => `${file} imports ${to}`);
     });
     expect(wrong).toEqual([]);
+  });
+
+  it('has no import cycle', () => {
+    expect(cycles(files('src'))).toEqual([]);
   });
 
   it('has a client that needs no library but pg and cockatiel', () => {

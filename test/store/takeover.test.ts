@@ -1,6 +1,5 @@
 import { beforeEach, expect, it } from 'vitest';
-import type { CampaignResult, Leadership } from '../../src/store/store.ts';
-import type { NewVote } from '../../src/store/takeover.ts';
+import type { CampaignResult, Leadership, NewVote } from '../../src/store/store.ts';
 import { ManualClock } from './manual-clock.ts';
 import { MemoryStore } from './memory.ts';
 import { member, Scene } from './scene.ts';

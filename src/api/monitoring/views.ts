@@ -1,7 +1,8 @@
 /** The bodies of the monitoring routes: pure functions of the cluster status. Null means unknown. */
-import type { Pool, PoolerReport } from '../../core/model/poolers.ts';
+
 import type { ClusterStatus, MemberStatus } from '../../protocol/cluster-status.ts';
 import { totalMs } from '../../protocol/failover-record.ts';
+import type { Pool, PoolerReport } from '../../protocol/poolers.ts';
 import { isAnswering, isPrimaryHealthy, leaderOf, standbysOf } from './members.ts';
 import type * as schemas from './schemas.ts';
 import type { Body } from './schemas.ts';

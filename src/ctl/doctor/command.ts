@@ -1,7 +1,6 @@
 /** `doctor`: prints what is wrong with a running cluster, why it matters and what to type. */
 import { jsonText, yamlText } from '../formats.ts';
-import type { Globals } from '../program.ts';
-import type { Session } from '../session.ts';
+import type { Globals, Session } from '../session.ts';
 import { examine, type Report } from './examine.ts';
 import type { Finding } from './facts.ts';
 import { gather } from './gather.ts';

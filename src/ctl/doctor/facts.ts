@@ -1,8 +1,9 @@
 /** What the checks are given, and what they yield. */
-import type { Diagnostics, EtcdEndpointFacts } from '../../core/model/diagnostics.ts';
+
 import type { Known } from '../../core/model/known.ts';
 import { parseTags, staysOutOfRace } from '../../core/model/tags.ts';
 import type { ClusterStatus, MemberStatus } from '../../protocol/cluster-status.ts';
+import type { Diagnostics, EtcdEndpointFacts } from '../../protocol/diagnostics.ts';
 
 export interface Facts {
   readonly scope: string;

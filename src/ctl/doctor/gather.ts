@@ -1,10 +1,10 @@
 /** Asks etcd and all members at once. A source that fails becomes an unknown fact. */
 import { messageOf } from '../../base/errors.ts';
 import { TlsError } from '../../base/net/tls.ts';
-import type { Diagnostics } from '../../core/model/diagnostics.ts';
 import type { Known } from '../../core/model/known.ts';
 import type { ClusterStatus } from '../../protocol/cluster-status.ts';
-import { diagnosticsSchema } from '../../protocol/diagnostics-schema.ts';
+import type { Diagnostics } from '../../protocol/diagnostics.ts';
+import { diagnosticsSchema } from '../../protocol/diagnostics.ts';
 import { listMembers } from '../member-list.ts';
 import { clusterStatusOf, fieldsOf, type MemberAddress } from '../member-status.ts';
 import { CtlError, type Session } from '../session.ts';

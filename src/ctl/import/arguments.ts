@@ -1,6 +1,6 @@
 /** The arguments and options of `tenurectl import`. No message repeats one that may hold a password. */
 import { type Command, Option } from 'commander';
-import type { ImportRequest } from '../../core/model/import.ts';
+import type { ImportRequest } from '../../importer/request.ts';
 import { CtlError, type Session, type Terminal } from '../session.ts';
 import type { RunImport } from './command.ts';
 

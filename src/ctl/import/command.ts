@@ -1,7 +1,7 @@
 /** `import`: connects the work in src/importer to the cluster's leader, the terminal and signals. */
 import type { Clock } from '../../base/clock.ts';
-import type { ImportRequest } from '../../core/model/import.ts';
 import type { Upstream } from '../../core/model/model.ts';
+import type { ImportRequest } from '../../importer/request.ts';
 import { addressOf } from '../member-selection.ts';
 import { CtlError, type Session, type Terminal } from '../session.ts';
 

@@ -2,9 +2,9 @@
 
 import { lookup } from 'node:dns/promises';
 import { messageOf } from '../../base/errors.ts';
-import type { Diagnostics } from '../../core/model/diagnostics.ts';
 import { upstreamOf } from '../../core/situation.ts';
 import type { SlotStatus } from '../../protocol/cluster-status.ts';
+import type { Diagnostics } from '../../protocol/diagnostics.ts';
 import { askMember } from '../doctor/gather.ts';
 import { clusterStatusOf, stateOf } from '../member-status.ts';
 import { CtlError, type Session } from '../session.ts';

@@ -1,8 +1,8 @@
 /** Predicts whether the target can serve as the primary site, with the source replicating from it. Pure. */
 import { isObject } from '../../base/objects.ts';
-import type { Diagnostics } from '../../core/model/diagnostics.ts';
 import { SLOT_KEYS, synchronousModeOf } from '../../core/model/settings.ts';
 import { upstreamOf } from '../../core/situation.ts';
+import type { Diagnostics } from '../../protocol/diagnostics.ts';
 import { STANDBY_LIMITS } from '../doctor/checks/settings.ts';
 import { settingOf } from '../doctor/facts.ts';
 import { admits, anyOf } from '../doctor/hba-verdict.ts';

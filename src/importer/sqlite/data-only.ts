@@ -5,11 +5,11 @@
  */
 import { escapeIdentifier as quote } from 'pg';
 import { messageOf } from '../../base/errors.ts';
-import type { ImportRequest } from '../../core/model/import.ts';
 import { type Comparison, compare } from '../compare.ts';
 import type { Connection } from '../connection.ts';
 import { requireFillable, requireForeignKeys } from '../filling.ts';
 import type { Job } from '../job.ts';
+import type { ImportRequest } from '../request.ts';
 import { TEXT_FORMATS } from '../tables.ts';
 import type { Target } from '../target.ts';
 import { firingTriggers, setTriggers } from '../triggers.ts';

@@ -1,9 +1,9 @@
 /** The import of an SQLite file. */
 import { escapeIdentifier as quote } from 'pg';
-import type { ImportRequest } from '../../core/model/import.ts';
 import { type Comparison, compare, digestOf } from '../compare.ts';
 import type { Connection } from '../connection.ts';
 import type { Job } from '../job.ts';
+import type { ImportRequest } from '../request.ts';
 import { withScratch } from '../scratch.ts';
 import { beginSnapshot } from '../tables.ts';
 import type { Target } from '../target.ts';

@@ -1,7 +1,7 @@
 /** A member's pg_hba rules as the primary. Options and error texts are left out: both can hold an LDAP or RADIUS secret. */
 import { isIP, SocketAddress } from 'node:net';
 import { isDeepStrictEqual } from 'node:util';
-import type { HbaFacts, HbaRule } from '../../core/model/diagnostics.ts';
+import type { HbaFacts, HbaRule } from '../../protocol/diagnostics.ts';
 import { isGateClosed } from '../conf/client-gate.ts';
 import { fieldsOf, TYPES } from '../conf/hba.ts';
 import type { Parts } from '../parts.ts';

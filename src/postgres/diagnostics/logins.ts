@@ -2,8 +2,8 @@
 import { isIP } from 'node:net';
 import { messageOf } from '../../base/errors.ts';
 import { peerDates } from '../../base/net/certificates.ts';
-import type { LoginAttempt } from '../../core/model/diagnostics.ts';
 import type { Upstream } from '../../core/model/model.ts';
+import type { LoginAttempt } from '../../protocol/diagnostics.ts';
 import type { LocalPostgresOptions } from '../options.ts';
 import { databaseOf } from '../parts.ts';
 import { isSilence, isTurnedAway, sqlState } from '../sql/session.ts';

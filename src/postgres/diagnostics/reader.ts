@@ -1,7 +1,7 @@
 /** Collects the PostgreSQL part of a member's diagnostics. Each part can fail alone. */
 import { attempt } from '../../base/attempt.ts';
-import type { Diagnostics } from '../../core/model/diagnostics.ts';
 import type { Known, Upstream } from '../../core/model/model.ts';
+import type { Diagnostics } from '../../protocol/diagnostics.ts';
 import type { ArchiveKeeper } from '../archive/keeper.ts';
 import type { Parts } from '../parts.ts';
 import type { Row } from '../sql/session.ts';

@@ -10,7 +10,7 @@ import type {
   CollationFacts,
   RewindFacts,
   ServerSetting,
-} from '../../core/model/diagnostics.ts';
+} from '../../protocol/diagnostics.ts';
 import type { ArchiveKeeper } from '../archive/keeper.ts';
 import { ignoreMissing, timelineOf } from '../archive/wal-files.ts';
 import type { Parts } from '../parts.ts';

@@ -3,7 +3,7 @@
 import { statfs } from 'node:fs/promises';
 import { within } from '../../base/clock.ts';
 import { messageOf } from '../../base/errors.ts';
-import type { Statistics, StatisticsResult } from '../../core/model/statistics.ts';
+import type { Statistics, StatisticsResult } from '../../protocol/statistics.ts';
 import type { Parts } from '../parts.ts';
 import { LoginPending } from '../postgres.ts';
 import { localSession } from '../sql/local-session.ts';

@@ -1,10 +1,10 @@
 /** Runs an operator's SQL on a connection of its own, with libpq's defaults and environment variables. */
 import { userInfo } from 'node:os';
 import { type Client, type QueryArrayResult, types } from 'pg';
-import type { QueryOutcome, QueryRequest } from '../../core/model/query.ts';
 import type { Credentials } from '../options.ts';
 import { clientConfig } from './connect.ts';
 import { abandon, type Destination, Dial, newClient, refusalOf, sqlState } from './session.ts';
+import type { QueryOutcome, QueryRequest } from './user-query-types.ts';
 
 const CONNECT_MS = 5000;
 export const SSL_MODES = ['disable', 'allow', 'prefer', 'require', 'verify-ca', 'verify-full'];

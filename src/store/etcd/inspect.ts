@@ -5,7 +5,7 @@ import type { Clock } from '../../base/clock.ts';
 import { messageOf } from '../../base/errors.ts';
 import { peerDates } from '../../base/net/certificates.ts';
 import { bodyOf, exchange } from '../../base/net/http.ts';
-import type { EtcdEndpointFacts } from '../../core/model/diagnostics.ts';
+import type { EtcdEndpointFacts, ValueOf } from '../../protocol/diagnostics.ts';
 import { keysOf } from '../codec/keys.ts';
 import { Endpoint, NO_NAMES, type Tls } from './endpoint.ts';
 import type { EtcdOptions } from './endpoints.ts';
@@ -19,7 +19,7 @@ const SAMPLING_MS = 1000;
 /** There is only one try, so it gets the limits of a later one. */
 const PATIENCE = 4;
 
-type Part<K extends 'status' | 'metrics'> = Extract<EtcdEndpointFacts[K], { known: true }>['value'];
+type Part<K extends 'status' | 'metrics'> = ValueOf<EtcdEndpointFacts[K]>;
 
 /** Never rejects. */
 export async function inspectEtcd(

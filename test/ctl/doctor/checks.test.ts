@@ -1,14 +1,14 @@
 /** Each check on its fault, and on the nearest case that is none. */
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
+import { examine } from '../../../src/ctl/doctor/examine.ts';
+import { parseRules } from '../../../src/postgres/diagnostics/hba-rules.ts';
+import type { SlotStatus } from '../../../src/protocol/cluster-status.ts';
 import type {
   ArchiveFacts,
   LoginAttempt,
   ServerSetting,
-} from '../../../src/core/model/diagnostics.ts';
-import { examine } from '../../../src/ctl/doctor/examine.ts';
-import { parseRules } from '../../../src/postgres/diagnostics/hba-rules.ts';
-import type { SlotStatus } from '../../../src/protocol/cluster-status.ts';
+} from '../../../src/protocol/diagnostics.ts';
 import { NO_REPORT_YET } from '../../../src/protocol/problem-texts.ts';
 import {
   type Changes,

@@ -1,13 +1,14 @@
 /** The facts of a healthy cluster in which n1 leads and n2 streams, and changes to them. */
+
+import type { Facts } from '../../../src/ctl/doctor/facts.ts';
+import { parseRules } from '../../../src/postgres/diagnostics/hba-rules.ts';
+import type { ClusterStatus, MemberStatus } from '../../../src/protocol/cluster-status.ts';
 import type {
   Diagnostics,
   EtcdEndpointFacts,
   LoginAttempt,
   ServerSetting,
-} from '../../../src/core/model/diagnostics.ts';
-import type { Facts } from '../../../src/ctl/doctor/facts.ts';
-import { parseRules } from '../../../src/postgres/diagnostics/hba-rules.ts';
-import type { ClusterStatus, MemberStatus } from '../../../src/protocol/cluster-status.ts';
+} from '../../../src/protocol/diagnostics.ts';
 import { merge } from '../../support/lab/node.ts';
 
 type Patch<T> = T extends readonly unknown[] ? T : { readonly [K in keyof T]?: Patch<T[K]> };

@@ -1,7 +1,7 @@
 /** Whether the WAL archive is complete, and would stay so after a failover. */
 import { covers, mergeRanges, type WalRange } from '../../../core/model/archive.ts';
-import type { ArchiveFacts } from '../../../core/model/diagnostics.ts';
 import { formatLsn } from '../../../core/model/lsn.ts';
+import type { ArchiveFacts } from '../../../protocol/diagnostics.ts';
 import {
   diagnosed,
   diagnosticsOf,

@@ -1,6 +1,7 @@
 /** Whether etcd answers in time and has room for the writes of a failover. */
-import type { Diagnostics, EtcdEndpointFacts } from '../../../core/model/diagnostics.ts';
+
 import { renewalTimeoutMs } from '../../../core/model/timing.ts';
+import type { Diagnostics, EtcdEndpointFacts } from '../../../protocol/diagnostics.ts';
 import { diagnosed, type Facts, megabytes, type Results, type Step, step } from '../facts.ts';
 import { shell } from '../remedies.ts';
 

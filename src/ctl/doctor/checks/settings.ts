@@ -1,5 +1,5 @@
 /** Whether a standby would run with the primary's settings after its promotion. */
-import type { Diagnostics, ServerSetting } from '../../../core/model/diagnostics.ts';
+import type { Diagnostics, ServerSetting } from '../../../protocol/diagnostics.ts';
 import {
   diagnosed,
   type Facts,

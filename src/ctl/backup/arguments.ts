@@ -1,6 +1,6 @@
-/** The arguments of `tenurectl backup`. The commands themselves are in src/backup. */
+/** The arguments of `tenurectl backup`. The commands themselves are loaded on demand. */
 import { type Command, Option } from 'commander';
-import { FORMATS, type Format } from './formats.ts';
+import { FORMATS, type Format } from '../formats.ts';
 
 export interface JobOptions {
   readonly type: 'full' | 'diff' | 'incr' | 'verify';

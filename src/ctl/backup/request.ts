@@ -1,10 +1,18 @@
 /** Submits a job through etcd and follows it. The job goes on if this process ends. */
 import { randomUUID } from 'node:crypto';
-import type { JobOptions } from '../ctl/backup.ts';
-import { SILENCE_MS } from './plan.ts';
-import { CANCELLED, endJob, type Job, KIND_NAMES, resultKey, type State, submit } from './state.ts';
-import type { StateKey } from './state-key.ts';
-import type { Task } from './task.ts';
+import { SILENCE_MS } from '../../backup/plan.ts';
+import {
+  CANCELLED,
+  endJob,
+  type Job,
+  KIND_NAMES,
+  resultKey,
+  type State,
+  submit,
+} from '../../backup/state.ts';
+import type { StateKey } from '../../backup/state-key.ts';
+import type { Task } from '../../backup/task.ts';
+import type { JobOptions } from './arguments.ts';
 
 const POLL_MS = 300;
 /** Covers a failover, and the reassignment of a dead member's job. */

@@ -1,15 +1,22 @@
 /** The output of `tenurectl backup list`. */
-import { messageOf } from '../base/errors.ts';
-import type { Config } from '../config/config.ts';
-import { formatLsn } from '../core/model/lsn.ts';
-import { type Format, printRows } from '../ctl/formats.ts';
-import type { Terminal } from '../ctl/session.ts';
-import { type RecoveryFault, windowText } from '../protocol/backup-status.ts';
-import { type Backup, isClean, requireCatalog } from './catalog.ts';
-import type { PgBackRest } from './pgbackrest.ts';
-import type { Coverage } from './restore-window.ts';
-import { damageFaults, gapFaults, isoSeconds, surveyArchive, windowsOf } from './survey.ts';
-import type { Task } from './task.ts';
+
+import { type Backup, isClean, requireCatalog } from '../../backup/catalog.ts';
+import type { PgBackRest } from '../../backup/pgbackrest.ts';
+import type { Coverage } from '../../backup/restore-window.ts';
+import {
+  damageFaults,
+  gapFaults,
+  isoSeconds,
+  surveyArchive,
+  windowsOf,
+} from '../../backup/survey.ts';
+import type { Task } from '../../backup/task.ts';
+import { messageOf } from '../../base/errors.ts';
+import type { Config } from '../../config/config.ts';
+import { formatLsn } from '../../core/model/lsn.ts';
+import { type RecoveryFault, windowText } from '../../protocol/backup-status.ts';
+import { type Format, printRows } from '../formats.ts';
+import type { Terminal } from '../session.ts';
 
 const COLUMNS = [
   ...['Backup', 'Type', 'Finished'].map((title) => ({ title })),

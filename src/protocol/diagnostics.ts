@@ -1,18 +1,11 @@
-/** The body of `POST /api/db/diagnostics`, for the OpenAPI document and for `tenurectl doctor`. */
+/** The body of `POST /api/db/diagnostics`, for `tenurectl doctor`. It holds no password, command or pg_hba option. */
 import * as z from 'zod';
-import type {
-  Diagnostics,
-  EtcdEndpointFacts,
-  HbaFacts,
-  LoginAttempt,
-  MemberPolicy,
-  Validity,
-} from '../core/model/diagnostics.ts';
 import type { Known } from '../core/model/known.ts';
+import type { Parsed } from './parsed.ts';
 
 const names = (): z.ZodType<string[]> => z.array(z.string());
 const text = (): z.ZodType<string | null> => z.string().nullable();
-const dates = (): Record<keyof Validity, z.ZodType<string>> => ({
+const dates = () => ({
   notBefore: z.iso.datetime(),
   notAfter: z.iso.datetime(),
 });
@@ -23,7 +16,7 @@ const known = <T>(value: z.ZodType<T>): z.ZodType<Known<T>> =>
     z.object({ known: z.literal(false), why: z.string() }),
   ]);
 
-const policy = (): z.ZodType<MemberPolicy> =>
+const policy = () =>
   z.object({
     superuser: z.string(),
     replicationUser: z.string(),
@@ -32,24 +25,34 @@ const policy = (): z.ZodType<MemberPolicy> =>
     usePgRewind: z.boolean(),
     synchronousCrossZone: z.boolean().optional(),
     clonesWhenDiverged: z.boolean(),
+    /** Which of use_pg_rewind, pg_hba and pg_hba_primary the local file sets, overriding the dynamic configuration. */
     localKeys: names(),
     localParameters: names(),
+    /** The slots of present and recent members, and those that `slots` or `ignore_slots` name. */
     expectedSlots: names(),
+    /** In force. */
     timing: z.object({ ttlMs: z.number(), loopWaitMs: z.number(), retryTimeoutMs: z.number() }),
+    /** Why the timing in force differs from the configured one. */
     timingAdjustments: names(),
+    /** Why a required watchdog cannot be used with this ttl. */
     watchdogConflict: text(),
   });
 
-const hba = (): z.ZodType<HbaFacts> =>
+const hba = () =>
   z.object({
     file: z.string(),
+    /** The key under `postgresql` that holds a primary's rules. Null: the file is edited directly. */
     key: text(),
+    /** A promotion replaces the rules in force, so a login today proves nothing. */
     changesOnPromotion: z.boolean(),
+    /** The rules that this member has, or would have, as the primary. */
     rules: z.array(
       z.object({
+        /** `unparsed` stands for an include directive or a line that was not understood. */
         type: z.string(),
         databases: names(),
         users: names(),
+        /** CIDR, host name or keyword; empty for `local`. */
         address: z.string(),
         method: z.string(),
       }),
@@ -57,22 +60,26 @@ const hba = (): z.ZodType<HbaFacts> =>
     invalidLines: z.array(z.number()),
   });
 
-const login = (): z.ZodType<LoginAttempt> =>
+const login = () =>
   z.object({
     target: z.string(),
     purpose: z.enum(['replication', 'rewind']),
     user: z.string(),
     sslmode: z.string(),
     hasPassword: z.boolean(),
+    /** `hba`: rejected by pg_hba.conf. `refused`: by the password, the role or TLS. */
     outcome: z.enum(['accepted', 'hba', 'refused', 'unreachable', 'unknown']),
     error: text(),
+    /** The client address as the target saw it. */
     address: text(),
+    /** The certificate that the target presented. */
     certificate: z.object(dates()).nullable(),
   });
 
-const endpoint = (): z.ZodType<EtcdEndpointFacts> =>
+const endpoint = () =>
   z.object({
     url: z.string(),
+    /** The median of a few linearizable reads. */
     readMs: known(z.number()),
     status: known(
       z.object({
@@ -93,15 +100,19 @@ const endpoint = (): z.ZodType<EtcdEndpointFacts> =>
 
 const pooler = () =>
   z.object({
+    /** The user is in `admin_users`. */
     admin: z.boolean(),
     loginRetrySeconds: z.number(),
+    /** `query_wait_timeout` ends before `tenure.pooler_pause_timeout`. */
     waitTimeoutTooShort: z.boolean(),
     paused: names(),
+    /** Earlier releases do not report it. */
     changed: z
       .array(
         z.object({ name: z.enum(['min_pool_size', 'server_login_retry']), original: z.number() }),
       )
       .optional(),
+    /** Names of databases. Null: only the primary can tell which are the cluster's. */
     databases: z
       .object({
         sessionMode: names(),
@@ -112,13 +123,20 @@ const pooler = () =>
       .nullable(),
   });
 
-export function diagnosticsSchema(): z.ZodType<Diagnostics> {
-  const certificates = z.array(z.object({ setting: z.string(), ...dates() }));
+export function diagnosticsSchema() {
+  const certificates = z.array(
+    z.object({
+      /** The setting that names the file. */
+      setting: z.string(),
+      ...dates(),
+    }),
+  );
   const ranges = z.array(z.tuple([z.number(), z.number(), z.number()]));
   const setting = z.object({
     value: z.string(),
     alterSystem: z.boolean(),
     needsRestart: z.boolean(),
+    /** Set in `parameters_primary` or `parameters_replica`, so it differs on purpose. */
     byRole: z.boolean(),
   });
   const mismatch = z.object({ database: z.string(), recorded: z.string(), actual: z.string() });
@@ -131,23 +149,39 @@ export function diagnosticsSchema(): z.ZodType<Diagnostics> {
       clientCertificates: z.boolean(),
       allowlist: z.boolean(),
     }),
+    /** Those of the REST API and for etcd, as the daemon has loaded them. */
     certificates,
     postgresCertificates: known(certificates),
     settings: known(z.record(z.string(), setting)),
     hba: known(hba()),
+    /** From this member to every other one. */
     logins: known(z.array(login())),
     rewind: known(
-      z.object({ installed: z.boolean(), roleExists: z.boolean(), deniedFunctions: names() }),
+      z.object({
+        installed: z.boolean(),
+        roleExists: z.boolean(),
+        /** The functions that pg_rewind calls and the rewind user may not execute. */
+        deniedFunctions: names(),
+      }),
     ),
     collations: known(
-      z.object({ libc: text(), icu: text(), mismatches: z.array(mismatch).nullable() }),
+      z.object({
+        /** Versions of this machine's libraries. Null: no collation in the catalog has one. */
+        libc: text(),
+        icu: text(),
+        /** Databases whose recorded version is not this machine's. Null before PostgreSQL 15, which records none. */
+        mismatches: z.array(mismatch).nullable(),
+      }),
     ),
     archive: known(
       z.object({
         mode: z.string(),
+        /** It has an archive_command or archive_library as the primary. */
         hasCommand: z.boolean(),
         archived: ranges,
+        /** The whole segments of earlier timelines that a restore replays. Empty on a standby. */
         needed: ranges,
+        /** Files that the daemon still has to archive, and those of them that failed. */
         pending: z.number(),
         failed: z.number(),
       }),
@@ -156,3 +190,20 @@ export function diagnosticsSchema(): z.ZodType<Diagnostics> {
     poolers: z.array(z.object({ address: z.string(), result: known(pooler()) })).optional(),
   });
 }
+
+/** The value of a `Known`. */
+export type ValueOf<Fact> = Fact extends { readonly value: infer T } ? T : never;
+
+export type Diagnostics = Parsed<typeof diagnosticsSchema>;
+export type MemberPolicy = Diagnostics['policy'];
+export type CertificateDates = Diagnostics['certificates'][number];
+export type Validity = Omit<CertificateDates, 'setting'>;
+export type ServerSetting = ValueOf<Diagnostics['settings']>[string];
+export type HbaFacts = Parsed<typeof hba>;
+export type HbaRule = HbaFacts['rules'][number];
+export type LoginAttempt = Parsed<typeof login>;
+export type RewindFacts = ValueOf<Diagnostics['rewind']>;
+export type CollationFacts = ValueOf<Diagnostics['collations']>;
+export type ArchiveFacts = ValueOf<Diagnostics['archive']>;
+export type EtcdEndpointFacts = Parsed<typeof endpoint>;
+export type PoolerDiagnostics = Parsed<typeof pooler>;
