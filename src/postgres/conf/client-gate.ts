@@ -12,17 +12,16 @@ import { readSetting } from './conftext.ts';
 import { gateLines, type HbaFiles, quoteUser } from './hba.ts';
 
 /**
- * hba_file leads through the link <state>/tenure-hba: to <state>/tenure-hba.shut/rules while the gate is closed,
- * then to the directory of the user's file, so that relative names in that file still resolve.
+ * hba_file goes through the link <state>/tenure-hba. The link points to <state>/tenure-hba.shut/rules while the
+ * gate is closed, and then to the directory of the user's file, so that relative names in that file still resolve.
  * This directory is removed last, after the reload: while it exists, the gate may still be closed.
  */
-const SHUT = 'tenure-hba.shut';
+const CLOSED_DIRECTORY = 'tenure-hba.shut';
 const RULES = 'rules';
-/** Within {@link SHUT}: a link to the folder of the user's file. */
-const OWN = 'own';
-/** For one question, ms. */
-const ASK_MS = 2000;
-/** For all that opening takes, ms. */
+/** A link in {@link CLOSED_DIRECTORY} to the directory of the user's pg_hba.conf. */
+const USER_LINK = 'own';
+const QUERY_MS = 2000;
+/** Timeout for opening the gate. */
 const OPEN_MS = 3000;
 
 const files: HbaFiles = {
@@ -37,15 +36,15 @@ const files: HbaFiles = {
   resolve: (from, name) => resolve(dirname(from), name),
 };
 
-function shutFolder(gate: string): string {
-  return join(dirname(dirname(gate)), SHUT);
+function closedDirectory(gate: string): string {
+  return join(dirname(dirname(gate)), CLOSED_DIRECTORY);
 }
 
 /**
- * Puts a shut gate there, for the next start.
- * @param own the user's file
- * @returns what the server is to read instead
- * @throws PostgresError there can be none, and why
+ * Creates a closed gate for the next start.
+ * @param own the path of the user's pg_hba.conf
+ * @returns the path to use as hba_file
+ * @throws PostgresError if a gate cannot be used
  */
 export async function createGate({ places, options }: Parts, own: string): Promise<string> {
   const auto = await readIfThere(join(places.dataDir, 'postgresql.auto.conf'));
@@ -55,39 +54,39 @@ export async function createGate({ places, options }: Parts, own: string): Promi
   const accounts = [superuser.username, ...(rewind === undefined ? [] : [rewind.username])];
   const lines = await gateLines(own, [...new Set(accounts)], files);
   if (lines === null) throw new PostgresError(`${own} cannot be read`);
-  // PostgreSQL does not start without any line, nor is it of use when the daemon cannot ask it.
+  // PostgreSQL does not start with an empty file, and the daemon must be able to connect.
   if (!lines.some((line) => line.includes(quoteUser(superuser.username))))
     throw new PostgresError(
       `no line of ${own} matches user ${superuser.username} by name or with "all"`,
     );
-  const shut = join(places.stateDir, SHUT);
+  const closed = join(places.stateDir, CLOSED_DIRECTORY);
   const link = join(places.stateDir, GATE_LINK);
   await makePrivateFolder(places.stateDir);
-  // Nothing runs that reads what an earlier start has left.
-  await rm(shut, { recursive: true, force: true });
-  await mkdir(join(shut, RULES), { recursive: true, mode: 0o700 });
-  await symlink(dirname(own), join(shut, OWN));
+  // The server is stopped, so the previous gate is not in use.
+  await rm(closed, { recursive: true, force: true });
+  await mkdir(join(closed, RULES), { recursive: true, mode: 0o700 });
+  await symlink(dirname(own), join(closed, USER_LINK));
   const text = ['# Written by Tenure: until standbys have confirmed everything.', ...lines, ''];
-  await writeAtomically(join(shut, RULES, basename(own)), text.join('\n'), 0o600);
-  await point(link, join(SHUT, RULES));
+  await writeAtomically(join(closed, RULES, basename(own)), text.join('\n'), 0o600);
+  await point(link, join(CLOSED_DIRECTORY, RULES));
   return join(link, basename(own));
 }
 
-/** Of a start without a gate. What stays is in nobody's way: no server reads it. */
+/** Cleans up before a start without a gate. A failure is harmless, because no server reads these files. */
 export async function removeGate({ places, log }: Parts): Promise<void> {
   try {
     await rm(join(places.stateDir, GATE_LINK), { force: true });
-    await rm(join(places.stateDir, SHUT), { recursive: true, force: true });
+    await rm(join(places.stateDir, CLOSED_DIRECTORY), { recursive: true, force: true });
   } catch (error) {
     log('info', `could not remove the files of a previous client gate: ${messageOf(error)}`);
   }
 }
 
-/** A running primary whose generated postgresql.conf this is is not known to read the user's own rules. */
+/** Whether the running primary whose generated postgresql.conf is `conf` may still use the gate's rules. */
 export async function isGateClosed(conf: string): Promise<boolean> {
   const gate = gateFileIn((await readIfThere(conf)) ?? '');
   if (gate === null) return false;
-  if (await exists(shutFolder(gate))) return true;
+  if (await exists(closedDirectory(gate))) return true;
   return await access(gate).then(
     () => false,
     () => true,
@@ -95,8 +94,8 @@ export async function isGateClosed(conf: string): Promise<boolean> {
 }
 
 /**
- * Lets everybody in whom the user's file lets in. May be called again after it was cut short.
- * @throws PostgresError the user's file is not one that PostgreSQL reads, or that cannot be asked
+ * Restores the user's pg_hba rules. It is safe to call again after an interruption.
+ * @throws PostgresError if the user's file is invalid or cannot be checked
  */
 export async function openGate(parts: Parts): Promise<void> {
   await parts.configuration.queue.take(
@@ -110,54 +109,56 @@ async function open(parts: Parts): Promise<void> {
   const { places, configuration } = parts;
   const gate = gateFileIn((await readIfThere(places.conf)) ?? '');
   if (gate === null) return;
-  const own = await readlink(join(shutFolder(gate), OWN)).catch(() => dirname(configuration.hba));
+  const own = await readlink(join(closedDirectory(gate), USER_LINK)).catch(() =>
+    dirname(configuration.hba),
+  );
   await point(dirname(gate), own);
-  tellServer(parts);
-  await refuseWrong(parts, join(own, basename(gate)));
-  await rm(shutFolder(gate), { recursive: true, force: true });
+  reloadServer(parts);
+  await checkUserRules(parts, join(own, basename(gate)));
+  await rm(closedDirectory(gate), { recursive: true, force: true });
 }
 
-function tellServer({ postmaster }: Parts): void {
+function reloadServer({ postmaster }: Parts): void {
   const running = postmaster.current();
   if (running === null) throw new PostgresError('PostgreSQL is not running');
   signalProcess(running, 'SIGHUP');
 }
 
-/** A server that cannot read the file goes on with the rules that it has: the gate's. */
-async function refuseWrong({ session }: Parts, path: string): Promise<void> {
+/** PostgreSQL keeps the gate's rules if the user's file is invalid. */
+async function checkUserRules({ session }: Parts, path: string): Promise<void> {
   try {
     const [wrong] = await session.query(
       'SELECT line_number, error FROM pg_hba_file_rules WHERE error IS NOT NULL LIMIT 1',
-      ASK_MS,
+      QUERY_MS,
     );
     if (wrong !== undefined)
       throw new PostgresError(
         `${path}, line ${wrong.line_number}: ${wrong.error}; clients are rejected until this line is corrected`,
       );
   } catch (error) {
-    // Not for this user to ask: then nobody can tell.
+    // An SQL error, such as a missing privilege, only means that the file cannot be checked.
     if (sqlState(error) === null) throw error;
   }
 }
 
 /**
- * The daemon itself is turned away, so that nobody would ever open the gate.
- * @returns what was done about it
+ * Opens the gate early because it rejects the daemon's own login and would otherwise stay closed.
+ * @returns a log message that describes the outcome
  */
 export async function abandonGate(parts: Parts, why: string): Promise<string> {
   try {
     const gate = gateFileIn((await readIfThere(parts.places.conf)) ?? '');
     if (gate === null) return why;
-    await point(dirname(gate), await readlink(join(shutFolder(gate), OWN)));
-    tellServer(parts);
-    await rm(shutFolder(gate), { recursive: true, force: true });
+    await point(dirname(gate), await readlink(join(closedDirectory(gate), USER_LINK)));
+    reloadServer(parts);
+    await rm(closedDirectory(gate), { recursive: true, force: true });
     return `opened the client gate early because PostgreSQL rejects the daemon's login (${why}); clients may see commits that no standby has confirmed`;
   } catch (error) {
     return `${why}; cannot open the client gate: ${messageOf(error)}`;
   }
 }
 
-/** The link leads to `target`, in one step. */
+/** Points the link at `target` atomically. */
 async function point(link: string, target: string): Promise<void> {
   const next = `${link}.${process.pid}.new`;
   await rm(next, { force: true });

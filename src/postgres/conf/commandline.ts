@@ -1,6 +1,6 @@
 /**
- * The settings that must be alike on all members: they stand on the postmaster's command line, so
- * that neither ALTER SYSTEM nor a local file can change them (C-6.4).
+ * Settings that must be equal on all members. They are passed on the postmaster's command line, so that neither
+ * ALTER SYSTEM nor a local file can change them.
  */
 import type { RequiredSettings } from '../wal/controlfile.ts';
 
@@ -43,10 +43,10 @@ const RULES: readonly Rule[] = [
   { name: 'wal_log_hints', kind: 'boolean', fallback: 'on', onlyOn: false },
 ];
 
-/** PostgreSQL counts no more processes than this, and does not start when it is told to. */
-const MOST = 262_143;
+/** PostgreSQL's limit on the number of processes. It does not start with a higher value. */
+const MAX_PROCESSES = 262_143;
 
-/** `wal_keep_size`: in the file only. The most is what PostgreSQL can count. */
+/** `wal_keep_size` is set only in the file. The maximum is PostgreSQL's. */
 const KEEP_SIZE = {
   name: 'wal_keep_size',
   fallback: '128MB',
@@ -64,18 +64,18 @@ export interface Identity {
 export interface Controlled {
   /** Name and value in the order of the command line. */
   readonly commandLine: readonly (readonly [string, string])[];
-  /** All of the above and wal_keep_size: what the file has to say too (recipe A). */
+  /** The command-line settings and wal_keep_size, all of which are also written to the file. */
   readonly file: Readonly<Record<string, string>>;
-  /** One sentence for each value that was not taken. */
+  /** One warning for each rejected value. */
   readonly warnings: readonly string[];
 }
 
 /**
- * Values that are fit for the command line. One that is not is replaced by its default, with a
- * warning: bad input must not keep a database from starting.
- * @param required of a standby: pg_control's values, below which it would refuse to start
- * @param closed nobody is to be let in before its recovery is over. Only for those who read meanwhile PostgreSQL
- * insists on as many connections as its WAL was written with, and otherwise pauses for ever (from 14 on)
+ * Returns valid command-line settings. An invalid value is replaced by its default with a warning, because bad
+ * input must not prevent a start.
+ * @param required for a standby, the minimum values from pg_control
+ * @param closed turns hot_standby off. With it on, PostgreSQL 14 and later pause recovery indefinitely if the WAL
+ * was written with higher limits, such as max_connections.
  */
 export function controlledSettings(
   parameters: Readonly<Record<string, string>>,
@@ -87,15 +87,15 @@ export function controlledSettings(
   const commandLine: (readonly [string, string])[] = [
     ['listen_addresses', identity.listenAddresses],
     ['port', String(identity.port)],
-    // Whatever was configured, as Patroni has it: it would want a restart of who runs under another name.
+    // Always the scope, as in Patroni, which would report a pending restart for another name.
     ['cluster_name', identity.scope],
   ];
   for (const rule of RULES) {
-    const asked = parameters[rule.name];
-    const fit = asked === undefined ? rule.fallback : fitting(rule, asked);
+    const configured = parameters[rule.name];
+    const fit = configured === undefined ? rule.fallback : validValue(rule, configured);
     if (fit === null) {
       warnings.push(
-        `${rule.name} = ${JSON.stringify(asked)} ${expectation(rule)}; using ${rule.fallback}`,
+        `${rule.name} = ${JSON.stringify(configured)} ${expectation(rule)}; using ${rule.fallback}`,
       );
     }
     const least = required?.[rule.name];
@@ -113,7 +113,7 @@ export function controlledSettings(
   };
 }
 
-/** Is the name one that only {@link controlledSettings} may decide on? */
+/** Whether {@link controlledSettings} alone determines this setting. */
 export function isControlled(name: string): boolean {
   return (
     name === 'listen_addresses' ||
@@ -125,23 +125,23 @@ export function isControlled(name: string): boolean {
   );
 }
 
-/** Why {@link controlledSettings} would not take this value; null: it would, or it does not decide on that name. */
+/** Why {@link controlledSettings} would reject the value, or null if it is valid or the setting is not controlled. */
 export function controlledProblem(name: string, value: string): string | null {
   const found = JSON.stringify(value);
   const rule = RULES.find((one) => one.name === name);
   if (rule !== undefined)
-    return fitting(rule, value) === null ? `${found} ${expectation(rule)}` : null;
+    return validValue(rule, value) === null ? `${found} ${expectation(rule)}` : null;
   if (name === 'wal_keep_segments' && !/^\d+$/.test(value)) return `${found} is not an integer`;
   const rejected: string[] = [];
   keepSize({ [name]: value }, rejected);
   return rejected.length > 0 ? `${found} ${NO_KEEP_SIZE}` : null;
 }
 
-function fitting(rule: Rule, asked: string): string | null {
-  const text = asked.trim();
+function validValue(rule: Rule, configured: string): string | null {
+  const text = configured.trim();
   switch (rule.kind) {
     case 'integer':
-      return /^\d{1,9}$/.test(text) && Number(text) >= rule.minimum && Number(text) <= MOST
+      return /^\d{1,9}$/.test(text) && Number(text) >= rule.minimum && Number(text) <= MAX_PROCESSES
         ? String(Number(text))
         : null;
     case 'boolean': {
@@ -160,7 +160,7 @@ function fitting(rule: Rule, asked: string): string | null {
 function expectation(rule: Rule): string {
   switch (rule.kind) {
     case 'integer':
-      return `is not an integer from ${rule.minimum} to ${MOST}`;
+      return `is not an integer from ${rule.minimum} to ${MAX_PROCESSES}`;
     case 'boolean':
       return rule.onlyOn ? 'is not on' : 'is neither on nor off';
     case 'word':
@@ -168,7 +168,7 @@ function expectation(rule: Rule): string {
   }
 }
 
-/** As PostgreSQL wants them written: with `gb` it does not start. */
+/** Units are case-sensitive: PostgreSQL does not start with `gb`. */
 const UNIT_MB: Readonly<Record<string, number>> = {
   kB: 1 / 1024,
   MB: 1,
@@ -179,23 +179,23 @@ const UNIT_MB: Readonly<Record<string, number>> = {
 /** PostgreSQL 13 replaced wal_keep_segments, which old dynamic configurations still have. */
 function keepSize(parameters: Readonly<Record<string, string>>, warnings: string[]): string {
   const segments = parameters.wal_keep_segments;
-  const asked =
+  const configured =
     parameters.wal_keep_size ??
     (segments !== undefined && /^\d+$/.test(segments) ? `${Number(segments) * 16}MB` : undefined);
-  if (asked === undefined) return KEEP_SIZE.fallback;
+  if (configured === undefined) return KEEP_SIZE.fallback;
   const [, size = '0', given = 'MB'] =
-    /^(\d+(?:\.\d+)?)\s*(kB|MB|GB|TB)?$/i.exec(asked.trim()) ?? [];
+    /^(\d+(?:\.\d+)?)\s*(kB|MB|GB|TB)?$/i.exec(configured.trim()) ?? [];
   const unit =
     Object.keys(UNIT_MB).find((one) => one.toLowerCase() === given.toLowerCase()) ?? 'MB';
   const mb = Number(size) * (UNIT_MB[unit] ?? 1);
   if (mb >= KEEP_SIZE.minimumMb && mb <= KEEP_SIZE.maximumMb) return `${size}${unit}`;
   warnings.push(
-    `wal_keep_size = ${JSON.stringify(asked)} ${NO_KEEP_SIZE}; using ${KEEP_SIZE.fallback}`,
+    `wal_keep_size = ${JSON.stringify(configured)} ${NO_KEEP_SIZE}; using ${KEEP_SIZE.fallback}`,
   );
   return KEEP_SIZE.fallback;
 }
 
-/** Arguments of the postmaster, without the program (C-6.4, order of the fixture). */
+/** The postmaster's arguments, in Patroni's order. */
 export function postmasterArguments(
   dataDir: string,
   configFile: string,

@@ -1,4 +1,4 @@
-/** The text of the generated postgresql.conf (C-6.5). Pure. */
+/** Pure functions that build and read the generated postgresql.conf. */
 import { basename, dirname } from 'node:path';
 import type { Upstream } from '../../core/model/model.ts';
 import { parseConninfo } from '../sql/conninfo.ts';
@@ -13,7 +13,7 @@ const SECTION = '# recovery.conf';
 /** Precedes {@link Upstream.remote}, which a later rewrite of the file must keep. */
 const REMOTE = '# follows a remote cluster as ';
 
-/** From this release of Linux on an error of writing is not lost by syncfs. */
+/** The first Linux release in which syncfs reports write errors. */
 const SYNCFS_SINCE = [5, 8] as const;
 
 /** @param kernel release of Linux, such as 6.1.0-18-amd64 */
@@ -24,16 +24,16 @@ export function syncfsTellsErrors(kernel: string): boolean {
 }
 
 /**
- * Settings that have a better default here, where the user has set none.
+ * Tenure's defaults for settings that the user has not set.
  *
- * wal_retrieve_retry_interval: a standby asks its upstream again after this long. The default of 5 s
- * makes a standby that lost its upstream, or a promotion right after that, wait for 5 s (rule F5, field
- * D70). A primary keeps PostgreSQL's default, because there it paces the restarts of logical replication workers.
+ * wal_retrieve_retry_interval: PostgreSQL's default of 5 s delays both the reconnection of a standby and a
+ * promotion right after it lost its upstream (rule F5, field D70). A primary keeps that default, because there it
+ * paces the restarts of logical replication workers.
  *
- * recovery_init_sync_method: recovery after a crash begins with an fsync of every file of the
- * data directory, one after the other; syncfs does it in one call, and a start takes a third of the time.
- * @param majorVersion of the data directory
- * @param kernel release of Linux, such as 6.1.0-18-amd64
+ * recovery_init_sync_method: crash recovery begins with an fsync of every file in the data directory. One syncfs
+ * call cuts the start time to a third.
+ * @param majorVersion the version of the data directory
+ * @param kernel the Linux release, such as 6.1.0-18-amd64
  */
 export function ownDefaults(
   majorVersion: number,
@@ -72,20 +72,20 @@ export function keptAfterPromotion(
   return { ...Object.fromEntries(kept), ...(restore !== null && { restore_command: restore }) };
 }
 
-/** Recovery as it is to stand in the file; null for a primary, which has none. */
+/** The recovery settings in the file. A primary has none. */
 export interface RecoverySection {
-  /** Null: a standby of nobody. */
+  /** Null for a standby without an upstream. */
   readonly primaryConninfo: string | null;
   readonly slotName: string | null;
   readonly remote?: Upstream['remote'];
   /** The user's `recovery_conf`. */
   readonly more: Readonly<Record<string, string>>;
-  /** `more` is all there is: targets are the operator's own. */
+  /** If true, only `more` is written, including the operator's recovery targets. */
   readonly asGiven?: boolean;
 }
 
 export interface ConfFile {
-  /** What is included: a name beside the file, or a path. */
+  /** The included file, as a path or a name in the same directory. */
   readonly include: string;
   /** Written before the include, so that the included file overrides them. */
   readonly defaults: Readonly<Record<string, string>>;
@@ -93,7 +93,7 @@ export interface ConfFile {
   readonly controlled: Controlled;
   readonly hbaFile: string;
   readonly identFile: string;
-  /** Read instead of the hba file, however that is set: see client-gate.ts. Null or absent: none. */
+  /** The client gate's rules file, which overrides any hba_file setting (client-gate.ts). */
   readonly door?: string | null;
   readonly recovery: RecoverySection | null;
 }
@@ -137,7 +137,7 @@ function sorted(settings: readonly (readonly [string, string])[]): string {
     .join('');
 }
 
-/** Was the file written by us, or by the daemon that we replace? */
+/** Whether Tenure or Patroni wrote the file. */
 export function isGenerated(text: string): boolean {
   return text.startsWith(HEADER.split('\n')[0] as string) || PATRONI_HEADER.test(text);
 }
@@ -147,18 +147,18 @@ export function hasRecovery(text: string): boolean {
   return text.includes(`\n${SECTION}\n`);
 }
 
-/** The link, in a state directory, through which a server behind the door reads its rules. */
+/** The link in the state directory through which a server with a client gate reads its rules. */
 export const GATE_LINK = 'tenure-hba';
 
-/** The door that a generated file names as its hba_file; null: none. */
+/** The client gate's rules file if a generated file names it as hba_file, or else null. */
 export function gateFileIn(text: string): string | null {
   const path = readSetting(text, 'hba_file');
   return path !== null && basename(dirname(path)) === GATE_LINK ? path : null;
 }
 
 /**
- * Whom a generated file follows: the address only, as the file does not know names. The file of a standby that nobody
- * managed may have a URI there: it is included from then on, and counts until the daemon says whom to follow.
+ * The upstream in a generated file, without a member name. A previously unmanaged standby may have a URI there;
+ * its file is included and applies until the daemon sets an upstream.
  */
 export function followedBy(text: string): Upstream | null {
   const remote = (['leader', 'replica'] as const).find((as) => text.includes(`\n${REMOTE}${as}\n`));

@@ -55,32 +55,32 @@ const DEFAULTS: ServerSettings = {
 
 type Values = ServerSettings['parameters'];
 
-/** What recovery runs, and waits for. */
+/** Commands that block recovery while they run. */
 const RECOVERY_COMMANDS = ['restore_command', 'recovery_end_command'];
-/** For an archive that hangs to be asked again, ms. */
+/** How long standbys start without an archive that has hung. */
 const WITHOUT_ARCHIVE_MS = 10 * 60_000;
 
-/** What the server runs, or is to run, as. */
+/** The role for which the files are written. */
 export type RunsAs =
-  /** `door`: the rules that it reads instead of the user's (client-gate.ts); null: none, absent: as it is. */
+  /** `gateFile` is the client gate's rules file (client-gate.ts). Null means no gate; absent keeps the current one. */
   | { readonly role: 'primary'; readonly door?: string | null }
   | {
       readonly role: 'standby';
       readonly upstream: Upstream | null;
-      /** It still takes writes as the primary that it was: the stop for which it was marked has not come about. */
+      /** The server was marked as a standby but has not stopped, so it still accepts writes. */
       readonly takesWrites?: boolean;
     }
-  /** A restored backup on its way to a primary, with recovery settings of the operator alone. */
+  /** A restored backup that recovers with only the operator's settings and then becomes a primary. */
   | { readonly role: 'recovering'; readonly settings: Readonly<Record<string, string>> };
 
-/** Where clients wait for what is written. */
+/** Shortcuts for writes that clients are waiting for. */
 export interface Haste {
   /**
-   * Looks through settings that were not seen before, for those that PostgreSQL would not start with; default true.
-   * Without it they are left as they are in the file, until `validate` and another write.
+   * Whether to validate new settings (default true). If false, they keep their current values in the file until
+   * `validate` and another write.
    */
   readonly look?: boolean;
-  /** Waits for the disk; default true. Without it the main file may be empty after a power cut, until `settle`. */
+  /** Whether to fsync (default true). If false, a power failure before `syncConf` may leave postgresql.conf empty. */
   readonly durable?: boolean;
 }
 
@@ -91,11 +91,11 @@ export class Configuration {
   readonly #warnings = new WarnOnce((text) =>
     this.#options.log('warning', `postgresql.parameters: ${text}`),
   );
-  /** Everything that writes the files takes its turn in it. */
+  /** Serializes all writes of the configuration files. */
   readonly queue: SerialQueue;
-  /** The running server is to reread its files, even if the generated ones have not changed. */
+  /** Forces a reload even if the generated files have not changed. */
   reloadRequested = false;
-  /** The password file may be on another disk: if that one hangs, a primary's files are written all the same. */
+  /** A separate queue, so that a hung disk under the password file does not block a primary's files. */
   readonly #passwords: SerialQueue;
   readonly #validator: SettingsValidator;
   #settings = DEFAULTS;
@@ -104,12 +104,12 @@ export class Configuration {
   #required: RequiredSettings | null = null;
   /** See {@link controlledSettings}. */
   #closed = false;
-  /** See {@link doubt}. */
-  #doubted = false;
-  /** The main file may be lost in a power cut. */
-  #unsettled = false;
-  /** See {@link giveArchiveUp}. */
-  #archiveAt = Number.NEGATIVE_INFINITY;
+  /** See {@link revalidateAll}. */
+  #revalidateAll = false;
+  /** postgresql.conf has been written but not synced. */
+  #needsSync = false;
+  /** See {@link suspendArchive}. */
+  #archiveResumesAt = Number.NEGATIVE_INFINITY;
   readonly #names = new SynchronousNames();
 
   constructor(options: LocalPostgresOptions, places: Places, listen: Listen, tools: Tools) {
@@ -133,15 +133,15 @@ export class Configuration {
 
   set settings(settings: ServerSettings) {
     const placed = changedValues(settings, (values) =>
-      withFilePlaces(this.#withoutWrongNames(values), this.#places),
+      withFilePlaces(this.#withoutInvalidNames(values), this.#places),
     );
     if (!isDeepStrictEqual(placed, this.#settings)) this.#validator.forget();
     this.#settings = placed;
     if (placed.standbyLeader !== undefined) this.#standby = placed;
   }
 
-  /** PostgreSQL, which is asked about all others, would not say which one it is. */
-  #withoutWrongNames(values: Values): Values {
+  /** Drops invalid names here, because PostgreSQL's dry run would not identify them. */
+  #withoutInvalidNames(values: Values): Values {
     const wrong = Object.keys(values).filter((name) => !isSettingName(name));
     for (const name of wrong)
       this.#warnings.warn(
@@ -150,17 +150,17 @@ export class Configuration {
     return Object.fromEntries(Object.entries(values).filter(([name]) => !wrong.includes(name)));
   }
 
-  /** Settings were not looked through, and it is time to do so: by `validate` and a write. */
+  /** Whether unvalidated settings are due for `validate` and another write. */
   get unjudged(): boolean {
     return this.#validator.due;
   }
 
-  /** Not in the queue: it takes a program for each wrong one, and names that commits wait for may be next in it. */
+  /** Runs outside the queue: each invalid setting costs a process, and commits may be waiting for a queued write. */
   async validate(ms: number): Promise<void> {
     await this.#validator.settle(ms);
   }
 
-  /** synchronous_standby_names as the leader set it; null: the user's own again. */
+  /** Sets the leader's synchronous_standby_names. Null restores the user's value. */
   set synchronousNames(names: string | null) {
     this.#names.set(names);
   }
@@ -174,22 +174,22 @@ export class Configuration {
     this.#names.first = first;
   }
 
-  /** What was set for it as a primary is over: it confirms nothing any more. */
+  /** Forgets the synchronous_standby_names that the server had as a primary. */
   startsAsStandby(): void {
     this.#names.startsAsStandby();
   }
 
-  /** Own slot on an upstream; null when slots are not used. */
+  /** The name of this member's slot on its upstream, or null if slots are not used. */
   get ownSlot(): string | null {
     return this.#settings.useSlots ? slotName(this.#options.name) : null;
   }
 
-  /** pg_control's values, which a standby's may not be below; null for a primary. */
+  /** Sets a standby's minimum values from pg_control. Null for a primary. */
   set required(required: RequiredSettings | null) {
     this.#required = required;
   }
 
-  /** Settings for the command line; says once what it did not take. */
+  /** Returns the command-line settings, and warns once about each rejected value. */
   controlled(): Controlled {
     const { addresses, port } = this.#listen;
     const identity = { listenAddresses: addresses.join(','), port, scope: this.#options.scope };
@@ -207,21 +207,18 @@ export class Configuration {
     return postmasterArguments(this.#places.dataDir, this.#places.conf, this.controlled());
   }
 
-  /**
-   * Writes the files, and the password file of a standby, when it is its turn. Returns whether any file is
-   * another than before.
-   */
+  /** Queues a write of the files, including a standby's password file. Returns whether any file changed. */
   async write(as: RunsAs, haste: Haste = {}): Promise<boolean> {
     return await this.queue.next(async () => await this.writeNow(as, haste));
   }
 
-  /** The same for work that has its turn in the queue. */
+  /** Like `write`, for a caller that already runs in the queue. */
   async writeNow(as: RunsAs, { look = true, durable = true }: Haste = {}): Promise<boolean> {
     const recovery = await this.#section(as);
     const found = await readIfThere(this.#places.conf);
     const before = found ?? '';
     const role = as.role === 'standby' ? 'standby' : 'primary';
-    // Where it is to pause at its target somebody wants to look at it, and closed it would end there.
+    // A recovery that is to pause at its target needs hot_standby, or the server would shut down there.
     this.#closed = as.role === 'recovering' && as.settings.recovery_target_action === 'promote';
     const settings = settingsOf(
       this.#settings,
@@ -237,13 +234,19 @@ export class Configuration {
     const confirms = as.role === 'standby' && as.takesWrites !== true ? 'standby' : 'primary';
     const standbyNames = settings.synchronous && confirms === 'standby';
     const cleaned = await removeOverrides(this.#places, standbyNames, this.#options.log);
-    await this.#sayOverridden(settings.parameters);
+    await this.#warnOfOverrides(settings.parameters);
     const wanted = { ...this.#names.parameters(settings, confirms, found), ...directory };
     const kept = as.role === 'primary' && as.door === undefined ? gateFileIn(before) : null;
     const door = as.role === 'primary' ? (as.door ?? kept) : null;
-    const conf = { defaults, parameters: wanted, controlled: this.controlled(), recovery, door };
-    if (as.role === 'standby') await this.#lookAhead(conf, settings.parameters, look);
-    const tried = look && this.#doubted ? '' : before;
+    const conf: FilesToWrite['conf'] = {
+      defaults,
+      parameters: wanted,
+      controlled: this.controlled(),
+      recovery,
+      door,
+    };
+    if (as.role === 'standby') await this.#validateAsPrimary(conf, settings.parameters, look);
+    const tried = look && this.#revalidateAll ? '' : before;
     const changed = await writeFiles(this.#places, {
       conf: await this.#validator.fit(conf, settings.parameters, tried, look),
       customConf: this.#options.customConf ?? null,
@@ -251,8 +254,8 @@ export class Configuration {
       pgIdent: settings.pgIdent,
       durable,
     });
-    if (look) this.#doubted = false;
-    if (!durable) this.#unsettled ||= changed;
+    if (look) this.#revalidateAll = false;
+    if (!durable) this.#needsSync ||= changed;
     else await this.settle();
     return changed || cleaned;
   }
@@ -295,21 +298,21 @@ export class Configuration {
     return { archive_command: command };
   }
 
-  /** The file with a primary's rules of who may connect. */
+  /** The path of the primary's pg_hba.conf. */
   get hba(): string {
     const { hba_file: own } = settingsOf(this.#settings, 'primary').parameters;
     return resolve(this.#places.dataDir, own ?? this.#places.hba);
   }
 
-  /** Makes what was not written durably durable; nothing to do when there is none. */
+  /** Syncs postgresql.conf if it was written without fsync. */
   async settle(): Promise<void> {
-    if (!this.#unsettled) return;
+    if (!this.#needsSync) return;
     await syncFile(this.#places.conf);
-    this.#unsettled = false;
+    this.#needsSync = false;
   }
 
-  /** What it would have as a primary only: a promotion has no time to ask. */
-  async #lookAhead(conf: FilesToWrite['conf'], now: Values, look: boolean): Promise<void> {
+  /** Validates the primary's settings in advance, because a promotion has no time for that. */
+  async #validateAsPrimary(conf: FilesToWrite['conf'], now: Values, look: boolean): Promise<void> {
     const { parameters } = settingsOf(this.#settings, 'primary');
     if (JSON.stringify(parameters) === JSON.stringify(now)) return;
     const directory = await directorySetting(this.#places, this.#options.customConf ?? null);
@@ -317,7 +320,7 @@ export class Configuration {
     await this.#validator.fit(asPrimary, parameters, '', look);
   }
 
-  /** What the files that are there say: a former agent's, when this one has just begun. */
+  /** Reads the role from the files on disk, which a previous run of the daemon may have written. */
   async current(): Promise<RunsAs> {
     const text = (await readIfThere(this.#places.conf)) ?? '';
     const standby = hasRecovery(text) || (await exists(this.#places.standbySignal));
@@ -327,34 +330,34 @@ export class Configuration {
     return { role: 'standby', upstream: followedBy(text), takesWrites };
   }
 
-  /** Forgets what PostgreSQL has said of settings: those that the file has stay in it, others are asked about. */
+  /** Forgets validation results. Settings that are in the file stay; the others are validated again. */
   askAgain(): void {
     this.#validator.forgetAnswers();
   }
 
   /**
-   * PostgreSQL may not start with what is in the file, nor with what it took before: its programs are others since,
-   * or the file came with a copy from a machine that knows more. The next write that may ask does so.
+   * Makes the next validating write check even the settings that are already in the file. They may be invalid
+   * after an upgrade, or in a copy from another machine.
    */
   doubt(): void {
-    this.#doubted = true;
+    this.#revalidateAll = true;
     this.askAgain();
   }
 
   /**
-   * A command that asks the archive does not come back, and recovery waits for it whatever it is told: the archive may
-   * have gone with the former leader. For a while standbys are started without it, or no member could ever lead.
+   * Starts standbys without the archive for a while. Recovery cannot be interrupted while an archive command
+   * hangs, and if the archive failed together with the leader, no member could be promoted.
    */
   giveArchiveUp(): void {
-    this.#archiveAt = this.#options.clock.now() + WITHOUT_ARCHIVE_MS;
+    this.#archiveResumesAt = this.#options.clock.now() + WITHOUT_ARCHIVE_MS;
   }
 
-  /** The user's settings for recovery that are in force now. */
+  /** The user's recovery settings that are currently in force. */
   get recoveryConf(): Values {
     return this.#inForce(this.#settings);
   }
 
-  /** As configured, without its wrapper. Null: there is none that the daemon may bypass. */
+  /** The configured restore_command without its wrapper, or null if there is none that the daemon may bypass. */
   get skippableRestoreCommand(): string | null {
     const { skippableRestore, recoveryConf, archiveDefaults } = this.#settings;
     const command = recoveryConf.restore_command ?? archiveDefaults?.restore_command;
@@ -370,20 +373,20 @@ export class Configuration {
   }
 
   #inForce({ recoveryConf }: Pick<ServerSettings, 'recoveryConf'>): Values {
-    if (this.#options.clock.now() >= this.#archiveAt) return recoveryConf;
+    if (this.#options.clock.now() >= this.#archiveResumesAt) return recoveryConf;
     const kept = Object.entries(recoveryConf).filter(
       ([name]) => !RECOVERY_COMMANDS.includes(name.toLowerCase()),
     );
     return Object.fromEntries(kept);
   }
 
-  /** After a clone, a rewind or initdb: the files are where the source has them, or copies of them are there. */
+  /** Restores missing configuration files after a clone, a rewind or initdb. */
   async restoreCopies(): Promise<void> {
     this.doubt();
     await restoreCopies(this.#places);
   }
 
-  /** Is there a data directory whose files can be written? */
+  /** Whether an initialized data directory exists. */
   async writable(): Promise<boolean> {
     try {
       return (await readdir(this.#places.dataDir)).includes('PG_VERSION');
@@ -394,12 +397,12 @@ export class Configuration {
   }
 
   /** ALTER SYSTEM overrides every generated file, and the command line overrides ALTER SYSTEM. */
-  async #sayOverridden(parameters: Values): Promise<void> {
+  async #warnOfOverrides(parameters: Values): Promise<void> {
     const text = (await readIfThere(join(this.#places.dataDir, 'postgresql.auto.conf'))) ?? '';
     for (const [name, value] of Object.entries(parameters)) {
       const other = isControlled(name) ? null : readSetting(text, name);
       if (other === null || other === value) continue;
-      // A command may have the key of an archive in it.
+      // A command may contain credentials for the archive.
       const [there, here] = /command/.test(name)
         ? ['the value', 'the configured value']
         : [`'${other}'`, `'${value}'`];
@@ -409,7 +412,7 @@ export class Configuration {
     }
   }
 
-  /** For a setting of the command line. */
+  /** Warns that ALTER SYSTEM has no effect on a command-line setting. */
   warnOfIgnoredOverride(name: string): void {
     const local = {
       port: 'postgresql.listen',
@@ -478,7 +481,7 @@ function changedValues(settings: ServerSettings, change: (values: Values) => Val
   };
 }
 
-/** What is set for one role alone lies over what is set for both. */
+/** Role-specific settings override the common ones. */
 function settingsOf(
   settings: ServerSettings,
   role: 'primary' | 'standby',

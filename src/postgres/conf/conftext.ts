@@ -1,6 +1,6 @@
-/** The syntax of postgresql.conf: one value, one line, the lines that are settings. */
+/** Reads and writes the syntax of postgresql.conf. */
 
-/** In single quotes, with ' and \ doubled; a line break cannot stand in a line as it is. */
+/** Quotes a value, escaping quotes, backslashes and line breaks. */
 export function quoteSetting(value: string): string {
   const escaped = value.replace(/\\/g, '\\\\').replace(/'/g, "''").replace(/\n/g, '\\n');
   return `'${escaped}'`;
@@ -44,13 +44,10 @@ export function readSetting(text: string, name: string): string | null {
 
 const WORD = String.raw`[A-Za-z_\u0080-\uffff][\w\u0080-\uffff]*`;
 const NAME = new RegExp(`^${WORD}(?:\\.${WORD})?$`);
-/** Not settings, or one by which PostgreSQL would run in another data directory than it is told to. */
+/** Include directives, and data_directory, which would make PostgreSQL use another directory. */
 const NO_SETTINGS = ['include', 'include_dir', 'include_if_exists', 'data_directory'];
 
-/**
- * May the name stand in the file? With one that may not PostgreSQL takes nothing of it: it does not start, and hears no
- * reload.
- */
+/** Whether the name is allowed in the file. One invalid name makes PostgreSQL reject the whole file. */
 export function isSettingName(name: string): boolean {
   return NAME.test(name) && !NO_SETTINGS.includes(name.toLowerCase());
 }
@@ -79,7 +76,7 @@ export function isRecoverySetting(name: string): boolean {
   return RECOVERY_SETTINGS.has(name.toLowerCase());
 }
 
-/** The text of postgresql.auto.conf without what we say in `# recovery.conf` (C-6.5). */
+/** Removes the recovery settings, which Tenure manages, from the text of postgresql.auto.conf. */
 export function withoutRecoverySettings(text: string): string {
   return text
     .split('\n')

@@ -1,4 +1,4 @@
-/** Writes the configuration files of the local server (C-6.5): only what differs, atomically. */
+/** Writes the local server's configuration files atomically, and only when they change. */
 import { copyFile, mkdir, realpath, rename } from 'node:fs/promises';
 import { basename, dirname, join, resolve } from 'node:path';
 import {
@@ -24,20 +24,20 @@ export interface FilesToWrite {
   readonly customConf: string | null;
   readonly pgHba: readonly string[] | null;
   readonly pgIdent: readonly string[] | null;
-  /** False: the main file is made durable later, by `syncFile`. */
+  /** If false, the caller syncs postgresql.conf later with `syncFile`. */
   readonly durable: boolean;
 }
 
-/** As in primary_conninfo (`sslpassword=`), or in a command of the operator's (`PGPASSWORD=`). */
+/** Matches `sslpassword=` in primary_conninfo and `PGPASSWORD=` in a command. */
 const SECRET = /password=/i;
 
-/** Writes all files. Returns whether any of them is another than before. */
+/** Writes all files and returns whether any changed. */
 export async function writeFiles(places: Places, files: FilesToWrite): Promise<boolean> {
   const mode = await fileMode(places.dataDir);
   const { parameters } = files.conf;
   const text = fileText(places, files.conf, files.customConf);
   const { hba_file: hba, ident_file: ident } = parameters;
-  // Together: each waits for the disk, and clients may be waiting for this server.
+  // Write in parallel: each write waits for the disk, and clients may be waiting.
   const others = await Promise.all([
     files.pgHba !== null &&
       hba === undefined &&
@@ -46,7 +46,7 @@ export async function writeFiles(places: Places, files: FilesToWrite): Promise<b
       ident === undefined &&
       writeIfChanged(places.ident, linesText(files.pgIdent), await modeOf(places.ident, places)),
   ]);
-  // What the main file names has to be there before it.
+  // postgresql.conf comes last, because the files that it names must exist.
   const write = files.durable ? writeAtomically : replaceForNow;
   const mainMode = SECRET.test(text) ? mode : await modeOf(places.conf, places);
   const writeMain = (): Promise<boolean> => writeIfChanged(places.conf, text, mainMode, write);
@@ -62,8 +62,8 @@ export async function writeFiles(places: Places, files: FilesToWrite): Promise<b
 }
 
 /**
- * Files in a folder of their own keep their mode, and a generated one has that of the user's own: Debian's
- * psql and pg_lsclusters find a server's port there, whoever asks. One that has had a password in it stays shut.
+ * Files outside the data directory keep their mode, and a new generated file gets the mode of the original:
+ * Debian's psql and pg_lsclusters read the port there as any user. A file that once held a password stays private.
  */
 async function modeOf(path: string, places: Places): Promise<number> {
   const usual = await fileMode(places.dataDir);
@@ -73,8 +73,8 @@ async function modeOf(path: string, places: Places): Promise<number> {
 }
 
 /**
- * `hba_file` and `ident_file` as Patroni takes them: relative to the folder of the configuration, where PostgreSQL
- * would take the one that it is started in; one that names the file which is read anyway says nothing.
+ * Resolves `hba_file` and `ident_file` against the configuration directory, as Patroni does; PostgreSQL would use
+ * its working directory. A setting that names the default file is dropped.
  */
 export function withFilePlaces(parameters: Parameters, places: Places): Parameters {
   const usual: Parameters = { hba_file: places.hba, ident_file: places.ident };
@@ -88,9 +88,9 @@ export function withFilePlaces(parameters: Parameters, places: Places): Paramete
 }
 
 /**
- * Folders that a server needs and does not make: below /tmp or /run they are gone after the machine's next start. That
- * for statistics stands in the user's own file where Debian's tools made it (up to 14), and systemd removes it with
- * the unit of Patroni: a server without it starts, and vacuums nothing.
+ * Creates the socket and statistics directories, which PostgreSQL does not create and a reboot removes from /tmp
+ * or /run. Up to version 14, Debian sets stats_temp_directory to one that systemd removes with Patroni's unit.
+ * Without it the server starts, but autovacuum does nothing.
  */
 export async function makeServerFolders(parameters: Parameters, places: Places): Promise<void> {
   const name = 'stats_temp_directory';
@@ -100,12 +100,12 @@ export async function makeServerFolders(parameters: Parameters, places: Places):
   const folders = [...sockets.split(','), stats].map((folder) => folder.trim());
   for (const folder of folders.filter((one) => one !== '' && !one.startsWith('@'))) {
     const path = resolve(places.dataDir, folder);
-    // Where it cannot be made PostgreSQL says so itself. Node's own way to make parents never ends below /proc.
+    // PostgreSQL reports a missing directory itself. Node's recursive mkdir never returns below /proc.
     for (const one of [dirname(path), path]) await mkdir(one).catch(() => undefined);
   }
 }
 
-/** The generated file as it is to be. */
+/** The text of the generated postgresql.conf. */
 export function fileText(
   places: Places,
   conf: FilesToWrite['conf'],
@@ -120,9 +120,9 @@ export function fileText(
 }
 
 /**
- * A `data_directory` of the user's own file, as Debian has it, stands above the directory that PostgreSQL is started
- * with; and that file may be another machine's, brought by a clone. Ours is said after it, unless it leads to the same
- * place: PostgreSQL compares the words, and would want a restart.
+ * Overrides a `data_directory` in the user's file, as Debian has one. It takes precedence over `-D`, and a clone
+ * may have brought it from another machine. An equivalent path is left alone, because PostgreSQL compares the text
+ * and would report a pending restart.
  */
 export async function directorySetting(
   places: Places,
@@ -149,7 +149,7 @@ export async function keepOriginal(places: Places): Promise<void> {
     await rename(places.conf, places.baseConf);
     return;
   }
-  // A generated file may not become its own base. A clone brings a copy of the lost one.
+  // A generated file must not include itself. A clone brings a copy of the missing base file.
   const copy = await readIfThere(join(places.dataDir, `${basename(places.baseConf)}.backup`));
   await writeAtomically(places.baseConf, copy ?? '', await fileMode(places.dataDir));
 }
@@ -157,13 +157,13 @@ export async function keepOriginal(places: Places): Promise<void> {
 const TARGETS = ['', '_lsn', '_name', '_time', '_xid'].map((kind) => `recovery_target${kind}`);
 
 /**
- * Where a restored backup is still to be recovered to, as a setting; null: nowhere. A standby replays all that there
- * is, so what was to be undone by that restore would be done again (S7).
+ * The recovery target that a restored backup has yet to reach, or null. Starting it as a standby would replay all
+ * WAL, including what the restore was meant to undo (S7).
  */
 export async function awaitedTarget(places: Places): Promise<string | null> {
   if (!(await exists(places.recoverySignal))) return null;
   const auto = join(places.dataDir, 'postgresql.auto.conf');
-  // As PostgreSQL reads them: the first of these that sets it counts.
+  // The files are in PostgreSQL's order of precedence.
   for (const target of TARGETS)
     for (const path of [auto, places.conf, places.baseConf]) {
       const value = readSetting((await readIfThere(path)) ?? '', target);
@@ -173,7 +173,7 @@ export async function awaitedTarget(places: Places): Promise<string | null> {
   return null;
 }
 
-/** Copies in the data directory, so that a clone of this node has them wherever its files live (C-6.5). */
+/** Keeps copies in the data directory, so that a clone gets the files even if they live elsewhere. */
 async function keepCopies(places: Places): Promise<void> {
   for (const path of [places.conf, places.baseConf, places.hba, places.ident]) {
     const copy = join(places.dataDir, `${basename(path)}.backup`);
@@ -182,8 +182,8 @@ async function keepCopies(places: Places): Promise<void> {
 }
 
 /**
- * Before a first start: files that are not there come from the copies that a clone brings, as from a source that keeps
- * its own elsewhere; else from where initdb, or a node that has them in its data directory, has them.
+ * Before a first start, restores missing files from the copies that a clone brought, or else from the originals in
+ * the data directory.
  */
 export async function restoreCopies(places: Places): Promise<void> {
   await mkdir(places.configDir, { recursive: true, mode: 0o700 });
@@ -198,7 +198,7 @@ export async function restoreCopies(places: Places): Promise<void> {
   await makeIncludedFolders(places);
 }
 
-/** Debian's file includes a folder beside it, and without that PostgreSQL does not start. Most often it is empty. */
+/** Debian's postgresql.conf includes a directory, usually empty, without which PostgreSQL does not start. */
 async function makeIncludedFolders({ configDir, baseConf }: Places): Promise<void> {
   const lines = ((await readIfThere(baseConf)) ?? '').matchAll(
     /^\s*include_dir[\s=]+'?([\w.][\w.-]*)/gim,
@@ -209,12 +209,12 @@ async function makeIncludedFolders({ configDir, baseConf }: Places): Promise<voi
 async function copyOriginal(path: string, { dataDir, baseConf }: Places): Promise<void> {
   const name = path === baseConf ? 'postgresql.conf' : basename(path);
   const text = await readIfThere(join(dataDir, name));
-  // A generated file may not become its own base.
+  // A generated file must not include itself.
   if (text !== null && !(path === baseConf && isGenerated(text)))
     await writeAtomically(path, text, await fileMode(dataDir));
 }
 
-/** With it, whoever starts the directory gets a standby (S8). Durable on return. */
+/** Durably writes standby.signal, so that even a manual start gives a standby (S8). */
 export async function writeStandbySignal(places: Places): Promise<void> {
   if (await exists(places.standbySignal)) return;
   await createEmpty(places.standbySignal, await fileMode(places.dataDir));

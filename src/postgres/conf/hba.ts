@@ -1,19 +1,19 @@
 /** Restricts the user's pg_hba.conf rules to the daemon's accounts and replication, for the client gate. */
 
-/** What the lines refer to. Null: it is not there, or cannot be read. */
+/** Access to the files that pg_hba.conf refers to. `text` returns null for a missing or unreadable file. */
 export interface HbaFiles {
   readonly text: (path: string) => Promise<string | null>;
   /** Files of an include_dir, in the order in which PostgreSQL reads them. */
   readonly names: (folder: string) => Promise<readonly string[]>;
-  /** A name in a line as a path: relative to the folder of the file that it stands in. */
+  /** Resolves a name relative to the file that contains it. */
   readonly resolve: (from: string, name: string) => string;
 }
 
 interface Token {
-  /** As it stands there, quotes included. */
+  /** The original text, including quotes. */
   readonly raw: string;
   readonly value: string;
-  /** Begins with a quote, which takes the meaning from words and signs. */
+  /** A quoted token has no special meaning as a keyword or `@file`. */
   readonly quoted: boolean;
 }
 
@@ -23,14 +23,14 @@ interface Field {
   readonly end: number;
 }
 
-/** Files within files, as deep as PostgreSQL goes. */
+/** PostgreSQL's limit on nested files. */
 const DEPTH = 10;
 export const TYPES = ['local', 'host', 'hostssl', 'hostnossl', 'hostgssenc', 'hostnogssenc'];
 
 /**
- * Lines for `accounts` and for replication, from those of the file at `path`. Lines by which only
- * others come are left out, and so are roles by group (`+group`) or pattern.
- * @returns null when there is no such file
+ * Returns the rules in `path` for `accounts` and for replication. Rules for other users are left out, as are rules
+ * by group (`+group`) or pattern.
+ * @returns null if the file does not exist
  */
 export async function gateLines(
   path: string,
@@ -70,7 +70,7 @@ async function gateLine(
   const [type, database, user] = fields;
   const word = type?.tokens[0]?.value ?? '';
   if (word.startsWith('include')) return await included(word, fields, path, context, depth);
-  // What PostgreSQL will not read either: it is to say so itself.
+  // Keep an invalid line, so that PostgreSQL reports it.
   if (!TYPES.includes(word) || database === undefined || user === undefined) return [line];
   const databases = await expanded(database, path, context.files);
   const users = await expanded(user, path, context.files);
@@ -94,18 +94,18 @@ async function gateLine(
   ];
 }
 
-/** A name of a user as it stands in a line. */
+/** Quotes a user name for pg_hba.conf. */
 export function quoteUser(name: string): string {
   return `"${name.replaceAll('"', '""')}"`;
 }
 
-/** Those of the accounts whom the users of a line name. */
+/** The accounts that a rule's user field matches. */
 function accountsOf(users: readonly Token[], accounts: readonly string[]): readonly string[] {
   if (users.some(({ value, quoted }) => !quoted && value === 'all')) return accounts;
   return accounts.filter((name) => users.some(({ value }) => value === name));
 }
 
-/** PostgreSQL 16 and later. */
+/** Expands an include directive (PostgreSQL 16 and later). */
 async function included(
   word: string,
   fields: readonly Field[],
@@ -120,7 +120,7 @@ async function included(
   return lines.flatMap((some) => some ?? []);
 }
 
-/** A field with the names in place of the files (`@file`) that have them. */
+/** Replaces each `@file` in a field with the names in that file. */
 async function expanded(
   { tokens }: Pick<Field, 'tokens'>,
   path: string,
@@ -141,7 +141,7 @@ async function expanded(
   return found;
 }
 
-/** As PostgreSQL cuts a line: fields end at blanks, unless a comma comes first. */
+/** Splits a line as PostgreSQL does: whitespace ends a field unless it follows a comma. */
 export function fieldsOf(line: string): readonly Field[] {
   const fields: { tokens: Token[]; end: number }[] = [];
   const next = /[\s,]*((?:"[^"]*"?|[^\s,"#])+)(,?)/y;

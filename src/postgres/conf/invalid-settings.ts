@@ -4,40 +4,39 @@ import type { Clock } from '../../base/clock.ts';
 import { failureOf, run } from '../exec/run.ts';
 import { PostgresError } from '../postgres.ts';
 
-/** A dry run reads files and ends, ms. */
 const DRY_RUN_MS = 5000;
-/** Each run finds one; more than this are not looked for. */
-const MOST = 50;
+/** Limit on dry runs, each of which finds one invalid setting. */
+const MAX_DRY_RUNS = 50;
 
 export interface DryRun {
   readonly clock: Clock;
-  /** The program of the data directory's version. */
+  /** The postgres executable for the data directory's version. */
   readonly postgres: string;
   readonly dataDir: string;
-  /** Beside the real file, so that what it includes is found. */
+  /** The test file. It lies beside the real one, so that includes resolve. */
   readonly path: string;
 }
 
 /**
- * Names with the reason, in PostgreSQL's words. What is wrong elsewhere, such as in a file of the
- * user's own, is not found: nobody could leave it out.
- * @param textWithout the file without the settings that are named
- * @param names settings that may be left out
- * @throws PostgresError it gave no answer
+ * Returns the rejected settings with PostgreSQL's reasons. Errors elsewhere, such as in the user's own files, are
+ * not returned, because Tenure cannot omit them.
+ * @param textWithout builds the file without the given settings
+ * @param names the settings that may be omitted
+ * @throws PostgresError if a dry run does not complete
  */
 export async function unfitSettings(
   dry: DryRun,
   textWithout: (names: ReadonlySet<string>) => string,
   names: ReadonlySet<string>,
 ): Promise<ReadonlyMap<string, string>> {
-  const unfit = new Map<string, string>();
+  const rejected = new Map<string, string>();
   try {
-    while (unfit.size < MOST) {
-      const left = new Set(unfit.keys());
+    while (rejected.size < MAX_DRY_RUNS) {
+      const left = new Set(rejected.keys());
       await writeFile(dry.path, textWithout(left), { mode: 0o600 });
       const result = await run({
         file: dry.postgres,
-        // The file's own lc_messages is in force from its line on, and what it says then cannot be read.
+        // Without --lc_messages=C, the file's own setting would translate the messages parsed here.
         args: [
           ...['-C', 'data_directory', '-D', dry.dataDir],
           ...[`--config-file=${dry.path}`, '--lc_messages=C'],
@@ -50,15 +49,15 @@ export async function unfitSettings(
       if (found === null || !names.has(found.name) || left.has(found.name)) break;
       // The hint that follows lists the valid units or values.
       const hint = /^.*\n.*\bHINT: +(.*)/.exec(result.stderr.split(found.why)[1] ?? '')?.[1];
-      unfit.set(found.name, hint === undefined ? found.why : `${found.why}. ${hint}`);
+      rejected.set(found.name, hint === undefined ? found.why : `${found.why}. ${hint}`);
     }
   } finally {
     await rm(dry.path, { force: true });
   }
-  return unfit;
+  return rejected;
 }
 
-/** The first setting that it complains about; null: it complains about something else. */
+/** The first setting that an error message names, or null if none does. */
 export function complaint(
   stderr: string,
   path: string,

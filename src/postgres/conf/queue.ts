@@ -2,20 +2,23 @@
 import { type Clock, within } from '../../base/clock.ts';
 import { PostgresError } from '../postgres.ts';
 
-/** For one change of the configuration, ms: together with a look it stays below what ends a silence (core/memory/unresponsive.ts). */
+/**
+ * Timeout for one configuration change. With an observation, it must stay below the limit in
+ * core/memory/unresponsive.ts.
+ */
 export const CHANGE_MS = 5000;
 
 export class SerialQueue {
   readonly #clock: Clock;
   #last: Promise<unknown> = Promise.resolve();
-  /** What goes on although nobody waits for it any more; null: nothing does. */
-  #late: string | null = null;
+  /** The operation that has timed out but is still running, if any. */
+  #overdue: string | null = null;
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
-  /** For a job, which has time: `work` begins when all that came before has ended. */
+  /** Runs `work` after all earlier operations, without a timeout. Jobs use this. */
   next<T>(work: () => Promise<T>): Promise<T> {
     const turn = this.#last.then(work);
     this.#last = turn.catch(() => undefined);
@@ -23,29 +26,31 @@ export class SerialQueue {
   }
 
   /**
-   * For the loop. After `ms` it is let go: then `work` goes on if it has begun, and never begins if not.
-   * Behind a piece that is late already nobody waits, or each tick would hold one more thread.
-   * @throws TimeoutError; PostgresError an earlier piece is late
+   * Runs `work` with a timeout, for the HA loop. After `ms`, started work continues and queued work is dropped.
+   * Fails at once while an earlier operation is overdue, or each HA cycle would block another thread.
+   * @throws TimeoutError, or PostgresError if an earlier operation is overdue
    */
   async take<T>(what: string, ms: number, work: () => Promise<T>): Promise<T> {
-    if (this.#late !== null)
-      throw new PostgresError(`${what}: an earlier operation (${this.#late}) has not finished yet`);
-    const piece = { runs: false, givenUp: false };
+    if (this.#overdue !== null)
+      throw new PostgresError(
+        `${what}: an earlier operation (${this.#overdue}) has not finished yet`,
+      );
+    const operation = { runs: false, timedOut: false };
     const turn = this.next(async () => {
-      if (piece.givenUp) throw new PostgresError(`${what}: timed out in the queue`);
-      piece.runs = true;
+      if (operation.timedOut) throw new PostgresError(`${what}: timed out in the queue`);
+      operation.runs = true;
       try {
         return await work();
       } finally {
-        piece.runs = false;
-        this.#late = null;
+        operation.runs = false;
+        this.#overdue = null;
       }
     });
     try {
       return await within(this.#clock, ms, what, turn);
     } finally {
-      piece.givenUp = true;
-      if (piece.runs) this.#late = what;
+      operation.timedOut = true;
+      if (operation.runs) this.#overdue = what;
     }
   }
 }

@@ -1,4 +1,4 @@
-/** New configuration for a server that runs: files and a reload, in their turn and with a deadline (queue.ts). */
+/** Reconfigures a running server: writes the files through the queue (queue.ts) and reloads. */
 
 import { signalProcess } from '../../base/proc.ts';
 import type { Upstream } from '../../core/model/model.ts';
@@ -37,7 +37,7 @@ export async function resetStandbyNames(parts: Parts): Promise<void> {
     await applySettings(parts);
 }
 
-/** @returns false: there is no server that runs; its files are written when it starts, as its role is known then */
+/** @returns false if no server is running; the files are then written at the next start, when the role is known */
 async function rewrite(parts: Parts): Promise<boolean> {
   const { configuration, postmaster } = parts;
   if (!(await configuration.writable())) return false;
@@ -45,7 +45,7 @@ async function rewrite(parts: Parts): Promise<boolean> {
   const running = postmaster.current();
   if (running === null) return false;
   const as = await configuration.current();
-  if (as.role === 'standby') await learnRequired(parts);
+  if (as.role === 'standby') await loadRequiredSettings(parts);
   const changed = await configuration.writeNow(as, { look: false });
   if (changed || configuration.reloadRequested) signalProcess(running, 'SIGHUP');
   configuration.reloadRequested = false;
@@ -58,7 +58,7 @@ export async function followUpstream(parts: Parts, upstream: Upstream | null): P
   const what = `setting the upstream to ${upstream?.name ?? 'none'}`;
   const changed = await queue.take(what, CHANGE_MS, async () => await pointAt(parts, upstream));
   if (!upstream?.host) await endReceiver(parts);
-  // Asked for again: by now it would be there.
+  // The upstream was already configured, so the walreceiver should have switched by now.
   else if (!changed) await endFormerReceiver(parts, upstream);
   return changed;
 }
@@ -73,17 +73,20 @@ async function pointAt(parts: Parts, upstream: Upstream | null): Promise<boolean
   const old = before.role === 'standby' ? before.upstream : null;
   const moved = upstream?.host !== old?.host || upstream?.port !== old?.port;
   if (upstream !== null && moved) await ensureOwnSlot(parts, upstream);
-  // Asked again and again while a standby does not stream: with the same upstream nothing new is to be learnt.
-  const timeline = moved ? await learnRequired(parts) : null;
-  // Our stub of a number that the upstream has really used would keep its history from being fetched.
+  // This is called repeatedly while a standby does not stream, so read pg_control only for a new upstream.
+  const timeline = moved ? await loadRequiredSettings(parts) : null;
+  // A local stub would prevent fetching the real history of a timeline that the upstream has used.
   if (timeline !== null) await removeStubs(places.wal, timeline);
   const changed = await configuration.writeNow({ role: 'standby', upstream }, { look: false });
   if (changed) signalProcess(running, 'SIGHUP');
   return changed;
 }
 
-/** What a standby's settings may not be below. @returns the timeline that it recovers along */
-async function learnRequired(parts: Parts): Promise<number> {
+/**
+ * Loads a standby's minimum settings from pg_control.
+ * @returns the recovery timeline
+ */
+async function loadRequiredSettings(parts: Parts): Promise<number> {
   const { configuration, places, options } = parts;
   const control = await readControl(parts, places.dataDir, ctlTimeout(options));
   configuration.required = control.required;

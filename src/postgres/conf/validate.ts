@@ -12,24 +12,24 @@ import type { FilesToWrite } from './files.ts';
 import { unfitSettings } from './invalid-settings.ts';
 import { SerialQueue } from './queue.ts';
 
-/** Sets of settings whose judgement is remembered: one for each role, and a few changes. */
-const JUDGED = 8;
-/** Until PostgreSQL is asked again when it gave no answer, ms: a tick waits for it. */
-const ASK_AGAIN_MS = 10_000;
+/** Number of cached validation results: enough for each role and a few changes. */
+const CACHE_SIZE = 8;
+/** Delay before repeating a dry run that did not complete, since the HA cycle waits for it. */
+const RETRY_MS = 10_000;
 
 type Conf = FilesToWrite['conf'];
 type Values = ServerSettings['parameters'];
-/** Names with the reason, and the previous value that stays in force; null: there is no usable one. */
-type Unfit = ReadonlyMap<string, { readonly why: string; readonly kept: string | null }>;
+/** Rejected settings, each with the reason and the previous value that stays in force (null if none is usable). */
+type Rejections = ReadonlyMap<string, { readonly why: string; readonly kept: string | null }>;
 
-interface Question {
+interface PendingValidation {
   readonly conf: Conf;
   readonly parameters: Values;
-  /** The user's among the recovery settings. */
+  /** The user's recovery settings. */
   readonly more: Values;
-  /** The file before these settings came; empty: it has to be read. */
+  /** The file's text before these settings arrived. If empty, the file is read. */
   readonly before: string;
-  /** When it may be asked, ms. */
+  /** The earliest time for the dry run, in ms. */
   readonly at: number;
 }
 
@@ -37,124 +37,125 @@ export interface ValidatorOptions {
   readonly clock: Clock;
   readonly places: Places;
   readonly tools: Tools;
-  /** The file. */
+  /** Builds the text of postgresql.conf. */
   readonly text: (conf: Conf) => string;
   readonly warn: (text: string) => void;
 }
 
 export class SettingsValidator {
   readonly #options: ValidatorOptions;
-  /** One dry run at a time: all have the same file. */
+  /** Serializes the dry runs, which share one file. */
   readonly #runs: SerialQueue;
-  /** What PostgreSQL said about sets of settings, the latest last. */
-  readonly #judged = new Map<string, Unfit>();
-  /** Sets among the present settings that it was not asked about yet, or gave no answer about. */
-  readonly #open = new Map<string, Question>();
+  /** Validation results by set of settings, most recent last. */
+  readonly #results = new Map<string, Rejections>();
+  /** Current sets of settings that have no validation result yet. */
+  readonly #pending = new Map<string, PendingValidation>();
 
   constructor(options: ValidatorOptions) {
     this.#options = options;
     this.#runs = new SerialQueue(options.clock);
   }
 
-  /** There are other settings: nobody asks about the former ones any more. */
+  /** Drops pending validations after the settings have changed. */
   forget(): void {
-    this.#open.clear();
-    // The value to keep may be another by the time the same bad one comes again.
-    for (const [key, unfit] of this.#judged) if (unfit.size > 0) this.#judged.delete(key);
+    this.#pending.clear();
+    // The previous value may differ when the same invalid value is set again.
+    for (const [key, rejections] of this.#results)
+      if (rejections.size > 0) this.#results.delete(key);
   }
 
-  /** PostgreSQL may say something else by now. */
+  /** Drops cached results, which may be outdated. */
   forgetAnswers(): void {
-    this.#judged.clear();
+    this.#results.clear();
   }
 
-  /** Something is open, and it is time to ask. */
+  /** Whether a pending validation is due. */
   get due(): boolean {
-    return [...this.#open.keys()].some((key) => this.#isDue(key));
+    return [...this.#pending.keys()].some((key) => this.#isDue(key));
   }
 
   #isDue(key: string): boolean {
-    return this.#options.clock.now() >= (this.#open.get(key)?.at ?? Number.POSITIVE_INFINITY);
+    return this.#options.clock.now() >= (this.#pending.get(key)?.at ?? Number.POSITIVE_INFINITY);
   }
 
   /**
-   * Asks about everything that is open. After `ms` nobody waits any more, and it goes on.
-   * @throws TimeoutError; PostgresError it still goes on
+   * Runs the pending validations. After `ms` they continue in the background.
+   * @throws TimeoutError, or PostgresError if an earlier validation is still running
    */
   async settle(ms: number): Promise<void> {
     await this.#runs.take('validating new settings', ms, async () => {
-      for (const key of [...this.#open.keys()]) await this.#ask(key);
+      for (const key of [...this.#pending.keys()]) await this.#validate(key);
     });
   }
 
   /**
-   * `conf` without what PostgreSQL would not start with.
-   * @param parameters the user's among those of `conf`
-   * @param before the file as it is
-   * @param look false: nobody is asked now. Where that would be needed, what is in the file stays until `settle`
+   * Returns `conf` without the values that PostgreSQL would reject.
+   * @param parameters the user's settings in `conf`
+   * @param before the current text of the file
+   * @param validateNow if false, no dry run is made, and unvalidated settings keep their current values until `runPending`
    */
   async fit(conf: Conf, parameters: Values, before: string, look: boolean): Promise<Conf> {
     const { recovery } = conf;
     const more = recovery?.asGiven ? {} : (recovery?.more ?? {});
     const key = keyOf(parameters, more);
-    if (!this.#judged.has(key)) {
+    if (!this.#results.has(key)) {
       const due = this.#isDue(key);
       const kept = asBefore(conf, namesOf(parameters, more), before);
       const asItWas = this.#options.text(kept) === this.#options.text(conf);
-      // A former primary that comes back as a standby has the user's settings as they were.
+      // Unchanged user settings need no dry run, as when a former primary restarts as a standby.
       if (asItWas && !(look && due)) return conf;
-      const question = {
+      const pending = {
         conf,
         parameters,
         more,
-        before: this.#open.get(key)?.before ?? before,
+        before: this.#pending.get(key)?.before ?? before,
         at: this.#options.clock.now(),
       };
       if (!look) {
-        // It gave no answer a moment ago: they are in force as they were given.
-        if (!due && this.#open.has(key)) return conf;
-        this.#open.set(key, question);
+        // A recent dry run did not complete, so the settings apply as given.
+        if (!due && this.#pending.has(key)) return conf;
+        this.#pending.set(key, pending);
         return kept;
       }
-      this.#open.set(key, question);
-      await this.#runs.next(async () => await this.#ask(key));
+      this.#pending.set(key, pending);
+      await this.#runs.next(async () => await this.#validate(key));
     }
-    const unfit = this.#judged.get(key);
-    if (unfit === undefined) return conf;
-    this.#remember(key, unfit);
-    for (const [name, { why, kept }] of unfit)
+    const rejections = this.#results.get(key);
+    if (rejections === undefined) return conf;
+    this.#remember(key, rejections);
+    for (const [name, { why, kept }] of rejections)
       this.#options.warn(
         kept === null
           ? `${name} is ignored because PostgreSQL would not start with it: ${why}`
           : `${name} keeps its previous value, as PostgreSQL rejects the new one: ${why}`,
       );
-    return withKept(conf, unfit);
+    return withKept(conf, rejections);
   }
 
-  /** In its turn. Nothing to do when somebody else has asked meanwhile, or nobody wants to know any more. */
-  async #ask(key: string): Promise<void> {
-    const question = this.#open.get(key);
-    if (question === undefined || !this.#isDue(key)) return;
-    const { conf, parameters, more, before } = question;
-    const unfit = await this.#run(conf, namesOf(parameters, more), before);
-    if (unfit !== null) {
-      this.#open.delete(key);
-      // What a standby may have, the primary that it becomes may have too: a promotion asks nobody.
-      this.#remember(keyOf(parameters, {}), unfit);
-      this.#remember(key, unfit);
-    } else if (this.#open.has(key))
-      this.#open.set(key, { ...question, at: this.#options.clock.now() + ASK_AGAIN_MS });
+  /** Runs in the queue. Does nothing if the validation was completed or dropped meanwhile. */
+  async #validate(key: string): Promise<void> {
+    const pending = this.#pending.get(key);
+    if (pending === undefined || !this.#isDue(key)) return;
+    const { conf, parameters, more, before } = pending;
+    const rejections = await this.#run(conf, namesOf(parameters, more), before);
+    if (rejections !== null) {
+      this.#pending.delete(key);
+      // The result also holds for a primary, so a promotion needs no dry run.
+      this.#remember(keyOf(parameters, {}), rejections);
+      this.#remember(key, rejections);
+    } else if (this.#pending.has(key))
+      this.#pending.set(key, { ...pending, at: this.#options.clock.now() + RETRY_MS });
   }
 
-  #remember(key: string, unfit: Unfit): void {
-    this.#judged.delete(key);
-    this.#judged.set(key, unfit);
-    const [oldest] = this.#judged.keys();
-    if (this.#judged.size > JUDGED && oldest !== undefined) this.#judged.delete(oldest);
+  #remember(key: string, rejections: Rejections): void {
+    this.#results.delete(key);
+    this.#results.set(key, rejections);
+    const [oldest] = this.#results.keys();
+    if (this.#results.size > CACHE_SIZE && oldest !== undefined) this.#results.delete(oldest);
   }
 
-  /** Null: it gave no answer. */
-  async #run(conf: Conf, names: ReadonlySet<string>, before: string): Promise<Unfit | null> {
+  /** Returns null if a dry run did not complete. */
+  async #run(conf: Conf, names: ReadonlySet<string>, before: string): Promise<Rejections | null> {
     const { clock, places, tools, text, warn } = this.#options;
     try {
       const postgres = tools.find('postgres', await dataVersion(places));
@@ -164,14 +165,14 @@ export class SettingsValidator {
       const rejected = await rejectedIn(conf);
       if (rejected.size === 0) return new Map();
       const previous = settingsIn(before || ((await readIfThere(places.conf)) ?? ''));
-      const unfit = new Map(
+      const rejections = new Map(
         [...rejected].map(([name, why]) => [name, { why, kept: previous.get(name) ?? null }]),
       );
-      if ([...unfit.values()].every(({ kept }) => kept === null)) return unfit;
+      if ([...rejections.values()].every(({ kept }) => kept === null)) return rejections;
       // The file may come from another version of PostgreSQL, so its values are tried too.
-      for (const [name, why] of await rejectedIn(withKept(conf, unfit)))
-        unfit.set(name, { why: rejected.get(name) ?? why, kept: null });
-      return unfit;
+      for (const [name, why] of await rejectedIn(withKept(conf, rejections)))
+        rejections.set(name, { why: rejected.get(name) ?? why, kept: null });
+      return rejections;
     } catch (error) {
       warn(`could not validate the settings: ${messageOf(error)}`);
       return null;
@@ -192,9 +193,9 @@ function withoutSettings(conf: Conf, names: ReadonlySet<string>): Conf {
   return changed(conf, (name, value) => (names.has(name.toLowerCase()) ? null : value));
 }
 
-function withKept(conf: Conf, unfit: Unfit): Conf {
+function withKept(conf: Conf, rejections: Rejections): Conf {
   return changed(conf, (name, value) => {
-    const found = unfit.get(name.toLowerCase());
+    const found = rejections.get(name.toLowerCase());
     return found === undefined ? value : found.kept;
   });
 }
@@ -204,20 +205,20 @@ function settingsIn(text: string): ReadonlyMap<string, string> {
   return new Map(settings.map(({ name, value }) => [name, unquoteSetting(value)]));
 }
 
-/** Not the user's alone, and right in any case. */
-const OURS: readonly string[] = ['synchronous_standby_names', 'hba_file', 'ident_file'];
+/** Settings that Tenure also manages, and that need no validation. */
+const MANAGED: readonly string[] = ['synchronous_standby_names', 'hba_file', 'ident_file'];
 
-/** With the values of the file for `names`, and without those that are not in it. */
+/** Resets `names` to their values in `before`, and omits those that it lacks. */
 function asBefore(conf: Conf, names: ReadonlySet<string>, before: string): Conf {
   const previous = settingsIn(before);
   return changed(conf, (name, value) => {
     const lower = name.toLowerCase();
-    const stays = !names.has(name) || isControlled(lower) || OURS.includes(lower);
+    const stays = !names.has(name) || isControlled(lower) || MANAGED.includes(lower);
     return stays ? value : (previous.get(lower) ?? null);
   });
 }
 
-/** @param to the value that a setting is to have; null: none */
+/** @param to returns a setting's new value, or null to omit it */
 function changed(conf: Conf, to: (name: string, value: string) => string | null): Conf {
   const change = (settings: Values): Values =>
     Object.fromEntries(

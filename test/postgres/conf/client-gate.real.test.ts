@@ -1,4 +1,4 @@
-/** A primary behind the door (field D39): who gets in, who finds it so, and that it opens whatever happens. */
+/** The client gate on a real primary (field D39): who can connect, how it is detected, and that it always opens. */
 import { existsSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { Client } from 'pg';
@@ -14,7 +14,7 @@ beforeAll(async () => {
 }, 60_000);
 afterAll(async () => await lab.close());
 
-/** What an ordinary client hears: null when it gets in. */
+/** An ordinary client's connection error, or null if it connects. */
 async function app(): Promise<string | null> {
   const client = new Client({
     host: '127.0.0.1',
@@ -49,7 +49,7 @@ const doors = (): string[] => readdirSync(stateDir()).filter((name) => name.incl
 const conf = (): string => readFileSync(join(node.dataDir, 'postgresql.conf'), 'utf8');
 const hba = (): string => join(node.dataDir, 'pg_hba.conf');
 
-test('clients are kept out, the daemon and standbys are not; the next daemon finds it so and opens it', async () => {
+test('rejects clients but not the daemon or standbys, and the next daemon opens it', async () => {
   const rules = readFileSync(hba(), 'utf8');
   await restart(true);
   expect(await shut()).toBe(true);
@@ -74,7 +74,7 @@ test('clients are kept out, the daemon and standbys are not; the next daemon fin
   expect(await app()).toBeNull();
 }, 60_000);
 
-test('rules that are changed later apply, and a start without a door does without all of it', async () => {
+test('later rule changes apply, and a start without a gate removes its files', async () => {
   const tight = ['host all postgres 127.0.0.1/32 trust', 'host replication all 127.0.0.1/32 trust'];
   await node.postgres.configure(settings({ pgHba: tight }));
   await until('the client is out', async () => (await app()) === '28000');
@@ -88,9 +88,9 @@ test('rules that are changed later apply, and a start without a door does withou
   expect(doors()).toEqual([]);
 }, 60_000);
 
-test('a daemon that dies while it opens the door leaves it to the next one', async () => {
+test('the next daemon finishes opening the gate after a crash', async () => {
   await restart(true);
-  // The link leads to the user's file, and PostgreSQL has not been told.
+  // The link points to the user's file, but PostgreSQL has not reloaded.
   const link = join(stateDir(), 'tenure-hba');
   rmSync(link);
   symlinkSync(node.dataDir, link);
@@ -102,7 +102,7 @@ test('a daemon that dies while it opens the door leaves it to the next one', asy
   expect(await shut()).toBe(false);
 
   await restart(true);
-  // All that the daemon knew is gone.
+  // The daemon's state is lost.
   rmSync(link);
   rmSync(join(stateDir(), 'tenure-hba.shut'), { recursive: true });
   node = lab.restarted(node);
@@ -111,7 +111,7 @@ test('a daemon that dies while it opens the door leaves it to the next one', asy
   await until('the client gets in', async () => (await app()) === null);
 }, 60_000);
 
-test("a file of the user's own, with lists beside it, is never touched and is read again", async () => {
+test("the user's hba_file and its lists are never changed, and apply again", async () => {
   const own = join(lab.folder, 'rules');
   const list = join(lab.folder, 'people');
   const text = 'host all @people 127.0.0.1/32 trust\nhost replication all 127.0.0.1/32 trust\n';
@@ -130,7 +130,7 @@ test("a file of the user's own, with lists beside it, is never touched and is re
   writeFileSync(list, 'postgres\napp\n');
 }, 60_000);
 
-test('a file that PostgreSQL cannot read leaves the door shut, until it is right', async () => {
+test('the gate stays closed until an invalid pg_hba.conf is corrected', async () => {
   const own = join(lab.folder, 'rules');
   await restart(true);
   const text = readFileSync(own, 'utf8');
@@ -143,7 +143,7 @@ test('a file that PostgreSQL cannot read leaves the door shut, until it is right
   expect(await shut()).toBe(false);
 }, 60_000);
 
-test('where the rules behind the door would keep the daemon out, there is none, and it says so', async () => {
+test('no gate is used if it would reject the daemon, and that is logged', async () => {
   await lab.ask(node, 'CREATE ROLE chiefs');
   await lab.ask(node, 'CREATE ROLE boss SUPERUSER LOGIN IN ROLE chiefs');
   const among = ['postgres', '+chiefs', 'app'].map((who) => `host all ${who} 127.0.0.1/32 trust`);

@@ -18,7 +18,7 @@ import {
 } from '../../../src/postgres/conf/conftext.ts';
 import { fc } from '../../e2e/fuzz/draws.ts';
 
-/** What the daemon that we replace writes for a replica of the cluster in the contract's fixtures. */
+/** What Patroni writes for a replica. */
 const REPLICA = `include 'postgresql.base.conf'
 
 cluster_name = 'bench'
@@ -89,7 +89,7 @@ function withoutComments(text: string): string[] {
 }
 
 describe('postgresql.conf', () => {
-  test('has the lines of the fixture, in its order, and our two additions', () => {
+  test("has Patroni's lines in Patroni's order, and Tenure's two additions", () => {
     const lines = withoutComments(confText(file()));
     const ours = ["recovery_init_sync_method = 'syncfs'", "wal_retrieve_retry_interval = '250ms'"];
     expect(lines).toEqual(expect.arrayContaining(ours));
@@ -111,7 +111,7 @@ describe('postgresql.conf', () => {
     expect(readSetting(text, 'recovery_init_sync_method')).toBe('fsync');
   });
 
-  test('two comment lines of our own come first', () => {
+  test("begins with Tenure's two comment lines", () => {
     const header = confText(file()).split('\n').slice(0, 2);
     expect(header.every((line) => line.startsWith('# '))).toBe(true);
     expect(header.join()).toContain('Tenure');
@@ -126,14 +126,14 @@ describe('postgresql.conf', () => {
     expect(hasRecovery(confText(file()))).toBe(true);
   });
 
-  test('a retry interval of the user stays (F5)', () => {
+  test("keeps the user's retry interval (F5)", () => {
     const parameters = { ...PARAMETERS, wal_retrieve_retry_interval: '400ms' };
     expect(readSetting(confText(file({ parameters })), 'wal_retrieve_retry_interval')).toBe(
       '400ms',
     );
   });
 
-  test("recovery settings of the user's parameters do not get in, those of recovery_conf do", () => {
+  test('takes recovery settings from recovery_conf, not from parameters', () => {
     const parameters = { ...PARAMETERS, primary_conninfo: 'host=evil', restore_command: 'false' };
     const text = confText(
       file({
@@ -155,10 +155,10 @@ describe('postgresql.conf', () => {
     expect(readSetting(text, 'recovery_target_timeline')).toBe('latest');
   });
 
-  test('whom it follows can be read back', () => {
+  test('the upstream can be read back', () => {
     expect(followedBy(confText(file()))).toEqual({ name: '', host: '127.0.0.1', port: 5601 });
     expect(followedBy(confText(file({ recovery: null })))).toBeNull();
-    // Of a standby that is taken over from nobody.
+    // A previously unmanaged standby.
     expect(followedBy("primary_conninfo = 'postgresql://replicator@n1/'\n")).toBeNull();
   });
 });
@@ -185,7 +185,7 @@ describe('values', () => {
     );
   });
 
-  test('lines as people write them', () => {
+  test('parses hand-written lines', () => {
     expect(parseSettingLine('port = 5432 # here')).toEqual({ name: 'port', value: '5432' });
     expect(parseSettingLine("Port 'a b'")).toEqual({ name: 'port', value: "'a b'" });
     expect(parseSettingLine('# port = 1')).toBeNull();
@@ -193,7 +193,7 @@ describe('values', () => {
     expect(parseSettingLine("a.b_c='d'")).toEqual({ name: 'a.b_c', value: "'d'" });
   });
 
-  test('postgresql.auto.conf loses what recovery reads, and nothing else', () => {
+  test('removes only recovery settings from postgresql.auto.conf', () => {
     const text =
       "# keep\nwork_mem = '8MB'\nprimary_conninfo = 'host=a'\nRestore_Command = 'x'\nport = 1\n";
     expect(withoutRecoverySettings(text)).toBe("# keep\nwork_mem = '8MB'\nport = 1\n");
@@ -206,7 +206,7 @@ describe('the command line', () => {
     required: Record<string, number> | null = null,
   ) => controlledSettings(parameters, IDENTITY, required);
 
-  test('is that of the fixture', () => {
+  test("matches Patroni's", () => {
     const args = postmasterArguments(
       '/srv/tenure/n2/data',
       '/srv/tenure/n2/data/postgresql.conf',
@@ -221,7 +221,7 @@ describe('the command line', () => {
     expect(inFile.cluster_name).toBe('bench');
   });
 
-  test('lets nobody in during a recovery that nobody is to read', () => {
+  test('turns hot_standby off for a closed recovery', () => {
     const closed = controlledSettings({ hot_standby: 'on' }, IDENTITY, null, true);
     expect(new Map(closed.commandLine).get('hot_standby')).toBe('off');
     expect(closed.warnings).toEqual([]);
@@ -244,7 +244,7 @@ describe('the command line', () => {
     ['max_connections', '300000', '100'],
     ['max_wal_senders', '262144', '10'],
     ['wal_keep_size', '9999TB', '128MB'],
-  ])('%s = %s is replaced by %s, with a warning (C-6.4)', (name, asked, used) => {
+  ])('%s = %s is replaced by %s, with a warning', (name, asked, used) => {
     const { file: values, warnings } = controlled({ [name]: asked });
     expect(values[name]).toBe(used);
     expect(warnings).toEqual([expect.stringContaining(name)]);

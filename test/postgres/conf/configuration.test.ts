@@ -1,4 +1,4 @@
-/** Who waits for whom where the server's files are written: on disks that hang, and beside dry runs of PostgreSQL. */
+/** Ordering and timeouts of configuration writes, with hung disks and concurrent dry runs. */
 import { execFileSync } from 'node:child_process';
 import {
   closeSync,
@@ -35,7 +35,7 @@ vi.mock('../../../src/postgres/sql/local-session.ts', () => ({
 
 const upstream = { name: 'n2', host: '127.0.0.1', port: 5432 };
 let folder: string;
-/** Files that whoever reads them waits for. */
+/** Files whose reads block. */
 let hanging: string[];
 
 function hang(path: string): void {
@@ -44,7 +44,7 @@ function hang(path: string): void {
   hanging.push(path);
 }
 
-/** Readers that wait, and later ones, find an empty file. */
+/** Unblocks current and later readers, which find an empty file. */
 function letGo(): void {
   for (const path of hanging.splice(0)) {
     const writer = openSync(path, 'r+');
@@ -60,7 +60,7 @@ beforeEach(() => {
   hanging = [];
 });
 afterEach(letGo);
-// A write that hung comes after the end of its test.
+// A blocked write may complete after its test.
 afterAll(() => rmSync(folders, { recursive: true, force: true }));
 
 /** A node whose PostgreSQL does not start with a work_mem of lots. */
@@ -100,7 +100,7 @@ function scene() {
     ...{ options, places, listen, clock, tools, configuration, log: options.log },
     instance: { learnDirectory: () => undefined, orphans: () => [], isServerCommand: () => false },
     session: { reset: () => undefined, connect: async () => Promise.reject(new Error('nobody')) },
-    // Of no process: nothing is signalled.
+    // No such process exists, so nothing is signalled.
     postmaster: {
       look: async () => ({ kind: 'none' }),
       current: () => ({ pid: 1, startTicks: -1 }),
@@ -116,7 +116,7 @@ const settings = (more: Partial<ServerSettings>): ServerSettings => ({
   ...more,
 });
 
-/** Time passes until `work` has come to an end. */
+/** Advances the clock until `work` settles. */
 async function inTime<T>(clock: ManualClock, work: Promise<T>): Promise<T> {
   let over = false;
   const end = (): void => {
@@ -130,7 +130,7 @@ async function inTime<T>(clock: ManualClock, work: Promise<T>): Promise<T> {
   return await work;
 }
 
-it('S5: names come into force while PostgreSQL is still asked about new settings', async () => {
+it('S5: synchronous names take effect while new settings are still being validated', async () => {
   const { places, configuration, parts, conf, gate } = scene();
   configuration.settings = settings({ parameters: { work_mem: '5MB' } });
   await configuration.write({ role: 'primary' });
@@ -142,7 +142,7 @@ it('S5: names come into force while PostgreSQL is still asked about new settings
   server.ask = async () => [{ names: conf('synchronous_standby_names'), flushed: '0/10' }];
   await setSynchronousNames(parts, '"n2"', 5000);
   expect(conf('synchronous_standby_names')).toBe('"n2"');
-  // With one that is wrong PostgreSQL would not take the names either.
+  // An invalid setting would make PostgreSQL reject the names too.
   expect([conf('work_mem'), conf('log_min_messages')]).toEqual(['5MB', null]);
   letGo();
   await applied;
@@ -150,14 +150,14 @@ it('S5: names come into force while PostgreSQL is still asked about new settings
   expect(conf('synchronous_standby_names')).toBe('"n2"');
 });
 
-it('S5: first names bind after a checkpoint, also when somebody else has reloaded the server', async () => {
+it('S5: the first synchronous names need a checkpoint, even after an unrelated reload', async () => {
   const { configuration, parts, conf } = scene();
   configuration.settings = settings({});
   await configuration.write({ role: 'primary' });
   const asked: string[] = [];
   server.ask = async (text) => {
     asked.push(text);
-    // The answer is of a moment after the write.
+    // The query is answered after the write.
     await vi.waitFor(() => expect(conf('synchronous_standby_names')).toBe('"n2"'), 20_000);
     return [{ names: '"n2"', flushed: '0/10' }];
   };
@@ -168,7 +168,7 @@ it('S5: first names bind after a checkpoint, also when somebody else has reloade
   expect(asked).not.toContain('CHECKPOINT');
 });
 
-it("a password file on a disk that hangs keeps no primary's files from being written", async () => {
+it("a hung password file does not block a primary's files", async () => {
   const { clock, configuration, conf } = scene();
   hang(join(folder, 'pgpass'));
   const following = configuration.write({ role: 'standby', upstream }, { look: false });
@@ -178,7 +178,7 @@ it("a password file on a disk that hangs keeps no primary's files from being wri
   expect(conf('synchronous_standby_names')).toBe('"n2"');
 });
 
-it('a start ends in its time, or when it is cancelled, also behind a write that never ends', async () => {
+it('a start times out or is cancelled even behind a hung write', async () => {
   const { clock, places, configuration, parts } = scene();
   writeFileSync(places.standbySignal, '');
   void configuration.queue.next(() => new Promise(() => undefined));
@@ -193,7 +193,7 @@ it('a start ends in its time, or when it is cancelled, also behind a write that 
   expect(existsSync(places.standbySignal), 'S8: still a standby').toBe(true);
 });
 
-it('S1: nothing is started that was cancelled at the last moment', async () => {
+it('S1: a start that is cancelled at the last moment starts nothing', async () => {
   const { parts } = scene();
   const started = vi.fn();
   parts.postmaster.start = started;
@@ -216,7 +216,7 @@ const startInAMinute = (parts: Parameters<typeof startServer>[0]): Promise<void>
     signal: new AbortController().signal,
   });
 
-it('a start ends in its time also where the disk hangs once PostgreSQL runs', async () => {
+it('a start times out if the disk hangs once PostgreSQL runs', async () => {
   const { clock, places, parts } = scene();
   const started = vi.fn(() => {
     hang(places.postmasterPid);
@@ -228,7 +228,7 @@ it('a start ends in its time also where the disk hangs once PostgreSQL runs', as
   await expect(inTime(clock, start)).rejects.toThrow('is still starting');
 });
 
-it('a start that the daemon is turned away from says by what', async () => {
+it("a start reports why the daemon's login is rejected", async () => {
   const { clock, parts } = scene();
   const started = vi.fn(() => ({ identity: self, exited: new Promise<never>(() => undefined) }));
   parts.postmaster.start = started;
@@ -243,7 +243,7 @@ it('a start that the daemon is turned away from says by what', async () => {
 
 describe('a start beside a server that an operator starts at the same moment', () => {
   const begun = { kind: 'alive', pid: process.pid, startTicks: 1, adopted: true } as const;
-  /** @param looks that find no server yet */
+  /** @param looks how many checks find no server yet */
   const start = (parts: Parts, looks: number): Promise<void> => {
     const look = vi.spyOn(parts.postmaster, 'look').mockResolvedValue(begun);
     for (let each = 0; each < looks; each++) look.mockResolvedValueOnce({ kind: 'none' });
@@ -261,12 +261,12 @@ describe('a start beside a server that an operator starts at the same moment', (
     expect(existsSync(places.postmasterPid)).toBe(true);
   });
 
-  it('has not failed where PostgreSQL itself finds that one first', async () => {
+  it('does not count as failed if PostgreSQL detects the other server first', async () => {
     const { parts } = scene();
     const ended = Promise.resolve({ code: 1, signal: null });
     const identity = { pid: process.pid, startTicks: -1 };
     parts.postmaster.start = () => ({ identity, exited: ended });
-    // At the beginning, and while processes without a postmaster are looked for.
+    // One check at the beginning, and one during the search for orphaned processes.
     await expect(start(parts, 2)).rejects.toThrow(NotBegun);
   });
 });
@@ -275,7 +275,7 @@ describe('a setting that the file has already', () => {
   const lots = settings({ parameters: { work_mem: 'lots', log_min_messages: 'info' } });
   const inForce = "work_mem = 'lots'\nlog_min_messages = 'info'\n";
 
-  it('is looked through where it came with a copy: its source may know more than this machine', async () => {
+  it('is validated after a clone, whose source may support more settings', async () => {
     const { places, configuration, conf } = scene();
     configuration.settings = lots;
     writeFileSync(places.conf, inForce);
@@ -284,7 +284,7 @@ describe('a setting that the file has already', () => {
     expect([conf('work_mem'), conf('log_min_messages')]).toEqual([null, 'info']);
   });
 
-  it('is looked through where PostgreSQL has ended at its start, as after an upgrade', async () => {
+  it('is validated after a failed start, as after an upgrade', async () => {
     const { places, configuration, parts, conf } = scene();
     configuration.settings = lots;
     writeFileSync(places.conf, inForce);
@@ -303,7 +303,7 @@ describe('a setting that the file has already', () => {
   });
 });
 
-it('a setting that was left out comes back at a reload, once PostgreSQL takes it', async () => {
+it('an omitted setting returns at a reload once PostgreSQL accepts it', async () => {
   const { configuration, parts, conf } = scene();
   const wanted = settings({ parameters: { work_mem: 'lots' } });
   configuration.settings = wanted;
@@ -316,7 +316,7 @@ it('a setting that was left out comes back at a reload, once PostgreSQL takes it
   expect(conf('work_mem')).toBe('lots');
 });
 
-it('a name that cannot stand in postgresql.conf does not cost the whole file', async () => {
+it('an invalid setting name does not invalidate the whole file', async () => {
   const { configuration, conf, places } = scene();
   const wrong = {
     ...{ 'log-min-messages': 'info', 'log min messages': 'info', 'a.b.c': '1' },
@@ -338,7 +338,7 @@ it('a name that cannot stand in postgresql.conf does not cost the whole file', a
   ]);
 });
 
-it("S7: the data directory is the daemon's, also where the user's file came from another machine", async () => {
+it('S7: overrides a data_directory that came from another machine', async () => {
   const { configuration, conf, places } = scene();
   configuration.settings = settings({});
   const written = async (named: string) => {
@@ -346,12 +346,12 @@ it("S7: the data directory is the daemon's, also where the user's file came from
     await configuration.write({ role: 'primary' });
     return conf('data_directory');
   };
-  // Where it is the same in other words PostgreSQL would want a restart.
+  // An equivalent path with different text would cause a pending restart.
   for (const same of ['', `${places.dataDir}/`]) expect(await written(same)).toBeNull();
   expect(await written('/var/lib/postgresql/15/main')).toBe(places.dataDir);
 });
 
-it('what ALTER SYSTEM has set is said, but no command, which may have a key in it', async () => {
+it('logs ALTER SYSTEM overrides, but not commands, which may contain credentials', async () => {
   const { configuration, places, said } = scene();
   const archive = (key: string): string => `AWS_SECRET_ACCESS_KEY=${key} wal-g wal-push %p`;
   const auto = `work_mem = '9MB'\narchive_command = '${archive('old')}'\n`;
@@ -366,9 +366,9 @@ it('what ALTER SYSTEM has set is said, but no command, which may have a key in i
   expect(said.join()).not.toContain('AWS_SECRET_ACCESS_KEY');
 });
 
-it('S7: beside a server that starts or stops where no process of it is to be seen none is started', async () => {
+it('S7: does not start beside a starting or stopping server whose processes are invisible', async () => {
   const { places, parts } = scene();
-  // In a container that shares its files, the first pids are the same everywhere.
+  // Containers that share files have the same low pids.
   writeFileSync(places.postmasterPid, '1\n');
   const answer = Object.assign(new Error('the database system is starting up'), { code: '57P03' });
   parts.session.connect = async () => Promise.reject(answer);
@@ -385,7 +385,7 @@ it('S7: beside a server that starts or stops where no process of it is to be see
   expect([existsSync(places.postmasterPid), started.mock.calls.length]).toEqual([true, 0]);
 });
 
-it('rules are written also where hba_file names the file that they are written to, for a role as well', async () => {
+it("writes pg_hba rules, including a role's, when hba_file names the default file", async () => {
   const { places, configuration, conf } = scene();
   const parameters = { hba_file: places.hba };
   const own = { parameters, pgHba: ['local all all md5'], pgIdent: null };

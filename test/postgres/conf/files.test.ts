@@ -1,4 +1,4 @@
-/** Who may read the server's configuration files after we have written them. */
+/** Permissions and locations of the generated configuration files. */
 import {
   chmodSync,
   existsSync,
@@ -70,12 +70,12 @@ it("keeps the modes of files in Debian's folder, where psql looks for the port a
   expect(await modesAfterWriting('elsewhere')).toEqual([modes, modes]);
 });
 
-it('gives files in the data directory its own', async () => {
+it("gives files in the data directory that directory's mode", async () => {
   const modes = ['600', '600', '600'];
   expect(await modesAfterWriting('in the data directory')).toEqual([modes, modes]);
 });
 
-it('lets nobody else read a postgresql.conf with a password in it', async () => {
+it('keeps a postgresql.conf with a password private', async () => {
   const primaryConninfo = 'host=n2 sslkey=/k sslpassword=secret';
   const modes = await modesAfterWriting('elsewhere', { primaryConninfo, slotName: null, more: {} });
   expect(modes.map(([conf]) => conf)).toEqual(['600', '600']);
@@ -89,7 +89,7 @@ function nowhere() {
   return placesOf({ dataDir, configDir } as Parameters<typeof placesOf>[0]);
 }
 
-it('takes hba_file and ident_file as Patroni does: in the folder of the configuration', () => {
+it('resolves hba_file and ident_file against the configuration directory, as Patroni does', () => {
   const places = nowhere();
   const placed = (parameters: Record<string, string>) => withFilePlaces(parameters, places);
   const own = join(places.configDir, 'own.conf');
@@ -101,7 +101,7 @@ it('takes hba_file and ident_file as Patroni does: in the folder of the configur
     hba_file: '/x/hba',
     ident_file: own,
   });
-  // The file that is read anyway is the daemon's to write, also where somebody names it.
+  // The daemon writes the default file even if a setting names it.
   expect(placed({ hba_file: places.hba, ident_file: 'pg_ident.conf' })).toEqual({});
 });
 
@@ -116,7 +116,7 @@ it('makes the folders that a server needs, which /tmp and /run lose', async () =
   expect(readdirSync(join(places.dataDir, '..')).sort()).toEqual(['b', 'etc']);
 });
 
-it('makes the folder for statistics that Debian’s tools have named, and the unit of Patroni takes away', async () => {
+it("creates Debian's statistics directory, which stopping Patroni's unit removes", async () => {
   const places = nowhere();
   mkdirSync(places.configDir);
   const stats = join(places.configDir, '14-main.pg_stat_tmp');
@@ -125,7 +125,7 @@ it('makes the folder for statistics that Debian’s tools have named, and the un
   expect(existsSync(stats)).toBe(true);
 });
 
-it('a restored backup is still to be recovered to a target only where recovery.signal and a target are there', async () => {
+it('a recovery target is pending only if both recovery.signal and a target exist', async () => {
   const dataDir = mkdtempSync(join(tmpdir(), 'tenure-files-'));
   folders.push(dataDir);
   const places = placesOf({ dataDir } as Parameters<typeof placesOf>[0]);

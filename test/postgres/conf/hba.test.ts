@@ -1,4 +1,4 @@
-/** Rules of a primary that serves nobody yet, made of the user's (field D39). */
+/** The client gate's rules, derived from the user's pg_hba.conf (field D39). */
 import { posix } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { gateFileIn } from '../../../src/postgres/conf/conffile.ts';
@@ -20,7 +20,7 @@ async function lines(
   });
 }
 
-describe('lines of pg_hba.conf behind the door', () => {
+describe("the client gate's pg_hba.conf lines", () => {
   it.each([
     [
       'all users',
@@ -83,12 +83,12 @@ describe('lines of pg_hba.conf behind the door', () => {
     ]);
   });
 
-  it('lets in nobody but the accounts: every user of a line without replication is one', async () => {
+  it("admits only the daemon's accounts, except for replication", async () => {
     const found = await lines('host all all,app,+x,@list samenet md5', { '/etc/list': 'b c' });
     expect(found).toEqual([`host all ${BOTH} samenet md5`]);
   });
 
-  it('reads lists of names from their files, also within each other', async () => {
+  it('expands @file lists, including nested ones', async () => {
     const others = { '/etc/users': 'app, rewind_user\n@more', '/etc/more': '# x\npostgres' };
     expect(await lines('host all @users samenet md5', others)).toEqual([
       `host all ${BOTH} samenet md5`,
@@ -119,13 +119,13 @@ describe('lines of pg_hba.conf behind the door', () => {
     expect(await lines('local all all peer', {}, ['a "b"'])).toEqual(['local all "a ""b""" peer']);
   });
 
-  it('is nothing where there is no file', async () => {
+  it('returns null for a missing file', async () => {
     const none = { text: async () => null, names: async () => [], resolve: () => '' };
     expect(await gateLines('/etc/none', ACCOUNTS, none)).toBeNull();
   });
 });
 
-it('knows a door in a generated file, whatever the state directory is', () => {
+it('recognizes a gate in a generated file, with any state directory', () => {
   expect(gateFileIn("hba_file = '/x.tenure/tenure-hba/pg_hba.conf'\n")).toBe(
     '/x.tenure/tenure-hba/pg_hba.conf',
   );

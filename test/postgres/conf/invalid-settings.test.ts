@@ -21,16 +21,16 @@ it.each([
     'deadlock_timeout',
     '9 is outside the valid range for parameter "deadlock_timeout" (1 .. 2147483647)',
   ],
-])('what PostgreSQL says is understood: %s', (said, name, why) => {
+])("parses PostgreSQL's error: %s", (said, name, why) => {
   expect(complaint(`noise\n${said}`, '/c/p.conf.check')).toEqual({ name, why });
 });
 
-it('what is not about a setting is nobody’s', () => {
+it('ignores errors that name no setting', () => {
   const said = 'x FATAL:  could not open configuration file "/c/base.conf": No such file';
   expect(complaint(said, '/c/p.conf')).toBeNull();
 });
 
-it('a server that speaks German is asked in English', async () => {
+it('a dry run uses English messages when lc_messages is German', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'tenure-unfit.'));
   try {
     const postgres = join(folder, 'postgres');

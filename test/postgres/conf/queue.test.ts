@@ -1,4 +1,4 @@
-/** Writes of the configuration on a disk that hangs: the loop goes on, and the last word stays the last. */
+/** Configuration writes on a hung disk: the HA loop continues, and writes stay in order. */
 import { expect, it } from 'vitest';
 import { SerialQueue } from '../../../src/postgres/conf/queue.ts';
 import { ManualClock } from '../../store/manual-clock.ts';
@@ -10,7 +10,7 @@ function scene() {
   const queue = new SerialQueue(clock);
   const written: string[] = [];
   const ends = new Map<string, () => void>();
-  /** A write that reaches the disk when it is told to. */
+  /** A write that completes when the test releases it. */
   const write = (what: string) => (): Promise<string> =>
     new Promise((resolve) => {
       ends.set(what, () => {
@@ -21,7 +21,7 @@ function scene() {
   return { clock, queue, written, write, end: (what: string) => ends.get(what)?.(), ends };
 }
 
-it('the loop is let go in time, and a later write comes after the one that it has left', async () => {
+it('the caller times out, and a later write comes after the overdue one', async () => {
   const { clock, queue, written, write, end, ends } = scene();
   const first = queue.take('following n2', 5000, write('n2'));
   await settled();
@@ -37,7 +37,7 @@ it('the loop is let go in time, and a later write comes after the one that it ha
   expect(written).toEqual(['n2', 'n3']);
 });
 
-it('behind a write that is late nobody waits, and nothing is begun', async () => {
+it('a write behind an overdue one fails at once and never starts', async () => {
   const { clock, queue, write, end, ends } = scene();
   const first = queue.take('following n2', 5000, write('n2'));
   await settled();
@@ -55,7 +55,7 @@ it('behind a write that is late nobody waits, and nothing is begun', async () =>
   expect(await next).toBe('settings');
 });
 
-it('what had to wait for its turn until it was given up never begins', async () => {
+it('a write that timed out in the queue never starts', async () => {
   const { clock, queue, write, end, ends } = scene();
   const job = queue.next(write('a start'));
   const given = queue.take('following n2', 5000, write('n2'));
@@ -72,7 +72,7 @@ it('what had to wait for its turn until it was given up never begins', async () 
   expect(await next).toBe('n3');
 });
 
-it('a write that fails is told to whoever waits, and does not end the queue', async () => {
+it('a failed write rejects its caller and does not stop the queue', async () => {
   const { queue } = scene();
   const fail = async (): Promise<never> => {
     throw new Error('no space left on device');

@@ -1,4 +1,4 @@
-/** Settings that PostgreSQL would not start with, and a postgresql.auto.conf that fights ours (C-6.4, 6.5). */
+/** Invalid settings, and ALTER SYSTEM overrides of Tenure's settings. */
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
@@ -28,7 +28,7 @@ class LaterClock extends RealClock {
   }
 }
 
-/** As the agent's loop does it: what a tick has no time for is asked for again. */
+/** Repeats the call as the HA loop does, until validation is complete. */
 async function configure({ postgres }: Node, wanted: ServerSettings): Promise<void> {
   const applied = (): Promise<boolean> =>
     postgres.configure(wanted).then(
@@ -47,7 +47,7 @@ const WRONG = {
   'my.own': 'kept',
 };
 
-test('what it does not know or take is left out with a warning, and everything else applies', async () => {
+test('invalid settings are omitted with a warning, and the others apply', async () => {
   const node = await primary(lab, 'a');
   const shown = async (name: string): Promise<unknown> =>
     (await lab.ask(node, `SHOW ${name}`))[0]?.[name];
@@ -69,7 +69,7 @@ test('what it does not know or take is left out with a warning, and everything e
   expect(await shown('work_mem')).toBe('4MB');
 });
 
-test('ALTER SYSTEM changes nothing that members have to agree on, nor whom a standby follows', async () => {
+test("ALTER SYSTEM changes neither cluster-wide settings nor a standby's upstream", async () => {
   const node = await primary(lab, 'b');
   await lab.ask(node, 'ALTER SYSTEM SET max_connections = 77');
   await lab.ask(node, "ALTER SYSTEM SET wal_level = 'minimal'");
@@ -87,7 +87,7 @@ test('ALTER SYSTEM changes nothing that members have to agree on, nor whom a sta
       current_setting('port') AS port, current_setting('primary_conninfo') AS conninfo,
       current_setting('work_mem') AS memory`,
   );
-  // What is only this server's is the administrator's to change; it is said.
+  // The administrator may override a local setting, which is logged.
   expect(row).toEqual({
     connections: '40',
     level: 'replica',
@@ -121,7 +121,7 @@ test('ALTER SYSTEM of a setting on the command line asks for no restart, and is 
   ]);
 });
 
-test('what only a primary has is looked through while the server is a standby: a promotion asks nobody', async () => {
+test("a standby validates the primary's settings, so a promotion needs no dry run", async () => {
   const a = await primary(lab, 'c');
   const b = await standby(lab, 'd', a);
   const byRole = {
@@ -147,11 +147,11 @@ test('what only a primary has is looked through while the server is a standby: a
   );
 });
 
-test('settings that could not be looked through when they were written are looked through later', async () => {
+test('settings whose validation did not complete are validated later', async () => {
   const dumb = join(lab.folder, 'dumb');
   const postgres = join(lab.folder, 'postgres.sh');
   const real = join(binDir(), 'postgres');
-  // Ended by a signal: no answer.
+  // The dry run is killed by a signal.
   writeFileSync(
     postgres,
     `#!/bin/sh\n[ "$1" != -C ] || [ ! -e ${dumb} ] || kill -9 $$\nexec ${real} "$@"\n`,
@@ -169,7 +169,7 @@ test('settings that could not be looked through when they were written are looke
   expect(node.said.join('\n')).toContain('could not validate the settings');
   expect(conf()).toContain("'lots'");
   rmSync(dumb);
-  // Not at once: a tick waits for the answer.
+  // The retry is delayed, because the HA cycle waits for it.
   expect(node.postgres.unjudged).toBe(false);
   later.aheadMs = 20_000;
   expect(node.postgres.unjudged).toBe(true);
