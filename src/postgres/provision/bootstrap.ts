@@ -1,4 +1,4 @@
-/** Making a new cluster: initdb, configuration, start, users, the user's own command (C-5.7). */
+/** Bootstraps a cluster: runs initdb, configures and starts the server, runs post_bootstrap and creates the users. */
 import { appendFile, mkdir, readdir, rename, rm, rmdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { within } from '../../base/clock.ts';
@@ -23,12 +23,10 @@ import { realDataDir } from './swap.ts';
 import { maySyncWhole, syncWhole } from './syncfs.ts';
 import { emptyParts, linkedParts } from './tablespaces.ts';
 
-/** For one look at pg_control, ms. */
-const GLANCE_MS = 2000;
+/** Timeout for reading pg_control. */
+const CONTROL_READ_MS = 2000;
 
-/**
- * @throws PostgresError it failed; nothing runs then, and what it made is kept as `<dataDir>.failed`
- */
+/** @throws PostgresError on failure; the server is then stopped, and the directory is kept as `<dataDir>.failed` */
 export async function bootstrapServer(
   parts: Parts,
   progress: Progress,
@@ -50,7 +48,7 @@ export async function bootstrapServer(
     ...(method !== undefined && { program: true }),
   };
   await markers.begin(marker);
-  const closed = await saveAccessRules(parts);
+  const restoreRules = await saveAccessRules(parts);
   try {
     if (method !== undefined) await runBootstrapMethod(parts, method, progress, signal);
     else {
@@ -61,32 +59,32 @@ export async function bootstrapServer(
     await markers.begin({ ...marker, made: systemIdentifier });
     await parts.configuration.restoreCopies();
     await appendHba(parts);
-    const openDoor = await startNew(parts, progress, signal);
+    const restoreAccess = await startNew(parts, progress, signal);
     const asSuperuser = async (work: typeof createRoles): Promise<void> =>
       await withOwnSession(parts, '-c synchronous_commit=local', async (session) => {
         await work(session, options);
       });
     if (method !== undefined) await asSuperuser(setSuperuser);
-    // It may make the other users itself. Until they have their passwords the door stays shut (C-5.7.5).
+    // The script may create the other users itself. Access stays restricted until their passwords are set.
     if (options.postBootstrap) {
       progress('running post_bootstrap');
       await runPostBootstrap(parts, options.postBootstrap, signal);
     }
     progress('creating users');
     await asSuperuser(createRoles);
-    await openDoor();
+    await restoreAccess();
     if (signal.aborted) throw new PostgresError('the bootstrap was cancelled');
     await markers.setIncarnation(incarnation);
     await markers.end();
     return { systemIdentifier };
   } catch (error) {
-    await giveUp(parts);
-    await closed();
+    await cleanUpFailure(parts);
+    await restoreRules();
     throw new PostgresError(messageOf(error), { cause: error });
   }
 }
 
-/** As a primary. Returns what is to be done when the roles are there. */
+/** Starts the server as a primary. Returns a function to call once the roles exist. */
 async function startNew(
   parts: Parts,
   progress: Progress,
@@ -110,8 +108,8 @@ function initdbArguments({ options }: Parts): string[] {
 }
 
 /**
- * Somebody has put another cluster, such as a restored backup, in the place of what a bootstrap had made (S7).
- * @throws Error it cannot be read now
+ * Whether another cluster, such as a restored backup, has replaced the one that a bootstrap made (S7).
+ * @throws Error if pg_control cannot be read
  */
 export async function isAnother(
   { places, clock }: Parts,
@@ -120,7 +118,7 @@ export async function isAnother(
   if (kind !== 'bootstrap' || made === undefined) return false;
   try {
     const glance = glanceAtControl(places.dataDir);
-    return (await within(clock, GLANCE_MS, 'pg_control', glance)).systemIdentifier !== made;
+    return (await within(clock, CONTROL_READ_MS, 'pg_control', glance)).systemIdentifier !== made;
   } catch (error) {
     if (isMissing(error)) return false;
     throw error;
@@ -135,7 +133,7 @@ async function clearUnfinished(parts: Parts): Promise<void> {
     throw error;
   });
   if (entries.every((name) => name === 'lost+found')) {
-    // A fresh file system has it, and initdb wants a folder with nothing in it. One that holds anything stays.
+    // A new file system has lost+found, and initdb needs an empty directory. rmdir fails if it has contents.
     for (const name of entries) await rmdir(join(places.dataDir, name));
     return;
   }
@@ -195,7 +193,7 @@ async function appendHba({ options, places, configuration }: Parts): Promise<voi
   const { pgHba, parameters } = configuration.settings;
   if (lines.length === 0 || pgHba !== null || parameters.hba_file !== undefined) return;
   const added = `\n${lines.join('\n')}\n`;
-  // Outside of the data directory, a bootstrap that failed has left them.
+  // A failed bootstrap may have left these lines in a file outside the data directory.
   if ((await readIfThere(places.hba))?.endsWith(added)) return;
   await appendFile(places.hba, added);
 }
@@ -224,8 +222,8 @@ async function runPostBootstrap(parts: Parts, command: string, signal: AbortSign
   parts.log('info', `post_bootstrap: ${(result.stdout || result.stderr).trim() || 'done'}`);
 }
 
-/** Stops what was started and sets it aside: the next try begins with nothing. */
-async function giveUp(parts: Parts): Promise<void> {
+/** Stops the server and sets the data directory aside, so that the next attempt starts afresh. */
+async function cleanUpFailure(parts: Parts): Promise<void> {
   try {
     const running = parts.postmaster.current();
     parts.instance.kill(running);
@@ -235,21 +233,21 @@ async function giveUp(parts: Parts): Promise<void> {
     await setAside(parts);
     await parts.markers.end();
   } catch (error) {
-    // The marker stays, and with it the knowledge that this directory is nothing.
+    // The marker stays and records that the directory is unusable.
     parts.log('error', `cannot clean up after the failed bootstrap: ${messageOf(error)}`);
   }
 }
 
 /**
- * `<dataDir>.failed` (C-5.7.5); where that cannot be, as with a mount point, the directory is emptied. A link that leads
- * to it stays: the next one would be on another disk than the operator has chosen.
+ * Renames the directory to `<dataDir>.failed`, or empties it if that fails, as for a mount point. A symlink to it
+ * stays, so that the next attempt uses the disk that the operator chose.
  */
 async function setAside({ places, log, options }: Parts): Promise<void> {
   if (!(await exists(places.dataDir))) return;
   const dataDir = await realDataDir(places);
   const aside = `${dataDir}.failed`;
-  // initdb refuses a WAL folder that is not empty, and this one has a life of its own. What a program of the
-  // operator has linked may be the server's that it copied.
+  // initdb refuses a non-empty WAL directory, and a linked one would survive the rename. The links of a custom
+  // method are not followed, because they may belong to the server that it copied.
   if (options.bootstrapMethod === undefined) await emptyParts(await linkedParts(places.dataDir));
   try {
     await rm(aside, { recursive: true, force: true });

@@ -1,4 +1,4 @@
-/** Making this node a copy of another: pg_basebackup (C-6.7, rules S7, S8). */
+/** Clones this member from another server or a backup (rules S7, S8). */
 
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -45,13 +45,11 @@ import {
 } from './tablespaces.ts';
 
 /**
- * The server must be stopped. The methods of `postgresql.create_replica_methods` are tried in turn, unless it is to be
- * by pg_basebackup.
- * pg_basebackup copies beside the old data directory where that is possible: then a failure or a
- * cancel leaves the old one as it was. A program of the operator may know no other place than the
- * data directory itself, so it works there, marked.
- * @returns the name of the source, if that was not `from`
- * @throws PostgresError the last method failed too
+ * Tries each of `postgresql.create_replica_methods`, or only pg_basebackup if `basebackup` is set. The server must
+ * be stopped. pg_basebackup copies beside the old data directory if possible, so that a failure leaves it intact.
+ * A custom method may support only the data directory itself, so it works there under a marker.
+ * @returns the name of the source, if it was not `from`
+ * @throws PostgresError if all methods failed
  */
 export async function cloneServer(
   parts: Parts,
@@ -67,7 +65,7 @@ export async function cloneServer(
   const methods = listed.filter(
     (method) => 'host' in from || (method !== 'basebackup' && method.noLeader),
   );
-  // Options that cannot be used are found before anything is touched.
+  // Reject unusable options before changing anything.
   const chosen = methods.includes('basebackup') ? await backupOptions(parts) : [];
   await refuseRunning(parts);
   await endOrphans(parts, ctlTimeout(options));
@@ -82,7 +80,7 @@ export async function cloneServer(
   let made: (typeof methods)[number] | undefined;
   for (const method of methods) {
     try {
-      if (method !== 'basebackup') await withOwnMethod(request, method, chosen);
+      if (method !== 'basebackup') await withCustomMethod(request, method, chosen);
       else if (request.source !== null) await withBasebackup(request, chosen);
       made = method;
       break;
@@ -131,7 +129,7 @@ async function originOf(
   return { from, source, facts: await source.identify() };
 }
 
-/** What every method is told. */
+/** The input of every clone method. */
 type CopyRequest = Origin & {
   readonly parts: Parts;
   /** Left-over WAL and tablespace directories are cleared too. */
@@ -150,7 +148,7 @@ async function markerFor(
   const { parts, from, source, facts, signal, discard, layout } = request;
   const former = await unfinishedIn(parts);
   const unfinished = former?.kind ?? null;
-  // What an own bootstrap left is nobody's data, nor is what a clone in place was already filling.
+  // The remains of this member's unfinished bootstrap or in-place clone need no protection.
   if (unfinished !== 'bootstrap' && unfinished !== 'clone') await refuseOtherCluster(parts, facts);
   // A program's links may lead to another server's folders.
   const linked = former?.program === true ? [] : await linkedParts(parts.places.dataDir);
@@ -227,15 +225,15 @@ async function withBasebackup(
 }
 
 /**
- * Before the data directory is emptied, and while its marker still names a program. What one has left unfinished may
- * link to another server's folders: links are removed, not followed.
+ * Removes what an unfinished custom method left, without following links, which may lead to another server's
+ * directories. Must run while the marker still records that method.
  */
 async function clearAfterProgram(parts: Parts): Promise<void> {
   if ((await unfinishedIn(parts))?.program === true) await emptyWithoutLinks(parts.places);
 }
 
-/** C-6.7; the directory is what the program leaves, if that is a copy of the leader's cluster. */
-async function withOwnMethod(
+/** Runs a custom method, and accepts its result if it is a copy of the leader's cluster. */
+async function withCustomMethod(
   request: CopyRequest,
   method: OwnMethod,
   configured: readonly string[],
@@ -291,7 +289,7 @@ async function withOwnMethod(
       },
     },
   );
-  await refuseOtherFuture(request);
+  await refuseAbandonedTimeline(request);
   await makeStandby(request, places.dataDir);
   await applyLayout(parts, places.dataDir, (placement ?? request).layout, marker.elsewhere ?? []);
   if (marker.incarnation !== null) await markers.setIncarnation(marker.incarnation);
@@ -299,13 +297,13 @@ async function withOwnMethod(
 }
 
 /**
- * After a restore to a point in time the newest backup is often one of what was undone: nothing leads from there to
- * the leader, not even pg_rewind.
- * @throws PostgresError it is
+ * After a point-in-time recovery, the newest backup is often from the abandoned timeline. Not even pg_rewind can
+ * make such a copy follow the leader.
+ * @throws PostgresError if the backup is not in the source's history
  */
-async function refuseOtherFuture({ parts, from, source }: CopyRequest): Promise<void> {
+async function refuseAbandonedTimeline({ parts, from, source }: CopyRequest): Promise<void> {
   if (source === null) return;
-  // Another one may lead since the program began.
+  // The leader may have changed while the method ran.
   const facts = await source.identify().catch(() => null);
   if (facts === null) return;
   const { dataDir } = parts.places;
@@ -328,7 +326,7 @@ async function beside(
   await markers.begin(marker);
   try {
     await fill(copy, marker, folder, async () => await clearBeside(places, folder, marker));
-    // The copy took its time, and people start servers by hand.
+    // The server may have been started manually during the copy.
     await refuseRunning(copy.parts);
   } catch (error) {
     await clearBeside(places, folder, marker);
@@ -346,7 +344,7 @@ async function beside(
   return 'done';
 }
 
-/** The data directory is whole, and what it uses stays. */
+/** Removes a partial copy, but nothing that the intact data directory uses. */
 async function clearBeside(
   { dataDir }: Places,
   folder: string,
@@ -356,7 +354,7 @@ async function clearBeside(
   await emptyUnused(elsewhere, dataDir);
 }
 
-/** The marker stays when it fails: the directory is no longer what it was (S7). */
+/** On failure the marker stays, because the old data is already gone (S7). */
 async function inPlace(copy: Copy, marker: WorkMarker): Promise<void> {
   const { markers, places } = copy.parts;
   const clear = async (): Promise<void> => {
@@ -371,7 +369,7 @@ async function inPlace(copy: Copy, marker: WorkMarker): Promise<void> {
   await markers.end();
 }
 
-/** A copy that is ready to be started as a standby, and durable. */
+/** Makes a durable copy that is ready to start as a standby. */
 async function fill(
   copy: Copy,
   { elsewhere = [] }: WorkMarker,
@@ -402,10 +400,10 @@ async function makeStandby(
     );
   }
   const auto = join(folder, 'postgresql.auto.conf');
-  // Where the group may read the source's data, for backups, it may read these.
+  // Keep the source's group read access, which backups may need.
   const mode = await fileMode(folder);
   await writeAtomically(auto, withoutRecoverySettings((await readIfThere(auto)) ?? ''), mode);
-  // Whoever starts this directory gets a standby, never a second primary (S8).
+  // Even a manual start must give a standby, never a second primary (S8).
   await writeAtomically(join(folder, 'standby.signal'), '', mode);
   await syncFolder(folder);
 }
@@ -416,16 +414,16 @@ async function refuseRunning({ postmaster }: Parts): Promise<void> {
   throw new PostgresError('clone: PostgreSQL is running in the data directory');
 }
 
-/** Work that left the data directory in pieces. A marker that cannot be read vouches for nothing. */
+/** The marker of work that left the data directory incomplete. An unreadable marker proves nothing and gives null. */
 async function unfinishedIn({ markers }: Parts): Promise<WorkMarker | null> {
   const marker = await markers.read().catch(() => null);
   return marker === null || marker.folder !== null ? null : marker;
 }
 
-/** @throws PostgresError the copy cannot have a place that it needs; nothing was touched */
+/** @throws PostgresError if a directory that the copy needs cannot be replaced; nothing was changed */
 async function refuseIrreplaceable(parts: Parts): Promise<void> {
   await refuseMounts(parts.places);
-  // What a program has linked is not followed.
+  // The links of a custom method are not followed.
   if ((await unfinishedIn(parts))?.program === true) return;
   const other = await othersData(parts.places.dataDir);
   if (other === null) return;
@@ -434,7 +432,7 @@ async function refuseIrreplaceable(parts: Parts): Promise<void> {
   );
 }
 
-/** A data directory of another cluster is never given up for a copy (S7). */
+/** A clone never replaces the data directory of another cluster (S7). */
 async function refuseOtherCluster(parts: Parts, facts: Origin['facts']): Promise<void> {
   const own = await readControl(parts, parts.places.dataDir, ctlTimeout(parts.options)).catch(
     () => null,

@@ -1,6 +1,6 @@
 /**
- * A cluster out of the operator's own program, such as a restore of a backup (C-6.7, 6.5): the
- * program fills the data directory, PostgreSQL recovers as it is told and becomes a primary.
+ * Bootstraps with a custom method, such as restoring a backup. The method fills the data directory, and PostgreSQL
+ * recovers as configured and becomes a primary.
  */
 import { access, mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -17,14 +17,13 @@ import { stopServer } from '../process/stop.ts';
 import { localTarget } from '../sql/connect.ts';
 import { runMethod } from './methods.ts';
 
-/** A recovery replays what the archive has: bounded only by whoever cancels it. */
+/** Recovery may replay the whole archive, so in practice only cancellation limits it. */
 const RECOVERY_MS = 20 * 24 * 3_600_000;
-/** From look to look whether it is over, ms. */
-const LOOK_MS = 1000;
-/** For one question, ms. */
-const ASK_MS = 2000;
+/** Interval between checks for the end of recovery. */
+const POLL_MS = 1000;
+const QUERY_MS = 2000;
 
-/** @throws PostgresError the program failed, or left nothing that is a cluster */
+/** @throws PostgresError if the method failed or left no cluster */
 export async function runBootstrapMethod(
   parts: Parts,
   { program }: BootstrapMethod,
@@ -59,9 +58,8 @@ export async function runBootstrapMethod(
 }
 
 /**
- * Starts what the program left. Passwords may be those of another cluster, so until the roles are
- * set the daemon alone is let in, from this machine and without one. Returns what opens the door
- * again for everybody.
+ * Starts the restored cluster. Its passwords may be another cluster's, so until the roles are set only the daemon
+ * may connect, locally and without a password. Returns a function that restores the normal rules.
  */
 export async function startRestored(
   parts: Parts,
@@ -73,7 +71,7 @@ export async function startRestored(
   const { settings } = configuration;
   const mode = await fileMode(places.dataDir);
   const before = settings.pgHba === null ? await readIfThere(places.hba) : null;
-  // Settings of a role may have rules of their own, and a file of the user's would be kept.
+  // Role-specific pg_hba rules and the user's hba_file would override the temporary rules.
   const { hba_file: _own, ...parameters } = settings.parameters;
   const { byRole: _rules, ...rest } = settings;
   configuration.settings = { ...rest, parameters, pgHba: await superuserOnlyRules(parts) };
@@ -91,7 +89,7 @@ export async function startRestored(
   await startServer(parts, {
     as: 'primary',
     upstream: null,
-    // A snapshot of a disk recovers as after a crash.
+    // A disk snapshot needs crash recovery.
     timeoutMs: RECOVERY_MS,
     progress,
     signal,
@@ -107,8 +105,8 @@ export async function startRestored(
 }
 
 /**
- * Before a bootstrap. Returns what puts the settings and rules back when it has failed: a door that was
- * made for the daemon alone must not stay.
+ * Returns a function that restores the current settings and pg_hba rules, so that a failed bootstrap does not
+ * leave its temporary rules behind.
  */
 export async function saveAccessRules({
   configuration,
@@ -126,7 +124,7 @@ export async function saveAccessRules({
 async function superuserOnlyRules({ options, places, listen }: Parts): Promise<readonly string[]> {
   const user = `"${options.superuser.username.replaceAll('"', '""')}"`;
   const target = await localTarget(places, listen, options.useUnixSocket ?? false, undefined);
-  // A name may lead to any address of this machine: `localhost` mostly to ::1.
+  // A host name may resolve to any local address; `localhost` is often ::1.
   const address = /^[\d.]+$/.test(target.host)
     ? `${target.host}/32`
     : target.host.includes(':')
@@ -135,7 +133,7 @@ async function superuserOnlyRules({ options, places, listen }: Parts): Promise<r
   return [`local all ${user} trust`, `host all ${user} ${address} trust`];
 }
 
-/** Null: it is to be a primary at once. */
+/** Returns null if the server is to start as a primary without recovery settings. */
 async function recoverySettings(
   { places }: Parts,
   { recoveryConf, keepRecoveryConf }: BootstrapMethod,
@@ -151,7 +149,7 @@ async function recoverySettings(
   }
   const settings = { ...found, ...recoveryConf };
   if (Object.keys(settings).length === 0) return null;
-  // Paused at its target it would wait for somebody for ever.
+  // The default action would pause at the target indefinitely.
   return { recovery_target_action: 'promote', ...settings };
 }
 
@@ -166,7 +164,7 @@ async function recover(
     as: 'primary',
     upstream: null,
     timeoutMs: RECOVERY_MS,
-    // Where nobody is let in meanwhile this takes until its end.
+    // With hot_standby off, the start lasts until recovery ends.
     progress: (phase) => progress(`recovery: ${phase}`),
     signal,
     prepare: async (write) => {
@@ -174,23 +172,23 @@ async function recover(
       configuration.required = control.required;
       await write({ role: 'recovering', settings });
       await writeFile(places.recoverySignal, '', { mode: 0o600 });
-      // Of a backup that was taken from a standby. It stands above the other, and recovery would never end.
+      // A backup of a standby has this file. It overrides recovery.signal, and recovery would never end.
       await removeIfThere(places.standbySignal);
     },
   });
   progress('recovering');
   for (;;) {
     const row = await session
-      .query('SELECT pg_is_in_recovery() AS recovery', ASK_MS)
+      .query('SELECT pg_is_in_recovery() AS recovery', QUERY_MS)
       .then(([first]) => first)
       .catch(() => undefined);
     if (row?.recovery === 'f') return;
     if (signal.aborted) throw new PostgresError('the recovery was cancelled');
     if (parts.postmaster.current() === null) {
-      // Whatever it was: as a standby of nobody it does no harm until it is set aside.
+      // As a standby without an upstream, the directory is harmless until it is set aside.
       await writeStandbySignal(places);
       throw new PostgresError('PostgreSQL exited during recovery; see its log');
     }
-    await clock.wait(LOOK_MS, signal);
+    await clock.wait(POLL_MS, signal);
   }
 }

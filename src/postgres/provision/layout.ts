@@ -30,9 +30,9 @@ export async function readLayout({ places }: Parts): Promise<Layout> {
   return layout;
 }
 
-/** How each kind of method is told the layout. */
+/** The layout, and the options that produce it with each clone method. */
 export interface Placement {
-  /** What the copy must have. */
+  /** The links that the copy must have. */
   readonly layout: Layout;
   /** pg_basebackup's options, with those that the layout adds. */
   readonly basebackup: readonly string[];

@@ -1,6 +1,6 @@
 /**
- * What has to be known of unfinished work after a crash (S7, S8), in the state directory: never in
- * the data directory, from which pg_rewind deletes what its source does not have.
+ * Markers record unfinished work across a crash (S7, S8). They live in the state directory, because pg_rewind
+ * deletes files in the data directory that its source lacks.
  */
 import { randomUUID } from 'node:crypto';
 import { join } from 'node:path';
@@ -16,27 +16,24 @@ import { PostgresError } from '../postgres.ts';
 
 export interface WorkMarker {
   readonly kind: InterruptedWork;
-  /** For people; ISO 8601. */
+  /** An ISO 8601 time, for display only. */
   readonly startedAt: string;
   readonly from: string | null;
-  /** The copy of a clone that is built beside the data directory, which stays whole until the swap. */
+  /** The directory in which a clone is built. The data directory stays intact until the swap. */
   readonly folder: string | null;
-  /** The copy is complete: what is missing is only to put it in the data directory's place. */
+  /** The copy is complete and only has to replace the data directory. */
   readonly swapping: boolean;
-  /** Life of the data directory once the work is done. */
+  /** The incarnation id that the data directory has once the work is done. */
   readonly incarnation: string | null;
-  /**
-   * Work that never finished in the data directory that this replaces: what the directory is again
-   * when the copy beside it comes to nothing.
-   */
+  /** Earlier unfinished work in the data directory. Its marker is restored if this clone is abandoned. */
   readonly replaces: InterruptedWork | null;
-  /** System identifier of what a bootstrap has made; absent: it had not come so far. */
+  /** The system identifier of the cluster that a bootstrap made, once it is known. */
   readonly made?: string;
-  /** A program of the operator works in the data directory: what its links lead to may be another server's. */
+  /** A custom method works in the data directory, so its links may lead to another server's files. */
   readonly program?: boolean;
   /** A rewind that has not got beyond crash recovery: the data directory is intact. */
   readonly recovering?: boolean;
-  /** Folders outside of the data directory that the work fills; what it left there is nobody's. */
+  /** Directories outside the data directory that the work fills. What it left there may be deleted. */
   readonly elsewhere?: readonly string[];
   /** The links of the data directory that a clone replaces, for the attempts that follow it. */
   readonly layout?: Readonly<Record<string, string>>;
@@ -53,7 +50,10 @@ export class Markers {
     this.#incarnation = join(stateDir, 'incarnation');
   }
 
-  /** On disk for good when it returns. @throws PostgresError the state directory cannot be written */
+  /**
+   * Writes the marker durably.
+   * @throws PostgresError if the state directory cannot be written
+   */
   async begin(marker: WorkMarker): Promise<void> {
     try {
       await makePrivateFolder(this.#stateDir);
@@ -69,7 +69,7 @@ export class Markers {
     await removeIfThere(this.#marker);
   }
 
-  /** The work came to nothing, and the data directory is what it was before. */
+  /** Restores the previous marker, if any, after work that left the data directory unchanged. */
   async abandon(marker: WorkMarker): Promise<void> {
     const { replaces: kind } = marker;
     if (kind === null) return await this.end();
@@ -84,7 +84,7 @@ export class Markers {
     });
   }
 
-  /** @throws PostgresError it is there and makes no sense: somebody has to look (S4) */
+  /** @throws PostgresError if the marker is invalid, which an operator must resolve (S4) */
   async read(): Promise<WorkMarker | null> {
     const text = await readIfThere(this.#marker);
     if (text === null) return null;
@@ -126,7 +126,7 @@ export class Markers {
     };
   }
 
-  /** Null: this data directory was made by nobody that wrote it down. */
+  /** The id of this copy of the data directory, or null if none was recorded. */
   async incarnation(): Promise<string | null> {
     const text = (await readIfThere(this.#incarnation))?.trim();
     return text ? text : null;

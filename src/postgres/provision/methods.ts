@@ -1,4 +1,4 @@
-/** The operator's own ways to make a cluster or a replica: command lines with fixed parameters (C-6.7). */
+/** Runs custom bootstrap and replica creation methods, with the arguments that Patroni passes. */
 
 import { failureOf, type RunResult, run } from '../exec/run.ts';
 import { shellWords } from '../exec/tool-options.ts';
@@ -8,7 +8,7 @@ import type { Parts } from '../parts.ts';
 import { PostgresError } from '../postgres.ts';
 import { liftNestedCopy, withoutDirectory } from './script-directory.ts';
 
-/** What the program is told beside its options, in this order; null values are left out. */
+/** Arguments that follow the method's own options, in order. Null values are omitted. */
 export type Parameters = readonly (readonly [name: string, value: string | null])[];
 
 /** The progress in a line such as `DETAIL: restore file /data/base/1/1255 (768KB, 3.45%)`. */
@@ -34,10 +34,10 @@ function refusesDataDir({ stdout, stderr }: RunResult, dataDir: string): boolean
 }
 
 /**
- * Runs it to its end. Scripts written for Patroni may create the data directory, while others rely on
- * finding it. So only a script that complains about it is run again without it: after a failed `cd`,
- * another one would work in the wrong place.
- * @throws PostgresError it is not there, or ended with anything but 0
+ * Runs a method to completion. Some scripts written for Patroni create the data directory, while others expect it
+ * to exist. Only a script that complains about the directory is run again without it: after a failed `cd`, another
+ * script would work in the wrong place.
+ * @throws PostgresError if the command is missing or fails
  */
 export async function runMethod(
   { clock, places, log }: Pick<Parts, 'clock' | 'places' | 'log'>,

@@ -1,23 +1,23 @@
-/** Where file systems, folders and files are mounted: none of these can be renamed or removed. */
+/** Finds mount points, which can be neither renamed nor removed. */
 import { readFile } from 'node:fs/promises';
 
-/** Also of a folder that is mounted from the same file system, as containers do. */
+/** Also detects bind mounts from the same file system, as in containers. */
 export async function isMountPoint(path: string): Promise<boolean> {
   return (await mountPoints()).includes(path);
 }
 
-/** A mount point somewhere below the folder, which is given by its real path; null: there is none. */
+/** A mount point below `folder`, which must be a real path, or null. */
 export async function mountBelow(folder: string): Promise<string | null> {
   return (await mountPoints()).find((path) => path.startsWith(`${folder}/`)) ?? null;
 }
 
-/** Whether a folder can be renamed from one of these folders into the other, given by their real paths. */
+/** Whether two real paths are on the same mount, as a rename between them requires. */
 export async function onOneMount(one: string, other: string): Promise<boolean> {
   const points = await mountPoints();
   return mountOf(one, points) === mountOf(other, points);
 }
 
-/** The mount point that has this path: the longest one above it. */
+/** The longest mount point that contains the path. */
 export function mountOf(path: string, points: readonly string[]): string {
   const above = points.filter((point) => point === '/' || `${path}/`.startsWith(`${point}/`));
   return above.reduce((longest, point) => (point.length > longest.length ? point : longest), '/');

@@ -4,14 +4,14 @@ import { dirname } from 'node:path';
 import type { Places } from '../options.ts';
 
 export interface Room {
-  /** Told how large the copy becomes, bytes. */
+  /** Reports the size of the copy in bytes. Aborts `missing` if it does not fit. */
   readonly needed: (bytes: number) => void;
   readonly missing: AbortSignal;
 }
 
 /**
- * Often there is no room for two copies: that is seen when pg_basebackup first says how much it copies, not hours
- * later when the disk is full, for everybody who has something on it.
+ * Detects a lack of space as soon as pg_basebackup reports the size, rather than hours later by filling a disk
+ * that others may share.
  */
 export async function roomFor(places: Places, folder: string): Promise<Room> {
   const control = new AbortController();

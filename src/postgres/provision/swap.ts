@@ -1,7 +1,7 @@
 /**
- * Where a clone is built, and how it takes the data directory's place (S7, S8): beside it, in the
- * state directory, and then by two renames; inside of one that cannot be renamed, and then entry by
- * entry; or in place where parts of it lie elsewhere, and where there is nothing to keep.
+ * Chooses where a clone is built, and swaps it in (S7, S8). Normally it is built in the state directory and
+ * swapped by two renames. If the data directory cannot be renamed, the clone is built inside it and moved up entry
+ * by entry. With external directories, or nothing to keep, it is built in place.
  */
 import { constants } from 'node:fs';
 import {
@@ -27,10 +27,10 @@ import { emptyParts } from './tablespaces.ts';
 
 const COPY = 'clone.';
 const OLD = 'old.';
-/** A copy inside of the data directory whose entries are moving up. */
-const RISING = 'rising.';
+/** Prefix of a copy inside the data directory whose entries are being moved up. */
+const MOVING_UP = 'rising.';
 
-/** Real path of the data directory, which may not exist: what has to be renamed. */
+/** The real path of the data directory, which need not exist. */
 export async function realDataDir(places: Places): Promise<string> {
   try {
     return await realpath(places.dataDir);
@@ -42,9 +42,8 @@ export async function realDataDir(places: Places): Promise<string> {
 }
 
 /**
- * A folder for the copy: inside of the data directory if that cannot be renamed, as a mount point, or one that lies
- * on another file system than the state directory. Null: parts of it lie elsewhere, or there is nothing in it to keep, and
- * it is filled in place.
+ * Chooses a directory for the copy: in the state directory, or inside a data directory that cannot be renamed.
+ * Null means cloning in place, because there are external directories or there is nothing to keep.
  */
 export async function folderForCopy(places: Places, incarnation: string): Promise<string | null> {
   await makePrivateFolder(places.stateDir);
@@ -56,8 +55,8 @@ export async function folderForCopy(places: Places, incarnation: string): Promis
 }
 
 /**
- * Whether the data directory can change places with one in the state directory. Two volumes of containers may
- * be on one device, and nothing can be renamed from one into the other; nor in a folder that belongs to root.
+ * Whether the data directory can be renamed into the state directory. Container volumes may share a device and
+ * still forbid that, as does a parent directory that is not writable.
  */
 export async function canBeRenamed(dataDir: string, stateDir: string): Promise<boolean> {
   const parent = dirname(dataDir);
@@ -70,14 +69,14 @@ export async function canBeRenamed(dataDir: string, stateDir: string): Promise<b
   );
 }
 
-/** pg_basebackup writes pg_control last: without it there is no cluster, or half of one. */
+/** pg_basebackup writes pg_control last, so a partial copy lacks it. */
 async function holdsCluster(folder: string): Promise<boolean> {
   return await exists(join(folder, 'global', 'pg_control'));
 }
 
 /**
- * A pg_wal, a folder or a file that is mounted into the data directory can neither be emptied away nor replaced.
- * @throws PostgresError there is one; nothing was touched
+ * A mount point inside the data directory can be neither removed nor replaced.
+ * @throws PostgresError if there is one; nothing was changed
  */
 export async function refuseMounts(places: Places): Promise<void> {
   const mounted = await mountBelow(await realDataDir(places));
@@ -87,7 +86,7 @@ export async function refuseMounts(places: Places): Promise<void> {
   );
 }
 
-/** Tablespaces and a linked pg_wal would be written by the copy while the old ones are still there. */
+/** A clone would write to tablespaces and a linked pg_wal while the old data is still in them. */
 export async function hasExternalDirectories(dataDir: string): Promise<boolean> {
   const wal = await lstat(join(dataDir, 'pg_wal')).catch(() => null);
   if (wal?.isSymbolicLink()) return true;
@@ -95,8 +94,8 @@ export async function hasExternalDirectories(dataDir: string): Promise<boolean> 
 }
 
 /**
- * Empties the data directory, and what belongs to it elsewhere, without removing the folder itself. Where pg_wal leads
- * people may keep other things too, such as the archive.
+ * Empties the data directory and its external directories. Other files in a linked pg_wal, such as an archive,
+ * stay.
  */
 export async function emptyInPlace(places: Places): Promise<void> {
   const dataDir = await realDataDir(places);
@@ -104,7 +103,7 @@ export async function emptyInPlace(places: Places): Promise<void> {
   const wal = join(dataDir, 'pg_wal');
   if ((await lstat(wal).catch(() => null))?.isSymbolicLink()) {
     await emptyParts([join(wal, '.')]);
-    // Of a fresh file system: pg_basebackup wants a folder with nothing in it.
+    // A new file system has lost+found, and pg_basebackup needs an empty directory.
     await rmdir(join(wal, 'lost+found')).catch(() => undefined);
   }
   const tablespaces = join(dataDir, 'pg_tblspc');
@@ -130,8 +129,8 @@ async function emptyFolder(path: string): Promise<void> {
 }
 
 /**
- * The complete copy takes the place of the data directory. The marker says so before the first
- * rename, so that a crash between the two is finished by {@link finishSwap}.
+ * Replaces the data directory with the complete copy. The marker is written first, so that {@link finishSwap} can
+ * complete the swap after a crash.
  */
 export async function swapIn(
   places: Places,
@@ -143,7 +142,7 @@ export async function swapIn(
   await finishSwap(places, markers, { ...marker, folder, swapping: true });
 }
 
-/** Also of a former agent, at the start of this one. */
+/** Completes a swap, including one that a previous run of the daemon began. */
 export async function finishSwap(
   places: Places,
   markers: Markers,
@@ -166,9 +165,9 @@ export async function finishSwap(
 }
 
 /**
- * The marker of an exchange inside of the data directory whose own marker is lost, as when the state directory was
- * in a container that is no more. The folders say as much: entries only make room for a complete copy. Null: there
- * is no such exchange.
+ * Reconstructs the marker of an interrupted swap inside the data directory after the state directory was lost, as
+ * with a container. The directories suffice, because entries are moved only once the copy is complete. Returns
+ * null if there is no such swap.
  */
 export async function lostMarker(places: Places): Promise<WorkMarker | null> {
   const dataDir = await realDataDir(places);
@@ -177,10 +176,10 @@ export async function lostMarker(places: Places): Promise<WorkMarker | null> {
     if (isMissing(error)) return [];
     throw error;
   });
-  for (const name of names.filter(isOurs)) {
+  for (const name of names.filter(isWorkDirectory)) {
     const incarnation = name.slice(name.indexOf('.') + 1);
     const complete =
-      name.startsWith(RISING) ||
+      name.startsWith(MOVING_UP) ||
       (name.startsWith(COPY) && (await holdsCluster(join(dataDir, `${OLD}${incarnation}`))));
     if (!complete || !(await holdsCluster(join(dataDir, name)))) continue;
     return {
@@ -197,12 +196,11 @@ export async function lostMarker(places: Places): Promise<WorkMarker | null> {
 }
 
 /**
- * The entries of the data directory make room, then those of the copy move up. A crash in either half is
- * followed by the rest of it: the second has begun when the copy has its other name. `global` is the first
- * to go and the last to come, so that nobody can start what is there in between.
+ * Moves the old entries out, renames the copy, and moves its entries up. After a crash, the copy's name shows
+ * which half to resume. `global` leaves first and arrives last, so that PostgreSQL cannot start in between.
  */
 async function exchange(dataDir: string, id: string): Promise<void> {
-  const [copy, old, rising] = [COPY, OLD, RISING].map((prefix) =>
+  const [copy, old, rising] = [COPY, OLD, MOVING_UP].map((prefix) =>
     join(dataDir, `${prefix}${id}`),
   ) as [string, string, string];
   if (await exists(copy)) {
@@ -213,7 +211,7 @@ async function exchange(dataDir: string, id: string): Promise<void> {
   }
   if (await exists(rising)) {
     await moveEntries(rising, dataDir, 'last');
-    // The source's own lost+found or leftovers stay in it: they are removed with ours, which may take minutes.
+    // The source's lost+found and leftovers stay here for `removeLeftovers`, as deleting may take minutes.
     await rmdir(rising).catch(() => undefined);
     await syncFolder(dataDir);
   }
@@ -230,15 +228,15 @@ async function moveEntries(from: string, to: string, global: 'first' | 'last'): 
   await syncFolder(from);
 }
 
-/** No part of a cluster: what a file system has at its root, and folders of ours. */
+/** Whether the entry is lost+found or one of Tenure's directories, rather than part of a cluster. */
 export function isAside(name: string): boolean {
-  return name === 'lost+found' || isOurs(name);
+  return name === 'lost+found' || isWorkDirectory(name);
 }
 
 /**
- * Removes copies that were not finished and directories that were replaced. Takes its time. Only
- * what has a name of our making: tenure.state_dir may be a folder that people keep things in. A cluster
- * inside of a data directory that is none itself may be all that there is: it stays (S7).
+ * Removes unfinished copies and replaced directories, which may be slow. Only names that Tenure generates are
+ * removed, because tenure.state_dir may hold other files. A cluster inside an otherwise unusable data directory
+ * stays, since it may be the only copy (S7).
  */
 export async function removeLeftovers(
   places: Places,
@@ -253,7 +251,7 @@ export async function removeLeftovers(
     });
     for (const entry of entries) {
       const path = join(folder, entry.name);
-      if (!entry.isDirectory() || !isOurs(entry.name) || path === keep) continue;
+      if (!entry.isDirectory() || !isWorkDirectory(entry.name) || path === keep) continue;
       if (bare && folder === places.dataDir && (await holdsCluster(path))) continue;
       log('info', `removing ${path}`);
       await rm(path, { recursive: true, force: true });
@@ -261,8 +259,8 @@ export async function removeLeftovers(
   }
 }
 
-function isOurs(name: string): boolean {
-  return [COPY, OLD, RISING].some(
+function isWorkDirectory(name: string): boolean {
+  return [COPY, OLD, MOVING_UP].some(
     (prefix) => name.startsWith(prefix) && isIncarnation(name.slice(prefix.length)),
   );
 }

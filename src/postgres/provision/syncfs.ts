@@ -1,7 +1,7 @@
 /**
- * A new data directory reaches the disk by one syncfs instead of an fsync for each of its files, as PostgreSQL 17 can
- * do it itself (`--sync-method`). An error of writing is told to the first syncfs on that file system alone, so no data
- * are given up on its word: where there are some, the tools sync as they always do.
+ * Syncs a new data directory with one syncfs instead of an fsync per file, like `--sync-method` in PostgreSQL 17.
+ * Only the first syncfs on a file system sees a write error, so a copy that replaces existing data is still synced
+ * file by file.
  */
 import { statfs } from 'node:fs/promises';
 import { release } from 'node:os';
@@ -15,35 +15,34 @@ import { linkedParts } from './tablespaces.ts';
 
 /** Node has no syncfs. */
 const SYNC = '/bin/sync';
-/** ext4 and XFS: on file systems in user space, for instance, it may flush nothing. */
+/** ext4 and XFS. On other file systems, such as FUSE, syncfs may flush nothing. */
 const TRUSTED: readonly number[] = [0xef53, 0x58465342];
-/** The operator has chosen how to sync, or a second file system. */
+/** Options with which the operator chooses a sync method or a second file system. */
 const CHOSEN = /^--(?:no-sync|sync-method|waldir|tablespace-mapping)\b/;
-/** For it to say which one it is, ms. */
-const ASK_MS = 5000;
+const VERSION_MS = 5000;
 
 /**
- * Whether the tool that fills `folder` may get `--no-sync`, with {@link syncWhole} after it. Never rejects.
- * @param options the operator's for that tool
+ * Whether the tool that fills `folder` may run with `--no-sync`, followed by {@link syncFileSystem}. Never rejects.
+ * @param options the operator's options for that tool
  */
 export async function maySyncWhole(
   { configuration, places, clock }: Parts,
   folder: string,
   options: readonly string[],
 ): Promise<boolean> {
-  // Set back where the file system is shared with something that writes much.
+  // Operators turn syncfs off when the file system is shared with a heavy writer.
   const { recovery_init_sync_method: method = 'syncfs' } = configuration.settings.parameters;
   if (method !== 'syncfs' || options.some((option) => CHOSEN.test(option))) return false;
   try {
     if (await exists(join(places.dataDir, 'PG_VERSION'))) return false;
     const { type } = await statfs((await exists(folder)) ? folder : dirname(folder));
     if (!TRUSTED.includes(type) || !syncfsTellsErrors(release())) return false;
-    // Others of this name end well whatever the kernel says.
+    // Other implementations of sync ignore errors from the kernel.
     const { stdout } = await runOrThrow({
       file: SYNC,
       args: ['--version'],
       clock,
-      timeoutMs: ASK_MS,
+      timeoutMs: VERSION_MS,
     });
     return stdout.includes('(GNU coreutils)');
   } catch {
@@ -51,7 +50,10 @@ export async function maySyncWhole(
   }
 }
 
-/** Waits until `folder` is on the disk, with what it links to. @throws PostgresError that is not known (S8) */
+/**
+ * Syncs `folder` and the directories that it links to.
+ * @throws PostgresError if durability is not confirmed (S8)
+ */
 export async function syncWhole(
   { clock }: Pick<Parts, 'clock'>,
   folder: string,

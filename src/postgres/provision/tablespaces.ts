@@ -6,17 +6,17 @@ import { allProcesses } from '../../base/proc.ts';
 import { PostgresError } from '../postgres.ts';
 
 /**
- * Segments, histories and folders of pg_wal, and what a server or a daemon that was killed was just writing there; the
- * folder that a version has in a tablespace.
+ * The entries of pg_wal, including temporary files of a killed server or daemon, and a tablespace's version
+ * directory.
  */
-const OF_POSTGRESQL =
+const POSTGRES_FILE =
   /^(?:[0-9A-F]{24}(?:\.partial|\.[0-9A-F]{8}\.backup)?|[0-9A-F]{8}\.history|archive_status|summaries|xlogtemp\.\d+|RECOVERY(?:XLOG|HISTORY)|\.\d+\.\d+\.tenure-new|PG_\d+_\d+)$/;
 
 export function isPostgresFile(name: string): boolean {
-  return OF_POSTGRESQL.test(name);
+  return POSTGRES_FILE.test(name);
 }
 
-/** Where the links of this data directory lead. */
+/** The absolute targets of the pg_wal and tablespace links. */
 export async function linkedParts(dataDir: string): Promise<readonly string[]> {
   const tablespaces = join(dataDir, 'pg_tblspc');
   const names = await readdir(tablespaces).catch(() => []);
@@ -25,13 +25,10 @@ export async function linkedParts(dataDir: string): Promise<readonly string[]> {
   return targets.filter((target) => target !== null && isAbsolute(target)) as readonly string[];
 }
 
-/**
- * What a cluster of another major version keeps in a tablespace's folder of this data directory: two may share
- * one, as pg_upgrade leaves them. Null: nothing.
- */
+/** A directory of another major version in one of the tablespaces, as pg_upgrade leaves them, or null. */
 export async function othersData(dataDir: string): Promise<string | null> {
   const own = (await readIfThere(join(dataDir, 'PG_VERSION')))?.trim();
-  // Half of a copy: what was there before it had been looked at.
+  // This is a partial copy. The check was made before it began.
   if (own === undefined) return null;
   for (const path of await linkedParts(dataDir)) {
     const names = await readdir(path).catch(() => []);
@@ -45,22 +42,20 @@ export function walFolderOf(option: string): string | undefined {
   return /^--waldir=(.+)$/.exec(option)?.[1];
 }
 
-/**
- * What people keep in the folder that pg_basebackup is told to put the WAL in: it wants that for itself. Null: nothing.
- */
+/** A file that is not PostgreSQL's in the `--waldir` directory, which pg_basebackup needs empty, or null. */
 export async function othersInWal(options: readonly string[]): Promise<string | null> {
   for (const option of options) {
     const path = walFolderOf(option);
     const names = path === undefined ? [] : await readdir(path).catch(() => []);
-    const other = names.find((name) => !OF_POSTGRESQL.test(name) && name !== 'lost+found');
+    const other = names.find((name) => !POSTGRES_FILE.test(name) && name !== 'lost+found');
     if (path !== undefined && other !== undefined) return join(path, other);
   }
   return null;
 }
 
 /**
- * Folders that pg_basebackup is told to fill and that have nothing in them yet: what is there later is the copy's.
- * @param tablespaces of the source: they have the same place here, unless it is told others
+ * The target directories of pg_basebackup that are still empty, so that their later contents belong to the copy.
+ * @param tablespaces the source's locations, which apply here too unless they are mapped
  */
 export async function emptyTargets(
   options: readonly string[],
@@ -68,7 +63,7 @@ export async function emptyTargets(
 ): Promise<readonly string[]> {
   const { named } = configuredTargets(options);
   const found = await Promise.all(
-    [...named, ...tablespaces].map(async (path) => ({ path, bare: await isBare(path) })),
+    [...named, ...tablespaces].map(async (path) => ({ path, bare: await isEmptyOrMissing(path) })),
   );
   return found.filter(({ bare }) => bare).map(({ path }) => path);
 }
@@ -123,7 +118,7 @@ export async function refuseInUse(paths: readonly string[]): Promise<void> {
   }
 }
 
-async function isBare(path: string): Promise<boolean> {
+async function isEmptyOrMissing(path: string): Promise<boolean> {
   try {
     return (await readdir(path)).length === 0;
   } catch (error) {
@@ -131,19 +126,19 @@ async function isBare(path: string): Promise<boolean> {
   }
 }
 
-/** Removes what has a name of PostgreSQL's, and nothing else: people may share such folders. */
+/** Removes only PostgreSQL's files, because these directories may be shared. */
 export async function emptyParts(paths: readonly string[]): Promise<void> {
   for (const path of paths) {
     const names = await readdir(path).catch((error: unknown) => {
       if (isMissing(error)) return [];
       throw error;
     });
-    const ours = names.filter((name) => OF_POSTGRESQL.test(name));
+    const ours = names.filter((name) => POSTGRES_FILE.test(name));
     for (const name of ours) await rm(join(path, name), { recursive: true, force: true });
   }
 }
 
-/** As {@link emptyParts}, but nothing that this data directory uses now. */
+/** As {@link removePostgresFiles}, but nothing that this data directory uses now. */
 export async function emptyUnused(paths: readonly string[], dataDir: string): Promise<void> {
   await emptyParts(await unusedBy(paths, dataDir));
 }

@@ -1,4 +1,4 @@
-/** Making a cluster, and what its files and users are like (C-5.7, C-6.5). */
+/** Bootstraps a cluster and checks its files and users. */
 import {
   appendFileSync,
   existsSync,
@@ -78,7 +78,7 @@ test('users, post_bootstrap, and no password in any log', async () => {
   await client.end();
 });
 
-test('the files: ours, the original, copies, modes', async () => {
+test('writes the generated file, the base file and their copies with the right modes', async () => {
   const node = await primary(lab, 'b');
   const names = readdirSync(node.dataDir);
   expect(names).toEqual(
@@ -115,7 +115,7 @@ test('the files: ours, the original, copies, modes', async () => {
   expect(statSync(conf).mtimeMs).toBe(mtimeMs);
 });
 
-test('what waits for a restart is named', async () => {
+test('reports settings with a pending restart', async () => {
   const node = await primary(lab, 'c');
   await node.postgres.configure(settings({ parameters: { shared_buffers: '24MB' } }));
   await until('it is seen', async () => {
@@ -124,7 +124,7 @@ test('what waits for a restart is named', async () => {
   });
 });
 
-test('a new agent keeps what a running standby follows when it configures it', async () => {
+test("a new daemon keeps a running standby's upstream when it configures it", async () => {
   const a = await primary(lab, 'd');
   const b = await standby(lab, 'e', a);
   const fresh = lab.restarted(b);
@@ -135,7 +135,7 @@ test('a new agent keeps what a running standby follows when it configures it', a
   expect(await fresh.postgres.follow(a.upstream)).toBe(false);
 });
 
-test('recovery settings that somebody wrote by ALTER SYSTEM do not win', async () => {
+test('recovery settings from ALTER SYSTEM are overridden', async () => {
   const a = await primary(lab, 'f');
   const b = await standby(lab, 'g', a);
   await lab.ask(b, `ALTER SYSTEM SET primary_conninfo = 'host=nowhere'`);

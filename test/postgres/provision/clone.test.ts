@@ -1,4 +1,4 @@
-/** What a clone, or a bootstrap, may touch before it has anything better. Shell scripts play the programs; no server runs. */
+/** What a clone or bootstrap may change before it has a replacement. Shell scripts stand in for the programs. */
 import {
   chmodSync,
   copyFileSync,
@@ -78,7 +78,7 @@ async function clone(...replicaMethods: ('basebackup' | OwnMethod)[]): Promise<s
 }
 
 test.each(['basebackup', 'another program', 'one that goes on with what is there'])(
-  'a program that fails has copied the links of another server: %s does not follow them',
+  "%s does not follow another server's links that a failed method copied",
   async (next) => {
     const copies = program('copies', `ln -s ${foreign} ${node.dataDir}/pg_wal; exit 1`);
     const fails = program('fails', 'exit 1', next.startsWith('one'));
@@ -90,7 +90,7 @@ test.each(['basebackup', 'another program', 'one that goes on with what is there
   },
 );
 
-test('what a program was to go on with stays until there is a copy (S7)', async () => {
+test('the data that a keep_data method uses stays until there is a copy (S7)', async () => {
   mkdirSync(node.dataDir);
   writeFileSync(join(node.dataDir, 'PG_VERSION'), '15');
   const said = await clone(program('delta', 'exit 1', true), 'basebackup', 'basebackup');
@@ -98,7 +98,7 @@ test('what a program was to go on with stays until there is a copy (S7)', async 
   expect(readdirSync(node.dataDir)).toEqual(['PG_VERSION']);
 });
 
-test('where people keep something in the folder for the WAL, nothing is touched', async () => {
+test('nothing is changed if the WAL directory holds other files', async () => {
   mkdirSync(node.dataDir);
   writeFileSync(join(node.dataDir, 'PG_VERSION'), '15');
   symlinkSync(foreign, join(node.dataDir, 'pg_wal'));
@@ -112,7 +112,7 @@ test('where people keep something in the folder for the WAL, nothing is touched'
   expect(readdirSync(foreign)).toEqual([SEGMENT, 'archive']);
 });
 
-/** A bootstrap by this program, which fails; what it is said to have failed of. */
+/** Runs a failing bootstrap with this method and returns its error. */
 async function bootstrap(method: OwnMethod): Promise<string> {
   const bootstrapMethod = { program: method, recoveryConf: null, keepRecoveryConf: false };
   const maker = lab.restarted({ ...node, options: { ...node.options, bootstrapMethod } });
@@ -122,11 +122,11 @@ async function bootstrap(method: OwnMethod): Promise<string> {
   );
 }
 
-test('nor does a clone after a bootstrap by a program that was killed with its agent', async () => {
+test('a clone does not follow the links of a bootstrap method that was killed with its daemon', async () => {
   const marker = join(`${node.dataDir}.tenure`, 'work.json');
   const copies = program('copies', `cp ${marker} ${folder}/marker; exit 1`);
   expect(await bootstrap(copies)).toContain('copies');
-  // As it was in the middle of it.
+  // Restore the marker as it was during the bootstrap.
   copyFileSync(join(folder, 'marker'), marker);
   mkdirSync(node.dataDir, { recursive: true });
   symlinkSync(foreign, join(node.dataDir, 'pg_wal'));
@@ -134,7 +134,7 @@ test('nor does a clone after a bootstrap by a program that was killed with its a
   expect(readdirSync(foreign)).toEqual([SEGMENT]);
 });
 
-test('asked for pg_basebackup it runs no other method', async () => {
+test('runs no other method when pg_basebackup is requested', async () => {
   const making = { replicaMethods: [program('own', 'exit 1')], basebackup: [], rewind: [] };
   await node.postgres.configure(settings({ making }));
   const cloned = node.postgres.clone(FROM, noProgress, never, true);
@@ -150,7 +150,7 @@ test('where something is mounted into the data directory nothing is touched', as
   expect(node.said.join('\n')).toContain('trying the next method: clone: ');
   expect(readdirSync(mounts.below)).toEqual([SEGMENT]);
   expect((await node.postgres.observe({ searchWalEnd: false })).interrupted).toBeNull();
-  // It works with what is there.
+  // A keep_data method uses the existing files.
   expect(await clone(program('delta', 'exit 1', true))).toContain('delta');
 });
 
@@ -172,7 +172,7 @@ test('a tablespace’s folder in which another version has data too is not empti
   expect(readdirSync(space)).toEqual([]);
 });
 
-test('a fresh file system gets a cluster, one where something was lost and found does not', async () => {
+test('a bootstrap accepts an empty lost+found, but not one with files', async () => {
   const found = join(node.dataDir, 'lost+found');
   mkdirSync(found, { recursive: true });
   const wantsItEmpty = program('wants', `test -z "$(ls -A ${node.dataDir})" && exit 3`);
@@ -195,7 +195,7 @@ test('a disk without room for two copies is not filled to find that out', async 
   expect(places.map((place) => place.includes('/clone.'))).toEqual([true, false, false]);
 });
 
-test('a copy that is complete, and only written to the disk, says so', async () => {
+test('reports when a complete copy is being synced', async () => {
   const said = 'pg_basebackup: syncing data to disk ...';
   program('pg_basebackup', `case "$*" in *--verbose*) echo '${said}' >&2;; esac; exit 1`);
   const phases: string[] = [];
@@ -217,7 +217,7 @@ test('a data directory behind a link stays there when a bootstrap has failed', a
   expect(readdirSync(disk)).toEqual([]);
 });
 
-test('a copy of data that the group may read can be read by it, for backups', async () => {
+test("a copy keeps the source's group read access", async () => {
   program('pg_controldata', `cat <<'END'\n${CONTROL}\nEND`);
   program(
     'pg_basebackup',
@@ -228,7 +228,7 @@ test('a copy of data that the group may read can be read by it, for backups', as
     expect(statSync(join(node.dataDir, name)).mode & 0o777).toBe(0o640);
 });
 
-test('a copy that is killed leaves nothing in a tablespace’s folder that this node had not had before', async () => {
+test('a killed copy leaves nothing in a new tablespace directory', async () => {
   const space = join(folder, 'space');
   vi.spyOn(Upstreams.prototype, 'tablespaces').mockResolvedValue([space, foreign]);
   const wantsItEmpty = `[ -z "$(ls -A ${space})" ] || { echo '${space} is not empty' >&2; exit 1; }`;

@@ -1,6 +1,6 @@
 /**
- * An agent that is killed in the middle of its work: `node crashing-agent.ts <options> <work> <upstream>`,
- * both as JSON. Says the phases of the work, one a line.
+ * A daemon to be killed during its work: `node crashing-agent.ts <options> <work> <upstream>`, with options and
+ * upstream as JSON. Prints one phase per line.
  */
 import { RealClock } from '../../../src/base/clock.ts';
 import type { Upstream } from '../../../src/core/model/model.ts';

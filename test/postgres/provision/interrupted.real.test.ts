@@ -1,4 +1,4 @@
-/** Clones and rewinds that do not come to their end (S7, S8, field D48). */
+/** Interrupted clones and rewinds (S7, S8, field D48). */
 import { type ChildProcess, spawn } from 'node:child_process';
 import {
   existsSync,
@@ -34,7 +34,7 @@ beforeAll(async () => {
 });
 afterAll(async () => await lab.close());
 
-/** Another agent on the same server, whose clones take long enough to be interrupted. */
+/** Another daemon for the same server, whose clones are slow enough to interrupt. */
 function slow(node: Node): Node {
   return lab.restarted({
     ...node,
@@ -46,7 +46,7 @@ const look = async (of: Node) => await of.postgres.observe({ searchWalEnd: false
 const leftovers = (node: Node): string[] =>
   readdirSync(`${node.dataDir}.tenure`).filter((name) => /^(?:clone|old)\./.test(name));
 
-/** Kills an agent of its own process when its work says `phase`. */
+/** Runs a daemon in its own process and kills it when its work reports `phase`. */
 async function killedAgent(node: Node, work: 'clone' | 'rewind', phase: RegExp): Promise<void> {
   const { clock: _clock, log: _log, ...options } = node.options;
   const script = new URL('./crashing-agent.ts', import.meta.url).pathname;
@@ -97,7 +97,7 @@ test('a cancelled clone leaves the old directory as it was, and nothing else', a
   await streaming(b);
 });
 
-test('an agent killed while it clones beside: the next one ends the tool and keeps the old directory', async () => {
+test('after a crash while cloning beside the data, the next daemon kills the tool and keeps the old directory', async () => {
   const b = await standby(lab, 'c', a);
   await b.postgres.stop('fast', { becomeStandby: true, timeoutMs: 20_000 });
   await killedAgent(slow(b), 'clone', /copying: /);
@@ -112,10 +112,10 @@ test('an agent killed while it clones beside: the next one ends the tool and kee
   await streaming(next);
 });
 
-test('an agent killed while it clones in place: the directory is known to be in pieces', async () => {
+test('after a crash while cloning in place, the directory is marked as incomplete', async () => {
   const b = await standby(lab, 'd', a);
   await b.postgres.stop('fast', { becomeStandby: true, timeoutMs: 20_000 });
-  // A part of it elsewhere makes a second copy impossible.
+  // An external directory forces a clone in place.
   mkdirSync(join(lab.folder, 'wal'));
   renameSync(join(b.dataDir, 'pg_wal'), join(lab.folder, 'wal', 'pg_wal'));
   symlinkSync(join(lab.folder, 'wal', 'pg_wal'), join(b.dataDir, 'pg_wal'));
@@ -132,10 +132,10 @@ test('an agent killed while it clones in place: the directory is known to be in 
   await streaming(next);
 });
 
-test('a complete copy that cannot be put in place at once is put there later, without another daemon', async () => {
+test('the same daemon retries a swap that failed', async () => {
   const b = await standby(lab, 'late', a);
   await b.postgres.stop('fast', { becomeStandby: true, timeoutMs: 20_000 });
-  // Nothing can take the place of this file, as on a disk that has just become full.
+  // This file cannot be replaced, as on a full disk.
   const file = `${b.dataDir}.tenure/incarnation`;
   rmSync(file);
   mkdirSync(file);
@@ -147,7 +147,7 @@ test('a complete copy that cannot be put in place at once is put there later, wi
   await until('what was replaced is removed', () => leftovers(b).length === 0);
 });
 
-test('an agent killed while it rewinds: the directory is known, not started, and cloned (D48)', async () => {
+test('after a crash during a rewind, the directory is not started but cloned (D48)', async () => {
   const b = await standby(lab, 'e', a);
   await b.postgres.promote(7, 10_000, granted);
   await lab.ask(b, 'CREATE TABLE lost AS SELECT generate_series(1, 10000) x');
@@ -198,7 +198,7 @@ test('a copy that fails is tried again at once', async () => {
   expect(existsSync(join(b.dataDir, 'standby.signal'))).toBe(true);
 });
 
-test('another cluster’s data directory is never given up for a copy', async () => {
+test("a clone never replaces another cluster's data directory", async () => {
   const other = await primary(lab, 'other');
   await other.postgres.stop('fast', { becomeStandby: false, timeoutMs: 20_000 });
   const clone = other.postgres.clone(a.upstream, noProgress, never);
@@ -209,7 +209,7 @@ test('another cluster’s data directory is never given up for a copy', async ()
   expect((await look(other)).ready).toBe('accepting');
 });
 
-test('what an own bootstrap left is replaced by a clone, also after one that failed', async () => {
+test('a clone replaces the remains of a bootstrap, even after a failed clone', async () => {
   const b = await primary(lab, 'i');
   await b.postgres.stop('fast', { becomeStandby: false, timeoutMs: 20_000 });
   const markers = new Markers(`${b.dataDir}.tenure`);
@@ -242,7 +242,7 @@ test('what an own bootstrap left is replaced by a clone, also after one that fai
   await streaming(next);
 });
 
-test('a clone replaces the directory as a whole, and is another life', async () => {
+test('a clone replaces the whole directory and gets a new incarnation', async () => {
   const b = await standby(lab, 'h', a);
   const before = await look(b);
   await expect(b.postgres.clone(a.upstream, noProgress, never)).rejects.toThrow(
@@ -258,7 +258,7 @@ test('a clone replaces the directory as a whole, and is another life', async () 
   expect(pgpass).toBe(`127.0.0.1:${a.port}:*:replicator:rep'l\\:\\\\secret`);
 });
 
-test('work that ends while another look reads its marker is not taken for broken off', async () => {
+test('work that ends while an observation reads its marker does not count as interrupted', async () => {
   const read = vi.spyOn(Markers.prototype, 'read');
   onTestFinished(() => read.mockRestore());
   const slowly = Promise.withResolvers<WorkMarker>();

@@ -1,4 +1,4 @@
-/** Clusters and replicas that the operator's own programs make (C-6.7). */
+/** Custom bootstrap and replica creation methods. */
 import { execFileSync } from 'node:child_process';
 import {
   chmodSync,
@@ -60,7 +60,7 @@ const archiving = () => ({
 let source: Node;
 let restored: Node;
 
-test('a replica: methods are tried in turn, each with what it has to know', async () => {
+test('replica methods are tried in order, each with its arguments', async () => {
   source = await lab.node('s');
   mkdirSync(join(lab.folder, 'archive'));
   await source.postgres.configure(settings({ parameters: archiving() }));
@@ -113,7 +113,7 @@ test('settings and rules of a role follow the role', async () => {
   expect(rules()).toContain('# primary');
 });
 
-test('what the server says of itself is enough for a configuration', async () => {
+test('a configuration can be generated from a running server', async () => {
   const dsn = `host=127.0.0.1 port=${source.port} user=postgres password='super secret'`;
   const found = await takeInventory(new RealClock(), dsn);
   expect(found).toMatchObject({
@@ -149,7 +149,8 @@ test('a new cluster out of a backup and its archive, with passwords of its own',
   );
   writeFileSync(join(lab.folder, 'take.pgpass'), "*:*:*:*:rep'l\\:\\\\secret", { mode: 0o600 });
   execFileSync(take.command, { env: { PGPASSFILE: join(lab.folder, 'take.pgpass') } });
-  // After the backup: a server with fewer would pause in the middle for ever, if it let anybody in (PostgreSQL 14).
+  // Raised after the backup: with hot_standby on, a server with a lower value would pause recovery (PostgreSQL
+  // 14).
   await source.postgres.configure(
     settings({ parameters: { ...archiving(), max_connections: '60' } }),
   );
@@ -167,7 +168,7 @@ test('a new cluster out of a backup and its archive, with passwords of its own',
   const node = await lab.node('r', {
     superuser: { username: 'postgres', password: 'another secret' },
     bootstrapMethod: {
-      // A backup of a standby has its signal, which stands above the one for recovery.
+      // A backup of a standby has standby.signal, which overrides recovery.signal.
       program: program('restore', `cp -a ${backup}/. "$datadir"; touch "$datadir/standby.signal"`),
       recoveryConf: { restore_command: `cp ${lab.folder}/archive/%f %p` },
       keepRecoveryConf: false,
@@ -207,7 +208,7 @@ test('a new cluster out of a backup and its archive, with passwords of its own',
   restored = node;
 });
 
-test('a backup of what a restore has undone makes no replica: the next method has its turn', async () => {
+test('a backup from an abandoned timeline is rejected, and the next method runs', async () => {
   await restored.postgres.configure(settings());
   await lab.ask(source, 'INSERT INTO t VALUES (3)');
   const replica = await lab.node('u');
@@ -224,7 +225,7 @@ test('a backup of what a restore has undone makes no replica: the next method ha
   await streaming(replica);
 });
 
-test('S7: a backup that somebody wants to recover to a target is not started as a standby, which knows none', async () => {
+test('S7: a backup with a pending recovery target is not started as a standby', async () => {
   const node = await lab.node('p');
   cpSync(join(lab.folder, 'backup'), node.dataDir, { recursive: true });
   chmodSync(node.dataDir, 0o700);

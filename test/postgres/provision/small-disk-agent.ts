@@ -1,6 +1,6 @@
 /**
- * Run by small-disk.real.test.ts in a mount table of its own, where it may make small disks: an agent
- * whose disk is too small for what is asked of it. Prints one JSON object.
+ * A daemon whose disk is too small. small-disk.real.test.ts runs it in its own mount namespace, where it can
+ * create small disks. Prints one JSON object.
  */
 import { execFileSync } from 'node:child_process';
 import {
@@ -61,7 +61,7 @@ async function startAndStream(node: Node): Promise<void> {
   await streaming(node);
 }
 
-/** A server that finds no room ends by itself. */
+/** Waits for a server to exit for lack of space. */
 async function ended(node: Node): Promise<void> {
   await waitFor('the end of the server that had no room', 60_000, async () => {
     const { postmaster } = await node.postgres.observe({ searchWalEnd: false });
@@ -69,7 +69,7 @@ async function ended(node: Node): Promise<void> {
   });
 }
 
-/** One page that comes free at the last moment is enough for a postmaster to live on: then it is tried once more. */
+/** Tries twice, because one page freed at the last moment lets a postmaster survive. */
 async function startWithoutRoom(node: Node, again = true): Promise<string> {
   // At each phase, the last of them right before the postmaster.
   const said = await node.postgres
@@ -99,7 +99,7 @@ async function story(): Promise<unknown> {
   await startAndStream(one);
   await stop(one);
 
-  // Not even room for a mark that a clone is begun.
+  // There is no room even for the clone's marker.
   fill(0);
   const before = await look(one);
   const unmarked = await one.postgres
@@ -110,7 +110,7 @@ async function story(): Promise<unknown> {
   await startAndStream(one);
   await stop(one);
 
-  // The old copy is given up for one that has grown and finds no room: known, and made good later.
+  // The old data is deleted for a larger copy that does not fit. A later clone repairs that.
   const rows = "SELECT repeat('x', 1000) FROM generate_series(1, 10500)";
   await lab.ask({ ...one, port: upstream.port }, `CREATE TABLE big AS ${rows}`);
   fill(4);
@@ -123,12 +123,12 @@ async function story(): Promise<unknown> {
   await startAndStream(one);
   const repaired = await look(one);
 
-  // A new timeline begins with a segment of its own. Neither that has room, nor a start's files.
+  // There is room neither for a new timeline's first segment nor for the files of a start.
   fill(0);
   const promotion = await one.postgres
     .promote(null, 20_000, async () => undefined)
     .then(() => 'done', messageOf);
-  // What it removes at its end would make room.
+  // The files that the server removes on exit would free space.
   await ended(one);
   const started = await startWithoutRoom(one);
   await startAndStream(one);

@@ -1,4 +1,4 @@
-/** Disks that are too small, full (which is said), or mounted as the data directory itself (S7; field D67). */
+/** Disks that are too small, full, or mounted as the data directory itself (S7; field D67). */
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, test } from 'vitest';
@@ -34,7 +34,7 @@ test.skipIf(!allowed)(
     expect(told.unmarked).toMatch(/cannot write in .*tenure\.state_dir.*ENOSPC/);
     expect(told.before).toMatchObject(whole);
     expect(told.untouched).toEqual(told.before);
-    // Too little: the message says it, and the directory is known to be in pieces until a clone succeeds.
+    // Too small: the error says so, and the directory stays marked as incomplete until a clone succeeds.
     expect(told.failed).toMatch(/No space left on device/);
     expect(told.pieces).toMatchObject({ interrupted: 'clone' });
     expect(told.repaired).toMatchObject(whole);

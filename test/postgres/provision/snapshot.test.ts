@@ -1,4 +1,4 @@
-/** A cluster out of a snapshot of a large disk: PostgreSQL recovers as after a crash, for as long as that takes. */
+/** A bootstrap from a snapshot of a large disk, whose crash recovery may take any time. */
 import { expect, it, vi } from 'vitest';
 import type { Parts } from '../../../src/postgres/parts.ts';
 import type { StartRequest } from '../../../src/postgres/process/start.ts';
@@ -10,7 +10,7 @@ vi.mock('../../../src/postgres/process/start.ts', () => ({
   startServer: async (_parts: Parts, request: StartRequest) => requests.push(request),
 }));
 
-/** Starts one; returns the rules of who may connect meanwhile. */
+/** Starts the restored cluster and returns its temporary pg_hba rules. */
 async function start(address: string): Promise<readonly string[] | null> {
   const parts = {
     options: { superuser: { username: 'postgres' } },
@@ -30,7 +30,7 @@ async function start(address: string): Promise<readonly string[] | null> {
   return parts.configuration.settings.pgHba;
 }
 
-it('has hours', async () => {
+it('allows hours for recovery', async () => {
   await start('127.0.0.1');
   expect(requests).toMatchObject([{ as: 'primary' }]);
   expect(requests[0]?.timeoutMs).toBeGreaterThan(12 * 3_600_000);

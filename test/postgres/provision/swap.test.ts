@@ -76,7 +76,7 @@ test('the copy takes the place of the old directory, which is kept until it is r
 });
 
 test.each(['before the first rename', 'between the renames', 'after the second rename'])(
-  'a crash %s is finished by the next agent (S8)',
+  'a crash %s is finished by the next daemon (S8)',
   async (moment) => {
     fill(places.dataDir, 'old');
     const copy = (await folderForCopy(places, LIFE)) as string;
@@ -110,7 +110,7 @@ function agent(said: string[]): LocalPostgres {
   });
 }
 
-/** A data directory that cannot be renamed, with a copy inside; files say whose they are. */
+/** A data directory that cannot be renamed, with a copy inside. Each file's text names its origin. */
 function inside(): string {
   const copy = join(places.dataDir, `clone.${LIFE}`);
   for (const [where, whose] of [
@@ -126,7 +126,7 @@ function inside(): string {
   return copy;
 }
 
-/** As a crash leaves the exchange of the two. Returns where the copy was built. */
+/** Sets up a swap that crashed at `moment`. Returns where the copy was built. */
 function crashed(moment: string): string {
   const copy = inside();
   const { dataDir } = places;
@@ -173,7 +173,7 @@ test.each(['before it', ...HALF_WAY, 'after it'])(
   },
 );
 
-test.each(HALF_WAY)('so it does when the state directory is lost %s', async (moment) => {
+test.each(HALF_WAY)('the swap completes when the state directory is lost %s', async (moment) => {
   crashed(moment);
   const postgres = agent([]);
   const facts = await postgres.observe({ searchWalEnd: false });
@@ -183,9 +183,9 @@ test.each(HALF_WAY)('so it does when the state directory is lost %s', async (mom
   await postgres.close();
 });
 
-test('an old cluster that has nothing in its place any more is not removed (S7)', async () => {
+test('an old cluster without a replacement is not removed (S7)', async () => {
   const copy = crashed('while the old entries make room');
-  // Somebody made room.
+  // An operator deleted the copy to free space.
   rmSync(copy, { recursive: true });
   const half = `clone.${newIncarnation()}`;
   fill(join(places.dataDir, half), 'half');
@@ -195,7 +195,7 @@ test('an old cluster that has nothing in its place any more is not removed (S7)'
   expect(readdirSync(places.dataDir).sort()).toEqual(left);
 });
 
-test('what the copy has brought of the source’s own leftovers does not keep it from its place', async () => {
+test("the source's leftovers in the copy do not block the swap", async () => {
   const copy = inside();
   const theirs = newIncarnation();
   for (const name of ['lost+found', `old.${theirs}`]) fill(join(copy, name), 'theirs');
@@ -207,7 +207,7 @@ test('what the copy has brought of the source’s own leftovers does not keep it
   expect(readdirSync(places.dataDir).sort()).toEqual(names);
 });
 
-test('tablespaces and a linked pg_wal are no case for a second copy', async () => {
+test('tablespaces or a linked pg_wal force a clone in place', async () => {
   const { symlinkSync } = await import('node:fs');
   fill(places.dataDir, 'old');
   mkdirSync(join(folder, 'wal'));
@@ -227,7 +227,7 @@ test('tablespaces and a linked pg_wal are no case for a second copy', async () =
   expect(readdirSync(join(folder, 'space'))).toEqual(['mine']);
 });
 
-test('of the state directory only what has a name of our making is removed', async () => {
+test('only names that Tenure generates are removed from the state directory', async () => {
   const kept = ['old.2023', 'clone.before-upgrade', `old.${LIFE}.tar`, `keep.old.${LIFE}`, 'old.'];
   for (const name of [...kept, `old.${LIFE}`, `clone.${newIncarnation()}`]) {
     fill(join(places.stateDir, name), 'x');
@@ -238,7 +238,7 @@ test('of the state directory only what has a name of our making is removed', asy
   expect(readdirSync(places.stateDir).sort()).toEqual([...kept, file].sort());
 });
 
-test('a swap of a former agent waits while it is not certain that nothing runs there', async () => {
+test("a previous daemon's swap waits while a server may be running", async () => {
   fill(places.dataDir, 'old');
   // A pid file that cannot be read: a server may be behind it.
   mkdirSync(join(places.dataDir, 'postmaster.pid'));
@@ -262,7 +262,7 @@ test('a swap of a former agent waits while it is not certain that nothing runs t
   await postgres.close();
 });
 
-test('a copy that came to nothing leaves the directory known as what it was (D48)', async () => {
+test('an abandoned clone restores the previous marker (D48)', async () => {
   const copy = { ...MARKER, folder: join(places.stateDir, `clone.${LIFE}`) };
   await markers.begin({ ...copy, replaces: 'rewind' });
   expect(await markers.read()).toMatchObject({ kind: 'clone', replaces: 'rewind' });
@@ -303,7 +303,7 @@ test('mount points are known', async () => {
   expect(await mountBelow(folder)).toBeNull();
 });
 
-test('a marker that cannot be read is no missing marker (S4)', async () => {
+test('an unreadable marker is not treated as missing (S4)', async () => {
   expect(await markers.read()).toBeNull();
   await markers.begin(MARKER);
   expect(await markers.read()).toEqual(MARKER);

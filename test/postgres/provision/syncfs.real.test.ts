@@ -1,4 +1,4 @@
-/** What a tool was told not to sync is synced before it counts (S8). The tools are the real ones, and are listened to. */
+/** Files written with --no-sync are synced before they are used (S8). The real tools run under a spy. */
 import { existsSync, rmSync } from 'node:fs';
 import { basename } from 'node:path';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
@@ -24,7 +24,7 @@ vi.mock('node:fs/promises', async (original) => {
   };
 });
 
-/** Who has written or synced since this was last asked. */
+/** The programs that wrote or synced since the last call. */
 const writers = (): string[] =>
   scene.ran
     .splice(0)

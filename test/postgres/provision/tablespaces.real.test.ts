@@ -1,4 +1,4 @@
-/** Tablespaces and a WAL folder of its own (first-week trap): cloned, cloned again, interrupted and cloned. */
+/** Repeated and interrupted clones with tablespaces and a separate WAL directory. */
 import {
   existsSync,
   lstatSync,
@@ -68,7 +68,7 @@ test('both are where they were asked for, also after another clone', async () =>
   await whole();
   writeFileSync(join(space, 'notes.txt'), 'of a person');
   await stop();
-  // pg_basebackup wants folders that are empty, and this one is not only ours.
+  // pg_basebackup needs an empty directory, and this one holds other files.
   await expect(b.postgres.clone(a.upstream, noProgress, never)).rejects.toThrow(/not empty/);
   expect(existsSync(join(space, 'notes.txt'))).toBe(true);
   rmSync(join(space, 'notes.txt'));

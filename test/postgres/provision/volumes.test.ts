@@ -53,7 +53,7 @@ test('inside of the data directory where the two are volumes of one device', asy
   expect(await folderForCopy(places, LIFE)).toBe(inside());
 });
 
-test('inside of the data directory where the folder above it belongs to somebody else', async () => {
+test('inside the data directory if its parent belongs to another user', async () => {
   system.locked = join(folder, 'data');
   expect(await folderForCopy(places, LIFE)).toBe(inside());
 });
