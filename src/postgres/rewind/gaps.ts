@@ -1,4 +1,4 @@
-/** Data of a standby that pg_rewind takes for whole, and makes a standby of that streams with other rows than its leader. */
+/** Detects standbys that pg_rewind would accept as consistent, leaving them with other rows than the leader has. */
 import { formatLsn } from '../../core/model/lsn.ts';
 import type { Source } from '../exec/tool-progress.ts';
 import { type Parts, timeoutsOf, toolFor } from '../parts.ts';
@@ -7,7 +7,7 @@ import type { ControlData } from '../wal/controlfile.ts';
 import { findHeldEnd, isNewCopy } from '../wal/wal-end.ts';
 import { beforeHeader } from '../wal/wal-math.ts';
 
-/** The marker of the rewind stays, so that a clone follows (rule S7). */
+/** The data directory may be inconsistent. The rewind marker stays, so that a clone follows (rule S7). */
 export class NotWhole extends PostgresError {
   constructor(why: string) {
     super(`rewind: ${why}; the data directory may be inconsistent and must be cloned again`);
@@ -15,11 +15,11 @@ export class NotWhole extends PostgresError {
 }
 
 /**
- * pg_rewind takes a standby that was shut down to have replayed all its WAL. Of one that was stopped on its way back from a
- * crash, what lies between its own checkpoint and the common one is neither copied nor replayed. Any other has made its last
- * restartpoint at the last checkpoint that it replayed.
- * @param commonLsn of the checkpoint from which pg_rewind has begun
- * @throws NotWhole
+ * pg_rewind assumes that a cleanly stopped standby has replayed all its WAL. If it was stopped while recovering
+ * from a crash, the changes between its own checkpoint and the common one are neither copied nor replayed. Any
+ * other standby made its last restartpoint at the last checkpoint that it replayed.
+ * @param commonLsn the checkpoint from which pg_rewind started
+ * @throws InconsistentData
  */
 export function refuseUnreplayed(found: ControlData, commonLsn: number): void {
   if (found.state !== 'shut down in recovery' || commonLsn <= found.checkpointLsn) return;
@@ -29,10 +29,10 @@ export function refuseUnreplayed(found: ControlData, commonLsn: number): void {
 }
 
 /**
- * After a crash the WAL is replayed in single-user mode, which ends where the WAL does, and forgets that pages are
- * newer, as they can be just after a rewind. Those pages would not be copied back. Changes nothing; waits for pg_waldump.
- * @throws NotWhole the data come from a rewind or clone, and `from` is there to be copied
- * @throws PostgresError other data lack WAL, it cannot be read, or `from` does not answer
+ * Crash recovery in single-user mode stops at the end of the WAL even if some pages are newer, as they can be just
+ * after a rewind. pg_rewind would not replace those pages. This check runs pg_waldump and changes nothing.
+ * @throws InconsistentData if the data comes from a rewind or clone, and `from` can be cloned
+ * @throws PostgresError if other data lacks WAL, the WAL is unreadable, or `from` does not answer
  */
 export async function refuseShortWal(
   parts: Parts,
@@ -52,7 +52,7 @@ export async function refuseShortWal(
   const needed = beforeHeader(control.minRecoveryEndLsn);
   if (end >= needed) return;
   const why = `the WAL of this standby ends at ${formatLsn(end)}, but its pages may be as new as ${formatLsn(needed)}`;
-  // Data that have been whole may be so again, by an archive: whether they go is the operator's to say (rule S7).
+  // Data that was once consistent may be recoverable from an archive, so the operator decides (rule S7).
   const neverWhole = control.backupStartLsn > 0 || (await isNewCopy(places));
   if (!neverWhole || (await from.identify()).inRecovery) throw new PostgresError(why);
   throw new NotWhole(why);

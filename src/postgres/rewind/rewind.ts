@@ -1,4 +1,4 @@
-/** Making a diverged node a standby again with pg_rewind (C-5.14, rules S7, S8). */
+/** Rewinds a diverged member with pg_rewind and makes it a standby (rules S7, S8). */
 import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { messageOf } from '../../base/errors.ts';
@@ -20,7 +20,7 @@ import { NotWhole, refuseShortWal, refuseUnreplayed } from './gaps.ts';
 import { RewindOutput, type RewindRequest, runRewind } from './pg-rewind.ts';
 import { timelineCorrection } from './timeline.ts';
 
-/** libpq's words for a source that is not there, is only starting, turns it away, or has just gone. */
+/** libpq's messages for a source that is unreachable, starting, refusing connections or shutting down. */
 const NO_SOURCE =
   /connection to server|could not (?:connect to server|translate host name)|server closed the connection|terminating connection/;
 
@@ -64,7 +64,7 @@ export async function rewindServer(
   } catch (error) {
     const unusable = error instanceof NotWhole || output.mayHaveWritten;
     if (error instanceof NotWhole) await markers.begin(marker);
-    // Whatever happened, whoever starts this directory must get a standby (S8).
+    // Whatever happened, even a manual start must give a standby (S8).
     await writeStandbySignal(places);
     if (unusable) throw new PostgresError(messageOf(error), { cause: error });
     await markers.end();
@@ -117,8 +117,8 @@ async function rewind(
 }
 
 /**
- * Until its first checkpoint, a promoted server's pg_control names the old timeline and pg_rewind finds nothing to do.
- * A member says so in its key; a remote primary has to be asked.
+ * Until its first checkpoint, a promoted server's pg_control names the old timeline and pg_rewind finds nothing to
+ * do. A member publishes that checkpoint in its key; a remote primary has to be queried.
  */
 async function awaitCheckpoint({ parts, source, progress, signal }: RewindRequest): Promise<void> {
   const { timeline } = await source.identify();
@@ -192,7 +192,7 @@ function errorOf(parts: Parts, result: RunResult): PostgresError {
   return transient ? new NotBegun(why) : new RewindFailed(why);
 }
 
-/** Slots that hold WAL of another life: members' slots are made anew. */
+/** Removes the slots, whose positions predate the rewind. Members' slots are created again. */
 async function removeSlots(dataDir: string): Promise<void> {
   const folder = join(dataDir, 'pg_replslot');
   const names = await readdir(folder).catch((error: unknown) => {

@@ -1,7 +1,8 @@
 /**
- * Before version 16 pg_rewind takes the timeline of the data from their last checkpoint. Of a standby that has followed a
- * promotion and seen no checkpoint since, it reads the former timeline beyond its end and fails, or finds nothing to do,
- * every time. So pg_control names the later timeline while it runs: the one that version 16 goes by (docs/design/decisions.md).
+ * Before version 16, pg_rewind takes the target's timeline from its last checkpoint. For a standby that followed a
+ * promotion and has seen no checkpoint since, it reads past the end of the old timeline and fails, or finds
+ * nothing to do. So while it runs, pg_control names the later timeline, which version 16 uses
+ * (docs/design/decisions.md).
  */
 import { readFile, writeFile } from 'node:fs/promises';
 import type { Source } from '../exec/tool-progress.ts';
@@ -10,17 +11,17 @@ import { dataVersion } from '../sql/connect.ts';
 import { controlPath, withTimeline } from '../wal/controlbytes.ts';
 import type { ControlData } from '../wal/controlfile.ts';
 
-/** Both wait for the disk, and throw what it does. */
+/** Both methods write durably and throw on I/O errors. */
 export interface TimelineCorrection {
-  /** PostgreSQL does not start from such a file: only while the marker of a rewind is there. */
+  /** PostgreSQL cannot start from the corrected file, so apply it only while the rewind marker exists. */
   apply(): Promise<void>;
   /** Leaves alone a file that pg_rewind has written since. */
   undo(): Promise<void>;
 }
 
 /**
- * Changes nothing yet. Null: none is needed, or the file has a form that is not known here.
- * @throws PostgresError `from` does not say its timeline
+ * Prepares the correction without applying it. Returns null if none is needed or the file format is unknown.
+ * @throws PostgresError if `from` does not report its timeline
  */
 export async function timelineCorrection(
   { places }: Parts,
@@ -30,7 +31,7 @@ export async function timelineCorrection(
   if ((await dataVersion(places)) >= 16) return null;
   // Crash recovery ends the WAL with a checkpoint.
   if (state !== 'shut down in recovery' || reached <= timeline) return null;
-  // These data are kept for an operator: `idleRewind` (rule S7).
+  // This data is kept for the operator; see `idleRewind` (rule S7).
   if ((await from.identify()).timeline === timeline) return null;
   const path = controlPath(places.dataDir);
   const original = await readFile(path);
@@ -44,7 +45,7 @@ export async function timelineCorrection(
   };
 }
 
-/** In place, as PostgreSQL does it: what differs is within one sector, and a full disk is no obstacle. */
+/** Writes in place, as PostgreSQL does: the change lies within one sector, and works on a full disk. */
 async function overwrite(path: string, bytes: Buffer): Promise<void> {
   await writeFile(path, bytes, { flag: 'r+', flush: true });
 }

@@ -1,4 +1,4 @@
-/** The rewind of a standby of which pg_rewind, left alone, has a wrong idea. */
+/** Rewinds of standbys that pg_rewind alone would handle incorrectly. */
 
 import { existsSync, readFileSync, truncateSync } from 'node:fs';
 import { join } from 'node:path';
@@ -24,7 +24,7 @@ import {
 type StopMode = 'fast' | 'immediate';
 
 const NO_CHECKPOINT = { timeline: 1, minRecoveryEndTimeline: 2 };
-/** As does a page that a standby writes out. pg_rewind sees by that point whether there is something to do. */
+/** Writing out a page has the same effect. pg_rewind uses that point to decide whether a rewind is needed. */
 const MOVES_MIN_RECOVERY_POINT = 'DROP TABLE filler';
 
 const lab = new Lab();
@@ -134,7 +134,7 @@ test('one that fails, or has nothing to do, leaves pg_control as it was', async 
   await follow(ahead, brief);
 });
 
-test('S7: before version 16, a leader that is still on the former timeline gets nothing discarded', async () => {
+test('S7: before version 16, nothing is discarded for a leader that is still on the former timeline', async () => {
   const { first, ahead } = await failOver('e', false);
   await first.postgres.start('primary', null, 20_000, noProgress, never);
   await ahead.postgres.rewind(first.upstream, noProgress);
@@ -143,7 +143,7 @@ test('S7: before version 16, a leader that is still on the former timeline gets 
   expect(await controlOf(ahead)).toMatchObject({ value });
 });
 
-test('of one that was stopped on its way back from a crash is not taken for good', async () => {
+test('of a standby that was stopped while recovering from a crash is not accepted', async () => {
   const first = await primary(lab, 'f1');
   const ahead = await standby(lab, 'f2', first);
   const last = await standby(lab, 'f3', first);
@@ -222,7 +222,7 @@ function cutWal({ dataDir }: Node, keep: (checkpointOffset: number) => number): 
   truncateSync(file, size);
 }
 
-test('of one that has crashed, and whose WAL ends too soon, is not made', async () => {
+test('of a crashed standby whose WAL ends too soon is refused', async () => {
   const { ahead, last } = await crash('i', 'SELECT pg_switch_wal()');
   const before = readFileSync(controlPath(ahead.dataDir));
   cutWal(ahead, (checkpoint) => checkpoint + 1000);
@@ -231,7 +231,7 @@ test('of one that has crashed, and whose WAL ends too soon, is not made', async 
   expect(readFileSync(controlPath(ahead.dataDir)).equals(before)).toBe(true);
 });
 
-test('of one that was just rewound, and has not all the WAL for that, asks for a new copy', async () => {
+test('of a just-rewound standby that lacks WAL requires a clone', async () => {
   const { ahead, last } = await crash('k', MOVES_MIN_RECOVERY_POINT);
   await last.postgres.promote(2, 10_000, granted);
   await last.postgres.checkpoint(5000);

@@ -1,4 +1,4 @@
-/** What is known of a data directory after a pg_rewind that failed. Shell scripts play the programs; no server runs. */
+/** The state of a data directory after pg_rewind fails. Shell scripts stand in for the programs. */
 import {
   chmodSync,
   existsSync,
