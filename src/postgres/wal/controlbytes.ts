@@ -1,17 +1,17 @@
-/** `global/pg_control` as it is on disk, without a child process: clients wait while one starts. */
+/** Reads `global/pg_control` directly, because starting pg_controldata would lengthen an outage. */
 import { readFile } from 'node:fs/promises';
 import { endianness } from 'node:os';
 import { join } from 'node:path';
 import { CONTROL_STATES, type ControlData } from './controlfile.ts';
 
 /**
- * Where the checksum is, by the file's own version. All that is read here stands before it, at the same
- * places in all of them: PostgreSQL 13 to 16, 17, and 18.
+ * The checksum's offset by pg_control version (PostgreSQL 13 to 16, 17, 18). The fields read here precede it, at
+ * the same offsets in all versions.
  */
 const CHECKSUM_AT: Readonly<Record<number, number>> = { 1300: 288, 1700: 288, 1800: 292 };
 const VERSION_AT = 8;
 const TIMELINE_AT = 48;
-/** The file is in the order of the machine that wrote it: that of another one has no version that is known. */
+/** The file has the byte order of the machine that wrote it. A foreign one shows as an unknown version. */
 const LITTLE = endianness() === 'LE';
 
 export function controlPath(dataDir: string): string {
@@ -19,8 +19,8 @@ export function controlPath(dataDir: string): string {
 }
 
 /**
- * Null: a version of the file that is not known here, or the checksum is wrong, as in the middle of a write.
- * @throws the file cannot be read
+ * Returns null for an unknown version or a wrong checksum, as during a write.
+ * @throws if the file cannot be read
  */
 export async function readControlBytes(dataDir: string): Promise<ControlData | null> {
   return parseControlBytes(await readFile(controlPath(dataDir)));
@@ -64,7 +64,7 @@ export function withTimeline(bytes: Buffer, timeline: number): Buffer | null {
   return copy;
 }
 
-/** Null: not known, or what stands there is not the checksum. */
+/** The checksum's offset, or null if the version is unknown or the checksum is wrong. */
 function checksumPlace(bytes: Buffer): number | null {
   const at = bytes.length < 512 ? undefined : CHECKSUM_AT[wordOf(bytes, VERSION_AT)];
   return at !== undefined && crc32c(bytes.subarray(0, at)) === wordOf(bytes, at) ? at : null;
@@ -74,7 +74,7 @@ function wordOf(bytes: Buffer, at: number): number {
   return LITTLE ? bytes.readUInt32LE(at) : bytes.readUInt32BE(at);
 }
 
-/** CRC-32C (Castagnoli), which no library of ours has. */
+/** CRC-32C (Castagnoli), which none of the dependencies provides. */
 function crc32c(bytes: Uint8Array): number {
   let crc = 0xffffffff;
   for (const byte of bytes) {

@@ -1,22 +1,22 @@
-/** `global/pg_control`: what pg_controldata says of it, and the few bytes that say whether it is shut down. */
+/** Parses the output of pg_controldata, and reads the shutdown state directly from `global/pg_control`. */
 import { open } from 'node:fs/promises';
 import { join } from 'node:path';
 import { parseLsn } from '../../core/model/lsn.ts';
 import type { ControlFile, ControlState } from '../../core/model/model.ts';
 import { PostgresError } from '../postgres.ts';
 
-/** What a standby's settings may not be lower than (C-6.4), by setting name. */
+/** The minimum values of a standby's settings, by name. */
 export type RequiredSettings = Readonly<Record<string, number>>;
 
 export interface ControlData extends ControlFile {
   readonly required: RequiredSettings;
   /** Bytes. */
   readonly walSegmentSize: number;
-  /** Where the replay of a copy began that has not come to the copy's end; 0: none. */
+  /** The start of a backup whose end recovery has not reached yet, or 0. */
   readonly backupStartLsn: number;
 }
 
-/** By the number that stands in the file. */
+/** Indexed by the state number in pg_control. */
 export const CONTROL_STATES: readonly ControlState[] = [
   'starting up',
   'shut down',
@@ -36,8 +36,8 @@ const REQUIRED: Readonly<Record<string, string>> = {
 };
 
 /**
- * Output of pg_controldata under LC_ALL=C.
- * @throws PostgresError a field is missing or is no value
+ * Parses the output of pg_controldata under LC_ALL=C.
+ * @throws PostgresError if a field is missing or invalid
  */
 export function parseControlData(text: string): ControlData {
   const fields = new Map<string, string>();
@@ -93,10 +93,9 @@ export interface ControlGlance {
 }
 
 /**
- * The first bytes of pg_control, whatever its version: cheap enough to look every few ms (F4). The server writes
- * the file with one call, so a glance is whole or, on odd file systems, wrong; who acts on it for good reads it
- * again by its checksum.
- * @throws the file cannot be read
+ * Reads the first bytes of pg_control, cheaply enough to poll every few ms (F4). The checksum is not verified, and
+ * some file systems allow a torn read, so a caller must read the whole file before an irreversible action.
+ * @throws if the file cannot be read
  */
 export async function glanceAtControl(dataDir: string): Promise<ControlGlance> {
   const handle = await open(join(dataDir, 'global', 'pg_control'), 'r');

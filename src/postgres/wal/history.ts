@@ -1,7 +1,4 @@
-/**
- * Timeline history files: reading them, and the stubs that keep two promotions from choosing the
- * same number (S6, protocol 0.1).
- */
+/** Reads timeline history files, and writes the stubs that keep two promotions from choosing the same timeline (S6). */
 import { readdir, readFile, stat, unlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { fileMode, isMissing, replaceFile, syncFolder } from '../../base/files.ts';
@@ -9,11 +6,11 @@ import type { HistoryEntry } from '../../core/model/history.ts';
 import { formatLsn, parseLsn } from '../../core/model/lsn.ts';
 import { PostgresError } from '../postgres.ts';
 
-/** In the reason of a stub's last line: how our own stubs are known again. */
+/** The reason in a stub's last line, by which Tenure recognizes its stubs. */
 const STUB_REASON = 'reserved by tenure, never promoted';
-/** No cluster skips this many numbers: such a claim is a mistake of somebody's, not to be carried out. */
-const MOST_STUBS = 1000;
-/** Written at a time: their fsyncs share a commit of the file system, and the disk stays usable. */
+/** A timeline reservation that skips more numbers than this is a mistake and is refused. */
+const MAX_STUBS = 1000;
+/** Stubs written in parallel: their fsyncs share a file system commit without saturating the disk. */
 const STUBS_AT_ONCE = 8;
 
 export function historyName(timeline: number): string {
@@ -21,8 +18,8 @@ export function historyName(timeline: number): string {
 }
 
 /**
- * Lines are `timeline <tab> position <tab> reason`; # starts a comment.
- * @throws PostgresError a line is none of these, or the numbers do not rise
+ * Parses lines of `timeline <tab> LSN <tab> reason`; # starts a comment.
+ * @throws PostgresError if a line is invalid or the timelines do not increase
  */
 export function parseHistory(text: string): HistoryEntry[] {
   const entries: HistoryEntry[] = [];
@@ -50,11 +47,11 @@ export function formatHistory(entries: readonly HistoryEntry[]): string {
 
 export interface LocalHistory {
   readonly entries: readonly HistoryEntry[];
-  /** Time of the file; null on timeline 1, which has none. */
+  /** The file's modification time. Null on timeline 1, which has no history file. */
   readonly writtenAt: Date | null;
 }
 
-/** @throws PostgresError there is no such file, or it makes no sense */
+/** @throws PostgresError if the file is missing or invalid */
 export async function readHistory(walDir: string, timeline: number): Promise<LocalHistory> {
   if (timeline <= 1) return { entries: [], writtenAt: null };
   const path = join(walDir, historyName(timeline));
@@ -67,7 +64,7 @@ export async function readHistory(walDir: string, timeline: number): Promise<Loc
   }
 }
 
-/** Timelines with a history file here, rising. [] when the folder is not there. */
+/** The timelines that have a local history file, ascending. Empty if the directory is missing. */
 export async function localTimelines(walDir: string): Promise<number[]> {
   const names = await readdir(walDir).catch((error: unknown) => {
     if (isMissing(error)) return [];
@@ -80,39 +77,37 @@ export async function localTimelines(walDir: string): Promise<number[]> {
 }
 
 /**
- * Writes histories for each number between the current timeline and `claim`, so that PostgreSQL's
- * next promotion takes `claim`: it takes the number after the last file that it finds. Existing files
- * are left alone. Returns the numbers written, on disk for good.
+ * Durably writes a history stub for each number between `timeline` and `reserved`, so that the next promotion
+ * chooses `reserved`: PostgreSQL takes the number after the last file that it finds. Existing files are left
+ * alone.
  *
- * A stub has the ancestry of the current timeline, as PostgreSQL reads it, but leaves that timeline
- * one byte before `replayed`, where the standby already is past. On its way into a promotion, and
- * whenever its upstream is away, a standby looks for newer timelines; it would take a stub that
- * leaves at or after its own position for the one to recover to, and then promote to a child of the
- * stub. Its history would claim a descent from a number that another node may really have used.
+ * A stub has the ancestry of the current timeline, but branches one byte before `replayed`. A standby looks for
+ * newer timelines before a promotion and whenever its upstream is away. It would follow a stub that branches at or
+ * after its position, and then promote to a child of a timeline that another member may really have used.
  *
- * Missing numbers below its own are filled too: a clone has only the newest history, and a standby
- * that is further behind asks for each of them, and never streams when one is not there. Of those
- * only the nearest are written: they must not be what keeps a cluster of many timelines from having
- * a leader.
- * @throws PostgresError the claim is not free, or too far away
+ * Missing lower numbers are filled too: a clone has only the newest history, and a lagging standby requests each
+ * one and cannot stream if one is missing. Only the nearest are written, so that a long history cannot block a
+ * promotion.
+ * @returns the numbers written
+ * @throws PostgresError if the reserved timeline is taken or too far ahead
  */
 export async function writeStubs(
   places: { readonly dataDir: string; readonly wal: string },
   timeline: number,
   replayed: number,
-  claim: number,
+  reserved: number,
 ): Promise<number[]> {
-  if (claim <= timeline) {
-    throw new PostgresError(`cannot promote to timeline ${claim}: already on ${timeline}`);
+  if (reserved <= timeline) {
+    throw new PostgresError(`cannot promote to timeline ${reserved}: already on ${timeline}`);
   }
   const taken = new Set(await localTimelines(places.wal));
-  const above = [...taken].filter((number) => number >= claim);
+  const above = [...taken].filter((number) => number >= reserved);
   if (above.length > 0) {
     throw new PostgresError(
-      `cannot promote to timeline ${claim}: ${historyName(above[0] as number)} already exists in pg_wal`,
+      `cannot promote to timeline ${reserved}: ${historyName(above[0] as number)} already exists in pg_wal`,
     );
   }
-  const missing = missingNumbers(taken, timeline, claim);
+  const missing = missingNumbers(taken, timeline, reserved);
   if (missing.length === 0) return [];
   const { entries } = await readHistory(places.wal, timeline);
   const whole = [...entries, { timeline, switchLsn: replayed - 1, reason: STUB_REASON }];
@@ -129,21 +124,22 @@ export async function writeStubs(
 }
 
 /**
- * Rising. Looks at no more numbers than may be written: a claim may be any number.
- * @throws PostgresError too many of them are above the current timeline
+ * The numbers that need a history file, ascending. The search is bounded, because `reserved` may be arbitrarily
+ * large.
+ * @throws PostgresError if too many lie above the current timeline
  */
-function missingNumbers(taken: ReadonlySet<number>, timeline: number, claim: number): number[] {
+function missingNumbers(taken: ReadonlySet<number>, timeline: number, reserved: number): number[] {
   const below: number[] = [];
-  for (let number = timeline - 1; number >= 2 && below.length < MOST_STUBS; number--) {
+  for (let number = timeline - 1; number >= 2 && below.length < MAX_STUBS; number--) {
     if (!taken.has(number)) below.push(number);
   }
   const missing = below.reverse();
-  const most = missing.length + MOST_STUBS;
-  for (let number = timeline + 1; number < claim; number++) {
+  const most = missing.length + MAX_STUBS;
+  for (let number = timeline + 1; number < reserved; number++) {
     if (taken.has(number)) continue;
     if (missing.length === most) {
       throw new PostgresError(
-        `cannot promote to timeline ${claim} from ${timeline}: that would skip more than ${MOST_STUBS} timelines`,
+        `cannot promote to timeline ${reserved} from ${timeline}: that would skip more than ${MAX_STUBS} timelines`,
       );
     }
     missing.push(number);
@@ -159,17 +155,17 @@ export function missingHistory(ancestors: readonly HistoryEntry[], number: numbe
   );
 }
 
-/** As if it had been left at the very beginning: no standby ever takes it for its way on. */
+/** A history that branches at the very beginning of the WAL, so that no standby follows it. */
 function unused(entries: readonly HistoryEntry[]): readonly HistoryEntry[] {
   const [first] = entries;
   return first === undefined ? [] : [{ ...first, switchLsn: 1, reason: STUB_REASON }];
 }
 
 /**
- * Removes stubs that a standby on `timeline` would take for the newest timeline: of a promotion that
- * never happened, or fetched from a leader in part. It would ask its upstream for WAL that nobody
- * has, for ever (field D51). Stubs below a real history stay: PostgreSQL counts up through them. The
- * upstream's are fetched again. Returns the numbers removed.
+ * Removes stubs that a standby on `timeline` would take for the newest timeline, left by an aborted promotion or a
+ * partial fetch. The standby would request nonexistent WAL indefinitely (field D51). Stubs below a real history
+ * stay, because PostgreSQL counts up through them. The upstream's stubs are fetched again. Returns the numbers
+ * removed.
  */
 export async function removeStubs(walDir: string, timeline: number): Promise<number[]> {
   const above = (await localTimelines(walDir)).filter((number) => number > timeline);

@@ -12,9 +12,10 @@ export interface SwitchPoint {
 }
 
 /**
- * Clears the rest of that segment, durably; false: there was nothing, or something that is not ours to
- * clear. PostgreSQL must not run.
- * @param end of the complete records of this timeline; asked for only when there is anything behind them
+ * Durably zeroes the segment after the switch point. PostgreSQL must be stopped.
+ * @param end finds the end of this timeline's complete records; called only if there is data after the switch
+ * point
+ * @returns false if there was nothing to clear, or complete records may follow the switch point
  */
 export async function clearPartialRecord(
   wal: string,
@@ -41,7 +42,7 @@ export async function clearPartialRecord(
   }
 }
 
-/** Segments may have 1 GB: neither the memory for that is there, nor the time in one go. */
+/** A segment can be 1 GB, so it is processed in chunks. */
 const ZEROS = Buffer.alloc(1024 * 1024);
 
 function* pieces(from: number, to: number): Generator<readonly [at: number, length: number]> {

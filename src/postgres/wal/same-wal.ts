@@ -1,6 +1,6 @@
 /**
- * Whether two servers have the same WAL before a position. A timeline's number does not say so: a standby that somebody
- * started as a primary writes to the timeline of its leader, and two members may be promoted to one number (rule S6).
+ * Compares two servers' WAL before an LSN. Equal timelines prove nothing: a standby that was started manually as a
+ * primary writes on its leader's timeline, and two members may be promoted to the same number (rule S6).
  */
 import { open, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -15,22 +15,25 @@ import { readHistory } from './history.ts';
 import { isNewCopy } from './wal-end.ts';
 import { beforeHeader, isPageAt, segmentName, WAL_PAGE } from './wal-math.ts';
 
-/** Compared before the position, bytes: more than two servers could write alike by chance. */
-const COMPARED = 65_536;
-/** As much of the last segment is enough: that one its leader still has, by our slot, and perhaps none before it. */
-const ENOUGH = 8192;
+/** Bytes compared before the LSN: more than two servers could write identically by chance. */
+const COMPARED_BYTES = 65_536;
+/**
+ * This many bytes of the last segment suffice. The member's slot retains that segment on the leader, but perhaps
+ * no earlier one.
+ */
+const MIN_BYTES = 8192;
 
 /** Part of one segment; `offset` and `length` in bytes. */
 interface Piece {
-  /** The name of its file without the timeline. */
+  /** The segment's file name without the timeline. */
   readonly segment: string;
   readonly offset: number;
   readonly length: number;
 }
 
 /**
- * As {@link Upstreams.ask}, and compares the WAL with that of a primary where `how` says where ours ends.
- * @throws PostgresError no answer in time, or one that makes no sense; or the login for the comparison is in progress
+ * Like {@link Upstreams.ask}, but also compares WAL with a primary if `walEnd` is given.
+ * @throws PostgresError on a timeout or an invalid answer, or while the login for the comparison is in progress
  */
 export async function askAndCompare(
   parts: Parts,
@@ -51,7 +54,7 @@ export async function askAndCompare(
   return sameWal === null ? facts : { ...facts, sameWal };
 }
 
-/** Null: one of the two has not all of that WAL, or ours is on a timeline that the other has not. */
+/** Returns null if either server lacks that WAL, or the local timeline is not in the upstream's history. */
 async function compare(
   parts: Parts,
   upstream: Upstream,
@@ -67,7 +70,7 @@ async function compare(
     places.dataDir,
     timeoutMs,
   );
-  // pg_rewind takes the WAL first, and the data are newer: until they are consistent the rest comes from the leader.
+  // pg_rewind copies WAL before the data. Until the data is consistent, the remaining WAL comes from the leader.
   if (backupStartLsn > 0 || (await isNewCopy(places))) return null;
   const end = beforeHeader(Math.min(lsn, shared));
   const from = beginning(end, size);
@@ -75,19 +78,19 @@ async function compare(
   const pieces = piecesOf(from, end, size);
   const ours = await localWal(places.wal, pieces, lineage(timeline, history));
   if (ours === null) return null;
-  // What it has not on disk yet it never sent: only a server that took writes itself has more.
+  // The upstream never sent WAL that it has not flushed, so only a server that accepted writes can have more.
   const there = piecesOf(from, Math.min(end, facts.lsn), size);
   if (there.length === 0) return sameBytes(ours, Buffer.alloc(0), from);
-  const question = walQuestion(there, lineage(facts.timeline, facts.history));
-  const theirs = await upstreams.select(upstream, question, timeoutMs, {});
+  const query = walQuery(there, lineage(facts.timeline, facts.history));
+  const theirs = await upstreams.select(upstream, query, timeoutMs, {});
   return theirs === null ? null : sameBytes(ours, Buffer.from(theirs, 'base64'), from);
 }
 
-/** On a page, bytes. */
+/** The page-aligned LSN at which the comparison begins. */
 function beginning(end: number, segmentSize: number): number {
   const last = end - (end % segmentSize);
-  const first = end - last >= ENOUGH ? last : 0;
-  const from = Math.max(first, end - COMPARED);
+  const first = end - last >= MIN_BYTES ? last : 0;
+  const from = Math.max(first, end - COMPARED_BYTES);
   return from - (from % WAL_PAGE);
 }
 
@@ -102,7 +105,10 @@ function piecesOf(begin: number, end: number, segmentSize: number): readonly Pie
   return pieces;
 }
 
-/** The timelines whose files may have it, as they begin the name. A new one begins with a copy of what was before it. */
+/**
+ * File name prefixes of the timelines that may hold the WAL. A timeline's first segment starts as a copy of its
+ * parent's.
+ */
 function lineage(timeline: number, history: readonly HistoryEntry[]): readonly string[] {
   const all = [...history.map((entry) => entry.timeline), timeline];
   return all.map((one) => one.toString(16).toUpperCase().padStart(8, '0'));
@@ -130,8 +136,8 @@ async function localWal(
   return Buffer.concat(found);
 }
 
-/** With nothing but what the user for pg_rewind may call. */
-function walQuestion(pieces: readonly Piece[], timelines: readonly string[]): string {
+/** Uses only functions that the rewind user may call. */
+function walQuery(pieces: readonly Piece[], timelines: readonly string[]): string {
   const parts = pieces.map(({ segment, offset, length }) => {
     const names = timelines.map((one) => `'${one}${segment}'`).join(', ');
     const newest = `SELECT max(name) FROM pg_ls_dir('pg_wal', true, false) AS name WHERE name IN (${names})`;
@@ -141,9 +147,9 @@ function walQuestion(pieces: readonly Piece[], timelines: readonly string[]): st
 }
 
 /**
- * Null: ours has nothing where they begin to differ, as pg_control may know of a later end than the WAL that is here: a
- * page that was never written, or whose rest is empty.
- * @param from position of the first byte, at the beginning of a page
+ * Returns null if the local WAL is unwritten at the first difference, as pg_control may name a later end than the
+ * local WAL has.
+ * @param from the page-aligned LSN of the first byte
  */
 export function sameBytes(ours: Buffer, theirs: Buffer, from: number): boolean | null {
   const at = ours.findIndex((byte, index) => byte !== (theirs[index] ?? 0));

@@ -1,8 +1,7 @@
 /**
- * The end of the WAL of a stopped server: the last record that pg_waldump can read, from where
- * recovery would have to begin at the latest. Needed to tell whether this node holds something
- * that the leader does not (C-5.14, S6). There may be many gigabytes since the last checkpoint, so only
- * the last segment that was written is read: PostgreSQL has flushed each one before it begins the next.
+ * Finds the end of a stopped server's WAL with pg_waldump, to tell whether it has diverged from the leader (S6).
+ * There may be gigabytes since the last checkpoint, so only the last written segment is read: PostgreSQL flushes
+ * each segment before it begins the next.
  */
 import { access, open } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -23,7 +22,7 @@ import {
   shutdownCheckpointEnd,
 } from './wal-math.ts';
 
-/** A record that switches to the next segment, and counts up to there: with the longest header of a page within it. */
+/** The size of a WAL switch record plus the longest page header. Such a record extends to the end of its segment. */
 const SWITCH_BYTES = 64;
 
 export interface WalSearch {
@@ -35,12 +34,12 @@ export interface WalSearch {
   readonly timeoutMs: number;
 }
 
-/** It has never been started: its WAL may be in an archive, or at the leader, and PostgreSQL knows how far it needs that. */
+/** Whether the copy has never been started. The WAL that it needs may still be in the archive or on the leader. */
 export async function isNewCopy({ dataDir }: Places): Promise<boolean> {
   return await exists(join(dataDir, 'backup_label'));
 }
 
-/** @throws PostgresError it cannot be found, or pg_waldump stalls */
+/** @throws PostgresError if the end cannot be found, or pg_waldump stalls */
 export async function findWalEnd(search: WalSearch): Promise<WalPoint> {
   const { control } = search;
   // After a clean stop of a primary nothing follows the shutdown checkpoint.
@@ -54,8 +53,9 @@ export async function findWalEnd(search: WalSearch): Promise<WalPoint> {
 }
 
 /**
- * How far the files themselves reach on the timeline of the minimum recovery point, which {@link findWalEnd} takes on trust.
- * @throws PostgresError it cannot be found, or pg_waldump stalls
+ * The end of the WAL files on the timeline of the minimum recovery point. {@link findWalEnd} trusts that point
+ * instead.
+ * @throws PostgresError if the end cannot be found, or pg_waldump stalls
  */
 export async function findHeldEnd(search: WalSearch): Promise<number> {
   const { timeline, checkpointLsn, minRecoveryEndTimeline: reached } = search.control;
@@ -77,7 +77,7 @@ function startOf(control: ControlData): WalPoint {
   return { timeline: control.timeline, lsn: control.checkpointLsn };
 }
 
-/** WAL that was received after the timeline's end, of its newest descendant that has some here. */
+/** The end of the WAL on the newest descendant of `base` that has a local segment, or null. */
 async function onNewerTimeline(search: WalSearch, base: WalPoint): Promise<WalPoint | null> {
   const { places, control } = search;
   const newer = (await localTimelines(places.wal)).filter((timeline) => timeline > base.timeline);
@@ -99,7 +99,7 @@ async function onNewerTimeline(search: WalSearch, base: WalPoint): Promise<WalPo
 
 async function endOn(search: WalSearch, timeline: number, start: number): Promise<WalPoint> {
   const until = await endOfSegments(search, timeline, start);
-  // The data are that new, and no WAL came after it; nor before, where a leader went on while pg_rewind copied from it.
+  // No WAL follows `start`. Earlier WAL may be missing too, if the leader kept writing during pg_rewind.
   const known = start === search.control.minRecoveryEndLsn;
   if (until === start && (known || (await isNewCopy(search.places))))
     return { timeline, lsn: start };
@@ -109,7 +109,7 @@ async function endOn(search: WalSearch, timeline: number, start: number): Promis
     dump(search, timeline, { from, until }, options);
   let from = await lastWritten(search, timeline, start, until);
   let quiet = await ask(from, ['--quiet', end]);
-  // No record begins in it: what is there belongs to one that began before.
+  // No record begins in this segment: it holds the rest of an earlier one.
   while (nothingAfter(quiet.stderr) && from > start) {
     from = Math.max(start, from - search.control.walSegmentSize);
     quiet = await ask(from, ['--quiet', end]);
@@ -128,7 +128,7 @@ async function endOn(search: WalSearch, timeline: number, start: number): Promis
   return { timeline, lsn: recordEnd(record.lsn, record.length, search.control.walSegmentSize) };
 }
 
-/** Where the segments that are here, one after the other from `start`, come to an end. */
+/** The end of the consecutive local segments from `start`. */
 async function endOfSegments(search: WalSearch, timeline: number, start: number): Promise<number> {
   const size = search.control.walSegmentSize;
   let begin = start - (start % size);
@@ -144,8 +144,8 @@ async function endOfSegments(search: WalSearch, timeline: number, start: number)
 }
 
 /**
- * Where the last of these segments that has WAL of its own begins, or `start`. Those after it were only
- * prepared, or had another name before: their first page says so.
+ * The beginning of the last written segment, or `start`. Later ones are preallocated or recycled, as their first
+ * page shows.
  */
 async function lastWritten(
   search: WalSearch,
@@ -154,7 +154,7 @@ async function lastWritten(
   until: number,
 ): Promise<number> {
   const size = search.control.walSegmentSize;
-  // In segments: the last that is known to be written, the first that is known not to be.
+  // Binary search between the last segment known to be written and the first known to be empty.
   let written = Math.floor(start / size);
   let empty = Math.ceil(until / size);
   while (empty - written > 1) {
@@ -165,7 +165,7 @@ async function lastWritten(
   return Math.max(start, written * size);
 }
 
-/** By its first page, which is of the timeline before in the segment where one begins. */
+/** Checks the segment's first page. In a timeline's first segment, that page belongs to the parent timeline. */
 async function isWritten(
   search: WalSearch,
   timeline: number,
@@ -197,8 +197,8 @@ async function dump(
       `--timeline=${timeline}`,
       `--start=${formatLsn(from)}`,
       ...options,
-      // Without files to begin and end with, pg_waldump learns the size of segments from whichever it
-      // finds first, and gives up when that one was only prepared and has no content yet.
+      // Without start and end files, pg_waldump reads the segment size from the first file that it finds, and
+      // fails if that one is preallocated and empty.
       ...(until > from ? [from, until - 1] : []).map((lsn) => segmentName(timeline, lsn, size)),
     ],
     clock: search.clock,

@@ -1,9 +1,7 @@
-/** Where things lie in the write-ahead log: records, pages, segments. Bytes everywhere. */
+/** Arithmetic on WAL records, pages and segments. All sizes are in bytes. */
 import { endianness } from 'node:os';
 
-/** Bytes. */
 export const WAL_PAGE = 8192;
-/** Bytes. */
 export const PAGE_HEADER = 24;
 /** The first page of a segment has a longer header. */
 const SEGMENT_HEADER = 40;
@@ -35,7 +33,7 @@ export function shutdownCheckpointEnd(start: number, segmentSize: number): numbe
   return recordEnd(start, SHUTDOWN_CHECKPOINT, segmentSize);
 }
 
-/** Where the record ends that ends at `lsn`, if that counts the header of a page which may not be written yet. */
+/** Moves an LSN that points just past a page header back to the page boundary, as that page may not be written yet. */
 export function beforeHeader(lsn: number): number {
   const offset = lsn % WAL_PAGE;
   return offset <= SEGMENT_HEADER ? lsn - offset : lsn;
@@ -51,8 +49,8 @@ export function segmentName(timeline: number, lsn: number, segmentSize: number):
 }
 
 /**
- * Whether a page of WAL begins here that belongs to `lsn`, and was written on `timeline` where that is given: magic 2,
- * info 2, timeline 4, address 8 (PostgreSQL 13 to 18).
+ * Whether `bytes` begin with the WAL page for `lsn`, written on `timeline` if given. The header has magic (2
+ * bytes), info (2), timeline (4) and address (8) in PostgreSQL 13 to 18.
  */
 export function isPageAt(bytes: Buffer, lsn: number, timeline?: number): boolean {
   if (bytes.length < PAGE_HEADER) return false;

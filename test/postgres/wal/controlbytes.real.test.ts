@@ -1,4 +1,4 @@
-/** pg_control read by ourselves says what pg_controldata says, whatever version of PostgreSQL runs the tests. */
+/** Reading pg_control directly agrees with pg_controldata, on whichever version runs the tests. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
@@ -20,7 +20,7 @@ async function byProgram({ dataDir }: Node): Promise<ControlData> {
   return parseControlData(stdout);
 }
 
-test('of a primary and of a standby, stopped and crashed; a torn or unknown file is left to the program', async () => {
+test('matches for stopped and crashed servers, and falls back to pg_controldata for a torn or unknown file', async () => {
   const a = await primary(lab, 'a');
   const b = await standby(lab, 'b', a);
   await lab.ask(a, 'CREATE TABLE t AS SELECT generate_series(1, 1000) x');
@@ -44,7 +44,7 @@ test('of a primary and of a standby, stopped and crashed; a torn or unknown file
   };
   for (const at of [8, 16, 33, 228, 280]) expect(parseControlBytes(changed(at))).toBeNull();
   expect(parseControlBytes(bytes.subarray(0, 100))).toBeNull();
-  // The program warns of a wrong checksum and says what it reads.
+  // pg_controldata warns of a wrong checksum and still prints the values.
   writeFileSync(fileOf(a), changed(280));
   expect((await a.postgres.observe({ searchWalEnd: false })).control).toMatchObject({
     known: true,

@@ -17,7 +17,7 @@ import {
 const lab = new Lab();
 afterAll(async () => await lab.close());
 
-test('the old primary follows the new one, though it has the beginning of a record that nobody has', async () => {
+test('the old primary follows the new one although its WAL ends with a partial record', async () => {
   const a = await primary(lab, 'a');
   const b = await standby(lab, 'b', a);
   await caughtUp(b, a);

@@ -1,4 +1,4 @@
-/** What a crash has left of a record behind the point where the leader took another way. */
+/** A partial record that a crash left after the timeline switch point. */
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -18,7 +18,7 @@ const cleared = (): boolean =>
     .subarray(4096)
     .every((byte) => byte === 0);
 
-it('clears what is behind it, and nothing before', async () => {
+it('clears the data after the switch point, and nothing before it', async () => {
   expect(await clearPartialRecord(wal, branch, async () => branch.switchLsn)).toBe(true);
   expect(cleared()).toBe(true);
   expect(
@@ -42,7 +42,7 @@ it('does without a segment that is not there', async () => {
   expect(await clearPartialRecord(wal, { ...branch, timeline: 2 }, async () => 0)).toBe(false);
 });
 
-it('finds what is far behind it', async () => {
+it('finds data far beyond the switch point', async () => {
   const far = Buffer.alloc(SEGMENT);
   far[SEGMENT - 1] = 7;
   writeFileSync(path, far);

@@ -1,4 +1,4 @@
-/** Whether a leader has the WAL that a stopped server has: what numbers and positions do not say (rule S6). */
+/** Compares a stopped server's WAL with the leader's, which timelines and LSNs alone cannot do (rule S6). */
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
@@ -17,7 +17,7 @@ import {
 const lab = new Lab();
 afterAll(async () => await lab.close());
 
-/** As `node`, which is stopped, finds it. */
+/** The comparison as made by the stopped `node`. */
 async function sameWal(node: Node, leader: Node): Promise<boolean | undefined> {
   const { walEnd } = await node.postgres.observe({ searchWalEnd: true });
   if (!walEnd.known) throw new Error(walEnd.why);
@@ -29,15 +29,15 @@ async function stop(node: Node, mode: 'fast' | 'immediate'): Promise<void> {
   await node.postgres.stop(mode, { becomeStandby: true, timeoutMs: 20_000 });
 }
 
-/** As a primary, beside its leader. */
+/** Starts the node as a second primary. */
 async function startByHand(node: Node): Promise<void> {
   rmSync(join(node.dataDir, 'standby.signal'));
   await node.postgres.start('primary', null, 20_000, noProgress, never);
 }
 
 /**
- * pg_rewind asks its source for the position to recover to when it has copied all files. That question itself writes
- * some pages of WAL then: a client beside it may not get its turn in time on a busy machine.
+ * pg_rewind queries its source for the recovery target after copying all files. This makes that query write some
+ * WAL itself, because a separate client might be too late on a busy machine.
  */
 async function writeAtEndOfRewind(source: Node): Promise<void> {
   await lab.ask(source, 'ALTER FUNCTION pg_current_wal_insert_lsn RENAME TO former_insert_lsn');
@@ -62,7 +62,7 @@ test('a copy is unused until it is started', async () => {
   expect(await unused()).toBe(false);
 });
 
-test('a standby has what its leader has, until somebody starts it as a primary', async () => {
+test("a standby has its leader's WAL until it is started as a primary", async () => {
   const a = await primary(lab, 'a');
   const b = await standby(lab, 'b', a);
   await lab.ask(a, 'CREATE TABLE t AS SELECT generate_series(1, 1000) AS x');
@@ -89,7 +89,7 @@ test('a server that wrote where its leader has written nothing yet has other WAL
   expect(await sameWal(b, a)).toBe(false);
 });
 
-test('it is compared up to where the timelines part', async () => {
+test('WAL is compared up to the timeline switch point', async () => {
   const a = await primary(lab, 'e');
   const b = await standby(lab, 'f', a);
   await lab.ask(a, 'CREATE TABLE t AS SELECT generate_series(1, 1000) AS x');
@@ -100,7 +100,7 @@ test('it is compared up to where the timelines part', async () => {
   expect(await sameWal(a, b)).toBe(true);
 });
 
-test('what pg_rewind left is never other WAL, though not all that was written meanwhile is here yet', async () => {
+test('a rewound server never counts as diverged, although it still lacks some WAL', async () => {
   const a = await primary(lab, 'g');
   const b = await standby(lab, 'h', a);
   await lab.ask(a, 'CREATE TABLE t AS SELECT generate_series(1, 1000) AS x');
@@ -116,7 +116,7 @@ test('what pg_rewind left is never other WAL, though not all that was written me
   await lab.ask(b, 'INSERT INTO t VALUES (1)');
   expect(await sameWal(a, b)).not.toBe(false);
 
-  // Nor is it before its recovery has come that far.
+  // The same holds before its recovery is consistent.
   await b.postgres.stop('immediate', { becomeStandby: false, timeoutMs: 20_000 });
   const early = a.postgres.start('standby', b.upstream, 2000, noProgress, never);
   await expect(early).rejects.toThrow();

@@ -1,4 +1,4 @@
-/** What two servers' WAL says where it differs, byte by byte. */
+/** Byte-by-byte comparison of two servers' WAL. */
 import { expect, it } from 'vitest';
 import { sameBytes } from '../../../src/postgres/wal/same-wal.ts';
 
@@ -28,7 +28,7 @@ it.each([
   expect(sameBytes(ours, theirs, FROM)).toBe(same);
 });
 
-it('a page of an earlier use of the file was never written', () => {
+it('a stale page in a recycled segment counts as unwritten', () => {
   const ours = wal(9000, 8);
   ours.writeBigUInt64LE(1n, PAGE + 8);
   ours.fill(7, 24, PAGE);

@@ -1,4 +1,4 @@
-/** Timelines: reserved numbers, crash recovery, the end of the WAL, and how fast a standby looks again. */
+/** Timeline reservations, crash recovery, the end of the WAL, and how fast a standby reconnects. */
 import { existsSync, readdirSync, readFileSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Client, type ClientConfig } from 'pg';
@@ -37,11 +37,11 @@ test('a second promotion from the same point takes another timeline, and a stand
   await caughtUp(c, a);
   await stop(a, 'fast');
 
-  // b claims 2, promotes, writes, and dies before anybody follows.
+  // b reserves 2, promotes, writes, and dies before any standby follows.
   expect(await b.postgres.promote(2, 10_000, granted)).toBe(2);
   await lab.ask(b, 'INSERT INTO t SELECT generate_series(1, 10)');
   await stop(b, 'immediate');
-  // c claims 4, as 3 was claimed too and never promoted.
+  // c reserves 4, as 3 was reserved but never used.
   expect(await c.postgres.promote(4, 10_000, granted)).toBe(4);
   await lab.ask(c, 'INSERT INTO t SELECT generate_series(11, 20)');
   const history = (await c.postgres.history(4)).entries;
@@ -82,7 +82,7 @@ test('a second promotion from the same point takes another timeline, and a stand
   expect((await look(b)).sql).toMatchObject({ known: true, value: { timeline: 4 } });
 });
 
-test('a standby that lost its upstream says its timeline without a connection (F4)', async () => {
+test('a standby that lost its upstream reports its timeline without a connection (F4)', async () => {
   const a = await primary(lab, 'q');
   const b = await standby(lab, 'r', a);
   const c = await standby(lab, 's', a);
@@ -101,7 +101,7 @@ test('a standby that lost its upstream says its timeline without a connection (F
   for (const other of others) await other.end();
 });
 
-/** Connections that leave none for anybody else who speaks the replication protocol. */
+/** Occupies all walsenders. */
 async function allSendersOf({ port }: Node): Promise<readonly Client[]> {
   const clients: Client[] = [];
   for (;;) {
@@ -141,7 +141,7 @@ test('stubs are no ancestors: a standby that still streams promotes to a child o
   expect(entries.map(({ timeline }) => timeline)).toEqual([1]);
 });
 
-test('stubs do not lead a running standby astray when its upstream was away (D51)', async () => {
+test('stubs do not mislead a running standby whose upstream was away (D51)', async () => {
   const a = await primary(lab, 'o');
   const b = await standby(lab, 'p', a);
   await caughtUp(b, a);
@@ -161,7 +161,7 @@ test('stubs do not lead a running standby astray when its upstream was away (D51
   expect((await look(b)).sql).toMatchObject({ known: true, value: { timeline: 1 } });
 });
 
-test('a promotion replays all that was received, though replay stood still (D42)', async () => {
+test('a promotion replays all received WAL although replay was held back (D42)', async () => {
   const a = await primary(lab, 'stalled');
   const b = await standby(lab, 'behind', a);
   await caughtUp(b, a);
@@ -207,7 +207,7 @@ test('crash recovery of the same primary keeps its timeline; the end of its WAL 
   expect(await lab.ask(a, 'SELECT count(*)::int AS n FROM t')).toEqual([{ n: 5000 }]);
 });
 
-test('no program is started to know what pg_control says: clients wait for that (F4)', async () => {
+test('pg_control is read without starting a process, because clients are waiting (F4)', async () => {
   const a = await primary(lab, 't');
   const binNames = { pg_controldata: 'no-such-program' };
   const blind = lab.agent({ ...a.options, binNames }, a.port, a.said);
@@ -264,7 +264,7 @@ test('the end of the WAL of a stopped standby is behind all it replayed, on the 
   await expectEnd(c, 2, replayed, flushed + 64 * 1024);
 });
 
-/** As PostgreSQL makes them ahead of time: without any content yet. Some are found before all others. */
+/** Creates empty preallocated segments, some of which are listed before all others. */
 function prepareSegments(node: Node, timeline: number): void {
   const start = timeline.toString().padStart(8, '0');
   for (let number = 0x40; number < 0x60; number += 1) {
@@ -298,7 +298,7 @@ async function expectEnd(
   expect(walEnd.value.lsn).toBeLessThanOrEqual(atMost);
 }
 
-test('a standby looks again after at most 500 ms, also right after its walreceiver died (F5, D70)', async () => {
+test('a standby reconnects within 500 ms, even right after its walreceiver died (F5, D70)', async () => {
   const a = await primary(lab, 'l');
   const b = await standby(lab, 'm', a);
   const setting = async (): Promise<unknown> =>
@@ -326,7 +326,7 @@ test('a promotion right after the end of the primary does not wait for the next 
     return row?.wal_retrieve_retry_interval === '1min';
   });
   const pid = Number(readFileSync(join(a.dataDir, 'postmaster.pid'), 'utf8').split('\n')[0]);
-  // The last thing before PostgreSQL is told to promote: it has not heard the end of streaming by then.
+  // Runs just before the promotion, so PostgreSQL has not yet noticed the end of streaming.
   const ended = async (): Promise<void> => {
     process.kill(pid, 'SIGINT');
     await until('the primary has ended', () => !existsSync(`/proc/${pid}/exe`), 20_000, 1);
@@ -335,7 +335,7 @@ test('a promotion right after the end of the primary does not wait for the next 
   await until('no request is left lying', () => !existsSync(join(b.dataDir, 'promote')), 2000);
 });
 
-test('a standby that was led on to another timeline a moment ago is not promoted to the one after (S6; simulator, z4-0-376)', async () => {
+test('a standby that has just switched timelines is not promoted to the one after (S6)', async () => {
   const a = await primary(lab, 'led1');
   const b = await standby(lab, 'led2', a);
   const c = await standby(lab, 'led3', b);
@@ -353,7 +353,7 @@ test('a standby that was led on to another timeline a moment ago is not promoted
   expect((await look(c)).sql).toMatchObject({ known: true, value: { inRecovery: true } });
 });
 
-test('a timeline that left before these data ended does not keep a standby of nobody from its start (simulator, b5-3-461)', async () => {
+test('a timeline that branched before the end of the data does not block a start without an upstream', async () => {
   const a = await primary(lab, 'passed');
   await stop(a, 'fast');
   const history = join(a.dataDir, 'pg_wal', '00000002.history');

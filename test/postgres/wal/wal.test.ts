@@ -95,7 +95,7 @@ describe('histories', () => {
     expect(parseHistory('# comment\n1 0/0\n')).toEqual([{ timeline: 1, switchLsn: 0, reason: '' }]);
   });
 
-  test('that make no sense are refused', () => {
+  test('are refused if invalid', () => {
     expect(() => parseHistory('one\t0/0\tx')).toThrow('invalid line');
     expect(() => parseHistory('2\t0/1\tx\n1\t0/2\ty')).toThrow('goes back');
   });
@@ -120,7 +120,7 @@ describe('histories', () => {
     await expect(readHistory(folder, 2)).rejects.toThrow('00000002.history');
   });
 
-  test('stubs fill the numbers below the claim, with the ancestry of the current timeline (S6)', async () => {
+  test('stubs fill the numbers below the reservation, with the ancestry of the current timeline (S6)', async () => {
     real(3, '1\t0/1000\tx\n');
     expect(await writeStubs(places, 3, 0x5000, 6)).toEqual([2, 4, 5]);
     expect(names()).toEqual([2, 3, 4, 5].map((number) => `0000000${number}.history`));
@@ -146,13 +146,13 @@ describe('histories', () => {
     expect(readFileSync(join(folder, '00000002.history'), 'utf8')).toBe('kept');
   });
 
-  test('a claim that is taken or behind is refused', async () => {
+  test('a reservation that is taken or too low is refused', async () => {
     await expect(writeStubs(places, 3, 0, 3)).rejects.toThrow('already on 3');
     real(5, '1\t0/1000\tx\n');
     await expect(writeStubs(places, 1, 0, 5)).rejects.toThrow('00000005.history');
   });
 
-  test('a claim that is far away is refused before anything is written, whatever it is', async () => {
+  test('a reservation that is too far ahead is refused before anything is written', async () => {
     const far = writeStubs(places, 1, 0x5000, 2_000_000_000);
     await expect(far).rejects.toThrow('more than 1000 timelines');
     await expect(writeStubs(places, 1, 0x5000, 1003)).rejects.toThrow('more than 1000');
