@@ -30,7 +30,10 @@ export class SlotCopier {
     return first && { names: [...this.#ready.keys()], since: first.since };
   }
 
-  /** Makes all checks of a copy, so that no restart is in vain. @throws why the slot cannot be copied now */
+  /**
+   * Runs all checks of a copy, to avoid a useless restart.
+   * @throws if the slot cannot be copied now
+   */
   async prepare(name: string, primary: Upstream, how: Asking): Promise<void> {
     const now = this.#parts.clock.now();
     try {
@@ -76,7 +79,7 @@ export class SlotCopier {
     }
   }
 
-  /** As of the next start. */
+  /** The value that the setting will have at the next start. */
   #setting(name: string): string | undefined {
     return this.#parts.configuration.controlled().file[name]?.toLowerCase();
   }

@@ -171,7 +171,8 @@ export class LogicalSlotsWorker {
         await writeMark(this.#parts.places.dataDir, name, 'original');
         break;
       case 'create': {
-        // `/status` does not name a slot that was lost under an earlier release, or before etcd was emptied.
+        // The `/status` key does not name a slot that was lost under an earlier release, or before etcd was
+        // emptied.
         const [holder] = await holdersOf(this.#parts, name, round.task.standbys ?? []);
         if (holder !== undefined)
           return await this.#carryOut(

@@ -1,4 +1,4 @@
-/** Ending the walreceiver of a standby, where a reload does not (rules F5, S5). */
+/** Terminates a standby's walreceiver when a reload does not (rules F5, S5). */
 
 import { messageOf } from '../../base/errors.ts';
 import { readProcess, signalProcess } from '../../base/proc.ts';
@@ -6,8 +6,7 @@ import type { Upstream } from '../../core/model/model.ts';
 import type { Parts } from '../parts.ts';
 import { parseConninfo } from '../sql/conninfo.ts';
 
-/** For one question, ms. */
-const ASK_MS = 2000;
+const QUERY_MS = 2000;
 
 const RECEIVER = `SELECT pid::text, status, conninfo, sender_host AS host, sender_port::text AS port
   FROM pg_stat_wal_receiver`;
@@ -15,15 +14,15 @@ const RECEIVER = `SELECT pid::text, status, conninfo, sender_host AS host, sende
 type Row = Readonly<Record<string, string | null>>;
 
 /**
- * After a reload to no upstream it ends only when recovery needs more WAL, which paused or delayed replay does not
- * (protocol 2.1). Best effort; the next look tells.
+ * After primary_conninfo is cleared, the walreceiver exits only when recovery needs more WAL, which paused or
+ * delayed replay does not. Best effort: the next observation shows the result.
  */
 export async function endReceiver(
   { session, postmaster, log }: Parts,
   which: (receiver: Row) => boolean = () => true,
 ): Promise<void> {
   try {
-    const [row] = await session.query(RECEIVER, ASK_MS);
+    const [row] = await session.query(RECEIVER, QUERY_MS);
     const found = row?.pid && which(row) ? readProcess(Number(row.pid)) : null;
     // The walreceiver may have exited since the query, and its pid may have been reused.
     if (found !== null && found.parent === postmaster.current()?.pid)
@@ -39,12 +38,12 @@ export async function endFormerReceiver(parts: Parts, upstream: Upstream): Promi
 }
 
 /**
- * PostgreSQL leaves a walreceiver its connection when it hears of another upstream while it waits for the next timeline
- * of the former one (seen on real servers): it streams from there for good, and cannot be a synchronous standby.
+ * A walreceiver keeps its connection if the upstream changes while it waits for the old upstream's next timeline
+ * (seen on real servers). It then streams from the old upstream indefinitely and cannot be a synchronous standby.
  */
 export function staysBehind(receiver: Row, { host, port }: Upstream): boolean {
-  const told = parseConninfo(receiver.conninfo ?? '');
-  const isTold = told.get('host') === host && told.get('port') === String(port);
-  const isThere = receiver.host === host && receiver.port === String(port);
-  return receiver.status === 'streaming' && isTold && !isThere;
+  const conninfo = parseConninfo(receiver.conninfo ?? '');
+  const isConfigured = conninfo.get('host') === host && conninfo.get('port') === String(port);
+  const isConnected = receiver.host === host && receiver.port === String(port);
+  return receiver.status === 'streaming' && isConfigured && !isConnected;
 }

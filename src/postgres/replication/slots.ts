@@ -1,4 +1,4 @@
-/** Replication slots of the local server (C-2.8, 5.16). */
+/** Manages the local server's physical replication slots. */
 import { escapeLiteral } from 'pg';
 import { messageOf } from '../../base/errors.ts';
 import type { LogicalSlotsChange } from '../../core/model/logical-slots.ts';
@@ -7,7 +7,10 @@ import { PostgresError } from '../postgres.ts';
 import { SLOTS } from '../sql/lock-free-views.ts';
 import type { Session } from '../sql/session.ts';
 
-/** A member's slot: lower case, `-` and `.` as `_`, other characters as `u` and their code, 63 at most. */
+/**
+ * A member's slot name: lower case, `-` and `.` as `_`, other characters as `u` and their code, at most 63
+ * characters.
+ */
 export function slotName(member: string): string {
   return [...member.toLowerCase()]
     .map((character) => {
@@ -23,17 +26,16 @@ export interface SlotChange extends LogicalSlotsChange {
   readonly create: readonly string[];
   readonly drop: readonly string[];
   readonly renew?: readonly string[];
-  /** Bytes by slot name. */
+  /** Target LSNs by slot name. */
   readonly advance: Readonly<Record<string, number>>;
 }
 
-/** For one change, ms. */
 const TIMEOUT_MS = 2000;
 
 /**
- * Creates, drops and advances physical slots, each for itself: one that fails keeps no other from
- * its turn. Slots in use are neither dropped nor advanced.
- * @throws PostgresError naming all that failed
+ * Creates, drops and advances physical slots. One failure does not stop the other changes. Active slots are
+ * neither dropped nor advanced.
+ * @throws PostgresError listing all failures
  */
 export async function changeSlots(session: Session, change: SlotChange): Promise<void> {
   const failures: string[] = [];
@@ -45,7 +47,7 @@ export async function changeSlots(session: Session, change: SlotChange): Promise
     }
   };
   const { renew = [] } = change;
-  // Right after the other: a standby that comes back meanwhile finds none.
+  // A renewed slot is created right after its drop, because a standby that reconnects in between finds none.
   const drop = async (name: string): Promise<void> =>
     await attempt(
       `dropping slot ${name}`,
@@ -64,7 +66,7 @@ export async function changeSlots(session: Session, change: SlotChange): Promise
   for (const name of change.drop) await drop(name);
   for (const [name, lsn] of Object.entries(change.advance)) {
     const target = `'${formatLsn(lsn)}'::pg_lsn`;
-    // Not beyond what is here: the slot would keep nothing of what the member still needs (field D57).
+    // Never advance beyond the local WAL: the slot would no longer retain what the member needs (field D57).
     await attempt(
       `advancing slot ${name}`,
       `SELECT pg_replication_slot_advance(slot_name, ${target}) FROM ${SLOTS}

@@ -1,7 +1,7 @@
 /**
- * Which synchronous_standby_names goes into the file (contract 5.15; rule S2). On a running primary
- * only the leader's own step changes it: a file that is written for another reason, by an agent that
- * has just begun or has lost the lease, keeps what is there, or waiting commits would be acknowledged.
+ * Chooses the synchronous_standby_names for postgresql.conf (rule S2). On a running primary only the leader's own
+ * step changes it. Any other write, as by a daemon that has just started or lost its lease, keeps the current
+ * value; otherwise waiting commits could be acknowledged.
  */
 import { PLACEHOLDER } from '../../core/sync/quorum.ts';
 import { readSetting } from '../conf/conftext.ts';
@@ -9,18 +9,18 @@ import type { ServerSettings } from '../postgres.ts';
 
 const NAME = 'synchronous_standby_names';
 
-/** From no names to some. */
+/** A change of synchronous_standby_names from empty to non-empty, which takes effect with a checkpoint. */
 export interface FirstNames {
-  /** In progress; null: to be asked for. */
+  /** The running checkpoint, or null if one has yet to be requested. */
   checkpoint: Promise<void> | null;
 }
 
 export class SynchronousNames {
-  /** As last set for this server; null: nothing was set in this agent's life. */
+  /** The names last set for this server, or null if this run of the daemon has set none. */
   #names: string | null = null;
-  /** The value in the file is the leader's, not the user's; null: an earlier life's, not known. */
+  /** Whether the value in the file is the leader's rather than the user's. Null if a previous run wrote it. */
   #owned: boolean | null = null;
-  /** Names were written where none were, and it is not yet known that commits wait; null: nothing is open. */
+  /** Set from the first write of non-empty names until commits are known to wait. */
   first: FirstNames | null = null;
 
   set(names: string | null): void {
@@ -29,8 +29,8 @@ export class SynchronousNames {
   }
 
   /**
-   * `settings.parameters` with the value that belongs there.
-   * @param before the file as it is; null: there is none yet
+   * Returns `settings.parameters` with the right synchronous_standby_names.
+   * @param before the current text of the file, or null if there is none
    */
   parameters(
     settings: Pick<ServerSettings, 'parameters' | 'synchronous'>,
@@ -44,20 +44,20 @@ export class SynchronousNames {
     const owned = synchronous || (this.#owned ?? inFile !== user);
     if (!owned || (role === 'primary' && before === null)) return parameters;
     this.#owned = true;
-    // A power cut may leave it empty: which names were in it is not known, so nobody can confirm until
-    // the leader's step says who may.
+    // A power failure may leave the file empty. The names are then unknown, so no standby may confirm commits
+    // until the leader sets them.
     const emptied = before !== null && /^[\s\0]*$/.test(before);
-    // A standby acknowledges nothing. Promoted by whom it may be, it begins with nothing unconfirmed:
-    // from empty to not empty PostgreSQL may take its time, from one name to another it does not.
+    // A standby gets the placeholder, so that commits wait from the start however it is promoted: PostgreSQL may
+    // be slow to apply a change from empty to non-empty, but not one between names.
     const value = this.#names ?? (role === 'standby' || emptied ? `"${PLACEHOLDER}"` : inFile);
-    // Here, as whoever reloads the server next makes a later look at it see names in force.
+    // Record this now: after any reload, the server shows the names although commits may not wait yet.
     if (role === 'primary' && inFile === '' && value !== '') this.first = { checkpoint: null };
     const kept: Record<string, string> = { restart_after_crash: 'off', ...parameters };
     kept[NAME] = value;
     return kept;
   }
 
-  /** A new start as a standby: what was set for the primary is over. */
+  /** Forgets the names that were set for the primary. */
   startsAsStandby(): void {
     this.#names = null;
   }

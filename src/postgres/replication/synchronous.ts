@@ -1,4 +1,4 @@
-/** Synchronous replication on the local server: what commits wait for (contract 5.15; rule S2). */
+/** Sets synchronous_standby_names on the local server and waits until it is in force (rule S2). */
 import { escapeLiteral } from 'pg';
 import { within } from '../../base/clock.ts';
 import { messageOf } from '../../base/errors.ts';
@@ -13,19 +13,17 @@ import { ACTIVITY, SENDERS } from '../sql/lock-free-views.ts';
 import type { Row } from '../sql/session.ts';
 import type { FirstNames } from './standby-names.ts';
 
-/** From look to look, ms. */
-const LOOK_MS = 10;
-/** For one question, ms. */
-const ASK_MS = 2000;
-/** For a login, while commits and the HA loop wait, ms. */
+const POLL_MS = 10;
+const QUERY_MS = 2000;
+/** How long to wait for a login, during which commits and the HA loop wait too. */
 const LOGIN_MS = 250;
 /**
- * Longer than any two checkpoints, ms: one that has begun comes first. Whoever gives up and asks again waits for yet
- * another one, and with large buffers on a slow disk that never ends.
+ * Longer than any two checkpoints, as a running one finishes first. A retry after a timeout would wait for yet
+ * another checkpoint, and on a slow disk might never succeed.
  */
 const CHECKPOINT_MS = 24 * 3_600_000;
 
-const LOOK = `SELECT current_setting('synchronous_standby_names') AS names,
+const NAMES_SQL = `SELECT current_setting('synchronous_standby_names') AS names,
   CASE WHEN pg_is_in_recovery() THEN NULL ELSE pg_current_wal_flush_lsn()::text END AS flushed`;
 
 const LOADED_AT = 'SELECT extract(epoch FROM pg_conf_load_time()) AS at';
@@ -44,26 +42,25 @@ export async function setSynchronousNames(
     const running = postmaster.current();
     if (running === null) throw new PostgresError('PostgreSQL is not running');
     const wanted = names ?? configuration.settings.parameters.synchronous_standby_names ?? '';
-    // Beside the writing: commits wait for both. The server reads the file when it is told to.
+    // Read in parallel with the write, as commits wait for both. The server reads the file only on a reload.
     const reader = new NamesReader(parts, running, deadline);
-    const looking = reader.read();
-    looking.catch(() => undefined); // awaited below
+    const reading = reader.read();
+    reading.catch(() => undefined);
     const changed = await configuration.queue.take(
       'writing postgresql.conf',
       CHANGE_MS,
       async () => {
         configuration.synchronousNames = names;
-        // What counts now is what is in force.
+        // Skip validation and fsync here: commits wait only for the value to be in force.
         const as = await configuration.current();
         return await configuration.writeNow(as, { look: false, durable: false });
       },
     );
-    const before = await looking;
+    const before = await reading;
     if (changed || before.names !== wanted) signalProcess(running, 'SIGHUP');
     const onDisk = 'syncing postgresql.conf to disk';
     const settled = configuration.queue.take(onDisk, CHANGE_MS, () => configuration.settle());
-    settled.catch(() => undefined); // awaited below
-    // The file says it already: what else is in force stands above it, and is the user's too.
+    settled.catch(() => undefined); // The file already has the user's value. Any other value in force is the user's own override.
     if (names === null && !changed) {
       await settled;
       return before;
@@ -77,13 +74,13 @@ export async function setSynchronousNames(
       names === null ? before : null,
       deadline,
     );
-    if (inForce.flushedLsn !== null) await nudge(parts, reader);
-    // Before `/sync` relies on them: after a power cut the server starts with what the file says.
+    if (inForce.flushedLsn !== null) await wakeWaitingCommits(parts, reader);
+    // Sync before `/sync` relies on the names: after a power failure the server starts from the file.
     const left = (): number => Math.max(1, deadline - clock.now());
     await within(clock, left(), onDisk, settled);
     const first = configuration.firstNames;
     if (first === null) return inForce;
-    first.checkpoint ??= throughCheckpointer(parts, first);
+    first.checkpoint ??= requestCheckpoint(parts, first);
     await within(
       clock,
       left(),
@@ -97,10 +94,9 @@ export async function setSynchronousNames(
 }
 
 /**
- * Once every process has been told to reload, what a walsender sends it hears confirmed under the
- * new value. Commits confirmed under the former one are below the flushed
- * position that is looked at here.
- * @param otherwise good enough when it is the user's own wish that something stands above
+ * Waits until every process has been told to reload. From then on, WAL that a walsender sends is confirmed under
+ * the new value, and commits confirmed under the old value lie below the returned flush LSN.
+ * @param otherwise if not null, another value is accepted at the deadline, because the user may have overridden it
  */
 async function untilInForce(
   parts: Parts,
@@ -118,16 +114,16 @@ async function untilInForce(
         `'${found.names}' is in force instead of '${wanted}'; is it set by ALTER SYSTEM?`,
       );
     }
-    await parts.clock.wait(LOOK_MS);
+    await parts.clock.wait(POLL_MS);
   }
 }
 
-/** Asks on new connections, or on the kept session once a login has been slow or refused. */
+/** Queries on new connections, or on the daemon's persistent session once a login has been slow or refused. */
 class NamesReader {
   readonly #parts: Parts;
   readonly #postmaster: ProcessIdentity;
   readonly #deadline: number;
-  #useKept = false;
+  #usePersistent = false;
   #reloaded = false;
 
   constructor(parts: Parts, postmaster: ProcessIdentity, deadline: number) {
@@ -137,20 +133,20 @@ class NamesReader {
   }
 
   async query(sql: string): Promise<Row[]> {
-    if (!this.#useKept) {
+    if (!this.#usePersistent) {
       try {
         return await withOwnSession(this.#parts, '-c synchronous_commit=local', (session) =>
-          session.query(sql, ASK_MS, { patienceMs: LOGIN_MS }),
+          session.query(sql, QUERY_MS, { patienceMs: LOGIN_MS }),
         );
       } catch {
-        this.#useKept = true;
+        this.#usePersistent = true;
       }
     }
-    return await this.#parts.session.query(sql, ASK_MS);
+    return await this.#parts.session.query(sql, QUERY_MS);
   }
 
   async read(): Promise<InForce> {
-    const [row] = await this.query(LOOK);
+    const [row] = await this.query(NAMES_SQL);
     const flushed = row?.flushed ?? null;
     return { names: row?.names ?? '', flushedLsn: flushed === null ? null : parseLsn(flushed) };
   }
@@ -161,9 +157,9 @@ class NamesReader {
    */
   async readAfterReload(): Promise<InForce> {
     const found = await this.read();
-    if (!this.#useKept || this.#reloaded) return found;
-    // The first reload that the kept session sees may have begun before the file was written. The
-    // second began after that, and the third shows that the postmaster has finished the second.
+    if (!this.#usePersistent || this.#reloaded) return found;
+    // The first reload that the persistent session sees may have begun before the file was written. The second
+    // began after that, and the third shows that the postmaster has finished the second.
     for (let reloads = 0; reloads < 3; reloads += 1) await this.#reload();
     this.#reloaded = true;
     return await this.read();
@@ -177,17 +173,17 @@ class NamesReader {
     while ((await loadedAt()) === before) {
       if (clock.now() >= this.#deadline)
         throw new PostgresError('PostgreSQL has not reloaded its configuration; see its log');
-      await clock.wait(LOOK_MS);
+      await clock.wait(POLL_MS);
     }
   }
 }
 
 /**
- * A walsender lets waiting commits go when its standby confirms something, not when its settings
- * change: without new WAL that is after wal_receiver_status_interval, 10 s. A commit of ours that waits
- * for nobody is new WAL; with the message in it, it is flushed at once. Best effort: others write too.
+ * A walsender releases waiting commits when its standby replies, not when settings change. Without new WAL that
+ * takes wal_receiver_status_interval (10 s), so this commits a message locally, which is flushed at once. Best
+ * effort: other sessions write WAL too.
  */
-async function nudge(parts: Parts, reader: NamesReader): Promise<void> {
+async function wakeWaitingCommits(parts: Parts, reader: NamesReader): Promise<void> {
   try {
     await reader.query("SELECT pg_logical_emit_message(true, 'tenure', '')");
   } catch (error) {
@@ -199,11 +195,11 @@ async function nudge(parts: Parts, reader: NamesReader): Promise<void> {
 }
 
 /**
- * Whether commits wait at all is a flag that the checkpointer sets, between two pieces of its work.
- * A checkpoint that is asked for after the reload begins after it has read its settings. It may take
- * longer than anybody can wait at one time, so it goes on by itself, and is asked for again if it fails.
+ * Commits wait only once the checkpointer has set a shared flag, which it does between checkpoints. A checkpoint
+ * requested after the reload proves that it has. This may outlast the caller's timeout, so it continues in the
+ * background and is requested again if it fails.
  */
-function throughCheckpointer(parts: Parts, first: FirstNames): Promise<void> {
+function requestCheckpoint(parts: Parts, first: FirstNames): Promise<void> {
   const { configuration } = parts;
   const done = withOwnSession(parts, '-c statement_timeout=0', async (session) => {
     await session.query('CHECKPOINT', CHECKPOINT_MS);
@@ -221,7 +217,7 @@ export async function endSender({ session }: Parts, pid: number, startedAt: stri
     await session.query(
       `SELECT pg_terminate_backend(pid) FROM ${SENDERS} JOIN ${ACTIVITY} a USING (pid)
          WHERE pid = ${Math.trunc(pid)} AND to_char(backend_start, ${TIME}) = ${escapeLiteral(startedAt)}`,
-      ASK_MS,
+      QUERY_MS,
     );
   } catch (error) {
     throw new PostgresError(`could not terminate walsender ${pid}: ${messageOf(error)}`, {

@@ -1,4 +1,4 @@
-/** Slots that PostgreSQL has let go: what is seen of them, and that a new one serves (field D58). */
+/** How invalidated slots are observed, and that a new slot works (field D58). */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { Lab, type Node, primary, settings, until } from '../lab.ts';
 
@@ -11,14 +11,14 @@ afterAll(async () => await lab.close());
 
 test.for([
   { setting: 'max_slot_wal_keep_size', value: '1MB', from: 13, position: null },
-  // It still shows where it was.
+  // The slot still shows its position.
   {
     setting: 'idle_replication_slot_timeout',
     value: '1s',
     from: 18,
     position: expect.any(Number) as number,
   },
-])('a slot that $setting has ended', async ({ setting, value, from, position }, { skip }) => {
+])('a slot that $setting has invalidated', async ({ setting, value, from, position }, { skip }) => {
   const slot = async () => {
     const { sql } = await a.postgres.observe({ searchWalEnd: false });
     return sql.known ? sql.value.slots[0] : undefined;

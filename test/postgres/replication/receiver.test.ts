@@ -1,4 +1,4 @@
-/** A walreceiver that stays with its former upstream: PostgreSQL does that in a moment that no test can hold. */
+/** A walreceiver that stays with its former upstream. The race cannot be reproduced on a real server in a test. */
 import { expect, it } from 'vitest';
 import { staysBehind } from '../../../src/postgres/replication/receiver.ts';
 
@@ -8,7 +8,7 @@ const receiver = {
   conninfo: "user=replicator passfile='/var/lib/p g' host=db2 port=5432 application_name=n3",
 };
 
-it('is one that was told of the new upstream, and streams from another server', () => {
+it('detects a walreceiver that has the new conninfo but streams from another server', () => {
   expect(staysBehind(receiver, upstream)).toBe(true);
   expect(staysBehind({ ...receiver, host: 'db2', port: '5433' }, upstream)).toBe(true);
 });
@@ -16,8 +16,8 @@ it('is one that was told of the new upstream, and streams from another server', 
 it.each([
   ['it is there', { host: 'db2' }],
   ['it connects', { status: 'starting', host: null, port: null }],
-  ['somebody else says where it streams from', { conninfo: 'host=db1 port=5432' }],
+  ['another conninfo is in force', { conninfo: 'host=db1 port=5432' }],
   ['it may not be seen', { conninfo: null }],
-])('is none where %s', (_, change) => {
+])('detects nothing where %s', (_, change) => {
   expect(staysBehind({ ...receiver, ...change }, upstream)).toBe(false);
 });

@@ -1,4 +1,4 @@
-/** A checkpoint of a large server takes longer than anybody waits for names at one time. */
+/** A large server's checkpoint outlasts the timeout for setting synchronous names. */
 import { expect, it, vi } from 'vitest';
 import { within } from '../../../src/base/clock.ts';
 import type { Parts } from '../../../src/postgres/parts.ts';
@@ -6,7 +6,7 @@ import { setSynchronousNames } from '../../../src/postgres/replication/synchrono
 import { ManualClock } from '../../store/manual-clock.ts';
 
 const clock = new ManualClock();
-/** Times at which one was asked for, and what is in force. */
+/** The times of the checkpoint requests, and the names in force. */
 const server = vi.hoisted(() => ({ checkpoints: [] as number[], names: '' }));
 vi.mock('../../../src/postgres/sql/local-session.ts', () => ({
   withOwnSession: async (_parts: Parts, _settings: string, work: (session: object) => unknown) => {
@@ -21,7 +21,7 @@ vi.mock('../../../src/postgres/sql/local-session.ts', () => ({
   },
 }));
 
-it('names are in force after one checkpoint, however often they were given up', async () => {
+it('names are in force after one checkpoint, however often the caller timed out', async () => {
   const configuration = {
     settings: { parameters: {} },
     firstNames: null,

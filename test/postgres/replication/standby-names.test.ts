@@ -1,4 +1,4 @@
-/** synchronous_standby_names in the file: nothing but the leader's own step weakens it (rule S2; C-5.15). */
+/** Only the leader's own step may weaken synchronous_standby_names in the file (rule S2). */
 import { describe, expect, it } from 'vitest';
 import { PLACEHOLDER } from '../../../src/core/sync/quorum.ts';
 import { SynchronousNames } from '../../../src/postgres/replication/standby-names.ts';
@@ -11,18 +11,18 @@ const value = (parameters: Readonly<Record<string, string>>): string | undefined
   parameters.synchronous_standby_names;
 
 describe('while synchronous mode is on', () => {
-  it('an agent that has just begun keeps what a running primary has', () => {
+  it("a new daemon keeps a running primary's names", () => {
     const names = new SynchronousNames();
     expect(value(names.parameters(on, 'primary', line('"n2"')))).toBe('"n2"');
   });
 
-  it('what the leader set stands, whatever is in the file', () => {
+  it("the leader's names override the file", () => {
     const names = new SynchronousNames();
     names.set('"n3"');
     expect(value(names.parameters(on, 'primary', line('"n2"')))).toBe('"n3"');
   });
 
-  it('S5: names where none were are open until a checkpoint, from one name to another nothing is', () => {
+  it('S5: only a change from empty to non-empty waits for a checkpoint', () => {
     const names = new SynchronousNames();
     names.set('"n2"');
     names.parameters(on, 'primary', line('"n1"'));
@@ -31,7 +31,7 @@ describe('while synchronous mode is on', () => {
     expect(names.first).toEqual({ checkpoint: null });
   });
 
-  it('a standby begins with nobody, and so does one that was a primary', () => {
+  it('a standby starts with the placeholder, even a former primary', () => {
     const names = new SynchronousNames();
     expect(value(names.parameters(on, 'standby', line('"n2"')))).toBe(`"${PLACEHOLDER}"`);
     names.set('"n3"');
@@ -50,7 +50,7 @@ describe('while synchronous mode is on', () => {
 });
 
 describe('when it is off', () => {
-  it("the user's own names are theirs", () => {
+  it("the user's own names are kept", () => {
     const names = new SynchronousNames();
     expect(value(names.parameters(user, 'primary', line('mine')))).toBe('mine');
     expect(
@@ -66,7 +66,7 @@ describe('when it is off', () => {
     expect(value(names.parameters(user, 'primary', line('"n2"')))).toBe('mine');
   });
 
-  it('S2: and so does one whose agent has just begun', () => {
+  it('S2: a primary keeps them under a new daemon too', () => {
     const names = new SynchronousNames();
     expect(value(names.parameters(user, 'primary', line('"n2"')))).toBe('"n2"');
     expect(value(new SynchronousNames().parameters(off, 'primary', line('"n2"')))).toBe('"n2"');
@@ -78,7 +78,7 @@ describe('when it is off', () => {
     expect(value(names.parameters(off, 'primary', line('')))).toBeUndefined();
   });
 
-  it('S2: a file that a power cut has emptied says nothing: nobody can confirm until the leader says who', () => {
+  it('S2: a file emptied by a power failure gets the placeholder until the leader sets names', () => {
     for (const emptied of ['', '\n', '\0\0\0']) {
       const names = new SynchronousNames();
       expect(value(names.parameters(on, 'primary', emptied))).toBe(`"${PLACEHOLDER}"`);

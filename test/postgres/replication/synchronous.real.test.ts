@@ -1,4 +1,4 @@
-/** synchronous_standby_names on real servers: in force when it says so, weakened by nothing else (S2). */
+/** synchronous_standby_names on real servers: it is in force once reported, and nothing else weakens it (S2). */
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
@@ -9,7 +9,7 @@ const lab = new Lab();
 let a: Node;
 let b: Node;
 const on = settings({ synchronous: true });
-/** By itself the standby says nothing; only new WAL makes it. */
+/** The standby sends status messages only after new WAL. */
 const silent = settings({
   synchronous: true,
   parameters: { wal_receiver_status_interval: '3600' },
@@ -30,7 +30,7 @@ async function facts(node: Node) {
   return sql.value;
 }
 
-/** One commit; its promise, and whether it is acknowledged so far. */
+/** Starts a commit. Returns its Promise and whether it has been acknowledged yet. */
 async function commit(
   node: Node,
 ): Promise<{ readonly acknowledged: () => boolean; done: Promise<unknown> }> {
@@ -46,7 +46,7 @@ async function commit(
 const waits = (node: Node): Promise<void> =>
   until('a commit waits', async () => (await facts(node)).commitsWait);
 
-test('a standby has a name that nobody bears, a primary what the leader sets', async () => {
+test("a standby has the placeholder, and a primary has the leader's names", async () => {
   await until('the placeholder', async () =>
     (await facts(b)).synchronousStandbyNames.includes(PLACEHOLDER),
   );
@@ -74,7 +74,7 @@ test('from none to some: the very next commit waits', async () => {
   await until('the commit to be acknowledged', waiting.acknowledged, 30_000);
 });
 
-test('S2: neither new settings nor a new agent let a waiting commit go', async () => {
+test('S2: neither new settings nor a new daemon release a waiting commit', async () => {
   await a.postgres.setSynchronousNames('"nobody"', 60_000);
   const waiting = await commit(a);
   await waits(a);
@@ -95,7 +95,7 @@ test('S2: neither new settings nor a new agent let a waiting commit go', async (
   await a.postgres.configure(on);
 });
 
-test('S2: nor do settings for a primary that is marked as a standby, and did not stop (simulator, c2-2-116)', async () => {
+test('S2: nor do settings for a primary that is marked as a standby but did not stop', async () => {
   await a.postgres.setSynchronousNames('"nobody"', 60_000);
   const waiting = await commit(a);
   await waits(a);
@@ -111,7 +111,7 @@ test('S2: nor do settings for a primary that is marked as a standby, and did not
   await a.postgres.configure(on);
 });
 
-test('what stands above is named, and nothing is taken for in force', async () => {
+test('an overriding value is reported, and the names do not count as in force', async () => {
   await lab.ask(a, "ALTER SYSTEM SET synchronous_standby_names = 'mine'");
   await lab.ask(a, 'SELECT pg_reload_conf()');
   await expect(a.postgres.setSynchronousNames('"b"', 300)).rejects.toThrow('ALTER SYSTEM');
@@ -121,7 +121,7 @@ test('what stands above is named, and nothing is taken for in force', async () =
   expect(await a.postgres.setSynchronousNames('"b"', 60_000)).toMatchObject({ names: '"b"' });
 });
 
-test('a connection is ended only while it is the one that was seen', async () => {
+test('a walsender is terminated only if it is still the observed one', async () => {
   await a.postgres.setSynchronousNames('', 60_000);
   const sender = async () => (await facts(a)).walSenders[0];
   const before = await sender();
@@ -136,7 +136,7 @@ test('a connection is ended only while it is the one that was seen', async () =>
   await streaming(b);
 });
 
-test('a standby that is pointed at nobody receives nothing more, paused replay or not', async () => {
+test('a standby without an upstream receives nothing more, even with replay paused', async () => {
   await lab.ask(b, 'SELECT pg_wal_replay_pause()');
   await b.postgres.follow(null);
   await until('no walreceiver', async () => {
