@@ -1,6 +1,6 @@
 /**
- * Waits for the archiver of a primary that is shut down, while it makes progress. What it leaves is
- * archived by the daemon (archive/keeper.ts).
+ * Waits for the archiver of a primary that is shutting down, as long as it makes progress. The daemon archives the
+ * rest (keeper.ts).
  */
 import { within } from '../../base/clock.ts';
 import { ProgressWatch } from '../../base/progress.ts';
@@ -10,8 +10,8 @@ import { outputOf } from '../process/activity.ts';
 import { Children } from '../process/children.ts';
 import { marked } from './wal-files.ts';
 
-/** Between two listings of archive_status, and for one of them, ms. */
-const LOOK_MS = 500;
+/** Interval between listings of archive_status, and the timeout for one. */
+const POLL_MS = 500;
 const QUERY_MS = 2000;
 const ARCHIVER = `SELECT current_setting('archive_library', true) AS library, count(*)::text AS backlog
   FROM pg_ls_dir('pg_wal/archive_status') AS name WHERE name LIKE '%.ready'`;
@@ -27,7 +27,7 @@ export class Archiving {
   readonly #deadline: number;
   readonly #watch: ProgressWatch;
   #left: number | null = null;
-  #lookedAt = Number.NEGATIVE_INFINITY;
+  #checkedAt = Number.NEGATIVE_INFINITY;
 
   /** @param deadline the operator's limit for the shutdown */
   constructor(parts: Parts, deadline: number) {
@@ -36,11 +36,11 @@ export class Archiving {
     this.#watch = new ProgressWatch(parts.clock, timeoutsOf(parts));
   }
 
-  /** Whether it is worth waiting for. Never rejects. */
+  /** Whether the archiver still has work and makes progress. Never rejects. */
   async goesOn(): Promise<boolean> {
     const now = this.#parts.clock.now();
-    if (now - this.#lookedAt >= LOOK_MS) {
-      this.#lookedAt = now;
+    if (now - this.#checkedAt >= POLL_MS) {
+      this.#checkedAt = now;
       this.#left = (await this.#waiting()) ?? this.#left;
       const children = Children.of(this.#parts, this.#parts.postmaster.current());
       this.#watch.note(
@@ -50,7 +50,7 @@ export class Archiving {
     return this.#left !== 0 && this.#watch.expired() === null && now < this.#deadline;
   }
 
-  /** When the server is gone. Never rejects. */
+  /** Logs the remaining backlog after the server has stopped. Never rejects. */
   async sayWhatIsLeft(): Promise<void> {
     const left = await this.#waiting();
     if (!left) return;
@@ -60,10 +60,10 @@ export class Archiving {
     );
   }
 
-  /** Null: not known. */
+  /** The number of files waiting for the archiver, or null if unknown. */
   async #waiting(): Promise<number | null> {
     const { clock, places } = this.#parts;
-    const names = await within(clock, LOOK_MS, 'archive_status', marked(places.wal, 'ready')).catch(
+    const names = await within(clock, POLL_MS, 'archive_status', marked(places.wal, 'ready')).catch(
       () => null,
     );
     return names?.length ?? null;

@@ -67,11 +67,11 @@ export async function setAside(
       () => spool.room(segmentSize),
       () => 0,
     );
-    const copy: Way = async (name, path) => {
+    const copy: SaveMethod = async (name, path) => {
       if (room-- <= 0) throw new Error('not enough free space');
       await spool.copy(path, name);
     };
-    const move: Way = async (name) => {
+    const move: SaveMethod = async (name) => {
       if (!isSegment(name) || rangeOf(name, segmentSize)[2] > movableBefore)
         throw new Error('recovery needs it in pg_wal');
       await spool.move(join(wal, name), name);
@@ -94,10 +94,14 @@ export async function setAside(
   });
 }
 
-type Way = (name: string, path: string) => Promise<void>;
+type SaveMethod = (name: string, path: string) => Promise<void>;
 
-/** Returns why each of them failed; null: one succeeded. */
-async function tryInTurn(ways: readonly Way[], name: string, path: string): Promise<string | null> {
+/** Tries each method in order. Returns null on success, or else all the errors. */
+async function tryInTurn(
+  ways: readonly SaveMethod[],
+  name: string,
+  path: string,
+): Promise<string | null> {
   const causes: string[] = [];
   for (const way of ways) {
     try {
@@ -111,7 +115,7 @@ async function tryInTurn(ways: readonly Way[], name: string, path: string): Prom
 }
 
 /** Archives from pg_wal. After one failure the command is not run again: each attempt may take minutes. */
-function archivingAtOnce({ parts, spool, knowledge, segmentSize }: ArchiveState): Way {
+function archivingAtOnce({ parts, spool, knowledge, segmentSize }: ArchiveState): SaveMethod {
   let settings: ArchiveSettings | undefined;
   let failure: unknown;
   return async (name) => {

@@ -1,7 +1,7 @@
 /**
- * A `restore_command` that does not come back, as where the archive is on a machine that has died. Recovery waits for it,
- * whatever it is told, and takes its end by a signal for a reason to end as well: the server has to be ended, and does
- * without the archive for a while (`Configuration.giveArchiveUp`).
+ * Handles a `restore_command` that hangs, as when the archive's host has failed. Recovery cannot be interrupted
+ * while it waits, and shuts down if the command is killed. So the server is killed and runs without the archive
+ * for a while (`Configuration.suspendArchive`).
  */
 
 import type { ProcessIdentity } from '../../base/proc.ts';
@@ -12,14 +12,17 @@ import { recoveryProgress } from '../process/children.ts';
 import { leaveStandby } from '../process/stop.ts';
 
 /**
- * While somebody leads, a starting standby waits this many times `stall_timeout`: no leader race waits
- * for it, and it may need what only the archive has.
+ * With a leader, a starting standby waits this many times `stall_timeout`: no election waits for it, and it may
+ * need WAL that only the archive has.
  */
-const BESIDE_LEADER = 10;
-/** From look to look, ms: each goes through all processes. */
-const LOOK_MS = 5000;
+const WITH_LEADER_FACTOR = 10;
+/** Interval between checks, each of which scans all processes. */
+const POLL_MS = 5000;
 
-/** Ends a standby that waits for such a command. Returns what it waited for, or '' if for none. */
+/**
+ * Kills a standby that waits for a recovery command. Returns a suffix for the error message, or '' if none was
+ * running.
+ */
 export async function leaveArchive(parts: Parts): Promise<string> {
   const { instance, postmaster, configuration, session } = parts;
   const running = postmaster.current();
@@ -32,7 +35,7 @@ export async function leaveArchive(parts: Parts): Promise<string> {
   return `: restore_command hangs (process ${command.pid}); PostgreSQL is started again without it`;
 }
 
-/** Tells at each call whether a starting standby waits for a command that has stopped delivering data. */
+/** Returns a check of whether a starting standby waits for a command that has stopped delivering data. */
 export function archiveWatch(
   parts: Parts,
   server: ProcessIdentity,
@@ -41,13 +44,13 @@ export function archiveWatch(
 ): () => boolean {
   const { clock, instance } = parts;
   const watch = new ProgressWatch(clock, {
-    stallMs: stallMs * (upstream === null ? 1 : BESIDE_LEADER),
+    stallMs: stallMs * (upstream === null ? 1 : WITH_LEADER_FACTOR),
   });
-  let nextLook = clock.now();
+  let nextCheck = clock.now();
   return () => {
     const now = clock.now();
-    if (now < nextLook) return false;
-    nextLook = now + LOOK_MS;
+    if (now < nextCheck) return false;
+    nextCheck = now + POLL_MS;
     const command = instance.recoveryCommand(server);
     if (command === null) return false;
     watch.note(`${command.pid}:${command.startTicks} ${recoveryProgress(parts, server)}`);

@@ -76,14 +76,14 @@ export class ArchiveKeeper {
   #loggedAt = Number.NEGATIVE_INFINITY;
   #polling = false;
   #sending: Promise<void> | null = null;
-  /** Work on pg_wal takes turns: one check, and what the current job asks for. */
+  /** Serializes work on pg_wal: the periodic check and the current job's requests. */
   #turn: Promise<void> = Promise.resolve();
 
   constructor(parts: Parts) {
     this.#parts = parts;
   }
 
-  /** Takes the other members' reports from their member keys. */
+  /** Reads the other members' archive reports from their member keys. */
   hear(members: readonly Member[]): void {
     const others = members.filter(({ name }) => name !== this.#parts.options.name);
     this.#reports = others.flatMap(({ archive }) => archive ?? []);
@@ -242,7 +242,7 @@ export class ArchiveKeeper {
     const { knowledge, spool } = state;
     const { timeline } = server;
     if (!server.primary) {
-      // An earlier daemon may have started this standby, and left its backlog.
+      // A previous run of the daemon may have started this standby and left its backlog.
       const { startTicks } = server.postmaster;
       if (this.#unsaved > 0 || this.#checkedStandby !== startTicks)
         await this.#saveBacklog(['off', 'always'], {});

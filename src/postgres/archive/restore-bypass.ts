@@ -46,7 +46,10 @@ export class RestoreBypass {
     this.#streamed = true;
   }
 
-  /** As after a restart of the primary. Only once until the standby streams: it may be refused, and need the archive. */
+  /**
+   * Bypasses the archive when the upstream is back, as after a restart. This happens only once until the standby
+   * streams, because it may be refused and need the archive.
+   */
   upstreamAnswers(): void {
     if (!this.#streamed || this.#active) return;
     this.#streamed = false;

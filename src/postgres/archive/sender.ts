@@ -16,7 +16,7 @@ import { isHistory, isSegment, marked, markPath, rangeOf, timelineOf } from './w
 const RETRY_MS = { first: 1000, last: 10_000 };
 const REPEAT_ERROR_MS = 60_000;
 /** Failures in a row that end a round: the archive is probably down. */
-const MOST_FAILURES = 8;
+const MAX_FAILURES = 8;
 
 export interface SenderOptions {
   /** False: the file has to wait. */
@@ -48,7 +48,7 @@ export class SpoolSender {
     let problem: string | null = null;
     let inRow = 0;
     for (const name of due) {
-      if (this.#options.signal.aborted || inRow >= MOST_FAILURES) break;
+      if (this.#options.signal.aborted || inRow >= MAX_FAILURES) break;
       try {
         await this.#send(settings, name);
         await this.#remove(name);
@@ -117,7 +117,7 @@ export class SpoolSender {
       if (!(await exists(path)) || this.#isReported(settings, name)) return;
       const found = await compare();
       if (found === 'unknown' && !(await this.#isOldHistory(name))) throw error;
-      // Of other files any version will do: recovery reads neither partial segments nor abandoned histories.
+      // For other files any version suffices: recovery reads neither partial segments nor abandoned histories.
       if (found === 'empty' || (found === 'different' && isSegment(name)))
         throw new Error(
           'the archive has other contents under this name; compare both files and delete the wrong one',

@@ -14,7 +14,7 @@ export const isSegment = (name: string): boolean => /^[0-9A-F]{24}$/.test(name);
 export const isHistory = (name: string): boolean => name.endsWith('.history');
 export const timelineOf = (name: string): number => Number.parseInt(name.slice(0, 8), 16);
 
-/** Of a segment or a history file. */
+/** The WAL range of a segment or a history file. */
 export function rangeOf(name: string, segmentSize: number): WalRange {
   if (isHistory(name)) return [timelineOf(name), 0, 1];
   const part = (at: number): number => Number.parseInt(name.slice(at, at + 8), 16);

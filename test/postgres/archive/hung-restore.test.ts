@@ -1,4 +1,4 @@
-/** A standby that waits for an archive that hangs, as all may after a power cut: nobody could say where it is. */
+/** A standby that waits for a hung archive cannot report its LSN. After a power failure this may affect all members. */
 import { setImmediate } from 'node:timers/promises';
 import { expect, it, vi } from 'vitest';
 import { identify } from '../../../src/base/proc.ts';
@@ -11,7 +11,10 @@ vi.mock('../../../src/postgres/process/stop.ts', () => ({ leaveStandby: async ()
 const MINUTE = 60_000;
 const leader = { name: 'n1', host: '127.0.0.1', port: 5432 };
 
-/** How a start ends that may last for a quarter of an hour. @param commandOf what recovery runs at this time, ms: its pid */
+/**
+ * The outcome of a start that may take 15 minutes.
+ * @param commandOf the pid of the recovery command at a given time in ms
+ */
 async function start(upstream: typeof leader | null, commandOf: (at: number) => number) {
   const clock = new ManualClock();
   const begun = clock.now();
@@ -47,8 +50,8 @@ async function start(upstream: typeof leader | null, commandOf: (at: number) => 
 }
 
 it.each([
-  ['a minute where nobody leads', null, 1],
-  ['ten minutes where somebody does', leader, 10],
+  ['a minute without a leader', null, 1],
+  ['ten minutes with a leader', leader, 10],
 ])('does without it after %s', async (_how, upstream, after) => {
   const { end, minutes, isGivenUp } = await start(upstream, () => 7);
   expect(end).toMatch(/restore_command hangs \(process 7\)/);
@@ -56,7 +59,7 @@ it.each([
   expect(isGivenUp).toBe(1);
 });
 
-it('waits on where the archive only has much to give', async () => {
+it('keeps waiting while the archive delivers WAL', async () => {
   const { end, isGivenUp } = await start(null, (at) => Math.floor(at / 20_000));
   expect(end).toMatch(/is still starting/);
   expect(isGivenUp).toBe(0);
