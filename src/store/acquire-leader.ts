@@ -1,6 +1,8 @@
 /**
- * The transactions that make this agent the leader. Their answer may be lost although they took
- * effect; each can be recognised afterwards by what it leaves behind.
+ * The transactions that acquire the leader key or change the timeline reservations.
+ *
+ * Each is one compare-and-set, so it takes effect completely or not at all. etcd may apply a transaction whose response
+ * is then lost. In that case this member reads the keys back to find out whether it has won.
  */
 
 import type { SyncWrite, TimelineClaims } from '../core/model/model.ts';
@@ -15,62 +17,68 @@ import { withoutNewest } from './reset/returned-reservations.ts';
 import type { CampaignResult, Leadership } from './store.ts';
 import { takeoverTerms } from './takeover.ts';
 
-/** Who wants the leader key, and under which lease. */
+/** The member that tries to acquire the leader key, and the lease to attach the key to. */
 export interface Contender {
   readonly name: string;
   readonly leaseId: string;
   readonly apiUrl: string | null;
-  /** As the lease was granted; absent: unknown. */
+  /** The TTL that etcd granted for the lease. Undefined if it is unknown. */
   readonly ttlSeconds?: number | undefined;
 }
 
 /**
- * Takes the free key, reserves `claim` and removes the marker of the vacancy, all or nothing (rule
- * S6). Claims that changed since the caller looked, or that are not below the new one, make it fail.
- * A null claim promises to promote nothing; the claims are written anew all the same, so that somebody
- * led since then is noticed by whoever looked before, even if the key is free again (rule S1). What is
- * to be written to `/sync` is, or the key is not ours. A takeover replaces a key that is not free.
- * @throws StoreUnavailable when the outcome stays unknown; StoreRefused; LeaseGone
+ * Tries to acquire the leader key (rule S6). One transaction writes the leader key and `tenure/elected`, reserves the
+ * timeline, deletes the switchover marker and, if `seen.sync` is given, replaces `/sync`. It succeeds only if the
+ * leader key is absent and neither the reservations nor that `/sync` have changed since the caller read them. A
+ * takeover replaces an existing leader key, under the conditions of {@link takeoverTerms}.
+ *
+ * `tenure/timeline` is rewritten even if nothing is reserved. Its new mod_revision fails every campaign that was
+ * decided before this one, even if the leader key is free again by then (rule S1).
+ * @param newTimeline the timeline to promote to, above all reserved ones; null if this member will not promote
+ * @throws StoreUnavailable if the outcome remains unknown; StoreRefused; LeaseGone
  */
 export async function campaign(
   calls: Calls,
   contender: Contender,
-  claim: number | null,
+  newTimeline: number | null,
   seen: SeenClaims & { readonly sync: SyncWrite | null; readonly takeover?: Takeover | undefined },
   budget: Budget,
 ): Promise<CampaignResult> {
   const { leader, timeline, handover, sync } = calls.keys;
-  const reserved = await reserve(calls, contender.name, claim, seen, budget);
+  const reserved = await prepareReservation(calls, contender.name, newTimeline, seen, budget);
   if ('why' in reserved) return { won: false, why: reserved.why };
   const { value } = reserved;
-  const write = seen.sync;
+  const syncWrite = seen.sync;
   const terms =
-    seen.takeover && claim !== null
-      ? await takeoverTerms(calls, contender.name, claim, seen.takeover)
+    seen.takeover && newTimeline !== null
+      ? await takeoverTerms(calls, contender.name, newTimeline, seen.takeover)
       : null;
-  if (claim !== null && calls.isUnread) return ANOTHER_STORE;
-  const result = await settle(calls, contender, budget, {
+  if (newTimeline !== null && calls.isUnread) return ETCD_WAS_RESET;
+  const result = await acquire(calls, contender, budget, {
     compare: [
       ...(terms?.compare ?? [{ key: leader, createRevision: 0 }]),
       { key: timeline, modRevision: seen.revision },
-      ...(write === null ? [] : [{ key: sync, modRevision: write.modRevision }]),
+      ...(syncWrite === null ? [] : [{ key: sync, modRevision: syncWrite.modRevision }]),
     ],
     effects: [
       ...putLeader(calls, contender),
       { delete: handover },
       { put: timeline, value },
-      ...(write === null ? [] : [replaceSync(sync, write.content)]),
+      ...(syncWrite === null ? [] : [replaceSync(sync, syncWrite.content)]),
       ...(terms?.effects ?? []),
     ],
     witness: timeline,
-    didIt: (_leader, witness) => witness?.value === value,
+    wasApplied: (_leader, witness) => witness?.value === value,
   });
-  // The next look finds a key that this store began with, and gives it back.
-  return claim !== null && result.won && calls.isUnread ? ANOTHER_STORE : result;
+  // The response itself may reveal that etcd was reset. The next HA cycle then finds the key and releases it.
+  return newTimeline !== null && result.won && calls.isUnread ? ETCD_WAS_RESET : result;
 }
 
-/** A backup may meet every compare, and has forgotten who was elected since the look (simulator, test-917688). */
-const ANOTHER_STORE: CampaignResult = {
+/**
+ * The result if etcd was restored or replaced since the caller's read. A backup can satisfy every comparison although
+ * it lacks later elections, so this member must not promote.
+ */
+const ETCD_WAS_RESET: CampaignResult = {
   won: false,
   why: 'etcd was restored or replaced since the last read',
 };
@@ -79,33 +87,38 @@ function replaceSync(key: string, content: SyncWrite['content']): Operation {
   return content === null ? { delete: key } : { put: key, value: encodeSync(content) };
 }
 
-/** Reserves a timeline for a promotion of the leader. @returns false when a premise has changed */
+/** Reserves a timeline for a member that already leads. False if the leader key or the reservations have changed. */
 export async function claimTimeline(
   calls: Calls,
   name: string,
   leadership: Leadership,
-  claim: number,
+  newTimeline: number,
   seen: SeenClaims,
   budget: Budget,
 ): Promise<boolean> {
-  const reserved = await reserve(calls, name, claim, seen, budget);
-  return 'value' in reserved && replaceClaims(calls, leadership, reserved.value, seen, budget);
+  const reserved = await prepareReservation(calls, name, newTimeline, seen, budget);
+  return (
+    'value' in reserved && replaceReservations(calls, leadership, reserved.value, seen, budget)
+  );
 }
 
-/** Takes the newest claim back, and notes whose it was: the `/sync` that came with it stays. @returns false when a premise has changed */
+/**
+ * Releases the newest reservation and records its owner, because the `/sync` that was written with it remains. False if
+ * the leader key or the reservations have changed.
+ */
 export async function unclaimTimeline(
   calls: Calls,
   leadership: Leadership,
   seen: SeenClaims,
   budget: Budget,
 ): Promise<boolean> {
-  const claims = await claimsAt(calls, seen, budget);
+  const claims = await reservationsAt(calls, seen, budget);
   if (claims === null) return false;
   const left = withoutNewest({ claims, modRevision: seen.revision });
-  return replaceClaims(calls, leadership, encodeClaims(left), seen, budget);
+  return replaceReservations(calls, leadership, encodeClaims(left), seen, budget);
 }
 
-function replaceClaims(
+function replaceReservations(
   calls: Calls,
   leadership: Leadership,
   value: string,
@@ -121,7 +134,10 @@ function replaceClaims(
   });
 }
 
-/** From an earlier life's lease, or from another lease of ours, to this one. The claims stay. */
+/**
+ * Attaches a leader key that already names this member to the contender's lease, for example after a restart of the
+ * daemon. The reservations do not change.
+ */
 export async function moveLeaderKey(
   calls: Calls,
   contender: Contender,
@@ -129,18 +145,18 @@ export async function moveLeaderKey(
   budget: Budget,
 ): Promise<CampaignResult> {
   const { leader } = calls.keys;
-  return settle(calls, contender, budget, {
+  return acquire(calls, contender, budget, {
     compare: [
       { key: leader, value: contender.name },
       { key: leader, modRevision: seenRevision },
     ],
     effects: putLeader(calls, contender),
     witness: leader,
-    didIt: (found) => found.modRevision > seenRevision,
+    wasApplied: (found) => found.modRevision > seenRevision,
   });
 }
 
-/** The end of a bootstrap: system identifier, configuration, leader key, first claim. */
+/** Completes a bootstrap: writes the system identifier, `/config`, the leader key and the reservation of timeline 1. */
 export async function finishBootstrap(
   calls: Calls,
   contender: Contender,
@@ -149,7 +165,7 @@ export async function finishBootstrap(
   budget: Budget,
 ): Promise<CampaignResult> {
   const { keys } = calls;
-  return settle(calls, contender, budget, {
+  return acquire(calls, contender, budget, {
     compare: [
       { key: keys.initialize, value: '' },
       { key: keys.bootstrap, value: contender.name },
@@ -165,7 +181,7 @@ export async function finishBootstrap(
       { delete: keys.bootstrap },
     ],
     witness: keys.initialize,
-    didIt: (_leader, witness) => witness?.value === systemIdentifier,
+    wasApplied: (_leader, witness) => witness?.value === systemIdentifier,
   });
 }
 
@@ -176,33 +192,33 @@ function putLeader({ keys }: Calls, { name, leaseId, apiUrl, ttlSeconds }: Conte
   ];
 }
 
-/** What the caller knew of the claims when it decided. */
+/** The timeline reservations on which the caller based its decision. */
 export interface SeenClaims {
-  /** mod_revision of `tenure/timeline`; 0: absent. */
+  /** The mod_revision of `tenure/timeline`, or 0 if the key was absent. */
   readonly revision: number;
-  /** Those of the last read, which saves asking again. */
+  /** The reservations from the last read. They save a request if they have that revision. */
   readonly remembered: TimelineClaims | null;
 }
 
-/** The new content of `tenure/timeline`; or why there can be none. */
-async function reserve(
+/** Computes the new value of `tenure/timeline`, or the reason why the reservation is impossible. Writes nothing. */
+async function prepareReservation(
   calls: Calls,
   name: string,
-  claim: number | null,
+  newTimeline: number | null,
   seen: SeenClaims,
   budget: Budget,
 ): Promise<{ readonly value: string } | { readonly why: string }> {
-  const claims = await claimsAt(calls, seen, budget);
+  const claims = await reservationsAt(calls, seen, budget);
   if (claims === null) return { why: 'the timeline reservations changed since the last read' };
-  if (claim === null) return { value: encodeClaims(claims) };
+  if (newTimeline === null) return { value: encodeClaims(claims) };
   const highest = Math.max(0, ...claims.map(([claimed]) => claimed));
-  if (claim <= highest)
-    return { why: `timeline ${claim} is not above ${highest}, which is already reserved` };
-  return { value: encodeClaims([...claims, [claim, name]]) };
+  if (newTimeline <= highest)
+    return { why: `timeline ${newTimeline} is not above ${highest}, which is already reserved` };
+  return { value: encodeClaims([...claims, [newTimeline, name]]) };
 }
 
-/** The claims at the revision that the caller decided on; null when they have changed. */
-async function claimsAt(
+/** The reservations at the revision that the caller saw. Null if they have changed since. */
+async function reservationsAt(
   calls: Calls,
   { revision, remembered }: SeenClaims,
   budget: Budget,
@@ -214,48 +230,55 @@ async function claimsAt(
   return claims?.modRevision === revision ? claims.claims : null;
 }
 
-interface Attempt {
+/** A transaction that writes the leader key, and the means to recognize its effect afterwards. */
+interface Acquisition {
   readonly compare: readonly Compare[];
   readonly effects: readonly Operation[];
-  /** A key that the transaction writes and `didIt` recognises it by. */
+  /** A key that the transaction writes. It is read back with the leader key and passed to `wasApplied`. */
   readonly witness: string;
-  /** Given that the leader key shows our name and lease: was it this very transaction? */
-  readonly didIt: (leader: KeyValue, witness: KeyValue | null) => boolean;
+  /** Whether this transaction was applied. Called only if the leader key has the contender's name and lease. */
+  readonly wasApplied: (leader: KeyValue, witness: KeyValue | null) => boolean;
 }
 
-async function settle(
+/** Sends the transaction once. Throws if its response is lost and the keys do not show the outcome. */
+async function acquire(
   calls: Calls,
   contender: Contender,
   budget: Budget,
-  attempt: Attempt,
+  attempt: Acquisition,
 ): Promise<CampaignResult> {
   const { leader } = calls.keys;
-  const look = leader === attempt.witness ? [leader] : [leader, attempt.witness];
-  const gets = look.map((key) => ({ get: key }));
+  const keysToRead = leader === attempt.witness ? [leader] : [leader, attempt.witness];
+  const gets = keysToRead.map((key) => ({ get: key }));
   try {
     const answer = await calls.transact(attempt.compare, attempt.effects, gets, budget);
     if (answer.succeeded) return won(contender, answer, answer.revision);
-    return judge(contender, attempt, answer) ?? lost(answer);
+    // The comparisons also fail if an earlier, identical attempt has been applied.
+    return recognizeWin(contender, attempt, answer) ?? lost(answer);
   } catch (error) {
     if (!(error instanceof StoreUnavailable && error.mayHaveHappened)) throw error;
-    // What cannot be read is as unknown as before: the first error says more than the second.
-    const answer = await calls.get(look, budget).catch(() => null);
+    // The response was lost, so read the keys back. If that fails too, the first error is the more informative one.
+    const answer = await calls.get(keysToRead, budget).catch(() => null);
     if (answer === null) throw error;
-    const verdict = judge(contender, attempt, answer);
-    if (verdict) return verdict;
-    // Held by somebody else: settled. Free: the transaction may still be on its way.
+    const win = recognizeWin(contender, attempt, answer);
+    if (win) return win;
+    // If another member holds the key, the attempt is lost. Otherwise the transaction may still be in transit.
     if (answer.reads[0] && answer.reads[0].value !== contender.name) return lost(answer);
     throw error;
   }
 }
 
-/** Won, when the leader key shows name and lease and this transaction put them there. */
-function judge(contender: Contender, attempt: Attempt, answer: Transaction): CampaignResult | null {
+/** Returns a win if the keys that were read back show that the attempt was applied, and otherwise null. */
+function recognizeWin(
+  contender: Contender,
+  attempt: Acquisition,
+  answer: Transaction,
+): CampaignResult | null {
   const [leader, witness = null] = answer.reads;
   if (!leader || leader.value !== contender.name || leader.leaseId !== contender.leaseId) {
     return null;
   }
-  return attempt.didIt(leader, witness) ? won(contender, answer, leader.modRevision) : null;
+  return attempt.wasApplied(leader, witness) ? won(contender, answer, leader.modRevision) : null;
 }
 
 function won(contender: Contender, answer: Transaction, modRevision: number): CampaignResult {

@@ -1,6 +1,6 @@
 /**
- * What every operation on the cluster's keys goes through: its time budget, and the memory of how
- * far the store had got (rule S3).
+ * The layer that operations on the cluster's keys go through. It applies their time budget, tracks the newest etcd
+ * revision seen (rule S3), and detects a reset, which means that etcd was wiped, restored or replaced.
  */
 import type { Clock } from '../base/clock.ts';
 import { sameKeys } from './codec/decode-cache.ts';
@@ -18,10 +18,10 @@ import {
 import { FORGET_AFTER_MS } from './reset/histories.ts';
 import { NO_RESULT, retry } from './retry.ts';
 
-/** Only a store that serves the past on purpose needs more. */
-const MOST_READS = 5;
+/** Limits how often a stale read is repeated. A healthy etcd never needs more attempts. */
+const MAX_READS = 5;
 
-type Seen = Pick<Header, 'clusterId' | 'revision'>;
+type Position = Pick<Header, 'clusterId' | 'revision'>;
 
 type Range = Header & { readonly kvs: readonly KeyValue[] };
 
@@ -42,60 +42,61 @@ export class Budget {
   }
 }
 
-/** A cluster that is restored or set up anew never has an id again that it had. */
+/** Reported when a former cluster id reappears, which a restored or new etcd cluster does not cause. */
 const TWO_CLUSTERS =
   'the etcd endpoints belong to more than one etcd cluster, and each could elect its own primary; set etcd3.hosts to the same etcd cluster on all members';
 
 /**
- * More revisions than etcd makes by writes: at once, and in each second. Its manual has a restore add 1,000,000,000; the
- * cluster id may stay, and every key be what this member last saw (rule S1; simulator, test-917688).
+ * A revision jump that writes cannot explain reveals a restore (rule S1). etcd's manual recommends adding 1,000,000,000
+ * on restore, while the cluster id and every key may look unchanged. The limit is a base plus an allowance for each
+ * second without a response.
  */
-const LEAP = 10_000_000;
-const LEAP_PER_SECOND = 100_000;
-/** However long it was away: hours may pass before somebody restores it. */
-const CERTAIN_LEAP = 500_000_000;
+const REVISION_JUMP = 10_000_000;
+const REVISION_JUMP_PER_SECOND = 100_000;
+/** Caps that limit, because etcd may be down for hours before it is restored. */
+const MAX_REVISION_JUMP = 500_000_000;
 
 export class Calls {
   readonly keys: Keys;
   readonly store: KeyValueStore;
   readonly #clock: Clock;
   #retryTimeoutMs: number;
-  readonly #onOtherHistory: () => void;
+  readonly #onReset: () => void;
   #forgetAfterMs = FORGET_AFTER_MS;
-  #lastSeen: Seen | null = null;
-  /** The newest effect of this agent's own. */
-  #lastWritten: Seen | null = null;
+  #lastSeen: Position | null = null;
+  /** The revision of this daemon's newest write. */
+  #lastWritten: Position | null = null;
   #lastRange: Range | null = null;
-  /** When the store last answered a read or a transaction, monotonic ms. */
+  /** When etcd last answered a read or a transaction, in monotonic ms. */
   #answeredAt: number;
-  /** The last renewal of the leader key got no answer to its proof. */
+  /** The last renewal of the leader's lease failed before etcd answered its proof. */
   proofFailed = false;
-  /** An election was asked for, and nothing was heard from the store since: it may have been won (simulator, 1-553). */
+  /** A campaign was started and etcd has answered no read or transaction since, so this member may hold the key. */
   electionUnheard = false;
-  /** How often the store has become another one. */
+  /** The number of etcd resets that this daemon has detected. */
   replaced = 0;
-  /** The last write was refused for want of space. */
+  /** The last write was refused because etcd is out of space. */
   full = false;
   /** Ids that etcd had before it was restored or replaced. */
   readonly #formerClusters = new Set<string>();
-  /** Of the store before this one. */
+  /** The last read before the latest reset. */
   #formerRange: Range | null = null;
-  #wentBack: { readonly why: string; readonly at: number } | null = null;
+  #lastReset: { readonly why: string; readonly at: number } | null = null;
 
-  /** @param onOtherHistory the store is not the one it was: nothing written before is there */
+  /** @param onReset called when etcd was reset, so that earlier writes may be gone */
   constructor(
     store: KeyValueStore,
     keys: Keys,
     clock: Clock,
     retryTimeoutMs: number,
-    onOtherHistory: () => void = () => undefined,
+    onReset: () => void = () => undefined,
   ) {
     this.store = store;
     this.keys = keys;
     this.#clock = clock;
     this.#answeredAt = clock.now();
     this.#retryTimeoutMs = retryTimeoutMs;
-    this.#onOtherHistory = onOtherHistory;
+    this.#onReset = onReset;
   }
 
   get retryTimeoutMs(): number {
@@ -108,7 +109,7 @@ export class Calls {
     this.#retryTimeoutMs = ms;
   }
 
-  /** The store had at least come to this one. */
+  /** The newest revision seen, which is a lower bound for etcd's current revision. */
   get revision(): number {
     return this.#lastSeen?.revision ?? 0;
   }
@@ -124,9 +125,9 @@ export class Calls {
     this.#forgetAfterMs = ms;
   }
 
-  /** That the store lost its history, for as long as people should be told; else null. */
+  /** Describes the latest reset for `forgetAfterMs` after its detection. Null at other times. */
   get wentBack(): string | null {
-    const found = this.#wentBack;
+    const found = this.#lastReset;
     return found && this.#clock.now() - found.at < this.#forgetAfterMs ? found.why : null;
   }
 
@@ -143,7 +144,7 @@ export class Calls {
   }
 
   /**
-   * One transaction. Its answer, and no earlier one, is what later reads have to reach.
+   * Sends one transaction. Later reads must reach at least the revision of its response.
    * @throws StoreUnavailable, StoreRefused, LeaseGone
    */
   async transact(
@@ -166,30 +167,30 @@ export class Calls {
     return answer;
   }
 
-  /** Linearizable and read-only; a transaction without a read would be answered without raft. */
+  /** Reads keys linearizably. `keys` must not be empty: etcd answers a transaction without a read outside raft. */
   async get(keys: readonly string[], budget: Budget): Promise<Transaction> {
     const reads = keys.map((key) => ({ get: key }));
     return this.transact([], reads, [], budget);
   }
 
   /**
-   * Everything below the prefix. Read again when a write of this agent was answered meanwhile; not
-   * when a mere look of its was, or on a store that others keep busy no read would ever do.
+   * Reads all keys of the cluster. The read is repeated if a newer write of this daemon completed meanwhile. A newer
+   * read does not count, because on a busy etcd no read would ever be recent enough.
    * @throws StoreUnavailable, StoreRefused
    */
   async range(budget: Budget): Promise<Range> {
     let why = '';
     const hasTime = (): boolean => budget.leftMs > 0;
-    const range = await retry({ on: NO_RESULT, attempts: MOST_READS, hasTime }, async () => {
+    const range = await retry({ on: NO_RESULT, attempts: MAX_READS, hasTime }, async () => {
       const atStart = this.#lastSeen;
       const answer = await this.store.range(this.keys.prefix, this.options(budget));
       const needed = Math.max(
-        knownOf(answer.clusterId, atStart),
-        knownOf(answer.clusterId, this.#lastWritten),
+        requiredRevision(answer.clusterId, atStart),
+        requiredRevision(answer.clusterId, this.#lastWritten),
       );
       if (answer.revision >= needed) {
         this.saw(answer);
-        if (isAnotherPast(this.#lastRange, answer) || this.#isFromBefore(answer))
+        if (contradictsLastRead(this.#lastRange, answer) || this.#isBackupFromBeforeReset(answer))
           this.isAnother('etcd returned older versions of the keys: it was restored from a backup');
         this.#lastRange = answer;
         return answer;
@@ -201,12 +202,12 @@ export class Calls {
     return range;
   }
 
-  /** For longer than leases live it has answered neither reads nor transactions, or not since an election. */
+  /** etcd has answered no read or transaction since the last campaign, or for longer than `forgetAfterMs`. */
   get isBlind(): boolean {
     return this.electionUnheard || this.#clock.now() - this.#answeredAt > this.#forgetAfterMs;
   }
 
-  /** It has become another one, and has not been read since: what was decided was so by the one before. */
+  /** etcd was reset and has not been read since, so pending decisions rest on the state before the reset. */
   get isUnread(): boolean {
     return this.replaced > 0 && this.#lastRange === null;
   }
@@ -219,8 +220,11 @@ export class Calls {
     this.#lastSeen = newer(last, header);
     if (last === null) return;
     if (last.clusterId === header.clusterId) {
-      const mostWrites = Math.min(LEAP + LEAP_PER_SECOND * silentSeconds, CERTAIN_LEAP);
-      if (header.revision - last.revision > mostWrites)
+      const maxWrites = Math.min(
+        REVISION_JUMP + REVISION_JUMP_PER_SECOND * silentSeconds,
+        MAX_REVISION_JUMP,
+      );
+      if (header.revision - last.revision > maxWrites)
         this.isAnother(
           `etcd jumped from revision ${last.revision} to ${header.revision}: it was restored`,
         );
@@ -234,35 +238,40 @@ export class Calls {
     this.#formerClusters.add(last.clusterId);
   }
 
-  /** Nothing that was known of the store is sure to be so any more. */
+  /** Records a reset. Nothing that was read or written before it can be relied on. */
   isAnother(why: string): void {
     this.replaced += 1;
-    this.#wentBack = { why, at: this.#clock.now() };
+    this.#lastReset = { why, at: this.#clock.now() };
     this.#formerRange = this.#lastRange ?? this.#formerRange;
     this.#lastRange = null;
-    this.#onOtherHistory();
+    this.#onReset();
   }
 
-  /** A backup of the store before this one, in which more was written: no key of this one need be another (simulator, z2-0-1939). */
-  #isFromBefore({ kvs }: Range): boolean {
+  /**
+   * Detects the restore of a backup from before the previous reset. Its keys may all have higher revisions than the
+   * current ones, so it is recognized by a leased key that reappears.
+   */
+  #isBackupFromBeforeReset({ kvs }: Range): boolean {
     const [last, former] = [this.#lastRange, this.#formerRange];
     if (last === null || former === null || sameKeys(last.kvs, kvs)) return false;
-    return kvs.some((key) => key.leaseId !== null && !holds(last, key) && holds(former, key));
+    return kvs.some(
+      (key) => key.leaseId !== null && !hasVersion(last, key) && hasVersion(former, key),
+    );
   }
 }
 
-/** No key gets lease and mod_revision again that it once had. */
-function holds({ kvs }: Range, { key, leaseId, modRevision }: Range['kvs'][number]): boolean {
+/** Whether the read contains this version of the key. A lease and mod_revision never recur without a restore. */
+function hasVersion({ kvs }: Range, { key, leaseId, modRevision }: Range['kvs'][number]): boolean {
   return kvs.some(
     (kv) => kv.key === key && kv.leaseId === leaseId && kv.modRevision === modRevision,
   );
 }
 
 /**
- * A key that has not been written since the last read is what it was then. Otherwise the store was restored from a backup,
- * and its revision has been raised, or has come as far again: neither it nor the cluster id tells.
+ * A key whose mod_revision is not newer than the last read must have been the same in that read. Otherwise etcd was
+ * restored from a backup, even if its cluster id is unchanged and its revision was raised or has caught up.
  */
-function isAnotherPast(last: Range | null, { clusterId, revision, kvs }: Range): boolean {
+function contradictsLastRead(last: Range | null, { clusterId, revision, kvs }: Range): boolean {
   if (last === null || last.clusterId !== clusterId || revision < last.revision) return false;
   return kvs.some(({ key, modRevision }, index) => {
     if (modRevision > last.revision) return false;
@@ -272,13 +281,13 @@ function isAnotherPast(last: Range | null, { clusterId, revision, kvs }: Range):
   });
 }
 
-/** What is known of another store says nothing about this one. */
-function newer(known: Seen | null, { clusterId, revision }: Header): Seen {
+/** Returns the newer position. Revisions of different etcd clusters are not comparable, so a new cluster wins. */
+function newer(known: Position | null, { clusterId, revision }: Header): Position {
   if (known?.clusterId === clusterId && known.revision >= revision) return known;
   return { clusterId, revision };
 }
 
-/** The revision that a view of this store has to reach. */
-function knownOf(clusterId: string, known: Seen | null): number {
+/** The revision that a read from this etcd cluster must reach. */
+function requiredRevision(clusterId: string, known: Position | null): number {
   return known?.clusterId === clusterId ? known.revision : 0;
 }

@@ -1,4 +1,4 @@
-/** {@link Store} over a {@link KeyValueStore}: named operations, each with its guard (rule S2). */
+/** Implements {@link Store} on a {@link KeyValueStore}. Writes by the leader compare the leader key (rule S2). */
 
 import type { Clock } from '../base/clock.ts';
 import type { HistoryEntry } from '../core/model/history.ts';
@@ -43,16 +43,16 @@ import { deleteVote, writeVote } from './takeover.ts';
 import { WriteCache, writeOnce } from './write-cache.ts';
 
 export interface ClusterStoreOptions {
-  /** Contract 2.1; default in Patroni: `service`. */
+  /** Patroni's default is `service`. */
   readonly namespace: string;
   readonly scope: string;
   readonly clock: Clock;
   readonly retryTimeoutMs: number;
-  /** Of a member: left with its election, where it outlives the lease. */
+  /** The member's REST API URL. It is written to `tenure/elected`, which outlives the member key. */
   readonly apiUrl?: string;
-  /** For several clients of one store in one process, which then decode each value once. */
+  /** Lets several clients of one etcd in one process share decoded values. */
   readonly before?: KnownBefore;
-  /** Absent: the next life knows nothing of `/sync` as this one wrote it. */
+  /** Saves the last known `/sync` for the next run of the daemon. Without it, nothing is saved. */
   readonly written?: KeptSync;
 }
 
@@ -64,10 +64,10 @@ export class ClusterStore implements Store {
   readonly #store: KeyValueStore;
   readonly #calls: Calls;
   readonly #written = new WriteCache();
-  readonly #before: KnownBefore;
-  readonly #claims = new FormerReservations();
+  readonly #viewCache: KnownBefore;
+  readonly #reservations = new FormerReservations();
   readonly #sync: FormerSync;
-  readonly #heard: LastElection;
+  readonly #lastElection: LastElection;
   #apiUrl: string | null;
   #grants: readonly Awaited<ReturnType<Store['grantLease']>>[] = [];
 
@@ -76,14 +76,14 @@ export class ClusterStore implements Store {
     this.#store = store;
     this.failovers = new FailoversKey(store, keys, options.clock);
     this.#apiUrl = options.apiUrl ?? null;
-    this.#heard = new LastElection(keys.elected);
-    this.#before = options.before ?? new KnownBefore();
+    this.#lastElection = new LastElection(keys.elected);
+    this.#viewCache = options.before ?? new KnownBefore();
     this.#sync = new FormerSync(options.written);
     this.#calls = new Calls(store, keys, options.clock, options.retryTimeoutMs, () => {
       this.#written.forgetAll();
       this.#sync.replaced();
-      this.#heard.forget();
-      this.#claims.replaced();
+      this.#lastElection.forget();
+      this.#reservations.replaced();
     });
   }
 
@@ -113,14 +113,20 @@ export class ClusterStore implements Store {
     const { kvs, revision } = await this.#calls.range(this.#calls.budget());
     onRead(kvs);
     this.#written.verify(kvs, revision);
-    const found = this.#heard.among(kvs);
-    const view = decodeView(this.#calls.keys, revision, found, this.#calls.wentBack, this.#before);
+    const found = this.#lastElection.among(kvs);
+    const view = decodeView(
+      this.#calls.keys,
+      revision,
+      found,
+      this.#calls.wentBack,
+      this.#viewCache,
+    );
     if (this.#sync.recall(view))
       this.#calls.isAnother(
         'etcd is missing data that this member wrote: it was restored or wiped',
       );
     const { replaced, wentBack, full } = this.#calls;
-    const timelines = this.#claims.of(view);
+    const timelines = this.#reservations.of(view);
     const sync = this.#sync.of(view, wentBack === null, timelines);
     if (replaced === 0 && !full && sync === view.sync && timelines === view.timelines) return view;
     const store = { ...(replaced > 0 && { replaced }), ...(full && { full }) };
@@ -135,7 +141,8 @@ export class ClusterStore implements Store {
 
   async keepAlive(leaseId: string): Promise<{ readonly ttlSeconds: number }> {
     const budget = this.#calls.budget();
-    // The leader key may be on it, unheard: nobody could ever take that from who cannot read (simulator, w2-0-17958).
+    // A campaign whose response was lost may have attached the leader key to this lease. A daemon that cannot read must
+    // let the lease expire, or no other member could ever acquire the key.
     if (this.#calls.isBlind) await this.#calls.get([this.#calls.keys.leader], budget);
     const { ttlSeconds } = await this.#store.keepAlive(leaseId, this.#calls.options(budget));
     return { ttlSeconds };
@@ -165,13 +172,18 @@ export class ClusterStore implements Store {
     sync: SyncWrite | null = null,
     takeover?: Takeover,
   ): Promise<CampaignResult> {
-    const seen = { revision: seenTimelinesRevision, remembered: this.#claims.last, sync, takeover };
+    const seen = {
+      revision: seenTimelinesRevision,
+      remembered: this.#reservations.last,
+      sync,
+      takeover,
+    };
     const contender = this.#contender(name, leaseId);
     const budget = this.#calls.budget();
     const { revision } = this.#calls;
     this.#calls.electionUnheard = true;
     const result = await winning.campaign(this.#calls, contender, claim, seen, budget);
-    if (result.won) this.#claims.won(name, claim);
+    if (result.won) this.#reservations.won(name, claim);
     if (result.won && sync !== null) this.#sync.wrote(sync.content, revision, claim);
     return result;
   }
@@ -190,15 +202,15 @@ export class ClusterStore implements Store {
     claim: number,
     seenTimelinesRevision: number,
   ): Promise<boolean> {
-    const seen = { revision: seenTimelinesRevision, remembered: this.#claims.last };
+    const seen = { revision: seenTimelinesRevision, remembered: this.#reservations.last };
     const budget = this.#calls.budget();
     const done = await winning.claimTimeline(this.#calls, name, leadership, claim, seen, budget);
-    if (done) this.#claims.won(name, claim);
+    if (done) this.#reservations.won(name, claim);
     return done;
   }
 
   async unclaimTimeline(leadership: Leadership, seenTimelinesRevision: number): Promise<boolean> {
-    const seen = { revision: seenTimelinesRevision, remembered: this.#claims.last };
+    const seen = { revision: seenTimelinesRevision, remembered: this.#reservations.last };
     const done = await winning.unclaimTimeline(this.#calls, leadership, seen, this.#calls.budget());
     if (done) this.#sync.gaveBack();
     return done;
@@ -234,8 +246,7 @@ export class ClusterStore implements Store {
   }
 
   /**
-   * The guard names a revision that exists once, so the transaction may be repeated: it deletes
-   * the key of this leadership or nothing.
+   * The transaction is safe to repeat: it compares a mod_revision, so it can delete only the key of this leadership.
    */
   async resign(
     leadership: Leadership,
@@ -337,8 +348,8 @@ export class ClusterStore implements Store {
     return this.#writeAsLeader(leadership, this.#calls.keys.failsafe, compactJson(members));
   }
 
-  writeDemotion(leadership: Leadership, end: Omit<Handover, 'modRevision'>): Promise<boolean> {
-    return this.#writeAsLeader(leadership, this.#calls.keys.demotion, encodeHandover(end));
+  writeDemotion(leadership: Leadership, marker: Omit<Handover, 'modRevision'>): Promise<boolean> {
+    return this.#writeAsLeader(leadership, this.#calls.keys.demotion, encodeHandover(marker));
   }
 
   writeUnconfirmed(leadership: Leadership, unconfirmed: Unconfirmed | null): Promise<boolean> {
@@ -346,7 +357,7 @@ export class ClusterStore implements Store {
     return this.#writeAsLeader(leadership, key, encodeUnconfirmed(unconfirmed));
   }
 
-  /** A request that came meanwhile stays; that is success, as ours is gone. */
+  /** A newer request is left in place. That counts as success, because the request to be cleared is gone. */
   async clearFailover(leadership: Leadership, modRevision: number): Promise<boolean> {
     const { failover, leader } = this.#calls.keys;
     const answer = await this.#calls.transact(
@@ -382,12 +393,12 @@ export class ClusterStore implements Store {
   }
 
   replaceConfig(config: Readonly<Record<string, unknown>>, modRevision: number): Promise<boolean> {
-    // What was written as leader before says nothing about the key from now on.
+    // The cached value of the leader's last write no longer describes the key.
     this.#written.forget(this.#calls.keys.config);
     return operators.replaceConfig(this.#calls, config, modRevision, this.#calls.budget());
   }
 
-  /** For operators alone: see {@link operators.removeCluster}. */
+  /** Only operator commands call this. See {@link operators.removeCluster}. */
   removeCluster(): Promise<void> {
     this.#written.forgetAll();
     return operators.removeCluster(this.#calls, this.#calls.budget());
@@ -399,7 +410,7 @@ export class ClusterStore implements Store {
     return this.#store.watch(
       keys.prefix,
       (changes) => {
-        this.#heard.hear(changes);
+        this.#lastElection.hear(changes);
         this.failovers.hear(changes);
         const why = hints.of(changes);
         if (why !== null) onHint(why);

@@ -35,7 +35,7 @@ export class FailoversKey {
     this.#clock = clock;
   }
 
-  /** As last seen. Null: absent, or not read yet. */
+  /** The last value seen. Null if the key is absent or has not been read yet. */
   get value(): string | null {
     return this.#last?.value ?? null;
   }
@@ -44,7 +44,7 @@ export class FailoversKey {
     return this.#events;
   }
 
-  /** Returns the receiver of a read's result. What the watch reports meanwhile may be newer, and stays. */
+  /** Returns a callback for the result of a read. A value that the watch reports meanwhile may be newer and is kept. */
   beginRead(): (kvs: readonly KeyValue[]) => void {
     const before = this.#last;
     return (kvs) => {

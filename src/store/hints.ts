@@ -1,6 +1,6 @@
 /**
- * Which changes are worth another look (rule F1). Positions change all the time and are read at the
- * loop's own pace; our own writes are no news.
+ * Selects the watch events that are worth an early HA cycle (rule F1). It ignores this daemon's own writes, and WAL
+ * positions, which change constantly and are read in the regular cycles.
  */
 import { type Keys, memberName } from './codec/keys.ts';
 import type { Change } from './keyvalue.ts';
@@ -10,7 +10,7 @@ const POSITIONS = /"(?:xlog_location|replay_lsn|receive_lsn)":\s*\d+,?\s*/g;
 export class Hints {
   readonly #keys: Keys;
   readonly #isOwn: (key: string, value: string | null) => boolean;
-  /** Members as they last were, without their positions. */
+  /** The last value of each member key, without its WAL positions. */
   readonly #members = new Map<string, string>();
 
   constructor(keys: Keys, isOwn: (key: string, value: string | null) => boolean) {
@@ -18,20 +18,20 @@ export class Hints {
     this.#isOwn = isOwn;
   }
 
-  /** Why to look again; null when there is no reason. */
+  /** The reason for an early HA cycle, or null if there is none. */
   of(changes: readonly Change[]): string | null {
-    const worth = changes.filter((change) => this.#isWorth(change));
-    if (worth.length === 0) return null;
-    const names = worth.map(({ key }) => key.slice(this.#keys.prefix.length));
+    const relevant = changes.filter((change) => this.#isRelevant(change));
+    if (relevant.length === 0) return null;
+    const names = relevant.map(({ key }) => key.slice(this.#keys.prefix.length));
     return `changed: ${[...new Set(names)].sort().join(', ')}`;
   }
 
-  /** After a gap nothing is known about the members: the next change of each counts. */
+  /** Called when the watch may have missed events. The next change of each member key then counts. */
   forget(): void {
     this.#members.clear();
   }
 
-  #isWorth({ key, value }: Change): boolean {
+  #isRelevant({ key, value }: Change): boolean {
     if (key === this.#keys.status || key === this.#keys.optime) return false;
     if (key === this.#keys.failovers || key === this.#keys.backup) return false;
     if (key.startsWith(this.#keys.poolers)) return false;
@@ -44,7 +44,7 @@ export class Hints {
   }
 }
 
-/** Only to be compared: every position of every member comes by here, and is not parsed for it. */
+/** The result is only compared. A regular expression avoids parsing every position update of every member. */
 function withoutPositions(value: string): string {
   return value.replace(POSITIONS, '');
 }

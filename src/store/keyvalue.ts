@@ -1,6 +1,6 @@
 /**
- * The seam to etcd: a linearizable key-value store with leases and transactions, no more. The
- * simulator implements the same interface. Everything that knows a key's name or meaning is above.
+ * The interface to etcd: a linearizable key-value store with leases and transactions. The simulator implements it too.
+ * It knows nothing about the names or meanings of keys.
  */
 
 export interface KeyValue {
@@ -12,9 +12,9 @@ export interface KeyValue {
   readonly leaseId: string | null;
 }
 
-/** Which member answered, and where it stood. */
+/** The state of the etcd member that responded. */
 export interface Header {
-  /** Changes when somebody sets up another store at the same address, or wipes or restores this one. */
+  /** Changes when etcd is replaced, or is accepted as wiped or restored. */
   readonly clusterId: string;
   readonly revision: number;
   readonly raftTerm: number;
@@ -32,9 +32,9 @@ export type Operation =
   | { readonly get: string };
 
 /**
- * - read: has no effect; asked again elsewhere, and refused when it is older than `notBefore`.
- * - harmless: like a read, but its answer is no view (keep-alive, time to live).
- * - write: never sent again when its outcome is unknown.
+ * - read: has no effect, may be retried on another endpoint, and is rejected if it is older than `notBefore`.
+ * - harmless: may be retried like a read, but returns no keys (keep-alive, time to live).
+ * - write: is never sent again if its outcome is unknown.
  */
 export type CallKind = 'read' | 'harmless' | 'write';
 
@@ -44,14 +44,13 @@ export interface CallOptions {
   /** Longest time for one endpoint, ms. */
   readonly attemptMs?: number;
   /**
-   * Rule S3: an answer of the same store with a lower revision is refused, and another endpoint is
-   * asked. For reads; answers of keep-alives and time-to-live carry no view.
+   * A read response from the same etcd cluster with a lower revision is rejected, and another endpoint is tried (rule
+   * S3). This does not apply to keep-alives and time-to-live requests.
    */
   readonly notBefore?: Pick<Header, 'clusterId' | 'revision'>;
   /**
-   * When reads get nothing but answers from before `notBefore` for longer than this, the store was
-   * wiped or restored: what is known of it is forgotten, and its `clusterId` changes. At least the
-   * ttl: every deadline that was proven before has to be over by then. Default: 60 s.
+   * If reads return only responses older than `notBefore` for this long, etcd is accepted as wiped or restored and gets
+   * a new `clusterId`. Must be at least the ttl, so that every earlier fencing deadline has passed. Default: 60 s.
    */
   readonly forgetAfterMs?: number;
 }
@@ -76,9 +75,8 @@ export interface KeyValueStore {
     options: CallOptions,
   ): Promise<Header & { readonly kvs: readonly KeyValue[] }>;
   /**
-   * All compares hold → `then`, else → `otherwise`. A failed call may have taken effect
-   * (`StoreUnavailable.mayHaveHappened`). Never repeated by the store on its own when it writes
-   * and the outcome of the first try is unknown.
+   * Runs `then` if all comparisons hold, and `otherwise` if not. A failed call may have taken effect
+   * (`StoreUnavailable.mayHaveHappened`). A write whose outcome is unknown is never repeated at this level.
    */
   transact(
     compare: readonly Compare[],
@@ -94,19 +92,18 @@ export interface KeyValueStore {
     ttlSeconds: number,
     options: CallOptions,
   ): Promise<Header & { readonly ttlSeconds: number }>;
-  /** `ttlSeconds` 0: the lease is gone. NOT a proof of anything (rule S1). */
+  /** Returns a `ttlSeconds` of 0 if the lease has expired. The response alone does not prove a renewal (rule S1). */
   keepAlive(
     leaseId: string,
     options: CallOptions,
   ): Promise<Header & { readonly ttlSeconds: number }>;
-  /** Remaining seconds, rounded up, and those that it was granted; 0 when the lease does not exist. NOT a view (rule S3). */
+  /** Returns the remaining seconds, rounded up, or 0 if the lease does not exist. It may be stale (rule S3). */
   timeToLive(leaseId: string, options: CallOptions): Promise<Header & LeaseSeconds>;
-  /** Only for a lease whose grant was ambiguous and that nothing is attached to (rule S7). */
+  /** Only for a lease whose grant had an unknown outcome and that has no keys (rule S7). */
   revokeUnused(leaseId: string, options: CallOptions): Promise<void>;
   /**
-   * Hints that something below `prefix` changed. `onGap` is called when changes may have been
-   * missed (look again): at every loss, and at every start, the first included. Reconnects on its
-   * own until stopped.
+   * Reports changes below `prefix`, and reconnects until it is stopped. `onGap` is called whenever a stream starts or
+   * ends, including the first start: changes may have been missed, so the caller must read again.
    */
   watch(
     prefix: string,
@@ -127,7 +124,7 @@ export class StoreUnavailable extends Error {
   }
 }
 
-/** The store answered, and the answer is no: permission, bad request, no space. Repeating does not help. */
+/** etcd rejected the request, for example for lack of permission or space. A retry does not help. */
 export class StoreRefused extends Error {
   override readonly name = 'StoreRefused';
   /** gRPC status name, such as `PERMISSION_DENIED`, `RESOURCE_EXHAUSTED`. */

@@ -1,16 +1,19 @@
 /**
- * Renewal with proof (rule S1). A keep-alive is answered by the member that believes it leads,
- * without raft; it may be wrong for seconds. Only a linearizable read that was sent afterwards, and
- * answered in the same raft term, shows that the lease was really extended by the member in charge.
+ * Renews the leader's lease and proves the renewal (rule S1).
+ *
+ * A successful keep-alive is not enough. The etcd member that believes it is the raft leader answers it without
+ * consulting the others, and a deposed member can keep doing so for seconds. Each keep-alive is therefore followed by
+ * the proof, a linearizable read of the leader key. If both responses carry the same raft term, the real raft leader
+ * extended the lease. Only a proven renewal lets the caller postpone fencing the primary.
  */
 import type { Budget, Calls } from './calls.ts';
 import { type Compare, type Header, StoreUnavailable } from './keyvalue.ts';
 import type { Leadership, Renewal } from './store.ts';
 
-/** The term changes seldom twice in a row; after that the caller's next renewal goes on. */
-const MOST_ROUNDS = 3;
+/** The raft term rarely changes twice in a row. After this many rounds, the caller's next renewal tries again. */
+const MAX_ROUNDS = 3;
 
-/** Rule S2: what every write made as leader compares. */
+/** The conditions of every write by the leader: the leader key still has its lease and mod_revision (rule S2). */
 export function guard(leaderKey: string, leadership: Leadership): readonly Compare[] {
   return [
     { key: leaderKey, leaseId: leadership.leaseId },
@@ -19,10 +22,9 @@ export function guard(leaderKey: string, leadership: Leadership): readonly Compa
 }
 
 /**
- * Keep-alive, then proof; both again, within the budget, when the raft term changed in between. After a proof that
- * failed another one comes first: who can renew and not read, as for want of a permission, would keep the key for ever
- * though its primary is fenced, and nobody else could lead.
- * @throws StoreUnavailable, StoreRefused: then nothing is known, and nothing is proven
+ * Sends a keep-alive and then the proof. Repeats both, within the budget, if the raft term changed between them.
+ * @param lapsed the deadline from the last proven renewal has passed, for example because the daemon was frozen
+ * @throws StoreUnavailable, StoreRefused: the renewal is not proven, and the state of the leader key is unknown
  */
 export async function renew(
   calls: Calls,
@@ -31,8 +33,11 @@ export async function renew(
   budget: Budget,
   lapsed: boolean,
 ): Promise<Renewal> {
-  // Nor does one that stood still beyond its time extend it unheard (simulator, test-280407).
+  // After a failed proof or a missed deadline, etcd must answer a read (or this throws) before a keep-alive is sent.
+  // Otherwise a daemon whose keep-alives arrive but whose reads fail would hold the leader key forever with its primary
+  // fenced, and no other member could take over (test/sim/found/leader-renews-unheard.json).
   if (calls.proofFailed || lapsed) await proveLeaderKey(calls, name, leadership, budget);
+  // The flag stays set if the first keep-alive or its proof throws.
   calls.proofFailed = true;
   for (let round = 1; ; round += 1) {
     const alive = await calls.store.keepAlive(leadership.leaseId, calls.options(budget));
@@ -50,7 +55,7 @@ export async function renew(
     if (sameTerm(alive, proof)) {
       return { ttlSeconds, proven: true, lost: false, why: 'proven in the same raft term' };
     }
-    if (round === MOST_ROUNDS || budget.leftMs === 0) {
+    if (round === MAX_ROUNDS || budget.leftMs === 0) {
       const why = `the etcd leader changed during the renewal: the keep-alive was answered in raft term ${alive.raftTerm}, the read in ${proof.raftTerm}`;
       return { ttlSeconds, proven: false, lost: false, why };
     }
@@ -58,8 +63,8 @@ export async function renew(
 }
 
 /**
- * Keep-alive of a lease that the leader key is about to be put on, proven in the same way. 0 seconds: it
- * is gone.
+ * Renews a lease before the leader key is attached to it. Any linearizable read in the same raft term serves as the
+ * proof. A `ttlSeconds` of 0 means that the lease has expired.
  * @throws StoreUnavailable, StoreRefused
  */
 export async function refresh(
@@ -71,16 +76,20 @@ export async function refresh(
     const alive = await calls.store.keepAlive(leaseId, calls.options(budget));
     const read = await calls.get([calls.keys.leader], budget);
     if (sameTerm(alive, read)) return { ttlSeconds: alive.ttlSeconds };
-    if (round === MOST_ROUNDS || budget.leftMs === 0)
+    if (round === MAX_ROUNDS || budget.leftMs === 0)
       throw new StoreUnavailable('keep-alive: the etcd leader changed during the request', false);
   }
 }
 
-/** Whether both answers come from one reign of one leader of the store. */
+/** Whether both responses come from the same raft term of the same etcd cluster. */
 export function sameTerm(one: Header, other: Header): boolean {
   return one.raftTerm === other.raftTerm && one.clusterId === other.clusterId;
 }
 
+/**
+ * Reads the leader key linearizably. `holds` is true if it still has this member's name, lease and mod_revision.
+ * Otherwise `why` describes the key, and `movedTo` has its lease and mod_revision if it still names this member.
+ */
 async function proveLeaderKey(
   calls: Calls,
   name: string,

@@ -1,4 +1,4 @@
-/** Leases: a new one for this agent, and the remaining life of somebody else's. */
+/** Grants leases for this daemon, and reads the remaining time of any lease. */
 import { randomBytes } from 'node:crypto';
 import type { Calls } from './calls.ts';
 import { StoreUnavailable } from './keyvalue.ts';
@@ -6,11 +6,11 @@ import { sameTerm } from './lease-renewal.ts';
 import { retry, UNKNOWN_OUTCOME } from './retry.ts';
 import type { LeaseLife } from './store.ts';
 
-const MOST_GRANTS = 5;
+const MAX_GRANTS = 5;
 
 /**
- * An id whose grant is ambiguous is not used: the lease may begin, and end, at any time. Another is
- * asked for within the time of the operation.
+ * If the outcome of a grant is unknown, its lease may start and expire at any time. That id is therefore revoked, and
+ * another one is tried within the budget.
  * @throws StoreUnavailable, StoreRefused
  */
 export async function grantLease(
@@ -21,7 +21,7 @@ export async function grantLease(
   const ambiguous: string[] = [];
   try {
     const hasTime = (): boolean => budget.leftMs > 0;
-    return await retry({ on: UNKNOWN_OUTCOME, attempts: MOST_GRANTS, hasTime }, async () => {
+    return await retry({ on: UNKNOWN_OUTCOME, attempts: MAX_GRANTS, hasTime }, async () => {
       const leaseId = randomLeaseId();
       try {
         const answer = await calls.store.grant(leaseId, ttlSeconds, calls.options(budget));
@@ -37,8 +37,8 @@ export async function grantLease(
 }
 
 /**
- * Milliseconds, rounded up to seconds; 0: gone. That answer alone is confirmed by a linearizable
- * read in the same raft term, as a member that lost leadership may be wrong about it (rule S3).
+ * Returns the remaining time of a lease. A deposed etcd leader may wrongly report that a lease has expired, so that
+ * result is confirmed by a linearizable read in the same raft term (rule S3).
  * @throws StoreUnavailable, StoreRefused
  */
 export async function leaseRemaining(calls: Calls, leaseId: string): Promise<LeaseLife> {
@@ -55,12 +55,12 @@ export async function leaseRemaining(calls: Calls, leaseId: string): Promise<Lea
   );
 }
 
-/** Never rejects. What cannot be revoked ends by itself: nobody keeps it alive. */
+/** Never rejects. If the revocation fails, the lease expires, because it is never renewed. */
 async function revokeUnused(calls: Calls, leaseId: string): Promise<void> {
   await calls.store.revokeUnused(leaseId, calls.options(calls.budget())).catch(() => undefined);
 }
 
-/** 63 bits, never 0; by chance, so that no two processes of one name ever share a lease. */
+/** A random, nonzero 63-bit id, so that two processes with the same member name never share a lease. */
 function randomLeaseId(): string {
   const id = randomBytes(8).readBigUInt64BE() & 0x7fff_ffff_ffff_ffffn;
   return (id === 0n ? 1n : id).toString();

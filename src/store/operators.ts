@@ -1,4 +1,4 @@
-/** What operators write, on any member: requests to hand over, and the dynamic configuration (contract 2.3). */
+/** The writes that operators request through any member: switchover requests and the dynamic configuration. */
 
 import { isOver } from '../core/election/requested-candidate.ts';
 import type { FailoverRequest } from '../core/model/model.ts';
@@ -7,17 +7,17 @@ import { decodeFailover, encodeFailover, NO_FAILOVER } from './codec/codecs.ts';
 import { compactJson } from './codec/json.ts';
 import { settled } from './repeatable-txn.ts';
 
-/** etcd takes 128 operations in one transaction. */
+/** etcd allows at most 128 operations in one transaction. */
 const KEYS_AT_ONCE = 100;
 
 /** A request before it is written. */
 export type NewFailover = Omit<FailoverRequest, 'modRevision'>;
 
 /**
- * Puts a request where none is in progress. Replaced are one that is only scheduled, one that has ended with who
- * leads now, and any while nobody leads, who alone could settle it. Stricter than Patroni's plain put: of two at
- * the same time the second must not take the first's place (D71).
- * @returns false when another one is in progress
+ * Writes a request unless another is in progress. An existing request is replaced if it is only scheduled, if the
+ * current leader has completed it, or if there is no leader to complete it. Unlike Patroni's plain put, the second of
+ * two concurrent requests does not overwrite the first (field D71).
+ * @returns false if another request is in progress
  */
 export async function writeFailover(
   calls: Calls,
@@ -31,15 +31,15 @@ export async function writeFailover(
     const found = reads[0] ?? null;
     if (repeated && found?.value === value) return true;
     const pending = decodeFailover(found ?? undefined, () => undefined);
-    const led = reads[1] ?? null;
-    const open = pending !== null && led !== null && !isOver(pending, led);
+    const leaderKey = reads[1] ?? null;
+    const open = pending !== null && leaderKey !== null && !isOver(pending, leaderKey);
     if (open && pending.scheduledAt === null) return false;
     const unchanged = { key: failover, modRevision: found?.modRevision ?? 0 };
     return (await calls.transact([unchanged], [{ put: failover, value }], [], budget)).succeeded;
   });
 }
 
-/** Withdraws a request that is as it was seen; the key stays, as Patroni's does. */
+/** Withdraws a request if it still has `modRevision`. The key is emptied and not deleted, as Patroni does. */
 export async function deleteFailover(
   calls: Calls,
   modRevision: number,
@@ -54,7 +54,7 @@ export async function deleteFailover(
   });
 }
 
-/** Writes `/config` if it is as it was seen. `modRevision` 0: it was not there. */
+/** Writes `/config` if it still has `modRevision` (0 for an absent key). */
 export async function replaceConfig(
   calls: Calls,
   config: Readonly<Record<string, unknown>>,
@@ -70,7 +70,7 @@ export async function replaceConfig(
   });
 }
 
-/** Deletes every key of the cluster that is there now. What its daemons write afterwards is theirs. */
+/** Deletes all current keys of the cluster. Running daemons may write new ones afterwards. */
 export async function removeCluster(calls: Calls, budget: Budget): Promise<void> {
   const { kvs } = await calls.range(budget);
   for (let from = 0; from < kvs.length; from += KEYS_AT_ONCE) {

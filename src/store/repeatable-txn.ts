@@ -1,12 +1,11 @@
-/** Transactions that may be sent twice, because the second can tell what became of the first. */
+/** Transactions that are safe to send twice, because the second attempt can detect the effect of the first. */
 import type { Budget } from './calls.ts';
 import { StoreRefused, StoreUnavailable } from './keyvalue.ts';
 import { retry, UNKNOWN_OUTCOME } from './retry.ts';
 
 /**
- * Once more, within the budget, when the outcome of the first try is unknown.
- * @param attempt gets true when it runs again; a transaction that failed because of its own first
- *   run has to recognise what that left behind
+ * Runs `attempt`, and repeats it once within the budget if its outcome is unknown.
+ * @param attempt receives true on the second run, and must then recognize the effect of the first as success
  */
 export function settled(
   budget: Budget,
@@ -16,13 +15,13 @@ export function settled(
   return retry({ on: UNKNOWN_OUTCOME, attempts: 2, hasTime: () => budget.leftMs > 0 }, (retries) =>
     attempt(retries > 0).catch((error: unknown) => {
       first ??= error;
-      // The second answer may be certain about itself, but not about the first.
+      // Throw the first error: even if the second attempt certainly failed, the first may have been applied.
       throw error instanceof StoreUnavailable || error instanceof StoreRefused ? first : error;
     }),
   );
 }
 
-/** False only where it is certain that the store did nothing. */
+/** False only if it is certain that etcd did not apply the request. */
 export function mayHaveHappened(error: unknown): boolean {
   if (error instanceof StoreUnavailable) return error.mayHaveHappened;
   return !(error instanceof StoreRefused);

@@ -1,6 +1,5 @@
 /**
- * What the cluster knows, by meaning. One implementation over {@link KeyValueStore}; owned by the
- * loop and the lease keeper.
+ * The operations on the cluster state in etcd that the HA loop and lease renewal use. `ClusterStore` implements them.
  */
 
 import type { HistoryEntry } from '../core/model/history.ts';
@@ -23,21 +22,21 @@ export type { NewFailover } from './operators.ts';
 
 export type NewVote = Omit<Vote, 'modRevision' | 'leaseId'> & { readonly leaseId: string };
 
-/** What a leader shows with every write (rule S2): its lease and the mod_revision of its key. */
+/** Identifies one term as leader by the lease and mod_revision of the key. Leader writes compare both (rule S2). */
 export interface Leadership {
   readonly leaseId: string;
   readonly modRevision: number;
 }
 
 export interface Renewal {
-  /** The lease answered with this many seconds; 0: it is gone. */
+  /** The TTL that the keep-alive returned, or 0 if the lease has expired. */
   readonly ttlSeconds: number;
-  /** True when a linearizable read sent after the keep-alive showed our key, in the same raft term. */
+  /** True if a linearizable read after the keep-alive showed this member's leader key, in the same raft term. */
   readonly proven: boolean;
-  /** Why it is not proven. `lost` means positively known: the key is another's or not there. */
+  /** True if the leader key is known to be absent or changed. A renewal can be neither proven nor lost. */
   readonly lost: boolean;
   readonly why: string;
-  /** Lost, though the key carries our name: what it is under now. */
+  /** The current lease and mod_revision of a lost leader key that still names this member. */
   readonly movedTo?: Leadership | undefined;
 }
 
@@ -50,26 +49,24 @@ export type CampaignResult =
     }
   | { readonly won: false; readonly why: string };
 
-/** Of a lease, ms. */
 export interface LeaseLife {
-  /** Rounded up to seconds; 0: gone. */
+  /** The remaining time, rounded up to whole seconds, or 0 if the lease has expired. */
   readonly leftMs: number;
-  /** What it was granted; 0 when it is gone. */
+  /** The granted TTL, or 0 if the lease has expired. */
   readonly ttlMs: number;
 }
 
 export interface Store {
-  /** Longest time for one operation, ms; `retry_timeout` of the dynamic configuration. */
+  /** The time limit for one operation: `retry_timeout` of the dynamic configuration. */
   retryTimeoutMs: number;
   /**
-   * A store that shows nothing but the past for longer than this, ms, was wiped or restored: it is
-   * accepted as it is, and `problems` says so. At least ttl + retry_timeout, so that every deadline
-   * proven before is over. Default: 60 s.
+   * If etcd returns only stale responses for this long, it is accepted as wiped or restored, and `problems` reports
+   * that. Must be at least ttl + retry_timeout, so that every earlier fencing deadline has passed. Default: 60 s.
    */
   forgetAfterMs: number;
   /**
-   * Linearizable. Never older than this agent's own last write, never from a member whose raft
-   * term went backwards (rule S3).
+   * Reads linearizably. The result is never older than this daemon's last write, and never comes from an older raft
+   * term than one already seen (rule S3).
    * @throws StoreUnavailable
    */
   read(): Promise<ClusterView>;
@@ -77,28 +74,25 @@ export interface Store {
   grantLease(
     ttlSeconds: number,
   ): Promise<{ readonly leaseId: string; readonly ttlSeconds: number }>;
-  /** Keep-alive only: enough for a member key. */
+  /** Sends a keep-alive without a proof, which is enough for a member key. */
   keepAlive(leaseId: string): Promise<{ readonly ttlSeconds: number }>;
   /**
-   * The same, proven like {@link Store.renew}, for a lease that the leader key is about to be put on; 0: it
-   * is gone. The caller notes the time before calling.
-   * @throws StoreUnavailable also when the store changes its leader again and again
+   * Renews a lease before the leader key is attached to it, with a proof as in {@link Store.renew}. A `ttlSeconds` of 0
+   * means that the lease has expired.
+   * @throws StoreUnavailable also if etcd's raft leader keeps changing
    */
   refresh(
     leaseId: string,
     options?: { readonly timeoutMs: number },
   ): Promise<{ readonly ttlSeconds: number }>;
-  /** Keep-alive, then proof (rule S1). The caller notes the time before calling: validity starts there. */
+  /** Sends a keep-alive and proves it (rule S1). The caller must count the TTL from a time taken before the call. */
   renew(name: string, leadership: Leadership, options?: RenewOptions): Promise<Renewal>;
-  /**
-   * Remaining life of somebody's lease, ms, rounded up to seconds; 0 = gone, and confirmed by a
-   * linearizable read in the same raft term (a member that lost leadership may be wrong about it).
-   */
+  /** The remaining time of any lease. An expiry is confirmed by a linearizable read in the same raft term. */
   leaseRemaining(leaseId: string): Promise<LeaseLife>;
   /**
-   * Takes the free leader key, reserves `claim` and removes the hand-over marker of the vacancy in
-   * one transaction (rule S6). Null claim: a primary takes its key back and promotes nothing. With
-   * `sync`, `/sync` is replaced in the same transaction, if it still is as it was seen.
+   * Acquires the free leader key, reserves the timeline `claim` and deletes the switchover marker in one transaction
+   * (rule S6). `claim` is null if a primary reacquires its key and will not promote. With `sync`, the transaction also
+   * replaces `/sync`, and fails if that key has changed.
    */
   campaign(
     name: string,
@@ -108,53 +102,53 @@ export interface Store {
     sync?: SyncWrite,
     takeover?: Takeover,
   ): Promise<CampaignResult>;
-  /** Returns the vote's new mod_revision; null: it no longer has `modRevision`, if one is given. */
+  /** Returns the vote's new mod_revision, or null if `modRevision` is given and no longer matches. */
   writeVote(vote: NewVote, modRevision: number | null): Promise<number | null>;
   deleteVote(name: string): Promise<void>;
-  /** Takes the newest claim back, which nobody was told to promote to; guarded in the same way. */
+  /** Releases the newest reservation, for which no promotion was requested. False if it or the leader key changed. */
   unclaimTimeline(leadership: Leadership, seenTimelinesRevision: number): Promise<boolean>;
-  /** Reserves a timeline while the key is already ours; guarded by leadership and by the revision seen. */
+  /** Reserves a timeline while this member leads. False if the leader key or the reservations have changed. */
   claimTimeline(
     name: string,
     leadership: Leadership,
     claim: number,
     seenTimelinesRevision: number,
   ): Promise<boolean>;
-  /** Moves the leader key that carries our name from an earlier life's lease to `leaseId`. */
+  /** Moves a leader key that names this member from another lease, such as a previous run's, to `leaseId`. */
   moveLeaderKey(
     name: string,
     leaseId: string,
     seen: { readonly modRevision: number },
   ): Promise<CampaignResult>;
-  /** Deletes a leader key that a backup of the store has brought back; not its lease. False: it has changed. */
+  /** Deletes a leader key that was restored from an etcd backup, but not its lease. False if the key has changed. */
   dropLeaderKey(found: Leadership): Promise<boolean>;
-  /** Writes claims that the store has forgotten, as {@link Store.read} returned them. False: they have changed. */
+  /** Writes back the reservations that etcd lost, as {@link Store.read} returned them. False if the key has changed. */
   recordClaims(claims: TimelineClaims): Promise<boolean>;
   /**
-   * Guarded delete of the leader key; leaves the hand-over marker; publishes `status` if given.
-   * Returns false when the key was not ours any more.
+   * Deletes the leader key, writes the switchover marker, and publishes `status` if given. False if this member no
+   * longer held the key.
    */
   resign(
     leadership: Leadership,
     marker: Omit<Handover, 'modRevision'>,
     status: StatusContent | null,
   ): Promise<boolean>;
-  /** Puts `/initialize` = "" if absent, and notes who bootstraps. */
+  /** Creates an empty `/initialize` if the key is absent, and records which member bootstraps. */
   raceInitialize(name: string): Promise<boolean>;
-  /** Puts the system identifier into `/initialize` if that is absent: somebody else's stays. */
+  /** Writes the system identifier to `/initialize` only if that key is absent. */
   restoreInitialize(systemIdentifier: string): Promise<void>;
-  /** Deletes an unfinished `/initialize` that `name` put; or puts `systemIdentifier` in its place, with no moment between. */
+  /** Deletes the empty `/initialize` that `name` created, or replaces it atomically with `systemIdentifier`. */
   releaseInitialize(name: string, modRevision: number, systemIdentifier?: string): Promise<boolean>;
-  /** One transaction: `/initialize`, `/config`, leader key, first claim. */
+  /** Writes `/initialize`, `/config`, the leader key and the first timeline reservation in one transaction. */
   finishBootstrap(
     name: string,
     leaseId: string,
     systemIdentifier: string,
     config: Readonly<Record<string, unknown>>,
   ): Promise<CampaignResult>;
-  /** Plain put under the lease; skipped when equal to what was last written under the same lease. */
+  /** Writes the member key, unless the same value was last written with the same lease. */
   writeMember(name: string, leaseId: string, record: PublishedMember): Promise<void>;
-  /** The following are guarded by {@link Leadership}; false = no longer leader. Skipped when unchanged. */
+  /** This and the following writes return false if this member no longer leads. An unchanged value is skipped. */
   writeStatus(leadership: Leadership, status: StatusContent): Promise<boolean>;
   writeHistory(leadership: Leadership, history: readonly HistoryEntry[]): Promise<boolean>;
   writeInitialize(leadership: Leadership, systemIdentifier: string): Promise<boolean>;
@@ -163,13 +157,13 @@ export interface Store {
     leadership: Leadership,
     members: Readonly<Record<string, string>>,
   ): Promise<boolean>;
-  /** Null: there are none, or what became of them has been told. */
+  /** Null clears the record: no commits are unconfirmed, or their outcome has been reported. */
   writeUnconfirmed(leadership: Leadership, unconfirmed: Unconfirmed | null): Promise<boolean>;
-  writeDemotion(leadership: Leadership, end: Omit<Handover, 'modRevision'>): Promise<boolean>;
+  writeDemotion(leadership: Leadership, marker: Omit<Handover, 'modRevision'>): Promise<boolean>;
   clearFailover(leadership: Leadership, modRevision: number): Promise<boolean>;
   /**
-   * Replaces `/sync` as it was seen (0: it was not there), or deletes it (null). Not skipped. False:
-   * no longer leader, or somebody else has changed it.
+   * Replaces `/sync`, or deletes it if `content` is null. The write is never skipped. False if this member no longer
+   * leads or the key no longer has `modRevision` (0 for an absent key).
    */
   writeSync(
     leadership: Leadership,
@@ -177,21 +171,21 @@ export interface Store {
     modRevision: number,
   ): Promise<boolean>;
   /**
-   * Puts an operator's request into the failover key. False: another one is in progress there;
-   * one that is only scheduled is replaced (field D71).
+   * Writes an operator's request to the failover key. False if another request is in progress. A request that is only
+   * scheduled is replaced (field D71).
    */
   writeFailover(request: NewFailover): Promise<boolean>;
-  /** Withdraws the request with this mod_revision. False: the key has changed. */
+  /** Withdraws the request with this mod_revision. False if the key has changed. */
   deleteFailover(modRevision: number): Promise<boolean>;
-  /** Replaces `/config` as seen; 0: it was not there. False: somebody else has changed it. */
+  /** Replaces `/config`. False if the key no longer has `modRevision` (0 for an absent key). */
   replaceConfig(config: Readonly<Record<string, unknown>>, modRevision: number): Promise<boolean>;
-  /** Hints from the watch; see {@link KeyValueStore.watch}. */
+  /** Calls `onHint` when a change is worth an early HA cycle. See {@link KeyValueStore.watch}. */
   watch(onHint: (why: string) => void): { stop(): void };
   close(): void;
 }
 
 export interface RenewOptions {
   readonly timeoutMs: number;
-  /** The time that was proven is over, and the primary fenced: the lease is extended only if the store answers. */
+  /** The fencing deadline has passed, so the keep-alive is sent only after etcd has answered a read. */
   readonly lapsed?: boolean;
 }

@@ -1,4 +1,4 @@
-/** The leader's writes of `/sync` (contract 2.3, 5.15; rules S2, S5). */
+/** The leader's writes of `/sync` (rules S2, S5). */
 import type { SyncContent } from '../core/model/model.ts';
 import type { Budget, Calls } from './calls.ts';
 import { encodeSync } from './codec/codecs.ts';
@@ -7,9 +7,8 @@ import { settled } from './repeatable-txn.ts';
 import type { Leadership } from './store.ts';
 
 /**
- * Replaces what was seen, or deletes it, as leader; always by compare-and-set, also where the key was
- * not there (stricter than Patroni, appendix B 10).
- * @throws StoreUnavailable when the outcome stays unknown: then nothing may be built on it
+ * Replaces or deletes `/sync`. Unlike Patroni, it uses compare-and-set even if the key was absent.
+ * @throws StoreUnavailable if the outcome remains unknown; the caller must then rely on neither value
  */
 export async function writeSync(
   calls: Calls,
@@ -26,7 +25,7 @@ export async function writeSync(
     const compare = [...guards, { key: sync, modRevision }];
     const answer = await calls.transact(compare, then, [{ get: sync }, { get: leader }], budget);
     if (answer.succeeded || !repeated) return answer.succeeded;
-    // The first try may have done it; that counts only while the leader key is still ours.
+    // The first attempt may have been applied. That counts only while this member still holds the leader key.
     const [found = null, holder = null] = answer.reads;
     const ours =
       holder?.leaseId === leadership.leaseId && holder.modRevision === leadership.modRevision;

@@ -20,7 +20,7 @@ export class WriteCache {
     return entry?.revision != null && entry.value === value && entry.leaseId === leaseId;
   }
 
-  /** True for a change that the watch reports and that is our own. */
+  /** Whether a change that the watch reports was written by this daemon. */
   isOwn(key: string, value: string | null): boolean {
     return value !== null && this.#entries.get(key)?.value === value;
   }
@@ -33,7 +33,7 @@ export class WriteCache {
     this.#entries.set(key, { value, leaseId, revision });
   }
 
-  /** Nothing of it is in a store that was wiped, restored or replaced. */
+  /** Called when etcd was wiped, restored or replaced, or the cluster was removed. */
   forgetAll(): void {
     this.#entries.clear();
   }
@@ -43,8 +43,8 @@ export class WriteCache {
   }
 
   /**
-   * Forgets what a later read does not show: the lease ended, somebody deleted or changed the key,
-   * or an earlier write of unknown outcome arrived late.
+   * Drops entries that a later read contradicts: the lease expired, another client changed or deleted the key, or an
+   * earlier write of unknown outcome arrived late.
    */
   verify(kvs: readonly KeyValue[], revision: number): void {
     for (const [key, entry] of this.#entries) {
@@ -56,8 +56,8 @@ export class WriteCache {
 }
 
 /**
- * One attempt (contract 2.7, "fire once"): the next tick writes again what was lost.
- * @returns false when a guard did not hold
+ * Makes a single attempt, as Patroni does. The next HA cycle repeats a lost write.
+ * @returns false if a comparison failed
  * @throws StoreUnavailable, StoreRefused, LeaseGone
  */
 export async function writeOnce(

@@ -1,6 +1,6 @@
 /**
- * Values of the keys that Patroni knows, except members (contract 2.3). Readers tolerate what
- * Patroni tolerates; writers write its very bytes. No decoder throws.
+ * Encodes and decodes Patroni's keys, except the member keys. Decoders accept what Patroni accepts and never throw.
+ * Encoders write the same bytes as Patroni.
  */
 
 import { isObject } from '../../base/objects.ts';
@@ -17,7 +17,7 @@ import type { KeyValue } from '../keyvalue.ts';
 import { compactJson, described, isPosition, isTimeline, positionOf, wholeNumber } from './json.ts';
 import type { Report } from './problems.ts';
 
-/** Content of `failover` when nothing is asked for; the key is never deleted. */
+/** The value of `failover` when there is no request. The key is never deleted. */
 export const NO_FAILOVER = '{}';
 
 export function decodeInitialize(
@@ -64,7 +64,7 @@ export function encodeStatus(status: StatusContent): string {
   });
 }
 
-/** A bare number, an object, parts of it as JSON text; else the legacy `optime/leader`. */
+/** Accepts a bare number or an object, whose fields may be JSON strings. Falls back to the legacy `optime/leader`. */
 export function decodeStatus(
   status: string | undefined,
   optime: string | undefined,
@@ -131,7 +131,7 @@ export function encodeHistory(history: readonly HistoryEntry[]): string {
   );
 }
 
-/** Null when the key is absent or any of its rows cannot be read: half a history misleads. */
+/** Null if the key is absent or any row is invalid, because a partial history would be misleading. */
 export function decodeHistory(
   text: string | undefined,
   report: Report,
@@ -166,7 +166,7 @@ export function encodeFailover(request: Omit<FailoverRequest, 'modRevision'>): s
   });
 }
 
-/** Null when nothing is asked for. */
+/** Null if there is no request. */
 export function decodeFailover(kv: KeyValue | undefined, report: Report): FailoverRequest | null {
   if (!kv || kv.value === '' || kv.value === NO_FAILOVER) return null;
   const parsed = parseJson(kv.value);
@@ -197,13 +197,13 @@ export function encodeSync({ leader, standbys, quorum }: SyncContent): string {
 }
 
 /**
- * Null only when the key is absent. One that cannot be read promises nothing that is known, which is
- * another thing than promising nothing (rule S4).
+ * Null only if the key is absent. An invalid value is marked `unreadable`: the synchronous standbys are then unknown,
+ * which is not the same as having none (rule S4).
  */
 export function decodeSync(kv: KeyValue | undefined, report: Report): ClusterView['sync'] {
   if (!kv) return null;
-  const nobody = { leader: null, standbys: [], quorum: 0, modRevision: kv.modRevision };
-  const unreadable = { ...nobody, unreadable: true } as const;
+  const empty = { leader: null, standbys: [], quorum: 0, modRevision: kv.modRevision };
+  const unreadable = { ...empty, unreadable: true } as const;
   const parsed = kv.value === '' ? {} : parseJson(kv.value);
   if (!isObject(parsed)) {
     report(kv.value, '{"leader","quorum","sync_standby"}');
@@ -230,7 +230,7 @@ export function decodeSync(kv: KeyValue | undefined, report: Report): ClusterVie
   };
 }
 
-/** Null when the key is absent or cannot be read: a list that leaves somebody out misleads. */
+/** Null if the key is absent or invalid, because a list that omits a member would be misleading. */
 export function decodeFailsafe(text: string | undefined, report: Report): ClusterView['failsafe'] {
   if (text === undefined || text === '') return null;
   const parsed = parseJson(text);

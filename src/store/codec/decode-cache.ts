@@ -7,16 +7,16 @@ import type { Report } from './problems.ts';
 type Decode<T> = (kv: KeyValue, report: Report) => T;
 
 export class DecodeCache<T> {
-  #known = new Map<string, { readonly kv: KeyValue; readonly meaning: T }>();
+  #known = new Map<string, { readonly kv: KeyValue; readonly decoded: T }>();
 
-  /** The same for a key that there is once, or not. */
+  /** Like {@link DecodeCache.read}, for a single key that may be absent. */
   readOne(kv: KeyValue | undefined, report: Report, decode: Decode<T>): T | undefined {
     const before = kv && this.#known.get(kv.key);
-    if (before && same(before.kv, kv)) return before.meaning;
+    if (before && same(before.kv, kv)) return before.decoded;
     return this.read(kv === undefined ? [] : [kv], () => report, decode)[0];
   }
 
-  /** The meaning of each key, frozen. Keys that are not among them are forgotten. */
+  /** Returns the frozen, decoded value of each key. Keys that are not in `kvs` leave the cache. */
   read(kvs: readonly KeyValue[], about: (key: string) => Report, decode: Decode<T>): readonly T[] {
     const known = this.#known;
     this.#known = new Map();
@@ -24,23 +24,23 @@ export class DecodeCache<T> {
       const before = known.get(kv.key);
       if (before !== undefined && same(before.kv, kv)) {
         this.#known.set(kv.key, before);
-        return before.meaning;
+        return before.decoded;
       }
-      let understood = true;
-      const meaning = deepFreeze(
+      let valid = true;
+      const decoded = deepFreeze(
         decode(kv, (found, allowed) => {
-          understood = false;
+          valid = false;
           about(kv.key)(found, allowed);
         }),
       );
-      // A problem is reported with every view that has it.
-      if (understood) this.#known.set(kv.key, { kv, meaning });
-      return meaning;
+      // An invalid value is not cached, so that every view reports it.
+      if (valid) this.#known.set(kv.key, { kv, decoded });
+      return decoded;
     });
   }
 }
 
-/** Every one stands as it stood, in the same order. */
+/** Whether both lists have the same versions of the same keys, in the same order. */
 export function sameKeys(one: readonly KeyValue[], other: readonly KeyValue[]): boolean {
   return (
     one.length === other.length &&

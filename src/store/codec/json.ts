@@ -1,4 +1,4 @@
-/** Compact; everything outside printable ASCII as \uXXXX, as Python writes it. */
+/** Writes compact JSON and escapes non-ASCII characters as \uXXXX, as Python does. */
 export function compactJson(value: unknown): string {
   return JSON.stringify(value).replace(
     /[\u007f-\uffff]/g,
@@ -6,12 +6,12 @@ export function compactJson(value: unknown): string {
   );
 }
 
-/** A whole number that survived the way through JSON. */
+/** Whether the value is an integer that JSON parsing preserves exactly. */
 export function isWhole(value: unknown): value is number {
   return Number.isSafeInteger(value);
 }
 
-/** As PostgreSQL counts timelines. One beyond would end every promotion above it. */
+/** Whether the value is a valid timeline. A larger number in etcd would block every later promotion. */
 export function isTimeline(value: unknown): value is number {
   return isWhole(value) && value >= 1 && value <= 0x7fff_ffff;
 }
@@ -21,7 +21,7 @@ export function isPosition(value: unknown): value is number {
   return isWhole(value) && value >= 0;
 }
 
-/** A position, also when it stands there as text. */
+/** Parses a WAL position given as a number or a string. */
 export function positionOf(value: unknown): number | null {
   const position = wholeNumber(value);
   return isPosition(position) ? position : null;
@@ -30,7 +30,7 @@ export function positionOf(value: unknown): number | null {
 export const TIMELINES = 'a timeline, 1 to 2147483647';
 export const POSITIONS = 'a position in bytes, 0 to 2^53-1';
 
-/** A whole number, also when it stands there as text. */
+/** Parses an integer given as a number or a string. */
 export function wholeNumber(value: unknown): number | null {
   if (isWhole(value)) return value;
   if (typeof value !== 'string' || !/^\d{1,16}$/.test(value)) return null;
@@ -40,13 +40,13 @@ export function wholeNumber(value: unknown): number | null {
 
 const SHOWN_CHARACTERS = 60;
 
-/** A found value for a message: quoted, on one line, cut. */
+/** Formats a value for a message: quoted, on one line and truncated. */
 export function shown(text: string): string {
   const cut = text.length > SHOWN_CHARACTERS ? `${text.slice(0, SHOWN_CHARACTERS)}…` : text;
   return JSON.stringify(cut);
 }
 
-/** Any parsed value for a message. Never throws: foreign data may be too deep to be written. */
+/** Formats any parsed value for a message. Never throws, even if the value is too deeply nested to serialize. */
 export function described(value: unknown): string {
   try {
     return compactJson(value);

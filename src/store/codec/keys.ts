@@ -1,31 +1,28 @@
-/**
- * Names of the cluster's keys (contract 2.1, 2.3). Keys of ours live below `tenure/`, nothing else
- * anywhere.
- */
+/** The names of the cluster's keys. They are Patroni's, except that Tenure's own keys are all below `tenure/`. */
 export interface Keys {
   /** Without a trailing slash. */
   readonly base: string;
-  /** What a read and the watch cover: the base with a trailing slash, so that no other scope fits. */
+  /** The prefix for reads and the watch. Its trailing slash keeps other scopes from matching. */
   readonly prefix: string;
   readonly initialize: string;
   readonly leader: string;
   readonly members: string;
   readonly config: string;
   readonly status: string;
-  /** Legacy position of the leader; only read. */
+  /** The leader's WAL position in Patroni's legacy format. Tenure only reads it. */
   readonly optime: string;
   readonly failover: string;
   readonly history: string;
   readonly sync: string;
-  /** Who has to agree that a leader goes on without the store (contract 5.4). */
+  /** The members that must all agree for the leader to continue without etcd (`failsafe_mode`). */
   readonly failsafe: string;
   /** Timeline numbers reserved by winners of the leader key (rule S6). */
   readonly timeline: string;
-  /** Who took the leader key last, and under which lease: stays when the key goes (rule S1). */
+  /** The member and lease that last acquired the leader key. It outlives that key (rule S1). */
   readonly elected: string;
-  /** Left behind by the transaction that releases the leader key on purpose (rule F4). */
+  /** The switchover marker, written by the transaction that releases the leader key voluntarily (rule F4). */
   readonly handover: string;
-  /** A copy of the last of those that says where a shutdown ended; no election removes it (rule F4). */
+  /** A copy of the last switchover marker that had a shutdown LSN. Elections do not delete it (rule F4). */
   readonly floor: string;
   /** Where the primary's WAL ended when the cluster last became a standby cluster. */
   readonly demotion: string;
@@ -37,11 +34,11 @@ export interface Keys {
   readonly poolers: string;
   /** The current backup job and the last results. No HA rule reads it. */
   readonly backup: string;
-  /** Name of the agent whose bootstrap `initialize` = "" stands for. */
+  /** The name of the member that is bootstrapping while `initialize` is empty. */
   readonly bootstrap: string;
 }
 
-/** `"/" + namespace + "/" + scope`, repeated slashes collapsed (contract 2.1). */
+/** The base is `/<namespace>/<scope>` with repeated slashes collapsed, as in Patroni. */
 export function keysOf(namespace: string, scope: string): Keys {
   const base = `/${namespace}/${scope}`.replace(/\/+/g, '/').replace(/\/$/, '');
   return {

@@ -1,7 +1,4 @@
-/**
- * `members/<name>` (contract 2.5): what other agents and tools read of a member. Fields of others
- * that we do not know are ignored; the order of ours is the contract's.
- */
+/** Encodes and decodes `members/<name>`, which other daemons and tools read. Unknown fields are ignored. */
 
 import { isObject } from '../../base/objects.ts';
 import { archiveReportOf } from '../../core/model/archive.ts';
@@ -14,7 +11,7 @@ import { parseTags } from '../../core/model/tags.ts';
 import { compactJson, described, isPosition, isTimeline, POSITIONS, TIMELINES } from './json.ts';
 import type { Report } from './problems.ts';
 
-/** What we publish: the record and fields that only readers of the key itself care about. */
+/** The member record, plus fields that only external readers of the key use. */
 export type PublishedMember = MemberRecord & {
   /** Such as `proxy_url`, `scheduled_restart`; `tenure` is merged into our own object. */
   readonly extra?: Readonly<Record<string, unknown>>;
@@ -22,7 +19,7 @@ export type PublishedMember = MemberRecord & {
 
 type Fields = Readonly<Record<string, unknown>>;
 
-/** In the order of contract 2.5; `tenure` is ours. */
+/** Writes the fields in Patroni's order, followed by the `tenure` object. */
 export function encodeMember(record: PublishedMember): string {
   const fields: Fields = {
     conn_url: record.connUrl ?? undefined,
@@ -66,7 +63,7 @@ function encodeTenure({ tenure, archive }: MemberRecord, extra: unknown): Fields
   };
 }
 
-/** Never throws: what cannot be read is null and reported. */
+/** Never throws. An invalid field is reported and decoded as null. */
 export function decodeMember(text: string, report: Report): MemberRecord {
   const parsed = parseJson(text);
   if (isObject(parsed)) return decodeFields(parsed, report);

@@ -1,10 +1,10 @@
 /**
- * Collects what could not be understood in the store, one line for each key: which, what was
- * found, what is allowed. Decoders report here and never throw (rule S4).
+ * Collects invalid values in etcd, as one line per key with the value found and the values allowed. Decoders report
+ * here and never throw (rule S4).
  */
 import { shown } from './json.ts';
 
-/** What a decoder of one key gets: `allowed` says what would have been right. */
+/** Reports an invalid value of one key. `allowed` describes the valid values. */
 export type Report = (found: string, allowed: string) => void;
 
 export class Problems {

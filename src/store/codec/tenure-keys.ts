@@ -1,4 +1,4 @@
-/** Values of our own keys, below `tenure/` (design 4, rules S6 and F4). */
+/** Encodes and decodes Tenure's own keys below `tenure/` (rules S6 and F4). */
 
 import { isObject } from '../../base/objects.ts';
 import { parseJson } from '../../core/model/input-limits.ts';
@@ -17,17 +17,17 @@ import type { Report } from './problems.ts';
 
 export type Claim = TimelineClaims['claims'][number];
 
-/** Claims only ever grow in number; the newest say all that a later claim has to be above. */
+/** Reserved timelines only increase, so the newest ones are enough to check a new reservation. */
 const KEPT_CLAIMS = 50;
 
-/** `[[timeline,member],…]`, newest last; further elements of a row are for `returned-claims.ts`. */
+/** `[[timeline,member],…]`, newest last. Further elements of a row belong to reset/returned-reservations.ts. */
 export function encodeClaims(claims: readonly Claim[]): string {
   return compactJson(claims.slice(-KEPT_CLAIMS));
 }
 
 /**
- * Null only when the key is absent. Rows that cannot be read are left out and reported; the
- * revision stays, so that a campaign can overwrite the key under its guard.
+ * Null only if the key is absent. Invalid rows are reported and skipped. The revision is kept, so that a campaign can
+ * overwrite the key by compare-and-set.
  */
 export function decodeClaims(kv: KeyValue | undefined, report: Report): TimelineClaims | null {
   if (!kv) return null;
@@ -37,7 +37,7 @@ export function decodeClaims(kv: KeyValue | undefined, report: Report): Timeline
     report(kv.value, allowed);
     return { claims: [], modRevision: kv.modRevision };
   }
-  // One absurd claim would be above all that can follow: the others still count.
+  // Only the invalid rows are skipped. An out-of-range timeline would block every later reservation.
   const wrong = rows.find((row) => !isClaim(row));
   if (wrong !== undefined) report(described(wrong), allowed);
   return { claims: rows.filter(isClaim), modRevision: kv.modRevision };
@@ -63,7 +63,7 @@ export function encodeElected(
   });
 }
 
-/** Null also for a value that cannot be read: then what was seen of the leader key has to do. */
+/** Null also for an invalid value. The caller then relies on what it saw of the leader key. */
 export function decodeElected(kv: KeyValue | undefined, report: Report): Elected | null {
   if (!kv) return null;
   const parsed = parseJson(kv.value);
@@ -88,8 +88,8 @@ export function encodeHandover(handover: Omit<Handover, 'modRevision'>): string 
 }
 
 /**
- * Null only when the key is absent. One that cannot be read is a hand-over by nobody, with an
- * unknown floor: it vouches for nothing.
+ * Null only if the key is absent. An invalid value becomes a marker with an empty leader name and no shutdown LSN,
+ * which proves nothing.
  */
 export function decodeHandover(kv: KeyValue | undefined, report: Report): Handover | null {
   if (!kv) return null;
@@ -117,12 +117,12 @@ export function decodeHandover(kv: KeyValue | undefined, report: Report): Handov
   };
 }
 
-/** Null: there are none any more. */
+/** Null clears the record. */
 export function encodeUnconfirmed(unconfirmed: Unconfirmed | null): string {
   return compactJson(unconfirmed ?? {});
 }
 
-/** Null also for a value that cannot be read: it is a report to people, and decides nothing. */
+/** Null also for an invalid value. The record only informs operators, and no decision depends on it. */
 export function decodeUnconfirmed(kv: KeyValue | undefined, report: Report): Unconfirmed | null {
   if (!kv || kv.value === encodeUnconfirmed(null)) return null;
   const parsed = parseJson(kv.value);

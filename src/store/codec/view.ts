@@ -1,4 +1,4 @@
-/** From the keys of one read to a {@link ClusterView}. Never throws, whatever stands there. */
+/** Decodes the keys of one read into a {@link ClusterView}. It never throws, whatever the values are. */
 
 import type {
   ClusterView,
@@ -25,7 +25,7 @@ import { Problems, type Report } from './problems.ts';
 import { decodeTakeoverKeys } from './takeover-keys.ts';
 import { decodeClaims, decodeElected, decodeHandover, decodeUnconfirmed } from './tenure-keys.ts';
 
-/** What is kept from one view to the next: most of it stands as it stood. */
+/** Decoded values that are reused between views, because most keys do not change. */
 export class KnownBefore {
   readonly members = new DecodeCache<Member>();
   readonly config = new DecodeCache<ClusterView['config']>();
@@ -36,7 +36,7 @@ export class KnownBefore {
   view: { readonly of: readonly KeyValue[]; readonly decoded: ClusterView } | null = null;
 }
 
-/** @param wentBack a problem of the store itself */
+/** @param wentBack a warning about an etcd reset, which is added to `problems` */
 export function decodeView(
   keys: Keys,
   revision: number,
@@ -73,7 +73,7 @@ export function decodeView(
     failsafe: decodeFailsafe(found.get(keys.failsafe)?.value, problems.about(keys.failsafe)),
     timelines: before.timelines.readOne(...at(keys.timeline), decodeClaims) ?? null,
     elected: decodeElected(...at(keys.elected)),
-    handover: standing(
+    handover: unlessSuperseded(
       decodeHandover(...at(keys.handover)),
       [keys.leader, keys.status, keys.history].map((key) => found.get(key)),
     ),
@@ -81,7 +81,7 @@ export function decodeView(
     ...demotionOf(decodeHandover(...at(keys.demotion))),
     unconfirmed: decodeUnconfirmed(...at(keys.unconfirmed)),
     ...decodeTakeoverKeys(keys, kvs, problems),
-    // The last: all others have reported by now.
+    // This must come last, after all decoders have reported.
     problems: [...(wentBack === null ? [] : [wentBack]), ...problems.lines()],
   });
   before.view = wentBack === null ? { of: kvs, decoded } : null;
@@ -89,10 +89,10 @@ export function decodeView(
 }
 
 /**
- * A marker ends with the vacancy that it was left for. Patroni, when it takes the key, does not remove it: but only
- * a leader writes these keys, and whoever released the key wrote none of them later.
+ * A switchover marker is valid only until the next leader is elected. Patroni does not delete it when it acquires the
+ * key, so the marker is ignored if any key that only a leader writes is newer.
  */
-function standing(
+function unlessSuperseded(
   marker: Handover | null,
   leaders: readonly (KeyValue | undefined)[],
 ): Handover | null {
@@ -100,7 +100,7 @@ function standing(
   return leaders.some((kv) => kv !== undefined && kv.modRevision > revision) ? null : marker;
 }
 
-/** What the legacy position means depends on two keys: such a view is read anew every time. */
+/** With the legacy `optime/leader`, the result depends on two keys and is not cached. */
 function decodeStatusOf(
   [status, reportStatus]: [KeyValue | undefined, Report],
   [optime, reportOptime]: [KeyValue | undefined, Report],
@@ -114,7 +114,7 @@ function decodeStatusOf(
   return before.readOne(status, reportStatus, decode) ?? decode(undefined, reportStatus);
 }
 
-/** A key with an empty name is still a key: nobody can take it, so it is not absent (rule S4). */
+/** A leader key with an empty value still blocks every campaign, so it is not treated as absent (rule S4). */
 export function decodeLeader(kv: KeyValue | undefined, report: Report): LeaderKey | null {
   if (!kv) return null;
   if (kv.value === '') report(kv.value, 'the name of a member; delete the key to free it');

@@ -1,8 +1,7 @@
 /**
- * One etcd endpoint and the client for it. A client is thrown away whenever the endpoint failed,
- * and a new one is made only after a cheap question was answered: gRPC has no connect time-out,
- * keeps dead connections in back-off, and leaks a socket with each peer that accepts but never
- * speaks.
+ * One etcd endpoint and its client. The client is discarded after a failure, and a new one is created only after a
+ * cheap probe succeeds. gRPC has no connect timeout, keeps dead connections in backoff, and leaks a socket for each
+ * peer that accepts a connection but never responds.
  */
 import { isIP } from 'node:net';
 import { getCACertificates } from 'node:tls';
@@ -20,7 +19,7 @@ export interface Tls {
   readonly ca?: Buffer;
   readonly cert?: Buffer;
   readonly key?: Buffer;
-  /** For messages. */
+  /** The names of the settings, for error messages. */
   readonly names?: TlsNames;
 }
 
@@ -35,15 +34,15 @@ export interface Login {
 if (process.env.GRPC_VERBOSITY === undefined) setLogVerbosity(logVerbosity.NONE);
 
 /**
- * etcd answers pings closer than 5 s, or without an open stream, with GOAWAY. Retries are ours. The
- * local pool keeps a new client from sharing a connection that hangs.
+ * etcd sends GOAWAY if pings are less than 5 s apart or no stream is open. endpoints.ts does the retries. The local
+ * pool keeps a new client from sharing a connection that hangs.
  */
 const CHANNEL = {
   'grpc.keepalive_time_ms': 6000,
   'grpc.keepalive_timeout_ms': 2000,
   'grpc.keepalive_permit_without_calls': 0,
   'grpc.enable_retries': 0,
-  // Of the environment: it is for the outside, and would be one more thing that the lease depends on.
+  // A proxy from the environment is meant for external traffic, and the lease must not depend on it.
   'grpc.enable_http_proxy': 0,
   'grpc.use_local_subchannel_pool': 1,
   'grpc.initial_reconnect_backoff_ms': 200,
@@ -51,20 +50,20 @@ const CHANNEL = {
   'grpc.max_reconnect_backoff_ms': 1000,
 };
 /**
- * Over TLS no two clients share a connection anyway, as each has credentials of its own. The parts of one client do:
- * with a connection for each, that for leases would still have to be made in the time of one call.
+ * TLS clients never share a connection, because each has its own credentials. The global pool lets the services of one
+ * client share one, so that the first lease request need not connect within its time limit.
  */
 const SECURE_CHANNEL = { ...CHANNEL, 'grpc.use_local_subchannel_pool': 0 };
 
-/** For an endpoint to answer a probe, and for a caller to wait for a new client, ms. */
+/** The time limit for a probe, and for a caller that waits for a new client. */
 export const PROBE_MS = 500;
 /** First limits for a secure connection and for a login, ms; they double after each timeout, up to `most`. */
-const INTRODUCTION_MS = { secure: 1000, login: 5000, most: 30_000 };
-/** Where certificates or logins are needed, probe and connection get twice as long each time, up to this many times. */
-const MOST_PATIENCE = 8;
-/** A probe begun in a cut must not hold up the next one for long when that is over, ms. */
+const HANDSHAKE_MS = { secure: 1000, login: 5000, most: 30_000 };
+/** With TLS or a login, the probe and connection limits double after each failure, up to this factor. */
+const MAX_PATIENCE = 8;
+/** A probe that started during a network partition must not delay the next one for long. */
 const LONGEST_PROBE_MS = 2000;
-/** A probe that was given up is listened to for this long, ms: a late answer lengthens the next limit. */
+/** How long to keep waiting for a probe that timed out. A late response raises the next limit. */
 const LATE_PROBE_MS = 10_000;
 
 /** etcd3's default policies repeat writes and refuse calls for 5 s. The cast bridges its older cockatiel types. */
@@ -77,11 +76,11 @@ export class Endpoint {
   readonly writes = new Latency();
   /** A read was late here, and the member has not answered since. */
   silent = false;
-  /** Of its last accepted answer. */
+  /** The raft term of the endpoint's last accepted response. */
   raftTerm = 0;
   readonly #probes = new Latency();
-  readonly #introductions = new Latency();
-  /** Ends the one probe that is still listened to. */
+  readonly #handshakes = new Latency();
+  /** Aborts the one timed-out probe that is still awaited. */
   #lateProbe: AbortController | null = null;
   readonly #clock: Clock;
   #tls: Tls;
@@ -93,7 +92,7 @@ export class Endpoint {
   #closed = false;
   #patience: number;
 
-  /** @param patience of the first try, see {@link MOST_PATIENCE} */
+  /** @param patience the factor for the time limits of the first connection; see {@link MAX_PATIENCE} */
   constructor(url: string, tls: Tls, login: Login | null, clock: Clock, patience = 1) {
     this.#patience = patience;
     this.#clock = clock;
@@ -108,9 +107,9 @@ export class Endpoint {
   }
 
   /**
-   * The client; a suspect endpoint is probed first, by one caller for all. What is begun goes on when its caller has
-   * given up: certificates and a login take a busy etcd longer than a call may, and begun anew for each call they
-   * would keep it busy for ever.
+   * Returns the client. A suspect endpoint is probed first, once for all callers. Connecting continues after a caller
+   * times out: on a busy etcd, TLS and a login take longer than one call, and restarting them for each call would keep
+   * it overloaded.
    * @throws ProbeFailed, TimeoutError after `timeoutMs`
    */
   async client(timeoutMs: number): Promise<Etcd3> {
@@ -121,10 +120,7 @@ export class Endpoint {
     return within(this.#clock, timeoutMs, this.url, this.#opening);
   }
 
-  /**
-   * Throws the client away. A caller names the client that it used, so that a late failure does not
-   * take away a newer one.
-   */
+  /** Discards the client if it is still `used`, so that a late failure cannot discard a newer one. */
   suspectNow(used: Etcd3 | null, why: string): void {
     if (used !== this.#client || this.#client === null) return;
     this.#client.close();
@@ -132,21 +128,21 @@ export class Endpoint {
     for (const listener of [...this.#listeners]) listener(why);
   }
 
-  /** Calls back when the endpoint becomes suspect; the returned function ends that. */
+  /** Calls `listener` when the endpoint becomes suspect. The returned function unsubscribes it. */
   onSuspect(listener: (why: string) => void): () => void {
     this.#listeners.add(listener);
     return () => this.#listeners.delete(listener);
   }
 
-  /** A new client without a login, or with a new one. */
+  /** Discards the client, so that the next one logs in again or connects without a login. */
   renewLogin(used: Etcd3, withLogin: boolean): void {
     if (used === this.#client) this.#loginUsed = withLogin;
     this.suspectNow(used, 'logging in again');
   }
 
   /**
-   * Another certificate or password, from the next call on. Returns the client that was in use: what
-   * it has begun may end, and then it is for the caller to close.
+   * Uses new certificates or credentials from the next call on. Returns the old client, which the caller must close
+   * after its calls have finished.
    */
   renew(tls: Tls, login: Login | null): Etcd3 | null {
     const used = this.#client;
@@ -165,20 +161,17 @@ export class Endpoint {
 
   async #open(): Promise<Etcd3> {
     const [tls, login, patience] = [this.#tls, this.#login, this.#patience];
-    const introduced = this.#isSecure || login !== null;
-    if (introduced) this.#patience = Math.min(2 * patience, MOST_PATIENCE);
+    const needsHandshake = this.#isSecure || login !== null;
+    if (needsHandshake) this.#patience = Math.min(2 * patience, MAX_PATIENCE);
     const probeMs = await this.#probe(Math.min(patience * PROBE_MS, LONGEST_PROBE_MS));
     // Without TLS each service connects within its first request: three round trips, where the probe took two.
     if (!this.#isSecure) this.reads.took(1.5 * probeMs);
     const client = new Etcd3(this.#options());
-    if (login !== null) loginAsItself(client);
+    if (login !== null) loginOnOwnConnection(client);
     if (this.#isSecure) sendNoAddressAsName(client);
-    const leastMs = login === null ? 0 : INTRODUCTION_MS.login;
-    if (introduced)
-      await this.#introduce(
-        client,
-        Math.max(leastMs, patience * INTRODUCTION_MS.secure, 3 * probeMs),
-      );
+    const leastMs = login === null ? 0 : HANDSHAKE_MS.login;
+    if (needsHandshake)
+      await this.#handshake(client, Math.max(leastMs, patience * HANDSHAKE_MS.secure, 3 * probeMs));
     this.#patience = 1;
     if (this.#closed || tls !== this.#tls || login !== this.#login) {
       client.close();
@@ -192,16 +185,16 @@ export class Endpoint {
   }
 
   /** @throws ProbeFailed, with the client closed */
-  async #introduce(client: Etcd3, leastMs: number): Promise<void> {
-    const limitMs = Math.min(this.#introductions.limit(leastMs), INTRODUCTION_MS.most);
+  async #handshake(client: Etcd3, leastMs: number): Promise<void> {
+    const limitMs = Math.min(this.#handshakes.limit(leastMs), HANDSHAKE_MS.most);
     const from = this.#clock.now();
     try {
-      await within(this.#clock, limitMs, this.url, introduce(client));
+      await within(this.#clock, limitMs, this.url, warmUp(client));
     } catch (error) {
       client.close();
       throw new ProbeFailed(failureOf(error).message, { cause: error });
     } finally {
-      this.#introductions.took(this.#clock.now() - from);
+      this.#handshakes.took(this.#clock.now() - from);
     }
   }
 
@@ -228,7 +221,7 @@ export class Endpoint {
             auth: {
               ...this.#login,
               // Logging in has no deadline otherwise.
-              callOptions: () => ({ deadline: new Date(Date.now() + INTRODUCTION_MS.most) }),
+              callOptions: () => ({ deadline: new Date(Date.now() + HANDSHAKE_MS.most) }),
             },
           }
         : {}),
@@ -297,12 +290,11 @@ type Authenticate = (
 ) => void;
 
 /**
- * The library logs in over a connection of its own, which all clients without TLS share, and which nobody closes: it
- * lasts for half an hour. Where it is dead, as where etcd's address leads elsewhere now, every later client would wait
- * for it; and where an etcd answers late, clients are made again and again, and their connections add up.
- * So each client logs in as it does everything else, and what it has opened is closed with it.
+ * Makes the client log in over its own connection, which is closed with it. By default the library uses a separate
+ * connection that all clients without TLS share and that stays open for half an hour. If that connection is dead, every
+ * later client waits for it, and with a slow etcd such connections accumulate.
  */
-function loginAsItself(client: Etcd3): void {
+function loginOnOwnConnection(client: Etcd3): void {
   const { pool } = client as unknown as { readonly pool: Pool };
   const [host] = pool.hosts;
   pool.authenticator.getCredentialsFromHost = (_address, name, password, options) =>
@@ -330,11 +322,11 @@ function sendNoAddressAsName(client: Etcd3): void {
   };
 }
 
-/** Any answer will do: what is refused, the caller's own request finds out. */
-async function introduce(client: Etcd3): Promise<void> {
-  const question = { key: Buffer.from('/'), limit: 1, keys_only: true, serializable: true };
+/** Connects and logs in by sending a cheap read. A refusal is ignored here, as the caller's request will report it. */
+async function warmUp(client: Etcd3): Promise<void> {
+  const request = { key: Buffer.from('/'), limit: 1, keys_only: true, serializable: true };
   try {
-    await client.kv.range(question);
+    await client.kv.range(request);
   } catch (error) {
     if (failureOf(error).kind === 'elsewhere') throw error;
   }

@@ -1,7 +1,7 @@
 /**
- * Choosing among several etcd endpoints: the last good one first, each attempt with a deadline of
- * its own, the rest of the time for the others. A read that is late goes to the others at the same
- * time. What is tried again and what is not is decided here and nowhere else.
+ * Sends each call to the etcd endpoints in turn, starting with the last one that responded. Each attempt has its own
+ * deadline, which leaves time for the others. A slow read also goes to the next endpoint in parallel. This file decides
+ * which failures are retried within a call.
  */
 import { handleType } from 'cockatiel';
 import type { Etcd3, IResponseHeader } from 'etcd3';
@@ -39,9 +39,9 @@ export interface EtcdOptions {
   readonly username?: string;
   readonly password?: string;
   readonly tls?: Tls;
-  /** Told of each call when it is over: how it went and how long it took, all endpoints together, ms. */
+  /** Called after each call with its outcome and its total duration over all endpoints. */
   readonly onCall?: (kind: CallKind, outcome: CallOutcome, ms: number) => void;
-  /** Absent: the next life knows no members but those of `urls`. */
+  /** Saves discovered etcd members for the next run of the daemon, which otherwise knows only `urls`. */
   readonly members?: KeptMembers;
 }
 
@@ -58,22 +58,22 @@ interface Call<T> {
   readonly options: CallOptions;
   readonly attempt: Attempt<T>;
   readonly attemptMs: number;
-  /** Of the whole call, monotonic ms. Nothing extends it. */
+  /** The deadline of the whole call, in monotonic ms. It is never extended. */
   readonly end: number;
   /** The caller has its result, so attempts that are still pending must change nothing. */
   over: boolean;
 }
 
-/** Our own timer comes this much after gRPC's, which does not always fire. */
+/** gRPC's deadline does not always fire, so a timer of our own follows this much later. */
 const GRACE_MS = 30;
-/** Shorter attempts are not worth their messages. */
-const LEAST_ATTEMPT_MS = 5;
-/** For calls on connections that have been replaced. */
+/** No attempt starts with less time than this. */
+const MIN_ATTEMPT_MS = 5;
+/** The time that calls get to finish on a replaced connection. */
 const RETIRE_MS = 5_000;
 const ROUND_BACKOFF = doubling(50, 400);
-/** Of other certificates or another login: longer than a call, as a busy etcd takes its time for both. */
+/** Limits for a trial connection. They exceed those of a call, because TLS and logins are slow on a busy etcd. */
 const TRIAL = { ms: 15_000, patience: 4 };
-/** For an endpoint that is not known to be slower. */
+/** The bounds for one attempt, unless the endpoint is known to be slower. */
 const ATTEMPT_MS = { least: 250, most: 1000 };
 
 /** How long a read waits for one endpoint alone: twice its recent latency, within these bounds. */
@@ -85,9 +85,9 @@ const ASK_AGAIN = handleType(AskAgain);
 
 export class Endpoints {
   readonly #clock: Clock;
-  /** Those of the configuration or of the SRV records. */
-  #named: readonly Endpoint[] = [];
-  /** The same, and after them the others that etcd has told of. */
+  /** The endpoints from the configuration or the SRV records. */
+  #configured: readonly Endpoint[] = [];
+  /** The configured endpoints, followed by those discovered from etcd's member list. */
   #endpoints: readonly Endpoint[] = [];
   #members: EtcdMembers | undefined;
   readonly #kept: KeptMembers | undefined;
@@ -99,7 +99,7 @@ export class Endpoints {
   readonly #onCall: EtcdOptions['onCall'];
   readonly #moveListeners = new Set<() => void>();
   #preferred: Endpoint | undefined;
-  /** Of the last accepted answer. */
+  /** The header of the last accepted response. */
   #lastHeader: Header | null = null;
   #tls: Tls;
   #login: Login | null;
@@ -114,9 +114,10 @@ export class Endpoints {
     this.#kept = options.members;
     this.#onCall = options.onCall;
     this.#histories = new Histories(clock, 0);
-    if (options.srv === undefined) this.#name(options.urls);
+    if (options.srv === undefined) this.#configure(options.urls);
     this.#discovery =
-      options.srv && new SrvDiscovery(options.srv, options.urls, clock, (urls) => this.#name(urls));
+      options.srv &&
+      new SrvDiscovery(options.srv, options.urls, clock, (urls) => this.#configure(urls));
     this.#logins = new Logins(clock);
   }
 
@@ -125,7 +126,7 @@ export class Endpoints {
     return this.#preferred;
   }
 
-  /** Calls back when another endpoint becomes the preferred one; the returned function ends that. */
+  /** Calls `listener` when the preferred endpoint changes. The returned function unsubscribes it. */
   onMove(listener: () => void): () => void {
     this.#moveListeners.add(listener);
     return () => this.#moveListeners.delete(listener);
@@ -171,7 +172,7 @@ export class Endpoints {
     const answer = await retry(
       {
         on: NO_RESULT,
-        hasTime: () => !signal.aborted && leftMs() >= LEAST_ATTEMPT_MS,
+        hasTime: () => !signal.aborted && leftMs() >= MIN_ATTEMPT_MS,
         pause: {
           backoff: ROUND_BACKOFF,
           wait: (ms) => this.#clock.wait(Math.min(ms, leftMs()), signal),
@@ -218,39 +219,38 @@ export class Endpoints {
   ): Promise<T | null> {
     const { what, kind, options, attemptMs, end } = call;
     const left = end - this.#clock.now();
-    if (left < LEAST_ATTEMPT_MS) return null;
+    if (left < MIN_ATTEMPT_MS) return null;
     const outcome = await this.#attempt(endpoint, call, hedged);
     if (outcome === null) return null;
     if ('answer' in outcome) return outcome.answer;
     this.#histories.failed(this.#endpoints.indexOf(endpoint), kind, options);
     const unknown = kind === 'write' && outcome.failed.mayHaveHappened;
-    // What was cut short by the end of the call says less than what there was time to find out.
+    // A timeout that the end of the call caused must not replace an earlier, more informative reason.
     if (left >= attemptMs || unknown || !failures.has(endpoint))
       failures.set(endpoint, withUrl(endpoint.url, outcome.failed.message));
     if (unknown) throw this.#unavailable(what, failures, true);
     return null;
   }
 
-  /** Why nobody is asked now: our name and password have just been turned away. Null: somebody is. */
+  /** The error to fail with while recently rejected credentials are in backoff. Null if requests may be sent. */
   refusal(what: string): StoreRefused | null {
     return this.#logins.refusal(what);
   }
 
-  /** Of an answer just received. */
+  /** Converts the header of a response that has just arrived. */
   header(header: IResponseHeader): Header {
     return this.#histories.header(plainHeader(header));
   }
 
   /**
-   * Other certificates or another login, from the next call on; calls that are under way end on their
-   * old connections. The endpoints themselves stay. Until one of them has let the new ones in nothing is
-   * changed: a primary that works must not lose its store by a wrong file, nor by a password that etcd does not know yet.
-   * Waits for up to {@link TRIAL}.
-   * @throws StoreRefused nobody lets them in, with the reasons
+   * Switches to new certificates or credentials. Calls in progress finish on their old connections, and the endpoints
+   * stay the same. Nothing changes until an endpoint has accepted the new settings, so that a wrong file or a password
+   * that etcd does not know yet cannot cost the primary its lease. Waits for up to {@link TRIAL}.
+   * @throws StoreRefused if no endpoint accepts them
    */
   async renew(options: EtcdOptions): Promise<void> {
     try {
-      await Promise.any(this.#endpoints.map(({ url }) => this.#tryOut(url, options)));
+      await Promise.any(this.#endpoints.map(({ url }) => this.#testCredentials(url, options)));
     } catch (error) {
       const refusals = (error as AggregateError).errors.map(({ message }) => message);
       throw new StoreRefused('UNAUTHENTICATED', [...new Set(refusals)].join('; '));
@@ -264,8 +264,8 @@ export class Endpoints {
     });
   }
 
-  /** @throws Error why an endpoint does not let us in as we say we are, or that it does not answer */
-  async #tryOut(url: string, options: EtcdOptions): Promise<void> {
+  /** @throws Error if the endpoint rejects the certificates or credentials, or does not respond */
+  async #testCredentials(url: string, options: EtcdOptions): Promise<void> {
     const { ms, patience } = TRIAL;
     const endpoint = new Endpoint(url, options.tls ?? {}, loginOf(options), this.#clock, patience);
     try {
@@ -277,7 +277,7 @@ export class Endpoints {
       await within(this.#clock, ms, `trying ${url}`, asking());
     } catch (error) {
       const failure = failureOf(error);
-      // What the user may do is for etcd to say at each call; that it is a user is what counts here.
+      // Only authentication is tested here. etcd checks permissions on each call.
       const denied = /permission denied/i.test(failure.message) || failure.kind === 'noLogin';
       if (!denied) throw new Error(failure.message, { cause: error });
     } finally {
@@ -314,25 +314,25 @@ export class Endpoints {
   }
 
   /** Starts over with these endpoints. What is known of the etcd cluster's identity stays. */
-  #name(urls: readonly string[]): void {
+  #configure(urls: readonly string[]): void {
     if (this.#closing.signal.aborted) return;
-    this.#named = this.#endpointsAt(urls);
+    this.#configured = this.#endpointsAt(urls);
     const members: EtcdMembers = new EtcdMembers(
       this.#clock,
-      this.#named.map(({ url }) => url),
+      this.#configured.map(({ url }) => url),
       (url, clusterId) => this.#isMember(url, clusterId),
       (found) => {
-        if (this.#members === members) this.#found(found);
+        if (this.#members === members) this.#useDiscovered(found);
       },
       this.#kept,
     );
     this.#members = members;
-    this.#use(this.#named);
+    this.#use(this.#configured);
   }
 
-  #found({ clusterId, count, urls }: Found): void {
+  #useDiscovered({ clusterId, count, urls }: Found): void {
     if (this.#closing.signal.aborted) return;
-    this.#use([...this.#named, ...this.#endpointsAt(urls)]);
+    this.#use([...this.#configured, ...this.#endpointsAt(urls)]);
     this.#memberCount = count;
     this.#histories.recall(clusterId);
   }
@@ -350,11 +350,13 @@ export class Endpoints {
   }
 
   #attemptMs(timeoutMs: number): number {
-    const share = timeoutMs / Math.max(this.#named.length, this.#memberCount);
+    const share = timeoutMs / Math.max(this.#configured.length, this.#memberCount);
     return Math.max(ATTEMPT_MS.least, Math.min(ATTEMPT_MS.most, share));
   }
 
-  /** The last good one, then the others that are connected, then the suspect ones, then the silent ones. */
+  /**
+   * The order of attempts: connected endpoints from the preferred one on, then suspect ones, then unresponsive ones.
+   */
   #order(): readonly Endpoint[] {
     const from = Math.max(0, this.#endpoints.indexOf(this.#preferred as Endpoint));
     const all = [...this.#endpoints.slice(from), ...this.#endpoints.slice(0, from)];
@@ -400,7 +402,7 @@ export class Endpoints {
           // The endpoint that was asked first may still accept the request.
           if (hedged) return null;
           this.#logins.failed(failure);
-          throw this.#final(what, failure, error);
+          throw this.#finalError(what, failure, error);
         }
         logins += 1;
         endpoint.renewLogin(client, failure.kind === 'login');
@@ -427,8 +429,9 @@ export class Endpoints {
     const left = Math.max(1, call.end - from);
     const limit = (): number => Math.min(left, latency.limit(endpoint.reads.limit(call.attemptMs)));
     const limitMs = limit();
-    // A read that is given up stays under way: only a late answer tells a slow member from one without a quorum, which
-    // must not get more time. A write must not take effect late, so it is cancelled and the next one gets longer.
+    // An abandoned read keeps running, because only a late response distinguishes a slow member from one without a
+    // quorum, which must not get more time. A write must not take effect late, so it is cancelled and the next one gets
+    // a longer limit.
     const deadline = new Date(Date.now() + (writes ? limitMs : left));
     const answered = call.attempt(client, { deadline }).then((answer) => {
       latency.took(this.#clock.now() - from);
@@ -460,7 +463,7 @@ export class Endpoints {
     if (refusal !== null) throw new StaleAnswer(refusal);
   }
 
-  #final(what: string, failure: Failure, cause: unknown): Error {
+  #finalError(what: string, failure: Failure, cause: unknown): Error {
     const message = `${what}: ${failure.message}`;
     if (failure.kind === 'leaseGone') return new LeaseGone(message, { cause });
     const code = 'code' in failure ? failure.code : 'FAILED_PRECONDITION';

@@ -111,7 +111,7 @@ export class EtcdKeyValueStore implements KeyValueStore {
       options,
       (client, deadline) => client.leaseClient.leaseTimeToLive({ ID: leaseId }, deadline),
     );
-    // etcd cuts fractions and says -1 for none: 0 is a lease in its last second.
+    // etcd rounds down and returns -1 for a missing lease, so 0 means a lease in its last second.
     const remaining = Number(answer.TTL);
     return {
       ...this.#endpoints.header(answer.header),
@@ -149,7 +149,7 @@ export class EtcdKeyValueStore implements KeyValueStore {
   }
 }
 
-/** Open a stream, write the id, take one answer, end: a stream of long life hides a dead peer. */
+/** Uses a new stream for each keep-alive, because a long-lived stream would hide a dead peer. */
 async function keepAliveOnce(
   client: Etcd3,
   leaseId: string,

@@ -1,6 +1,6 @@
 /**
- * What an error of the etcd client means for the caller: try elsewhere, or final. The client hides
- * gRPC codes behind classes, and etcd mislabels some of its own (D16, D17).
+ * Classifies errors of the etcd client as retryable or final. The client hides gRPC codes behind classes, and etcd
+ * mislabels some of its errors (field D16, D17).
  */
 import {
   ClientClosedError,
@@ -32,22 +32,22 @@ export type Failure =
   | { readonly kind: 'elsewhere'; readonly mayHaveHappened: boolean; readonly message: string }
   /** The token is stale or missing: the same endpoint again, with a new login. Not processed. */
   | { readonly kind: 'login'; readonly code: string; readonly message: string }
-  /** The store knows no users: the same endpoint again, without a login. Not processed. */
+  /** Authentication is disabled in etcd: retry the same endpoint without a login. The request was not processed. */
   | { readonly kind: 'noLogin'; readonly message: string }
   | { readonly kind: 'leaseGone'; readonly message: string }
   | { readonly kind: 'refused'; readonly code: string; readonly message: string };
 
-/** The endpoint answered, but from a past that this agent has already left behind (rule S3). */
+/** The response is older than one that this daemon has already seen (rule S3). */
 export class StaleAnswer extends Error {
   override readonly name = 'StaleAnswer';
 }
 
-/** The endpoint has answered, for keys that are not ours: with them nothing was done. */
+/** The endpoint belongs to another etcd cluster, so this cluster's keys were not touched. */
 export class OtherStore extends Error {
   override readonly name = 'OtherStore';
 }
 
-/** The endpoint did not answer a question that costs nothing; the request itself was not sent. */
+/** The probe or the connection failed, so the request itself was not sent. */
 export class ProbeFailed extends Error {
   override readonly name = 'ProbeFailed';
 }
@@ -57,12 +57,12 @@ export class StreamEnded extends Error {
   override readonly name = 'StreamEnded';
 }
 
-/** The client says RESOURCE_EXHAUSTED is worth a retry; a full store stays full (NOSPACE alarm). */
+/** The client treats RESOURCE_EXHAUSTED as retryable, but a full etcd stays full (NOSPACE alarm). */
 const NO_SPACE = /space exceeded|no space/i;
-/** Contract 2.7: log in again and repeat. */
+/** After these errors the request is repeated with a new login, as Patroni does. */
 const LOGIN = /invalid auth token|auth store is old|user name is empty/i;
 const NO_LOGIN = /authentication is not enabled/i;
-/** The request never left, or was turned away at the door. */
+/** The request was never sent, or etcd rejected it before processing it. */
 const NOT_PROCESSED =
   /no connection established|ECONNREFUSED|too many requests|not a primary lessor/i;
 
@@ -133,7 +133,7 @@ export function isLeaderChange({ message }: Failure): boolean {
   return message.includes('etcdserver: leader changed');
 }
 
-/** Neither a class of its own nor a code: seen when a connection breaks under a stream. */
+/** An error without a specific class or code, which occurs when a connection breaks during a stream. */
 function isBareGrpcError(error: Error): boolean {
   return error.constructor === GRPCGenericError;
 }

@@ -16,7 +16,7 @@ const LIMIT_MS = 4000;
 const READS = 5;
 /** No further read begins after this time. */
 const SAMPLING_MS = 1000;
-/** There is only one try, so it gets the limits of a later one. */
+/** There is only one attempt, so it gets the longer time limits of a retry. */
 const PATIENCE = 4;
 
 type Part<K extends 'status' | 'metrics'> = ValueOf<EtcdEndpointFacts[K]>;

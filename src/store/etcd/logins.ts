@@ -1,21 +1,20 @@
 /**
- * What is known of logins, so that etcd is not asked again for what it has just refused. Each login costs it a
- * tenth of a second of processor time (bcrypt). After a password was changed every daemon that has the old one
- * begins at once, several times a second, and an etcd that is busy with that renews nobody's lease.
+ * Limits logins that etcd has just refused. Each login costs etcd about 0.1 s of CPU (bcrypt). After a password change,
+ * all daemons with the old password would retry several times a second and keep etcd from renewing leases.
  */
 import type { Clock } from '../../base/clock.ts';
 import { StoreRefused } from '../keyvalue.ts';
 import { type Backoff, doubling } from '../retry.ts';
 import type { Failure } from './failures.ts';
 
-/** Until a name and password that were turned away are tried again, ms: each time twice as long. */
+/** The delay before rejected credentials are tried again. */
 const BACKOFF = doubling(500, 8000);
-/** For so long after a new login was denied it as well, a permission is not a matter of logins, ms. */
+/** If a permission is still denied after a new login, further denials cause no login for this long. */
 const DENIED_MS = 60_000;
 
 export class Logins {
   readonly #clock: Clock;
-  #turnedAway: { readonly why: string; readonly until: number; readonly backoff: Backoff } | null =
+  #rejected: { readonly why: string; readonly until: number; readonly backoff: Backoff } | null =
     null;
   #deniedAt = Number.NEGATIVE_INFINITY;
 
@@ -23,25 +22,25 @@ export class Logins {
     this.#clock = clock;
   }
 
-  /** What etcd would say now; null: it has to be asked. */
+  /** The last authentication error, during its backoff. Null if a request may be sent. */
   refusal(what: string): StoreRefused | null {
-    const last = this.#turnedAway;
+    const last = this.#rejected;
     if (last === null || this.#clock.now() >= last.until) return null;
     return new StoreRefused('UNAUTHENTICATED', `${what}: ${last.why}`);
   }
 
-  /** Somebody was let in. */
+  /** Called after a successful request. */
   worked(): void {
-    this.#turnedAway = null;
+    this.#rejected = null;
   }
 
-  /** Another name or password. */
+  /** Called when the credentials change. */
   forget(): void {
-    this.#turnedAway = null;
+    this.#rejected = null;
     this.#deniedAt = Number.NEGATIVE_INFINITY;
   }
 
-  /** Whether a new login may help. `logins`: how many were made for this very call. */
+  /** Whether a new login may help. `logins` counts those already made for this call. */
   mayHelp(failure: Failure, logins: number): boolean {
     if (failure.kind === 'noLogin') return logins === 0;
     if (failure.kind !== 'login') return false;
@@ -51,11 +50,11 @@ export class Logins {
     return now - this.#deniedAt >= DENIED_MS;
   }
 
-  /** A call came to nothing for this reason. */
+  /** Called when a call has finally failed. */
   failed(failure: Failure): void {
     if (!('code' in failure) || failure.code !== 'UNAUTHENTICATED') return;
-    const backoff = (this.#turnedAway?.backoff ?? BACKOFF).next();
+    const backoff = (this.#rejected?.backoff ?? BACKOFF).next();
     const until = this.#clock.now() + backoff.duration;
-    this.#turnedAway = { why: failure.message, until, backoff };
+    this.#rejected = { why: failure.message, until, backoff };
   }
 }

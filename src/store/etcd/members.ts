@@ -1,27 +1,27 @@
 /**
- * The members of etcd that the configuration does not name, as Patroni finds them. Many a file names one of three, often
- * the one on the same machine: the loss of that one would cost a primary its lease.
+ * Discovers the etcd members that the configuration does not list, as Patroni does. Many configurations list only one
+ * of three members, and its failure would otherwise cost the primary its lease.
  */
 import type { Etcd3, IMemberListResponse } from 'etcd3';
 import { type Clock, within } from '../../base/clock.ts';
 
-/** From question to question, ms: as Patroni with its default ttl. */
-const AGAIN_MS = 300_000;
-/** For an answer, ms; no call waits for it. */
-const ANSWER_MS = 10_000;
+/** The interval between requests for the member list, as in Patroni with its default ttl. */
+const REFRESH_MS = 300_000;
+/** The time limit for that request. No call waits for it. */
+const LIST_TIMEOUT_MS = 10_000;
 
 export interface Found {
-  /** The cluster of etcd that they belong to. */
+  /** The id of the members' etcd cluster. */
   readonly clusterId: string;
-  /** Members of etcd that can be reached, those that the configuration names included. */
+  /** The number of reachable etcd members, including the configured ones. */
   readonly count: number;
-  /** Where the others take requests, such as `http://10.0.0.1:2379`. */
+  /** The client URLs of the discovered members, such as `http://10.0.0.1:2379`. */
   readonly urls: readonly string[];
 }
 
-/** For the next life of this daemon; both return at once. */
+/** Saves discovered members for the next run of the daemon. Both methods return immediately. */
 export interface KeptMembers {
-  /** What was kept for these addresses of the configuration. */
+  /** The members that were saved for these configured URLs. */
   beside(named: readonly string[]): Kept | null;
   keep(named: readonly string[], found: Kept): void;
 }
@@ -29,8 +29,8 @@ export interface KeptMembers {
 export type Kept = Pick<Found, 'clusterId' | 'urls'>;
 
 /**
- * Whether that cluster of etcd answers there, from here. What members say of themselves may be `localhost`, where
- * another etcd runs on this machine, the name of a container, or an address behind a load balancer.
+ * Whether that etcd cluster is reachable at `url` from this machine. An advertised URL may be a container name, an
+ * address behind a load balancer, or `localhost`, where a different etcd may run.
  */
 export type IsMember = (url: string, clusterId: string) => Promise<boolean>;
 
@@ -41,8 +41,8 @@ export class EtcdMembers {
   readonly #onFound: (found: Found) => void;
   readonly #kept: KeptMembers | undefined;
   #recalled = false;
-  /** Which member answers at a configured address: that may be a name, a proxy or this machine. */
-  readonly #at = new Map<string, string>();
+  /** The member id behind each configured URL, which may differ from the URL that the member advertises. */
+  readonly #memberAt = new Map<string, string>();
   #urls: readonly string[] = [];
   #askedAt = Number.NEGATIVE_INFINITY;
 
@@ -61,7 +61,7 @@ export class EtcdMembers {
     this.#onFound = onFound;
   }
 
-  /** What an earlier life has found, before the first call. */
+  /** Loads the members that the previous run discovered. Called before the first request. */
   recall(): void {
     if (this.#recalled) return;
     this.#recalled = true;
@@ -71,23 +71,26 @@ export class EtcdMembers {
     this.#onFound({ ...kept, count: this.#configured.length + kept.urls.length });
   }
 
-  /** `member` has answered a call there: now and then it is asked for the others as well. Returns at once. */
+  /** Records that `member` responded at `url`, and periodically refreshes the member list in the background. */
   answered(url: string, member: string, client: Etcd3): void {
-    if (this.#configured.includes(url)) this.#at.set(url, member);
+    if (this.#configured.includes(url)) this.#memberAt.set(url, member);
     const now = this.#clock.now();
-    if (now - this.#askedAt < AGAIN_MS) return;
+    if (now - this.#askedAt < REFRESH_MS) return;
     this.#askedAt = now;
-    const question = client.cluster.memberList({}, { deadline: new Date(Date.now() + ANSWER_MS) });
-    within(this.#clock, 2 * ANSWER_MS, 'members of etcd', question)
+    const request = client.cluster.memberList(
+      {},
+      { deadline: new Date(Date.now() + LIST_TIMEOUT_MS) },
+    );
+    within(this.#clock, 2 * LIST_TIMEOUT_MS, 'members of etcd', request)
       .then((answer) => this.#learn(answer))
-      // What was known stays: a user may not be allowed to ask.
+      // Keep the known members. The etcd user may lack permission to list them.
       .catch(() => undefined);
   }
 
   async #learn({ members, header }: IMemberListResponse): Promise<void> {
     const protocol = this.#configured[0]?.split('//')[0] ?? '';
-    const named = [...this.#at.values()];
-    const told = members
+    const named = [...this.#memberAt.values()];
+    const advertised = members
       // A learner refuses most requests.
       .filter(({ isLearner }) => !isLearner)
       .flatMap(({ ID, clientURLs }) =>
@@ -96,7 +99,7 @@ export class EtcdMembers {
           .filter((url) => url.startsWith(`${protocol}//`) && !this.#configured.includes(url))
           .filter((url) => this.#urls.includes(url) || !named.includes(ID)),
       );
-    const tried = [...new Set(told)].map(async (url) => {
+    const tried = [...new Set(advertised)].map(async (url) => {
       const known = this.#urls.includes(url) || (await this.#isMember(url, header.cluster_id));
       return known ? [url] : [];
     });

@@ -1,4 +1,4 @@
-/** Whether anything answers at an etcd endpoint, asked without gRPC and without a login. */
+/** Checks that an etcd endpoint responds, without gRPC and without a login. */
 import { get as getHttp } from 'node:http';
 import { connect } from 'node:http2';
 import { get as getHttps } from 'node:https';
@@ -9,8 +9,8 @@ import { sharedLookup } from '../../base/net/dns.ts';
 type Certificates = Pick<SecureContextOptions, 'ca' | 'cert' | 'key'>;
 
 /**
- * A probe that is given up leaves its look-up behind. Where nobody answers for the name of one endpoint, these would
- * take all threads, and the names of the others never have their turn.
+ * An aborted probe cannot cancel its DNS lookup. Sharing lookups keeps one unresolvable name from occupying all threads
+ * and blocking the lookups for other endpoints.
  */
 const lookup = sharedLookup();
 
@@ -34,7 +34,7 @@ export async function probe(url: string, tls: Certificates, signal: AbortSignal)
   if (status !== 200) throw new Error(`status ${status}`);
 }
 
-/** `/version` and not `/health`: that is false under a NOSPACE alarm, and asks for a quorum. */
+/** Uses `/version`, because `/health` needs a quorum and fails under a NOSPACE alarm. */
 function versionStatus(url: string, tls: Certificates, signal: AbortSignal): Promise<number> {
   return new Promise((resolve, reject) => {
     const get = url.startsWith('https:') ? getHttps : getHttp;

@@ -11,7 +11,7 @@ export interface SrvOptions {
   readonly suffix?: string;
   /** DNS is not authenticated, so it must not be able to turn TLS off. */
   readonly httpsOnly: boolean;
-  /** Default: those of the system. */
+  /** Defaults to the system's name servers. */
   readonly nameServers?: readonly string[];
 }
 

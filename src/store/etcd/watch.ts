@@ -1,7 +1,7 @@
 /**
- * A watch as a hint (rule F1): one raw stream at a time on the endpoint that answers calls now.
- * Whatever happens to it, the loop is told to look again and a new stream is made. The library's
- * own watcher dies silently after a compaction and hangs after a token expired.
+ * Watches the cluster's keys, only to wake the HA loop early (rule F1). It keeps one raw stream open on the preferred
+ * endpoint. When the stream ends, it reports a gap and opens another. The library's own watcher is not used, because it
+ * stops silently after a compaction and hangs after a token expires.
  */
 import type { Etcd3, IWatchResponse } from 'etcd3';
 import { type Clock, within } from '../../base/clock.ts';
@@ -24,7 +24,7 @@ export class EtcdWatch {
   readonly #onGap: (why: string) => void;
   #stopped = false;
   /** Ends the present stream, or the wait for the next one. */
-  #leave = new AbortController();
+  #abort = new AbortController();
 
   constructor(
     endpoints: Endpoints,
@@ -43,21 +43,21 @@ export class EtcdWatch {
 
   stop(): void {
     this.#stopped = true;
-    this.#leave.abort('stopped');
+    this.#abort.abort('stopped');
   }
 
   /** Never rejects: every failure ends in a back-off. */
   async #run(): Promise<void> {
     // A stream on a member that has lost power stays open and reports nothing.
-    const forget = this.#endpoints.onMove(() => this.#leave.abort('moved to another etcd member'));
+    const forget = this.#endpoints.onMove(() => this.#abort.abort('moved to another etcd member'));
     let delay = BACKOFF.next();
     while (!this.#stopped) {
-      this.#leave = new AbortController();
-      const { signal } = this.#leave;
-      const lived = await this.#live(signal);
+      this.#abort = new AbortController();
+      const { signal } = this.#abort;
+      const outcome = await this.#runStream(signal);
       if (this.#stopped) break;
-      if (lived.created) {
-        this.#onGap(lived.why);
+      if (outcome.created) {
+        this.#onGap(outcome.why);
         delay = BACKOFF.next();
       }
       await this.#clock.wait(delay.duration, signal);
@@ -66,8 +66,10 @@ export class EtcdWatch {
     forget();
   }
 
-  /** One life of a stream, from its creation to its end. Never rejects. */
-  async #live(leave: AbortSignal): Promise<{ readonly created: boolean; readonly why: string }> {
+  /** Runs one stream from its creation to its end. Never rejects. */
+  async #runStream(
+    leave: AbortSignal,
+  ): Promise<{ readonly created: boolean; readonly why: string }> {
     const refusal = this.#endpoints.refusal('watch');
     if (refusal !== null) return { created: false, why: refusal.message };
     const endpoint = this.#endpoints.preferred;

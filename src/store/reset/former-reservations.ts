@@ -4,16 +4,17 @@ import type { Budget, Calls } from '../calls.ts';
 import { type Claim, encodeClaims } from '../codec/tenure-keys.ts';
 
 /**
- * What was claimed in the store before is taken (rule S6): newer claims than this store has are added to its own, and
- * written down there. So are those of a key that was deleted by hand: one that is given back stays, with the others.
+ * Remembers reservations across an etcd reset, so that no timeline number is used twice (rule S6). Those that are newer
+ * than etcd's are added to the view, to be written back. A deleted `tenure/timeline` is treated like a reset, because
+ * releasing a reservation never deletes the key.
  */
 export class FormerReservations {
-  /** As last read. */
+  /** The reservations of the last view. */
   #last: TimelineClaims | null = null;
-  /** Won by this daemon since. */
+  /** The reservation that this daemon has made since the last read. */
   #own: Claim | null = null;
   #former: readonly Claim[] = [];
-  /** Whose claims they are. */
+  /** The system identifier of the cluster that the reservations belong to. */
   #system: string | null = null;
 
   get last(): TimelineClaims | null {
@@ -24,7 +25,7 @@ export class FormerReservations {
     if (claim !== null) this.#own = [claim, name];
   }
 
-  /** The store has become another one. */
+  /** Called when etcd was reset. */
   replaced(): void {
     const known = [...(this.#last?.claims ?? []), ...(this.#own === null ? [] : [this.#own])];
     if (known.length > 0) this.#former = known;
@@ -35,7 +36,7 @@ export class FormerReservations {
   of({ timelines: found, initialize }: ClusterView): TimelineClaims | null {
     if (found === null) this.replaced();
     if (initialize.kind === 'initialized') {
-      // Another cluster was set up under the same name: it begins with timeline 1 again.
+      // A new cluster with the same scope starts at timeline 1 again.
       if (initialize.systemIdentifier !== (this.#system ?? initialize.systemIdentifier))
         this.#former = [];
       this.#system = initialize.systemIdentifier;
@@ -47,7 +48,7 @@ export class FormerReservations {
       missing.length === 0
         ? found
         : {
-            // Who gave a claim back there says nothing of the `/sync` here.
+            // Drop the records of released reservations: they refer to the `/sync` from before the reset.
             claims: [
               ...(found?.claims ?? []),
               ...missing.map(([timeline, winner]): Claim => [timeline, winner]),
@@ -60,7 +61,7 @@ export class FormerReservations {
   }
 }
 
-/** False: somebody else has changed them. */
+/** Writes the reservations back to etcd. False if the key has changed. */
 export async function recordClaims(
   calls: Calls,
   { claims, modRevision }: TimelineClaims,

@@ -1,34 +1,34 @@
 /**
- * Which history of the store an answer belongs to, and whether it is from a past that is already
- * left behind (rule S3). A store that was wiped or restored keeps its cluster id while revisions and
- * raft terms begin again: to hold on to the old ones for ever would refuse it for ever (D20).
+ * Rejects stale responses and responses from another etcd cluster (rule S3). A wiped or restored etcd can keep its
+ * cluster id while its revisions and raft terms start again. So that it is not rejected forever, it is accepted as a
+ * new history once all earlier leases have expired (field D20).
  */
 import type { Clock } from '../../base/clock.ts';
 import type { CallKind, CallOptions, Header } from '../keyvalue.ts';
 
-/** For callers that do not say; above it no lease of a default configuration is still alive. */
+/** The default of `forgetAfterMs`. It outlasts every lease of a default configuration. */
 export const FORGET_AFTER_MS = 60_000;
 
 /**
- * For a member of etcd that has just come back to catch up with the others, ms. Less than members of the cluster wait for
- * each other after an outage (`COMING_BACK_MS` in core/election/candidates.ts; simulator, pg0-13418).
+ * The time that a returning etcd member gets to catch up. It is shorter than the time that cluster members wait for
+ * each other after an outage (`COMING_BACK_MS` in core/memory/former-members.ts).
  */
 const LAGGING_MS = 2000;
 
-/** Nothing but answers from before what is known, without a good one in between. */
-interface Doubt {
+/** An unbroken series of stale responses. */
+interface StaleSeries {
   readonly clusterId: string;
-  /** Of the first such answer, and of the latest. */
+  /** When the first stale response arrived. `latest` is the time of the last one. */
   readonly since: number;
   latest: number;
-  /** Endpoints asked after the time was over: the last word is theirs, all of them. */
+  /** The endpoints that failed after the waiting time ended. All must be tried before a reset is accepted. */
   readonly asked: Set<number>;
-  /** At least one of them answered, from the past as before. */
+  /** At least one of those endpoints returned a stale response. */
   confirmed: boolean;
 }
 
-/** Endpoints that have answered for another cluster of etcd since ours last did. */
-interface Elsewhere {
+/** The endpoints that have reported another etcd cluster since the expected one last responded. */
+interface ForeignCluster {
   readonly clusterId: string;
   readonly endpoints: Set<number>;
 }
@@ -36,33 +36,33 @@ interface Elsewhere {
 export class Histories {
   readonly #clock: Clock;
   #endpoints: number;
-  /** Highest raft term seen, by store (D14). */
+  /** The highest raft term seen for each cluster id (field D14). */
   readonly #terms = new Map<string, number>();
-  /** How often the history of a store began anew. */
-  readonly #begun = new Map<string, number>();
-  #doubt: Doubt | null = null;
-  /** The cluster of etcd that this cluster's keys are in. */
+  /** The number of accepted resets for each cluster id. */
+  readonly #resets = new Map<string, number>();
+  #staleSeries: StaleSeries | null = null;
+  /** The id of the etcd cluster that holds this cluster's keys. */
   #cluster: string | null = null;
-  #elsewhere: Elsewhere | null = null;
-  /** When an answer last was not from the past. */
+  #foreign: ForeignCluster | null = null;
+  /** When the last response that was not stale arrived. */
   #goodAt: number | null = null;
 
-  /** @param endpoints how many there are */
+  /** @param endpoints the number of endpoints */
   constructor(clock: Clock, endpoints: number) {
     this.#clock = clock;
     this.#endpoints = endpoints;
   }
 
-  /** Others than before. */
+  /** Called when the list of endpoints has changed. */
   set endpoints(count: number) {
     this.#endpoints = count;
-    this.#doubt?.asked.clear();
-    this.#elsewhere = null;
+    this.#staleSeries?.asked.clear();
+    this.#foreign = null;
   }
 
   /**
-   * The cluster of etcd that an earlier life of this daemon was in. Its leases may be alive, as if it had just answered.
-   * Nothing new once one has answered.
+   * Sets the etcd cluster that the previous run used, unless one is known already. Its leases may still be alive, so it
+   * is treated as if it had just responded.
    */
   recall(clusterId: string): void {
     if (this.#cluster !== null) return;
@@ -71,18 +71,18 @@ export class Histories {
   }
 
   /**
-   * The header as the callers see it: a history that began anew is another store to them, so that
-   * nothing they know of the old one is compared with it.
+   * Returns the header for callers. Each accepted reset changes the cluster id, so that they never compare revisions
+   * across it.
    */
   header(found: Header): Header {
-    const begun = this.#begun.get(found.clusterId) ?? 0;
+    const begun = this.#resets.get(found.clusterId) ?? 0;
     return begun === 0 ? found : { ...found, clusterId: `${found.clusterId}#${begun}` };
   }
 
   /**
-   * Whether an endpoint (its number, from 0) belongs to another cluster of etcd than the rest: a machine that was
-   * installed anew, a member of the etcd before this one. Who went on there would lead beside the leader that the others
-   * elect. Where most say so, or nobody has answered for ours until all leases were over, etcd was replaced.
+   * Whether the endpoint with this index belongs to another etcd cluster, for example after its machine was
+   * reinstalled. Using it could elect a second leader. The other cluster is accepted as a replacement once most
+   * endpoints report it, or the expected cluster has not responded until all its leases have expired.
    */
   isStranger(
     endpoint: number,
@@ -90,21 +90,21 @@ export class Histories {
     { forgetAfterMs = FORGET_AFTER_MS }: Pick<CallOptions, 'forgetAfterMs'>,
   ): boolean {
     if (this.#cluster !== null && this.#cluster !== clusterId) {
-      if (this.#elsewhere?.clusterId !== clusterId)
-        this.#elsewhere = { clusterId, endpoints: new Set() };
-      const { endpoints } = this.#elsewhere;
+      if (this.#foreign?.clusterId !== clusterId)
+        this.#foreign = { clusterId, endpoints: new Set() };
+      const { endpoints } = this.#foreign;
       endpoints.add(endpoint);
       const silentMs = this.#clock.now() - (this.#goodAt ?? Number.NEGATIVE_INFINITY);
       if (2 * endpoints.size <= this.#endpoints && silentMs <= forgetAfterMs) return true;
     }
     this.#cluster = clusterId;
-    this.#elsewhere = null;
+    this.#foreign = null;
     return false;
   }
 
   /**
-   * Why the answer is refused, null when it is not. Keep-alives and the like are answered without
-   * raft, by a member that may be deposed or behind: they are no evidence of a new history.
+   * The reason to reject a response as stale, or null. Only reads are evidence of a reset: keep-alives and similar
+   * requests bypass raft, so a deposed or lagging member may answer them.
    */
   refusal(found: Header, kind: CallKind, options: CallOptions): string | null {
     const { clusterId, revision, raftTerm } = found;
@@ -113,9 +113,9 @@ export class Histories {
     const known = notBefore?.clusterId === this.header(found).clusterId ? notBefore.revision : 0;
     const older = raftTerm < highest || revision < known;
     if (!older) {
-      this.#doubt = null;
+      this.#staleSeries = null;
       this.#goodAt = this.#clock.now();
-    } else if (kind === 'read') this.#suspect(clusterId, options);
+    } else if (kind === 'read') this.#noteStaleRead(clusterId, options);
     if (raftTerm < highest)
       return `stale response in raft term ${raftTerm}; term ${highest} was already seen`;
     this.#terms.set(clusterId, raftTerm);
@@ -124,40 +124,58 @@ export class Histories {
   }
 
   /**
-   * A read got no acceptable answer from this endpoint. Once that has been so for long enough, and
-   * every endpoint was given another chance after that, what was known is forgotten.
+   * Records that an endpoint gave no acceptable response. A reset is accepted once responses have been stale for long
+   * enough and a read has failed on every endpoint after that.
    */
   failed(endpoint: number, kind: CallKind, options: CallOptions): void {
-    const doubt = this.#doubt;
-    if (doubt === null || kind !== 'read' || !this.#isOver(doubt, options)) return;
-    doubt.asked.add(endpoint);
-    if (doubt.asked.size < this.#endpoints) return;
-    if (!doubt.confirmed) {
-      doubt.asked.clear();
+    const series = this.#staleSeries;
+    if (series === null || kind !== 'read' || !this.#hasWaitedEnough(series, options)) return;
+    series.asked.add(endpoint);
+    if (series.asked.size < this.#endpoints) return;
+    if (!series.confirmed) {
+      series.asked.clear();
       return;
     }
-    const { clusterId } = doubt;
+    const { clusterId } = series;
     this.#terms.delete(clusterId);
-    this.#begun.set(clusterId, (this.#begun.get(clusterId) ?? 0) + 1);
-    this.#doubt = null;
+    this.#resets.set(clusterId, (this.#resets.get(clusterId) ?? 0) + 1);
+    this.#staleSeries = null;
   }
 
-  #suspect(clusterId: string, options: CallOptions): void {
+  #noteStaleRead(clusterId: string, options: CallOptions): void {
     const now = this.#clock.now();
-    if (this.#doubt?.clusterId !== clusterId || this.#wasAway(this.#doubt, options))
-      this.#doubt = { clusterId, since: now, latest: now, asked: new Set(), confirmed: false };
-    this.#doubt.latest = now;
-    if (this.#isOver(this.#doubt, options)) this.#doubt.confirmed = true;
+    if (
+      this.#staleSeries?.clusterId !== clusterId ||
+      this.#wasInterrupted(this.#staleSeries, options)
+    )
+      this.#staleSeries = {
+        clusterId,
+        since: now,
+        latest: now,
+        asked: new Set(),
+        confirmed: false,
+      };
+    this.#staleSeries.latest = now;
+    if (this.#hasWaitedEnough(this.#staleSeries, options)) this.#staleSeries.confirmed = true;
   }
 
-  /** An outage is no time in which a member could catch up, unless it was given some after all leases were over. */
-  #wasAway({ since, latest }: Doubt, { forgetAfterMs = FORGET_AFTER_MS }: CallOptions): boolean {
+  /**
+   * Whether an outage interrupted the series. A member cannot catch up during an outage, so the series restarts, unless
+   * it began after all leases had expired.
+   */
+  #wasInterrupted(
+    { since, latest }: StaleSeries,
+    { forgetAfterMs = FORGET_AFTER_MS }: CallOptions,
+  ): boolean {
     const early = this.#goodAt !== null && since - this.#goodAt <= forgetAfterMs;
     return early && this.#clock.now() - latest > forgetAfterMs / 2;
   }
 
-  /** Nothing was proven after the last good answer. A member that lags is given a moment to be better all the same. */
-  #isOver({ since }: Doubt, { forgetAfterMs = FORGET_AFTER_MS }: CallOptions): boolean {
+  /** Whether all leases from before the last good response have expired, and a lagging member had time to catch up. */
+  #hasWaitedEnough(
+    { since }: StaleSeries,
+    { forgetAfterMs = FORGET_AFTER_MS }: CallOptions,
+  ): boolean {
     const now = this.#clock.now();
     return now - (this.#goodAt ?? since) > forgetAfterMs && now - since > LAGGING_MS;
   }

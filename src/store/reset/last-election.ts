@@ -8,7 +8,7 @@ export class LastElection {
   readonly #key: string;
   #last: KeyValue | null = null;
 
-  /** @param key of `tenure/elected` */
+  /** @param key the full name of `tenure/elected` */
   constructor(key: string) {
     this.#key = key;
   }
@@ -20,12 +20,12 @@ export class LastElection {
     }
   }
 
-  /** The store has become another one. */
+  /** Called when etcd was reset. */
   forget(): void {
     this.#last = null;
   }
 
-  /** What was read, with that key where it is gone. */
+  /** Returns `kvs`, with the remembered `tenure/elected` added if that key is missing. */
   among(kvs: readonly KeyValue[]): readonly KeyValue[] {
     const last = this.#last;
     return last === null || kvs.some(({ key }) => key === this.#key) ? kvs : [...kvs, last];

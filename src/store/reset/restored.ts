@@ -1,4 +1,4 @@
-/** What a daemon that has seen the store become another one, from a backup or empty, puts right in it. */
+/** Corrects `/sync` and the leader key after etcd was restored from a backup or wiped. */
 
 import { isDeepStrictEqual } from 'node:util';
 import { clusterTimeline } from '../../core/model/history.ts';
@@ -16,60 +16,59 @@ import { guard } from '../lease-renewal.ts';
 import type { Leadership } from '../store.ts';
 import { ReturnedReservations } from './returned-reservations.ts';
 
-/** What this node wrote to `/sync` last, as leader, or saw there. */
+/** The last `/sync` that this member wrote as leader, or read. */
 export interface WrittenSync extends SeenSync {
-  /** Another member wrote it. */
+  /** Set if this member only read the value and did not write it. */
   readonly seen?: true | undefined;
-  /** Newest timeline that was claimed then. */
+  /** The newest reserved timeline at that time. */
   readonly timeline: number;
-  /** System identifier of the cluster, as `/initialize` had it; not there: it was not known. */
+  /** The system identifier in `/initialize` at that time. Absent if it was unknown. */
   readonly system?: string | undefined;
-  /** The last elections whose claims were given back. */
+  /** Identifies the last elections whose reservations were released. */
   readonly returned?: readonly string[] | undefined;
 }
 
-/** Where it outlives this process. */
+/** Saves that record across restarts of the daemon. */
 export interface KeptSync {
   readonly last: WrittenSync | null;
   /**
-   * Returns at once: commits wait for nothing of this.
-   *
-   * @param atOnce what is kept is of the store before this one, and would count after a crash (simulator, b7-1-805)
+   * Returns immediately, so that no commit waits for the write to disk.
+   * @param atOnce save without delay: the saved record predates an etcd reset and would be trusted after a crash
    */
   keep(written: WrittenSync | null, atOnce?: boolean): void;
 }
 
-/** Without synchronous mode nothing is promised: a word as well, as a backup may bring back an older one. */
-const NOBODY: SyncContent = { leader: null, standbys: [], quorum: 0 };
+/** Stands for "no synchronous standbys". This is remembered too, because a backup may restore an older `/sync`. */
+const NO_STANDBYS: SyncContent = { leader: null, standbys: [], quorum: 0 };
 
 const NOT_KEPT: KeptSync = { last: null, keep: () => undefined };
 
-/** Newest timeline that the store knows of, and who was elected for it; null: a Patroni, which claims nothing. */
+/** The newest timeline in etcd and the member elected for it. The member is null for Patroni, which reserves none. */
 type Newest = readonly [timeline: number, winner: string | null, ...rest: unknown[]];
 
 /**
- * `/sync` of the store before this one. A backup says who was synchronous when it was taken, and who leads by that may
- * lack what was acknowledged since (rule S5): the last word that this daemon has seen counts until a leader has written
- * another one here.
+ * Remembers `/sync` across an etcd reset. A backup names the standbys that were synchronous when it was taken, and they
+ * may lack commits acknowledged since (rule S5). The last value that this daemon saw therefore stays in force until a
+ * leader writes a new one.
  */
 export class FormerSync {
   readonly #kept: KeptSync;
-  /** As it was last read, or written by this daemon. */
+  /** The value that this daemon last read or wrote. */
   #last: SyncKey | null = null;
   #former: SyncKey | null = null;
-  /** mod_revision of the key that this store began with; null: not read yet. */
-  #first: number | null = null;
-  /** Revision of this store when it was first read. */
-  #from: number | null = null;
-  /** Claims that came with it: those that members write down again later are no word of that backup (simulator, rh0-13882). */
+  /** The mod_revision of `/sync` in the first read after the reset. Null before that read. */
+  #firstSyncRevision: number | null = null;
+  /** The etcd revision of that first read. */
+  #firstReadRevision: number | null = null;
+  /** The reservations in that first read. Those that members write back later say nothing about the backup. */
   #claims: TimelineClaims | null = null;
-  /** Of this store, and of the one before. */
+  /** The newest election in etcd now. The next field holds the newest one before the reset. */
   #newest: Newest = [0, null];
-  #before: Newest = [0, null];
+  #newestBeforeReset: Newest = [0, null];
   readonly #returned = new ReturnedReservations();
   #recalled = false;
-  /** mod_revision of what an earlier life wrote last. */
-  #own = 0;
+  /** The mod_revision of the last `/sync` that the previous run wrote. */
+  #ownRevision = 0;
   #system: string | undefined;
 
   constructor(kept: KeptSync = NOT_KEPT) {
@@ -77,8 +76,8 @@ export class FormerSync {
   }
 
   /**
-   * Whether this is another store than the one in which an earlier life led: it lacks what was written there, and
-   * nobody was elected since. Asked once, before anything else.
+   * Whether etcd was reset since the previous run: it lacks the saved `/sync`, and there has been no election since.
+   * Only the first call checks, and it must precede {@link FormerSync.of}.
    */
   recall(view: ClusterView): boolean {
     const last = this.#recalled ? null : this.#kept.last;
@@ -86,7 +85,7 @@ export class FormerSync {
     if (last === null) return false;
     const { timeline, revision, system, seen, returned = [], ...content } = last;
     const present = systemOf(view);
-    // Another cluster was set up under the same name, and this node's record is older than its data.
+    // The saved record belongs to an earlier cluster with the same scope.
     if (system !== undefined && present !== undefined && system !== present) {
       this.#kept.keep(null);
       return false;
@@ -94,91 +93,93 @@ export class FormerSync {
     this.#returned.add(returned);
     const written: Newest = [timeline, content.leader];
     const newest = newestOf(view);
-    // An emptied store began with low revisions again, and a backup of the one before may have taken its place.
+    // A wiped etcd restarts at low revisions and may then be replaced by an older backup with higher ones, so this
+    // member's own write is compared by election and not by revision.
     const lacks =
       seen === true
         ? view.revision < revision
         : view.timelines !== null && isLater(written, newest);
-    // The leader took it away with the mode, and its machine fell before that was on disk (simulator, pi1-2310).
+    // The leader may have deleted `/sync` when synchronous mode was turned off, and crashed before saving that.
     const removed = view.timelines !== null && view.sync === null;
     const there = !lacks && (removed || (view.sync?.modRevision ?? 0) >= revision);
     if (there && !seen && view.sync !== null && sameContent(view.sync, content))
-      this.#own = view.sync.modRevision;
+      this.#ownRevision = view.sync.modRevision;
     if (there || this.#electedAfter(written, view)) return false;
     this.#last = { ...content, modRevision: revision };
     this.#newest = written;
     return true;
   }
 
-  /** The store has become another one. */
+  /** Called when etcd was reset. */
   replaced(): void {
     this.#former = this.#last;
-    this.#first = null;
-    this.#from = null;
-    this.#before = this.#newest;
+    this.#firstSyncRevision = null;
+    this.#firstReadRevision = null;
+    this.#newestBeforeReset = this.#newest;
   }
 
   /**
-   * @param after the store had come to this revision before
-   * @param claim timeline that was taken with it; null: none
+   * @param after an etcd revision from before the write
+   * @param claim the timeline reserved in the same transaction, if any
    */
   wrote(content: SyncContent | null, after: number, claim: number | null = null): void {
-    // At least: others may have written in between.
+    // This is a lower bound, because other clients may have written in between.
     const revision = after + 1;
     const isFirst = this.#former !== null;
     this.#former = null;
-    this.#last = { ...(content ?? NOBODY), modRevision: revision };
+    this.#last = { ...(content ?? NO_STANDBYS), modRevision: revision };
     if (claim !== null) this.#newest = [claim, content?.leader ?? null];
     this.#kept.keep(content && this.#record(content, revision), isFirst);
   }
 
-  /** The claim that it came with: a store without that one would look like a backup to the next life. */
+  /** Drops the saved record when its reservation is released. The next run would otherwise suspect a restore. */
   gaveBack(): void {
     this.#kept.keep(null);
   }
 
   /**
-   * @param settled any leader has had the time to write it
-   * @param timelines with the claims that this store has forgotten
+   * Returns the `/sync` that is in force: either the one in etcd or the remembered one.
+   * @param settled any leader has had time to write `/sync` since the reset
+   * @param timelines the reservations, including those that etcd lost
    */
   of(view: ClusterView, settled: boolean, timelines: TimelineClaims | null): SyncKey | null {
     const { sync } = view;
     const newest = newestOf(view);
     this.#system = systemOf(view) ?? this.#system;
-    // All keys were deleted by hand: members remember it as after a restore (simulator, syB-309).
+    // The deletion of all keys by an operator is treated like a restore.
     if (sync === null && this.#former === null && isLater(this.#newest, newest)) this.replaced();
     const revision = sync?.modRevision ?? 0;
-    if (this.#first === null) this.#claims = view.timelines;
-    this.#first ??= revision;
-    this.#from ??= view.revision;
-    const claims = revision === this.#first ? this.#claims : timelines;
+    if (this.#firstSyncRevision === null) this.#claims = view.timelines;
+    this.#firstSyncRevision ??= revision;
+    this.#firstReadRevision ??= view.revision;
+    const claims = revision === this.#firstSyncRevision ? this.#claims : timelines;
     const former = this.#former;
-    const [timeline] = this.#before;
-    // Where the store before knew of no claim, as after its keys were deleted, this one's are no news.
-    if (timeline === 0) this.#before = newest;
-    if (former === null) return this.#presently(view, newest);
+    const [timeline] = this.#newestBeforeReset;
+    // If no reservation was known before the reset, the current ones do not indicate a new election.
+    if (timeline === 0) this.#newestBeforeReset = newest;
+    if (former === null) return this.#acceptCurrent(view, newest);
     const seen = { ...seenOf(former), timeline: former.timeline ?? timeline };
     const found = sync && seenOf(sync);
-    // Who is elected writes both; a claim alone was only written down again (simulator, foc-synchronouson-472).
+    // An election writes both the reservation and `/sync`. A reservation alone was only written back.
     const elected =
-      this.#electedAfter(this.#before, view) && [null, sync?.leader].includes(newest[1]);
-    // Another backup was restored, and nobody has noticed (simulator, fd2-185).
+      this.#electedAfter(this.#newestBeforeReset, view) && [null, sync?.leader].includes(newest[1]);
+    // A `/sync` from an earlier leader means that another backup was restored without being detected.
     const outdated = found !== null && isOutdated(electedFor(found, claims), seen.timeline);
-    // Deleted by hand it says nothing (simulator, fe1-348).
-    const changed = found !== null && revision !== this.#first && !outdated;
-    const written = changed || elected || (settled && leadsSince(view, this.#from));
+    // A missing key does not count as a write, because an operator may have deleted it.
+    const changed = found !== null && revision !== this.#firstSyncRevision && !outdated;
+    const written = changed || elected || (settled && leadsSince(view, this.#firstReadRevision));
     const counts = written ? sync : laterOf(sync, seen, claims);
     if (counts === sync) {
       this.#former = null;
       this.#kept.keep(null);
-      return this.#presently(view, newest);
+      return this.#acceptCurrent(view, newest);
     }
     const { revision: before, timeline: then } = seen;
     this.#last = counts && { ...counts, modRevision: revision, former: before, timeline: then };
     return this.#last;
   }
 
-  /** Not by a claim of the same number that was given back before. */
+  /** Whether the view shows an election after `known`. A released reservation of the same timeline does not count. */
   #electedAfter(known: Newest, view: ClusterView): boolean {
     const newest = newestOf(view);
     const undone = newest[0] === known[0] && this.#returned.has(view.timelines);
@@ -193,25 +194,25 @@ export class FormerSync {
     return { timeline, revision, leader, standbys, quorum, ...known };
   }
 
-  /** What stands there counts. */
-  #presently(view: ClusterView, newest: Newest): SyncKey | null {
+  /** Accepts the `/sync` in etcd as the one in force. */
+  #acceptCurrent(view: ClusterView, newest: Newest): SyncKey | null {
     const { sync, config, revision } = view;
     const values = config.kind === 'valid' ? config.values : {};
     const isOff = synchronousModeOf(values.synchronous_mode) === 'off';
-    this.#last = sync ?? (isOff ? { ...NOBODY, modRevision: revision } : null);
+    this.#last = sync ?? (isOff ? { ...NO_STANDBYS, modRevision: revision } : null);
     this.#newest = newest;
     this.#returned.saw(view.timelines);
-    this.#keepUp(view);
-    return sync?.modRevision === this.#own ? { ...sync, last: true } : sync;
+    this.#updateSaved(view);
+    return sync?.modRevision === this.#ownRevision ? { ...sync, last: true } : sync;
   }
 
-  /** Elected once more this node may have left `/sync` as it was; another one's counts in place of it. */
-  #keepUp(view: ClusterView): void {
+  /** Updates the saved record. This member's own record is kept if it was reelected without changing `/sync`. */
+  #updateSaved(view: ClusterView): void {
     const { last } = this.#kept;
     const { sync } = view;
     if (last !== null && last.seen !== true) {
       if (!isLater(this.#newest, [last.timeline, last.leader])) return;
-      // Where claims were deleted with all other keys, `/history` names the timeline and nobody who was elected for it.
+      // If all keys were deleted, `/history` gives the timeline but not the member elected for it.
       const [, winner] = this.#newest;
       const own = sync?.leader === last.leader && (winner === null || winner === last.leader);
       if (own) {
@@ -224,8 +225,9 @@ export class FormerSync {
   }
 
   /**
-   * Who was synchronous is known to the leader alone after a power cut, and to nobody when that one does not come back
-   * and etcd is restored from a backup (simulator, d-1-2-61). A Patroni may take `/sync` away without a trace.
+   * The record that a standby saves. Without it, the synchronous standbys would be unknown if all members lose power,
+   * the leader stays down and etcd is restored. Nothing is saved without reservations, because Patroni may delete
+   * `/sync` without a trace.
    */
   #seenIn({ sync, timelines }: ClusterView): WrittenSync | null {
     if (sync === null || timelines === null) return null;
@@ -233,7 +235,7 @@ export class FormerSync {
   }
 }
 
-/** Of the one that a store began with, and the last word of the store before. */
+/** Chooses between the `/sync` found after a reset and the last one seen before it. */
 function laterOf(
   found: SyncKey | null,
   seen: SeenSync,
@@ -248,7 +250,7 @@ function laterOf(
   return again ? found : sureOf(found, seen);
 }
 
-/** Its leader has served clients in this store, and so had the time to write `/sync` (simulator, s5-1-1877). */
+/** Whether the leader has run as primary since `revision`, and so has had time to write `/sync`. */
 function leadsSince({ leader, members }: ClusterView, revision: number): boolean {
   const record = members.find(({ name }) => name === leader?.name);
   const serves = record?.role === 'primary' && record.state === 'running';
@@ -270,14 +272,14 @@ function sameContent(one: SyncContent, other: SyncContent): boolean {
   return isDeepStrictEqual(a, b);
 }
 
-/** Also where two members were elected for the same number, as the store had forgotten the first one. */
+/** A different winner of the same timeline also counts as later: etcd had lost the first election. */
 function isLater([timeline, winner]: Newest, [than, other]: Newest): boolean {
   return (
     timeline > than || (timeline === than && winner !== null && other !== null && winner !== other)
   );
 }
 
-/** Nobody leads by a key that a backup has brought back. False: it is another one by now. */
+/** Deletes a leader key that a backup restored, since it proves no leadership. False if the key has changed. */
 export async function dropLeaderKey(
   calls: Calls,
   found: Leadership,

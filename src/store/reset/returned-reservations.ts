@@ -5,12 +5,12 @@
 import type { TimelineClaims } from '../../core/model/cluster.ts';
 import type { Claim } from '../codec/tenure-keys.ts';
 
-/** In memory: `pre_promote` may say no all night. */
+/** How many are kept in memory. `pre_promote` may fail repeatedly for hours. */
 const REMEMBERED = 2000;
-/** In the store, and in a record of one page on disk. */
+/** How many are kept in etcd and on disk, where the record must fit in one page. */
 const WRITTEN = 16;
 
-/** The claims without the newest, and with word of it in the row before. */
+/** Removes the newest reservation and records its release in the preceding row. */
 export function withoutNewest(timelines: TimelineClaims): readonly Claim[] {
   const { claims } = timelines;
   const [before, given] = [claims.at(-2), claims.at(-1)];
@@ -22,12 +22,12 @@ export function withoutNewest(timelines: TimelineClaims): readonly Claim[] {
   return [...earlier, [before[0], before[1], given[1], marks]];
 }
 
-/** Those that any store has told this daemon of. */
+/** The released reservations that this daemon has seen, before or after an etcd reset. */
 export class ReturnedReservations {
   #marks: readonly string[] = [];
   #last: TimelineClaims | null = null;
 
-  /** What the next life is to know. */
+  /** The entries to save for the next run of the daemon. */
   get newest(): readonly string[] {
     return this.#marks.slice(-WRITTEN);
   }
@@ -41,13 +41,13 @@ export class ReturnedReservations {
     this.#last = timelines;
   }
 
-  /** Whether the newest of these is one. */
+  /** Whether the newest reservation in `timelines` is known to have been released. */
   has(timelines: TimelineClaims | null): boolean {
     return timelines !== null && this.#marks.includes(markOf(timelines));
   }
 }
 
-/** One election: `timeline:mod_revision:member`, short enough for that page whatever members are called. */
+/** Identifies an election as `timeline:mod_revision:member`. The lengths are limited to fit the record on disk. */
 const MARK = /^\d{1,10}:\d{1,16}:[\w.-]{0,63}$/;
 
 function markOf({ claims, modRevision }: TimelineClaims): string {
@@ -55,7 +55,7 @@ function markOf({ claims, modRevision }: TimelineClaims): string {
   return `${timeline}:${modRevision}:${winner.replace(/[^\w.-]/g, '_').slice(0, 63)}`;
 }
 
-/** A claim counts whatever follows it in its row, so nobody has checked that. */
+/** The decoder validates only the first two elements of a row, so the marks are validated here. */
 function marksIn(claims: readonly Claim[]): readonly string[] {
   return claims
     .flatMap((row) => row[3])

@@ -143,8 +143,8 @@ export const agentVariants: readonly Variant[] = [
     kinds: ['node crash', 'kill postmaster', 'daemon crash', 'isolate', 'slow disk'],
     edits: [
       {
-        find: 'if (claim <= highest)',
-        replace: 'if (claim < 0)',
+        find: 'if (newTimeline <= highest)',
+        replace: 'if (newTimeline < 0)',
       },
       {
         find: 'return Math.max(recorded, ...published) + 1;',

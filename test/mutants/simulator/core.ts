@@ -149,9 +149,9 @@ function decideFirst(observation: Observation): Decision {`,
     within: 300,
     edits: [
       {
-        find: '  readonly #before: KnownBefore;\n',
+        find: '  readonly #viewCache: KnownBefore;\n',
         replace:
-          '  readonly #before: KnownBefore;\n  #reads = 0;\n  #last: ClusterView | null = null;\n',
+          '  readonly #viewCache: KnownBefore;\n  #reads = 0;\n  #last: ClusterView | null = null;\n',
       },
       {
         find: '    const { kvs, revision } = await this.#calls.range(this.#calls.budget());\n',
@@ -161,8 +161,8 @@ function decideFirst(observation: Observation): Decision {`,
 `,
       },
       {
-        find: '    const timelines = this.#claims.of(view);\n',
-        replace: '    const timelines = this.#claims.of(view);\n    this.#last = view;\n',
+        find: '    const timelines = this.#reservations.of(view);\n',
+        replace: '    const timelines = this.#reservations.of(view);\n    this.#last = view;\n',
       },
     ],
   },
