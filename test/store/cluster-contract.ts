@@ -1,4 +1,4 @@
-/** What {@link ClusterStore} promises, over any key-value store. */
+/** The behaviour of {@link ClusterStore}, tested over any key-value store. */
 import { beforeEach, describe, expect, test } from 'vitest';
 import type { Clock } from '../../src/base/clock.ts';
 import type { ClusterStore } from '../../src/store/cluster.ts';
@@ -47,7 +47,7 @@ export function describeCluster(name: string, subject: () => Subject, clock: () 
       );
     });
 
-    test('/initialize is restored only where there is none', async () => {
+    test('/initialize is restored only if it is absent', async () => {
       await one.restoreInitialize('1234567890');
       await two.restoreInitialize('9999999999');
       expect((await one.read()).initialize).toMatchObject({
@@ -56,7 +56,7 @@ export function describeCluster(name: string, subject: () => Subject, clock: () 
       });
     });
 
-    test('a bootstrap that has left whole data is given up for their system identifier', async () => {
+    test('an unfinished /initialize can be replaced by the system identifier', async () => {
       await one.raceInitialize('n1');
       const { initialize } = await one.read();
       const revision = initialize.kind === 'bootstrapping' ? initialize.modRevision : 0;
@@ -65,7 +65,7 @@ export function describeCluster(name: string, subject: () => Subject, clock: () 
       expect((await two.read()).initialize).toMatchObject({ systemIdentifier: '1234567890' });
     });
 
-    test('only an unfinished bootstrap of our own is given up', async () => {
+    test('a member can release only its own unfinished bootstrap', async () => {
       await one.raceInitialize('n1');
       const { initialize } = await one.read();
       const revision = initialize.kind === 'bootstrapping' ? initialize.modRevision : 0;
@@ -81,7 +81,7 @@ export function describeCluster(name: string, subject: () => Subject, clock: () 
   });
 
   describe(`${name}: campaign`, () => {
-    test('of two, one wins; its claim and the marker go with it', async () => {
+    test('one of two campaigns wins, reserves its timeline and deletes the marker', async () => {
       await current().put('tenure/handover', '{"leader":"n9"}');
       const leases = [await current().lease(one), await current().lease(two)] as const;
       const results = await Promise.all([
@@ -104,7 +104,7 @@ export function describeCluster(name: string, subject: () => Subject, clock: () 
       expect(loser).toMatchObject({ why: `the leader key is held by ${winner}` });
     });
 
-    test('fails when claims changed since, and when the claim is not above them', async () => {
+    test('fails if the reservations changed, or the timeline is not above them', async () => {
       await current().put('tenure/timeline', '[[3,"n9"]]');
       const seen = (await one.read()).timelines?.modRevision ?? 0;
       const leaseId = await current().lease(one);
@@ -114,7 +114,7 @@ export function describeCluster(name: string, subject: () => Subject, clock: () 
       expect(await one.campaign('n1', leaseId, 4, seen)).toMatchObject({ won: false });
       expect((await one.read()).leader).toBeNull();
       const now = (await two.read()).timelines?.modRevision ?? 0;
-      // The claims were not read by this one: it looks them up.
+      // This client has not read the reservations, so it fetches them.
       expect(await one.campaign('n1', leaseId, 5, now)).toMatchObject({ won: true });
       expect((await one.read()).timelines?.claims).toEqual([
         [3, 'n9'],
@@ -123,7 +123,7 @@ export function describeCluster(name: string, subject: () => Subject, clock: () 
       ]);
     });
 
-    test('without a claim the claims stay, still have to be those that were seen, and are no longer that', async () => {
+    test('without a timeline, the reservations are still compared and get a new revision', async () => {
       await current().put('tenure/timeline', '[[3,"n9"]]');
       const leaseId = await current().lease(one);
       expect(await one.campaign('n1', leaseId, null, 0)).toMatchObject({ won: false });
@@ -132,7 +132,7 @@ export function describeCluster(name: string, subject: () => Subject, clock: () 
       const { timelines } = await one.read();
       expect(timelines?.claims).toEqual([[3, 'n9']]);
       await current().remove('leader');
-      // Somebody led since: whoever did not see it has to look again (rule S1).
+      // There was a leader meanwhile, so a member that missed it must read again (rule S1).
       const late = await two.campaign('n2', await current().lease(two), 4, seen);
       expect(late).toMatchObject({ won: false });
       const now = timelines?.modRevision ?? 0;
@@ -141,7 +141,7 @@ export function describeCluster(name: string, subject: () => Subject, clock: () 
       });
     });
 
-    test('a /sync of before goes with the election, if it still is what was seen', async () => {
+    test('an election removes the old /sync, if that is unchanged', async () => {
       await current().put('sync', '{"leader":"n9","quorum":0,"sync_standby":"n2"}');
       const leaseId = await current().lease(one);
       const modRevision = (await one.read()).sync?.modRevision ?? 0;
@@ -152,7 +152,7 @@ export function describeCluster(name: string, subject: () => Subject, clock: () 
       expect((await one.read()).sync).toBeNull();
     });
 
-    test('a key that somebody holds is not taken, with or without a claim', async () => {
+    test('a held key is not acquired, with or without a reservation', async () => {
       await current().put('leader', 'patroni');
       const leaseId = await current().lease(one);
       const lost = { won: false, why: 'the leader key is held by patroni' };
@@ -161,7 +161,7 @@ export function describeCluster(name: string, subject: () => Subject, clock: () 
       expect(await one.read()).toMatchObject({ leader: { name: 'patroni' }, timelines: null });
     });
 
-    test('overwrites claims that are garbage, under the same guard', async () => {
+    test('overwrites invalid reservations by compare-and-set', async () => {
       await current().put('tenure/timeline', 'garbage');
       const { timelines, problems } = await one.read();
       expect(problems).toHaveLength(1);
@@ -173,7 +173,7 @@ export function describeCluster(name: string, subject: () => Subject, clock: () 
       expect(await one.read()).toMatchObject({ timelines: { claims: [[7, 'n1']] }, problems: [] });
     });
 
-    test('needs a lease that lives', async () => {
+    test('needs a live lease', async () => {
       await expect(one.campaign('n1', '4711', 2, 0)).rejects.toThrow(LeaseGone);
     });
   });
@@ -212,7 +212,7 @@ export function describeCluster(name: string, subject: () => Subject, clock: () 
     const record = member({ state: 'running', role: 'replica', xlog_location: 1 });
     const revision = async () => (await two.read()).members[0]?.modRevision;
 
-    test('an unchanged member is not written again; another lease, or a lost key, is', async () => {
+    test('an unchanged member key is rewritten only for a new lease or after its loss', async () => {
       const [first, second] = [await current().lease(one), await current().lease(one)];
       await one.writeMember('n1', first, record);
       const before = await revision();
@@ -229,11 +229,11 @@ export function describeCluster(name: string, subject: () => Subject, clock: () 
       expect((await one.read()).members).toMatchObject([{ position: 2 }]);
     });
 
-    test('a member needs a lease that lives', async () => {
+    test('a member key needs a live lease', async () => {
       await expect(one.writeMember('n1', '4711', record)).rejects.toThrow(LeaseGone);
     });
 
-    test('hints: what others change, but neither positions nor our own writes', async () => {
+    test('hints report changes by other clients, but not WAL positions or own writes', async () => {
       const hints: string[] = [];
       const watch = one.watch((why) => void hints.push(why));
       await subject().until('the watch to begin', async () => hints.length === 1);

@@ -1,4 +1,4 @@
-/** What every {@link KeyValueStore} promises; run against memory and against etcd. */
+/** The behaviour of every {@link KeyValueStore}, tested in memory and against etcd. */
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import {
   type Change,
@@ -8,11 +8,11 @@ import {
   StoreUnavailable,
 } from '../../src/store/keyvalue.ts';
 
-/** The store under test, however it comes to be. */
+/** Provides the implementation under test. */
 export interface Subject {
   /** A new client. */
   client(): KeyValueStore;
-  /** Waits for a condition; where time is simulated, it moves on meanwhile. */
+  /** Waits for a condition, and advances simulated time meanwhile. */
   until(what: string, condition: () => Promise<boolean>): Promise<void>;
 }
 
@@ -125,14 +125,14 @@ export function describeKeyValueStore(subject: () => Subject): void {
     expect(await get('a')).toBeNull();
   });
 
-  test('a lease that does not exist: no time, and no key', async () => {
+  test('a missing lease has no remaining time and accepts no key', async () => {
     expect(await store.keepAlive('4711', CALL)).toMatchObject({ ttlSeconds: 0 });
     expect(await store.timeToLive('4711', CALL)).toMatchObject({ remainingSeconds: 0 });
     await expect(put('a', '1', '4711')).rejects.toThrow(LeaseGone);
     expect(await get('a')).toBeNull();
   });
 
-  test('a lease that nobody keeps alive ends, and its keys with it', async () => {
+  test('a lease without keep-alives expires with its keys', async () => {
     const { ttlSeconds } = await store.grant(lease, 1, CALL);
     expect(ttlSeconds).toBeGreaterThanOrEqual(1);
     await put('a', '1', lease);
@@ -142,7 +142,7 @@ export function describeKeyValueStore(subject: () => Subject): void {
     expect(await store.keepAlive(lease, CALL)).toMatchObject({ ttlSeconds: 0 });
   });
 
-  test('a view from before what is known is refused; another store is another history', async () => {
+  test('a read older than notBefore is rejected, unless it is from another etcd cluster', async () => {
     const { revision, clusterId } = await put('a', '1');
     const short = { timeoutMs: 300 };
     const known = { ...short, notBefore: { clusterId, revision } };
@@ -153,7 +153,7 @@ export function describeKeyValueStore(subject: () => Subject): void {
     expect((await store.range(prefix, elsewhere)).kvs).toHaveLength(1);
   });
 
-  test('a watch tells that it begins, then what changes below its prefix, until stopped', async () => {
+  test('a watch reports its start and then changes below its prefix, until stopped', async () => {
     const changes: Change[] = [];
     const gaps: string[] = [];
     const watch = store.watch(
@@ -188,7 +188,7 @@ export function describeKeyValueStore(subject: () => Subject): void {
     expect(changes).toHaveLength(3);
   });
 
-  test('once closed, it answers nothing', async () => {
+  test('calls fail after close', async () => {
     const closed = subject().client();
     closed.close();
     await expect(closed.range(prefix, CALL)).rejects.toThrow(StoreUnavailable);

@@ -1,4 +1,4 @@
-/** What the cluster store makes of the ways in which a store fails. */
+/** How ClusterStore handles failures of etcd. */
 import { beforeEach, describe, expect, test } from 'vitest';
 import type { ClusterStore } from '../../src/store/cluster.ts';
 import {
@@ -22,7 +22,7 @@ beforeEach(() => {
 });
 
 describe('a member that lost its leadership and answers keep-alives (S1)', () => {
-  /** A way to the store on which every keep-alive is answered in the term before. */
+  /** A client whose keep-alives are all answered in the previous raft term. */
   function behind(): { readonly store: KeyValueStore; readonly terms: number[] } {
     const terms: number[] = [];
     const stale: KeyValueStore = Object.create(client, {
@@ -48,14 +48,14 @@ describe('a member that lost its leadership and answers keep-alives (S1)', () =>
     expect(terms.length).toBeGreaterThan(1);
   });
 
-  test('the renewal is repeated at once, with a member that knows', async () => {
+  test('the renewal is repeated immediately and reaches the current etcd leader', async () => {
     const leadership = await faulty.lead();
     faulty.clock.advance(10_000);
     client.failOnce('keepAlive', 'deposed member');
     memory.changeLeader();
     faulty.clock.advance(20_000);
     expect(await store.renew('n1', leadership)).toMatchObject({ proven: true });
-    // The lease was really extended: it lives longer than the new leader alone would have let it.
+    // The lease was really extended: it outlasts the TTL that the etcd election alone gave it.
     faulty.clock.advance(29_000);
     expect(memory.now().kvs.map(({ key }) => key)).toContain('/service/demo/leader');
   });
@@ -69,7 +69,7 @@ describe('a member that lost its leadership and answers keep-alives (S1)', () =>
     expect(renewal).toMatchObject({ proven: false, lost: true });
   });
 
-  test('its word that a lease is gone is not taken', async () => {
+  test('its report that a lease has expired is not trusted', async () => {
     const leaseId = await faulty.lease();
     memory.changeLeader();
     const fresh = memory.client();
@@ -90,11 +90,11 @@ describe('read your writes (S3)', () => {
       return calls.length === 1 ? 'lagging member' : null;
     };
     expect((await store.read()).members).toHaveLength(1);
-    // By the endpoints themselves, which know another one: one call.
+    // The client tries another endpoint itself, so there is only one call.
     expect(calls).toEqual(['range']);
   });
 
-  test('a store that shows nothing newer is unavailable', async () => {
+  test('an etcd that returns only stale reads is unavailable', async () => {
     const leaseId = await faulty.lease();
     const past = await client.range('/service/demo/', { timeoutMs: 1000 });
     await store.writeMember('n1', leaseId, member({ state: 'running' }));
@@ -112,7 +112,7 @@ describe('read your writes (S3)', () => {
     expect(seen).toHaveLength(1);
   });
 
-  test('another store in the same place is another history', async () => {
+  test('revisions of a replaced etcd are not compared with the old ones', async () => {
     await faulty.lead();
     await store.read();
     memory.replace();
@@ -120,7 +120,7 @@ describe('read your writes (S3)', () => {
   });
 });
 
-describe('a store that was wiped and kept its cluster id (D20)', () => {
+describe('a wiped etcd that kept its cluster id (D20)', () => {
   const FORGET_MS = 40_000;
   const status = { optime: 5, slots: {}, retainSlots: [] };
 
@@ -147,7 +147,7 @@ describe('a store that was wiped and kept its cluster id (D20)', () => {
     expect((await store.read()).problems).toEqual([]);
   });
 
-  test('endpoints of two clusters are named, as members may lead in each', async () => {
+  test('endpoints of two etcd clusters are reported, as each could elect a leader', async () => {
     const problems = async (clusterId: string) => {
       memory.clusterId = clusterId;
       return (await store.read()).problems.join();
@@ -157,7 +157,7 @@ describe('a store that was wiped and kept its cluster id (D20)', () => {
     expect(await problems('1')).toMatch(/^the etcd endpoints belong to more than one/);
   });
 
-  test('what was written to the old one is written again', async () => {
+  test('values written before the wipe are written again', async () => {
     const record = member({ state: 'running' });
     const leaseId = await faulty.lease();
     await store.writeMember('n1', leaseId, record);
@@ -184,7 +184,7 @@ describe('a store that was wiped and kept its cluster id (D20)', () => {
     }
   });
 
-  test('the time to forget can be changed, to anything but nothing', () => {
+  test('forgetAfterMs can be set to any positive time', () => {
     expect(store.forgetAfterMs).toBe(60_000);
     expect(() => {
       store.forgetAfterMs = 0;
@@ -193,7 +193,7 @@ describe('a store that was wiped and kept its cluster id (D20)', () => {
 });
 
 describe('other failures', () => {
-  test('a read is not starved by looks of our own at a store that others keep busy', async () => {
+  test('concurrent reads by this daemon do not starve a read on a busy etcd', async () => {
     const leadership = await faulty.lead();
     const range = client.range.bind(client);
     let reads = 0;
@@ -222,7 +222,7 @@ describe('other failures', () => {
     expect(reads).toBe(2);
   });
 
-  test('a full store refuses puts; renewals go on', async () => {
+  test('a full etcd refuses puts, but renewals continue', async () => {
     const leadership = await faulty.lead();
     memory.full = true;
     const record = member({ state: 'running' });
@@ -236,7 +236,7 @@ describe('other failures', () => {
     expect((await store.read()).full).toBeUndefined();
   });
 
-  test('nothing is proven by a store that does not answer', async () => {
+  test('no renewal is proven while etcd does not respond', async () => {
     const leadership = await faulty.lead();
     client.fault = () => 'lost request';
     await expect(store.renew('n1', leadership)).rejects.toThrow(StoreUnavailable);

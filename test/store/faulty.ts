@@ -1,4 +1,4 @@
-/** A cluster store over memory, with everything that a test of faults takes hold of. */
+/** A ClusterStore in memory, with the handles that fault tests need. */
 import { ClusterStore } from '../../src/store/cluster.ts';
 import type { KeyValueStore } from '../../src/store/keyvalue.ts';
 import type { KeptSync } from '../../src/store/reset/restored.ts';
@@ -14,7 +14,7 @@ export class Faulty {
   readonly client: MemoryClient = this.memory.client();
   readonly store = this.over(this.client);
 
-  /** Another agent of the same cluster. */
+  /** Another daemon of the same cluster. */
   over(keyValues: KeyValueStore, written?: KeptSync): ClusterStore {
     const options = {
       ...(written && { written }),

@@ -1,4 +1,4 @@
-/** Rule S2, over any key-value store: who is not the leader any more changes nothing. */
+/** Rule S2, over any key-value store: a former leader cannot change anything. */
 import { beforeEach, describe, expect, test } from 'vitest';
 import type { Clock } from '../../src/base/clock.ts';
 import type { ClusterStore } from '../../src/store/cluster.ts';
@@ -15,7 +15,7 @@ export function describeGuards(name: string, subject: () => Subject, clock: () =
   });
 
   describe(`${name}: guards (S2)`, () => {
-    /** Everything that a leader writes; none of it may succeed, and none may change anything. */
+    /** Tries every write of a leader. None may succeed or change a key. */
     const refusesAll = async (leadership: Leadership): Promise<void> => {
       await current().put('failover', '{"member":"n2"}');
       const view = await one.read();
@@ -34,7 +34,7 @@ export function describeGuards(name: string, subject: () => Subject, clock: () =
       expect(await current().dump()).toEqual(before);
     };
 
-    test('/sync is replaced as it was seen, or not at all (C-5.15, appendix B 10)', async () => {
+    test('/sync is replaced only if it is unchanged (C-5.15)', async () => {
       const leadership = await current().lead();
       const first = { leader: 'n1', standbys: ['n3', 'n2'], quorum: 0 };
       expect(await one.writeSync(leadership, first, 0)).toBe(true);
@@ -52,7 +52,7 @@ export function describeGuards(name: string, subject: () => Subject, clock: () =
       expect((await one.read()).sync).toBeNull();
     });
 
-    test('/sync goes with the leader key: both as they were seen, or neither (S2, S5)', async () => {
+    test('/sync and the leader key are written together or not at all (S2, S5)', async () => {
       const content = { leader: 'n1', standbys: ['n2'], quorum: 0 };
       const leaseId = await current().lease(one);
       await current().put('sync', '{"leader":"n2","quorum":0,"sync_standby":"n1"}');
@@ -81,7 +81,7 @@ export function describeGuards(name: string, subject: () => Subject, clock: () =
       await refusesAll(leadership);
     });
 
-    test('a key that moved to another lease under our name is not ours (same creation)', async () => {
+    test('a key that moved to another lease under the same name fails the comparison', async () => {
       const leadership = await current().lead();
       const before = (await one.read()).leader;
       const seen = { modRevision: leadership.modRevision };
@@ -93,7 +93,7 @@ export function describeGuards(name: string, subject: () => Subject, clock: () =
       await refusesAll(leadership);
     });
 
-    test('nor one that was put again under the very same lease', async () => {
+    test('a key that was rewritten with the same lease fails the comparison', async () => {
       const leadership = await current().lead();
       const { leaseId } = leadership;
       await current().raw.transact(
@@ -105,14 +105,14 @@ export function describeGuards(name: string, subject: () => Subject, clock: () =
       await refusesAll(leadership);
     });
 
-    test('nor one that somebody put under another lease, whatever it says', async () => {
+    test('a key with another lease fails the comparison, whatever its value', async () => {
       const leadership = await current().lead();
       await current().put('leader', 'n1');
       const { modRevision } = (await one.read()).leader ?? { modRevision: 0 };
       await refusesAll({ ...leadership, modRevision });
     });
 
-    test('taking over needs our name and the revision that was seen', async () => {
+    test('moving the leader key needs the same name and revision', async () => {
       const leadership = await current().lead();
       const seen = { modRevision: leadership.modRevision };
       const leaseId = await current().lease(two);
@@ -122,7 +122,7 @@ export function describeGuards(name: string, subject: () => Subject, clock: () =
       expect(await two.moveLeaderKey('n1', leaseId, seen)).toMatchObject({ won: true });
     });
 
-    test('a leader writes all of it', async () => {
+    test('the current leader can make every write', async () => {
       const leadership = await current().lead();
       await current().put('failover', '{"member":"n2"}');
       const { failover, timelines } = await one.read();
@@ -150,7 +150,7 @@ export function describeGuards(name: string, subject: () => Subject, clock: () =
       });
     });
 
-    test('the newest claim is given back by its leader, and once', async () => {
+    test('the leader can release the newest reservation once', async () => {
       const leadership = await current().lead();
       const before = (await one.read()).timelines;
       expect(await one.claimTimeline('n1', leadership, 2, before?.modRevision ?? 0)).toBe(true);

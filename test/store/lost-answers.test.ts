@@ -36,14 +36,14 @@ describe('a write whose answer is lost', () => {
     client.deliverLate();
     const { leader } = await store.read();
     expect(leader).toMatchObject({ name: 'n1', leaseId });
-    // Campaigning again, on the same premises, recognises the late arrival as its own.
+    // A repeated campaign with the same comparisons recognises the late transaction as its own.
     expect(await store.campaign('n1', leaseId, 2, 0)).toMatchObject({
       won: true,
       leadership: { leaseId, modRevision: leader?.modRevision },
     });
   });
 
-  test('a write of /sync is recognised, and its absence never taken for done', async () => {
+  test('a write of /sync is recognised, and a missing one is never reported as done', async () => {
     const leadership = leadershipOf(await store.campaign('n1', await faulty.lease(), 2, 0));
     const content = { leader: 'n1', standbys: ['n2'], quorum: 0 };
     client.failOnce('transact', 'lost answer');
@@ -63,7 +63,7 @@ describe('a write whose answer is lost', () => {
   });
 
   test.each([2, null])(
-    'a campaign that arrives after somebody has led with claim %s and gone is lost',
+    'a late campaign is lost if another member has led meanwhile with reservation %s',
     async (claim) => {
       const first = await faulty.lead();
       const seen = (await store.read()).timelines?.modRevision ?? 0;
@@ -90,7 +90,7 @@ describe('a write whose answer is lost', () => {
     expect(await store.campaign('n1', leaseId, 2, 0)).toMatchObject({ won: false });
   });
 
-  test('taking over, claiming and the end of a bootstrap are recognised', async () => {
+  test('moving the key, reserving a timeline and finishing a bootstrap are recognised', async () => {
     client.failOnce('transact', 'lost answer');
     expect(await store.raceInitialize('n1')).toBe(true);
     const first = await faulty.lease();
@@ -121,7 +121,7 @@ describe('a write whose answer is lost', () => {
     expect((await store.read()).leader).toBeNull();
   });
 
-  test('giving up a bootstrap is settled', async () => {
+  test('releasing a bootstrap is recognised', async () => {
     await store.raceInitialize('n1');
     const { initialize } = await store.read();
     const revision = initialize.kind === 'bootstrapping' ? initialize.modRevision : 0;
@@ -164,7 +164,7 @@ describe('a write whose answer is lost', () => {
     expect((await store.read()).members[0]?.state).toBe('running');
   });
 
-  test('a write that failed is not taken for written', async () => {
+  test('a failed write is not cached as written', async () => {
     const leadership = await faulty.lead();
     client.failOnce('transact', 'refused connection');
     await expect(store.writeStatus(leadership, STATUS)).rejects.toThrow(StoreUnavailable);
@@ -173,7 +173,7 @@ describe('a write whose answer is lost', () => {
   });
 });
 
-test('whoever can renew and not read does not keep the leader key for ever', async () => {
+test('a leader that can send keep-alives but cannot read lets its lease expire', async () => {
   const leadership = await faulty.lead();
   const { clock } = faulty;
   client.fault = (call) => (call === 'transact' ? 'refused connection' : null);
@@ -189,7 +189,7 @@ test('whoever can renew and not read does not keep the leader key for ever', asy
 const renewing = async (leaseId: string): Promise<boolean> =>
   (await rejection(store.keepAlive(leaseId))) === undefined;
 
-test('nor does a member that cannot read for longer than leases live (simulator, w2-0-17958)', async () => {
+test('a member stops its keep-alives when reads have failed for longer than forgetAfterMs', async () => {
   const leaseId = await faulty.lease();
   await store.read();
   client.fault = (call) => (call === 'keepAlive' ? null : 'lost answer');
@@ -200,7 +200,7 @@ test('nor does a member that cannot read for longer than leases live (simulator,
   expect(await renewing(leaseId)).toBe(false);
 });
 
-test('nor at all one that has asked for it and heard nothing since (simulator, 1-553)', async () => {
+test('a member sends no keep-alive after an unanswered campaign until a read succeeds', async () => {
   const leaseId = await faulty.lease();
   client.fault = (call) => (call === 'keepAlive' ? null : 'lost answer');
   expect(await rejection(store.campaign('n1', leaseId, 2, 0))).toBeInstanceOf(StoreUnavailable);
@@ -209,7 +209,7 @@ test('nor at all one that has asked for it and heard nothing since (simulator, 1
   expect(await renewing(leaseId)).toBe(true);
 });
 
-test('nor a leader that has stood still beyond its time (simulator, test-280407)', async () => {
+test('a leader that was frozen past its deadline sends no keep-alive until a read succeeds', async () => {
   const leaseId = await faulty.lease();
   const result = await store.campaign('n1', leaseId, 2, 0);
   if (!result.won) throw new Error(result.why);

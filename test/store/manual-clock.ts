@@ -33,7 +33,7 @@ export class ManualClock implements Clock {
     return this.after(instant - this.#now, call);
   }
 
-  /** Moves on, and calls what is due, in order. */
+  /** Advances the time and runs the timers that are due, in order. */
   advance(ms: number): void {
     const end = this.#now + ms;
     for (;;) {

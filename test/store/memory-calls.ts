@@ -1,6 +1,6 @@
 /**
- * The calls of a {@link KeyValueStore} as operations on a {@link MemoryStore}: what each does when it
- * arrives, and what a member that is behind would answer. How a call travels is for whoever extends it.
+ * Expresses the calls of a {@link KeyValueStore} as operations on a {@link MemoryStore}, including the responses
+ * of stale etcd members. Subclasses decide how a call is delivered.
  */
 import type {
   CallKind,
@@ -23,15 +23,15 @@ export interface Call<T extends Header> {
   readonly options: CallOptions;
   /** Carries the call out. */
   readonly take: () => T;
-  /** What a member answers that lost its leadership in a later term; without it none does. */
+  /** The response of a deposed etcd leader. If absent, no deposed leader answers this call. */
   readonly deposed?: (term: number) => T;
-  /** What a member answers that lags so many writes behind. */
+  /** The response of a member that lags by the given number of writes. */
   readonly lagging?: (writes: number) => T;
 }
 
 type Reads = Header & { readonly succeeded: boolean; readonly reads: readonly (KeyValue | null)[] };
 
-/** The deposed member never heard that a lease ended. */
+/** The deposed member does not know that a lease has expired. */
 const DEPOSED_TTL_SECONDS = 30;
 
 export abstract class MemoryCalls implements KeyValueStore {

@@ -1,4 +1,4 @@
-/** One agent's way to a {@link MemoryStore}, with the faults that lie on it. */
+/** One daemon's client of a {@link MemoryStore}, with injectable faults. */
 
 import { type Header, StoreUnavailable } from '../../src/store/keyvalue.ts';
 import { Histories } from '../../src/store/reset/histories.ts';
@@ -8,7 +8,7 @@ import { type Call, type CallName, MemoryCalls } from './memory-calls.ts';
 export type { CallName } from './memory-calls.ts';
 
 export type Fault =
-  /** Turned away at once: certainly nothing happened. */
+  /** The connection is refused, so the request certainly has no effect. */
   | 'refused connection'
   /** Lost on the way there, or on the way back: the caller cannot tell which. */
   | 'lost request'
@@ -16,8 +16,8 @@ export type Fault =
   /** Reported as lost, and carried out when the test calls {@link MemoryClient.deliverLate}. */
   | 'late request'
   /**
-   * Answered by a member that lost its leadership and does not know: the lease is not extended,
-   * reads show the past, everything carries the raft term of then.
+   * A deposed etcd leader responds. The lease is not extended, reads are stale,
+   * and responses carry the old raft term.
    */
   | 'deposed member'
   /** A read answered by a member that lags one write behind. */
@@ -29,7 +29,7 @@ export type FaultPolicy = (call: CallName) => Fault | null;
 export class MemoryClient extends MemoryCalls {
   /** May be replaced at any time. */
   fault: FaultPolicy;
-  /** One way, ms. */
+  /** The one-way latency, in ms. */
   latencyMs = 0;
   readonly #histories: Histories;
   #late: (() => unknown)[] = [];
@@ -37,12 +37,12 @@ export class MemoryClient extends MemoryCalls {
 
   constructor(store: MemoryStore, fault: FaultPolicy) {
     super(store);
-    // One endpoint for all of them: its members are passed over inside.
+    // One endpoint stands for all etcd members. This client skips stale members itself.
     this.#histories = new Histories(store.clock, 1);
     this.fault = fault;
   }
 
-  /** The next call of this name has the fault, later ones none. */
+  /** Injects the fault into the next call of this name only. */
   failOnce(name: CallName, fault: Fault): void {
     let pending = true;
     this.fault = (call) => {
@@ -58,7 +58,7 @@ export class MemoryClient extends MemoryCalls {
       try {
         take();
       } catch {
-        // Nobody is there to hear it.
+        // The caller no longer waits for the result.
       }
     }
   }
@@ -82,7 +82,7 @@ export class MemoryClient extends MemoryCalls {
       throw new StoreUnavailable(`${name}: ${fault}`, ambiguous);
     }
     const first = this.#first(fault, call);
-    // A member from the past is passed over, as with several endpoints; a healthy one answers.
+    // A stale member is skipped, as with several endpoints, and a healthy one responds.
     const old = first && this.#histories.refusal(first, kind, options) !== null;
     const answer = first && !old ? first : call.take();
     await this.#travel();

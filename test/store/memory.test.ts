@@ -1,4 +1,4 @@
-/** The store's contracts over memory, which the simulator builds upon. */
+/** Runs the shared test suites against the in-memory etcd that the simulator uses. */
 import { beforeEach } from 'vitest';
 import { describeCluster } from './cluster-contract.ts';
 import { describeContract, type Subject } from './contract.ts';

@@ -1,7 +1,7 @@
 /**
- * The store in memory: linearizable, with leases, transactions and watches, and with the ways in
- * which a real one fails. One {@link MemoryStore} is the whole etcd; each agent has a client of its
- * own, whose faults are its own too.
+ * An in-memory etcd: linearizable, with leases, transactions and watches, and with the failure modes
+ * of a real one. One {@link MemoryStore} is the whole etcd cluster. Each daemon has its own client,
+ * with its own faults.
  */
 import type { Clock } from '../../src/base/clock.ts';
 import {
@@ -29,7 +29,7 @@ export interface Snapshot extends Header {
 export interface Backup {
   readonly revision: number;
   readonly kvs: ReadonlyMap<string, KeyValue>;
-  /** What each was granted, ms: how much of that was left is not in it. */
+  /** The granted TTL of each lease, in ms. A snapshot does not record the remaining time. */
   readonly leases: ReadonlyMap<string, number>;
 }
 
@@ -39,7 +39,7 @@ type Watcher = {
   readonly onGap: (why: string) => void;
 };
 
-/** As etcd grants them with its default election time-out. */
+/** The shortest TTL that etcd grants with its default election timeout. */
 const LEAST_TTL_SECONDS = 2;
 /** How many states of the past a stale member can still show. */
 const KEPT_SNAPSHOTS = 20;
@@ -50,16 +50,16 @@ export class MemoryStore {
   raftTerm = 2;
   /** NOSPACE: puts and grants are refused; reads, deletes and keep-alives still work. */
   full = false;
-  /** How often it was set up anew, restored or replaced: what was sent to one history never arrives in the next. */
+  /** Counts wipes, restores and replacements. A request sent before one is never delivered after it. */
   histories = 0;
   #revision = 1;
   #kvs = new Map<string, KeyValue>();
   readonly #leases = new Map<string, Lease>();
   readonly #watchers = new Set<Watcher>();
   readonly #past: Snapshot[] = [];
-  /** By key; null after keys came or went. */
+  /** The keys in sorted order. Null after a key was added or deleted. */
   #inOrder: readonly KeyValue[] | null = null;
-  /** No lease ends before. */
+  /** No lease expires before this time. */
   #nextExpiry = Number.POSITIVE_INFINITY;
   #cancelExpiry: () => void = () => undefined;
 
@@ -75,7 +75,7 @@ export class MemoryStore {
     return { clusterId: this.clusterId, revision: this.#revision, raftTerm: this.raftTerm };
   }
 
-  /** The key as it stands, without a client: for those who watch the world, not for agents. */
+  /** Reads a key directly, for tests and checks. Daemons must use a client. */
   peek(key: string): KeyValue | null {
     return this.#kvs.get(key) ?? null;
   }
@@ -100,7 +100,7 @@ export class MemoryStore {
     return this.#past.at(-back) ?? this.now();
   }
 
-  /** A new leader of the store: the term rises, every lease begins anew. */
+  /** Elects a new etcd leader: the raft term rises, and every lease gets its full TTL again. */
   changeLeader(): void {
     this.expire();
     this.raftTerm += 1;
@@ -108,7 +108,7 @@ export class MemoryStore {
     this.#scheduleExpiry();
   }
 
-  /** Restored somewhere else, empty. */
+  /** Replaces etcd with an empty cluster that has another id. */
   replace(): void {
     this.clusterId = String(Number(this.clusterId) + 1);
     this.wipe();
@@ -122,8 +122,8 @@ export class MemoryStore {
 
   /**
    * `etcdctl snapshot restore` into the same cluster id; after {@link replace} into another one. Revisions go on where
-   * the backup ended, its leases live and have all of their time again (`backup.real.test.ts`).
-   * @param bump `--bump-revision` of newer ones: revisions go on so much higher, and the keys keep theirs
+   * the backup ended, and its leases get their full TTL again (`reset/backup.real.test.ts`).
+   * @param bump `--bump-revision`: raises the current revision by this much, but not those of the keys
    */
   restore({ revision, kvs, leases }: Backup, bump = 0): void {
     this.wipe();
@@ -165,7 +165,7 @@ export class MemoryStore {
         throw new LeaseGone('requested lease not found');
       }
     }
-    // As the real one: a transaction that could put is refused, whatever its compares say.
+    // As in etcd, a transaction that contains a put is refused regardless of its comparisons.
     if (this.full && [...effects, ...otherwise].some((one) => 'put' in one)) {
       throw new StoreRefused('RESOURCE_EXHAUSTED', 'mvcc: database space exceeded');
     }
@@ -299,7 +299,7 @@ export class MemoryStore {
     return { clusterId, revision, raftTerm, kvs: this.#sorted() };
   }
 
-  /** Null: keys came or went, so their order has to be found anew. */
+  /** Null means that keys were added or deleted, so they must be sorted again. */
   #updated(before: readonly KeyValue[], changes: readonly Change[]): readonly KeyValue[] | null {
     const kvs = before.slice();
     for (const { key } of changes) {

@@ -1,4 +1,4 @@
-/** What operators write: never over each other (field D71; contract 2.3). */
+/** Writes by operators never overwrite each other (field D71). */
 import { beforeEach, describe, expect, it } from 'vitest';
 import { ClusterStore } from '../../src/store/cluster.ts';
 import { ManualClock } from './manual-clock.ts';
@@ -26,8 +26,8 @@ const request = (candidate: string, scheduledAt: string | null = null) => ({
 const value = (key: string): string | undefined =>
   etcd.now().kvs.find((kv) => kv.key === `/service/test/${key}`)?.value;
 
-describe('a request to hand over', () => {
-  it("is written in Patroni's words", async () => {
+describe('a switchover request', () => {
+  it("is written in Patroni's format", async () => {
     expect(await one.writeFailover(request('n2'))).toBe(true);
     expect(value('failover')).toBe('{"leader":"n1","member":"n2"}');
   });
@@ -46,13 +46,13 @@ describe('a request to hand over', () => {
     expect(written).toEqual([false, false]);
   });
 
-  it('takes the place of any while nobody leads: nobody else would settle it', async () => {
+  it('replaces any request while there is no leader to complete it', async () => {
     await one.writeFailover(request('n2'));
     expect(await two.writeFailover({ ...request('n3'), leader: null })).toBe(true);
     expect(value('failover')).toBe('{"member":"n3"}');
   });
 
-  it('takes the place of one that has ended: who leads now took the key after it', async () => {
+  it('replaces a request that is older than the current leader', async () => {
     await one.writeFailover(request('n2'));
     await leads('n2');
     expect(await two.writeFailover({ ...request('n3'), leader: 'n2' })).toBe(true);
@@ -60,7 +60,7 @@ describe('a request to hand over', () => {
     expect(value('failover')).toBe('{"leader":"n2","member":"n3"}');
   });
 
-  it('is one of two that come at the same time', async () => {
+  it('succeeds for only one of two concurrent requests', async () => {
     await leads('n1');
     const written = await Promise.all([
       one.writeFailover(request('n2')),
@@ -69,7 +69,7 @@ describe('a request to hand over', () => {
     expect(written.filter(Boolean)).toHaveLength(1);
   });
 
-  it('replaces one that is only scheduled, and can be withdrawn as it was seen', async () => {
+  it('replaces a scheduled request, and can be withdrawn if unchanged', async () => {
     await one.writeFailover(request('n2', '2026-12-01T03:00:00+00:00'));
     const seen = (await one.read()).failover?.modRevision ?? 0;
     expect(await two.writeFailover(request('n3', '2026-12-02T03:00:00+00:00'))).toBe(true);
@@ -82,7 +82,7 @@ describe('a request to hand over', () => {
 });
 
 describe('the configuration', () => {
-  it('is replaced only as it was seen', async () => {
+  it('is replaced only if it is unchanged', async () => {
     expect(await one.replaceConfig({ ttl: 30 }, 0)).toBe(true);
     const { config } = await two.read();
     const seen = config.kind === 'absent' ? 0 : config.modRevision;

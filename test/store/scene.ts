@@ -1,4 +1,4 @@
-/** Two agents of one cluster, and a third way in for what others do to the keys. */
+/** Two daemons of one cluster, and a third client for external changes to the keys. */
 import { afterEach, beforeEach } from 'vitest';
 import type { Clock } from '../../src/base/clock.ts';
 import type { MemberRecord } from '../../src/core/model/model.ts';
@@ -8,14 +8,14 @@ import type { KeyValue, KeyValueStore } from '../../src/store/keyvalue.ts';
 import type { CampaignResult, Leadership } from '../../src/store/store.ts';
 import { CALL, type Subject } from './contract.ts';
 
-/** Of the first of the two clients; the other one has none. */
+/** The REST API URL of the first client. The second has none. */
 export const API_URL = 'http://n1:8008/patroni';
 
 export function member(fields: object): MemberRecord {
   return decodeMember(JSON.stringify(fields), () => undefined);
 }
 
-/** The leadership of a campaign that has to have been won. */
+/** Returns the leadership of a campaign, which must have been won. */
 export function leadershipOf(result: CampaignResult): Leadership {
   if (!result.won) throw new Error(`not won: ${result.why}`);
   return result.leadership;

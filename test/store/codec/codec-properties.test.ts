@@ -44,7 +44,7 @@ describe('properties', () => {
   const bytes = fc.uint8Array({ maxLength: 200 }).map((array) => Buffer.from(array).toString());
   const anything = fc.oneof(bytes, fc.json(), fc.string({ unit: 'grapheme' }));
 
-  test('decoding never throws, whatever stands in any key', { timeout: 60_000 }, () => {
+  test('decoding never throws for any value in any key', { timeout: 60_000 }, () => {
     const entry = fc.tuple(fc.constantFrom(...names), anything);
     fc.assert(
       fc.property(fc.array(entry, { maxLength: 12 }), (entries) => {
@@ -55,7 +55,7 @@ describe('properties', () => {
     );
   });
 
-  test('nor for fields of any shape where others are expected', { timeout: 60_000 }, () => {
+  test('decoding never throws for fields of the wrong type', { timeout: 60_000 }, () => {
     const fieldNames = ['state', 'tags', 'tenure', 'xlog_location', 'optime', 'slots', 'leader'];
     const fields = fc.dictionary(
       fc.constantFrom(...fieldNames, 'member', 'quorum'),
@@ -69,7 +69,7 @@ describe('properties', () => {
     );
   });
 
-  test('nor for JSON that is deeper than a stack', { timeout: 60_000 }, () => {
+  test('decoding never throws for deeply nested JSON', { timeout: 60_000 }, () => {
     const deep = `${'[['.repeat(50_000)}${']]'.repeat(50_000)}`;
     for (const key of names) {
       for (const value of [deep, `{"state":${deep},"tags":${deep},"slots":${deep},"x":${deep}}`]) {
@@ -110,7 +110,7 @@ describe('properties', () => {
     );
   });
 
-  test('failover, claims, hand-over', () => {
+  test('failover request, reservations and switchover marker', () => {
     const name = fc.string({ minLength: 1 });
     const maybe = fc.option(name);
     const handover = fc.record({
@@ -150,7 +150,7 @@ describe('properties', () => {
     );
   });
 
-  test('only the newest claims are kept', () => {
+  test('only the newest reservations are kept', () => {
     const claims = Array.from({ length: 80 }, (_none, at): [number, string] => [at + 1, 'n1']);
     const decoded = decodeClaims(kv('c', encodeClaims(claims)), ignore);
     expect(decoded?.claims).toEqual(claims.slice(-50));

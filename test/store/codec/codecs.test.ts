@@ -23,7 +23,7 @@ function kv(key: string, value: string): KeyValue {
   return { key, value, createRevision: 3, modRevision: 7, leaseId: null };
 }
 
-/** What a real Patroni cluster wrote: lines of key and value in turns. */
+/** Reads keys that a real Patroni cluster wrote, as alternating lines of key and value. */
 function fixture(name: string): Map<string, string> {
   const lines = readFileSync(join(import.meta.dirname, '../fixtures', name), 'utf8').split('\n');
   const values = new Map<string, string>();
@@ -169,7 +169,7 @@ describe('what Patroni tolerates is tolerated', () => {
     },
   );
 
-  test('history: three to five columns; none of it when a row is broken', () => {
+  test('history: rows have three to five columns, and one invalid row discards all', () => {
     const text =
       '[[1,67108976,"no recovery target specified"],[2,5,"x","2026-07-01T10:00:00+00:00"]]';
     const history = decodeHistory(text, ignore);
@@ -183,7 +183,7 @@ describe('what Patroni tolerates is tolerated', () => {
     }
   });
 
-  test('members: legacy address, old role words, broken JSON', () => {
+  test('members: legacy address, old role names, invalid JSON', () => {
     const legacy = decodeMember(
       'postgres://10.0.0.1:5432/postgres?application_name=http://10.0.0.1:8008/patroni',
       ignore,
@@ -284,7 +284,7 @@ describe('what Patroni tolerates is tolerated', () => {
   });
 });
 
-describe('what cannot be read is reported and not absent', () => {
+describe('an invalid value is reported and not treated as absent', () => {
   const view = viewOf(
     new Map([
       [keys.initialize, 'nonsense'],
@@ -320,7 +320,7 @@ describe('what cannot be read is reported and not absent', () => {
     }
   });
 
-  test('claims that are garbage altogether', () => {
+  test('reservations that are entirely invalid', () => {
     expect(decodeClaims(kv('t', 'nonsense'), ignore)).toEqual({ claims: [], modRevision: 7 });
     expect(decodeClaims(undefined, ignore)).toBeNull();
   });

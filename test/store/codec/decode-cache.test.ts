@@ -1,4 +1,4 @@
-/** What stands in the store as it stood is not read again; what cannot be understood is told again. */
+/** Unchanged keys are not decoded again, but invalid ones are reported every time. */
 import { describe, expect, it } from 'vitest';
 import { DecodeCache } from '../../../src/store/codec/decode-cache.ts';
 import type { KeyValue } from '../../../src/store/keyvalue.ts';
@@ -31,8 +31,8 @@ function reader(): { read(...kvs: KeyValue[]): readonly Meaning[]; decoded: numb
   });
 }
 
-describe('keys that stand as they stood', () => {
-  it('mean the same, and are not decoded again', () => {
+describe('cached keys', () => {
+  it('are not decoded again while they are unchanged', () => {
     const reads = reader();
     const [first] = reads.read(KEY);
     const [again] = reads.read({ ...KEY });
@@ -59,7 +59,7 @@ describe('keys that stand as they stood', () => {
     expect(reads.decoded).toBe(2);
   });
 
-  it('are a problem in each view that has them', () => {
+  it('are reported in every view if they are invalid', () => {
     const reads = reader();
     reads.read({ ...KEY, value: 'garbage' });
     reads.read({ ...KEY, value: 'garbage' });

@@ -1,4 +1,4 @@
-/** A view of keys that stand as they stood is the last one again. */
+/** Decoding of the switchover marker, and reuse of the last view for unchanged keys. */
 import { describe, expect, it } from 'vitest';
 import { keysOf } from '../../../src/store/codec/keys.ts';
 import { decodeView, KnownBefore } from '../../../src/store/codec/view.ts';
@@ -15,26 +15,26 @@ const kv = (key: string, value: string, modRevision = 2): KeyValue => ({
 const one = kv(`${keys.members}n1`, '{"state":"running","role":"primary"}');
 const two = kv(`${keys.members}n2`, '{"state":"running","role":"replica"}');
 
-describe('the marker of a hand-over', () => {
+describe('the switchover marker', () => {
   const marker = kv(keys.handover, '{"leader":"n1","floor_lsn":900,"candidate":"n2"}', 50);
   const later = (key: string, revision: number) => kv(key, '{"optime":900}', revision);
   const seen = (...others: KeyValue[]) => decodeView(keys, 99, [marker, ...others]).handover;
 
-  it('counts while nobody has led since', () => {
+  it('is valid until there is a new leader', () => {
     expect(seen()?.candidate).toBe('n2');
     expect(seen(later(keys.status, 50), kv(keys.history, '[]', 7))?.candidate).toBe('n2');
     expect(seen(later(keys.config, 60), later(keys.failover, 60))?.candidate).toBe('n2');
   });
 
-  it('is over when a leader wrote something, though Patroni has left it there', () => {
+  it('is ignored after a write by a leader, although Patroni does not delete it', () => {
     expect(seen(kv(keys.leader, 'n2', 51))).toBeNull();
     expect(seen(later(keys.status, 51))).toBeNull();
     expect(seen(kv(keys.history, '[]', 51))).toBeNull();
   });
 });
 
-describe('one view after the other', () => {
-  it('is the same one when nothing has changed, at whatever revision', () => {
+describe('successive views', () => {
+  it('reuse the last view if no key has changed, at any revision', () => {
     const before = new KnownBefore();
     const first = decodeView(keys, 5, [one, two], null, before);
     expect(decodeView(keys, 5, [{ ...one }, { ...two }], null, before)).toBe(first);
@@ -43,7 +43,7 @@ describe('one view after the other', () => {
     expect(later.members).toBe(first.members);
   });
 
-  it('shows what has changed, and keeps the members that have not', () => {
+  it('show changes and reuse unchanged members', () => {
     const before = new KnownBefore();
     const first = decodeView(keys, 5, [one, two], null, before);
     const changed = kv(two.key, '{"state":"stopped","role":"replica"}', 6);
@@ -55,7 +55,7 @@ describe('one view after the other', () => {
     ]);
   });
 
-  it('tells that the store went back, and no longer than that', () => {
+  it('report an etcd reset only while the warning is passed in', () => {
     const before = new KnownBefore();
     decodeView(keys, 5, [one], null, before);
     expect(decodeView(keys, 5, [one], 'went back', before).problems).toEqual(['went back']);

@@ -1,4 +1,4 @@
-/** How many connections a client makes: each takes a busy etcd, and a busy machine, its time. */
+/** Counts the connections that a client opens, because each one is costly on a busy etcd. */
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { createServer as createHttpServer } from 'node:http';
 import { createServer as createCallServer, createSecureServer } from 'node:http2';
@@ -19,7 +19,7 @@ async function listen(server: Server): Promise<number> {
   return (server.address() as AddressInfo).port;
 }
 
-test('over TLS one connection is for keys, leases and the watch', async () => {
+test('keys, leases and the watch share one TLS connection', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'tenure-connections.'));
   const authority = new Authority(folder);
   const { certfile, keyfile } = authority.issue('etcd');
@@ -57,7 +57,7 @@ test('over TLS one connection is for keys, leases and the watch', async () => {
   }
 });
 
-/** An etcd that lets everybody in, and knows nothing else. */
+/** A fake etcd that accepts every login and implements nothing else. */
 async function withLogins(use: (endpoint: Endpoint, sockets: readonly Way[]) => Promise<void>) {
   const calls = createCallServer();
   calls.on('stream', (stream, headers) => {
@@ -104,7 +104,7 @@ async function withLogins(use: (endpoint: Endpoint, sockets: readonly Way[]) => 
 
 interface Way {
   readonly socket: Socket;
-  /** Nothing goes through any more, and nobody is told. */
+  /** Silently drops all further traffic. */
   die: () => void;
 }
 
@@ -117,7 +117,7 @@ test('a new client does not log in over a connection that is dead', async () => 
   });
 });
 
-test('a client that is given up leaves no connection behind, that of its login included', async () => {
+test('a discarded client leaves no connection open, including that of its login', async () => {
   await withLogins(async (endpoint, ways) => {
     for (let time = 0; time < 5; time += 1)
       endpoint.suspectNow(await endpoint.client(5000), 'no answer');

@@ -1,4 +1,4 @@
-/** An endpoint whose name nobody answers for: look-ups take threads, which the others need too. */
+/** DNS lookups that hang for one endpoint must not occupy the threads that the others need. */
 import { expect, test, vi } from 'vitest';
 import { RealClock } from '../../../src/base/clock.ts';
 import { Endpoint } from '../../../src/store/etcd/endpoint.ts';
@@ -9,7 +9,7 @@ vi.mock('node:dns', async (original) => ({
   lookup: (name: string) => void asked.push(name),
 }));
 
-test('its name is asked for once, however many probes were given up meanwhile', async () => {
+test('a name is looked up once, however many probes were aborted meanwhile', async () => {
   const endpoint = new Endpoint('http://etcd.invalid:2379', {}, null, new RealClock());
   try {
     for (let time = 0; time < 3; time += 1)

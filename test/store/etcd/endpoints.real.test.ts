@@ -1,4 +1,4 @@
-/** Several endpoints, some of which are frozen, dead, full or behind a login: with real etcd. */
+/** Real etcd endpoints that are frozen, dead, full or require a login. */
 import { rmSync } from 'node:fs';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { RealClock } from '../../../src/base/clock.ts';
@@ -85,7 +85,7 @@ describe('three members', () => {
     expect((await first.read()).status.optime).toBe(7);
   });
 
-  test('a campaign through a frozen member is settled elsewhere, or known to be unknown', async () => {
+  test('a campaign through a frozen member is resolved on another, or reported as unknown', async () => {
     const etcd = await Etcd.start(lab, 3);
     const leader = await etcd.leader();
     const follower = etcd.members.find((one) => one !== leader) ?? leader;
@@ -106,7 +106,7 @@ describe('three members', () => {
     expect(timelines?.claims).toEqual([[1, 'n1']]);
   });
 
-  test('a leader of the store that was frozen through an election proves nothing', async () => {
+  test('a keep-alive from a deposed etcd leader does not prove a renewal', async () => {
     const etcd = await Etcd.start(lab, 3);
     // Nearly every round shows the answer of a deposed leader; one has to, or nothing was tested.
     let stale = 0;
@@ -225,7 +225,7 @@ describe('three members', () => {
     };
     etcd.member(0).pause();
     await stillSeen('frozen');
-    // While a member is away, all that it has not told the watch becomes history that nobody keeps.
+    // While the member is down, the events that it has not sent are compacted away.
     const { revision } = await store.range('/w/', CALL);
     await etcd.etcdctl(['compact', '--physical', String(revision)], etcd.member(2));
     await stillSeen('compacted');
@@ -239,7 +239,7 @@ describe('three members', () => {
   });
 });
 
-/** What a daemon keeps on its disk. */
+/** Stands in for the member list that a daemon saves on disk. */
 function disk() {
   let kept: Kept | null = null;
   const keep = (_named: readonly string[], found: Kept): void => {
@@ -249,8 +249,8 @@ function disk() {
   return { members: { beside: () => kept, keep }, learnt };
 }
 
-describe('one address of three', () => {
-  test('leads to the others: its member may die', async () => {
+describe('with one of three members configured', () => {
+  test('the others are discovered, so the configured member may fail', async () => {
     const etcd = await Etcd.start(lab, 3);
     const store = cluster(connect({ urls: [etcd.member(0).url] }));
     const leadership = await lead(store);
@@ -259,7 +259,7 @@ describe('one address of three', () => {
     expect(renewal).toMatchObject({ proven: true });
   });
 
-  test('also after a start while its member is down', async () => {
+  test('the others are used after a restart while the configured member is down', async () => {
     const etcd = await Etcd.start(lab, 3);
     const { members, learnt } = disk();
     const options = { urls: [etcd.member(0).url], members };
@@ -269,7 +269,7 @@ describe('one address of three', () => {
     expect((await cluster(connect(options)).read()).leader?.name).toBe('n1');
   });
 
-  test('and not to another etcd of this machine, where members call themselves localhost', async () => {
+  test('another local etcd is not used if members advertise localhost', async () => {
     const elsewhere = Lab.open();
     try {
       const other = await Etcd.start(elsewhere);
@@ -287,7 +287,7 @@ describe('one address of three', () => {
     }
   });
 
-  test('and not to another etcd that the list names too', async () => {
+  test('another etcd cluster in the configured list is not used', async () => {
     const etcd = await Etcd.start(lab, 3);
     const elsewhere = Lab.open();
     try {
@@ -302,7 +302,7 @@ describe('one address of three', () => {
   });
 });
 
-test('a daemon that is started again stays in its etcd where a member was installed anew', async () => {
+test('a restarted daemon keeps its etcd cluster after a member was reinstalled', async () => {
   const etcd = await Etcd.start(lab, 3);
   const { members, learnt } = disk();
   const options = { urls: etcd.urls, members };
@@ -355,7 +355,7 @@ describe('one member', () => {
     expect((await store.read()).leader?.name).toBe('n1');
   });
 
-  test('with users: the right password, a wrong one, none, one that nobody asked for', async () => {
+  test('authentication with a correct, wrong, missing or unneeded password', async () => {
     const etcd = await Etcd.start(lab);
     const named = { urls: etcd.urls, username: 'root', password: 'secret' };
     const early = connect(named);
@@ -363,7 +363,7 @@ describe('one member', () => {
     await etcd.etcdctl(['user', 'add', 'root:secret']);
     await etcd.etcdctl(['user', 'grant-role', 'root', 'root']);
     await etcd.etcdctl(['auth', 'enable']);
-    // One that has done without goes on with a login.
+    // A client that has worked without a login starts to use one.
     for (const store of [early, connect(named)]) {
       expect((await store.range('/a/', CALL)).kvs).toEqual([]);
       await store.grant('77', 30, CALL).catch(() => undefined);
@@ -376,7 +376,7 @@ describe('one member', () => {
     }
   });
 
-  test('another password that nobody has accepted takes no place, also where members are silent', async () => {
+  test('a new password is not used until a member accepts it, even if members are unresponsive', async () => {
     const etcd = await Etcd.start(lab);
     await etcd.demandUsers('secret');
     const urls = [...etcd.urls, `http://127.0.0.1:${await lab.port()}`];
@@ -390,7 +390,7 @@ describe('one member', () => {
     etcd.member(0).resume();
     await etcd.ready();
     await store.range('/', CALL);
-    // One that is right is used at once, however long the one before it would still be spared a try.
+    // A correct password is used immediately, despite the backoff for the previous one.
     const wrong = connect(early);
     await expect(wrong.range('/', CALL)).rejects.toThrow(/authentication failed/);
     await wrong.renew({ ...early, password: 'secret' });

@@ -1,4 +1,4 @@
-/** Which endpoint is asked, and what is asked again: with endpoints that only answer the probe. */
+/** Tests endpoint choice and retries, with fake endpoints that answer only the probe. */
 import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import type { IResponseHeader } from 'etcd3';
@@ -56,7 +56,7 @@ function grpc(code: number, details: string): Error {
 
 type Answer = { header: IResponseHeader } | Error | 'never';
 
-/** Calls with one answer after the other; tells how many were asked for. */
+/** Makes a call that gets these responses in turn, and counts the attempts. */
 async function call(
   kind: CallKind,
   answers: Answer[],
@@ -75,7 +75,7 @@ async function call(
   return { outcome, asked };
 }
 
-describe('an answer from the past (S3)', () => {
+describe('a stale response (S3)', () => {
   test('D14: a raft term that went backwards: another endpoint is asked, and stays preferred', async () => {
     await call('read', [header(7)]);
     expect(endpoints.preferred?.url).toBe(fakes[0]?.url);
@@ -88,20 +88,20 @@ describe('an answer from the past (S3)', () => {
     }
   });
 
-  test('a write answered like that may have happened', async () => {
+  test('a write with a stale response may have been applied', async () => {
     await call('read', [header(7)]);
     const { outcome, asked } = await call('write', [header(6), header(7)]);
     expect(outcome).toMatchObject({ name: 'StoreUnavailable', mayHaveHappened: true });
     expect(asked).toBe(1);
   });
 
-  test('terms of another store do not count', async () => {
+  test('raft terms of another etcd cluster are not compared', async () => {
     await call('read', [header(7)]);
     const another = header(2, 1, '2');
     expect((await call('read', [another, another])).outcome).toEqual(another);
   });
 
-  test('a revision below what is known counts for reads', async () => {
+  test('a read below the known revision is rejected', async () => {
     const notBefore = { clusterId: '1', revision: 11 };
     const read = await call('read', [header(7, 10), header(7, 11)], { notBefore });
     expect(read).toEqual({ outcome: header(7, 11), asked: 2 });
@@ -109,7 +109,7 @@ describe('an answer from the past (S3)', () => {
   });
 });
 
-describe('a store that was wiped and kept its cluster id (D20)', () => {
+describe('a wiped etcd that kept its cluster id (D20)', () => {
   /** Pauses take no real time, only that of the clock. */
   class Hasty extends ManualClock {
     override async wait(ms: number): Promise<void> {
@@ -127,7 +127,7 @@ describe('a store that was wiped and kept its cluster id (D20)', () => {
 
   type By = (call: number) => Answer;
 
-  /** Calls for so long, once in a second; each call gets its answers by their number in it. */
+  /** Makes one call per second for `ms`. `by` supplies the response for each attempt of a call. */
   async function during(ms: number, kind: CallKind, by: By): Promise<unknown> {
     let last: unknown = null;
     for (const end = clock.now() + ms; clock.now() < end; clock.advance(1000)) {
@@ -155,12 +155,12 @@ describe('a store that was wiped and kept its cluster id (D20)', () => {
     expect(id()).toBe('1');
     expect(await during(4000, 'read', () => answer)).toEqual(answer);
     expect(id()).toBe('1#1');
-    // Once more: the terms of the second history count as those of the first did.
+    // Raft terms are checked in the new history as they were in the old one.
     expect((await call('read', [header(9, 70)])).outcome).toEqual(header(9, 70));
     expect((await call('read', [header(8, 70), header(9, 70)])).asked).toBe(2);
   });
 
-  test('not while a good one answers now and then: the time begins anew', async () => {
+  test('is not assumed while current responses keep restarting the wait', async () => {
     for (let round = 0; round < 5; round += 1) {
       expect(await during(9000, 'read', () => header(2, 1))).toMatchObject(REFUSED);
       expect((await call('harmless', [header(7, 50)], options)).asked).toBe(1);
@@ -168,13 +168,13 @@ describe('a store that was wiped and kept its cluster id (D20)', () => {
     expect(id()).toBe('1');
   });
 
-  test('not by one that is behind, beside a good one', async () => {
+  test('is not assumed if one member lags and another is current', async () => {
     const both: By = (asked) => (asked === 0 ? header(7, 49) : header(7, 50));
     expect(await during(60_000, 'read', both)).toEqual(header(7, 50));
     expect(id()).toBe('1');
   });
 
-  test('not before every endpoint was asked again: a good one may be back after a silence', async () => {
+  test('is not assumed before every endpoint was tried again after an outage', async () => {
     expect(await during(1000, 'read', () => header(2, 1))).toMatchObject(REFUSED);
     clock.advance(100_000);
     const back: By = (asked) => (asked === 0 ? header(2, 1) : header(7, 50));
@@ -182,12 +182,12 @@ describe('a store that was wiped and kept its cluster id (D20)', () => {
     expect(id()).toBe('1');
   });
 
-  test('one that does not answer does not keep it away', async () => {
+  test('is accepted even if one endpoint does not respond', async () => {
     const half: By = (asked) => (asked % 2 === 0 ? header(2, 1) : grpc(14, 'Connection dropped'));
     expect(await during(14_000, 'read', half)).toEqual(header(2, 1));
   });
 
-  test('not without an answer at the end', async () => {
+  test('is not assumed without a response after the wait', async () => {
     expect(await during(5000, 'read', () => header(2, 1))).toMatchObject(REFUSED);
     const silent = await during(60_000, 'read', () => grpc(14, 'Connection dropped'));
     expect(silent).toMatchObject(REFUSED);
@@ -196,7 +196,7 @@ describe('a store that was wiped and kept its cluster id (D20)', () => {
 
   test('keep-alives are no evidence: a deposed member answers them', async () => {
     expect(await during(60_000, 'harmless', () => header(6, 49))).toMatchObject(REFUSED);
-    // Nor do they make the time begin.
+    // Keep-alives do not start the wait either.
     expect(await during(1000, 'read', () => header(6, 49))).toMatchObject(REFUSED);
     expect(await during(1000, 'read', () => header(6, 49))).toMatchObject(REFUSED);
     expect(id()).toBe('1');
@@ -226,7 +226,7 @@ describe('failures', () => {
     expect(await call('harmless', answers)).toMatchObject({ asked: 2, outcome: header(1) });
   });
 
-  test('what is final is final', async () => {
+  test('a final error is not retried', async () => {
     const noSpace = await call('write', [grpc(8, 'etcdserver: mvcc: database space exceeded')]);
     expect(noSpace.outcome).toBeInstanceOf(StoreRefused);
     const noLease = await call('write', [grpc(5, 'etcdserver: requested lease not found')]);
@@ -234,7 +234,7 @@ describe('failures', () => {
     expect([noSpace.asked, noLease.asked]).toEqual([1, 1]);
   });
 
-  test('silence ends by our own timer, and the next endpoint answers', async () => {
+  test('an unresponsive endpoint times out, and the next one responds', async () => {
     const { outcome, asked } = await call('read', ['never', header(1)], {
       attemptMs: 200,
       timeoutMs: 10_000,
@@ -283,21 +283,21 @@ describe('failures', () => {
     expect(outcome).toMatchObject({ name: 'StoreRefused', code: 'UNAUTHENTICATED' });
   });
 
-  test('what the user may not do is refused without a new login for each try', async () => {
+  test('a denied permission does not cause a new login for each attempt', async () => {
     const denied = (): Error => grpc(7, 'etcdserver: permission denied');
     const refused = { name: 'StoreRefused', code: 'PERMISSION_DENIED' };
-    // The first time the login may be an old one.
+    // The first denial may be due to an old token.
     expect(await call('write', [denied(), denied()])).toMatchObject({ asked: 2, outcome: refused });
     const { probes } = fakes[0] as FakeEndpoint;
     for (let round = 0; round < 3; round += 1)
       expect(await call('write', [denied()])).toMatchObject({ asked: 1, outcome: refused });
     expect(fakes[0]?.probes).toBe(probes);
-    // Another one is made all the same where it helps.
+    // A new login is still made for errors that it can fix.
     const stale = grpc(16, 'etcdserver: invalid auth token');
     expect(await call('write', [stale, header(1)])).toMatchObject({ outcome: header(1) });
   });
 
-  test('a password that is turned away is tried less and less often', async () => {
+  test('a rejected password is retried with a growing delay', async () => {
     endpoints.close();
     const clock = new ManualClock();
     const urls = fakes.map(({ url }) => url);
@@ -319,14 +319,14 @@ describe('failures', () => {
     expect(endpoints.refusal('watch')).toMatchObject(refused);
     clock.advance(8000);
     expect((await call('write', [header(1)])).outcome).toEqual(header(1));
-    // What has worked is not doubted for long.
+    // A successful request resets the backoff.
     expect(await triesIn(400)).toBe(1);
     expect((await call('write', [header(1)])).asked).toBe(0);
     clock.advance(500);
     expect((await call('write', [header(1)])).asked).toBe(1);
   });
 
-  test('no URL is a mistake', () => {
+  test('an empty list of URLs is an error', () => {
     expect(() => new Endpoints({ urls: [] }, new RealClock())).toThrow('no endpoint');
   });
 });

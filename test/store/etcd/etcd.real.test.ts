@@ -1,4 +1,4 @@
-/** The store's contracts over a real etcd. */
+/** Runs the shared test suites against a real etcd. */
 import { afterAll, beforeAll } from 'vitest';
 import { RealClock } from '../../../src/base/clock.ts';
 import { EtcdKeyValueStore } from '../../../src/store/etcd/etcd.ts';

@@ -1,4 +1,4 @@
-/** An address in the list that leads to another cluster of etcd, where nobody else of this one looks. */
+/** A configured endpoint belongs to a different etcd cluster than the one that the other members use. */
 import { expect, test } from 'vitest';
 import { Histories } from '../../../src/store/reset/histories.ts';
 import { ManualClock } from '../manual-clock.ts';
@@ -16,7 +16,7 @@ function scene(endpoints: number) {
   return { clock, isTaken };
 }
 
-test('it is passed over, also where ours does not answer for a moment', () => {
+test('a foreign endpoint is skipped, even while the expected cluster is briefly down', () => {
   const { clock, isTaken } = scene(3);
   expect(isTaken(OURS, 0)).toBe(true);
   for (let time = 0; time < 5; time += 1) {
@@ -26,7 +26,7 @@ test('it is passed over, also where ours does not answer for a moment', () => {
   }
 });
 
-test('an etcd that was replaced is another one for most of them, at once', () => {
+test('a new etcd cluster is accepted immediately if most endpoints report it', () => {
   const { isTaken } = scene(3);
   expect(isTaken(OURS, 0)).toBe(true);
   expect(isTaken(OTHER, 2)).toBe(false);
@@ -35,7 +35,7 @@ test('an etcd that was replaced is another one for most of them, at once', () =>
   expect(isTaken(OURS, 0)).toBe(false);
 });
 
-test('where only one is left of it, once no lease of the former one can be alive', () => {
+test('a new cluster on a single endpoint is accepted after the old leases have expired', () => {
   const { clock, isTaken } = scene(3);
   expect(isTaken(OURS, 0)).toBe(true);
   clock.advance(40_000);
@@ -44,13 +44,13 @@ test('where only one is left of it, once no lease of the former one can be alive
   expect(isTaken(OTHER, 2)).toBe(true);
 });
 
-test('a single address leads where it leads', () => {
+test('a change of cluster is accepted if there is only one endpoint', () => {
   const { isTaken } = scene(1);
   expect(isTaken(OURS, 0)).toBe(true);
   expect(isTaken(OTHER, 0)).toBe(true);
 });
 
-test('one that is remembered from an earlier life counts as if it had just answered', () => {
+test('the cluster saved by the previous run counts as if it had just responded', () => {
   const clock = new ManualClock();
   const histories = new Histories(clock, 3);
   histories.recall(OURS.clusterId);

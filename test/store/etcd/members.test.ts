@@ -1,4 +1,4 @@
-/** Which members of etcd are found beside those that the configuration names. */
+/** Discovery of etcd members that the configuration does not list. */
 import type { Etcd3, IMember } from 'etcd3';
 import { expect, test } from 'vitest';
 import { EtcdMembers, type Found } from '../../../src/store/etcd/members.ts';
@@ -8,7 +8,7 @@ function member(ID: string, ...clientURLs: string[]): IMember {
   return { ID, name: `e${ID}`, peerURLs: [], clientURLs, isLearner: false };
 }
 
-/** An etcd with these members, asked at one of its addresses; what was made of each answer. */
+/** A fake etcd with these members. The result of each discovery is recorded. */
 function scene(...configured: string[]) {
   const clock = new ManualClock();
   const found: Found[] = [];
@@ -34,19 +34,19 @@ const THREE = [
   member('3', 'http://c:1'),
 ];
 
-test('one address leads to all members, and not twice to its own', async () => {
+test('one URL discovers all other members, without duplicating its own', async () => {
   const { found, answered } = scene('http://127.0.0.1:2379');
   await answered(THREE, 'http://127.0.0.1:2379', '1');
   expect(found).toEqual([{ clusterId: '7', count: 3, urls: ['http://b:2379', 'http://c:1'] }]);
 });
 
-test('where all are named there is nothing to add', async () => {
+test('nothing is added if all members are configured', async () => {
   const { found, answered } = scene('http://a:2379', 'http://b:2379', 'http://c:1');
   await answered(THREE, 'http://a:2379', '1');
   expect(found).toEqual([{ clusterId: '7', count: 3, urls: [] }]);
 });
 
-test('every five minutes, so that those which come and go are known; one that was found stays while it is a member', async () => {
+test('the list is refreshed every five minutes, and a discovered member stays until it is removed', async () => {
   const { clock, found, answered, asked } = scene('http://proxy:1');
   await answered(THREE, 'http://proxy:1', '1');
   clock.advance(299_000);
@@ -70,7 +70,7 @@ test('learners, members that never started and other protocols are left out', as
   expect(found.at(-1)?.urls).toEqual(['https://d:2379']);
 });
 
-test('what cannot be reached from here, or is another etcd here, is left out until it can', async () => {
+test('a URL is left out while it is unreachable or leads to another etcd', async () => {
   const { clock, found, elsewhere, answered } = scene('http://proxy:1');
   elsewhere.add('http://b:2379').add('http://c:1');
   await answered(THREE, 'http://proxy:1', '1');

@@ -1,4 +1,4 @@
-/** An etcd that asks for certificates and passwords, and forgets logins (C-2.7, libraries 3.1): with real etcd. */
+/** A real etcd that requires certificates and passwords, and whose tokens expire (C-2.7). */
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { type AddressInfo, createServer, connect as dial, type Socket } from 'node:net';
@@ -11,7 +11,7 @@ import { EtcdKeyValueStore } from '../../../src/store/etcd/etcd.ts';
 import { Authority, Etcd, Lab, waitFor } from '../../support/lab/index.ts';
 import { leadershipOf } from '../scene.ts';
 
-/** Of a login; a real one lives for five minutes. */
+/** The lifetime of a login token. etcd's default is five minutes. */
 const TOKEN_MS = 3_000;
 const clock = new RealClock();
 const opened: { close(): void }[] = [];
@@ -68,7 +68,7 @@ function connect(
   return { client, store: new ClusterStore(client, options) };
 }
 
-/** The way to etcd, on which everything takes `delayMs` longer in each direction. */
+/** A proxy to etcd that adds `delayMs` in each direction. */
 async function slowWay(delayMs: number): Promise<string> {
   const { port } = new URL(etcd.urls[0] as string);
   const pour = (from: Socket, to: Socket): void => {
@@ -87,7 +87,7 @@ async function slowWay(delayMs: number): Promise<string> {
   return `https://127.0.0.1:${(server.address() as AddressInfo).port}`;
 }
 
-test('a connection that takes longer than a call may is made all the same', async () => {
+test('a connection is completed even if it takes longer than one call', async () => {
   const { store } = connect(good, undefined, 2_000, [await slowWay(135)]);
   await waitFor('an answer', 90_000, async () => {
     await store.read();
@@ -95,7 +95,7 @@ test('a connection that takes longer than a call may is made all the same', asyn
   });
 });
 
-test('logins run out: reads, writes, renewals and the watch go on', async () => {
+test('reads, writes, renewals and the watch continue after tokens expire', async () => {
   const { client, store } = connect(good);
   const seen: string[] = [];
   const watch = client.watch(
@@ -117,12 +117,12 @@ test('logins run out: reads, writes, renewals and the watch go on', async () => 
     await clock.wait(100);
   }
   expect(renewals).toBeGreaterThan(4);
-  // What changes from outside, when every login of this client is over, is seen.
+  // An external change is seen after all tokens of this client have expired.
   await etcd.put('/service/demo/failover', '{"leader":"n1"}');
   await waitFor('a hint of the watch', 10_000, () => seen.includes('/service/demo/failover'));
 });
 
-describe('what does not fit', () => {
+describe('wrong certificates and passwords', () => {
   const why = async (tls: Tls, login?: { username: string; password: string }): Promise<string> =>
     await connect(tls, login, login === undefined ? 1_000 : 10_000)
       .store.read()
@@ -131,21 +131,21 @@ describe('what does not fit', () => {
         (error: Error) => error.message,
       );
 
-  test('the certificate of etcd: of an unknown authority', async () => {
+  test('the certificate of etcd is from an unknown authority', async () => {
     const ca = readFileSync(strangers.file);
     expect(await why({ ...good, ca })).toContain(
       `${etcd.urls[0]}/version: its certificate is not signed by an authority of etcd3.cacert (/ca.pem): `,
     );
   });
 
-  test('our own: none, or of an unknown authority', async () => {
+  test('the client certificate is missing or from an unknown authority', async () => {
     const { cert: _cert, key: _key, ...none } = good;
     const refused = /it does not accept etcd3\.cert \(\/own\.pem\) as a client certificate: alert/;
     expect(await why(none)).toMatch(refused);
     expect(await why({ ...good, ...materialOf(strangers, 'n1') })).toMatch(refused);
   });
 
-  test('a wrong password is said at once, and shown nowhere', async () => {
+  test('a wrong password is reported immediately and never shown', async () => {
     const said = await why(good, { username: 'root', password: 'tell-nobody' });
     expect(said).toContain('authentication failed, invalid user ID or password');
     expect(said).not.toContain('tell-nobody');
@@ -153,7 +153,7 @@ describe('what does not fit', () => {
 });
 
 test('other certificates and another password are taken while calls are under way', async () => {
-  // Each change is a new login, for which a busy machine takes its time.
+  // Each change needs a new login, which is slow on a busy machine.
   const { client, store } = connect(
     { ...good, ca: readFileSync(strangers.file) },
     undefined,
@@ -178,7 +178,7 @@ test('other certificates and another password are taken while calls are under wa
   going = false;
   await reading;
 
-  // What etcd turns away does not take the place of what works.
+  // Settings that etcd rejects do not replace working ones.
   const wrong = [
     [
       { tls: { ...good, ca: readFileSync(strangers.file) }, ...login },

@@ -1,4 +1,4 @@
-/** An etcd that hangs: its machine takes the connection, and nobody answers. */
+/** A hung etcd accepts connections but never responds. */
 import { createServer, type Socket } from 'node:net';
 import { afterEach, expect, it } from 'vitest';
 import { RealClock } from '../../../src/base/clock.ts';
@@ -12,7 +12,7 @@ afterEach(() => {
   server.close();
 });
 
-it('is said to give no answer, and not that somebody aborted something', async () => {
+it('is reported as unresponsive, not as an aborted request', async () => {
   await new Promise<void>((resolve) => {
     server.listen(0, '127.0.0.1', resolve);
   });

@@ -1,5 +1,5 @@
 /**
- * What a real etcd shows after `etcdctl snapshot restore`, and set up anew: the simulator's store does the same
+ * Checks the state of a real etcd after `etcdctl snapshot restore` and after a wipe, which the simulator imitates
  * (`MemoryStore.restore`, `replace` and `wipe`).
  */
 import { rmSync } from 'node:fs';
@@ -36,7 +36,7 @@ async function history(store: Client, save: () => Promise<void>): Promise<void> 
   await store.transact([], [{ put: '/c', value: '1', leaseId: LATER }], [], CALL);
 }
 
-/** All but the cluster id, of which only matters whether it is another one. */
+/** The state without the cluster id, for which it matters only whether it changed. */
 async function shown(store: Client): Promise<object> {
   const { kvs, revision, raftTerm } = await store.range('/', CALL);
   const [kept, later] = [await store.timeToLive(LEASE, CALL), await store.timeToLive(LATER, CALL)];
@@ -44,7 +44,7 @@ async function shown(store: Client): Promise<object> {
   return { kvs, revision, raftTerm, alive, later: later.grantedSeconds };
 }
 
-/** With the data directory as `fill` makes it. */
+/** Restarts etcd with a data directory that `fill` creates. */
 async function anew(fill: (directory: string) => Promise<void>): Promise<void> {
   const member = etcd.member(0);
   await member.stop();
@@ -65,7 +65,7 @@ async function restore(file: string, directory: string, more: readonly string[])
     ...more,
   ];
   const restoring = ['snapshot', 'restore', file, ...options];
-  // From 3.6 on it is the other program's.
+  // From etcd 3.6 on, only etcdutl can restore a snapshot.
   await run(['etcdctl', ...restoring], { env: { ETCDCTL_API: '3' } }).catch(() =>
     run(['etcdutl', ...restoring]),
   );

@@ -1,4 +1,4 @@
-/** When answers from the past begin to mean that the store was restored (rule S3, field D20). */
+/** When stale responses count as a restore of etcd (rule S3, field D20). */
 import { expect, it } from 'vitest';
 import { Histories } from '../../../src/store/reset/histories.ts';
 import { ManualClock } from '../manual-clock.ts';
@@ -6,7 +6,7 @@ import { ManualClock } from '../manual-clock.ts';
 const header = (revision: number) => ({ clusterId: 'c', revision, raftTerm: 2 });
 const OPTIONS = { timeoutMs: 3000, forgetAfterMs: 13_000, notBefore: header(85) };
 
-/** After a good answer, older ones come with these pauses, ms: is it another store then? */
+/** Whether a reset is accepted if stale responses follow a good one after these pauses, in ms. */
 function isAnother(pauses: readonly number[]): boolean {
   const clock = new ManualClock();
   const histories = new Histories(clock, 1);

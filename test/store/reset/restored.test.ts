@@ -1,4 +1,4 @@
-/** etcd was restored from a backup, or replaced, while this client went on. */
+/** etcd is restored from a backup or replaced while the client keeps running. */
 import { beforeEach, expect, it, vi } from 'vitest';
 import { StoreUnavailable } from '../../../src/store/keyvalue.ts';
 import { Faulty } from '../faulty.ts';
@@ -11,7 +11,7 @@ beforeEach(() => {
 });
 
 it.each([0, 1_000_000])(
-  'a backup is noticed by its keys, where revisions went on by %i',
+  'a restore is detected by its keys when the revision was raised by %i',
   async (bump) => {
     const { memory, store } = faulty;
     const leadership = await faulty.lead();
@@ -21,7 +21,7 @@ it.each([0, 1_000_000])(
     await store.writeStatus(leadership, { ...STATUS, optime: 6 });
     await store.read();
     memory.restore(backup, bump);
-    // Others write, so that the revision alone says nothing.
+    // Other clients write, so that the revision alone does not reveal the restore.
     for (let index = 0; index < 5; index += 1) memory.transact([], [{ put: '/x', value: '' }], []);
     const view = await store.read();
     expect(view).toMatchObject({ replaced: 1, status: { optime: 5 } });
@@ -32,7 +32,7 @@ it.each([0, 1_000_000])(
   },
 );
 
-it('so is one of the store before the last one, by the keys with a lease (simulator, z2-0-1939)', async () => {
+it('a backup from before the previous reset is detected by its leased keys', async () => {
   const { memory, store } = faulty;
   await faulty.lead();
   const early = memory.save();
@@ -51,7 +51,7 @@ it('so is one of the store before the last one, by the keys with a lease (simula
   memory.restore(early);
   await write('n3');
   memory.restore(late, BUMP);
-  // Neither knows which word was the later one: only what both say is sure.
+  // The order of the two values is unknown, so only standbys that are in both count.
   expect(await store.read()).toMatchObject({ replaced: 2, sync: { leader: 'n1', standbys: [] } });
   expect(await store.read()).toMatchObject({ replaced: 2, sync: { leader: 'n1', standbys: [] } });
 });
@@ -60,7 +60,7 @@ it.each([
   ['off', { leader: null, standbys: [], former: expect.any(Number) }],
   ['on', { leader: 'n1', standbys: ['n2'] }],
 ] as const)(
-  'what a backup says in /sync is nothing where the mode has been %s since (simulator, c2-5-514)',
+  'the /sync of a backup is ignored if synchronous_mode has been %s since',
   async (mode, counts) => {
     const { memory, store } = faulty;
     await faulty.lead();
@@ -81,7 +81,7 @@ it.each([
   },
 );
 
-it('whatever others write, delete and write again is no backup', async () => {
+it('writes and deletions by other clients are not mistaken for a restore', async () => {
   const { memory, store } = faulty;
   await faulty.lead();
   const key = '/service/demo/config';
@@ -91,7 +91,7 @@ it('whatever others write, delete and write again is no backup', async () => {
   }
 });
 
-it('claims that the store has forgotten are still taken, and written down again', async () => {
+it('reservations that etcd lost remain in force and are written back', async () => {
   const { memory, store } = faulty;
   const backup = memory.save();
   await faulty.lead();
@@ -106,7 +106,7 @@ it('claims that the store has forgotten are still taken, and written down again'
   expect((await store.read()).timelines?.forgotten).toBeUndefined();
 });
 
-it('so are claims whose key was deleted by hand, also one that nobody has read (simulator, fb2-161)', async () => {
+it('reservations survive the deletion of their key, including one that was never read', async () => {
   const { memory, store } = faulty;
   await store.read();
   await faulty.lead();
@@ -115,7 +115,7 @@ it('so are claims whose key was deleted by hand, also one that nobody has read (
   expect(timelines).toMatchObject({ claims: [[1, 'n1']], forgotten: true });
 });
 
-it('but not who gave a claim back: the /sync that came with that may be gone', async () => {
+it('the record of a released reservation is dropped, because its /sync may be gone', async () => {
   const { memory, store } = faulty;
   const key = '/service/demo/tenure/timeline';
   memory.transact([], [{ put: key, value: '[[2,"n1","n2"]]' }], []);
@@ -124,7 +124,7 @@ it('but not who gave a claim back: the /sync that came with that may be gone', a
   expect((await store.read()).timelines?.claims).toEqual([[2, 'n1']]);
 });
 
-it('but not those of another cluster that was set up under the same name', async () => {
+it('reservations of an earlier cluster with the same scope are dropped', async () => {
   const { memory, store } = faulty;
   const cluster = (put: string) =>
     memory.transact([], [{ put: '/service/demo/initialize', value: put }], []);
@@ -138,13 +138,13 @@ it('but not those of another cluster that was set up under the same name', async
 
 const syncOf = (...standbys: readonly string[]) => ({ leader: 'n1', standbys, quorum: 0 });
 
-it('/sync of a backup counts for nothing until somebody has written it there', async () => {
+it('the /sync of a backup is ignored until a leader rewrites it', async () => {
   const { memory, store } = faulty;
   const leadership = await faulty.lead();
   await store.writeSync(leadership, syncOf('n2'), 0);
   const { sync: first } = await store.read();
   const backup = memory.save();
-  // Not read again before the store is gone.
+  // The client does not read again before etcd is restored.
   expect(await store.writeSync(leadership, syncOf('n3'), first?.modRevision ?? 0)).toBe(true);
   memory.replace();
   memory.restore(backup);
@@ -158,7 +158,7 @@ it('/sync of a backup counts for nothing until somebody has written it there', a
   expect((await store.read()).sync?.former).toBeUndefined();
 });
 
-it('a leader that has had the time to write it has agreed to what stands there', async () => {
+it('the /sync in etcd counts once a leader has had time to rewrite it', async () => {
   const { memory, store, clock } = faulty;
   const leadership = await faulty.lead();
   await store.writeSync(leadership, syncOf('n2'), 0);
@@ -174,14 +174,14 @@ it('a leader that has had the time to write it has agreed to what stands there',
     const value = JSON.stringify({ conn_url: 'postgres://n1', role: 'primary', state });
     memory.transact([], [{ put: '/service/demo/members/n1', value }], []);
   };
-  // It may hold the key by the backup alone, or be cut off since (simulator, s5-1-1877).
+  // The leader key may come from the backup alone, or the leader may have been disconnected since.
   is('starting');
   expect((await store.read()).sync?.standbys).toEqual(['n3']);
   is('running');
   expect((await store.read()).sync?.standbys).toEqual(['n2']);
 });
 
-it('a claim that another member has written down again there is no election (simulator, foc-synchronouson-472)', async () => {
+it('a reservation that another member wrote back is not an election', async () => {
   const { memory, store } = faulty;
   await store.writeSync(await faulty.lead(), syncOf('n2'), 0);
   await store.read();
@@ -195,7 +195,7 @@ it('a claim that another member has written down again there is no election (sim
   expect((await store.read()).sync).toMatchObject({ leader: 'n3', standbys: [] });
 });
 
-it('/sync is remembered where all keys were deleted, not where it was alone (simulator, syB-309)', async () => {
+it('/sync is remembered if all keys were deleted, but not if only /sync was', async () => {
   const { memory, store } = faulty;
   const leadership = await faulty.lead();
   await store.writeSync(leadership, syncOf('n2'), 0);
@@ -212,7 +212,7 @@ it('/sync is remembered where all keys were deleted, not where it was alone (sim
   expect(view.sync?.former).toBeGreaterThan(sync?.modRevision ?? 0);
 });
 
-it('a leader key from a backup is deleted, another one is not', async () => {
+it('a leader key from a backup is deleted, but a newer one is not', async () => {
   const { store } = faulty;
   const { leaseId, modRevision } = await faulty.lead();
   expect(await store.dropLeaderKey({ leaseId, modRevision: modRevision - 1 })).toBe(false);
@@ -221,7 +221,7 @@ it('a leader key from a backup is deleted, another one is not', async () => {
   expect((await store.read()).leader).toBeNull();
 });
 
-it('with the same cluster id it is refused no longer than anything proven before can last', async () => {
+it('a backup with the same cluster id is rejected only until earlier deadlines have passed', async () => {
   const { memory, store, client, clock } = faulty;
   await faulty.lead();
   await store.read();
@@ -238,7 +238,7 @@ it('with the same cluster id it is refused no longer than anything proven before
   expect(await store.read()).toMatchObject({ leader: null, replaced: 1 });
 });
 
-it('/sync of a backup counts for nothing either where no claim was known before (simulator, foc-synchronouson-84)', async () => {
+it('the /sync of a backup is also ignored if no reservation was known before', async () => {
   const { memory, store } = faulty;
   const first = await faulty.lead();
   await store.writeSync(first, syncOf('n2'), 0);
@@ -251,7 +251,7 @@ it('/sync of a backup counts for nothing either where no claim was known before 
   expect((await store.read()).sync).toMatchObject({ standbys: ['n3'] });
 });
 
-it('who was elected is known from the watch where all keys were deleted at once (simulator, n6-0-3245)', async () => {
+it('the watch supplies the last election if all keys were deleted right after it', async () => {
   const { memory, store } = faulty;
   let heard = 0;
   const watch = store.watch(() => {
@@ -272,7 +272,7 @@ it('who was elected is known from the watch where all keys were deleted at once 
 });
 
 it.each(['its answer', 'one before'])(
-  'nobody is elected by a look at the store before, if %s shows another one (simulator, test-917688)',
+  'a campaign decided before a reset is lost if %s reveals the reset',
   async (shown) => {
     const { memory, store } = faulty;
     const leaseId = await faulty.lease();

@@ -1,4 +1,4 @@
-/** A backup from between an election and its refusal is no later election (rule S5; simulator, p38on-268). */
+/** A backup taken before a reservation was released does not count as a later election (rule S5). */
 import { expect, it } from 'vitest';
 import type { TimelineClaims } from '../../../src/core/model/cluster.ts';
 import type { Claim } from '../../../src/store/codec/tenure-keys.ts';
@@ -24,7 +24,7 @@ it.each([
   expect(returned.has(found)).toBe(expected);
 });
 
-it('a night of refusals is remembered, and fills neither store nor disk', () => {
+it('many released reservations are remembered, with bounded size in etcd and on disk', () => {
   const returned = new ReturnedReservations();
   let claims = withoutNewest(refused);
   for (let revision = 1000; revision < 2000; revision += 2) {
