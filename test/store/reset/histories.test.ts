@@ -20,12 +20,12 @@ function isAnother(pauses: readonly number[]): boolean {
 }
 
 it.each([
-  ['not while a lease may live', [100, 6000, 6000], false],
-  ['once none does', [100, 6000, 6000, 1000], true],
-  ['not by the first answer after an outage', [14_000], false],
-  ['nor where the last before it was old too (simulator, lf-2713)', [100, 14_000], false],
-  ['when it has had time to catch up', [100, 14_000, 2100], true],
-  ['also where answers are always far apart', [100, 14_000, 14_000], true],
+  ['no reset while a lease may be alive', [100, 6000, 6000], false],
+  ['a reset once all leases have expired', [100, 6000, 6000, 1000], true],
+  ['no reset on the first response after an outage', [14_000], false],
+  ['no reset on a stale response before and after an outage', [100, 14_000], false],
+  ['a reset after etcd had time to catch up', [100, 14_000, 2100], true],
+  ['a reset even if responses are always far apart', [100, 14_000, 14_000], true],
 ])('%s', (_name, pauses, expected) => {
   expect(isAnother(pauses)).toBe(expected);
 });
