@@ -11,12 +11,12 @@ import type { MemberFacts } from '../core/model/member-state.ts';
 import type { Decision, JobState, Observation, PostgresFacts } from '../core/model/model.ts';
 
 export class CallbackTracker {
-  readonly #say: (event: CallbackEvent) => void;
-  #told: Told = TOLD_NOTHING;
+  readonly #emit: (event: CallbackEvent) => void;
+  #reported: Told = TOLD_NOTHING;
 
-  /** @param log returns at once */
-  constructor(log: (event: CallbackEvent) => void) {
-    this.#say = log;
+  /** @param emit must not block */
+  constructor(emit: (event: CallbackEvent) => void) {
+    this.#emit = emit;
   }
 
   see(
@@ -26,21 +26,21 @@ export class CallbackTracker {
   ): void {
     // A standby leader that is being promoted does not become a replica in between.
     const leads =
-      member?.holdsLeaderKey && (member.standbyCluster || this.#told.role === 'standby_leader');
-    const { told, event } = tell(this.#told, facts, job, leads ? 'standby_leader' : 'replica');
-    this.#told = told;
-    if (event !== null) this.#say(event);
+      member?.holdsLeaderKey && (member.standbyCluster || this.#reported.role === 'standby_leader');
+    const { told, event } = tell(this.#reported, facts, job, leads ? 'standby_leader' : 'replica');
+    this.#reported = told;
+    if (event !== null) this.#emit(event);
   }
 
   decided(observation: Observation, decision: Decision): void {
-    const { told, event } = tellDemotion(this.#told, decision, observation);
-    this.#told = told;
-    if (event !== null) this.#say(event);
+    const { told, event } = tellDemotion(this.#reported, decision, observation);
+    this.#reported = told;
+    if (event !== null) this.#emit(event);
   }
 
   /** New settings have been applied. */
   reloaded(): void {
-    const { running, role } = this.#told;
-    if (running !== null && role !== null) this.#say({ action: 'on_reload', role });
+    const { running, role } = this.#reported;
+    if (running !== null && role !== null) this.#emit({ action: 'on_reload', role });
   }
 }

@@ -8,9 +8,9 @@ import type { Identity } from '../status/status.ts';
 const ANSWER_TIMEOUT_MS = 3000;
 
 /**
- * Why this daemon must not go on, null when it may. Any HTTP answer from the address that the
- * member key of our name gives is a running duplicate. At our own address, which a copied file publishes too,
- * only an answer that this daemon cannot have given counts.
+ * Returns why this daemon must exit, or null. Any HTTP answer from the address in this name's member key proves
+ * a duplicate. A copied configuration file publishes this daemon's own address; from there, only an answer that
+ * this daemon cannot have given counts.
  * @param withoutServer no PostgreSQL runs here, and this daemon's REST API shows none
  */
 export async function checkDuplicateName(
@@ -29,8 +29,8 @@ export async function checkDuplicateName(
     const [peer] = await peers.ask([record], ANSWER_TIMEOUT_MS);
     return peer?.answer.known ? refusal : null;
   }
-  // This node's earlier life, under an address that was changed since: we may answer there ourselves. After
-  // another start of the machine it may be that of a copy.
+  // The key is from a previous run with another address, at which this daemon may answer itself. After a reboot
+  // the state file may belong to a cloned machine, so the address is checked.
   if (ownLease && node.leaseBoot === boot) return null;
   return (await peers.liveness(record.apiUrl, ANSWER_TIMEOUT_MS)) ? refusal : null;
 }

@@ -6,7 +6,7 @@ import type { Status } from '../status/status.ts';
 import type { Sources } from './observe/observe.ts';
 import { checkpointDone } from './publish.ts';
 
-/** Longer than any, ms: whoever gives up and asks again waits for the next one as well. */
+/** Longer than any checkpoint: a request repeated after a timeout would have to wait for a second one. */
 const TIMEOUT_MS = 24 * 3_600_000;
 
 interface Options {
@@ -26,7 +26,7 @@ export class FirstCheckpoint {
     this.#onDone = onDone;
   }
 
-  /** Begins one where it is due, and returns at once. */
+  /** Starts the checkpoint if it is due, without waiting for it. */
   look({ streaming }: Memory): void {
     const { status, sources, settings, log } = this.#options;
     if (this.#running || checkpointDone(status)) return;

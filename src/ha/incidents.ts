@@ -1,4 +1,4 @@
-/** Logs what an operator must see and no single decision says: crashes, failovers and outages. */
+/** Logs events that span several decisions and that an operator must see: crashes, failovers and outages. */
 
 import type { Log } from '../base/log/log.ts';
 import { WarnOnce } from '../base/warn-once.ts';
@@ -16,7 +16,7 @@ import type { Decision, Observation, Step } from '../core/model/model.ts';
 import { promotionMarginMs } from '../core/model/timing.ts';
 import { syncNameWarnings } from '../core/sync/standbys.ts';
 
-/** An ordinary election is over sooner, and so is an ordinary restart or switchover. */
+/** An ordinary election, restart or switchover ends within these times and is not reported as an outage. */
 const LEADERLESS_MS = 5000;
 const LEADER_DOWN_MS = 10_000;
 const OUTAGE_REPEAT_MS = 10_000;
@@ -27,7 +27,7 @@ const WAIT_REPEAT_MS = 60_000;
 export type HintCode = 'postmaster-exit' | 'fenced' | 'server-late';
 
 /** A condition that is reported once it has lasted, and again at intervals. */
-class Lasting {
+class LastingCondition {
   readonly #since: number;
   #reportedAt: number | null = null;
 
@@ -39,7 +39,7 @@ class Lasting {
     return this.#reportedAt !== null;
   }
 
-  /** True counts as a report. */
+  /** Returns whether a report is due, and if so counts it as made. */
   takeDue(now: number, firstMs: number, repeatMs: number): boolean {
     const dueAt = this.#reportedAt === null ? this.#since + firstMs : this.#reportedAt + repeatMs;
     if (now < dueAt) return false;
@@ -67,8 +67,8 @@ export class Incidents {
   #killed = false;
   #deadline: number | null = null;
   #loss: LeaderLoss | null = null;
-  #outage: Lasting | null = null;
-  #wait: Lasting | null = null;
+  #outage: LastingCondition | null = null;
+  #wait: LastingCondition | null = null;
 
   constructor(log: Log) {
     this.#log = log;
@@ -101,7 +101,7 @@ export class Incidents {
     const { job } = step;
     if (job.kind === 'start') this.#killed = false;
     if (job.kind === 'promote') this.#reportFailover(observation, job.claim);
-    // A standby that streams holds nothing of its own.
+    // A standby that was streaming has no writes of its own.
     if (job.kind === 'reinitialize' && !observation.memory.streamed)
       this.#log(
         'warning',
@@ -203,7 +203,7 @@ export class Incidents {
       this.#outage = null;
       return;
     }
-    this.#outage ??= new Lasting(now);
+    this.#outage ??= new LastingCondition(now);
     const firstMs = cluster.known && cluster.value.leader !== null ? LEADER_DOWN_MS : LEADERLESS_MS;
     if (!this.#outage.takeDue(now, firstMs, OUTAGE_REPEAT_MS)) return;
     const state = rule === 'follow.steady' ? '' : `; ${why} [${rule}]`;
@@ -215,7 +215,7 @@ export class Incidents {
   }
 
   #reportWait({ now }: Observation, decision: Decision): void {
-    this.#wait = isWait(decision) ? (this.#wait ?? new Lasting(now)) : null;
+    this.#wait = isWait(decision) ? (this.#wait ?? new LastingCondition(now)) : null;
     if (!this.#wait?.takeDue(now, WAIT_MS, WAIT_REPEAT_MS)) return;
     const { why, rule } = decision;
     this.#log('warning', `still waiting after ${this.#wait.duration(now)}: ${why} [${rule}]`, {

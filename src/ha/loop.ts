@@ -1,6 +1,14 @@
 /**
- * The tick: look, decide, act, publish; then wait for a hint or for the time that the decision
- * named. One tick at a time; everything from outside is only a hint to look again.
+ * The HA loop. Cycles (also called ticks) run one at a time, and each has five parts:
+ *
+ * 1. Observe: read etcd and query the local PostgreSQL.
+ * 2. Update the memory, the fence and the state files, then query other members if the decision needs them.
+ * 3. Decide: the pure function `decide` turns the observation into steps.
+ * 4. Act: run the steps in order. Long work, such as a promotion, runs as a job while the cycles continue.
+ * 5. Publish this member's state in etcd.
+ *
+ * The loop then waits as long as the decision says. An outside event, such as a change in etcd, is only a "hint"
+ * that ends the wait early. The lease is renewed separately, in lease/renewal.ts.
  */
 
 import type { Clock } from '../base/clock.ts';
@@ -48,14 +56,19 @@ import { recordElected, recordPromotion, recordSuccessor } from './promotion-rec
 import { checkpointDone, type Publisher } from './publish.ts';
 import type { Requests } from './requests.ts';
 
-/** The rule of a tick that came to no decision. */
-const FAILED = 'loop.error';
-/** After a step that failed, look again this soon, ms. */
+/** The rule id reported for a cycle that threw an error. */
+const ERROR_RULE = 'loop.error';
+/** Delay before the next cycle after a step has failed. */
 const AFTER_FAILURE_MS = 250;
-/** Nothing builds on these: one that fails keeps neither commits from their standbys nor a standby from its leader. */
-const UPKEEP: readonly Step['do'][] = ['writeInitialize', 'writeConfig', 'writeHistory', 'slots'];
-/** Between two looks while clients wait for a job, ms. */
-const HURRIED_MS = 250;
+/** No later step depends on these, so their failure must not hold up replication or commits. */
+const MAINTENANCE_STEPS: readonly Step['do'][] = [
+  'writeInitialize',
+  'writeConfig',
+  'writeHistory',
+  'slots',
+];
+/** The longest wait between cycles while hints are deferred. */
+const CRITICAL_JOB_INTERVAL_MS = 250;
 
 /** Follows the HA loop without influencing it: each method returns at once and never throws. */
 export interface LoopObserver {
@@ -83,7 +96,7 @@ export interface LoopOptions {
   readonly memory: Memory;
   readonly measures: Measures;
   readonly settings: () => Settings;
-  /** Effective policy may have changed with what was read. A text: the daemon must not go on. */
+  /** Applies the configuration just read. Returns a reason if the daemon must exit, otherwise null. */
   readonly onSeen: (observation: PartialObservation) => Promise<string | null>;
   /** Called with the settings that this cycle's decision will use. */
   readonly beforeDecision?: (observation: PartialObservation, settings: Settings) => void;
@@ -102,7 +115,7 @@ interface Cycle {
   readonly exit: Exit | null;
   readonly waitMs: number;
   readonly decision: Pick<Decision, 'rule' | 'why'>;
-  /** Present if nothing is left to do but to watch the standbys. */
+  /** Set if a steady primary only needs to poll its standbys until the next cycle. */
   readonly steady?: { readonly observation: Observation; readonly decision: Decision };
 }
 
@@ -111,15 +124,15 @@ export class Loop {
   #memory: Memory;
   #wake = new AbortController();
   #stopping = false;
-  #told: Decision | null = null;
-  /** Of the last decision's steps: each is told once. */
-  #failures: readonly string[] = [];
-  #refused = '';
+  #lastDecision: Decision | null = null;
+  /** The errors of the previous cycle's steps, so that a repeated error is logged once. */
+  #stepFailures: readonly string[] = [];
+  #etcdRejection = '';
   readonly #checkpoint: FirstCheckpoint;
   readonly #incidents: Incidents;
   #lastTick: number;
-  /** The foreign lease that a primary was given time by. */
-  #inherited: string | null = null;
+  /** The earlier lease from which a running primary has already received a deadline. */
+  #inheritedLeaseId: string | null = null;
 
   constructor(options: LoopOptions) {
     this.#options = options;
@@ -135,30 +148,33 @@ export class Loop {
   hint(why: string, code?: HintCode): void {
     this.#options.log('debug', `waking the HA loop: ${why}`);
     this.#incidents.hinted(why, code);
-    // Without a reason an error is made for it, with its stack, at every hint.
-    if (!this.#hurried()) this.#wake.abort(why);
+    // Passing a reason avoids the cost of creating an Error with a stack trace for every hint.
+    if (!this.#defersHints()) this.#wake.abort(why);
   }
 
-  /** There is nothing to decide, and clients wait; without the key there is much to decide about a promotion. */
-  #hurried(): boolean {
+  /**
+   * Hints are ignored while clients wait for a switchover or promotion, because more cycles would only slow it
+   * down. A promotion that has lost the leader key does need a decision at once.
+   */
+  #defersHints(): boolean {
     const { jobs, lease, clock } = this.#options;
     if (!isHurried(jobs.state, clock.now())) return false;
     return jobs.state?.kind !== 'promote' || lease.leadership !== null;
   }
 
-  /** The agent has been told to stop. */
+  /** Asks the following cycles to shut the daemon down. */
   stop(): void {
     this.#stopping = true;
     this.hint('shutdown requested');
   }
 
-  /** When the last tick came to its end, monotonic ms. One that failed counts only while a primary serves. */
+  /** When the last cycle ended, in monotonic ms. A failed cycle counts only while the primary is serving. */
   get lastTick(): number {
     return this.#lastTick;
   }
 
-  /** What fails here may fail everywhere: that is no reason to stop the one server that works. */
-  #serves(): boolean {
+  /** A bug in the loop may affect every member, so it must not cost a working primary its lease. */
+  #primaryIsServing(): boolean {
     try {
       const sql = this.#options.status.snapshot().postgres?.sql;
       return sql?.known === true && !sql.value.inRecovery;
@@ -167,23 +183,27 @@ export class Loop {
     }
   }
 
-  /** Ticks until a decision says to exit. Never rejects. */
+  /** Runs cycles until a decision says to exit. Never rejects. */
   async run(): Promise<Exit> {
     const { clock, status, measures } = this.#options;
     for (;;) {
-      // Hints that come while the tick runs are about things it may have missed.
+      // Reset before the cycle: a hint that arrives during it may report a change that the cycle missed.
       if (this.#wake.signal.aborted) this.#wake = new AbortController();
-      const begun = clock.now();
-      const { exit, waitMs, decision, steady } = await this.#guardedTick();
+      const startedAt = clock.now();
+      const { exit, waitMs, decision, steady } = await this.#guardedCycle();
       if (exit !== null) return exit;
-      if (decision.rule !== FAILED || this.#serves()) this.#lastTick = clock.now();
-      measures.ticks.observe(clock.now() - begun);
+      if (decision.rule !== ERROR_RULE || this.#primaryIsServing()) this.#lastTick = clock.now();
+      measures.ticks.observe(clock.now() - startedAt);
       status.decided(decision, clock.now() + waitMs);
-      const hurried = this.#hurried();
-      // What came while the tick began the job is the news of the key that it took.
-      if (hurried) this.#wake = new AbortController();
+      const defersHints = this.#defersHints();
+      // Drop the hints from the cycle that started the job: they report this member's own write of the leader key.
+      if (defersHints) this.#wake = new AbortController();
       if (steady) await this.#watchPrimary(steady);
-      else await clock.wait(hurried ? Math.min(waitMs, HURRIED_MS) : waitMs, this.#wake.signal);
+      else
+        await clock.wait(
+          defersHints ? Math.min(waitMs, CRITICAL_JOB_INTERVAL_MS) : waitMs,
+          this.#wake.signal,
+        );
     }
   }
 
@@ -204,32 +224,32 @@ export class Loop {
     await watchPrimary(options, last, decision, this.#wake.signal).catch(() => undefined);
   }
 
-  async #guardedTick(): Promise<Cycle> {
+  async #guardedCycle(): Promise<Cycle> {
     try {
-      return await this.#tick();
+      return await this.#cycle();
     } catch (error) {
       const text = error instanceof Error ? (error.stack ?? error.message) : String(error);
       this.#options.log(
         'error',
         `unexpected error in the HA loop, please report it as a bug: ${text}`,
       );
-      return { exit: null, waitMs: 1000, decision: { rule: FAILED, why: String(error) } };
+      return { exit: null, waitMs: 1000, decision: { rule: ERROR_RULE, why: String(error) } };
     }
   }
 
-  async #tick(): Promise<Cycle> {
+  async #cycle(): Promise<Cycle> {
     const { sources, lease, jobs, status, name } = this.#options;
     const leadership = lease.leadership;
-    // As it was before the look: what a job does while the look goes on may not be in it.
+    // Read the job first, because the observation may not include what the job does in the meantime.
     const job = jobs.state;
     const ended = jobs.takeEnded();
     let partial = await look(sources, this.#options.settings());
-    const obstacle = await this.#options.onSeen(partial);
-    if (obstacle !== null) {
-      const decision = { rule: 'start.refused', why: obstacle } as const;
-      return { exit: { code: 1, message: obstacle }, waitMs: 0, decision };
+    const fatalReason = await this.#options.onSeen(partial);
+    if (fatalReason !== null) {
+      const decision = { rule: 'start.refused', why: fatalReason } as const;
+      return { exit: { code: 1, message: fatalReason }, waitMs: 0, decision };
     }
-    // The leader key was moved meanwhile: the view is older than this node's own write (S3).
+    // The leadership changed during the read, so the view may predate this member's own write (S3).
     if (lease.leadership !== leadership) partial = await look(sources, this.#options.settings());
     const settings = this.#options.settings();
     const memory = remember(this.#memory, {
@@ -255,7 +275,7 @@ export class Loop {
     const recorded = recordSuccessor(this.#options, this.#memory);
     if (this.#stopping) await recorded;
     await this.#recordLease(partial);
-    await this.#inherit(partial);
+    await this.#inheritLeaseDeadline(partial);
     const frame = {
       name,
       settings,
@@ -276,9 +296,9 @@ export class Loop {
     this.#memory = rememberAnswer(this.#memory, observation);
     const decision = this.#decide(observation);
     this.#memory = rememberFastForward(this.#memory, decision, observation.now);
-    this.#withdraw(decision);
+    this.#updateWithdrawal(decision);
     this.#incidents.observed(observation, decision);
-    this.#tell(decision, observation);
+    this.#logDecision(decision, observation);
     this.#options.observer?.decided(observation, decision);
     return this.#carryOut(decision, observation, announced);
   }
@@ -291,11 +311,11 @@ export class Loop {
   ): Promise<Cycle> {
     const { clock, status } = this.#options;
     status.decided(decision, clock.now() + decision.wakeInMs);
-    const done = await this.#act(decision, observation);
+    const done = await this.#runSteps(decision, observation);
     const exit = done ? exitOf(decision) : null;
     await announced;
-    // What a promotion changes is published when it is over; until then it would only use the disk.
-    const published = !begins(decision, 'promote') && (await this.#publish(observation, exit));
+    // Publishing waits until the promotion has finished, so that etcd's write does not compete for the disk.
+    const published = !startsJob(decision, 'promote') && (await this.#publish(observation, exit));
     this.#checkpoint.look(this.#memory);
     this.#options.observer?.cycleEnded();
     const finished = done && published && checkpointDone(status);
@@ -309,19 +329,19 @@ export class Loop {
 
   #decide(observation: Observation): Decision {
     const { clock, measures } = this.#options;
-    const begun = clock.now();
+    const startedAt = clock.now();
     const decision = decide(observation);
-    measures.decisions.observe(clock.now() - begun);
+    measures.decisions.observe(clock.now() - startedAt);
     return decision;
   }
 
-  /** Long before a leader key is bound to it: after a campaign clients would wait for the disk (F3). */
+  /** Records the lease on disk in advance, so that clients need not wait for that write after an election (F3). */
   async #recordLease({ cluster }: PartialObservation): Promise<void> {
     const { lease, nodeState, log } = this.#options;
     const { leaseId } = lease.facts();
     if (leaseId === null || leaseId === nodeState.node.leaseId || !cluster.known) return;
-    // Until the key is moved from an earlier life's lease, the next life has to know that one.
-    // Also under a former name of this member: else its own key looks like another primary's.
+    // While the key is on a previous run's lease, keep that lease on record, even if this member was renamed.
+    // Otherwise the next run would mistake its own key for another primary's.
     if (formerLeases(nodeState.node).includes(cluster.value.leader?.leaseId ?? '')) return;
     await nodeState
       .leading(leaseId)
@@ -331,38 +351,40 @@ export class Loop {
   }
 
   /**
-   * Whoever looked after a running primary before, Patroni or an earlier life, has left the key on a lease of its own.
-   * Until its end nobody else leads, and the primary may take the key over; once, or one that is still renewed keeps
-   * it alive. A lease that another daemon of this name has won gives nothing (field D3).
+   * Gives a running primary time to move a leader key that Patroni or a previous run left on another lease. No
+   * other member can lead until that lease expires. Each lease counts once, or a lease that is still being
+   * renewed would extend the deadline forever. The lease of another daemon with the same name does not count
+   * (field D3).
    */
-  async #inherit({ cluster, postgres }: PartialObservation): Promise<void> {
+  async #inheritLeaseDeadline({ cluster, postgres }: PartialObservation): Promise<void> {
     const { sources, lease, name, settings } = this.#options;
     const leader = cluster.known ? cluster.value.leader : null;
     const leaseId = leader?.name === name ? leader.leaseId : null;
-    if (leaseId === null || leaseId === this.#inherited || !cluster.known) return;
+    if (leaseId === null || leaseId === this.#inheritedLeaseId || !cluster.known) return;
     const { formerLeaseIds, rebooted } = this.#memory;
     if (wonByTenure(cluster.value) && (!formerLeaseIds.includes(leaseId) || rebooted)) return;
     // The first login may take longer than the time that an adopted primary is given.
     const serves = postgres.ready === 'accepting' && perhapsPrimary(postgres);
     if (lease.facts().holdsLeaderKey || settings().paused || !serves) return;
     const askedAt = sources.clock.now();
-    const life = await sources.store.leaseRemaining(leaseId).catch(() => null);
-    if (life === null) return;
-    this.#inherited = leaseId;
-    // What is left is rounded up to seconds.
-    lease.allow(leaseDeadline(askedAt, life.leftMs - 1000));
+    const remaining = await sources.store.leaseRemaining(leaseId).catch(() => null);
+    if (remaining === null) return;
+    this.#inheritedLeaseId = leaseId;
+    // Subtract a second, because the remaining time is rounded up.
+    lease.allow(leaseDeadline(askedAt, remaining.leftMs - 1000));
   }
 
-  /** Asked as long as decisions say so; published before anything else is done. */
-  #withdraw(decision: Decision): void {
+  /** Tracks whether the decisions ask this member to withdraw, and updates the status before any step runs. */
+  #updateWithdrawal(decision: Decision): void {
     const { jobs, clock, status } = this.#options;
     this.#memory = rememberWithdrawal(this.#memory, decision, jobs.running, clock.now());
     status.withdrawing = this.#memory.withdrawingSince !== null;
   }
 
-  #tell(decision: Decision, observation: Observation): void {
-    const last = this.#told;
-    this.#told = decision;
+  /** Logs a decision only if its reason or level differs from the previous one. */
+  #logDecision(decision: Decision, observation: Observation): void {
+    const last = this.#lastDecision;
+    this.#lastDecision = decision;
     const level = levelOf(decision);
     if (last !== null && sameReason(last, decision) && levelOf(last) === level) return;
     this.#options.status.decisionChanged(decision, level);
@@ -378,8 +400,8 @@ export class Loop {
     });
   }
 
-  /** False when a step failed; but for upkeep the rest was not carried out then. */
-  async #act(decision: Decision, observation: Observation): Promise<boolean> {
+  /** Returns false if a step failed. A failure skips the remaining steps, unless it is that of a maintenance step. */
+  async #runSteps(decision: Decision, observation: Observation): Promise<boolean> {
     const failures: string[] = [];
     const events: MemoryEvent[] = [];
     for (const step of decision.steps) {
@@ -388,29 +410,29 @@ export class Loop {
         this.#incidents.carriedOut(step, observation);
       } catch (error) {
         const text = `step ${step.do} failed: ${messageOf(error)}`;
-        if (!this.#failures.includes(text))
+        if (!this.#stepFailures.includes(text))
           this.#options.log(error instanceof StepRefused ? 'info' : 'warning', text, {
             event: 'step.failed',
             rule: decision.rule,
           });
         failures.push(text);
-        if (UPKEEP.includes(step.do)) continue;
-        if (begins(decision, 'promote') && this.#options.lease.leadership !== null)
+        if (MAINTENANCE_STEPS.includes(step.do)) continue;
+        if (startsJob(decision, 'promote') && this.#options.lease.leadership !== null)
           events.push({ kind: 'promotion-failed', why: text, at: this.#options.clock.now() });
-        await this.#forgetUnasked(decision, observation);
+        await this.#clearUnrequestedPromotion(decision, observation);
         break;
       }
     }
     this.#memory = events.reduce(rememberEvent, this.#memory);
-    this.#failures = failures;
+    this.#stepFailures = failures;
     return failures.length === 0;
   }
 
   /**
-   * The key was won, and with it the promotion recorded, but the tick did not come to it: a server that was
-   * never told is not one that may still be promoted.
+   * Winning the leader key records a pending promotion. If a step fails before the job starts, PostgreSQL was
+   * never asked to promote, so the record is cleared.
    */
-  async #forgetUnasked({ steps }: Decision, observation: Observation): Promise<void> {
+  async #clearUnrequestedPromotion({ steps }: Decision, observation: Observation): Promise<void> {
     if (this.#options.jobs.running || mayStillPromote(observation)) return;
     for (const step of steps) {
       if (step.do !== 'startJob' || step.job.kind !== 'promote') continue;
@@ -420,36 +442,36 @@ export class Loop {
     }
   }
 
-  /** False: etcd may lack something that this member has to publish. */
+  /** Returns false if etcd may lack some of this member's state. */
   async #publish(observation: Observation, exit: Exit | null): Promise<boolean> {
     if ((exit !== null && exit.code !== 0) || !observation.cluster.known) return false;
     try {
       await this.#options.publisher.publish(observation);
-      // There may have been nothing to write, or no lease to write it with.
+      // Success does not prove that a full etcd accepts writes: there may have been nothing to write, or no lease.
       if (observation.cluster.value.full) return false;
-      if (this.#refused !== '')
+      if (this.#etcdRejection !== '')
         this.#options.log('info', 'etcd accepts writes again', { event: 'etcd.writes_resumed' });
-      this.#refused = '';
+      this.#etcdRejection = '';
       return true;
     } catch (error) {
-      this.#complain(error);
+      this.#logPublishFailure(error);
       return false;
     }
   }
 
-  /** A store that is away is told of elsewhere; one that says no to every write looks healthy otherwise. */
-  #complain(error: unknown): void {
+  /** An unreachable etcd is reported elsewhere. One that only rejects writes would otherwise appear healthy. */
+  #logPublishFailure(error: unknown): void {
     const text = messageOf(error);
     this.#options.log('debug', `could not publish this member's state: ${text}`);
-    if (!(error instanceof StoreRefused) || text === this.#refused) return;
-    this.#refused = text;
+    if (!(error instanceof StoreRefused) || text === this.#etcdRejection) return;
+    this.#etcdRejection = text;
     this.#options.log('error', `etcd rejects writes, so no failover is possible: ${text}`, {
       event: 'etcd.writes_rejected',
     });
   }
 }
 
-function begins({ steps }: Decision, kind: JobKind): boolean {
+function startsJob({ steps }: Decision, kind: JobKind): boolean {
   return steps.some((step) => step.do === 'startJob' && step.job.kind === kind);
 }
 

@@ -1,16 +1,16 @@
-/** What the running agent is told of its configuration. */
+/** The daemon's access to its configuration. */
 import type { ClusterView } from '../core/model/model.ts';
 import type { Settings } from '../core/model/settings.ts';
 import type { ServerSettings } from '../postgres/postgres.ts';
 
-/** The configuration in force, wherever it comes from. */
+/** The effective configuration, merged from all sources. */
 export interface PolicySource {
   readonly settings: Settings;
   readonly server: ServerSettings;
-  /** What becomes `/config` of a new cluster, and what is written where a cluster's is gone. */
+  /** The values for `/config`: `initialConfig` for a new cluster, `lastConfig` to restore a deleted key. */
   readonly initialConfig: Readonly<Record<string, unknown>>;
   readonly lastConfig: Readonly<Record<string, unknown>>;
-  /** True when something in force has changed with this view. */
+  /** Takes `/config` from this view. Returns true if the effective configuration has changed. */
   see(cluster: ClusterView): boolean;
   /** Saves what the next run must know even without etcd. Null: nothing is new. */
   persist?(): Promise<void> | null;

@@ -1,4 +1,4 @@
-/** What this node's record says of how its PostgreSQL came to take writes: for its next life, at the latest. */
+/** Saves promotions and the known leaders in node.record, for the daemon's next run. */
 import { isDeepStrictEqual } from 'node:util';
 import type { Memory } from '../core/model/memory.ts';
 import type { PostgresFacts } from '../core/model/model.ts';
@@ -9,12 +9,12 @@ interface RecordOptions {
   readonly log: (level: 'warning', text: string) => void;
 }
 
-/** Records that are being brought up to date. */
+/** The pending promotions whose completion is being written. */
 const underWay = new WeakSet<object>();
 
 /**
- * On proof alone: a primary that says nothing later is no promotion that is pending (rule S1). Nothing waits
- * for the disk.
+ * Marks the promotion complete once SQL shows a primary, so that it does not count as pending if the server
+ * later stops answering (rule S1). Does not wait for the disk.
  */
 export function recordPromotion(
   { nodeState, log }: RecordOptions,
@@ -31,7 +31,7 @@ export function recordPromotion(
   });
 }
 
-/** A store that forgets who was elected tells the next life of this daemon nothing any more (rule S6). */
+/** Saves which member was elected for the timeline, because etcd may have lost that by the next run (rule S6). */
 export function recordElected(
   { nodeState, log }: RecordOptions,
   { owner, claim, parted }: Memory,
@@ -44,7 +44,7 @@ export function recordElected(
   });
 }
 
-/** Resolves when it is on the disk, or cannot be: a daemon that ends has no later look to write it down. */
+/** Resolves when the write has succeeded or failed. A stopping daemon waits for it, as it has no later cycle. */
 export async function recordSuccessor(
   { nodeState, log }: RecordOptions,
   { succeeded }: Pick<Memory, 'succeeded'>,

@@ -1,6 +1,6 @@
 /**
- * Tells the cluster where this node stands: the member key, and as leader `/status`. At most once
- * a tick; positions alone at most once per loop_wait, or an idle etcd fills up (rule F3).
+ * Publishes the member key and, on the leader, `/status` and `/failsafe`. A change of LSNs alone is written at
+ * most once per loop_wait, so that etcd does not fill up with revisions (rule F3).
  */
 
 import type { Clock } from '../base/clock.ts';
@@ -18,7 +18,7 @@ export interface PublishOptions {
   readonly store: Store;
   readonly lease: LeaseKeeper;
   readonly status: Status;
-  /** Told of each list of members before it is written. */
+  /** Is notified of each `/failsafe` list before it is written. */
   readonly failsafe: Pick<Failsafe, 'list' | 'asks'>;
   readonly name: string;
 }
@@ -36,17 +36,17 @@ export class Publisher {
     this.#options = options;
   }
 
-  /** @throws StoreUnavailable and the like; nothing depends on it having happened */
+  /** @throws an etcd error; no decision depends on these writes having succeeded */
   async publish(observation: Observation): Promise<void> {
     await this.member(observation.settings.loopWaitMs);
     const claims = observation.cluster.known ? observation.cluster.value.timelines : null;
     if (claims?.forgotten) await this.#options.store.recordClaims(claims);
-    await this.#leaderList(observation);
-    await this.#unconfirmed(observation);
-    await this.#leaderStatus(observation);
+    await this.#publishFailsafeList(observation);
+    await this.#publishUnconfirmed(observation);
+    await this.#publishStatus(observation);
   }
 
-  /** The member key; also called between ticks when the state changes. */
+  /** Writes the member key if it has changed or is due. */
   async member(loopWaitMs: number): Promise<void> {
     const { store, lease, status, name, clock } = this.#options;
     const { leaseId } = lease.facts();
@@ -59,7 +59,8 @@ export class Publisher {
     try {
       await store.writeMember(name, leaseId, record);
     } catch (error) {
-      // Else it is without a key until its next renewal, and others are elected without it (simulator, test-409958).
+      // Get a new lease now. Otherwise this member has no key until its next renewal, and an election would ignore
+      // it.
       if (error instanceof LeaseGone) lease.hurry();
       throw error;
     }
@@ -67,9 +68,9 @@ export class Publisher {
   }
 
   /**
-   * Right after a look. The member key may have gone with a lease, or by hand: then it is written again. A standby in an
-   * emptied store does so at once, as the rest of its tick may wait for silent members, and a former primary waits only a
-   * moment for its timeline (`campaign.wait-for-members`). Never rejects: the end of the tick tries again.
+   * Called right after etcd is read, to notice a missing member key. A standby that finds etcd empty writes its
+   * key at once: the rest of its cycle may wait for unresponsive peers, and a former primary waits only briefly
+   * to learn its timeline (`campaign.wait-for-members`). Never rejects; the end of the cycle tries again.
    */
   async announce(
     { cluster, postgres: { sql } }: Pick<Observation, 'cluster' | 'postgres'>,
@@ -77,14 +78,14 @@ export class Publisher {
   ): Promise<void> {
     if (!cluster.known) return;
     const { members, initialize } = cluster.value;
-    // One from a backup of the store may be on a lease that nobody renews.
+    // Compare the lease too: a key restored from an etcd backup may be on a lease that is no longer renewed.
     if (members.some((one) => one.name === this.#options.name && one.leaseId === leaseId)) return;
     this.#written = null;
     if (initialize.kind === 'absent' && sql.known && sql.value.inRecovery)
       await this.member(0).catch(() => undefined);
   }
 
-  async #leaderStatus(observation: Observation): Promise<void> {
+  async #publishStatus(observation: Observation): Promise<void> {
     const { store, lease, clock } = this.#options;
     const { leadership } = lease;
     if (leadership === null || !observation.cluster.known || !observation.postgres.sql.known) {
@@ -98,7 +99,7 @@ export class Publisher {
       this.#statusAt === null ||
       hasUnpublishedSlot(observation, observation.cluster.value) ||
       clock.now() - this.#statusAt >= observation.settings.loopWaitMs * 0.9;
-    // Deleted, it bounds no lag, and tells no standby whose WAL to keep (simulator, a1w-8134).
+    // Restore a deleted `/status` at once: the lag limit and the standbys' slots depend on it.
     if (!due && observation.cluster.value.status.optime !== null) return;
     await store.writeStatus(leadership, {
       optime,
@@ -108,10 +109,11 @@ export class Publisher {
   }
 
   /**
-   * At every tick, as a member that is missing there may neither lead nor be asked; unchanged, it costs nothing. Nobody
-   * is added while writes go on by promises: who has not been asked for one could be elected (simulator, pd0-19593).
+   * Runs in every cycle, because an unlisted member can neither lead nor be asked; an unchanged list costs
+   * nothing. No member is added during failsafe rounds, since it could be elected without having promised
+   * anything.
    */
-  async #leaderList(observation: Observation): Promise<void> {
+  async #publishFailsafeList(observation: Observation): Promise<void> {
     const { store, lease, failsafe } = this.#options;
     const { leadership } = lease;
     if (leadership === null || !observation.settings.failsafeMode || !observation.cluster.known)
@@ -124,8 +126,8 @@ export class Publisher {
     if (await store.writeFailsafe(leadership, list)) failsafe.list.wrote(list);
   }
 
-  /** Those of this primary's present life; an earlier primary's are told of first. */
-  async #unconfirmed({ memory, postgres, cluster, name }: Observation): Promise<void> {
+  /** Publishes this primary's unconfirmed commits. An earlier primary's record stays until it has been reported. */
+  async #publishUnconfirmed({ memory, postgres, cluster, name }: Observation): Promise<void> {
     const { store, lease } = this.#options;
     const { leadership } = lease;
     const { sql } = postgres;
@@ -139,7 +141,7 @@ export class Publisher {
     await store.writeUnconfirmed(leadership, own);
   }
 
-  /** Everybody who could be leader while this node goes on without the store (contract 2.3). */
+  /** Every member that could be elected while this leader is cut off from etcd. */
   #failsafeList({ members }: ClusterView): Readonly<Record<string, string>> {
     const { name, status } = this.#options;
     const urls = new Map([[name, status.record(true).apiUrl ?? '']]);
@@ -158,7 +160,7 @@ function sameButPositions(one: MemberRecord, other: MemberRecord): boolean {
   });
 }
 
-/** The latest checkpoint is on the timeline that the server is on: pg_rewind may trust it (field D47). */
+/** False while a primary's latest checkpoint is on an earlier timeline, which misleads pg_rewind (field D47). */
 export function checkpointDone(status: Pick<Status, 'postgres'>): boolean {
   const { postgres } = status;
   if (

@@ -1,6 +1,6 @@
 /**
- * What operators ask of this node over REST: one request at a time until it is begun, and one
- * scheduled restart. It becomes part of the observation; rules decide, jobs carry out (rule S9).
+ * Holds the operators' REST requests for this member: at most one waiting request and one scheduled restart.
+ * They become part of the observation; the rules decide on them and jobs carry them out (rule S9).
  */
 import type {
   ClusterView,
@@ -11,7 +11,7 @@ import type {
 import { parseScheduled } from '../core/model/published.ts';
 
 type Without<T> = T extends unknown ? Omit<T, 'id'> : never;
-/** A request before it has a number. */
+/** A request before it has an id. */
 export type Ask = Without<LocalRequest>;
 
 export class Requests {
@@ -26,7 +26,7 @@ export class Requests {
     this.#onChange = onChange;
   }
 
-  /** Not begun yet. */
+  /** The request whose work has not begun yet. */
   get waiting(): LocalRequest | null {
     return this.#waiting;
   }
@@ -36,8 +36,8 @@ export class Requests {
   }
 
   /**
-   * Resolves with what became of it. A request that finds another one waiting is refused: there is
-   * one PostgreSQL. `signal` withdraws a request that has not been begun.
+   * Resolves with the outcome. A request is refused while another one waits. `signal` withdraws a request whose
+   * work has not begun.
    */
   submit(ask: Ask, signal: AbortSignal): Promise<RequestAnswer> {
     if (this.#closed !== null)
@@ -56,7 +56,7 @@ export class Requests {
     });
   }
 
-  /** Its work is in progress: nothing more is to be decided about it. */
+  /** Marks the request as in progress, so that the rules no longer see it. */
   begun(id: number): void {
     if (this.#waiting?.id === id) this.#waiting = null;
   }
@@ -67,7 +67,7 @@ export class Requests {
     this.#open.delete(id);
   }
 
-  /** False when there is one already. */
+  /** Returns false if a restart is already scheduled. */
   schedule(plan: ScheduledRestart): boolean {
     if (this.#scheduled !== null) return false;
     this.#scheduled = plan;
@@ -75,14 +75,14 @@ export class Requests {
     return true;
   }
 
-  /** One that was scheduled in an earlier life of this agent, for the server that still runs; null: none. */
+  /** Restores a restart that the previous run scheduled, from the member key. Returns null if there is none. */
   adopt({ members }: ClusterView, name: string): ScheduledRestart | null {
     const record = members.find((member) => member.name === name);
     const plan = record?.scheduledRestart ? parseScheduled(record.scheduledRestart) : null;
     return plan !== null && this.schedule(plan) ? plan : null;
   }
 
-  /** False when there was none. */
+  /** Returns false if no restart was scheduled. */
   unschedule(): boolean {
     if (this.#scheduled === null) return false;
     this.#scheduled = null;
@@ -90,7 +90,7 @@ export class Requests {
     return true;
   }
 
-  /** The agent goes: nobody will be waited for. */
+  /** Refuses the waiting request and all later ones, because the daemon is stopping. */
   close(why: string): void {
     this.#closed = why;
     const waiting = this.#waiting;
@@ -98,7 +98,7 @@ export class Requests {
       this.settle(waiting.id, { status: 503, text: `${waiting.do} failed`, why });
   }
 
-  /** What has been begun goes on; only the waiting for it ends. */
+  /** Answers a request that timed out. Work that has begun continues. */
   #withdraw(id: number, what: string): void {
     const unbegun = this.#waiting?.id === id;
     const text = unbegun ? `${what} failed` : `${what} status unknown`;

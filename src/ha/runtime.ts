@@ -60,20 +60,20 @@ export interface RuntimeOptions {
   readonly guard: Guard;
   /** Resets the machine when nothing else stops PostgreSQL; absent: none. */
   readonly watchdog?: Watchdog;
-  /** The operator's own programs around promotions and stops; absent: none. */
+  /** The operator's scripts around promotions and stops; absent: none. */
   readonly scripts?: Scripts;
   /** Paused around a planned stop of the primary; undefined: none. */
   readonly poolers?: () => PoolerControl | undefined;
-  /** Told of what becomes of PostgreSQL; returns at once. Absent: nobody is told. */
+  /** Receives the events for the operator's callbacks. Must not block. */
   readonly tell?: (event: CallbackEvent) => void;
   readonly log: Log;
   /** Removes secrets from texts that are shown outside the log. */
   readonly mask?: ((text: string) => string) | undefined;
   /** Where changes of the primary are recorded; absent: they are not. */
   readonly failovers?: FailoverStorage;
-  /** Where times and counts go; absent: into new ones. */
+  /** Receives timings and counts; absent: the runtime creates its own. */
   readonly measures?: Measures;
-  /** After every look that found this cluster's data directory. */
+  /** Called in every HA cycle that finds this cluster's data directory. */
   readonly onSeen?: () => Promise<void>;
 }
 
@@ -91,10 +91,10 @@ export class Runtime {
   readonly #recorder: FailoverRecorder | undefined;
   readonly #watches: TakeoverWatches;
   #loop: Loop | null = null;
-  readonly #fresh = new FreshProbe(() => this.#lookAtPostgres());
+  readonly #freshProbe = new FreshProbe(() => this.#probePostgres());
   #stopRequested = false;
-  /** No other daemon of this name was found when the store could first be read. */
-  #unique = false;
+  /** The check for another daemon with this name has passed. It runs at the first successful read of etcd. */
+  #nameChecked = false;
   readonly #problems = new WarnOnce((text) => this.#options.log('warning', text));
   readonly #callbacks: CallbackTracker;
 
@@ -176,7 +176,7 @@ export class Runtime {
     return this.#fencing.start();
   }
 
-  /** Ticks until told to stop, or until going on would be wrong. Never rejects for a known cause. */
+  /** Runs the HA loop until it exits. Rejects only on an unexpected error. */
   async run(): Promise<Exit> {
     const { store, postgres } = this.#options;
     const loop = this.#assemble();
@@ -207,19 +207,19 @@ export class Runtime {
     return this.#recorder?.history() ?? failoverHistory(null, []);
   }
 
-  /** Look again. */
+  /** Wakes the HA loop. */
   hint(why: string): void {
     this.#loop?.hint(why);
   }
 
-  /** What the guard has killed may not be shown as running. */
+  /** The guard has killed PostgreSQL, which must no longer be shown as running. */
   guardShot(why: string): void {
     this.status.serverGone(why, 'fenced');
     this.#jobs.fenced();
     this.hint(why);
   }
 
-  /** SIGTERM, SIGINT. */
+  /** Begins the shutdown, on SIGTERM or SIGINT. */
   stop(): void {
     this.#stopRequested = true;
     this.requests.close('the daemon is shutting down');
@@ -231,9 +231,9 @@ export class Runtime {
     return this.#configuration.apply();
   }
 
-  /** A look at PostgreSQL that begins now or later. */
+  /** Updates the status from a probe of PostgreSQL that begins now or later. */
   freshen(): Promise<void> {
-    return this.#fresh.take();
+    return this.#freshProbe.take();
   }
 
   /** A standby, given by its slot name, still reaches this daemon. */
@@ -312,7 +312,7 @@ export class Runtime {
       onWritable: (timeline) => {
         this.#recorder?.writable(timeline);
         if (this.status.promoted(timeline)) return;
-        this.#lookAtPostgres().then(
+        this.#probePostgres().then(
           () => this.status.changed(),
           () => undefined,
         );
@@ -350,7 +350,7 @@ export class Runtime {
     });
   }
 
-  /** What stops the daemon, null when nothing does. */
+  /** Returns why the daemon must exit, or null. */
   async #onSeen({
     cluster,
     postgres,
@@ -361,7 +361,7 @@ export class Runtime {
     });
     if (!cluster.known) return null;
     const { identity, peers, nodeState, log } = this.#options;
-    if (!this.#unique) {
+    if (!this.#nameChecked) {
       const stopped = postgres.postmaster.kind === 'none' && !this.status.postgres?.sql.known;
       const duplicate = await checkDuplicateName(
         cluster.value,
@@ -371,7 +371,7 @@ export class Runtime {
         stopped,
       );
       if (duplicate !== null) return duplicate;
-      this.#unique = true;
+      this.#nameChecked = true;
       const plan = this.requests.adopt(cluster.value, identity.name);
       if (plan !== null) log('info', `a restart is scheduled for ${plan.at}`);
     }
@@ -389,18 +389,18 @@ export class Runtime {
     const { takeovers } = cluster.value;
     if (takeovers === undefined) return;
     postgres.noteTakeover?.(Math.max(...takeovers.map(({ timeline }) => timeline)));
-    // Only a renewal tells the lease keeper that the key is lost.
+    // The lease keeper learns only from a renewal that the key is lost.
     if (this.#lease.leadership !== null && wasDeposed(identity.name, cluster.value))
       this.#lease.hurry();
   }
 
-  /** A loop that is stuck decides nothing: its node must not keep the lease (rule F2). */
+  /** A member whose HA loop is stuck must not keep the leader lease (rule F2). */
   #healthy(): boolean {
     const now = this.#options.clock.now();
     return now - (this.#loop?.lastTick ?? now) < longestTickMs(this.#options.policy.settings);
   }
 
-  async #lookAtPostgres(): Promise<void> {
+  async #probePostgres(): Promise<void> {
     const since = this.#options.clock.now();
     const facts = await this.#options.postgres.observe({ searchWalEnd: false });
     this.status.sawPostgres(facts, since);

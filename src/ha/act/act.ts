@@ -1,6 +1,6 @@
 /**
- * Carries out the steps of a decision, in order. Nothing is chosen here: a step says all there is
- * to do, and the first that fails ends the tick. Each write re-proves its premise (rule S2).
+ * Carries out single steps of a decision. All choices were made by the rules; each write only checks again that
+ * its precondition still holds (rule S2).
  */
 
 import type { Measures } from '../../base/measures.ts';
@@ -29,7 +29,7 @@ export interface ActOptions extends JobStarterOptions {
   readonly store: Store;
   readonly failsafe: Pick<Failsafe, 'standing'>;
   readonly measures: Pick<Measures, 'elected'>;
-  /** What becomes `/config` of a new cluster, and what is written where a cluster's is gone. */
+  /** The values for `/config`: `initialConfig` for a new cluster, `lastConfig` to restore a deleted key. */
   readonly policy: Readonly<
     Record<'initialConfig' | 'lastConfig', Readonly<Record<string, unknown>>>
   >;
@@ -41,8 +41,8 @@ const NAMES_TIMEOUT_MS = 2_000;
 export class Act {
   readonly #options: ActOptions;
   readonly #starter: JobStarter;
-  /** Why clients could not be let in, as it was logged. */
-  #shut = '';
+  /** The last logged error from opening the client gate. */
+  #clientGateError = '';
 
   constructor(options: ActOptions) {
     this.#options = options;
@@ -70,7 +70,7 @@ export class Act {
       case 'campaign':
       case 'claim':
       case 'takeOver':
-        return this.#takeKey(step, clusterOf(observation), observation);
+        return this.#acquireKeyOrTimeline(step, clusterOf(observation), observation);
       case 'dropLeaderKey':
         return refuseUnless(await store.dropLeaderKey(step), 'the leader key has changed');
       case 'unclaim':
@@ -93,7 +93,7 @@ export class Act {
       case 'endSender':
         return this.#synchronize(step, events);
       case 'openDoor':
-        return this.#openDoor();
+        return this.#openClientGate();
       case 'killEverything':
         return this.#killEverything();
       case 'markStandby':
@@ -119,7 +119,7 @@ export class Act {
         return this.#dropSchedule(step.why);
       case 'withdraw':
       case 'exit':
-        return; // The loop's to carry out: the member key says the one, the process ends with the other.
+        return; // The HA loop carries these out itself.
     }
   }
 
@@ -165,7 +165,7 @@ export class Act {
       log('info', `dropped replication slot ${name}: no member and no entry of slots needs it`);
   }
 
-  /** Also what is about to start it: held up by a disk that hangs, it would come after the lease was given away (S1). */
+  /** Also cancels the job: a start delayed by a hung disk could otherwise run after the key is released (S1). */
   #killEverything(): void {
     this.#options.jobs.cancel();
     this.#options.postgres.killEverything();
@@ -219,22 +219,22 @@ export class Act {
     }
   }
 
-  /** What fails is tried again at the next look, and keeps nothing else from being done. */
-  async #openDoor(): Promise<void> {
+  /** A failure does not block later steps. The next HA cycle tries again. */
+  async #openClientGate(): Promise<void> {
     const { postgres, log } = this.#options;
     try {
       await postgres.openDoor();
-      this.#shut = '';
+      this.#clientGateError = '';
       log('info', 'pg_hba.conf admits clients again');
     } catch (error) {
       const why = String(error);
-      if (why !== this.#shut)
+      if (why !== this.#clientGateError)
         log('error', `could not restore client access in pg_hba.conf: ${why}`);
-      this.#shut = why;
+      this.#clientGateError = why;
     }
   }
 
-  /** The store was told before, as leader; that must still be so when commits stop waiting (S2). */
+  /** This member wrote `/sync` as the leader, and must still lead when commits stop waiting for a standby (S2). */
   async #setSynchronousNames(names: string | null, events: MemoryEvent[]): Promise<void> {
     const { postgres, lease, clock } = this.#options;
     this.#leadership();
@@ -243,7 +243,7 @@ export class Act {
       deadline !== null && clock.now() < deadline,
       'the leader lease was not renewed in time',
     );
-    // Late, they may come into force behind our back: then nothing may rely on the former ones.
+    // After a timeout the new names may still take effect, so the old ones count as unknown from here on.
     events.push({ kind: 'names-in-force', inForce: null });
     const applied = await postgres.setSynchronousNames(names, NAMES_TIMEOUT_MS);
     const inForce = { names: applied.names, lsn: applied.flushedLsn, ofUser: names === null };
@@ -252,7 +252,7 @@ export class Act {
 
   async #finishBootstrap(systemIdentifier: string, ttlMs: number): Promise<void> {
     const { lease, nodeState, fence, clock } = this.#options;
-    // The member's lease was renewed ttl / 3 ago at the latest, so this comes before its end.
+    // The lease was renewed at most ttl / 3 ago, so this deadline precedes its expiry.
     const result = await fence.during(clock.now() + ttlMs / 2, () =>
       lease.finishBootstrap(systemIdentifier, this.#options.policy.initialConfig),
     );
@@ -260,7 +260,7 @@ export class Act {
     await nodeState.leading(lease.facts().leaseId);
   }
 
-  async #takeKey(
+  async #acquireKeyOrTimeline(
     step: Extract<Step, { do: 'campaign' | 'claim' | 'takeOver' }>,
     cluster: ClusterView,
     observation: Observation,
@@ -276,10 +276,11 @@ export class Act {
       );
       return refuseUnless(claimed, `timeline ${step.claim} could not be reserved`);
     }
-    // Given since the look: whoever relies on it must not find a second primary (contract 5.4). Who has handed over does not.
+    // A failsafe promise may be newer than the observation. It forbids a campaign unless its leader has released
+    // the key.
     const promise = failsafe.standing;
-    const freed = validHandover({ observation, cluster })?.leader;
-    if (step.do === 'campaign' && promise !== null && ![name, freed].includes(promise.leader))
+    const releasedBy = validHandover({ observation, cluster })?.leader;
+    if (step.do === 'campaign' && promise !== null && ![name, releasedBy].includes(promise.leader))
       throw new StepRefused(`${promise.leader} remains the leader in failsafe mode`);
     const result =
       step.do === 'campaign'
@@ -297,12 +298,12 @@ export class Act {
         observation.unreachable?.detectedAt ?? observation.memory.leaderlessSince,
         clock.now(),
       );
-    // A promotion waits for its record just before it is asked for; what is prepared until then need not.
+    // The promotion job waits for the record itself, so its preparation can overlap the write.
     if (step.do === 'campaign' && step.claim !== null) return;
     await nodeState.leading(lease.facts().leaseId);
   }
 
-  /** Clients wait: the disk has both, in one write, by the time that the promotion asks for them (F4). */
+  /** Records the lease and the pending promotion in one early write, because clients wait for the promotion (F4). */
   #recordWin(claim: number | null, observation: Observation): void {
     const { nodeState, lease, log } = this.#options;
     const written = [nodeState.leading(lease.facts().leaseId)];
@@ -318,7 +319,7 @@ export class Act {
   ): Promise<void> {
     const { lease, name, store, log } = this.#options;
     if (step.do === 'unclaim') {
-      // Where the claims have changed, one number more is skipped.
+      // If the reservations have changed, this does nothing and one timeline number stays unused.
       await store.unclaimTimeline(this.#leadership(), step.modRevision);
       return;
     }
@@ -333,13 +334,13 @@ export class Act {
     try {
       refuseUnless(await lease.resign(marker, null), 'this member no longer holds the leader key');
     } catch (error) {
-      // A full store stays full, and a daemon that has been told to stop has nothing else to wait for.
+      // etcd will keep refusing (it may be full), so a stopping daemon does not retry.
       if (!stopping || !(error instanceof StoreRefused)) throw error;
       log('warning', `leaving the leader key to expire: ${error.message}`);
     }
   }
 
-  /** Null: nobody else may lead, as of now. Never rejects. */
+  /** Returns null if a fresh read shows no other failover candidate. Never rejects. */
   #whyNotAlone(settings: Observation['settings']): Promise<string | null> {
     const { clock, store, name } = this.#options;
     return freshView(clock, store).then(
@@ -358,7 +359,7 @@ export class Act {
     const cluster = clusterOf(observation);
     const maximum = observation.settings.maximumTimelinesHistory;
     const { entries, writtenAt } = await postgres.history(timeline);
-    // Whoever reserved this timeline led it; only its own leader knows that it was this node.
+    // The member that reserved the timeline was its leader. Without a reservation, it is this member.
     const leader =
       cluster.timelines?.claims.findLast(([claimed]) => claimed === timeline)?.[1] ?? name;
     const newest = { at: isoWithZone(writtenAt), leader };
@@ -368,7 +369,7 @@ export class Act {
   }
 }
 
-/** ISO 8601 with an explicit zone, as `/history` has it (contract 2.3). */
+/** ISO 8601 with an explicit offset, as Patroni writes it in `/history`. */
 function isoWithZone(at: Date | null): string | null {
   return at === null ? null : at.toISOString().replace(/Z$/, '000+00:00');
 }

@@ -1,4 +1,4 @@
-/** The one piece of long work on the local PostgreSQL (rule S9). */
+/** Runs long operations on the local PostgreSQL as jobs, one at a time (rule S9). */
 import type { Clock } from '../../base/clock.ts';
 import { messageOf } from '../../base/errors.ts';
 import { purposeOf, STAGE_TEXT } from '../../core/model/job-texts.ts';
@@ -7,13 +7,12 @@ import { GuardError } from '../../fence/guard.ts';
 import { PromotionRefused } from '../../postgres/exec/scripts.ts';
 import { NotBegun, type Progress } from '../../postgres/postgres.ts';
 
-/** A promotion that takes longer has much to replay, or a script of the operator's to wait for, ms. */
+/** A longer promotion is replaying a backlog of WAL or waiting for the operator's script. */
 const USUAL_PROMOTION_MS = 2000;
 
 /**
- * From the stop of a primary to the release of the lease, and while a standby is promoted, every ms
- * counts, and there is nothing to decide: what happens to the server meanwhile is the job's to see, and
- * its end is a hint (F4).
+ * True while clients wait for the job: from the shutdown in a switchover, and early in a promotion. The job
+ * watches the server itself and wakes the HA loop when it ends, so nothing needs deciding meanwhile (F4).
  */
 export function isHurried(job: JobState | null, now: number): boolean {
   if (job === null || job.outcome !== null) return false;
@@ -57,7 +56,7 @@ export class Jobs {
     return this.#state !== null && this.#state.outcome === null;
   }
 
-  /** The job that has ended since this was last asked. */
+  /** Returns the job that has ended since the last call, if any. */
   takeEnded(): JobState | null {
     const ended = this.#ended;
     this.#ended = null;
@@ -97,7 +96,7 @@ export class Jobs {
     this.#abort?.abort();
   }
 
-  /** PostgreSQL was ended because the lease was not proven in time: work that fails by that has not failed (simulator, fin-784). */
+  /** Notes that PostgreSQL was fenced, so that the resulting error does not count as a failure of the job. */
   fenced(): void {
     this.#fencedAt = this.#clock.now();
   }
@@ -113,7 +112,7 @@ export class Jobs {
     const stops = stage === 'stopping' && this.#state.stoppingSince === undefined;
     const stopping = stops ? { stoppingSince: heardAt } : {};
     this.#state = { ...this.#state, stage, phase, percent, heardAt, ...stopping };
-    // Whoever is shown this node's state learns at once that it refuses clients now (D7).
+    // Publish at once that this member now refuses clients (field D7).
     if (stops) this.#onStopping();
   }
 

@@ -1,4 +1,4 @@
-/** How a job that stops the primary on purpose has the connection poolers hold its clients. */
+/** Pauses the connection poolers during a planned stop of the primary. */
 import type { JobBody } from './jobs.ts';
 
 export interface PoolerControl {

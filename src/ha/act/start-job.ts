@@ -44,16 +44,16 @@ export interface JobStarterOptions {
   readonly nodeState: NodeState;
   readonly requests: Requests;
   readonly fence: Pick<Fence, 'ready' | 'readyToLead' | 'during' | 'limit'>;
-  /** The operator's own programs. */
+  /** The operator's scripts, such as `pre_promote` and `before_stop`. */
   readonly scripts: Scripts;
   /** Undefined: no pooler is configured. */
   readonly poolers?: (() => PoolerControl | undefined) | undefined;
   readonly name: string;
-  /** As the loop, which goes on during a job, has last read it; null: not yet. */
+  /** The HA loop's latest view of etcd, which is also updated during a job. Null before the first read. */
   readonly lastView: () => ClusterView | null;
-  /** As the loop has last read it. */
+  /** Whether the cluster was paused at the HA loop's latest read. */
   readonly isPaused?: () => boolean;
-  /** A promoted server takes writes; the job is not over yet. */
+  /** Called when a promoted server accepts writes, before the job ends. */
   readonly onWritable?: (timeline: number) => void;
   /** PostgreSQL is shut down and the leader key released; its postmaster may still be archiving. */
   readonly onReleased?: () => void;
@@ -62,7 +62,7 @@ export interface JobStarterOptions {
   readonly log: Log;
 }
 
-/** A premise of a step did not hold when it was to be carried out. Ends the tick; the next one looks again. */
+/** A step's precondition no longer holds. The remaining steps are skipped, and the next HA cycle decides again. */
 export class StepRefused extends Error {
   override readonly name = 'StepRefused';
 }
@@ -74,7 +74,7 @@ const STANDBY_START_MS = 3_600_000;
 /** After the leader key is released, for the election and for archiving the last segment, ms. */
 const ELECTION_MS = 5000;
 /** How long a candidate that lacks the shutdown checkpoint may receive nothing, ms. */
-const HANDOVER_PATIENCE_MS = 10_000;
+const CANDIDATE_STALL_MS = 10_000;
 
 interface StartLimit {
   readonly timeoutMs: number;
@@ -154,7 +154,7 @@ export class JobStarter {
     return { stallMs: this.#stallMs, checkpointLimitMs: this.#options.timeouts?.()?.stopMs };
   }
 
-  /** primary_stop_timeout applies only where a standby holds everything (contract 5.13). */
+  /** As in Patroni, primary_stop_timeout applies only to a primary in synchronous mode. */
   #fastStopLimits({ settings, postgres }: Observation): {
     readonly timeoutMs: number;
     readonly limitMs: number | undefined;
@@ -168,8 +168,8 @@ export class JobStarter {
   }
 
   /**
-   * A primary has primary_start_timeout (contract 5.6). A value of 0 is meant for crashes: after a
-   * `planned` stop the start is awaited while it advances, like that of a standby.
+   * A primary must start within primary_start_timeout. A value of 0 is meant for crashes: after a `planned`
+   * stop, the start may take as long as recovery makes progress, like that of a standby.
    */
   #startLimit(as: 'primary' | 'standby', { settings }: Observation, planned: boolean): StartLimit {
     if (as === 'standby') return { timeoutMs: STANDBY_START_MS, whileAdvancing: true };
@@ -187,7 +187,7 @@ export class JobStarter {
     };
     jobs.begin(job, async (progress) => {
       const fast = mode === 'fast';
-      if (fast && mayWait(observation)) {
+      if (fast && mayDelayStop(observation)) {
         // Without etcd the lease is running out, and the shutdown needs the time.
         if (observation.cluster.known && !awaitArchiver())
           await postgres.prepareStop?.({ stopArchiver: true });
@@ -217,7 +217,7 @@ export class JobStarter {
         becomeStandby: true,
         onProgress: () => reportStage(progress, 'stopping'),
         onShutDown: () => {
-          sendUntil = clock.now() + HANDOVER_PATIENCE_MS;
+          sendUntil = clock.now() + CANDIDATE_STALL_MS;
         },
         holdSenders: () => clock.now() < sendUntil,
       });
@@ -253,13 +253,14 @@ export class JobStarter {
     const promoted = async (progress: Progress, signal: AbortSignal): Promise<number> => {
       await scripts.prePromote(signal);
       progress('promoting');
-      // On disk before PostgreSQL is told to, but not before it is prepared: both take their time.
+      // The record must be on disk before the promotion is requested. The write overlaps the preparation.
       const record = nodeState.promoting(claim, postmasterOf(observation), recordMs);
       const recorded = Promise.all([record, fence.readyToLead()]);
       recorded.catch(() => undefined);
       const permission = async (server: ProcessId): Promise<void> => {
         await recorded;
-        // Restarted by somebody while the script ran, it is another server that is asked (rule S1).
+        // PostgreSQL may have been restarted during pre_promote, so record the postmaster that is really asked
+        // (S1).
         await nodeState.promoting(claim, server, recordMs);
         this.#mustHoldLease(observation.settings.ttlMs);
         asked = true;
@@ -271,7 +272,7 @@ export class JobStarter {
     };
     jobs.begin(job, async (progress, signal) => {
       const timeline = await promoted(progress, signal).catch(async (error: unknown) => {
-        // What was never asked for cannot come later: the standby is left as it is.
+        // A promotion that was never requested cannot complete later, so its record is cleared.
         if (!asked) await nodeState.notAsked(claim).catch(() => undefined);
         throw error;
       });
@@ -286,7 +287,7 @@ export class JobStarter {
     });
   }
 
-  /** Proven, and for long enough: re-proved at the moment of acting (S1, field D6). */
+  /** Checks, at the moment of acting, that this member leads and its deadline is far enough away (S1, field D6). */
   #mustHoldLease(ttlMs: number): void {
     const { holdsLeaderKey, deadline } = this.#options.fence.limit(this.#options.lease.facts());
     const left = deadline === null ? 0 : deadline - this.#options.clock.now();
@@ -305,7 +306,7 @@ export class JobStarter {
     // Without a candidate, clients would wait for a primary that does not come.
     const control = candidates.length > 0 ? this.#poolersOf(observation) : undefined;
     const work = withPoolers(control, async (progress, _signal, poolers) => {
-      // Not the same as nobody to hand over to: then the key is released without asking anybody (F4).
+      // Unreachable candidates must not be treated as no candidates, which releases the key without waiting (F4).
       if (candidates.length === 0 && job.candidates.length > 0)
         throw new NotBegun(`no usable conn_url for ${job.candidates.join(', ')}`);
       return switchOver(
@@ -320,7 +321,7 @@ export class JobStarter {
             memberNamed(lastView() ?? cluster, candidate)?.tags.failoverPriority ?? 0,
           named: job.named,
           canWait: job.request !== null && requestedFailover(cluster) === null,
-          patienceMs: HANDOVER_PATIENCE_MS,
+          patienceMs: CANDIDATE_STALL_MS,
           ...this.#checkpointLimits(),
           stopTimeoutMs: timeoutMs,
           stopLimitMs: limitMs,
@@ -351,7 +352,7 @@ export class JobStarter {
     return sql.known && !sql.value.inRecovery ? this.#options.poolers?.() : undefined;
   }
 
-  /** The postmaster archives its backlog only where the daemon cannot, and writes do not wait for it. */
+  /** Whether the shutdown waits for the archiver: only if the daemon cannot archive instead, and writes can wait. */
   async #keepsArchiver(job: JobOf<'handover'>, observation: Observation): Promise<boolean> {
     const { postgres, lastView, log } = this.#options;
     const archiver = await postgres.archiver?.();
@@ -389,7 +390,7 @@ export class JobStarter {
     return upstreams;
   }
 
-  /** The lease is renewed meanwhile, and proven again before a primary comes back (S1). */
+  /** The lease is renewed during the restart, and checked again before PostgreSQL starts as a primary (S1). */
   #beginRestart(job: JobOf<'restart'>, observation: Observation): void {
     const { clock, jobs, postgres, log, fence, scripts, lease } = this.#options;
     const primary = job.as === 'primary';
@@ -400,10 +401,10 @@ export class JobStarter {
         : { timeoutMs: job.timeoutMs, whileAdvancing: false };
     const before = { clock, postgres, log, canWait: primary, ...this.#checkpointLimits() };
     const work = withPoolers(this.#poolersOf(observation), (progress, signal, poolers) =>
-      this.#answering(job.request, 'restart', 'restarted successfully', async () => {
+      this.#runAndAnswer(job.request, 'restart', 'restarted successfully', async () => {
         if (observation.postgres.postmaster.kind !== 'none') {
           reportStage(progress, 'before-stop');
-          // A replica's is a restartpoint, which spares it replay as well.
+          // On a replica this is a restartpoint, which also shortens the replay after the start.
           await checkpoint(before).catch((error: unknown) => {
             throw new StepRefused(messageOf(error));
           });
@@ -413,7 +414,7 @@ export class JobStarter {
         }
         if (signal.aborted) throw new PostgresError('the restart was cancelled');
         reportStage(progress, 'stopping');
-        // Should this agent die now, whatever starts the directory gets a standby (S8).
+        // Write standby.signal, so that any later start yields a standby if this daemon dies now (S8).
         await postgres.stop('fast', {
           becomeStandby: true,
           ...this.#fastStopLimits(observation),
@@ -422,7 +423,7 @@ export class JobStarter {
         });
         if (signal.aborted) throw new PostgresError('the restart was cancelled');
         await (primary ? fence.readyToLead() : fence.ready());
-        // In pause no deadline is in force, nobody takes its place, and nothing would start it later.
+        // In pause there is no deadline and no failover, and no later HA cycle would start the server.
         const { paused, ttlMs } = observation.settings;
         if (primary && !(paused && lease.leadership !== null)) this.#mustHoldLease(ttlMs);
         progress('starting');
@@ -444,7 +445,7 @@ export class JobStarter {
 
   #beginReinitialize(job: JobOf<'reinitialize'>, { postgres: before }: Observation): void {
     const { jobs, postgres, nodeState, requests } = this.#options;
-    // A signal file alone in a folder would make it one that no copy may replace.
+    // A signal file would make an empty data directory non-empty, and the clone would refuse to replace it.
     const becomeStandby = !['absent', 'empty'].includes(before.dataDirectory.kind);
     jobs.begin(job, async (progress, signal) => {
       reportStage(progress, 'stopping');
@@ -458,8 +459,8 @@ export class JobStarter {
     requests.settle(job.request, { status: 200, text: 'reinitialize started', why: null });
   }
 
-  /** Tells whoever asked what became of it. */
-  async #answering(
+  /** Runs `work` and answers the REST request, if there is one, with the outcome. */
+  async #runAndAnswer(
     request: number | null,
     what: string,
     success: string,
@@ -475,19 +476,19 @@ export class JobStarter {
     } catch (error) {
       const why = messageOf(error);
       settle(503, error instanceof StillStarting ? STILL_STARTING : `${what} failed`, why);
-      // PostgreSQL has not failed to start, so nobody is to give it up for that.
+      // A refusal is not a failed start, and must not lead to a failover.
       if (error instanceof StepRefused) return `PostgreSQL was not restarted: ${why}`;
       throw error;
     }
   }
 }
 
-/** A primary without the key has no time for anybody's script (S1). */
-function mayWait({ postgres, lease }: Observation): boolean {
+/** A primary without the leader key must stop at once, without waiting for scripts (S1). */
+function mayDelayStop({ postgres, lease }: Observation): boolean {
   return lease.holdsLeaderKey || (postgres.sql.known && postgres.sql.value.inRecovery);
 }
 
-/** Whom a promotion is asked of; null: it is not there. */
+/** Identifies the running postmaster for the promotion record; null if there is none. */
 export function postmasterOf({ postgres }: Observation): Memory['promotionAsked'] {
   const { postmaster } = postgres;
   if (postmaster.kind !== 'alive') return null;

@@ -15,14 +15,14 @@ import type { StatusContent } from '../../store/codec/codecs.ts';
 import type { LeaseKeeper } from '../lease/renewal.ts';
 import { reportStage } from './jobs.ts';
 
-/** Between two questions to the candidates; PostgreSQL has no event for a standby's flush. */
+/** Interval between queries to a candidate. PostgreSQL has no event for a standby's flush. */
 const ASK_EVERY_MS = 10;
 const ASK_TIMEOUT_MS = 1000;
-/** Connections to the candidates are kept between two questions, ms. */
+/** How long an idle connection to a candidate stays open. */
 const KEEP_MS = 5000;
-/** How long WAL that was sent may still be on its way, ms. */
+/** How long WAL may still be in transit after the server has stopped. */
 const AFTER_STOP_MS = 1500;
-/** How much longer than for the first one that holds the end clients wait for one of a higher priority, ms. */
+/** Once one candidate has the shutdown checkpoint, how long to wait for one with a higher priority. */
 const PREFERENCE_MS = 250;
 
 export interface SwitchoverOptions {
@@ -30,17 +30,17 @@ export interface SwitchoverOptions {
   readonly postgres: Postgres;
   readonly lease: LeaseKeeper;
   readonly name: string;
-  /** Asked directly, on their servers: what a standby has flushed is known there first. */
+  /** The candidates' servers are queried directly, because they know their flush LSN first. */
   readonly candidates: readonly Upstream[];
   /**
-   * Where there were none: who has come by the time of the shutdown checkpoint, which may take a minute.
-   * @throws PostgresError some have, and cannot be asked; or the store does not tell
+   * If `candidates` is empty, returns those that have joined during the shutdown, which may take a minute.
+   * @throws PostgresError etcd cannot be read, or the new candidates have no usable address
    */
   readonly latecomers: () => Promise<readonly Upstream[]>;
   /** A candidate's `failover_priority`. */
   readonly priorityOf: (name: string) => number;
   readonly named: string | null;
-  /** Somebody wants it, and nobody needs it now: rather not at all than with a long outage. */
+  /** The stop is requested but not urgent, so it is refused if it would cause a long outage. */
   readonly canWait: boolean;
   /** How long to wait for a candidate that receives nothing, ms. */
   readonly patienceMs: number;
@@ -54,27 +54,29 @@ export interface SwitchoverOptions {
   readonly stopLimitMs?: number | undefined;
   /** PostgreSQL is shut down and the leader key is released. */
   readonly onReleased?: () => void;
-  /** Asked after the checkpoint. False: the archiver only finishes its current file, before the stop. */
+  /** Called after the checkpoint. False: the archiver only finishes its current file before the stop. */
   readonly keepsArchiver?: () => Promise<boolean>;
   /** Why the operator no longer wants the switchover; null: it goes on. */
   readonly whyCancelled?: () => string | null;
-  /** Whether clients wait for this node to run again, so many ms after the release. Then the archiver is not awaited. */
+  /**
+   * Whether clients need this member running again, `afterMs` after the release. If so, the archiver is not
+   * awaited.
+   */
   readonly isNeeded?: (afterMs: number) => boolean;
-  /** The operator's script, while PostgreSQL still serves. Never rejects. */
+  /** Runs `before_stop` while PostgreSQL still serves. Never rejects. */
   readonly beforeStop: () => Promise<void>;
   /** Makes the connection poolers hold their clients. Never rejects. */
   readonly pausePoolers?: ((cancelled: AbortSignal) => Promise<void>) | undefined;
-  /** A candidate of another cluster is none. */
+  /** A server with another system identifier does not count as a candidate. */
   readonly systemIdentifier: string;
-  /** As last published: a Patroni that takes over drops at once whatever member's slot is not named there. */
+  /** The slots to keep in `/status`. A Patroni successor at once drops member slots that are not listed there. */
   readonly kept: Omit<StatusContent, 'optime'>;
   readonly log: Log;
 }
 
 /**
- * Returns a sentence about what was done. The server is stopped with its standby signal written.
- * @throws PostgresError nobody caught up in time and the lease was kept; or nothing was stopped, as that would have
- * taken too long
+ * Returns a description of the outcome. The server is left stopped, with standby.signal written.
+ * @throws PostgresError no candidate caught up in time, and the leader key was kept; or the stop was not begun
  */
 export async function switchOver(options: SwitchoverOptions, progress: Progress): Promise<string> {
   const asking = new AbortController();
@@ -94,13 +96,13 @@ async function prepare(
 ): Promise<{ readonly stopArchiver: boolean }> {
   const { postgres, canWait, stallMs = DEFAULT_STALL_MS } = options;
   const candidates = options.candidates.map(({ name }) => name);
-  // The operator's script may hold clients up, so it comes after what may be refused.
+  // `before_stop` may block clients, so in a switchover that can be refused it runs after the checks.
   if (!canWait) await options.beforeStop();
   await Promise.all([connect(options, asking), checkpoint(options)]);
   refuseIfCancelled(options);
   const stopArchiver = (await options.keepsArchiver?.()) === false;
   await postgres.prepareStop?.({ candidates, catchUpMs: canWait ? stallMs : 0, stopArchiver });
-  if (canWait) await mustFollow(options);
+  if (canWait) await requireCaughtUpCandidate(options);
   refuseIfCancelled(options);
   if (canWait) await options.beforeStop();
   if (options.pausePoolers) await pausePoolers(options);
@@ -159,8 +161,7 @@ async function stopAndRelease(
     awaitArchiver: () =>
       !archiverStopped &&
       (releasedAt === null ? !settled : !options.isNeeded?.(clock.now() - releasedAt)),
-    // A candidate's walsender is what delivers the end: it is left alone until that is settled.
-    // Where the end is not known nobody waits for it.
+    // Keep the walsenders until a candidate has the shutdown checkpoint. Without a shutdown LSN there is no wait.
     holdSenders: () => released !== null && !settled,
     heirs: options.candidates.map((candidate) => candidate.name),
     onShutDown: (point) => {
@@ -178,7 +179,7 @@ async function stopAndRelease(
     await stopping;
   } finally {
     stopped.abort();
-    // Left behind, it would give the key away under a server that was started again meanwhile (S1).
+    // A release left running could give up the key after the server has been started again (S1).
     await Promise.allSettled([released]);
   }
   if (released === null || end === null) {
@@ -188,8 +189,8 @@ async function stopAndRelease(
 }
 
 /**
- * Awaited while it advances. A stop would wait for a stalled checkpoint too, with nobody served.
- * @throws NotBegun it has stalled, and nobody needs the stop now
+ * Waits for a checkpoint while it makes progress. A shutdown would wait for it too, but with clients refused.
+ * @throws NotBegun the checkpoint stalled or timed out, and the stop is not urgent
  */
 export async function checkpoint({
   clock,
@@ -211,7 +212,7 @@ export async function checkpoint({
       throw new NotBegun(
         'the checkpoint exceeded tenure.stop_timeout; nothing was stopped: retry when the checkpoint has finished',
       );
-    // To connect there is less time: a server that takes nobody in does not have its own checkpoint to blame.
+    // A connection timeout is shorter than `stallMs`, and does not mean that the checkpoint has stalled.
     const late = clock.now() - since >= stallMs;
     if (canWait && late && error instanceof Error && error.cause instanceof TimeoutError)
       throw new NotBegun(
@@ -222,11 +223,11 @@ export async function checkpoint({
 }
 
 /**
- * Who has not got what is written by now, or cannot be asked, would not hold the end either: that is found out while
- * everybody is served.
- * @throws NotBegun it is so for all of them
+ * Checks, while clients are still served, that a candidate reaches the current LSN. A candidate that does not
+ * would miss the shutdown checkpoint too.
+ * @throws NotBegun every candidate lags or is unreachable
  */
-async function mustFollow(options: SwitchoverOptions): Promise<void> {
+async function requireCaughtUpCandidate(options: SwitchoverOptions): Promise<void> {
   const { postgres, candidates } = options;
   const { sql } = await postgres.observe({ searchWalEnd: false });
   if (candidates.length === 0 || !sql.known) return;
@@ -234,11 +235,11 @@ async function mustFollow(options: SwitchoverOptions): Promise<void> {
   if (lsn === null || timeline === null) return;
   const served = new AbortController().signal;
   if ((await firstHolder(options, { lsn, timeline }, served)) !== null) return;
-  const reasons = await Promise.all(candidates.map((one) => whyNot(options, one, lsn)));
+  const reasons = await Promise.all(candidates.map((one) => describeLag(options, one, lsn)));
   throw new NotBegun(`nothing was stopped: ${reasons.join('; ')}`);
 }
 
-async function whyNot(
+async function describeLag(
   { postgres }: SwitchoverOptions,
   candidate: Upstream,
   wanted: number,
@@ -252,14 +253,14 @@ async function whyNot(
   }
 }
 
-/** While the server still serves: connecting would take longer than the answers (F3). */
+/** Connects to the candidates before the shutdown, because a login takes longer than the queries (F3). */
 async function connect(
   { clock, postgres, candidates }: SwitchoverOptions,
   asking: AbortSignal,
 ): Promise<void> {
   const how = { keepMs: KEEP_MS, waitForLogin: true, keepUntil: asking, signal: asking };
   const logins = candidates.map((one) => postgres.askUpstream(one, ASK_TIMEOUT_MS, how));
-  // One is needed, however slow. The others get a moment, as one of them may have a higher priority.
+  // Wait for one login, however slow. The others get a short time, as they may have a higher priority.
   const all = within(clock, ASK_TIMEOUT_MS, 'the candidates', Promise.allSettled(logins));
   await Promise.allSettled([Promise.any(logins), all]);
 }
@@ -270,7 +271,8 @@ async function release(
   stopped: AbortSignal,
   progress: Progress,
 ): Promise<string> {
-  // With the key free one of them would lead at once, with the end or without (simulator, test-226863).
+  // A member that joined during the shutdown would take the free key even without the shutdown checkpoint
+  // (test/sim/found/member-comes-during-a-stop.json).
   const options =
     planned.candidates.length > 0
       ? planned
@@ -308,8 +310,8 @@ async function release(
 }
 
 /**
- * The first that holds everything, or who does a moment later and has a higher priority (contract 5.9b); null when
- * none does in time. One that hangs holds others up for no more than that moment.
+ * Returns the first candidate that has flushed WAL up to `end`, or one with a higher priority that does so
+ * within `PREFERENCE_MS`. Returns null if none does in time.
  */
 async function firstHolder(
   options: SwitchoverOptions,
@@ -322,7 +324,7 @@ async function firstHolder(
   try {
     const asking = options.candidates.map((one) => ({
       name: one.name,
-      held: untilHeld(options, one, end, stopped, over.signal, onProgress),
+      held: waitUntilFlushed(options, one, end, stopped, over.signal, onProgress),
     }));
     let best = await Promise.any(asking.map(({ held }) => held));
     const until = clock.now() + PREFERENCE_MS;
@@ -341,8 +343,8 @@ async function firstHolder(
   }
 }
 
-/** @throws PostgresError the candidate did not hold `end` in time */
-async function untilHeld(
+/** @throws PostgresError the candidate did not flush WAL up to `end` in time */
+async function waitUntilFlushed(
   options: SwitchoverOptions,
   candidate: Upstream,
   end: WalPoint,
@@ -354,7 +356,7 @@ async function untilHeld(
   let watch = new ProgressWatch(clock, { stallMs: options.patienceMs });
   let lastChance = false;
   while (watch.expired() === null && !over.aborted) {
-    // After the server is gone nothing more is sent: what is under way arrives soon or never.
+    // A stopped server sends no more WAL, so only WAL in transit can still arrive.
     if (stopped.aborted && !lastChance) {
       lastChance = true;
       watch = new ProgressWatch(clock, { stallMs: AFTER_STOP_MS });
@@ -367,14 +369,15 @@ async function untilHeld(
   throw new PostgresError(`${candidate.name} did not receive the shutdown checkpoint in time`);
 }
 
-/** How far it has our WAL; null: it is no standby of ours. @throws PostgresError it cannot be asked */
+/** The candidate's LSN, or null if it is not a standby of this server. @throws PostgresError the query failed */
 async function received(
   { postgres, systemIdentifier }: Pick<SwitchoverOptions, 'postgres' | 'systemIdentifier'>,
   candidate: Upstream,
   end: WalPoint,
 ): Promise<number | null> {
   const facts = await postgres.askUpstream(candidate, ASK_TIMEOUT_MS, { keepMs: KEEP_MS });
-  // A position on another timeline, or of another cluster, says nothing about ours (S6).
-  const heir = facts.timeline === end.timeline && facts.systemIdentifier === systemIdentifier;
-  return heir && facts.inRecovery ? facts.lsn : null;
+  // An LSN on another timeline or in another cluster is not comparable (S6).
+  const sameHistory =
+    facts.timeline === end.timeline && facts.systemIdentifier === systemIdentifier;
+  return sameHistory && facts.inRecovery ? facts.lsn : null;
 }

@@ -15,7 +15,7 @@ export interface StoredRecord extends FailoverRecord {
 
 export interface StoredFailovers {
   readonly systemIdentifier: string;
-  /** They include dropped records. */
+  /** The totals include records that were dropped from the list. */
   readonly totals: { readonly failovers: number; readonly switchovers: number };
   /** Newest first. */
   readonly records: readonly StoredRecord[];
@@ -57,7 +57,7 @@ export function withWalEnd(
   );
   if (end === null || record === undefined || record.bytesLostExact) return stored;
   const bytesLost = end.lsn === 'replicated' ? 0 : end.lsn - record.switchLsn;
-  // Less WAL than it once published or sent: the data directory was replaced, or has lost files.
+  // The member has less WAL than it once published or sent: its data directory was replaced or has lost files.
   if (bytesLost < (record.bytesLost ?? 0)) return stored;
   const exact = { ...record, bytesLost, bytesLostExact: true };
   return { ...stored, records: stored.records.map((one) => (one === record ? exact : one)) };

@@ -23,7 +23,7 @@ export interface Vacancy {
   readonly since: number | null;
   /** The phase that ended at `since`. */
   readonly firstPhase: Phase | null;
-  /** How far the old primary's WAL reaches at least. */
+  /** A lower bound for the end of the old primary's WAL. */
   readonly oldWal: { readonly lsn: number; readonly isEnd: boolean } | null;
 }
 

@@ -1,4 +1,4 @@
-/** Failsafe mode (contract 5.4): both sides of it, put together for one agent. */
+/** Failsafe mode: joins the leader's side (rounds.ts) and the other members' side (promises.ts). */
 import type { Clock } from '../../base/clock.ts';
 import type { Log } from '../../base/log/log.ts';
 import type { FailsafePromise } from '../../core/model/model.ts';
@@ -27,7 +27,7 @@ export interface FailsafeOptions {
   readonly log: Log;
 }
 
-/** What is said to a leader whose request is refused (contract 3.6). */
+/** The HTTP response to a refused failsafe request. */
 export interface Refusal {
   readonly status: number;
   readonly text: string;
@@ -36,7 +36,7 @@ export interface Refusal {
 export class Failsafe {
   readonly #options: FailsafeOptions;
   readonly #rounds: Rounds;
-  /** Told of every list that this node writes. */
+  /** Tracks every `/failsafe` list that this member writes. */
   readonly list: FailsafeList;
   #promises: Promises | null = null;
 
@@ -68,7 +68,7 @@ export class Failsafe {
     });
   }
 
-  /** What an earlier life has promised; the journal has been read by then. */
+  /** Restores the previous run's failsafe promise. The node state must have been loaded. */
   load(): void {
     const { clock, nodeState, hint } = this.#options;
     const { boot, node } = nodeState;
@@ -76,17 +76,17 @@ export class Failsafe {
     this.#promises ??= new Promises({ clock, boot, save, onChange: hint }, node.promise);
   }
 
-  /** What this node has promised; null: nothing that stands. */
+  /** This member's failsafe promise; null if none is in force. */
   get standing(): FailsafePromise | null {
     return this.#promises?.standing ?? null;
   }
 
-  /** A leader goes on without the store: this one, or one that this node has agreed to. */
+  /** This member leads in failsafe mode, or has agreed that another member does. */
   get active(): boolean {
     return this.#rounds.active || this.standing !== null;
   }
 
-  /** This node leads without a proof of the store, or tries to. */
+  /** This member is running failsafe rounds, whether or not they succeed. */
   get asks(): boolean {
     return this.#rounds.asks;
   }
@@ -107,21 +107,21 @@ export class Failsafe {
     if (this.#options.settings().failsafeMode) this.#rounds.missed();
   }
 
-  /** Leadership is proven again, or over. */
+  /** The leadership was proven again or has ended. */
   settled(): void {
     this.#rounds.over();
   }
 
   /**
-   * Another leader asks to go on. Null: this member will not race for as long as that leader may rely
-   * on it.
-   * @throws when the promise cannot be written down
+   * Handles another leader's failsafe request. Null means agreement: this member stays out of the leader race
+   * for as long as that leader may rely on it.
+   * @throws if the promise cannot be saved
    */
   async agree(request: FailsafeRequest): Promise<Refusal | null> {
     const { lease, settings, snapshot } = this.#options;
     if (!settings().failsafeMode) return { status: 502, text: 'Failsafe mode is disabled.' };
     if (this.#promises === null) return { status: 503, text: 'this member is still starting' };
-    // A shorter promise than the leader relies on would be none.
+    // Refuse instead of promising less time than the leader relies on.
     const longest = longestPromiseMs(settings().ttlMs);
     if ((request.ttlMs ?? 0) > longest)
       return {
@@ -133,7 +133,7 @@ export class Failsafe {
     const leader = fresh ? (cluster?.leader?.name ?? null) : null;
     if (leader !== null && leader !== request.leader)
       return { status: 500, text: `${leader} holds the leader key` };
-    // One promise at a time: the other leader still relies on it, and nothing newer is known.
+    // Without a newer leader from etcd, an existing promise to another leader still binds this member.
     const promised = leader === null ? this.standing : null;
     if (promised !== null && promised.leader !== request.leader)
       return { status: 500, text: `${promised.leader} remains the leader in failsafe mode` };

@@ -1,13 +1,12 @@
 /**
- * Whom a leader has to ask: everybody whom `/failsafe` may name. What was last read may be older than
- * this node's own last write (rule S3), and a write without an answer may have taken effect: somebody
- * who is named and was not asked would race without having promised anything.
+ * Tracks every member that `/failsafe` may list. The last read may predate this member's own write (rule S3),
+ * and a write without a reply may have succeeded. A listed member that was not asked could join the leader race.
  */
 import type { Clock } from '../../base/clock.ts';
 
 export type MemberUrls = Readonly<Record<string, string>>;
 
-/** A write whose answer never came takes effect within this time or not at all, ms. */
+/** A write without a reply takes effect within this time or never. */
 const LATE_WRITE_MS = 30_000;
 
 interface Written {
@@ -19,25 +18,25 @@ export class FailsafeList {
   readonly #clock: Clock;
   /** Oldest first. */
   #written: readonly Written[] = [];
-  /** It stood in the store: until another one is known to, its members may race, or have promised not to. */
+  /** The last list that etcd confirmed. Its members must be asked until another list is confirmed. */
   #confirmed: MemberUrls = {};
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
-  /** Before the list is written. */
+  /** Called before the list is written. */
   writing(list: MemberUrls): void {
     const at = this.#clock.now();
     this.#written = [...this.#recent().filter((one) => !same(one.list, list)), { list, at }];
   }
 
-  /** The store has taken it. */
+  /** Called when etcd has confirmed the write. */
   wrote(list: MemberUrls): void {
     this.#confirmed = list;
   }
 
-  /** @param read what stands there as it was last read; null: there was no list */
+  /** Returns the members to ask. @param read `/failsafe` as last read; null if it was absent */
   whom(read: MemberUrls | null): MemberUrls | null {
     const lists = [read ?? {}, this.#confirmed, ...this.#recent().map(({ list }) => list)];
     const union: MemberUrls = Object.assign({}, ...lists);

@@ -1,7 +1,6 @@
 /**
- * The leader's side of failsafe mode (contract 5.4): from the first renewal that fails on, all other
- * members of `/failsafe` are asked in parallel whether this node may go on. One rule: only if every one
- * of them has agreed, writes may go on for one ttl from the time of asking (rule S1).
+ * The leader's side of failsafe mode. After a failed renewal, the leader asks all other members in `/failsafe`
+ * in parallel, in repeated rounds. Only if all agree may writes continue for one ttl from the request (rule S1).
  */
 
 import type { Clock } from '../../base/clock.ts';
@@ -19,7 +18,7 @@ export interface RoundsOptions {
   readonly name: string;
   readonly connUrl: string;
   readonly apiUrl: string;
-  /** What holds at the moment of asking. */
+  /** Read anew for each round. */
   readonly situation: () => FailsafeSituation;
   readonly log: Log;
 }
@@ -28,9 +27,9 @@ export interface FailsafeSituation {
   /** Failsafe mode is on, the cluster is not paused, and this node is healthy enough to lead. */
   readonly allowed: boolean;
   readonly ttlMs: number;
-  /** For one round, ms. */
+  /** The timeout of one round. */
   readonly timeoutMs: number;
-  /** `/failsafe` as last read; null: there was none. */
+  /** The members to ask, with their API URLs; null if there is no list. */
   readonly list: Readonly<Record<string, string>> | null;
   /** Positions of this node's slots, bytes. */
   readonly slots: Readonly<Record<string, number>>;
@@ -47,24 +46,24 @@ export class Rounds {
         event: agreed ? 'failsafe.active' : 'failsafe.refused',
       });
   });
-  /** What the members said in the last round: their positions are what their slots may move to. */
+  /** The LSNs that the members reported in the last successful round. Their slots may advance to these. */
   #positions: Readonly<Record<string, number>> = {};
 
   constructor(options: RoundsOptions) {
     this.#options = options;
   }
 
-  /** Writes go on because the members have agreed, not because the store has. */
+  /** All members agreed in the last round, so writes continue without etcd. */
   get active(): boolean {
     return this.#stop !== null && this.#agreed;
   }
 
-  /** Since a renewal has failed, and until one is proven. */
+  /** True from a failed renewal until the leadership is proven again or ends. */
   get asks(): boolean {
     return this.#stop !== null;
   }
 
-  /** A renewal has failed. */
+  /** Starts the rounds after a failed renewal. */
   missed(): void {
     if (this.#stop !== null) return;
     const stop = new AbortController();
@@ -72,7 +71,7 @@ export class Rounds {
     this.#running = this.#run(stop.signal);
   }
 
-  /** The store has proven leadership again, or there is none any more. */
+  /** Stops the rounds: the leadership was proven again or has ended. */
   over(): void {
     this.#stop?.abort();
     this.#stop = null;
@@ -81,7 +80,7 @@ export class Rounds {
     this.#positions = {};
   }
 
-  /** Resolves when nothing is in progress any more. */
+  /** Stops the rounds and waits for the one in progress. */
   async end(): Promise<void> {
     this.over();
     await this.#running;
@@ -95,7 +94,7 @@ export class Rounds {
       const refusal = await this.#round(startedAt);
       if (signal.aborted) return;
       this.#agreed = refusal === null;
-      this.#tell(refusal);
+      this.#logOutcome(refusal);
       await clock.wait(Math.max(0, startedAt + leaderRenewalMs(ttlMs) - clock.now()), signal);
     }
   }
@@ -104,7 +103,7 @@ export class Rounds {
     return this.#positions;
   }
 
-  /** Null: all have agreed; else why not. */
+  /** Returns null if all members agreed, otherwise the reason. */
   async #round(sentAt: number): Promise<string | null> {
     const { peers, lease, name, connUrl, apiUrl } = this.#options;
     const { allowed, ttlMs, timeoutMs, list, slots } = this.#options.situation();
@@ -129,7 +128,7 @@ export class Rounds {
     return null;
   }
 
-  #tell(refusal: string | null): void {
+  #logOutcome(refusal: string | null): void {
     const text =
       refusal === null
         ? 'etcd is unreachable; continuing as the leader in failsafe mode: all members have agreed (continue to run as a leader because failsafe mode is enabled and all members are accessible)'

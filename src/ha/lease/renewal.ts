@@ -1,9 +1,14 @@
 /**
- * The lease keeper: grants, renews and proves this agent's lease, on its own pace, whatever the
- * loop is doing (rules S1, F2). It owns the deadline; nobody else extends it.
+ * Grants and renews this daemon's etcd lease, independently of the HA loop (rules S1, F2), and owns the
+ * deadline: the monotonic time at which PostgreSQL must have stopped accepting writes.
  *
- * PostgreSQL may take writes only until the earliest end of any lease that the leader key is on, or may come
- * to be on: the one in use and, while a new ttl is on its way into force, the next. Both are kept alive.
+ * A replica only sends keep-alives. A leader's renewal is "proven" when etcd also confirms that the leader key
+ * is still on the lease. That extends the deadline to one ttl, less a margin for clock drift, after the request
+ * was sent. A failed renewal leaves the deadline unchanged, and the fence stops PostgreSQL in time for it.
+ *
+ * etcd cannot change the ttl of a lease. A new `ttl` therefore takes three steps: grant a pending lease, move
+ * the leader key to it, and make it the current lease. A move can succeed although its reply is lost. Until the
+ * outcome is known, both leases are kept alive and the deadline is that of the one that expires first.
  */
 
 import { type Clock, within } from '../../base/clock.ts';
@@ -22,26 +27,29 @@ import { LeaseGone } from '../../store/keyvalue.ts';
 import { mayHaveHappened } from '../../store/repeatable-txn.ts';
 import type { CampaignResult, Leadership, StatusContent, Store } from '../../store/store.ts';
 
-/** A renewal that failed is tried again after this pause, ms. */
+/** Delay before a failed or incomplete renewal is repeated. */
 const RETRY_MS = 200;
 
 export class LeaseKeeper {
   readonly #options: LeaseKeeperOptions;
+  /** The configured ttl that is in force. It changes only when a pending lease becomes the current one. */
   #ttlMs = 30_000;
   #retryTimeoutMs = 10_000;
   #leaseId: string | null = null;
+  /** The ttl that etcd granted for the current lease. */
   #grantedMs = 0;
   #leadership: Leadership | null = null;
-  /** A release of it was sent, and may still be carried out. */
-  #releasing: Leadership | null = null;
-  /** While it is here the leader key may be on it, or come to be, unheard. */
-  #next: Next | null = null;
+  /** The leadership whose release was sent without a reply. etcd may still carry that release out. */
+  #unconfirmedRelease: Leadership | null = null;
+  /** The lease for a new ttl. While it is set, the leader key may be on it, or a delayed move may put it there. */
+  #pending: Next | null = null;
   #deadline: number | null = null;
+  /** Counts the renewals that were proven only after the deadline had passed. */
   #revivals = 0;
   #stop = new AbortController();
   #wake = new AbortController();
   #running: Promise<void> = Promise.resolve();
-  #configured: Promise<void> = Promise.resolve();
+  #ttlChanges: Promise<void> = Promise.resolve();
   #failing = false;
   #campaigning = false;
 
@@ -63,7 +71,7 @@ export class LeaseKeeper {
     return this.#leadership;
   }
 
-  /** The leader key has been asked for, and the answer is not here yet. */
+  /** This member has sent a request for the leader key, and the campaign has not finished yet. */
   get campaigning(): boolean {
     return this.#campaigning;
   }
@@ -72,7 +80,7 @@ export class LeaseKeeper {
     return this.#ttlMs;
   }
 
-  /** Begins renewing. A primary found running at start gets `graceUntil` to be proven in (S8). */
+  /** Starts the renewals. A primary that is already running has until `graceUntil` to prove its leadership (S8). */
   begin(ttlMs: number, retryTimeoutMs: number, graceUntil: number | null): void {
     this.#ttlMs = ttlMs;
     this.#retryTimeoutMs = retryTimeoutMs;
@@ -80,90 +88,99 @@ export class LeaseKeeper {
     this.#running = this.#run();
   }
 
-  /** A running primary has at least until then to be proven; nobody else leads before. */
+  /** Lets a primary without the leader key run until `until`. The caller knows that no other member leads earlier. */
   allow(until: number): void {
-    if (this.#leadership === null && until > (this.#deadline ?? 0)) this.#reach(until, this.#ttlMs);
+    if (this.#leadership === null && until > (this.#deadline ?? 0))
+      this.#setUnprovenDeadline(until, this.#ttlMs);
   }
 
-  /** New policy. A changed ttl needs a new lease; a leader's key is moved to it (contract 2.2). */
+  /** Applies new settings. Rejects if a new ttl could not be put into force; the caller then tries again. */
   configure(ttlMs: number, retryTimeoutMs: number): Promise<void> {
     this.#retryTimeoutMs = retryTimeoutMs;
-    // A reload may come beside the loop's: with two moves at once the key could be on a third lease.
-    this.#configured = this.#configured.catch(() => undefined).then(() => this.#change(ttlMs));
-    return this.#configured;
+    // A reload can overlap the HA loop's call. Two concurrent moves could leave the key on an untracked lease.
+    this.#ttlChanges = this.#ttlChanges.catch(() => undefined).then(() => this.#changeTtl(ttlMs));
+    return this.#ttlChanges;
   }
 
-  async #change(ttlMs: number): Promise<void> {
-    // A move that failed is ended first, whatever the new policy is: it may have arrived all the same.
-    await this.#keepNext();
-    await this.#move();
+  async #changeTtl(ttlMs: number): Promise<void> {
+    // Finish an earlier move first, whatever the new ttl is: it may have succeeded although it reported an error.
+    await this.#refreshPending();
+    await this.#switchToPending();
     if (ttlMs === this.#ttlMs) return;
     const since = this.#options.clock.now();
     const granted = await this.#options.store.grantLease(Math.ceil(ttlMs / 1000));
-    this.#next = { ...granted, ttlMs, since };
-    await this.#move();
+    this.#pending = { ...granted, ttlMs, since };
+    await this.#switchToPending();
     if (ttlMs !== this.#ttlMs) throw new LeaseGone('the lease for the new ttl has expired');
   }
 
-  /** Puts the next lease into use, with the leader key if that is ours; not before the outcome is known. */
-  async #move(): Promise<void> {
-    const next = this.#next;
+  /** Moves the leader key, if this member holds it, to the pending lease, and then makes that lease current. */
+  async #switchToPending(): Promise<void> {
+    const pending = this.#pending;
     const former = this.#leadership;
-    if (next === null) return;
-    // Asked for with the lease in use, which has to stay that until the key is on it.
+    if (pending === null) return;
+    // The campaign in progress puts the key on the current lease, so that lease must stay current.
     if (former === null && this.#campaigning)
       throw new Error('cannot change ttl during the leader race');
-    if (former === null) return this.#adopt(next);
-    this.#boundBy(next);
-    this.#options.onMove(former.leaseId, next.leaseId);
-    const moved = await this.#options.store.moveLeaderKey(this.#options.name, next.leaseId, former);
-    // A renewal has found the key on it before.
-    if (this.#next?.leaseId !== next.leaseId) return;
-    // Why it could not be moved the next renewal finds out.
+    if (former === null) return this.#usePending(pending);
+    this.#limitDeadlineTo(pending);
+    this.#options.onMove(former.leaseId, pending.leaseId);
+    const moved = await this.#options.store.moveLeaderKey(
+      this.#options.name,
+      pending.leaseId,
+      former,
+    );
+    // A concurrent renewal has already found the key on the pending lease, or has found that lease expired.
+    if (this.#pending?.leaseId !== pending.leaseId) return;
+    // The next renewal finds out whether the key was lost.
     if (!moved.won) throw new Error(`could not move the leader key to a new lease: ${moved.why}`);
-    await this.#adopt(next, moved.leadership);
+    await this.#usePending(pending, moved.leadership);
   }
 
-  /** Renewed at once: a pause of before may outlast it. @param leadership given when the leader key is on it */
-  async #adopt(next: Next, leadership?: Leadership): Promise<void> {
-    this.#next = null;
-    this.#ttlMs = next.ttlMs;
-    this.#use(next);
+  /**
+   * Makes the pending lease current and renews it at once, since the wait in progress may exceed its ttl.
+   * @param leadership given if the leader key is on that lease
+   */
+  async #usePending(pending: Next, leadership?: Leadership): Promise<void> {
+    this.#pending = null;
+    this.#ttlMs = pending.ttlMs;
+    this.#useLease(pending);
     if (leadership === undefined) this.hurry();
-    else await this.#lead(leadership);
+    else await this.#becomeLeader(leadership);
   }
 
-  /** Forgets it when it is gone: the leader key cannot come to be on it any more. */
-  async #keepNext(): Promise<void> {
-    const next = this.#next;
-    if (next === null) return;
-    const life = await refresh(this.#options, next.leaseId, this.#timeoutMs);
-    if (this.#next?.leaseId === next.leaseId) this.#next = life && { ...next, ...life };
+  /** Keeps the pending lease alive. An expired one is dropped, because the leader key can no longer move to it. */
+  async #refreshPending(): Promise<void> {
+    const pending = this.#pending;
+    if (pending === null) return;
+    const term = await refresh(this.#options, pending.leaseId, this.#timeoutMs);
+    if (this.#pending?.leaseId === pending.leaseId) this.#pending = term && { ...pending, ...term };
   }
 
-  /** For one renewal; the shortest lease decides. */
+  /** The timeout of one renewal, derived from the shorter of the two leases. */
   get #timeoutMs(): number {
-    const ttlMs = Math.min(this.#ttlMs, this.#next?.ttlMs ?? this.#ttlMs);
+    const ttlMs = Math.min(this.#ttlMs, this.#pending?.ttlMs ?? this.#ttlMs);
     return renewalTimeoutMs(ttlMs, this.#retryTimeoutMs);
   }
 
-  /** The leader key is about to be put on it, perhaps unheard: PostgreSQL must not outlive it (S1). */
-  #boundBy(life: Life | null): void {
-    if (life === null) throw new LeaseGone('the lease has expired');
-    const limit = endOf(life);
+  /** Shortens the deadline to the term of a lease before the leader key is put on it: the reply may be lost (S1). */
+  #limitDeadlineTo(term: Life | null): void {
+    if (term === null) throw new LeaseGone('the lease has expired');
+    const limit = endOf(term);
     if (this.#deadline === null || this.#deadline <= limit) return;
-    this.#reach(limit, life.ttlSeconds * 1000);
+    this.#setUnprovenDeadline(limit, term.ttlSeconds * 1000);
     this.hurry();
   }
 
-  #reach(deadline: number, ttlMs: number): void {
+  #setUnprovenDeadline(deadline: number, ttlMs: number): void {
     this.#deadline = deadline;
     this.#options.onDeadline(deadline, ttlMs, false);
   }
 
   /**
-   * Takes the free leader key. Does not wait longer than the store's own deadline. `onWon` is called as
-   * soon as the key is ours: what it begins goes on beside the first proof.
+   * Tries to acquire the free leader key, within the etcd client's timeout.
+   * @param claim the timeline to reserve in the same transaction
+   * @param onWon called as soon as the key is acquired, so that its work overlaps the first renewal
    */
   async campaign(
     claim: number | null,
@@ -180,20 +197,20 @@ export class LeaseKeeper {
       );
       if (!result.won) return result;
       onWon();
-      await this.#lead(result.leadership);
+      await this.#becomeLeader(result.leadership);
       return result;
     } finally {
       this.#campaigning = false;
     }
   }
 
-  /** Moves the leader key from this node's earlier lease to the present one. */
+  /** Moves the leader key from this member's earlier lease to the current one. */
   async moveLeaderKey(former: FormerKey): Promise<CampaignResult> {
     const result = await this.#withLease((leaseId) => {
       this.#options.onMove(former.leaseId, leaseId);
       return this.#options.store.moveLeaderKey(this.#options.name, leaseId, former);
     });
-    if (result.won) await this.#lead(result.leadership);
+    if (result.won) await this.#becomeLeader(result.leadership);
     return result;
   }
 
@@ -204,27 +221,29 @@ export class LeaseKeeper {
     const result = await this.#withLease((leaseId) =>
       this.#options.store.finishBootstrap(this.#options.name, leaseId, systemIdentifier, config),
     );
-    if (result.won) await this.#lead(result.leadership);
+    if (result.won) await this.#becomeLeader(result.leadership);
     return result;
   }
 
   /**
-   * Gives the leader key back. PostgreSQL must not be taking writes any more.
-   * @throws StoreUnavailable and the like: the key may go yet, and nothing is proven before it was moved
+   * Releases the leader key. PostgreSQL must have stopped accepting writes.
+   * @throws an etcd error. If the release may still happen, there is no deadline until `#resolveRelease`
+   * succeeds.
    */
   async resign(
     marker: Omit<Handover, 'modRevision'>,
     status: StatusContent | null,
   ): Promise<boolean> {
-    // What came of the last one is not known: only another revision tells.
-    if (this.#leadership !== null && this.#leadership === this.#releasing)
-      await this.#keepReleased(this.#leadership);
+    // Settle an earlier release without a reply first.
+    if (this.#leadership !== null && this.#leadership === this.#unconfirmedRelease)
+      await this.#resolveRelease(this.#leadership);
     const leadership = this.#leadership;
     if (leadership === null) return false;
     const released = await this.#options.store
       .resign(leadership, marker, status)
       .catch((error: unknown) => {
-        if (mayHaveHappened(error) && this.#leadership === leadership) this.#doubt(leadership);
+        if (mayHaveHappened(error) && this.#leadership === leadership)
+          this.#markReleaseUnconfirmed(leadership);
         throw error;
       });
     this.#options.onSettled();
@@ -235,24 +254,24 @@ export class LeaseKeeper {
   }
 
   /**
-   * All members were asked at `sentAt` and have agreed that this node goes on leading without the store
-   * (rule S1, contract 5.4). Revives nothing that is over.
+   * Extends the deadline in failsafe mode: all members have agreed to the request sent at `sentAt` (rule S1). It
+   * has no effect once the deadline has passed or `leadership` has ended.
    */
   vouched(sentAt: number, leadership: Leadership, promisedMs: number): void {
     if (this.#leadership !== leadership || this.#deadline === null) return;
-    // A ttl that was lowered may not have reached the lease: promises are as short as they were asked for.
+    // During a change of ttl the lease and the members' promises differ in length, so the shorter one counts.
     const deadline = leaseDeadline(sentAt, Math.min(this.#grantedMs, promisedMs));
     if (this.#options.clock.now() >= this.#deadline || deadline <= this.#deadline) return;
     this.#deadline = deadline;
     this.#options.onDeadline(deadline, this.#ttlMs, true);
   }
 
-  /** PostgreSQL is proven not to take writes and the key is not ours: no deadline is in force. */
+  /** Removes the deadline of a non-leader. The caller has verified that PostgreSQL accepts no writes. */
   clearDeadline(): void {
     if (this.#leadership === null) this.#deadline = null;
   }
 
-  /** Renews now. */
+  /** Ends the wait for the next renewal. */
   hurry(): void {
     this.#wake.abort();
   }
@@ -263,25 +282,26 @@ export class LeaseKeeper {
     await this.#running;
   }
 
+  /** Runs a write that puts the leader key on the current lease. Retries once with a new lease if it has expired. */
   async #withLease(attempt: (leaseId: string) => Promise<CampaignResult>): Promise<CampaignResult> {
-    for (let again = false; ; again = true) {
+    for (let retried = false; ; retried = true) {
       if (this.#leaseId === null) await this.#grant();
       const leaseId = this.#leaseId;
       if (leaseId === null) return { won: false, why: 'etcd did not grant a lease' };
       try {
-        // A primary runs, with the time that another lease gave it.
+        // A running primary got its deadline from another lease, which may last longer than this one.
         if (this.#deadline !== null)
-          this.#boundBy(await refresh(this.#options, leaseId, this.#timeoutMs));
+          this.#limitDeadlineTo(await refresh(this.#options, leaseId, this.#timeoutMs));
         return await attempt(leaseId);
       } catch (error) {
-        if (again || !(error instanceof LeaseGone)) throw error;
+        if (retried || !(error instanceof LeaseGone)) throw error;
         this.#leaseId = null;
       }
     }
   }
 
-  async #lead(leadership: Leadership): Promise<void> {
-    // While the key was asked for, a renewal may have found this lease gone and granted another one.
+  async #becomeLeader(leadership: Leadership): Promise<void> {
+    // During the request, a renewal may have replaced the lease. The lease that holds the key takes precedence.
     this.#leaseId = leadership.leaseId;
     this.#leadership = leadership;
     await this.#renew();
@@ -290,15 +310,15 @@ export class LeaseKeeper {
 
   async #run(): Promise<void> {
     while (!this.#stop.signal.aborted) {
-      const pauseMs = await this.#once();
+      const pauseMs = await this.#renewOrGrant();
       this.#wake = new AbortController();
       if (this.#stop.signal.aborted) return;
       await this.#options.clock.wait(pauseMs, this.#wake.signal);
     }
   }
 
-  /** One round; returns the pause until the next, ms. */
-  async #once(): Promise<number> {
+  /** Returns the delay until the next attempt, in ms. */
+  async #renewOrGrant(): Promise<number> {
     try {
       await (this.#leaseId === null ? this.#grant() : this.#renew());
       if (this.#failing)
@@ -307,12 +327,12 @@ export class LeaseKeeper {
         });
       this.#failing = false;
     } catch (error) {
-      this.#complain(error);
-      if (this.#leadership !== null && this.#leadership !== this.#releasing)
+      this.#logFailure(error);
+      if (this.#leadership !== null && this.#leadership !== this.#unconfirmedRelease)
         this.#options.onMissed();
       return RETRY_MS;
     }
-    if (this.#leaseId === null || this.#next !== null) return RETRY_MS;
+    if (this.#leaseId === null || this.#pending !== null) return RETRY_MS;
     if (this.#leadership === null) return memberRenewalMs(this.#ttlMs);
     const proven = this.#deadline !== null && this.#options.clock.now() < this.#deadline;
     return proven ? leaderRenewalMs(this.#ttlMs) : RETRY_MS;
@@ -320,11 +340,11 @@ export class LeaseKeeper {
 
   async #grant(): Promise<void> {
     const granted = await this.#options.store.grantLease(Math.ceil(this.#ttlMs / 1000));
-    // A renewal and a campaign may both have asked: the key may be on the other's by now.
-    if (this.#leaseId === null) this.#use(granted);
+    // A renewal and a campaign can request a lease concurrently. Keep the first: the key may already be on it.
+    if (this.#leaseId === null) this.#useLease(granted);
   }
 
-  #use(granted: Grant): void {
+  #useLease(granted: Grant): void {
     this.#leaseId = granted.leaseId;
     this.#grantedMs = granted.ttlSeconds * 1000;
     this.#options.onChange('a lease was granted');
@@ -341,55 +361,60 @@ export class LeaseKeeper {
       if (ttlSeconds === 0 && this.#leaseId === leaseId) this.#forgetLease();
       return;
     }
-    if (leadership === this.#releasing) return this.#keepReleased(leadership);
+    if (leadership === this.#unconfirmedRelease) return this.#resolveRelease(leadership);
+    // An unhealthy leader lets its lease expire, so that another member can take over (F2).
     if (!this.#options.healthy()) return;
-    // First: when it is gone, a key that is then found on ours cannot come to be on it.
-    await this.#keepNext();
-    // Validity begins when the request is sent, not when the answer is here (S1).
+    // This must come first. If the pending lease has expired, a key then found on the current lease stays there.
+    await this.#refreshPending();
+    // The new term counts from the sending of the request, since the reply may be delayed (S1).
     const sentAt = this.#options.clock.now();
     const how = { timeoutMs: this.#timeoutMs, lapsed: sentAt >= (this.#deadline ?? Infinity) };
     const renewal = await this.#options.store.renew(this.#options.name, leadership, how);
-    // A campaign or a resignation meanwhile has made this answer meaningless.
-    if (this.#leadership !== leadership || this.#releasing === leadership) return;
-    const next = this.#next;
+    // The reply is obsolete if the leadership has changed or a release was sent in the meantime.
+    if (this.#leadership !== leadership || this.#unconfirmedRelease === leadership) return;
+    const pending = this.#pending;
     if (renewal.proven) {
       const now = this.#options.clock.now();
       this.#options.measures?.renewals.observe(now - sentAt);
       if (this.#deadline !== null && now >= this.#deadline) this.#revivals += 1;
       const deadline = leaseDeadline(sentAt, Math.min(this.#grantedMs, renewal.ttlSeconds * 1000));
-      // The move may have arrived since, or may yet.
-      this.#deadline = next === null ? deadline : Math.min(deadline, endOf(next));
+      // A delayed move may still put the key on the pending lease, so that lease limits the deadline too.
+      this.#deadline = pending === null ? deadline : Math.min(deadline, endOf(pending));
       this.#options.onDeadline(this.#deadline, this.#ttlMs, true);
       this.#options.onSettled();
       return;
     }
-    // The move has arrived; its answer has not, or never will.
-    if (next !== null && renewal.movedTo?.leaseId === next.leaseId)
-      return this.#adopt(next, renewal.movedTo);
-    if (renewal.lost) this.#lose(renewal.why);
+    // The move to the pending lease succeeded, but its reply has not arrived.
+    if (pending !== null && renewal.movedTo?.leaseId === pending.leaseId)
+      return this.#usePending(pending, renewal.movedTo);
+    if (renewal.lost) this.#loseLeadership(renewal.why);
     if (renewal.ttlSeconds === 0) this.#forgetLease();
     if (!renewal.lost) throw new Error(renewal.why);
   }
 
-  #doubt(leadership: Leadership): void {
-    this.#releasing = leadership;
+  /** The key may become free at any moment, so no deadline is valid until the release is resolved. */
+  #markReleaseUnconfirmed(leadership: Leadership): void {
+    this.#unconfirmedRelease = leadership;
     this.#deadline = null;
     this.#options.onSettled();
     this.hurry();
   }
 
-  /** To a revision of its own, which the release that may still be on its way cannot hit (S1, S2). */
-  async #keepReleased({ leaseId, modRevision }: Leadership): Promise<void> {
+  /**
+   * Resolves a release without a reply by rewriting the leader key. Success gives the key a new revision, which
+   * the delayed release cannot match. Failure means that the key is lost (S1, S2).
+   */
+  async #resolveRelease({ leaseId, modRevision }: Leadership): Promise<void> {
     const former = this.#leadership;
     const moved = await this.#options.store.moveLeaderKey(this.#options.name, leaseId, {
       modRevision,
     });
     if (this.#leadership !== former) return;
-    if (moved.won) await this.#lead(moved.leadership);
-    else this.#lose(`an earlier release was not confirmed, and ${moved.why}`, 'info');
+    if (moved.won) await this.#becomeLeader(moved.leadership);
+    else this.#loseLeadership(`an earlier release was not confirmed, and ${moved.why}`, 'info');
   }
 
-  #lose(why: string, level: 'info' | 'error' = 'error'): void {
+  #loseLeadership(why: string, level: 'info' | 'error' = 'error'): void {
     this.#leadership = null;
     this.#options.onSettled();
     this.#options.log(level, `lost the leader key: ${why}`, {
@@ -404,7 +429,7 @@ export class LeaseKeeper {
     this.#options.onChange('the lease is gone');
   }
 
-  #complain(error: unknown): void {
+  #logFailure(error: unknown): void {
     const text = messageOf(error);
     if (!this.#failing)
       this.#options.log('warning', `the lease could not be renewed: ${text}`, {
@@ -414,7 +439,7 @@ export class LeaseKeeper {
   }
 }
 
-/** The leader key as it was seen, on a lease of this node's earlier life. */
+/** The leader key as last read, on an earlier lease of this member. */
 export interface FormerKey {
   readonly leaseId: string | null;
   readonly modRevision: number;
@@ -425,18 +450,18 @@ export interface LeaseKeeperOptions {
   readonly clock: Clock;
   readonly name: string;
   readonly log: Log;
-  /** Something that decisions depend on has changed. */
+  /** Wakes the HA loop after a change of the lease or the leadership. */
   readonly onChange: (why: string) => void;
-  /** The deadline has moved (monotonic ms): by proof, or to give a primary found running its time. */
+  /** Reports a new deadline (monotonic ms). `proven`: a renewal or a failsafe round has confirmed the leadership. */
   readonly onDeadline: (deadline: number, ttlMs: number, proven: boolean) => void;
-  /** False: the node is not healthy enough to keep the lease (rule F2). */
+  /** False stops a leader's renewals (rule F2). */
   readonly healthy: () => boolean;
-  /** A leader's renewal has failed: from here on other proof has to be looked for (contract 5.4). */
+  /** A leader's renewal has failed. This starts the failsafe rounds, if they are enabled. */
   readonly onMissed: () => void;
   readonly measures?: Pick<Measures, 'renewals'>;
-  /** The leader key is about to be moved from one lease to another: should this life end now, it is on either. */
+  /** Called before the leader key moves between leases, so that a restarted daemon recognizes both as its own. */
   readonly onMove: (from: string | null, to: string) => void;
-  /** Leadership is proven again, or over. */
+  /** The leadership was proven again or has ended. This stops the failsafe rounds. */
   readonly onSettled: () => void;
 }
 
@@ -445,24 +470,25 @@ export interface Grant {
   readonly ttlSeconds: number;
 }
 
+/** A lease lasts at least `ttlSeconds` from `since`. */
 export interface Life {
-  /** When it was last proven to begin anew: monotonic ms, of the sending. */
+  /** When the last confirmed grant or keep-alive was sent, in monotonic ms. */
   readonly since: number;
   readonly ttlSeconds: number;
 }
 
-/** A lease for a new ttl, on its way into use. */
+/** A lease that was granted for a new ttl and is not the current lease yet. */
 export interface Next extends Grant, Life {
   readonly ttlMs: number;
 }
 
-/** With the leader key on it PostgreSQL may take writes until then, monotonic ms (S1). */
+/** The deadline for writes while the leader key is on this lease, in monotonic ms (S1). */
 export function endOf({ since, ttlSeconds }: Life): number {
   return leaseDeadline(since, ttlSeconds * 1000);
 }
 
 /**
- * Begins the life of a lease anew, with proof. Null: it is gone.
+ * Renews a lease and returns its confirmed term, or null if it has expired.
  * @throws StoreUnavailable, StoreRefused
  */
 export async function refresh(

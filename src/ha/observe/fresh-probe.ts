@@ -1,16 +1,16 @@
 /** Probes PostgreSQL on request, so that peers in a leader race compare current LSNs. */
 export class FreshProbe {
-  readonly #look: () => Promise<void>;
+  readonly #probe: () => Promise<void>;
   #running: Promise<void> | null = null;
   #next: Promise<void> | null = null;
 
-  constructor(look: () => Promise<void>) {
-    this.#look = look;
+  constructor(probe: () => Promise<void>) {
+    this.#probe = probe;
   }
 
   /**
-   * One look for all who ask until it begins. Never one that has begun before: what has come since is not in it, and a
-   * member that had more would lose its race (simulator, ry-666). Rejects as the look does.
+   * Callers share the next probe, but never one that has already begun: its LSN could be stale, and the member
+   * with the most WAL could lose the race. Rejects if the probe does.
    */
   take(): Promise<void> {
     if (this.#running === null) return this.#begin();
@@ -24,7 +24,7 @@ export class FreshProbe {
   }
 
   #begin(): Promise<void> {
-    const running = this.#look().finally(() => {
+    const running = this.#probe().finally(() => {
       this.#running = null;
     });
     this.#running = running;

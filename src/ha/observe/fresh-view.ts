@@ -1,4 +1,4 @@
-/** The cluster as it is now, for a leader that is about to give its key away because nobody else is there (rule F4). */
+/** Reads the current cluster state for a leader that is about to release its key without a candidate (rule F4). */
 import type { Clock } from '../../base/clock.ts';
 import type { ClusterView } from '../../core/model/model.ts';
 import { StoreUnavailable } from '../../store/keyvalue.ts';
@@ -8,9 +8,9 @@ import { OUTDATED_MS } from './observe.ts';
 const TRIES = 2;
 
 /**
- * The loop's view may be from before the daemon stood still, and so may an answer (simulator, test-1060032). Waits for
- * two reads at the most.
- * @throws StoreUnavailable and the like: no answer, or none that was less than `OUTDATED_MS` old
+ * The HA loop's view, and even a reply, may date from before the daemon was frozen, so a slow read is repeated
+ * once (test/sim/found/members-come-while-a-stop-stands-still.json).
+ * @throws an etcd error, also if no reply took less than `OUTDATED_MS`
  */
 export async function freshView(clock: Clock, store: Pick<Store, 'read'>): Promise<ClusterView> {
   for (let tried = 0; tried < TRIES; tried += 1) {

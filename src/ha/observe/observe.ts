@@ -1,6 +1,6 @@
 /**
- * Builds one Observation: asks the store, the local server and, where a decision needs them, the
- * peers and the leader's server. Everything is bounded; what gives no answer is unknown (rule S4).
+ * Builds an Observation from etcd, the local server and, if the decision needs them, the peers and the leader's
+ * server. Every query has a timeout, and a missing answer is recorded as unknown (rule S4).
  */
 
 import { type Clock, within } from '../../base/clock.ts';
@@ -45,19 +45,22 @@ import { QueryAbandoned, unanswered } from './unanswered.ts';
 
 const PEER_TIMEOUT_MS = 2000;
 const UPSTREAM_TIMEOUT_MS = 2000;
-/** For members whose keys are gone with the leader's: most times their machines have fallen, and clients wait. */
+/**
+ * The timeout for members whose keys vanished with the leader's. It is short: they are usually down, and clients
+ * wait.
+ */
 const VANISHED_MS = { least: 200, most: 1000 };
-/** A request over TLS needs up to this many; the read from etcd shows how long one may take. */
+/** A request over TLS needs up to this many round trips. The read from etcd gives an estimate of one. */
 const ROUND_TRIPS = 5;
-/** Longer than PostgreSQL and the peers are waited for: then other answers are of the past, ms. */
+/** Exceeds the timeouts for PostgreSQL and the peers. After such a delay, earlier answers count as stale. */
 export const OUTDATED_MS = 3000;
-/** While a leader is being promoted it is asked again and again, and each connection costs it a process, ms. */
+/** Keeps the connection to a leader under promotion, which is queried repeatedly and forks for each connection. */
 const KEEP_MS = 2000;
 /**
- * For the leader's answer while the server here is stopped, ms. A daemon that has just begun has news all the time, and
- * each further look searches the WAL again; no election is won without a start, which takes longer.
+ * The least time to wait for an upstream's answer despite hints. A new daemon gets hints constantly, and each
+ * new cycle searches a stopped server's WAL again. This delays no election, because a start takes longer.
  */
-const DESPITE_NEWS_MS = 100;
+const MIN_WAIT_MS = 100;
 
 export interface Sources {
   readonly clock: Clock;
@@ -66,11 +69,11 @@ export interface Sources {
   readonly peers: Peers;
 }
 
-/** One linearizable read and one round of questions to PostgreSQL, at the same time. */
+/** The first half of an observation: a linearizable read of etcd and a concurrent probe of PostgreSQL. */
 export async function look(sources: Sources, settings: Settings): Promise<PartialObservation> {
   const since = sources.clock.now();
   const [view, server] = await Promise.all([readCluster(sources, settings), askServer(sources)]);
-  // The daemon may have stood still: what the store said before must not explain what PostgreSQL did since (rd0-21246).
+  // The daemon may have been frozen. An old view of etcd must not be combined with newer facts about PostgreSQL.
   const outdated = view.known && sources.clock.now() - since >= OUTDATED_MS;
   const cluster = outdated ? await readCluster(sources, settings) : view;
   return { since, now: sources.clock.now(), cluster, ...server };
@@ -116,14 +119,14 @@ export interface Frame {
 }
 
 /**
- * The second half: questions that only some situations need.
- * @param news aborts when there is a reason to look again
+ * The second half of an observation: the queries that only some situations need.
+ * @param wake aborts when a hint asks for a new HA cycle
  */
 export async function complete(
   sources: Sources,
   observation: PartialObservation,
   frame: Frame,
-  news?: AbortSignal,
+  wake?: AbortSignal,
 ): Promise<Observation> {
   const cluster = observation.cluster.known ? observation.cluster.value : null;
   const busy = frame.job !== null && frame.job.outcome === null;
@@ -131,30 +134,30 @@ export async function complete(
   const matter =
     cluster !== null &&
     !busy &&
-    peersMatter(cluster, observation, frame, sources.clock.wall().getTime());
+    needsPeers(cluster, observation, frame, sources.clock.wall().getTime());
   const ask = async (): Promise<readonly PeerFacts[]> =>
     matter ? askPeers(sources, cluster, observation, frame) : [];
-  const whole = async (): Promise<PostgresFacts> => {
+  const completeFacts = async (): Promise<PostgresFacts> => {
     const facts = needsRecheck(observation, frame)
       ? await recheckPrimary(sources, observation)
       : observation.postgres;
     return busy ? facts : await withWalEnd(sources, cluster, facts, frame);
   };
-  const server = whole();
+  const server = completeFacts();
   const [answers, ofLeader, vanished, postgres] = await Promise.all([
     ask(),
-    // The leader is asked whether it has what is found here.
-    server.then((facts) => askUpstream(sources, cluster, facts, frame, news)),
+    // This waits for the local WAL end, because the leader is asked whether its history contains it.
+    server.then((facts) => askUpstream(sources, cluster, facts, frame, wake)),
     askLease(sources, cluster, frame),
     server,
   ]);
   const { upstream, remote } = needsRemote(cluster, postgres, frame, begun)
-    ? await withRemote(sources, cluster, postgres, frame, ofLeader, news)
+    ? await withRemote(sources, cluster, postgres, frame, ofLeader, wake)
     : { upstream: ofLeader, remote: undefined };
   const ownHistory = upstream.known ? await historyOf(sources, postgres) : null;
-  // Once: the daemon may have stood still, and who was silent then may hold more (simulator, ra0-20877).
+  // If the daemon was frozen, ask once more: a peer that did not answer may be back, with more WAL.
   const peers = sources.clock.now() - begun < OUTDATED_MS ? answers : await ask();
-  // Answers took time: deadlines must be compared with now, not with the beginning of the look.
+  // The queries took time, so deadlines must be compared with the current time.
   return Object.freeze({
     ...frame,
     now: sources.clock.now(),
@@ -170,20 +173,19 @@ export async function complete(
 }
 
 /**
- * In a race, and for a leader that is asked to hand over: a candidate is judged by fresh facts (F3).
- * Who was named by the leader that stopped, and holds everything it had, need not ask (F4): the
- * others can say nothing that would change it, and one that hangs would hold up the promotion. So it
- * is with everything that was acknowledged, where `/sync` says that it has that by itself. Nor
- * does anybody else while the named one has its time: answering would keep it from promoting.
+ * Peers are queried in a leader race and before a switchover, so that candidates are judged by fresh facts (F3).
+ * The candidate named by the old leader skips this if it has the shutdown checkpoint, or if `/sync` guarantees
+ * that it alone has every acknowledged commit: no answer could change the result, and a hung peer would delay
+ * the promotion (F4). The other members skip it during that candidate's head start, so as not to slow it down.
  */
-function peersMatter(
+function needsPeers(
   cluster: ClusterView,
   { now, postgres: { sql } }: PartialObservation,
   { name, memory, settings, lease }: Frame,
   wallNow: number,
 ): boolean {
   const { leader, failover } = cluster;
-  // A key of an earlier life, or of before an outage, may come from a backup of the store, and others may have led since.
+  // A key from a previous run or from before an outage may come from an etcd backup; others may have led since.
   const doubtful = hasLapsed({ memory, lease }) || !lease.holdsLeaderKey;
   if (leader?.name === name && doubtful && (!sql.known || sql.value.inRecovery)) return true;
   if (leader !== null)
@@ -203,10 +205,13 @@ function peersMatter(
   return !inRecovery || standbyLsn(sql.value) < floor;
 }
 
-/** More than a look takes, ms. */
+/** Longer than an HA cycle takes. */
 const NEAR_MS = 15_000;
 
-/** One member that gives no answer holds each look up for seconds: not for a switchover that is hours away. */
+/**
+ * An unresponsive peer delays each cycle by seconds, so peers are queried only shortly before a scheduled
+ * switchover.
+ */
 function isNear({ scheduledAt }: FailoverRequest, wallNow: number, settings: Settings): boolean {
   if (scheduledAt === null) return true;
   const state = due(scheduledAt, { wallNow, settings });
@@ -221,9 +226,9 @@ async function askPeers(
 ): Promise<readonly PeerFacts[]> {
   const { sql } = observation.postgres;
   const requestMs = ROUND_TRIPS * (observation.now - observation.since);
-  // Whose key went with an outage of the store may hold more than we do (contract 5.9a).
+  // A member whose key expired during an etcd outage may have more WAL than this one.
   const listed = frame.settings.failsafeMode ? (cluster.failsafe ?? {}) : {};
-  // A primary takes back its key at once: a member that is down would hold that up (simulator, fd3-901).
+  // A running primary retakes its key at once, without waiting for former members that may be down.
   const members = withElected(frame.memory, cluster, clock.now(), frame.settings.ttlMs);
   const former = sql.known && !sql.value.inRecovery ? { ...members, urls: {}, led: {} } : members;
   const urls = new Map(Object.entries({ ...former.urls, ...listed }));
@@ -250,7 +255,7 @@ async function askUpstream(
   cluster: ClusterView | null,
   facts: PostgresFacts,
   frame: Frame,
-  news: AbortSignal | undefined,
+  wake: AbortSignal | undefined,
 ): Promise<Known<UpstreamFacts>> {
   const leader = cluster?.leader ?? null;
   if (
@@ -269,17 +274,17 @@ async function askUpstream(
     return { known: false, why: `${leader.name} has not published a usable conn_url` };
   try {
     const walAt = stuckAt(clock.now(), facts, frame);
-    // With a connection that is renewed at each look a standby would keep itself from streaming.
+    // A connection kept open across cycles could occupy the walsender that this standby needs for streaming.
     const keepMs = member?.role === 'primary' ? BRIEFLY_MS : KEEP_MS;
     const { walEnd } = facts;
     const found = walEnd.known ? { walEnd: walEnd.value } : {};
     const how = walAt === null ? { keepMs, ...found } : { walAt };
     const answer = postgres.askUpstream(upstream, UPSTREAM_TIMEOUT_MS, how);
-    // Who asks for a copy is told what is found: not that something else was new (rule S4).
-    const hurried = news !== undefined && frame.request === null;
-    if (hurried && facts.postmaster.kind === 'none')
-      await within(clock, DESPITE_NEWS_MS, upstream.name, answer).catch(() => undefined);
-    return { known: true, value: await (hurried ? orNews(answer, news) : answer) };
+    // A reinitialize request needs the real answer, so a hint must not interrupt the query (rule S4).
+    const interruptible = wake !== undefined && frame.request === null;
+    if (interruptible && facts.postmaster.kind === 'none')
+      await within(clock, MIN_WAIT_MS, upstream.name, answer).catch(() => undefined);
+    return { known: true, value: await (interruptible ? unlessWoken(answer, wake) : answer) };
   } catch (error) {
     return unanswered(error);
   }
@@ -292,7 +297,7 @@ async function withRemote(
   local: PostgresFacts,
   frame: Frame,
   ofLeader: Known<UpstreamFacts>,
-  news: AbortSignal | undefined,
+  wake: AbortSignal | undefined,
 ): Promise<Pick<Observation, 'upstream' | 'remote'>> {
   const follows = (cluster?.leader?.name ?? frame.name) !== frame.name;
   const asked = askRemote(sources, {
@@ -305,12 +310,10 @@ async function withRemote(
   });
   try {
     // A start and a promotion depend on the answer; anything else can ask again.
-    const hurried = news !== undefined && local.sql.known && frame.settings.standbyCluster;
-    if (hurried)
-      await within(sources.clock, DESPITE_NEWS_MS, 'the remote cluster', asked).catch(
-        () => undefined,
-      );
-    const { server, facts } = await (hurried ? orNews(asked, news) : asked);
+    const interruptible = wake !== undefined && local.sql.known && frame.settings.standbyCluster;
+    if (interruptible)
+      await within(sources.clock, MIN_WAIT_MS, 'the remote cluster', asked).catch(() => undefined);
+    const { server, facts } = await (interruptible ? unlessWoken(asked, wake) : asked);
     if (follows && facts.inRecovery) return { upstream: ofLeader };
     return { upstream: { known: true, value: facts }, remote: server };
   } catch (error) {
@@ -318,7 +321,7 @@ async function withRemote(
   }
 }
 
-/** Null: it is not there, as after a copy, or cannot be read: then numbers and positions have to do. */
+/** Null if the history file is missing, as after a clone, or unreadable. Rules then compare only timelines and LSNs. */
 async function historyOf(
   { postgres }: Sources,
   { sql, walEnd }: PostgresFacts,
@@ -332,16 +335,16 @@ async function historyOf(
 }
 
 /**
- * A leader whose machine has fallen gives no answer, and when its key goes the election waits for nothing else.
+ * Stops waiting on a hint, so that a query to a dead leader does not delay the election when its key expires.
  * @throws QueryAbandoned
  */
-function orNews<T>(answer: Promise<T>, news: AbortSignal): Promise<T> {
+function unlessWoken<T>(answer: Promise<T>, wake: AbortSignal): Promise<T> {
   return new Promise((resolve, reject) => {
-    const giveUp = (): void => reject(new QueryAbandoned(news.reason));
-    news.addEventListener('abort', giveUp, { once: true });
-    answer.then(resolve, reject).finally(() => news.removeEventListener('abort', giveUp));
-    // An answer that is there already comes first.
-    if (news.aborted) queueMicrotask(giveUp);
+    const giveUp = (): void => reject(new QueryAbandoned(wake.reason));
+    wake.addEventListener('abort', giveUp, { once: true });
+    answer.then(resolve, reject).finally(() => wake.removeEventListener('abort', giveUp));
+    // An answer that has already arrived takes precedence.
+    if (wake.aborted) queueMicrotask(giveUp);
   });
 }
 
@@ -350,13 +353,13 @@ function strandedAt(now: number, { memory, job }: Frame): number | null {
   return isStranded({ now, memory }) ? (memory.stranded?.lsn ?? null) : null;
 }
 
-/** The position after which a standby gets nothing, when it has tried for long enough to ask the leader for that WAL. */
+/** The LSN at which a standby is stuck, once it has waited long enough to ask whether the leader still has that WAL. */
 function stuckAt(now: number, { sql }: PostgresFacts, frame: Frame): number | null {
   const { notStreamingSince, leaderAnswers } = frame.memory;
   const answeredMs =
     leaderAnswers === null ? 0 : answeredFor(leaderAnswers, leaderAnswers.name, now);
   const tried = notStreamingSince !== null && answeredMs >= LOST_WAY_MS / 2;
-  // One that is to stream from nobody has no use for the answer.
+  // A standby without an upstream does not need the answer.
   if (!tried || !sql.known || !sql.value.follows) return strandedAt(now, frame);
   return standbyLsn(sql.value);
 }
@@ -371,8 +374,8 @@ function hasToCompare(facts: PostgresFacts, frame: Frame): boolean {
 }
 
 /**
- * The end of the local WAL matters only where a stopped server is to follow another's history, and to a leader whose
- * daemon has just begun: its data may have been replaced.
+ * Searches for the end of the local WAL only if a stopped server is to follow another server, or if this
+ * leader's daemon has just started: its data directory may have been replaced.
  */
 async function withWalEnd(
   { postgres }: Sources,
@@ -403,7 +406,7 @@ async function askLease(
   const last = leader ?? memory.lastLeader;
   if (last === null || last.leaseId === null) return LEASE_NOT_ASKED;
   if (leader !== null && (leader.name !== name || lease.holdsLeaderKey)) return LEASE_NOT_ASKED;
-  // It has given the key away: its lease goes on behind its member key, and clients wait.
+  // The leader released the key. Its lease lives on for its member key, so there is no expiry to wait for.
   if (leader === null && cluster.handover?.leader === last.name) return LEASE_NOT_ASKED;
   try {
     const { leftMs, ttlMs } = await store.leaseRemaining(last.leaseId);

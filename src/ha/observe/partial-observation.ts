@@ -1,12 +1,12 @@
 import type { ClusterView, Known, PostgresFacts } from '../../core/model/model.ts';
 
-/** The first half of an observation: what memory is brought up to date with. */
+/** The first half of an observation, from which the memory is updated. */
 export interface PartialObservation {
-  /** When the look began: what happened since is not in it. */
+  /** When the observation began. Later events may be missing from it. */
   readonly since: number;
   readonly now: number;
   readonly cluster: Known<ClusterView>;
   readonly postgres: PostgresFacts;
-  /** When it was found that the server or its disk gives no answer. Absent: both did. */
+  /** When the server or its disk was found unresponsive. Absent if both answered. */
   readonly silentAt?: number;
 }

@@ -8,12 +8,12 @@ import type { Observation, PostgresFacts } from '../../core/model/model.ts';
 import type { Postgres } from '../../postgres/postgres.ts';
 import type { PartialObservation } from './partial-observation.ts';
 
-/** Neither the server nor its disk owes an answer. */
+/** Both the server and its disk have answered. */
 export function isHeard({ silent, diskPendingSince }: PostgresFacts): boolean {
   return silent === undefined && diskPendingSince === undefined;
 }
 
-/** This node leads, its server or disk counts as hung, and that was found a while ago. */
+/** This member leads, and its server or disk counts as hung by a probe that is no longer recent. */
 export function needsRecheck(
   { now, cluster, silentAt }: PartialObservation,
   { name, memory, settings }: Pick<Observation, 'name' | 'memory' | 'settings'>,
@@ -26,8 +26,8 @@ export function needsRecheck(
 }
 
 /**
- * The facts of the look, without a silence that has ended. Nothing else is taken from the later ones: neither memory nor
- * the view of the store knows of them. Waits as long as a look at a silent server takes.
+ * Returns the observed facts, without the unresponsive marks if a new probe succeeds. Nothing else is taken from
+ * that probe, so that the facts stay consistent with the memory and the view of etcd.
  */
 export async function recheckPrimary(
   { postgres }: { readonly postgres: Postgres },

@@ -7,7 +7,7 @@ import { bestAnswer, type RemoteAnswer, streamsFrom } from '../../core/standby-c
 import { type Asking, BRIEFLY_MS, isLoginPending, type Postgres } from '../../postgres/postgres.ts';
 
 const TIMEOUT_MS = 2000;
-/** After one primary has answered, for another on a later timeline, ms. */
+/** After one primary has answered, how long to wait for another one on a later timeline. */
 const OTHERS_MS = 250;
 
 type Frame = Pick<
@@ -38,11 +38,11 @@ export function needsRemote(
 export interface RemoteQuestion {
   readonly servers: readonly Upstream[];
   readonly local: PostgresFacts;
-  /** A server with another one belongs to a different cluster. Null: not known yet. */
+  /** A server with another identifier belongs to a different cluster. Null: not known yet. */
   readonly systemIdentifier: string | null;
   /** The LSN at which this standby is stuck; null: it is not. */
   readonly walAt: number | null;
-  /** A standby's answer counts only if every server answers: a silent one may be a primary that is being replaced. */
+  /** If true, a standby's answer counts only if every server answers: an unresponsive one may be the primary. */
   readonly beforePromotion: boolean;
 }
 
@@ -74,7 +74,7 @@ export async function askRemote(
   const all = Promise.all(servers.filter((server) => server !== current).map(ask));
   await Promise.race([all, primary.promise]);
   await within(clock, OTHERS_MS, 'the remote cluster', all).catch(() => undefined);
-  // In a fixed order, or equal answers would take turns.
+  // Sort by configured order, so that the choice among equal answers is stable.
   answers.sort((a, b) => servers.indexOf(a.server) - servers.indexOf(b.server));
   const best = bestAnswer(answers, local);
   const doubtful = question.beforePromotion && best?.facts.inRecovery && errors.length > 0;

@@ -20,7 +20,7 @@ export interface LeaderWatchOptions {
 const ROUNDS = 4;
 /** The REST server closes a connection that is idle for 2 s. */
 const LONGEST_ROUND_MS = 1000;
-/** Right after one of the two has died, since the other may be about to. */
+/** The interval right after the leader's daemon or PostgreSQL has died, since the other may be about to. */
 const SHORTEST_ROUND_MS = 5;
 
 /** How late another daemon's probe may be before it counts as missing. */
@@ -34,7 +34,7 @@ interface Silence {
   /** The sum of the rounds in which this daemon was listening. */
   ms: number;
   etcd: 'unasked' | 'asked' | 'answered';
-  /** By probes that were sent after etcd had answered. */
+  /** The services that refused a probe sent after etcd had answered. */
   readonly refused: Set<Service>;
   confirmedMs: number;
 }
@@ -123,7 +123,7 @@ export class LeaderWatch {
     void this.#ask('daemon');
   }
 
-  /** If no probe is answered from now on. */
+  /** The time until the verdict if no further probe is answered. */
   #untilVerdictMs(): number {
     const { ms, confirmedMs } = this.#silence;
     return Math.max(SHORTEST_ROUND_MS, this.#options.afterMs - ms, this.#roundMs - confirmedMs);

@@ -74,7 +74,7 @@ export const agentVariants: readonly Variant[] = [
         replace: 'if (this.#deadline === null || limit > 0) return;',
       },
       {
-        find: 'next === null ? deadline : Math.min(deadline, endOf(next))',
+        find: 'pending === null ? deadline : Math.min(deadline, endOf(pending))',
         replace: 'deadline',
       },
     ],

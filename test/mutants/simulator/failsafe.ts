@@ -29,7 +29,7 @@ export const failsafeVariants: readonly Variant[] = [
         replace: '  (s) => (failsafe(s), null),',
       },
       {
-        find: "if (step.do === 'campaign' && promise !== null && ![name, freed].includes(promise.leader))",
+        find: "if (step.do === 'campaign' && promise !== null && ![name, releasedBy].includes(promise.leader))",
         replace: "if (step.do === 'campaign' && promise !== null && promise.leader === '')",
       },
     ],

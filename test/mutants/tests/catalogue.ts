@@ -63,7 +63,7 @@ export const mutants: readonly Mutant[] = [
     rule: 'lease: after a release of unknown outcome nothing is proven before the key was moved',
     test: 'test/ha/lease/release.test.ts',
     name: 'is proven again only',
-    find: '    this.#releasing = leadership;\n',
+    find: '    this.#unconfirmedRelease = leadership;\n',
     replace: '',
   },
   {
