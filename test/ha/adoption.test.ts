@@ -1,4 +1,4 @@
-/** A daemon beside a PostgreSQL that runs already: how long it has to prove its leadership (rule S8). */
+/** How long a daemon that finds PostgreSQL running has to prove its leadership (rule S8). */
 import { describe, expect, it } from 'vitest';
 import type { PostgresFacts } from '../../src/core/model/model.ts';
 import { type Guard, noGuard } from '../../src/fence/guard.ts';
@@ -10,8 +10,8 @@ const RETRY_MS = given.settings().retryTimeoutMs;
 const GUARD_MS = 1234;
 
 /**
- * What the guard was told by the first look, as ms from then on; nothing where it was disarmed in the end. And whether
- * PostgreSQL was told to stop meanwhile.
+ * Returns the guard's deadline after the first observation, in ms from then (none if it was disarmed), and
+ * whether PostgreSQL was stopped.
  */
 async function armed(
   facts: PostgresFacts | 'hangs',
@@ -95,7 +95,7 @@ describe('a daemon that finds PostgreSQL running', () => {
 
   it('a standby that still replays before it takes connections has nothing to prove either', async () => {
     const starting = { ...standby, ready: 'rejecting', sql: given.unknown('starting up') } as const;
-    // Every member records its lease: that it has one says nothing of who led.
+    // Every member records its lease, so a recorded lease does not show that it led.
     expect(await armed(starting, null, false, null, '4711')).toEqual([]);
     expect(await armed(standby, null, false, null, '4711')).toEqual([]);
   });
@@ -119,7 +119,7 @@ describe('a daemon that finds PostgreSQL running', () => {
     },
   );
 
-  it('one that its guard has ended is not stopped again, which would make a standby of it', async () => {
+  it('does not stop a server that the guard has killed, which would make it a standby', async () => {
     const ended = given.stopped('in production');
     expect(await armed(ended, -5, false, null, '4711')).toEqual([]);
   });

@@ -1,4 +1,4 @@
-/** Another daemon of this name, and what only looks like one (contract 5.1; field D3). */
+/** Detection of another daemon with this member's name (field D3). */
 import { expect, it } from 'vitest';
 import { checkDuplicateName } from '../../src/ha/duplicate-name.ts';
 import * as given from '../core/observations.ts';
@@ -8,24 +8,24 @@ const own = { name: 'n1', apiUrl: 'http://db1:8008/patroni' };
 const cluster = given.cluster({ members: [given.member('n1', { apiUrl: OLD, leaseId: '7' })] });
 const before = { promotedHere: [], promotionAsked: null, promise: null, leaseBoot: 'today' };
 
-/** Whoever is at the old address answers. */
+/** A daemon answers at the old address. */
 const found = (leaseId: string | null, boot = 'today', answers = true): Promise<string | null> =>
   checkDuplicateName(cluster, { liveness: async () => answers, ask: async () => [] }, own, {
     node: { ...before, leaseId },
     boot,
   });
 
-it('a living daemon at another address keeps this one from starting', async () => {
+it('a running daemon at another address keeps this one from starting', async () => {
   expect(await found('5')).toContain(`already a node named 'n1' running at ${OLD}`);
   expect(await found(null)).toContain(OLD);
   expect(await found('5', 'today', false)).toBeNull();
 });
 
-it("this node's earlier life at its former address does not: we answer there ourselves", async () => {
+it("the previous run's key with a former address does not, as this daemon may answer there", async () => {
   expect(await found('7')).toBeNull();
 });
 
-it('after another start of the machine it may be a copy that goes on elsewhere', async () => {
+it('after a reboot the key may belong to a clone that runs elsewhere', async () => {
   expect(await found('7', 'tomorrow')).toContain(OLD);
 });
 

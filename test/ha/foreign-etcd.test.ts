@@ -1,4 +1,4 @@
-/** A daemon beside a running standby whose store knows nothing of its cluster: what it leaves alone. */
+/** What a daemon leaves unchanged on a running standby whose cluster is unknown to etcd. */
 import { expect, it } from 'vitest';
 import type { PostgresFacts } from '../../src/core/model/model.ts';
 import { ClusterStore } from '../../src/store/cluster.ts';
@@ -28,7 +28,7 @@ async function scene(facts: PostgresFacts) {
   const runtime = runtimeOf({ clock, store, postgres, policy });
   await client.grant('7', 60, { timeoutMs: 100 });
   await runtime.lookFirst();
-  runtime.run().catch(() => undefined); // it never ends: nobody stops it
+  runtime.run().catch(() => undefined); // the test never stops it
   const pass = async (ms: number): Promise<void> => {
     for (let gone = 0; gone < ms; gone += 50) {
       clock.advance(50);
@@ -47,7 +47,7 @@ async function scene(facts: PostgresFacts) {
   return { runtime, pass, put, configured: () => configured };
 }
 
-it('its settings, as whom it follows stands among them, until its primary is known', async () => {
+it('keeps the settings of a standby, which name its upstream, until its primary is known', async () => {
   const { runtime, pass, put, configured } = await scene(given.running(given.standbySql('n2')));
   await pass(5000);
   expect(await runtime.applyPolicy(), 'a reload').toBe(false);
@@ -62,7 +62,7 @@ it('its settings, as whom it follows stands among them, until its primary is kno
   expect(configured()).toBe(1);
 });
 
-it('not those of a primary: it is the cluster', async () => {
+it('applies the settings to a primary, which defines the cluster', async () => {
   const { pass, configured } = await scene(given.running(given.primarySql()));
   await pass(1000);
   expect(configured()).toBe(1);

@@ -1,4 +1,4 @@
-/** What one tick does beside looking, deciding and acting. */
+/** What an HA cycle does besides observing, deciding and acting. */
 import { describe, expect, it } from 'vitest';
 import { Measures } from '../../src/base/measures.ts';
 import type { Memory } from '../../src/core/model/memory.ts';
@@ -9,7 +9,7 @@ import { StoreRefused } from '../../src/store/keyvalue.ts';
 import * as given from '../core/observations.ts';
 import { ManualClock } from '../store/manual-clock.ts';
 
-/** The server of the observations, told to promote. */
+/** The observed postmaster, as the target of a promotion. */
 const ASKED = { pid: 100, startTicks: 1 };
 
 /** It holds the key already, and its promotion is to be tried again. */
@@ -33,18 +33,18 @@ interface Played {
   readonly promotionAsked?: Memory['promotionAsked'];
   /** Lease in the record on disk. */
   readonly recorded?: string | null;
-  /** The machine was started since. */
+  /** The machine has rebooted since. */
   readonly rebooted?: boolean;
   /** Remaining life of any other lease, ms. */
   readonly leaseMs?: number;
   readonly ticks?: number;
-  /** So many looks before them end in an error. */
+  /** The number of initial observations that throw. */
   readonly broken?: number;
-  /** What the store is like, tick by tick; after those it is well. */
+  /** The state of etcd in each cycle; it is healthy afterwards. */
   readonly store?: readonly ('full' | 'away')[];
 }
 
-/** Ticks of a member, one unless told otherwise. */
+/** Runs HA cycles of a member, one by default. */
 async function play(
   { name, settings, cluster, postgres, peers, lease }: Observation,
   {
@@ -173,16 +173,16 @@ const takenBack = async (
   promotionAsked: Memory['promotionAsked'] = null,
 ) => (await play(seen, { failing, promotionAsked })).taken;
 
-describe('a promotion that was recorded with the key, when the tick does not come to it (S1)', () => {
-  it.each(['campaign', 'startJob'] as const)('is taken back when %s fails', async (failing) => {
+describe('the record of a promotion whose cycle may not start the job (S1)', () => {
+  it.each(['campaign', 'startJob'] as const)('is cleared when %s fails', async (failing) => {
     expect(await takenBack(failing)).toEqual([2]);
   });
 
-  it('stays when the tick comes to it', async () => {
+  it('stays when the job starts', async () => {
     expect(await takenBack('publish' as Step['do'])).toEqual([]);
   });
 
-  it('is taken back at a second try as well', async () => {
+  it('is cleared on a second attempt too', async () => {
     expect(await takenBack('startJob', winner())).toEqual([2]);
   });
 
@@ -191,14 +191,14 @@ describe('a promotion that was recorded with the key, when the tick does not com
   });
 });
 
-it('a full store that cannot be read any more is not said to take writes again', async () => {
+it('a full etcd that becomes unreachable is not logged as accepting writes again', async () => {
   const logged = async (ticks: number) =>
     (await play(given.replica(), { store: ['full', 'away'], ticks })).logged;
   expect(await logged(2)).not.toContain('info: etcd accepts writes again');
   expect(await logged(3)).toContain('info: etcd accepts writes again');
 });
 
-it('nor is one to which nothing was written since', async () => {
+it('a full etcd is not logged as accepting writes before anything was written', async () => {
   const seen = given.replica({ cluster: given.known(given.cluster({ full: true })) });
   const { logged } = await play(seen, { store: ['full'], ticks: 2 });
   expect(logged.filter((line) => /etcd \w+ writes/.test(line))).toHaveLength(1);
@@ -225,7 +225,7 @@ it.each([
   },
 );
 
-describe('a running primary whose key is on a lease of somebody before', () => {
+describe('a running primary whose key is on an earlier lease', () => {
   const found = (lease = given.ownLease('n1', { leaseId: 'new' })) => given.leader({ lease });
 
   it('has until the end of that lease to take it over, once', async () => {
@@ -268,7 +268,7 @@ describe('a running primary whose key is on a lease of somebody before', () => {
   });
 });
 
-describe('a loop in which every look fails', () => {
+describe('a loop in which every observation fails', () => {
   const broken = { broken: 20, ticks: 0 };
 
   it('is not healthy: its node does not keep the lease for ever (F2)', async () => {
@@ -277,12 +277,12 @@ describe('a loop in which every look fails', () => {
     expect((await play(given.leader({ postgres }), { ticks: 3 })).healthyMs).toBeGreaterThan(0);
   });
 
-  it('ends no primary that serves: the others may have the same bug', async () => {
+  it('stops no serving primary, because the other members may have the same bug', async () => {
     expect((await play(given.leader(), broken)).healthyMs).toBeGreaterThan(15_000);
   });
 });
 
-/** How often a member looks whose promotion goes on, without time passing and in the next 250 ms. */
+/** Counts the cycles during a promotion: immediately, and in the next 250 ms. */
 async function looksWhilePromoted(leadership: object | null): Promise<readonly number[]> {
   const clock = new ManualClock();
   const counted: number[] = [];
@@ -346,7 +346,7 @@ async function looksWhilePromoted(leadership: object | null): Promise<readonly n
   return counted;
 }
 
-it('a switchover that was scheduled and is refused is a warning: nobody waits for an answer', async () => {
+it('a refused scheduled switchover is a warning, because no client waits for the answer', async () => {
   const failover = { leader: 'n1', candidate: 'n9', scheduledAt: null, modRevision: 99 };
   const leader = given.leader({
     cluster: given.known(given.cluster({ failover })),
@@ -356,11 +356,11 @@ it('a switchover that was scheduled and is refused is a warning: nobody waits fo
   expect(logged).toContain('warning: request refused: there is no member n9 [hand-over.refused]');
 });
 
-it('news of the key that was taken do not keep PostgreSQL and the store from the promotion (F4)', async () => {
+it('a hint about the acquired key starts no cycle during the promotion (F4)', async () => {
   expect(await looksWhilePromoted({ leaseId: 'lease-n2', modRevision: 50 })).toEqual([1, 2]);
 });
 
-it('news after the key was lost do', async () => {
+it('a hint after the key was lost starts a cycle', async () => {
   expect((await looksWhilePromoted(null))[0]).toBe(2);
 });
 

@@ -1,4 +1,4 @@
-/** What a leader publishes at its ticks, and when it must not. */
+/** What a leader publishes in its HA cycles, and when it must not. */
 
 import { expect, it, vi } from 'vitest';
 import { Publisher, type PublishOptions } from '../../src/ha/publish.ts';
@@ -31,7 +31,7 @@ async function written(asks: boolean): Promise<readonly string[]> {
   return lists;
 }
 
-it('names nobody in /failsafe while writes go on by the promises of those who were asked (simulator, pd0-19593)', async () => {
+it('adds no member to /failsafe during failsafe rounds', async () => {
   expect(await written(false)).toEqual(['n1,n2,n3']);
   expect(await written(true)).toEqual([]);
 });
@@ -62,7 +62,7 @@ it.each([
   expect([early, writes]).toEqual(expected);
 });
 
-it('/status is written once a loop_wait, and at once where it is gone (simulator, a1w-8134)', async () => {
+it('/status is written once per loop_wait, and at once if it was deleted', async () => {
   const writeStatus = vi.fn();
   const publisher = new Publisher({
     clock: { now: () => 0 },

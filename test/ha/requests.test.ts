@@ -1,4 +1,4 @@
-/** One request at a time until it is begun; nobody waits for ever (rule S9). */
+/** At most one request waits, and every request gets an answer (rule S9). */
 import { describe, expect, it } from 'vitest';
 import type { RestartFilter, ScheduledRestart } from '../../src/core/model/model.ts';
 import { parseScheduled, scheduledFields } from '../../src/core/model/published.ts';
@@ -37,7 +37,7 @@ describe('requests', () => {
     expect(await Promise.all([first, second])).toEqual([DONE, DONE]);
   });
 
-  it('are withdrawn when nobody waits any more; work that has begun goes on', async () => {
+  it('are withdrawn when the client stops waiting; work that has begun continues', async () => {
     const requests = new Requests(() => undefined);
     const patience = new AbortController();
     const unbegun = requests.submit(RESTART, patience.signal);
@@ -51,7 +51,7 @@ describe('requests', () => {
     expect(await begun).toMatchObject({ status: 503, text: 'restart status unknown' });
   });
 
-  it('are refused by an agent that is being stopped', async () => {
+  it('are refused by a daemon that is stopping', async () => {
     const requests = new Requests(() => undefined);
     const waiting = requests.submit(RESTART, never);
     requests.close('the daemon is shutting down');
@@ -69,7 +69,7 @@ describe('a scheduled restart', () => {
     filter: { role: 'replica', olderThan: 150_021, pendingOnly: true },
   };
 
-  it("is published in Patroni's fields, and read again by the agent's next life", () => {
+  it("is published in Patroni's fields, and restored by the daemon's next run", () => {
     expect(scheduledFields(plan)).toEqual({
       schedule: plan.at,
       postmaster_start_time: plan.postmasterStartTime,

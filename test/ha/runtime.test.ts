@@ -1,4 +1,4 @@
-/** What the running agent does when its policy changes. */
+/** What the running daemon does when its configuration changes. */
 import { expect, it } from 'vitest';
 import { check } from '../../src/api/health.ts';
 import type { Postgres } from '../../src/postgres/postgres.ts';
@@ -69,7 +69,7 @@ async function scene({ away = false, failures = 1, sql = given.primarySql() } = 
     if (level === 'warning') warnings.push(text);
   };
   const runtime = runtimeOf({ clock, store, postgres, policy }, say);
-  // The copy of /config is read when the parts are there.
+  // The copy of /config is read after the runtime has been constructed.
   policy.settings = policy.next;
   if (away) client.fault = () => 'refused connection';
   const pass = async (ms: number): Promise<void> => {
@@ -79,12 +79,12 @@ async function scene({ away = false, failures = 1, sql = given.primarySql() } = 
     }
   };
   await runtime.lookFirst();
-  runtime.run().catch(() => undefined); // it never ends: nobody stops it
+  runtime.run().catch(() => undefined); // the test never stops it
   const counts = { configured: () => configured, starting: () => starting };
   return { clock, client, runtime, policy, pass, stops, warnings, crash, ...counts };
 }
 
-it('at the end of a pause one question for that lease that fails does not stop the primary', async () => {
+it('at the end of a pause, one failed query for the lease does not stop the primary', async () => {
   const { clock, client, runtime, policy, pass, stops } = await scene();
   await pass(12_000);
   expect(runtime.status.snapshot().cluster?.leader?.leaseId).toBe('4711');
@@ -99,7 +99,7 @@ it('at the end of a pause one question for that lease that fails does not stop t
   expect(runtime.status.snapshot().leaderDeadline).toBeGreaterThan(clock.now());
 });
 
-it('a start as primary is given up when the lease ends meanwhile (simulator, z1-0-2794)', async () => {
+it('a start as primary is cancelled when the lease expires meanwhile', async () => {
   const { client, runtime, policy, pass, crash, starting } = await scene();
   await pass(12_000);
   policy.next = given.settings();
@@ -114,7 +114,7 @@ it('a start as primary is given up when the lease ends meanwhile (simulator, z1-
   expect(starting()?.aborted).toBe(true);
 });
 
-it('a reload that could not be applied is applied by the next look', async () => {
+it('a reload that could not be applied is applied by the next HA cycle', async () => {
   const { runtime, pass, configured } = await scene();
   await pass(1000);
   expect(configured()).toBe(1);
@@ -124,7 +124,7 @@ it('a reload that could not be applied is applied by the next look', async () =>
   expect(configured()).toBe(3);
 });
 
-it('on a full disk new settings are tried now and then, and said once', async () => {
+it('on a full disk new settings are retried at intervals, and the error is logged once', async () => {
   const { runtime, policy, pass, configured, warnings } = await scene({ failures: 1000 });
   await pass(1000);
   policy.next = given.settings({ paused: true, loopWaitMs: 9000 });
@@ -136,7 +136,7 @@ it('on a full disk new settings are tried now and then, and said once', async ()
   expect(applying).toEqual(['could not apply the configuration: the disk is full']);
 });
 
-it('a slot that keeps WAL for nobody is named once, before the disk is full', async () => {
+it('an unused slot that retains WAL is logged once, before the disk is full', async () => {
   const slot = { name: 'barman', type: 'physical', active: false, restartLsn: 0x5000 } as const;
   const sql = given.primarySql({ currentLsn: 2 * 1024 ** 3, slots: [slot] });
   const { pass, warnings } = await scene({ sql });
@@ -155,7 +155,7 @@ it('C-3.2: in pause a primary stays one for balancers when its daemon is started
   }
 });
 
-it('a server of which nothing was known when it was promoted is looked at then, not when the job is over', async () => {
+it('a server with unknown state is probed when it is promoted, not when the job ends', async () => {
   const clock = new ManualClock();
   const client = new MemoryStore(clock).client();
   const options = { namespace: 'service', scope: 'demo', clock, retryTimeoutMs: 10_000 };
@@ -179,7 +179,7 @@ it('a server of which nothing was known when it was promoted is looked at then, 
   const store = new ClusterStore(client, options);
   const runtime = runtimeOf({ clock, store, postgres, policy });
   await runtime.lookFirst();
-  runtime.run().catch(() => undefined); // it never ends: nobody stops it
+  runtime.run().catch(() => undefined); // the test never stops it
   const turns = async (): Promise<void> => {
     for (let turn = 0; turn < 8; turn += 1) await new Promise((resolve) => setImmediate(resolve));
   };

@@ -1,4 +1,4 @@
-/** A loop that is stuck decides nothing, so its node may not keep the lease (rule F2): PostgreSQL ends with it (S1). */
+/** A member whose HA loop is stuck lets its lease expire (rule F2), and PostgreSQL is fenced in time (S1). */
 import { expect, it } from 'vitest';
 import { ClusterStore } from '../../src/store/cluster.ts';
 import * as given from '../core/observations.ts';
@@ -7,7 +7,7 @@ import { MemoryStore } from '../store/memory.ts';
 import { runtimeOf } from '../support/runtimes.ts';
 
 const settings = given.settings({ ttlMs: 5000, loopWaitMs: 1000, retryTimeoutMs: 1000 });
-/** loop_wait, twice retry_timeout, ttl, and ten seconds (runtime.ts); then the rest of the lease. */
+/** `longestTickMs` (loop_wait, twice retry_timeout, ttl and ten seconds), plus the rest of the lease. */
 const BOUND_MS = 1000 + 2 * 1000 + 5000 + 10_000 + 5000;
 
 it('a leader whose loop is stuck renews no more, and is fenced before its lease ends', async () => {

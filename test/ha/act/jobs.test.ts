@@ -1,4 +1,4 @@
-/** What is said of work that has ended. */
+/** How the outcome of a job is reported. */
 import { expect, it } from 'vitest';
 import { remember } from '../../../src/core/memory/memory.ts';
 import { Jobs } from '../../../src/ha/act/jobs.ts';
@@ -9,7 +9,7 @@ it.each([
   { shot: 'during the start', fenced: true },
   { shot: 'before it', fenced: false },
 ])(
-  'a start that fails is held against the server, but not where the fence shot $shot: $fenced (simulator, fin-784)',
+  'a failed start counts against the server unless it was fenced (kill $shot: $fenced)',
   async ({ fenced }) => {
     const clock = new ManualClock();
     const jobs = new Jobs(clock, () => undefined);

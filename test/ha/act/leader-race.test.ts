@@ -1,4 +1,4 @@
-/** A promise to a leader that goes on without the store (contract 5.4) is kept at the moment of acting. */
+/** A failsafe promise is checked again at the moment of the campaign. */
 import { beforeEach, expect, it, vi } from 'vitest';
 import { Act, type ActOptions } from '../../../src/ha/act/act.ts';
 import * as given from '../../core/observations.ts';
@@ -27,13 +27,13 @@ function campaign(handover: typeof MARKER | null): Promise<void> {
   return new Act(options).carryOut({ do: 'campaign', claim: 2 }, given.contender({ cluster }), []);
 }
 
-it('keeps a member from taking the key, also when it was given since the look', async () => {
+it('keeps a member from taking the key, even if it was given after the observation', async () => {
   await expect(campaign(null)).rejects.toThrow('n1 remains the leader in failsafe mode');
   await expect(campaign({ ...MARKER, leader: 'n3' })).rejects.toThrow('n1 remains the leader');
   expect(takeKey).not.toHaveBeenCalled();
 });
 
-it('is over when that leader has handed over', async () => {
+it('ends when that leader has released the key', async () => {
   await campaign(MARKER);
   expect(takeKey.mock.calls.map(([timeline]) => timeline)).toEqual([2]);
 });

@@ -25,7 +25,7 @@ interface Scene {
   readonly pausedNow?: boolean;
 }
 
-/** What became of the archiver, or why PostgreSQL was not stopped. */
+/** What happened to the archiver, or why PostgreSQL was not stopped. */
 async function outcome(scene: Scene): Promise<string> {
   const { exits = false, others = ['n2'], library = false, backlog = 50, elected = true } = scene;
   const clock = new ManualClock();

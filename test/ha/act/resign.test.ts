@@ -1,4 +1,4 @@
-/** Giving the leader key back: what has to end before, and a store that cannot take it. */
+/** Releasing the leader key: what must stop first, and what happens when etcd fails. */
 import { expect, it } from 'vitest';
 import type { ClusterView } from '../../../src/core/model/model.ts';
 import { Act, type ActOptions } from '../../../src/ha/act/act.ts';
@@ -18,7 +18,7 @@ function resign(stopping: boolean, error: Error, told: string[] = []): Promise<v
   return new Act(options).carryOut(RESIGN, given.leader({ stopping }), []);
 }
 
-it('leaves the key to run out where the store refuses', async () => {
+it('leaves the key to expire when etcd refuses the release', async () => {
   const full = new StoreRefused('RESOURCE_EXHAUSTED', 'mvcc: database space exceeded');
   const told: string[] = [];
   await resign(true, full, told);
@@ -26,12 +26,12 @@ it('leaves the key to run out where the store refuses', async () => {
   await expect(resign(false, full)).rejects.toBe(full);
 });
 
-it('tries again where the store could not be asked', async () => {
+it('tries again when etcd was unreachable', async () => {
   const away = new StoreUnavailable('no answer', true);
   await expect(resign(true, away)).rejects.toBe(away);
 });
 
-/** Each answer of the store: how long it takes, ms, and who is there beside the leader. */
+/** For each read of etcd: its duration in ms, and the members other than the leader. */
 it.each<[string, readonly (readonly [number, 'nobody' | 'others'])[], string]>([
   ['nobody has come', [[0, 'nobody']], 'released'],
   ['others have come', [[0, 'others']], 'another failover candidate has joined'],
@@ -87,7 +87,7 @@ it.each<[string, readonly (readonly [number, 'nobody' | 'others'])[], string]>([
   },
 );
 
-it('S1: ends also what is about to start PostgreSQL, as the lease is given away next', async () => {
+it('S1: also cancels a pending start of PostgreSQL, because the key is released next', async () => {
   const done: string[] = [];
   const options = {
     jobs: { cancel: () => done.push('cancel') },

@@ -1,4 +1,4 @@
-/** Nothing of PostgreSQL is started or promoted without a guard that has confirmed (rules S1, S9). */
+/** PostgreSQL is neither started nor promoted before the guard has confirmed (rules S1, S9). */
 import { describe, expect, it, test } from 'vitest';
 import { TimeoutError } from '../../../src/base/clock.ts';
 import type { Memory } from '../../../src/core/model/memory.ts';
@@ -14,28 +14,28 @@ import { ManualClock } from '../../store/manual-clock.ts';
 const UPSTREAM = { name: 'n2', host: 'n2', port: 5432 };
 
 interface Scene {
-  /** What a start ends with. */
+  /** The outcome of a start. */
   readonly starts?: Error;
   readonly deadlineMs?: number;
-  /** What a watchdog leaves of it. */
+  /** The deadline as limited by a watchdog. */
   readonly fenceMs?: number;
-  /** The store is silent while PostgreSQL is being stopped: nothing is left of the proven time. */
+  /** etcd is unreachable during the stop, so the deadline passes. */
   readonly silentStore?: boolean;
   readonly observation?: Observation;
   readonly prePromote?: () => Promise<void>;
-  /** How the promotion fails after PostgreSQL was told to. */
+  /** How the promotion fails after it was requested. */
   readonly promotes?: Error;
   readonly longCheckpoint?: boolean;
   /** How long the disk takes for the record of a promotion. */
   readonly recordMs?: number;
-  /** The postmaster that is there when it is told to; default: the one that was seen. */
+  /** The postmaster at the time of the promotion; default: the observed one. */
   readonly server?: NonNullable<Memory['promotionAsked']>;
 }
 /** The postmaster of the observations. */
 const SEEN = { pid: 100, startTicks: 1 };
 const allow = async (): Promise<void> => undefined;
 
-/** What was done to PostgreSQL by the time that the job has ended, and its outcome. */
+/** The calls to PostgreSQL until the job has ended, and the job's outcome. */
 async function done(
   job: Job,
   ready: () => Promise<void>,
@@ -52,7 +52,7 @@ async function done(
     recordMs = 0,
   }: Scene = {},
 ): Promise<{
-  /** Whom the record on disk names when PostgreSQL is told to promote. */
+  /** The postmaster in the record on disk when the promotion is requested. */
   readonly asked: Memory['promotionAsked'];
   readonly calls: string[];
   readonly answers: string[];
@@ -170,7 +170,7 @@ const JOBS: readonly (readonly [Job, readonly string[]])[] = [
   [{ kind: 'reinitialize', from: UPSTREAM, request: 1 }, ['stop', 'ready', 'clone']],
 ];
 
-it('S1: no primary is started that the fence is about to end for a watchdog', async () => {
+it('S1: no primary is started just before the watchdog deadline', async () => {
   const start = done({ kind: 'start', as: 'primary' }, allow, { fenceMs: 50 });
   await expect(start).rejects.toThrow('50 ms left');
 });
@@ -180,7 +180,7 @@ describe('the guard', () => {
     expect((await done(job, async () => undefined)).calls).toEqual(calls);
   });
 
-  it.each(JOBS)('that does not confirm ends $kind before anything comes to life', async (job) => {
+  it.each(JOBS)('that does not confirm fails $kind before anything is started', async (job) => {
     const refuse = async (): Promise<void> => {
       throw new GuardError('the guard has not confirmed');
     };
@@ -287,7 +287,7 @@ it.each([
   },
 );
 
-test('a hand-over to members that cannot be asked ends before PostgreSQL is stopped (F4)', async () => {
+test('a switchover to unreachable members fails before PostgreSQL is stopped (F4)', async () => {
   const members = [given.member('n1'), given.member('n2', { connUrl: 'nonsense' })];
   const observation = given.leader({ cluster: given.known(given.cluster({ members })) });
   const job = { kind: 'handover', candidates: ['n2'], named: null } as const;

@@ -1,4 +1,4 @@
-/** The shortest hand-over, and what it never does (rule F4; field D8, D27, D28, D64, D68). */
+/** The old primary's side of a switchover (rule F4; field D8, D27, D28, D64, D68). */
 import { describe, expect, it } from 'vitest';
 import { TimeoutError } from '../../../src/base/clock.ts';
 import type { Handover, Upstream, UpstreamFacts, WalPoint } from '../../../src/core/model/model.ts';
@@ -13,7 +13,7 @@ import { ManualClock } from '../../store/manual-clock.ts';
 const END: WalPoint = { timeline: 1, lsn: 9000 };
 const upstream = (name: string): Upstream => ({ name, host: name, port: 5432 });
 
-/** A primary to be stopped, and standbys that hold what the test says. */
+/** A primary to be stopped, and standbys whose LSNs the test sets. */
 class Scene {
   readonly clock = new ManualClock();
   readonly done: string[] = [];
@@ -23,9 +23,9 @@ class Scene {
   checkpoint: () => Promise<void> = async () => undefined;
   resign: () => Promise<boolean> = async () => true;
   cleanEnd = true;
-  /** What everybody who follows has before the stop. */
+  /** The LSN of every streaming standby before the stop. */
   written = 0;
-  /** After the clean end, which it has come to. */
+  /** How the stop fails after the shutdown checkpoint. */
   stopFails = false;
   /** Gives no answer after the stop. */
   hangs: string | null = null;
@@ -100,7 +100,7 @@ class Scene {
     );
   }
 
-  /** Lets everything that is due happen. */
+  /** Runs all timers that are due. */
   async pass(ms: number): Promise<void> {
     for (let gone = 0; gone <= ms; gone += 20) {
       for (let turn = 0; turn < 12; turn += 1)
@@ -110,8 +110,8 @@ class Scene {
   }
 }
 
-describe('a hand-over', () => {
-  it('checkpoints while serving, stops, and releases with the end as the floor', async () => {
+describe('a switchover', () => {
+  it('checkpoints while serving, stops, and releases the key with the shutdown LSN', async () => {
     const scene = new Scene();
     scene.positions.n2 = END.lsn;
     expect(await scene.run()).toBe('released the lease; n2 has received all WAL');
@@ -130,7 +130,7 @@ describe('a hand-over', () => {
     });
   });
 
-  it('D27: names whoever holds the end, not whoever was ahead before the stop', async () => {
+  it('D27: names the standby with the shutdown checkpoint, not the one that was ahead before', async () => {
     const scene = new Scene();
     scene.positions.n2 = END.lsn - 1;
     scene.positions.n3 = END.lsn;
@@ -141,7 +141,7 @@ describe('a hand-over', () => {
   it.each([
     [60, 'n4'],
     [1000, 'n3'],
-  ])('the highest priority has the end %i ms after the others: %s is named', async (ms, named) => {
+  ])('the highest priority catches up %i ms after the others: %s is named', async (ms, named) => {
     const scene = new Scene();
     Object.assign(scene.positions, { n2: END.lsn, n3: END.lsn, n4: END.lsn - 1 });
     const candidates = ['n2', 'n3', 'n4'].map(upstream);
@@ -153,7 +153,7 @@ describe('a hand-over', () => {
     expect(scene.marker?.candidate).toBe(named);
   });
 
-  it('D28: keeps the lease when the named candidate misses the end', async () => {
+  it('D28: keeps the lease when the named candidate misses the shutdown checkpoint', async () => {
     const scene = new Scene();
     scene.positions.n2 = END.lsn - 1;
     scene.positions.n3 = END.lsn;
@@ -207,7 +207,7 @@ describe('a hand-over', () => {
     expect(scene.done).toEqual(['checkpoint']);
   });
 
-  it('asks each candidate for itself: one that hangs holds up nobody', async () => {
+  it('queries candidates independently, so that a hung one delays no other', async () => {
     const scene = new Scene();
     scene.positions.n3 = END.lsn - 1;
     scene.hangs = 'n2';
@@ -219,7 +219,7 @@ describe('a hand-over', () => {
     expect(await work).toContain('n3 has received all WAL');
   });
 
-  it('D8: has stopped the primary before the store is asked, so its failure leaves none behind', async () => {
+  it('D8: stops the primary before writing to etcd, so a failed write leaves no primary', async () => {
     const scene = new Scene();
     scene.positions.n2 = END.lsn;
     scene.resign = () => Promise.reject(new StoreUnavailable('no endpoint answers', true));
@@ -227,7 +227,7 @@ describe('a hand-over', () => {
     expect(scene.done).toEqual(['checkpoint', 'stop fast, to be a standby', 'resign']);
   });
 
-  it('stops nothing for a switchover while a checkpoint takes its time, unless it has to be', async () => {
+  it('stops nothing while the checkpoint stalls, unless the stop is urgent', async () => {
     const scene = new Scene();
     scene.positions.n2 = END.lsn;
     const cause = new TimeoutError('no answer in 60000 ms');
@@ -244,7 +244,7 @@ describe('a hand-over', () => {
     expect(await scene.run({ canWait: true })).toContain('released');
   });
 
-  it('stops nothing for a switchover that nobody would hold the end of', async () => {
+  it('stops nothing when no candidate has caught up', async () => {
     const scene = new Scene();
     scene.written = END.lsn - 1;
     scene.positions.n2 = END.lsn - 2;
@@ -253,12 +253,12 @@ describe('a hand-over', () => {
     expect(await refused).toContain('nothing was stopped: n2 has not caught up: it is at 0/2326');
     expect(await refused).toContain('could not query n3: no answer');
     expect(scene.done).toEqual(['checkpoint']);
-    // It has to be, as at the end of the daemon: somebody may still come.
+    // An urgent stop, as at the daemon's exit, proceeds: a candidate may still catch up.
     scene.positions.n2 = END.lsn;
     expect(await scene.run()).toContain('released');
   });
 
-  it('D68: waits for its own checkpoint, whatever another one has come to', async () => {
+  it('D68: waits for its own checkpoint, regardless of any other', async () => {
     const scene = new Scene();
     const waiting: (() => void)[] = [];
     scene.checkpoint = () => new Promise((resolve) => waiting.push(resolve));
@@ -274,7 +274,7 @@ describe('a hand-over', () => {
     expect(await work).toContain('released');
   });
 
-  it('keeps the lease when no clean end was seen: what it would hand over is not known', async () => {
+  it('keeps the lease without a clean shutdown, because the shutdown LSN is unknown', async () => {
     const scene = new Scene();
     scene.cleanEnd = false;
     await expect(scene.run()).rejects.toThrow('without a clean shutdown');
@@ -282,7 +282,7 @@ describe('a hand-over', () => {
     expect(scene.held?.()).toBe(false);
   });
 
-  it('S1: a stop that did not come to its end leaves no release behind: the server may be started again', async () => {
+  it('S1: a failed stop leaves no release running, because the server may be started again', async () => {
     const scene = new Scene();
     scene.stopFails = true;
     scene.positions.n2 = END.lsn - 1;
@@ -299,7 +299,7 @@ describe('a hand-over', () => {
     expect(scene.done).not.toContain('resign');
   });
 
-  it('S6: a higher position on another timeline, or of another cluster, holds nothing of ours', async () => {
+  it('S6: a higher LSN on another timeline or in another cluster does not count', async () => {
     for (const stranger of [{ timeline: 7 }, { systemIdentifier: '1' }]) {
       const scene = new Scene();
       scene.positions.n2 = END.lsn + 1000;
@@ -310,7 +310,7 @@ describe('a hand-over', () => {
     }
   });
 
-  it('F4: leaves the walsenders alone until somebody holds the end', async () => {
+  it('F4: keeps the walsenders until a candidate has the shutdown checkpoint', async () => {
     const scene = new Scene();
     const work = scene.run();
     await scene.pass(200);
@@ -321,7 +321,7 @@ describe('a hand-over', () => {
     expect(scene.held?.()).toBe(false);
   });
 
-  it('without any other member releases with the floor', async () => {
+  it('releases the key with the shutdown LSN when there is no other member', async () => {
     const scene = new Scene();
     await scene.run({ candidates: [] });
     expect(scene.marker).toMatchObject({ floorLsn: END.lsn, candidate: null });
@@ -330,19 +330,16 @@ describe('a hand-over', () => {
   it.each([
     [END.lsn, 'n2 has received all WAL'],
     [END.lsn - 1, 'keeping the lease'],
-  ])(
-    'asks a member that came during the stop, at %i: %s (simulator, test-226863)',
-    async (lsn, outcome) => {
-      const scene = new Scene();
-      scene.positions.n2 = lsn;
-      const latecomers = async () =>
-        scene.done.includes('stop fast, to be a standby') ? [upstream('n2')] : [];
-      const done = scene.run({ candidates: [], latecomers }).catch(String);
-      await scene.pass(12_000);
-      expect(await done).toContain(outcome);
-      expect(scene.done.includes('resign')).toBe(lsn === END.lsn);
-    },
-  );
+  ])('queries a member that joined during the stop, at %i: %s', async (lsn, outcome) => {
+    const scene = new Scene();
+    scene.positions.n2 = lsn;
+    const latecomers = async () =>
+      scene.done.includes('stop fast, to be a standby') ? [upstream('n2')] : [];
+    const done = scene.run({ candidates: [], latecomers }).catch(String);
+    await scene.pass(12_000);
+    expect(await done).toContain(outcome);
+    expect(scene.done.includes('resign')).toBe(lsn === END.lsn);
+  });
 });
 
 describe('jobs', () => {
@@ -371,7 +368,7 @@ describe('jobs', () => {
     expect(begun).toEqual(['handover', 'stop']);
   });
 
-  it('tell from when on PostgreSQL refuses clients', () => {
+  it('report when PostgreSQL began to refuse clients', () => {
     const clock = new ManualClock();
     const told: (number | undefined)[] = [];
     const jobs = new Jobs(

@@ -1,4 +1,4 @@
-/** Steps of synchronous replication prove again what they rely on (rules S2, S5). */
+/** The steps of synchronous replication check their preconditions again (rules S2, S5). */
 import { beforeEach, describe, expect, it } from 'vitest';
 import type { MemoryEvent } from '../../../src/core/memory/transitions.ts';
 import type { Step } from '../../../src/core/model/model.ts';
@@ -57,12 +57,12 @@ const sync: Step = {
 };
 
 describe('setting names', () => {
-  it('tells what was in force before as unknown first, then what is', async () => {
+  it('reports the names in force as unknown first, then the new ones', async () => {
     await act(names);
     expect(namesReported()).toEqual([null, { names: '"n2"', lsn: 77, ofUser: false }]);
   });
 
-  it('that may come into force late leaves it unknown', async () => {
+  it('leaves the names in force unknown if they may take effect late', async () => {
     postgres = () => Promise.reject(new Error('not in time'));
     await expect(act(names)).rejects.toThrow('not in time');
     expect(namesReported()).toEqual([null]);
@@ -87,7 +87,7 @@ describe('setting names', () => {
 });
 
 describe('D39: letting clients in', () => {
-  it('keeps nothing else from being done where it fails, and says so once', async () => {
+  it('does not block other steps when it fails, and logs the error once', async () => {
     const said: string[] = [];
     let works = false;
     const acting = new Act({
@@ -110,7 +110,7 @@ describe('D39: letting clients in', () => {
 });
 
 describe('writing /sync', () => {
-  it('is settled by an answer, whatever it is', async () => {
+  it('is settled by any reply', async () => {
     await act(sync);
     expect(writesSettled()).toEqual([false, true]);
     store = async () => false;
@@ -118,7 +118,7 @@ describe('writing /sync', () => {
     expect(writesSettled().slice(2)).toEqual([false, true]);
   });
 
-  it('stays open without one', async () => {
+  it('stays unsettled without a reply', async () => {
     store = () => Promise.reject(new Error('no answer'));
     await expect(act(sync)).rejects.toThrow('no answer');
     expect(writesSettled()).toEqual([false]);

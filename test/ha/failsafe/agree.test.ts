@@ -1,4 +1,4 @@
-/** Whether a member agrees that a leader goes on without the store (contract 5.4). */
+/** Whether a member agrees to a leader's failsafe request. */
 import { describe, expect, it } from 'vitest';
 import type { Clock } from '../../../src/base/clock.ts';
 import type { Settings } from '../../../src/core/model/settings.ts';
@@ -13,9 +13,9 @@ const TTL = 10_000;
 interface Given {
   /** The member has promised not to race against this leader. */
   readonly promised?: string;
-  /** Who leads by the store, as last read. */
+  /** The leader in etcd, as last read. */
   readonly leader?: string;
-  /** How long ago the store was read, ms. */
+  /** How long ago etcd was read, in ms. */
   readonly readAgo?: number;
   readonly asks: string;
 }
@@ -90,13 +90,13 @@ function member({ promised, leader, readAgo }: Given): Failsafe {
   return failsafe;
 }
 
-describe('a member that is asked to let a leader go on', () => {
+describe('a member that receives a failsafe request', () => {
   it.each(table)('says $says to $asks: $because', async (given) => {
     const refusal = await member(given).agree({ leader: given.asks, ttlMs: TTL, slots: {} });
     expect(refusal?.text ?? null).toBe(given.says);
   });
 
-  it('promises no longer than a ttl may differ: one request would forbid every election', async () => {
+  it('refuses an excessive ttl, with which one request could forbid all elections', async () => {
     const promised = (ttlMs: number) =>
       member({ asks: 'n2' }).agree({ leader: 'n2', ttlMs, slots: {} });
     expect(await promised(60_000)).toBeNull();

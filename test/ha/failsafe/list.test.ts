@@ -1,4 +1,4 @@
-/** Nobody whom `/failsafe` may name is forgotten (rule S3). */
+/** The leader asks every member that `/failsafe` may list (rule S3). */
 import { expect, it } from 'vitest';
 import { FailsafeList } from '../../../src/ha/failsafe/list.ts';
 import { ManualClock } from '../../store/manual-clock.ts';
@@ -20,12 +20,12 @@ it('is what was read, and whatever was written since and may have taken effect',
   expect(list.whom({ n1, n2 })).toEqual({ n1, n2, n3 });
   clock.advance(29_500);
   expect(list.whom({ n1, n2 })).toEqual({ n1, n2 });
-  // One that the store has taken stays until it has taken another (simulator, fc3-30).
+  // A confirmed list counts until etcd confirms another.
   list.wrote({ n1, n3 });
   clock.advance(60_000);
   expect(list.whom(null)).toEqual({ n1, n2, n3 });
   list.wrote({ n1, n2 });
-  // The last one never grows old.
+  // The last written list never expires.
   clock.advance(100_000);
   expect(list.whom(null)).toEqual({ n1, n2 });
 });

@@ -1,4 +1,4 @@
-/** A promise binds for as long as the leader may rely on it, this life and the next (contract 5.4). */
+/** A failsafe promise binds for as long as the leader may rely on it, also across restarts. */
 import { describe, expect, it } from 'vitest';
 import type { PromiseRecord } from '../../../src/core/model/node-record.ts';
 import { Promises } from '../../../src/ha/failsafe/promises.ts';
@@ -30,7 +30,7 @@ function member(clock: ManualClock, kept: PromiseRecord | null = null) {
 }
 
 describe('a promise', () => {
-  it('stands for the longer of both ttls, from its receipt', async () => {
+  it('lasts for the longer of the two ttls, from its receipt', async () => {
     const clock = new ManualClock();
     const { promises } = member(clock);
     expect(promises.standing).toBeNull();
@@ -45,7 +45,7 @@ describe('a promise', () => {
     expect(promises.standing?.until).toBe(clock.now() + 9000);
   });
 
-  it('stands for 20 s towards a Patroni leader, whose ttl is no shorter', async () => {
+  it('lasts 20 s for a Patroni leader, whose ttl is at least that', async () => {
     const clock = new ManualClock();
     const { promises } = member(clock);
     await promises.give({ ...request, ttlMs: null }, 3000);
@@ -70,7 +70,7 @@ describe('a promise', () => {
     expect(saved).toEqual([]);
   });
 
-  it('binds the next life of the agent, and one after a start of the machine for its whole time', async () => {
+  it('binds the next run of the daemon, and after a reboot for its full duration', async () => {
     const clock = new ManualClock();
     const before = member(clock);
     await before.promises.give(request, 3000);
@@ -84,7 +84,7 @@ describe('a promise', () => {
     expect(member(clock, kept).promises.standing).toBeNull();
   });
 
-  it('is a hint once, not at every round', async () => {
+  it('wakes the HA loop once, not in every round', async () => {
     const { promises, hints } = member(new ManualClock());
     await promises.give(request, 3000);
     await promises.give(request, 3000);

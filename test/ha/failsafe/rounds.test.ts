@@ -1,4 +1,4 @@
-/** A leader goes on without the store only while every other member agrees (contract 5.4, rule S1). */
+/** A leader continues without etcd only while every other member agrees (rule S1). */
 import { beforeEach, describe, expect, it } from 'vitest';
 import { type FailsafeSituation, Rounds } from '../../../src/ha/failsafe/rounds.ts';
 import type { FailsafeAnswer } from '../../../src/peers/peers.ts';
@@ -103,7 +103,7 @@ describe('a round', () => {
     expect(asked).toHaveLength(3);
   });
 
-  it('carries along where the members are, so that slots move on (contract 5.4)', async () => {
+  it('passes on the LSNs of the members, so that their slots advance', async () => {
     rounds.missed();
     await pass(1200);
     expect(asked[1]?.body).toMatchObject({ slots: { n1: 500, n2: 400 } });
@@ -118,7 +118,7 @@ describe('a round', () => {
       () => (situation = { ...situation, list: { n2: url('n2') } }),
       'n1 is not in /failsafe',
     ],
-  ])('vouches for nothing when %s', async (_what, change, why) => {
+  ])('does not extend the deadline when %s', async (_what, change, why) => {
     change();
     rounds.missed();
     await pass(100);
@@ -128,7 +128,7 @@ describe('a round', () => {
     await rounds.end();
   });
 
-  it('vouches for nothing when it is not allowed, or when leadership is gone', async () => {
+  it('does not extend the deadline when failsafe mode does not apply or leadership is lost', async () => {
     situation = { ...situation, allowed: false };
     rounds.missed();
     await pass(100);
@@ -140,7 +140,7 @@ describe('a round', () => {
     await rounds.end();
   });
 
-  it('needs nobody when it is alone in the list (contract 5.4)', async () => {
+  it('succeeds when the leader is the only member in the list', async () => {
     situation = { ...situation, list: { n1: url('n1') } };
     answers = [];
     rounds.missed();
@@ -149,7 +149,7 @@ describe('a round', () => {
     await rounds.end();
   });
 
-  it('stops being active when somebody refuses later', async () => {
+  it('stops being active when a member refuses later', async () => {
     rounds.missed();
     await pass(100);
     expect(rounds.active).toBe(true);

@@ -1,4 +1,4 @@
-/** Grants of a lease that cross: a renewal and a campaign both ask for one. */
+/** A renewal and a campaign request a lease concurrently. */
 import { expect, it } from 'vitest';
 import { LeaseKeeper } from '../../../src/ha/lease/renewal.ts';
 import { ClusterStore } from '../../../src/store/cluster.ts';
@@ -31,7 +31,7 @@ function scene() {
   return { etcd, client, keeper, pass };
 }
 
-it('a lease that is granted late does not take the place of the one that the key is on (simulator, perf6-80)', async () => {
+it('a lease that is granted late does not replace the one that holds the key', async () => {
   const { client, keeper, pass } = scene();
   keeper.begin(3000, 1000, null);
   await pass(50);

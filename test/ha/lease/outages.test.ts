@@ -1,4 +1,4 @@
-/** How long etcd may be silent before a primary is touched, whatever the moment. */
+/** How long etcd may be unreachable before a primary is stopped, whenever the outage begins. */
 import { describe, expect, it } from 'vitest';
 import { gracefulStopMs } from '../../../src/core/model/timing.ts';
 import { LeaseKeeper } from '../../../src/ha/lease/renewal.ts';
@@ -8,7 +8,7 @@ import { MemoryStore } from '../../store/memory.ts';
 
 const STEP_MS = 50;
 
-/** A leader whose store answers nothing for `outageMs`, from `after` its election on: is PostgreSQL left alone? */
+/** Whether PostgreSQL keeps running through an etcd outage of `outageMs` that begins `after` the election. */
 async function survives(
   ttlMs: number,
   retryTimeoutMs: number,

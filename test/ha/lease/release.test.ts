@@ -1,4 +1,4 @@
-/** A release whose outcome is not known may free the key later: nothing is begun under it before that is settled (S1). */
+/** A release without a reply may free the key later, so there is no deadline until it is resolved (S1). */
 import { beforeEach, expect, it } from 'vitest';
 import { LeaseKeeper } from '../../../src/ha/lease/renewal.ts';
 import { ClusterStore } from '../../../src/store/cluster.ts';
@@ -51,7 +51,7 @@ beforeEach(async () => {
   expect((await campaign).won).toBe(true);
 });
 
-/** Resigns while the store takes requests and answers none. */
+/** Resigns while etcd accepts requests but does not reply. */
 async function unanswered(): Promise<void> {
   client.fault = (call) => (call === 'transact' ? 'late request' : 'refused connection');
   const resigning = keeper.resign(MARKER, null).then(
@@ -64,7 +64,7 @@ async function unanswered(): Promise<void> {
 }
 const held = (): boolean => etcd.now().kvs.some(({ key }) => key === LEADER);
 
-it('is proven again only on a revision that the release cannot hit', async () => {
+it('is proven again only on a revision that the release cannot match', async () => {
   await unanswered();
   client.fault = () => null;
   await pass(1000);
@@ -84,14 +84,14 @@ it('is lost when the release comes first', async () => {
   expect(keeper.facts()).toMatchObject({ holdsLeaderKey: false, deadline: null });
 });
 
-it('is as good as before when the store has certainly done nothing', async () => {
+it('is unchanged when etcd has certainly not carried out the release', async () => {
   client.fault = (call) => (call === 'transact' ? 'refused connection' : null);
   const before = keeper.facts().deadline;
   await expect(keeper.resign(MARKER, null)).rejects.toThrow(StoreUnavailable);
   expect(keeper.facts().deadline).toBe(before);
 });
 
-it('asks nobody to let it go on while it may be free already', async () => {
+it('starts no failsafe round while the key may already be free', async () => {
   await unanswered();
   missed = 0;
   await pass(3000);
@@ -113,7 +113,7 @@ it('is released by the next try, though the key was moved meanwhile', async () =
   expect(keeper.facts()).toMatchObject({ holdsLeaderKey: false, deadline: null });
 });
 
-it('a key that was not released, and is proven again after its deadline, is told of: it may be from a backup', async () => {
+it('a renewal proven after the deadline is counted, because the key may be from a backup', async () => {
   await pass(2 * TTL_MS);
   expect(keeper.facts().revivals).toBe(0);
   const backup = etcd.save();

@@ -1,4 +1,4 @@
-/** Rule S1 on the lease keeper: what extends the deadline, what does not, and what it may cost. */
+/** Rule S1 in the lease keeper: what extends the deadline and what does not. */
 import { beforeEach, describe, expect, it } from 'vitest';
 import { LeaseKeeper } from '../../../src/ha/lease/renewal.ts';
 import { ClusterStore } from '../../../src/store/cluster.ts';
@@ -18,7 +18,7 @@ let deadlines: number[];
 let losses: string[];
 let events: string[];
 
-/** Lets everything that is due happen, in small steps of time. */
+/** Advances the clock in small steps, running the timers that are due. */
 async function pass(ms: number): Promise<void> {
   for (let gone = 0; gone < ms; gone += 50) {
     clock.advance(50);
@@ -76,7 +76,7 @@ describe('the lease keeper', () => {
     await pass(2000);
     expect((await campaign).won).toBe(true);
     const { deadline } = keeper.facts();
-    // Sent at least two one-way trips before its proof was here.
+    // The request was sent at least one round trip before its proof arrived.
     expect(deadline).not.toBeNull();
     expect((deadline as number) - clock.now()).toBeLessThan(TTL_MS - 50 - 600);
   });
@@ -104,7 +104,7 @@ describe('the lease keeper', () => {
     await lead();
     const leaseId = keeper.facts().leaseId as string;
     for (let turn = 0; turn < 60; turn += 1) {
-      // Every other keep-alive is answered by the member that was in charge before.
+      // The former etcd leader answers every second keep-alive.
       let stale = turn % 2 === 0;
       client.fault = (call) => {
         if (call !== 'keepAlive' || !stale) return null;
@@ -130,7 +130,7 @@ describe('the lease keeper', () => {
     expect(keeper.facts().deadline).toBe(before);
   });
 
-  it('S1: the deadline stays where it was while the store does not answer', async () => {
+  it('S1: the deadline is unchanged while etcd does not answer', async () => {
     await lead();
     const before = keeper.facts().deadline;
     client.fault = () => 'lost request';
@@ -148,7 +148,7 @@ describe('the lease keeper', () => {
     expect(keeper.facts().holdsLeaderKey).toBe(false);
   });
 
-  it('does not take back an answer that came after it resigned', async () => {
+  it('ignores a renewal whose reply arrives after it resigned', async () => {
     await lead();
     client.latencyMs = 400;
     keeper.hurry();
@@ -215,7 +215,7 @@ describe('the lease keeper', () => {
       expect(losses).toEqual([]);
     };
 
-    it('is not tried for ever with a lease that ran out meanwhile', async () => {
+    it('is not retried forever with a lease that has expired', async () => {
       await lead();
       client.failOnce('transact', 'refused connection');
       expect(await configure(12_000)).toBeInstanceOf(Error);
@@ -225,7 +225,7 @@ describe('the lease keeper', () => {
       await expectLeading();
     });
 
-    it('nor when only the move itself finds out', async () => {
+    it('is not retried forever when only the move finds the lease expired', async () => {
       await lead();
       client.failOnce('transact', 'refused connection');
       await configure(12_000);
@@ -235,7 +235,7 @@ describe('the lease keeper', () => {
       await expectLeading();
     });
 
-    it('keeps the lease alive that has waited before the key is put on it', async () => {
+    it('keeps the pending lease alive until the key is moved to it', async () => {
       await lead();
       const remaining: number[] = [];
       let full = true;
@@ -272,7 +272,7 @@ describe('the lease keeper', () => {
       await expectLeading();
     });
 
-    it('is no loss of the key when it arrived and nobody heard of it', async () => {
+    it('does not lose the key when the move succeeded without a reply', async () => {
       await lead();
       const before = keeper.facts().leaseId;
       let moving = true;
@@ -287,7 +287,7 @@ describe('the lease keeper', () => {
       expect(keeper.ttlMs).toBe(12_000);
     });
 
-    it('is ended first when yet another ttl, or the old one, is asked for', async () => {
+    it('is finished first when another ttl, or the old one, is configured', async () => {
       for (const ttlMs of [9000, TTL_MS]) {
         if (!keeper.facts().holdsLeaderKey) await lead();
         client.fault = (call) => (call === 'transact' ? 'lost answer' : null);
@@ -310,7 +310,7 @@ describe('the lease keeper', () => {
     });
   });
 
-  it('keeps the lease that the key is on, whatever a renewal has granted meanwhile (simulator, 1-75)', async () => {
+  it('keeps the lease that holds the key, even if a renewal was granted another meanwhile', async () => {
     const former = keeper.facts().leaseId;
     client.latencyMs = 300;
     const keepAlive = client.keepAlive.bind(client);
@@ -327,13 +327,13 @@ describe('the lease keeper', () => {
     expect(keeper.facts()).toMatchObject({ holdsLeaderKey: true, leaseId: former });
   });
 
-  describe('without the store (contract 5.4)', () => {
+  describe('in failsafe mode', () => {
     const ours = (): NonNullable<LeaseKeeper['leadership']> => {
       if (keeper.leadership === null) throw new Error('not the leader');
       return keeper.leadership;
     };
 
-    it('D16, D21, D22: says at the first renewal that fails that other proof is needed, and when it is over', async () => {
+    it('D16, D21, D22: reports the first failed renewal, and the next proven one', async () => {
       await lead();
       events = [];
       client.fault = () => 'refused connection';
@@ -354,12 +354,12 @@ describe('the lease keeper', () => {
       expect(keeper.facts().deadline).toBe(sentAt + TTL_MS - 50);
       expect(deadlines.at(-1)).toBe(sentAt + TTL_MS - 50);
       keeper.vouched(sentAt + 500, ours(), TTL_MS - 1000);
-      // What was asked before, or promised for less, says less than what is known.
+      // An older or shorter promise does not shorten the deadline.
       keeper.vouched(sentAt - 500, ours(), TTL_MS);
       expect(keeper.facts().deadline).toBe(sentAt + TTL_MS - 50);
     });
 
-    it('revives nothing: neither a deadline that is over nor another leadership', async () => {
+    it('extends neither a deadline that has passed nor another leadership', async () => {
       await lead();
       const { deadline } = keeper.facts();
       client.fault = () => 'refused connection';

@@ -43,7 +43,7 @@ async function begun(ttlMs: number, graceUntil: number | null): Promise<LeaseKee
 
 const leaderKey = () => etcd.now().kvs.find(({ key }) => key === LEADER);
 
-/** PostgreSQL stops at the deadline that the fence was told last: the key has to be there until then. */
+/** PostgreSQL stops at the fence's latest deadline, so the key must exist until then. */
 async function expectStoppedFirst(keeper: LeaseKeeper): Promise<void> {
   for (let step = 0; leaderKey() !== undefined && step < 800; step += 1) await pass(50);
   expect(leaderKey()).toBeUndefined();
@@ -69,7 +69,7 @@ describe('a ttl that is lowered from 30 s to 5 s', () => {
     await pass(3000);
   });
 
-  it('tells of both leases while the key is on the first: the next life may find it on either', async () => {
+  it('records both leases before the move, as the next run may find the key on either', async () => {
     const before = keeper.facts().leaseId;
     const change = keeper.configure(5000, 1000);
     await pass(100);
@@ -78,12 +78,12 @@ describe('a ttl that is lowered from 30 s to 5 s', () => {
     expect(leaderKey()?.leaseId).toBe(keeper.facts().leaseId);
   });
 
-  /** The store is gone from the move on; `fault` is what becomes of the move itself. */
+  /** etcd is unreachable from the move on; `fault` is what happens to the move itself. */
   it.each<{ moved: string; fault: Fault | null }>([
     { moved: 'and is heard of', fault: null },
     { moved: 'and is not heard of', fault: 'lost answer' },
     { moved: 'after all, when nobody waits for it', fault: 'late request' },
-  ])('ends a primary in time whose key moves $moved', async ({ fault }) => {
+  ])('stops a primary in time whose key moves $moved', async ({ fault }) => {
     let gone = false;
     client.fault = (call) => {
       if (gone) return 'refused connection';
@@ -97,7 +97,7 @@ describe('a ttl that is lowered from 30 s to 5 s', () => {
     await change;
   });
 
-  it('ends it in time though renewals on the former lease are proven before the move arrives', async () => {
+  it('stops it in time although renewals of the old lease are proven before the move arrives', async () => {
     const transact = client.transact.bind(client);
     client.transact = (compare, effects, ...rest) => {
       const moves = effects.some((one) => 'put' in one && one.put === LEADER);
@@ -114,7 +114,7 @@ describe('a ttl that is lowered from 30 s to 5 s', () => {
     await change;
   });
 
-  it('costs nothing while the store takes no writes', async () => {
+  it('keeps the primary running while etcd accepts no writes', async () => {
     const transact = client.transact.bind(client);
     client.transact = (compare, effects, ...rest) =>
       effects.some((one) => 'put' in one)
@@ -130,33 +130,36 @@ describe('a ttl that is lowered from 30 s to 5 s', () => {
     await expectMoved();
   });
 
-  it.each([false, true])('nor while it takes them too late (in the end: %s)', async (taken) => {
-    const transact = client.transact.bind(client);
-    client.transact = async (compare, effects, ...rest) => {
-      if (!effects.some((one) => 'put' in one)) return transact(compare, effects, ...rest);
-      await clock.wait(2000);
-      if (taken) await transact(compare, effects, ...rest);
-      throw new StoreUnavailable('no answer', true);
-    };
-    let over = false;
-    const repeated = (async () => {
-      while (!over) {
-        await keeper.configure(5000, 2000).catch(() => undefined);
-        await clock.wait(250);
+  it.each([false, true])(
+    'keeps it running while etcd handles writes too late (carried out: %s)',
+    async (taken) => {
+      const transact = client.transact.bind(client);
+      client.transact = async (compare, effects, ...rest) => {
+        if (!effects.some((one) => 'put' in one)) return transact(compare, effects, ...rest);
+        await clock.wait(2000);
+        if (taken) await transact(compare, effects, ...rest);
+        throw new StoreUnavailable('no answer', true);
+      };
+      let over = false;
+      const repeated = (async () => {
+        while (!over) {
+          await keeper.configure(5000, 2000).catch(() => undefined);
+          await clock.wait(250);
+        }
+      })();
+      for (let step = 0; step < 60; step += 1) {
+        await pass(500);
+        expect(told.at(-1)).toBeGreaterThan(clock.now() + 1000);
       }
-    })();
-    for (let step = 0; step < 60; step += 1) {
-      await pass(500);
-      expect(told.at(-1)).toBeGreaterThan(clock.now() + 1000);
-    }
-    client.transact = transact;
-    over = true;
-    await pass(3000);
-    await repeated;
-    await expectMoved();
-  });
+      client.transact = transact;
+      over = true;
+      await pass(3000);
+      await repeated;
+      await expectMoved();
+    },
+  );
 
-  it('costs nothing when the store comes back to a primary that all members let go on', async () => {
+  it('keeps a primary in failsafe mode running when etcd returns', async () => {
     client.fault = () => {
       if ((told.at(-1) ?? 0) > clock.now() + 5000) return null;
       client.fault = () => 'refused connection';
@@ -176,7 +179,7 @@ describe('a ttl that is lowered from 30 s to 5 s', () => {
     await expectMoved();
   });
 
-  it('moves the key once when a reload comes beside it', async () => {
+  it('moves the key once when a reload overlaps the change', async () => {
     client.latencyMs = 50;
     const changes = [keeper.configure(5000, 1000), keeper.configure(5000, 1000)];
     await pass(3000);
@@ -195,7 +198,7 @@ describe('a ttl that is lowered from 30 s to 5 s', () => {
   }
 });
 
-it('keeps the lease of a member that does not lead when ttl is lowered (simulator, rc0-9401)', async () => {
+it('keeps the lease of a non-leader when ttl is lowered', async () => {
   const keeper = await begun(30_000, null);
   const change = keeper.configure(5000, 1000);
   await pass(100);
@@ -206,7 +209,7 @@ it('keeps the lease of a member that does not lead when ttl is lowered (simulato
   }
 });
 
-it("ends a primary in time whose key moves from an earlier life's lease of 30 s to one of 5 s", async () => {
+it("stops a primary in time whose key moves from a previous run's lease of 30 s to one of 5 s", async () => {
   const timeoutMs = 100;
   await client.grant('4711', 30, { timeoutMs });
   await client.transact([], [{ put: LEADER, value: 'n1', leaseId: '4711' }], [], { timeoutMs });

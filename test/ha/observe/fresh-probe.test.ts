@@ -1,8 +1,8 @@
-/** Looks at PostgreSQL for peers. */
+/** Probes of PostgreSQL on behalf of peers. */
 import { expect, it } from 'vitest';
 import { FreshProbe } from '../../../src/ha/observe/fresh-probe.ts';
 
-/** Looks end when the test says so. */
+/** The test decides when each probe ends. */
 function looking() {
   const ends: (() => void)[] = [];
   const fresh = new FreshProbe(() => new Promise((resolve) => ends.push(resolve)));
@@ -10,7 +10,7 @@ function looking() {
   return { ends, fresh, turns };
 }
 
-it('is never one that had begun before the question (simulator, ry-666)', async () => {
+it('never shares a probe that began before the request', async () => {
   const { ends, fresh, turns } = looking();
   const heard: string[] = [];
   const first = fresh.take().then(() => heard.push('first'));

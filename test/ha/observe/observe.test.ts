@@ -1,4 +1,4 @@
-/** Whom a look asks: nobody who has nothing to say, and never twice (rules F3, F4). */
+/** Which servers an observation queries: only those that matter, and each once (rules F3, F4). */
 import { describe, expect, it } from 'vitest';
 import { decide } from '../../../src/core/decide.ts';
 import { NO_MEMBERS, rememberMembers } from '../../../src/core/memory/former-members.ts';
@@ -69,7 +69,7 @@ const seen = (before: Memory['members'], now: number, cluster: ClusterView) =>
   rememberMembers(before, given.known(cluster), now, 30_000);
 
 describe('peers', () => {
-  it('are not asked while somebody leads', async () => {
+  it('are not asked while there is a leader', async () => {
     expect(await asked(given.cluster())).toEqual([]);
   });
 
@@ -87,7 +87,7 @@ describe('peers', () => {
     expect(await asked(cluster, standby, null, 0, 'off', undefined, members)).toContain('n3');
     const primary = given.running(given.primarySql());
     expect(await asked(cluster, primary, null, 0, 'off', undefined, members)).toEqual([]);
-    // Whose key has gone by itself is down, and would only hold up the race.
+    // A member whose key has expired is down, and would only delay the race.
     const gone = given.leaderless({ members: [given.member('n2')] });
     expect(Object.keys(seen(members, 2000, gone).urls)).toEqual(['n2']);
   });
@@ -102,7 +102,7 @@ describe('peers', () => {
     expect(await named({ handover: { ...handover, candidate: null } })).toEqual(['n3']);
   });
 
-  it('are asked without a key by who could not read the store for half a ttl (simulator, pc0-6034)', () => {
+  it('are asked without a key by a member that could not read etcd for half a ttl', () => {
     const alone = given.leaderless({ members: [given.member('n2')] });
     const before = seen(NO_MEMBERS, 0, given.leaderless());
     const names = (at: number, then = before) => Object.keys(seen(then, at, alone).urls);
@@ -114,13 +114,13 @@ describe('peers', () => {
     expect(names(60_000, later)).toEqual(['n2']);
   });
 
-  it('are asked by who finds its own name on the leader key, and runs no primary', async () => {
+  it('are asked by a member that is named in the leader key but runs no primary', async () => {
     const cluster = given.cluster({ leader: leading });
     expect(await asked(cluster)).toContain('n3');
     expect(await asked(cluster, given.running(given.primarySql()))).toEqual([]);
   });
 
-  it('are asked by a leader that is to hand over, and by no other member', async () => {
+  it('are asked by a leader before a switchover, and by no other member', async () => {
     const primary = given.running(given.primarySql());
     const members = given.cluster().members.filter(({ name }) => name !== 'n1');
     expect(await asked(given.cluster({ leader: leading, members, failover }), primary)).toEqual([
@@ -142,7 +142,7 @@ describe('peers', () => {
     expect(await scheduled(-1000)).toContain('n3');
   });
 
-  it('are not asked by the member that was named and holds everything', async () => {
+  it('are not asked by the named candidate if it has all WAL', async () => {
     expect(await asked(given.leaderless({ handover }))).toEqual([]);
     const short = { ...handover, floorLsn: 5001 };
     expect(await asked(given.leaderless({ handover: short }))).toEqual(['n3']);
@@ -152,7 +152,7 @@ describe('peers', () => {
     expect(await asked(given.leaderless({ handover: former }))).toEqual(['n3']);
   });
 
-  it('are not asked by the member that was named and that /sync vouches for', async () => {
+  it('are not asked by the named candidate if /sync guarantees that it has every commit', async () => {
     const blind = { ...handover, floorLsn: null };
     const sync = { leader: 'n1', standbys: ['n2'], quorum: 0, modRevision: 4 };
     const named = (mode: Mode, change: Partial<ClusterView> = {}): Promise<readonly string[]> =>
@@ -184,7 +184,7 @@ describe('peers', () => {
   });
 });
 
-it('a daemon that stood still while it asked asks again: who was silent may be back (simulator, ra0-20877)', async () => {
+it('a daemon that was frozen asks its peers again, as an unresponsive one may be back', async () => {
   const clock = new ManualClock();
   const later = [given.silent('n3'), given.peer('n3', 9000)];
   let asked = 0;
@@ -201,7 +201,7 @@ it('a daemon that stood still while it asked asks again: who was silent may be b
   expect([asked, peers]).toEqual([2, [given.peer('n3', 9000)]]);
 });
 
-it('what the store said before the daemon stood still explains nothing that PostgreSQL did since (simulator, rd0-21246)', async () => {
+it('a daemon that was frozen during the observation reads etcd again', async () => {
   const clock = new ManualClock();
   const views = [given.leaderless(), given.cluster()];
   const read = async (): Promise<ClusterView | undefined> => views.shift();
@@ -246,7 +246,7 @@ function asking() {
 
 it.each([
   ['that is being promoted keeps the connection for the next look', 'replica', 2000],
-  // Each look would renew it, and where walsenders are few the standby's own stream would never get one.
+  // Each cycle would renew the connection, which could keep the standby from the last free walsender.
   ['that leads does not', 'primary', 100],
 ] as const)('a leader %s', async (_what, role, expected) => {
   const { asked, sources } = asking();
@@ -293,7 +293,7 @@ it('a reinitialization of an empty data directory has its source asked too (S7)'
   ]);
 });
 
-it('who has asked for a copy waits for the leader all the same', async () => {
+it('a reinitialize request waits for the leader despite a hint', async () => {
   const news = new AbortController();
   const askUpstream = async (): Promise<unknown> => {
     news.abort('changed: config');
@@ -313,7 +313,7 @@ it('who has asked for a copy waits for the leader all the same', async () => {
   expect(found.upstream.known).toBe(true);
 });
 
-it('a leader that gives no answer is not waited for when there are news: its key may have gone', async () => {
+it('a hint ends the wait for an unresponsive leader, whose key may have expired', async () => {
   const news = new AbortController();
   const askUpstream = (): Promise<never> => {
     news.abort('changed: leader');
@@ -330,7 +330,7 @@ it('a leader that gives no answer is not waited for when there are news: its key
 it.each([
   [99, true],
   [101, false],
-])('with a stopped server and news, an answer after %i ms counts: %s', async (ms, counts) => {
+])('with a stopped server and a hint, an answer after %i ms counts: %s', async (ms, counts) => {
   const clock = new ManualClock();
   const postgres = given.stopped('in production');
   const asked = Promise.withResolvers<void>();

@@ -1,4 +1,4 @@
-/** A leader's silent server is asked once more before it is ended, where the store was late (simulator, test-568284). */
+/** An unresponsive primary is probed again if etcd was slow (test/sim/found/disk-back-before-the-store.json). */
 import { expect, it } from 'vitest';
 import { decide } from '../../../src/core/decide.ts';
 import { DISK_HEARD, HEARD } from '../../../src/core/memory/unresponsive.ts';
@@ -9,11 +9,11 @@ import { ManualClock } from '../../store/manual-clock.ts';
 
 interface Story {
   readonly hangs: 'server' | 'disk';
-  /** For how long it had done so when the look began, ms. */
+  /** How long it had been unresponsive when the observation began, in ms. */
   readonly forMs: number;
-  /** What each read of the store takes, ms. */
+  /** The duration of each read of etcd, in ms. */
   readonly storeMs: number;
-  /** It is back when the store answers for the last time. */
+  /** The server has recovered by etcd's last reply. */
   readonly back: boolean;
 }
 
