@@ -1,8 +1,6 @@
 /**
- * The policy, in order. `decide` is pure: the same observation always gives the same decision, and
- * every decision names its rule and its reason.
- *
- * Read it as a table of contents: what applies first, wins.
+ * Tries the rules in order and returns the decision of the first that applies. `decide` is pure: the same observation
+ * always gives the same decision, which names its rule and its reason.
  */
 
 import { campaigning } from './election/race.ts';
@@ -36,9 +34,9 @@ import { synchronizing, whileServing, withAwaited } from './sync/synchronous.ts'
 import { stopDeposed } from './takeover/deposed.ts';
 import { firstStandbyMs, takingOver } from './takeover/rules.ts';
 
-/** A rule of this situation only while the given condition holds. */
-function only(condition: (s: Situation) => boolean, rules: readonly Rule[]): readonly Rule[] {
-  return rules.map((rule) => (s) => (condition(s) ? rule(s) : null));
+/** Restricts `rules` to the situations in which `condition` holds. */
+function only(condition: (current: Situation) => boolean, rules: readonly Rule[]): readonly Rule[] {
+  return rules.map((rule) => (current) => (condition(current) ? rule(current) : null));
 }
 
 const inStandbyCluster = ({ observation }: Situation): boolean =>
@@ -71,9 +69,9 @@ const rules: readonly Rule[] = [
   ...only(({ cluster }) => cluster.leader === null, campaigning),
 ];
 
-/** What to do now. Always an answer (field D66). */
+/** Returns a decision for every possible observation (field D66). */
 export function decide(observation: Observation): Decision {
-  if (!observation.cluster.known) return blind(observation, observation.cluster.why);
+  if (!observation.cluster.known) return decideWithoutEtcd(observation, observation.cluster.why);
   const view = situation(withPendingSync(observation), observation.cluster.value);
   for (const rule of rules) {
     const decided = rule(view);
@@ -82,7 +80,7 @@ export function decide(observation: Observation): Decision {
     const served = inStandbyCluster(view)
       ? decided
       : withAwaited(whileServing(decided, view), view);
-    return inTime(withAbandonedSenders(served, view), view);
+    return withWakeTime(withAbandonedSenders(served, view), view);
   }
   return decision(
     observation,
@@ -94,20 +92,20 @@ export function decide(observation: Observation): Decision {
 }
 
 /**
- * The next look is not after the time that somebody scheduled something for (contract 5.11), and
- * soon while PostgreSQL says nothing, or a primary that keeps crashing waits for a standby to reconnect.
+ * Sets when the next HA cycle starts: no later than a scheduled switchover or restart, and soon while PostgreSQL is
+ * unresponsive or a primary that keeps crashing waits for a standby to reconnect.
  */
-function inTime(decided: Decision, s: Situation): Decision {
-  const { observation, cluster } = s;
+function withWakeTime(decided: Decision, current: Situation): Decision {
+  const { observation, cluster } = current;
   const times = [cluster.failover?.scheduledAt, observation.scheduledRestart?.at].map((at) => {
     const state = at ? due(at, observation) : null;
     return state?.when === 'later' ? state.inMs : decided.wakeInMs;
   });
   const { silence, diskSilence } = observation.memory;
-  const heard = silence.since === null && diskSilence.since === null;
-  const heardMs = heard && !leavesAfterCrashes(s) ? decided.wakeInMs : SILENT_LOOK_MS;
-  const wakeInMs = Math.min(decided.wakeInMs, heardMs, firstStandbyMs(observation), ...times);
-  const idleLeader = s.ours && decided.steps.length === 0;
+  const responsive = silence.since === null && diskSilence.since === null;
+  const probeMs = responsive && !leavesAfterCrashes(current) ? decided.wakeInMs : SILENT_LOOK_MS;
+  const wakeInMs = Math.min(decided.wakeInMs, probeMs, firstStandbyMs(observation), ...times);
+  const idleLeader = current.ours && decided.steps.length === 0;
   const lastMs = idleLeader
     ? lastProbeInMs([silence, diskSilence], observation.now, observation.settings)
     : null;
@@ -115,14 +113,14 @@ function inTime(decided: Decision, s: Situation): Decision {
 }
 
 /**
- * Without a view of the store nothing is begun. A primary goes on until its deadline, which the
- * fence enforces; a standby just goes on (rules S1, S4).
+ * Decides while etcd is unreachable. A primary keeps running until its deadline, which the fence enforces, and a
+ * standby keeps running indefinitely (rules S1, S4).
  */
-function blind(observation: Observation, why: string): Decision {
+function decideWithoutEtcd(observation: Observation, why: string): Decision {
   if (observation.stopping) return leaveBlind(observation);
   if (observation.request !== null) {
-    const told = { status: 503, text: `${observation.request.do} failed`, why };
-    const step = { do: 'answer', request: observation.request.id, ...told } as const;
+    const reply = { status: 503, text: `${observation.request.do} failed`, why };
+    const step = { do: 'answer', request: observation.request.id, ...reply } as const;
     return decision(
       observation,
       'blind.request',
@@ -159,7 +157,7 @@ function blind(observation: Observation, why: string): Decision {
     return decision(
       observation,
       'blind.primary',
-      `etcd is unreachable; this primary stops accepting writes within ${Math.ceil((deadline - observation.now) / 1000)} s unless its leadership is confirmed`,
+      `etcd is unreachable; this primary stops accepting writes within ${Math.ceil((deadline - observation.now) / 1000)} current unless its leadership is confirmed`,
       [...opening(observation, null), ...cascadeSlots(observation, observation.cascadePositions)],
       500,
     );

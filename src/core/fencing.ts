@@ -17,7 +17,7 @@ export interface FencingState {
 
 export const INITIAL_FENCING: FencingState = { exempt: false, unprovenAfterPause: false };
 
-/** What holds when an event occurs. */
+/** The daemon's state at the time of an event. */
 export interface FencingFacts {
   readonly settings: Pick<Settings, 'paused' | 'standbyCluster' | 'ttlMs' | 'retryTimeoutMs'>;
   readonly lease: Pick<LeaseFacts, 'deadline' | 'holdsLeaderKey'>;

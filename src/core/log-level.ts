@@ -8,7 +8,7 @@ export function levelOf({ rule, steps, level }: Logged): LogLevel {
   if (level !== undefined) return level;
   if (RULES[rule].level !== 'info') return RULES[rule].level;
   const has = (what: Step['do']): boolean => steps.some((step) => step.do === what);
-  // Nobody waits for the answer to a scheduled restart, so only the log can say that it was dropped.
+  // No client waits for the result of a scheduled restart, so only the log can report that it was dropped.
   const dropped = has('dropSchedule') && !has('startJob');
   return dropped || steps.some(isForceful) ? 'warning' : 'info';
 }
@@ -17,7 +17,7 @@ export function isWait(decision: Logged): boolean {
   return RULES[decision.rule].waits === true && levelOf(decision) === 'info';
 }
 
-/** Under whichever rule: processes are killed, or writes discarded. */
+/** Whether the step kills processes or discards writes. */
 function isForceful(step: Step): boolean {
   if (step.do !== 'startJob')
     return ['killEverything', 'killOrphans', 'endSender'].includes(step.do);

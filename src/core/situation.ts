@@ -15,18 +15,18 @@ import type { RuleId } from './model/rules.ts';
 import { awaitOthersMs, promotionMarginMs } from './model/timing.ts';
 import { newestSync } from './sync/eligibility.ts';
 
-/** The observation, with the questions that most rules ask already answered. */
+/** The observation, with derived facts that most rules need. */
 export interface Situation {
   readonly observation: Observation;
-  /** The view of the store; rules that need one run only when it is known. */
+  /** The cluster's keys in etcd. Rules run only after a successful read. */
   readonly cluster: ClusterView;
-  /** Answers of the local server, null when there are none. */
+  /** The results of querying the local PostgreSQL; null if it did not answer. */
   readonly sql: SqlFacts | null;
-  /** The leader key is ours: by name, and bound to our own lease. */
+  /** The leader key names this member and is attached to this daemon's lease. */
   readonly ours: boolean;
-  /** Before the deadline with enough time left to begin something as primary (rule S1). */
+  /** Enough time remains before the deadline to start or promote a primary (rule S1). */
   readonly mayWrite: boolean;
-  /** A member other than this one holds the leader key. */
+  /** The holder of the leader key, if that is another member. */
   readonly otherLeader: Member | null;
 }
 
@@ -63,7 +63,7 @@ export function memberNamed(cluster: ClusterView, name: string): Member | null {
   return cluster.members.find((member) => member.name === name) ?? null;
 }
 
-/** A leader whose member record is missing: it cannot be followed yet (contract 2.8). */
+/** A placeholder for a leader whose member key is missing. It has no address, so it cannot be followed yet. */
 export function unknownMember(name: string): Member {
   return {
     name,
@@ -109,7 +109,7 @@ export function upstreamOf(member: Member): Upstream | null {
   return { name: member.name, host, port: match[2] === undefined ? 5432 : Number(match[2]) };
 }
 
-/** Shorthand: the longest wait is loop_wait unless the rule wants to look again sooner. */
+/** Builds a decision. By default, the next HA cycle starts after `loop_wait`. */
 export function decision(
   observation: Observation,
   rule: RuleId,
@@ -120,19 +120,19 @@ export function decision(
   return { rule, why, steps, wakeInMs };
 }
 
-/** PostgreSQL's processes are there, or it cannot be told that they are not (rule S4). */
+/** The postmaster is running, or its state is unknown (rule S4). */
 export function processPossible(observation: Observation): boolean {
   return observation.postgres.postmaster.kind !== 'none';
 }
 
-/** Positively known to run and to be in recovery. */
+/** PostgreSQL is known to be running and in recovery. */
 export function runsAsStandby(situation: Situation): boolean {
   return (
     situation.observation.postgres.postmaster.kind === 'alive' && situation.sql?.inRecovery === true
   );
 }
 
-/** Positively known to run and to take writes. */
+/** PostgreSQL is known to be running and not in recovery. */
 export function runsAsPrimary(situation: Situation): boolean {
   return (
     situation.observation.postgres.postmaster.kind === 'alive' &&
@@ -140,28 +140,29 @@ export function runsAsPrimary(situation: Situation): boolean {
   );
 }
 
-/** A stop was begun and did not end in time; nothing else will end it. A restart may have come further. */
+/** A stop timed out and the postmaster is still there. A restart counts only if it failed while stopping. */
 export function stopHangs({ job, postgres, memory }: Observation): boolean {
   const restarts = job?.kind === 'restart' && job.stage === 'stopping';
   const stops = job?.kind === 'stop' || job?.kind === 'handover' || restarts;
   if (!stops || job.outcome?.ok !== false || job.outcome.notBegun) return false;
-  // One that failed and left PostgreSQL as it was is no reason to end it at a later look without an answer.
+  // A server that has answered since the failed stop must not be killed because a later query fails.
   return postgres.postmaster.kind === 'alive' && !postgres.sql.known && !memory.answeredSince;
 }
 
-/** PostgreSQL was stopped on purpose, and what it was stopped for came to nothing. */
+/** PostgreSQL is down after a failed switchover or restart. */
 export function afterFailedPlan({ job, postgres, memory }: Observation): boolean {
   const planned = job?.kind === 'handover' || job?.kind === 'restart';
   const failed = planned && job.outcome?.ok === false && !memory.answeredSince;
   return failed && postgres.postmaster.kind === 'none';
 }
 
-/** From the end of a standby's wait for others to its campaign, ms: a silent member is asked for 2 s. */
+/** The time a standby needs to campaign after it stops waiting for others. Querying a dead member takes 2 s of it. */
 const TURN_MS = 3000;
 
 /**
- * For how long yet pre_promote's word keeps this node out of the race, ms; null: not at all (contract 5.9). Each election
- * begins the wait of the others anew: with a short ttl their turn would never come (simulator, wa-38478).
+ * How much longer this member stays out of the leader race after `pre_promote` refused; null if it may take part. Each
+ * election restarts the other members' wait, so with a short `ttl` the period must cover that wait too
+ * (test/sim/found/refused-again-before-the-others-turn.json).
  */
 export function refusalMs({ memory, settings, now }: Observation): number | null {
   if (memory.promotionRefused === null) return null;
@@ -175,7 +176,7 @@ export function runningJob(observation: Observation): Observation['job'] {
   return unfinished(observation.job);
 }
 
-/** What a job is called. A bootstrap has nothing to add to its kind. */
+/** The job's name in messages. */
 export function jobName({
   kind,
   detail,
@@ -185,7 +186,7 @@ export function jobName({
   return detail === '' ? kind : `${kind} ${detail}`;
 }
 
-/** LSNs and measurements change in every cycle. Digits in names, addresses and timelines are news. */
+/** Ignores LSNs and measurements, which change in every cycle, but not digits in names, addresses and timelines. */
 export function sameReason(one: Decision, other: Decision): boolean {
   if (one.rule !== other.rule) return false;
   return one.why === other.why || withoutMeasurements(one.why) === withoutMeasurements(other.why);
@@ -203,7 +204,7 @@ function withoutMeasurements(text: string): string {
     .replace(PHASE, (phase) => phase.replace(/\d[\dA-F]*/g, '#'));
 }
 
-/** How long the leader key has been free for this member, ms. */
+/** How long this member has seen the leader key free. */
 export function leaderlessMs({ observation }: Situation): number {
   return observation.memory.leaderlessSince === null
     ? 0

@@ -1,4 +1,4 @@
-/** Tables of "given, decides, because": each row is one situation and what is done in it. */
+/** Runs decision tables. Each row has an observation and the expected rule and steps. */
 
 import { expect, it } from 'vitest';
 import { decide } from '../../src/core/decide.ts';

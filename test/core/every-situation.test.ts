@@ -13,7 +13,7 @@ import { cases as standbyCases } from './standby-cluster/cases.ts';
 import { cases as takeoverCases } from './takeover/cases.ts';
 
 const KILLS = new Set(['killEverything', 'killOrphans']);
-/** Somebody here may acknowledge commits when the key is free, now or once it is promoted (S1). */
+/** Whether the local server may acknowledge commits while the key is free, now or after its promotion (S1). */
 function leavesWriters({ steps }: Decision, { postgres, memory }: Observation): boolean {
   const freed = steps.findIndex((step) => step.do === 'resign');
   if (freed < 0 || steps.slice(0, freed).some((step) => KILLS.has(step.do))) return false;
@@ -92,7 +92,7 @@ describe('every situation', () => {
       );
       if (leads && observation.settings.paused && !byOperator)
         expect.fail(`${decision.rule} promotes in pause`);
-      // In pause, another cluster's primary: no client of this one has its rows (contract 5.3.11).
+      // In pause, the primary of another cluster may keep running: it does not serve this cluster's clients.
       if (leavesWriters(decision, observation) && decision.rule !== 'join.other-cluster')
         expect.fail(
           `${decision.rule} frees the key beside ${JSON.stringify(observation.postgres)}`,

@@ -1,4 +1,4 @@
-/** Bugs that other failover managers had, and that nothing else here is named after. */
+/** Bugs of other failover managers that no other test is named after. */
 import { describe, expect, it } from 'vitest';
 import { decide } from '../../src/core/decide.ts';
 import { failoverPossible } from '../../src/core/election/successors.ts';
@@ -35,18 +35,18 @@ describe('standbys', () => {
     expect(decide(crashed(2)).rule).toBe('lead.restart-in-place');
   });
 
-  it('cannot take over while the store is full: the key can neither be given away nor taken', () => {
+  it('cannot take over while etcd is full, because the key can be neither released nor acquired', () => {
     expect(decide(crashed(1, { full: true })).rule).toBe('lead.restart-in-place');
   });
 
-  it('D31: a primary is not its own synchronous standby, whoever bears its name', () => {
+  it('D31: a primary is not its own synchronous standby, even if a walsender has its name', () => {
     const own = [sender('n1', { flushLsn: 9000, slotName: 'n1' })];
     expect(done(leading({ sync: named([]), names: '', senders: own }))).not.toContain('names "n1"');
     const both = [...own, sender('n2')];
     expect(done(leading({ sync: named([]), names: '', senders: both }))).toEqual(['names "n2"']);
   });
 
-  it('D32: of two that hold everything, the one with the higher failover_priority leads', () => {
+  it('D32: of two standbys with all commits, the one with the higher failover_priority leads', () => {
     const preferred = { ...given.plainTags, failoverPriority: 2 };
     const scene = (own: typeof preferred, theirs: typeof preferred, leaderlessMs = 100) =>
       given.contender({
@@ -59,7 +59,7 @@ describe('standbys', () => {
         peers: [given.peer('n3', 5000, { tags: theirs })],
       });
     expect(decide(scene(given.plainTags, preferred)).steps).toEqual([]);
-    // It does not lead for a reason of its own (simulator, a-3-3-412).
+    // The preferred standby cannot lead for a reason of its own.
     expect(decide(scene(given.plainTags, preferred, 61_000)).steps[0]?.do).toBe('campaign');
     expect(decide(scene(preferred, given.plainTags)).steps[0]?.do).toBe('campaign');
   });

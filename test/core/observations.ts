@@ -1,4 +1,4 @@
-/** Observations for tests of the core: a healthy cluster of three, to be bent in one place at a time. */
+/** Observations for tests of the core: a healthy cluster of three, which each test changes in one respect. */
 
 import { FIRST_STORE } from '../../src/core/dcs-reset/detection.ts';
 import { NO_MEMBERS } from '../../src/core/memory/former-members.ts';
@@ -115,7 +115,7 @@ export const cluster = (change: Partial<ClusterView> = {}): ClusterView => ({
   ...change,
 });
 
-/** The same after the leader is gone, lease and member key with it. */
+/** The same cluster after the leader's lease and keys are gone. */
 export const leaderless = (change: Partial<ClusterView> = {}): ClusterView =>
   cluster({ leader: null, members: [member('n2'), member('n3')], ...change });
 
@@ -381,7 +381,7 @@ export const leader = (change: Partial<Observation> = {}): Observation =>
     ...change,
   });
 
-/** n2 after n1 is gone: lease over, nobody leads, n3 answers. */
+/** n2 after n1's lease has expired: there is no leader, and n3 answers. */
 export const contender = (change: Partial<Observation> = {}): Observation =>
   replica({
     cluster: known(leaderless()),

@@ -12,7 +12,7 @@ it.each([
   ['pg-1', 'pg-2'],
   ['1', '2'],
   ['1s', '2s'],
-])('a change from %s to %s is news', (one, other) => {
+])('a change from %s to %s is logged', (one, other) => {
   for (const text of ['following a leader (@)', '@ still leads', 'clone @ in progress: copying'])
     expect(same(text.replace('@', one), text.replace('@', other))).toBe(false);
 });

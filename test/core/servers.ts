@@ -1,4 +1,4 @@
-/** Every state of a local PostgreSQL that some rule is about. */
+/** Every state of the local PostgreSQL that a rule distinguishes. */
 import type { PostgresFacts } from '../../src/core/model/model.ts';
 import * as given from './observations.ts';
 

@@ -1,4 +1,4 @@
-/** What an agent may find itself in, made of every cluster, server, lease and memory that rules look at. */
+/** Generates observations from every cluster, server, lease and memory state that rules distinguish. */
 
 import { FIRST_STORE } from '../../src/core/dcs-reset/detection.ts';
 import type { Memory } from '../../src/core/model/memory.ts';
@@ -232,7 +232,7 @@ function* situations(): Generator<Observation> {
           for (const job of jobs)
             for (const mode of modes)
               for (const answers of asked) {
-                // What an operator asks does not depend on what has been.
+                // Operator requests do not depend on earlier cycles.
                 const requests = answers.request !== null || answers.scheduledRestart !== null;
                 if (requests && memory !== memories[0]) continue;
                 yield given.replica({ cluster, postgres, lease, memory, job, ...mode, ...answers });

@@ -4,25 +4,25 @@ import type { Known } from '../model/known.ts';
 
 export type SeenKey = Pick<LeaderKey, 'leaseId' | 'modRevision'>;
 
-/** More than any backup is back that somebody restores with daemons running. */
-const KEPT = 50;
+/** More leader changes than a backup that is restored under running daemons is likely to be behind. */
+const LEADER_KEYS_KEPT = 50;
 
-/** What a daemon has lived through of a store that became another one. */
+/** What this daemon has seen of etcd resets, that is, restores and replacements. */
 export interface StoreMemory {
-  /** How often, as the view has it. */
+  /** The number of resets, from {@link ClusterView.replaced}. */
   readonly replaced: number;
-  /** When the present one was first seen, monotonic ms; null: there was no other before. */
+  /** When the last reset was noticed; null if there was none. */
   readonly since: number | null;
-  /** Who led in the one before, as far as this daemon knows. */
+  /** The leader before that reset, as far as this daemon knows. */
   readonly leader: string | null;
-  /** mod_revision of the leader key that the present one began with; 0: it had none. */
+  /** The mod_revision of the leader key that etcd had right after the reset; 0 if it had none. */
   readonly leaderKey: number;
-  /** Leader keys that this daemon has seen in the present one, newest last; those of the ones before that others took the place of. */
+  /** The leader keys seen since the reset, newest last. `past` has those that were superseded before a reset. */
   readonly keys: readonly SeenKey[];
   readonly past: readonly SeenKey[];
-  /** Newest timeline that was claimed in the present one at the last look; 0: none. */
+  /** The newest timeline reservation in etcd in the last cycle; 0 if there was none. */
   readonly claimed: number;
-  /** The highest that this daemon has seen claimed there, also if it was given back. */
+  /** The highest timeline reservation seen since the reset, including released ones. */
   readonly highest: number;
 }
 
@@ -46,14 +46,14 @@ export function rememberStore(
   if (!cluster.known) return store;
   const { replaced = 0, leader, timelines } = cluster.value;
   const claimed = timelines?.claims.at(-1)?.[0] ?? 0;
-  const observation =
+  const currentKey =
     leader === null ? [] : [{ leaseId: leader.leaseId, modRevision: leader.modRevision }];
   if (replaced === store.replaced) {
     const same = { ...store, claimed, highest: Math.max(claimed, store.highest) };
     if (leader === null || isAmong(store.keys.slice(-1), leader)) return same;
-    return { ...same, keys: [...store.keys, ...observation].slice(-KEPT) };
+    return { ...same, keys: [...store.keys, ...currentKey].slice(-LEADER_KEYS_KEPT) };
   }
-  const past = [...store.past, ...store.keys.slice(0, -1)].slice(-KEPT);
+  const past = [...store.past, ...store.keys.slice(0, -1)].slice(-LEADER_KEYS_KEPT);
   const leaderKey = leader?.modRevision ?? 0;
   const claims = { claimed, highest: claimed };
   return {
@@ -61,15 +61,15 @@ export function rememberStore(
     since: now,
     leader: lastLeader,
     leaderKey,
-    keys: observation,
+    keys: currentKey,
     past,
     ...claims,
   };
 }
 
 /**
- * Nothing but a backup brings the leader key of this member back after another one has taken its place, which a daemon that
- * has just begun knows from its own record: that one may lead on, cut off from this store (rule S1; simulator, h-2-1-687).
+ * Detects a restore that happened before this daemon started: the leader key names this member, although its state file
+ * names a successor. That successor may still be leading, cut off from this etcd (rule S1).
  */
 export function rememberBackup(
   store: StoreMemory,
@@ -83,7 +83,7 @@ export function rememberBackup(
   return { ...store, since: now, leader: successor, leaderKey: leader.modRevision };
 }
 
-/** A key keeps lease and mod_revision in a backup, and in no other way has anybody both again. */
+/** Only a backup can bring back a key with the same lease and mod_revision. */
 export function isAmong(keys: readonly SeenKey[], { leaseId, modRevision }: SeenKey): boolean {
   return keys.some((key) => key.leaseId === leaseId && key.modRevision === modRevision);
 }

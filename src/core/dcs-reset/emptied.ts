@@ -14,28 +14,28 @@ import {
 import { isEmptied } from '../timeline/reservations.ts';
 
 const SOON_MS = 250;
-/** A primary with no more time than this to prove its lease waits for nothing, ms. */
+/** A primary with no more than this time to prove its lease does not wait for other members. */
 const PROOF_MS = 1000;
 
-/** For the primary to come back to an emptied store, ms. */
-function patienceMs({ settings }: Observation): number {
+/** How long standbys wait for the primary to return to an emptied etcd. */
+function primaryWaitMs({ settings }: Observation): number {
   return settings.ttlMs + 2 * settings.loopWaitMs;
 }
 
 /**
- * A daemon that begins beside a running primary and an emptied store cannot tell whether another member has led since its
- * earlier life. The others have a moment to write their keys again, which show their timelines (simulator, ug-128). That ends well
- * before the fence may begin to stop the server, which is after half of the time to prove the lease.
+ * A daemon that starts with a running primary and an emptied etcd cannot tell whether another member has led since its
+ * previous run. It waits briefly for the others to publish their timelines again. The wait ends well before the fence
+ * may begin to stop the server, which is halfway through the time allowed to prove the lease.
  */
-export function awaitMembers(s: Situation): Decision | null {
-  const { observation, cluster } = s;
-  if (!runsAsPrimary(s) || !isEmptied(cluster)) return null;
-  const left = observation.settings.paused ? leftInPause(s) : leftAtStart(observation);
+export function awaitMembers(situation: Situation): Decision | null {
+  const { observation, cluster } = situation;
+  if (!runsAsPrimary(situation) || !isEmptied(cluster)) return null;
+  const left = observation.settings.paused ? leftInPause(situation) : leftAtStart(observation);
   if (left <= 0) return null;
   return decision(
     observation,
     'campaign.wait-for-members',
-    "etcd lost the cluster's keys while this daemon was down or disconnected; waiting briefly for members that may be on a later timeline",
+    "etcd lost the cluster'situation keys while this daemon was down or disconnected; waiting briefly for members that may be on a later timeline",
     [],
     left,
   );
@@ -48,24 +48,24 @@ function leftAtStart({ memory: { startedAt, formerLeaseIds }, lease, now }: Obse
 }
 
 /**
- * Nothing stops a primary in a pause, though the others may have heard of its end: also not one whose daemon was cut off
- * beyond its lease. The moment begins when the store is first seen (simulator, test-429803).
+ * Nothing stops a paused primary, even if its daemon was cut off beyond its lease and the other members have already
+ * seen the pause end. The wait counts from the first read of the emptied etcd.
  */
-function leftInPause(s: Situation): number {
-  const { memory, name, lease, now } = s.observation;
+function leftInPause(situation: Situation): number {
+  const { memory, name, lease, now } = situation.observation;
   const wasAway =
     memory.lastLeader?.name === name
       ? now >= (lease.deadline ?? now)
       : memory.formerLeaseIds.length > 0;
-  return wasAway ? COMING_BACK_MS - leaderlessMs(s) : 0;
+  return wasAway ? COMING_BACK_MS - leaderlessMs(situation) : 0;
 }
 
-/** Only a primary restores an emptied store; a replica gives it one lease's time to do so (field D20). */
-export function wipedStore(s: Situation): Decision | null {
-  const { observation, cluster } = s;
+/** Only a primary restores `/initialize` in an emptied etcd at first, so a standby waits for it (field D20). */
+export function wipedStore(situation: Situation): Decision | null {
+  const { observation, cluster } = situation;
   if (
     cluster.initialize.kind === 'initialized' ||
-    runsAsPrimary(s) ||
+    runsAsPrimary(situation) ||
     observation.postgres.dataDirectory.kind !== 'cluster'
   )
     return null;
@@ -74,7 +74,7 @@ export function wipedStore(s: Situation): Decision | null {
     const why = successor === null ? '' : `${successor} replaced this member as the leader; `;
     return decision(observation, 'campaign.wiped-store', `${why}${STRANGE_STORE}`, [], 1000);
   }
-  if (leaderlessMs(s) >= patienceMs(observation)) return null;
+  if (leaderlessMs(situation) >= primaryWaitMs(observation)) return null;
   return decision(
     observation,
     'campaign.wiped-store',
@@ -85,13 +85,14 @@ export function wipedStore(s: Situation): Decision | null {
 }
 
 /**
- * The primary has not come, and this member takes part in the race. A standby whose daemon was started since the store
- * was emptied does not before the store knows the cluster, and the others would wait for it (simulator, dec18a-5990).
+ * No primary has returned, so this standby restores `/initialize`. A standby whose daemon started after etcd was
+ * emptied cannot join the leader race without that key, and the others would wait for it.
  */
-export function restoreInitialize(s: Situation): Decision | null {
-  const { observation, cluster } = s;
+export function restoreInitialize(situation: Situation): Decision | null {
+  const { observation, cluster } = situation;
   const { control } = observation.postgres;
-  if (cluster.initialize.kind !== 'absent' || !runsAsStandby(s) || !control.known) return null;
+  if (cluster.initialize.kind !== 'absent' || !runsAsStandby(situation) || !control.known)
+    return null;
   const { systemIdentifier } = control.value;
   return decision(
     observation,
@@ -103,26 +104,27 @@ export function restoreInitialize(s: Situation): Decision | null {
 }
 
 /**
- * Nodes that were all started again with an emptied store: nothing says any more how far anybody was. A member that is
- * there, and whose PostgreSQL is not up yet, may have led last: from when the store knows the cluster again it has one ttl
- * to say where it stands.
+ * If all members restarted with an emptied etcd, no record of their LSNs is left. A live member whose PostgreSQL is not
+ * up yet may have been the last leader, so it gets one `ttl` from the return of `/initialize` to report its LSN.
  */
-export function awaitUnheard(s: Situation): Decision | null {
-  const { observation, cluster } = s;
+export function awaitUnheard(situation: Situation): Decision | null {
+  const { observation, cluster } = situation;
   const { status, history, members } = cluster;
-  if (status.optime !== null || history !== null || !runsAsStandby(s)) return null;
+  if (status.optime !== null || history !== null || !runsAsStandby(situation)) return null;
   if (requestedFailover(cluster) !== null) return null;
-  if (leaderlessMs(s) >= observation.settings.ttlMs) return null;
-  const heard = observation.peers.filter(({ answer }) => answer.known).map(({ name }) => name);
-  const unheard = members.find(
+  if (leaderlessMs(situation) >= observation.settings.ttlMs) return null;
+  const answered = observation.peers.filter(({ answer }) => answer.known).map(({ name }) => name);
+  const unanswered = members.find(
     ({ name, leaseId, role }) =>
-      ![observation.name, ...heard].includes(name) && leaseId !== null && role !== 'uninitialized',
+      ![observation.name, ...answered].includes(name) &&
+      leaseId !== null &&
+      role !== 'uninitialized',
   );
-  if (unheard === undefined) return null;
+  if (unanswered === undefined) return null;
   return decision(
     observation,
     'campaign.unheard',
-    `delaying the leader race: etcd lost the cluster's keys, and ${unheard.name} may be ahead but has not reported its LSN yet`,
+    `delaying the leader race: etcd lost the cluster'situation keys, and ${unanswered.name} may be ahead but has not reported its LSN yet`,
     [],
     SOON_MS,
   );

@@ -1,6 +1,6 @@
 /**
  * Remembers what peers reported about etcd before a restore, since their member keys expire while they reject the
- * restored one (simulator, n11-0-13852).
+ * restored one.
  */
 
 import type { ClusterView } from '../model/cluster.ts';
@@ -17,7 +17,7 @@ interface Answers {
   readonly settings: { readonly ttlMs: number };
 }
 
-/** They refuse it for a ttl at most, and need a moment to be back. */
+/** Peers reject a restored etcd for at most one `ttl`, and then need some time to return. */
 const TTLS_KEPT = 2;
 
 export function rememberTold(
@@ -26,20 +26,22 @@ export function rememberTold(
 ): readonly Told[] {
   if (!cluster.known) return before;
   const view = cluster.value;
-  const heard = peers.flatMap(({ name, told, toldAt }) =>
+  const received = peers.flatMap(({ name, told, toldAt }) =>
     told === undefined || toldAt !== undefined ? [] : [{ name, at: now, told }],
   );
   const kept = before.filter(
     ({ name, at }) =>
-      now - at < TTLS_KEPT * settings.ttlMs && heard.every((one) => one.name !== name),
+      now - at < TTLS_KEPT * settings.ttlMs && received.every((one) => one.name !== name),
   );
-  const news = [...kept, ...heard].filter(({ told }) => isNews(told, view, settings.ttlMs));
-  return news.length === 0 && before.length === 0 ? before : news;
+  const relevant = [...kept, ...received].filter(({ told }) =>
+    addsToEtcd(told, view, settings.ttlMs),
+  );
+  return relevant.length === 0 && before.length === 0 ? before : relevant;
 }
 
-/** Only where this store is not the one that they saw, or has lost the key of who leads. */
-function isNews(word: PeerWord, view: ClusterView, ttlMs: number): boolean {
-  const { claimed = 0, sync, leadsMs, newStore } = word;
+/** A report is worth keeping only if it shows a recent reset, or a leader, reservation or `/sync` that etcd lacks. */
+function addsToEtcd(report: PeerWord, view: ClusterView, ttlMs: number): boolean {
+  const { claimed = 0, sync, leadsMs, newStore } = report;
   if (newStore !== undefined && newStore.ms < ttlMs) return true;
   if (leadsMs !== undefined && view.leader === null) return true;
   const revision = view.sync?.former ?? view.sync?.modRevision ?? 0;
@@ -47,47 +49,47 @@ function isNews(word: PeerWord, view: ClusterView, ttlMs: number): boolean {
 }
 
 /**
- * With the last word of those who give no answer now, or are not asked, as they have no member key. Who led by a proven
- * lease may write to its end: this store knows nothing of it (rule S1; simulator, pa0-857).
+ * Adds the last reports of peers that did not answer, or were not queried because they have no member key. A peer that
+ * led by a proven lease may accept writes until that lease ends, although etcd has no record of it (rule S1).
  */
 export function withTold(
   peers: readonly PeerFacts[],
   { told: remembered }: Pick<Memory, 'told'>,
   now: number,
 ): readonly PeerFacts[] {
-  const silent = remembered.filter(
+  const unanswered = remembered.filter(
     ({ name }) => !peers.some((peer) => peer.name === name && peer.told !== undefined),
   );
   const gone = { known: false, why: 'its member key is gone' } as const;
-  const others = peers.filter(({ name }) => silent.every((one) => one.name !== name));
+  const others = peers.filter(({ name }) => unanswered.every((one) => one.name !== name));
   return [
     ...others,
-    ...silent.map(({ name, at, told }) => {
+    ...unanswered.map(({ name, at, told }) => {
       const answer = peers.find((peer) => peer.name === name)?.answer ?? gone;
-      const { leadsMs = 0, ...word } = told;
+      const { leadsMs = 0, ...report } = told;
       const left = at + leadsMs - now;
       const leads = left > 0 && { leadsMs: left };
-      const newStore = word.newStore && {
-        newStore: { ...word.newStore, ms: word.newStore.ms + now - at },
+      const newStore = report.newStore && {
+        newStore: { ...report.newStore, ms: report.newStore.ms + now - at },
       };
-      return { name, answer, told: { ...word, ...newStore, ...leads }, toldAt: at };
+      return { name, answer, told: { ...report, ...newStore, ...leads }, toldAt: at };
     }),
   ];
 }
 
-/** Until then a member that goes by the store before this one has read the present one, ms. */
+/** Within this time, a member that still relies on the state before an etcd reset has read the new state. */
 export const NOTICED_MS = 5000;
 
 export interface FormerStore {
-  /** Nobody leads by it any more, monotonic ms. */
+  /** When the leadership from before the reset has certainly ended. */
   readonly until: number;
-  /** Who led there, as far as is known. */
+  /** The leader before the reset, if known. */
   readonly leader: string | null;
 }
 
 /**
- * The store before this one as the others have it; null: there was none, or all of its leases have ended. A daemon that has
- * just begun saw no other, and who led there may write to the end of its lease (rule S1; simulator, pi0-13936).
+ * The leadership from before an etcd reset; null if there was no reset or its leases have expired. Peer reports count
+ * too, because a daemon that has just started saw no reset, and the old leader may still accept writes (rule S1).
  */
 export function formerStore({
   now,
@@ -96,7 +98,7 @@ export function formerStore({
   settings: { ttlMs },
   memory,
 }: Observation): FormerStore | null {
-  // A claim that was given back is no sign of another store (simulator, rd0-21246).
+  // A released timeline reservation is no sign of a reset.
   const { since, leader, highest } = memory.store;
   const recorded = cluster.known ? (recordedTimeline(cluster.value) ?? 0) : 0;
   const noticed = (memory.leaderlessSince ?? now) + Math.min(ttlMs, NOTICED_MS);

@@ -17,28 +17,28 @@ import { formerStore } from './peer-reports.ts';
 
 const SOON_MS = 200;
 
-/** Its time was over before it could renew; also since the last look, as the daemon may stand still anywhere. */
+/** The deadline passed without a renewal, possibly since Memory was updated: the daemon can be frozen at any point. */
 export function hasLapsed({ memory, lease }: Pick<Observation, 'memory' | 'lease'>): boolean {
   return memory.lapsed || lease.revivals > memory.revivals;
 }
 
 /**
- * The key of a backup carries our name. A primary that is within its time goes on; who is none has lost that key
- * before, or may have: it gives it back, and takes part in the race.
+ * Handles a restored leader key that names this member. A primary within its deadline keeps the key. Any other member
+ * may have lost it since the backup, so it deletes the key and joins the leader race.
  */
-export function returnBackupKey(s: Situation): Decision | null {
-  const { observation, cluster, ours } = s;
+export function returnBackupKey(situation: Situation): Decision | null {
+  const { observation, cluster, ours } = situation;
   const { leader } = cluster;
   const { since, leaderKey } = observation.memory.store;
   if (leader === null || leader.name !== observation.name || (ours && !hasLapsed(observation)))
     return null;
   const restored = since !== null && leader.modRevision === leaderKey && !ours;
-  const ahead = aheadOf(s);
+  const ahead = laterElection(situation);
   if (!restored && ahead === null) return null;
   const { deadline } = observation.lease;
   const proven = deadline !== null && observation.now < deadline;
   const { leaseId, modRevision } = leader;
-  if (runsAsPrimary(s) && proven && ahead === null)
+  if (runsAsPrimary(situation) && proven && ahead === null)
     return decision(
       observation,
       'lead.backup-key',
@@ -53,7 +53,7 @@ export function returnBackupKey(s: Situation): Decision | null {
     observation,
     'lead.backup-key',
     `giving up the leader key: it names this member, but ${ahead ?? 'it is from an etcd backup'}`,
-    down || runsAsStandby(s)
+    down || runsAsStandby(situation)
       ? [...first, { do: 'dropLeaderKey', leaseId: leaseId ?? '0', modRevision }]
       : primaryWithoutLease(observation),
     SOON_MS,
@@ -61,16 +61,16 @@ export function returnBackupKey(s: Situation): Decision | null {
 }
 
 /**
- * A backup has brought a leader key back whose holder others took the place of: this daemon has seen that, or its
- * primary was elected since. That one goes on for as long as it may, and takes the free key.
+ * Deletes a restored leader key of another member if this daemon saw it superseded, or this primary was elected later.
+ * The primary keeps running until its deadline and acquires the free key.
  */
-export function dropBackupKey(s: Situation): Decision | null {
-  const { observation, cluster, otherLeader } = s;
+export function dropBackupKey(situation: Situation): Decision | null {
+  const { observation, cluster, otherLeader } = situation;
   const { leader } = cluster;
   if (leader === null || otherLeader === null) return null;
-  if (!isAmong(observation.memory.store.past, leader) && !electedSince(s)) return null;
+  if (!isAmong(observation.memory.store.past, leader) && !electedSince(situation)) return null;
   const { deadline } = observation.lease;
-  if (runsAsPrimary(s) && !(deadline !== null && observation.now < deadline)) return null;
+  if (runsAsPrimary(situation) && !(deadline !== null && observation.now < deadline)) return null;
   const { leaseId, modRevision } = leader;
   return decision(
     observation,
@@ -82,48 +82,50 @@ export function dropBackupKey(s: Situation): Decision | null {
 }
 
 /**
- * The store began with that key, and the newest claim of all is what this primary runs on. A Patroni claims nothing:
- * it may have been elected in the new store.
+ * The leader key came with the reset, and this primary runs on the newest reserved timeline. A Patroni holder is
+ * excluded, because it reserves no timeline and may have been elected after the reset.
  */
-function electedSince(s: Situation): boolean {
-  const { observation, cluster, sql, otherLeader } = s;
+function electedSince(situation: Situation): boolean {
+  const { observation, cluster, sql, otherLeader } = situation;
   const { since, leaderKey } = observation.memory.store;
   if (since === null || cluster.leader?.modRevision !== leaderKey || !otherLeader?.tenure)
     return false;
   const [timeline, winner] = cluster.timelines?.claims.at(-1) ?? [0, ''];
-  return runsAsPrimary(s) && winner === observation.name && timeline === sql?.timeline;
+  return runsAsPrimary(situation) && winner === observation.name && timeline === sql?.timeline;
 }
 
-const NOTHING = { timeline: 0, minRecoveryEndTimeline: 0, state: 'unrecognized' } as const;
+const UNKNOWN_CONTROL = { timeline: 0, minRecoveryEndTimeline: 0, state: 'unrecognized' } as const;
 
-/** Somebody has been elected since this node led: nothing but a backup brings its key back. */
-function aheadOf({ observation, cluster, sql }: Situation): string | null {
+/** Describes evidence of an election after this member led, which shows that its key is from a backup; null if none. */
+function laterElection({ observation, cluster, sql }: Situation): string | null {
   const { control } = observation.postgres;
-  const { timeline, minRecoveryEndTimeline, state } = control.known ? control.value : NOTHING;
+  const { timeline, minRecoveryEndTimeline, state } = control.known
+    ? control.value
+    : UNKNOWN_CONTROL;
   const present = sql?.timeline ?? Math.max(timeline, minRecoveryEndTimeline);
   if (present === 0) return null;
   const recorded = recordedTimeline(cluster) ?? present;
   if (AS_STANDBY.includes(state) && present > recorded)
     return `this member has followed another leader to timeline ${present}, and the latest timeline in etcd is ${recorded}`;
-  // Whose claim is the newest may only not have been promoted yet: who was elected before it has lost to it.
+  // If this member holds the newest reservation, it supersedes earlier winners even before its promotion.
   const [newest, winner] = cluster.timelines?.claims.at(-1) ?? [0, ''];
   const own = winner === observation.name ? Math.max(present, newest) : present;
   const claim = cluster.timelines?.claims.findLast(
     ([timeline, member]) => timeline > own && member !== observation.name,
   );
   if (claim !== undefined) return `${claim[1]} was elected for timeline ${claim[0]}`;
-  // Also of one whose PostgreSQL is stopped (simulator, r5-244).
+  // A peer's report counts even if its PostgreSQL is stopped.
   const known = Math.max(own, cluster.timelines?.claims.at(-1)?.[0] ?? 0);
   const forgotten = observation.peers.find(({ told }) => (told?.claimed ?? 0) > known);
   if (forgotten !== undefined)
     return `${forgotten.name} has seen timeline ${forgotten.told?.claimed} reserved, which etcd has no record of`;
-  // A standby was led there, though its daemon may have begun later, and know of no election (simulator, fc2-1436).
+  // A standby's timeline shows an election even if its daemon started later and never saw that election.
   const led = observation.peers.find(
     ({ answer }) => answer.known && answer.value.inRecovery && (answer.value.timeline ?? 0) > known,
   );
   if (led !== undefined)
     return `${led.name} has followed another leader to a timeline that etcd has no record of`;
-  // By that one a member may be told to lead which lacks what was acknowledged since (simulator, n6-0-3518).
+  // An outdated `/sync` could let a member lead that lacks acknowledged commits.
   const { sync } = cluster;
   return observation.settings.synchronousMode !== 'off' &&
     newestSync(
@@ -135,7 +137,7 @@ function aheadOf({ observation, cluster, sql }: Situation): string | null {
     : null;
 }
 
-/** Nobody is elected before whoever led in the store before has surely ended, or says that it has. */
+/** Delays the leader race until the leader from before the reset has certainly stopped, or reports that it has. */
 export function awaitFormerLeader({ observation }: Situation): Decision | null {
   const former = formerStore(observation);
   if (former === null) return null;
@@ -159,7 +161,7 @@ export function awaitFormerLeader({ observation }: Situation): Decision | null {
   );
 }
 
-/** Whether the answers of all members matter before anybody is elected. */
+/** etcd was reset less than one `ttl` ago, so an election needs the responses of all members. */
 export function isNewStore({ store }: Pick<Memory, 'store'>, now: number, ttlMs: number): boolean {
   return store.since !== null && now < store.since + ttlMs;
 }

@@ -9,22 +9,22 @@ import type {
 } from '../model/model.ts';
 
 export interface CycleObservation {
-  /** When it began; not there: at `now`. */
+  /** When the observation began. Defaults to `now`. */
   readonly since?: number;
   readonly now: number;
   readonly name: string;
-  /** Time that the lease is granted for; not there: as by default. */
+  /** The lease's TTL. Defaults to that of `ttl`. */
   readonly ttlMs?: number;
   readonly standbyTimeoutMs?: number | undefined;
-  /** Nobody takes a free leader key meanwhile; not there: the cluster is not paused. */
+  /** The cluster is paused, so no member acquires a free leader key. */
   readonly paused?: boolean;
   /** The configured servers of the remote cluster; absent: this is no standby cluster. */
   readonly remoteServers?: readonly Upstream[] | undefined;
   readonly cluster: Known<ClusterView>;
   readonly postgres: PostgresFacts;
   readonly lease: LeaseFacts;
-  /** The job in progress, or the last one, as it was before the look. */
+  /** The running job, or else the last one, as it was before the observation. */
   readonly job: JobState | null;
-  /** A job that has ended since the last look, null when none has. */
+  /** A job that has ended since the last cycle; null if none has. */
   readonly ended: JobState | null;
 }

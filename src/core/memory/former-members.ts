@@ -1,7 +1,4 @@
-/**
- * Remembers members whose keys vanished in an etcd outage or reset, so that the leader race still queries them
- * (simulator, fb0-154, pc0-6034).
- */
+/** Remembers members whose keys vanished in an etcd outage or reset, so that the leader race still queries them. */
 
 import { livePrimary } from '../election/live-primary.ts';
 import type { ClusterView } from '../model/cluster.ts';
@@ -23,7 +20,7 @@ export const NO_MEMBERS: FormerMembers = {
   keptUntil: 0,
 };
 
-/** Members that lost their keys together are back within this time, ms. */
+/** Members that lost their keys together write them again within this time. */
 export const COMING_BACK_MS = 3000;
 
 export function rememberMembers(
@@ -37,35 +34,38 @@ export function rememberMembers(
   const keptUntil = isUnread(before, now, ttlMs) ? now + ttlMs : before.keptUntil;
   const kept = now < keptUntil || isEmptied(cluster.value);
   const urls = kept ? { ...before.urls, ...present } : present;
-  // Where the key went before this daemon began, `tenure/elected` says whose it was (simulator, b2-4-786).
+  // If the leader key vanished before this daemon started, `tenure/elected` names its holder.
   const name = (cluster.value.leader ?? cluster.value.elected)?.name ?? '';
-  // Its member key may be gone together with the leader key, before this daemon has seen it lead (simulator, q-1-2-624).
+  // The leader's member key may have vanished with the leader key, before this daemon saw it lead.
   const apiUrl = present[name] ?? before.urls[name];
   const leader = apiUrl === undefined ? before.leader : { name, apiUrl };
   const { led, missedAt } =
-    cluster.value.leader === null ? sinceLed(before, now) : whileLed(before, present, now);
+    cluster.value.leader === null
+      ? withoutLongMissing(before, now)
+      : withRecentlyMissing(before, present, now);
   return { urls, leader, led, missedAt, readAt: now, keptUntil };
 }
 
 type Led = Pick<FormerMembers, 'led' | 'missedAt'>;
 
-/**
- * Leases are revoked one by one, and the leader's may be the last: whose key went a moment before is not forgotten for
- * that (simulator, test-590581).
- */
-function whileLed(before: FormerMembers, present: FormerMembers['urls'], now: number): Led {
+/** Keeps members whose keys have only just vanished: leases are revoked one by one, and the leader's may be the last. */
+function withRecentlyMissing(
+  before: FormerMembers,
+  present: FormerMembers['urls'],
+  now: number,
+): Led {
   if (before.led === present) return { led: present, missedAt: NO_MEMBERS.missedAt };
-  // A former leader may be cut off from the store for good: see `withoutKey`.
+  // A former leader may be cut off from etcd permanently: see `answerOfVanishedMember`.
   const missed = Object.entries(before.led).filter(
     ([name]) => !(name in present) && name !== before.leader?.name,
   );
   if (missed.length === 0) return { led: present, missedAt: NO_MEMBERS.missedAt };
   const missedAt = Object.fromEntries(missed.map(([name]) => [name, before.missedAt[name] ?? now]));
-  return sinceLed({ led: { ...present, ...Object.fromEntries(missed) }, missedAt }, now);
+  return withoutLongMissing({ led: { ...present, ...Object.fromEntries(missed) }, missedAt }, now);
 }
 
-/** Without those who have been missed for long enough. */
-function sinceLed({ led, missedAt }: Led, now: number): Led {
+/** Drops the members whose keys have been missing for `COMING_BACK_MS`. */
+function withoutLongMissing({ led, missedAt }: Led, now: number): Led {
   const isKept = ([name]: readonly [string, unknown]): boolean =>
     now - (missedAt[name] ?? now) < COMING_BACK_MS;
   return {
@@ -75,8 +75,8 @@ function sinceLed({ led, missedAt }: Led, now: number): Led {
 }
 
 /**
- * With the address that the last leader left at its election, for who has never seen its member key (simulator,
- * test-356434). For as long as its lease could have lived: that key stays for ever, and the address may become another's.
+ * Adds the last leader's address from `tenure/elected`, for a daemon that never saw its member key. This lasts only as
+ * long as its lease could, because that key is permanent and the address may be reassigned.
  */
 export function withElected(
   { members, leaderlessSince }: Pick<Memory, 'members' | 'leaderlessSince'>,
@@ -91,17 +91,17 @@ export function withElected(
   return { ...members, leader: { name: elected.name, apiUrl: elected.apiUrl } };
 }
 
-/** For so long that leases may have ended. */
+/** etcd has not been read for so long that leases may have expired. */
 function isUnread({ readAt }: FormerMembers, now: number, ttlMs: number): boolean {
   return now - (readAt ?? now) >= ttlMs / 2;
 }
 
-/** This node saw nothing of the store for long, less than a ttl ago: also by standing still in its present look. */
+/** Within the last `ttl`, this daemon went long without reading etcd. That includes being frozen in this cycle. */
 export function wasBlind(members: FormerMembers, now: number, ttlMs: number): boolean {
   return now < members.keptUntil || isUnread(members, now, ttlMs);
 }
 
-/** Of those whose keys are there; `known` itself while they are the same, as at almost every look. */
+/** The addresses in the member keys. Returns `known` itself if they are unchanged, as in almost every cycle. */
 function addresses({ members }: ClusterView, known: FormerMembers['urls']): FormerMembers['urls'] {
   const names = Object.keys(known);
   const same =
@@ -114,9 +114,9 @@ function addresses({ members }: ClusterView, known: FormerMembers['urls']): Form
 }
 
 /**
- * Whose keys have gone without a word, together with the leader key. An etcd member that stood still may revoke the leases
- * of the living when it goes on (etcd issue 15247, up to 3.4.28 and 3.5.10): then the leader writes, and takes its key back;
- * where it has fallen, another may hold more than those whose keys are there (simulator, rv0-154).
+ * The members whose keys vanished together with the leader key, without a release. A frozen etcd member may revoke live
+ * leases when it resumes (etcd issue 15247, up to 3.4.28 and 3.5.10). The leader then still accepts writes and takes
+ * its key back. If it has failed, a vanished member may have more WAL than those that have keys.
  */
 export function vanishedMembers(
   { led, leader: last }: FormerMembers,
@@ -132,8 +132,8 @@ export function vanishedMembers(
 }
 
 /**
- * What counts of the answer of one of them: whether it leads. Where its WAL ends counts for a moment only, and never that of
- * the last leader: it may be cut off from the store for good.
+ * Filters the response of a vanished member. That it runs as a primary always counts. Its LSN counts only briefly, and
+ * the last leader's never, because the member may be cut off from etcd permanently.
  */
 export function withoutKey(
   peer: PeerFacts,
@@ -148,9 +148,9 @@ export function withoutKey(
 }
 
 /**
- * Synchronous standbys whose keys are away, and are expected back. Those that an outage of the store has taken are back a
- * moment later than a leader that went on (simulator, ma0-2556). Nor has a member gone that streamed just now: etcd may
- * have revoked its lease by mistake, and all others with it (wb-1273).
+ * The synchronous standbys whose member keys are missing but expected back. After an etcd outage, their keys return a
+ * little later than that of a leader that kept running. A standby that streamed just now is also expected back, because
+ * etcd may have revoked all leases by mistake.
  */
 export function keyless(
   { memory, settings, now, name: own }: Observation,

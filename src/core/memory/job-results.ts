@@ -3,7 +3,7 @@
 import type { Memory } from '../model/memory.ts';
 import type { CycleObservation } from './cycle.ts';
 
-/** Failures kept: enough for the longest pause between tries. */
+/** Enough failures to reach the longest backoff. */
 const FAILURES_KEPT = 10;
 
 const COUNTED: readonly string[] = [
@@ -16,14 +16,14 @@ const COUNTED: readonly string[] = [
   'promote',
 ];
 
-/** After the last of several promotions that failed it is tried again, ms. */
+/** A member may try again this long after its last failed promotion. */
 const PROMOTION_FORGOTTEN_MS = 30_000;
 
 export const PROMOTION_TRIES = 3;
 /** A failed promotion is not tried again once clients have waited this long for the winner, ms. */
 const PROMOTION_RETRY_MS = 2000;
 
-/** Null: this member may try to be promoted. Otherwise it leaves the leader key to the others. */
+/** Returns the failure for which this member leaves the leader key to others; null if it may try a promotion. */
 export function failedPromotion({ failures }: Pick<Memory, 'failures'>): {
   readonly why: string;
   readonly at: number;
@@ -68,15 +68,15 @@ export function promotionRefused(
   return ended.outcome.ok ? null : before.promotionRefused;
 }
 
-/** The job was over before the look began, so any answer came after it. */
+/** The job ended before the observation began, so any answer came after the job. */
 export function answeredSince(before: Memory, { postgres, job, ended }: CycleObservation): boolean {
   if (job === null || job.outcome === null) return false;
   return postgres.sql.known || (ended === null && before.answeredSince);
 }
 
 /**
- * No copy is put off because the last leader gave none (simulator, s39d38-255). One failure makes no pause, and has
- * the data compared before they are started.
+ * Drops failed rewinds and clones when the leader changes, so that they do not delay a copy from the new leader. The
+ * last failed clone stays: one failure causes no backoff, but has the data compared before a start.
  */
 export function underNextLeader(failed: Memory['failures']): Memory['failures'] {
   const clone = failed.findLast(({ kind }) => kind === 'clone');
@@ -121,17 +121,17 @@ function failedJobs(before: Memory, cycle: CycleObservation, healthy: boolean): 
   }
   if (ended?.outcome?.ok === true && ended.kind === 'clone') return [];
   if (before.failures.length === 0) return before.failures;
-  // Without a leader nobody streams, and whoever may not promote again leaves the cluster without one.
+  // Failed promotions must expire: without a leader no standby streams, and the cluster would stay without one.
   const last = before.failures.findLast(({ kind }) => kind === 'promote')?.at ?? now;
   const tries = job?.kind === 'promote' && job.outcome === null;
   const over = !tries && (now - last >= PROMOTION_FORGOTTEN_MS || isAnotherElection(cycle));
-  // A rejoin is over when the standby streams; a promotion that failed leaves a healthy standby behind.
+  // Other failures are cleared once the server is healthy. A failed promotion is not, as it leaves a healthy standby.
   return before.failures.filter(({ kind }) => (kind === 'promote' ? !over : !healthy));
 }
 
 /**
- * The one that this node left to others has its primary, or an operator asks for this node under the winner. In the next
- * one they may wait for it (simulator, test-357904).
+ * The election that this member sat out is over: the winner is a primary, or an operator has requested a switchover to
+ * this member. In the next election, the others may wait for this member.
  */
 function isAnotherElection({ cluster, name: own }: CycleObservation): boolean {
   if (!cluster.known) return false;

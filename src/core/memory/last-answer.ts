@@ -2,18 +2,18 @@
 import type { JobState } from '../model/model.ts';
 import type { PostgresFacts } from '../model/server.ts';
 
-/** No longer than that after the first look without an answer, ms: from then on it may be hung (rule F2). */
+/** The last answer is used for this long after the first cycle without one. Then the server may be hung (rule F2). */
 const LATE_MS = 10_000;
 
 export interface LastHeard {
   readonly facts: PostgresFacts;
-  /** When the look began that heard it, monotonic ms. */
+  /** When the observation that got the answer began. */
   readonly at: number;
-  /** The first look since that did not; null: there was none. */
+  /** The time of the first later cycle without an answer; null if there was none. */
   readonly lateSince: number | null;
 }
 
-/** @param at when the look behind `facts` began, monotonic ms */
+/** @param at when the observation of `facts` began */
 export function rememberHeard(
   before: LastHeard | null,
   now: number,
@@ -26,18 +26,18 @@ export function rememberHeard(
   return { ...before, lateSince: before.lateSince ?? now };
 }
 
-/** Null: it is not late, or too late, or `job` has worked on it since. */
+/** The last answer while the next is late. Null if none is late, it is too late, or a job has run since. */
 export function lateAnswer(
-  heard: LastHeard | null,
+  last: LastHeard | null,
   now: number,
   job: JobState | null,
 ): PostgresFacts | null {
-  if (heard === null || heard.lateSince === null || now - heard.lateSince >= LATE_MS) return null;
-  const { sql } = heard.facts;
-  // What is left of a promotion once the server takes writes changes nothing about it.
+  if (last === null || last.lateSince === null || now - last.lateSince >= LATE_MS) return null;
+  const { sql } = last.facts;
+  // Once the server accepts writes, the rest of a promotion job does not change it.
   const promoted = job?.kind === 'promote' && sql.known && !sql.value.inRecovery;
-  const worked = job !== null && (job.outcome === null || job.outcome.endedAt > heard.at);
-  return worked && !promoted ? null : heard.facts;
+  const worked = job !== null && (job.outcome === null || job.outcome.endedAt > last.at);
+  return worked && !promoted ? null : last.facts;
 }
 
 function isSameServer({ postmaster: one }: PostgresFacts, before: PostgresFacts): boolean {

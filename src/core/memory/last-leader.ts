@@ -13,7 +13,7 @@ import type {
 
 type Vacancy = Pick<Memory, 'lastLeader' | 'leaderlessSince' | 'held'>;
 
-interface LeaderLook {
+interface LeaderObservation {
   readonly now: number;
   readonly name: string;
   readonly cluster: Known<ClusterView>;
@@ -21,15 +21,21 @@ interface LeaderLook {
   readonly held?: boolean;
 }
 
-/** Revisions of the store before say nothing about this one: only who is elected from now on is a later leader. */
-function toNewStore(before: Vacancy, { cluster }: LeaderLook): Vacancy {
+/**
+ * Revisions from before an etcd reset cannot be compared with new ones, so only elections from now on count as later.
+ */
+function afterEtcdReset(before: Vacancy, { cluster }: LeaderObservation): Vacancy {
   if (before.lastLeader === null || !cluster.known) return before;
   return { ...before, lastLeader: { ...before.lastLeader, modRevision: cluster.value.revision } };
 }
 
-/** @param replaced the store is another one than at the last look */
-export function rememberLeader(earlier: Vacancy, cycle: LeaderLook, replaced: boolean): Vacancy {
-  const before = replaced ? toNewStore(earlier, cycle) : earlier;
+/** @param replaced etcd was restored or replaced since the last cycle */
+export function rememberLeader(
+  earlier: Vacancy,
+  cycle: LeaderObservation,
+  replaced: boolean,
+): Vacancy {
+  const before = replaced ? afterEtcdReset(earlier, cycle) : earlier;
   const { now, name, cluster, ttlMs } = cycle;
   if (!cluster.known)
     return { lastLeader: before.lastLeader, leaderlessSince: before.leaderlessSince };
@@ -37,9 +43,9 @@ export function rememberLeader(earlier: Vacancy, cycle: LeaderLook, replaced: bo
   const last = before.lastLeader;
   if (leader !== null) {
     const led = ledBy(leader, members, last);
-    // Its member key may be away: what it left of its election says as much (simulator, test-6582).
+    // The leader's member key may be missing, but `tenure/elected` also shows that it runs Tenure.
     const tenure = led.tenure || elected?.leaseId === leader.leaseId;
-    // A lease keeps the ttl that it was granted with: once it is revoked, the store cannot tell (simulator, dec29-93609).
+    // A lease keeps the TTL that it was granted with, and etcd cannot report that once the lease is revoked.
     const grantedMs = last?.leaseId === leader.leaseId ? (last.ttlMs ?? 0) : 0;
     const recordedMs = elected?.leaseId === leader.leaseId ? (elected.ttlMs ?? 0) : 0;
     const lasts = ttlMs !== undefined && { ttlMs: Math.max(ttlMs, grantedMs, recordedMs) };
@@ -48,7 +54,7 @@ export function rememberLeader(earlier: Vacancy, cycle: LeaderLook, replaced: bo
       leaderlessSince: null,
     };
   }
-  // Its key came and went between two looks: this vacancy is another one (simulator, merged-112).
+  // A member acquired and lost the key between two cycles, so the key has only just become free.
   const newer = elected !== null && elected.modRevision > (last?.modRevision ?? 0);
   if (newer && !ledSince(elected, cluster.value))
     return {
@@ -60,14 +66,14 @@ export function rememberLeader(earlier: Vacancy, cycle: LeaderLook, replaced: bo
       leaderlessSince: now,
     };
   const lastLeader = last ?? presumedLeader(name, members);
-  // Until then nobody but an operator's choice could take the key (simulator, z8-0-4415, rk2-116).
-  const isFree = before.held === true && cycle.held !== true;
-  return { lastLeader, leaderlessSince: (isFree ? null : before.leaderlessSince) ?? now };
+  // While the race was on hold, only an operator's candidate could acquire the key, so that time does not count.
+  const holdEnded = before.held === true && cycle.held !== true;
+  return { lastLeader, leaderlessSince: (holdEnded ? null : before.leaderlessSince) ?? now };
 }
 
 /**
- * Patroni leaves no word of its election, but one of its promotion: a timeline above every claim, which it
- * did not make. Whoever was elected before that has lost the key long ago, and is not to be waited for.
+ * Whether a Patroni member has led since the election in `tenure/elected`, whose winner then needs no waiting for.
+ * Patroni does not write that key, but its promotion shows in `/history` as a timeline above every reservation.
  */
 export function ledSince({ name }: Elected, { history, timelines }: ClusterView): boolean {
   const leader = history?.at(-1)?.leader;
@@ -81,19 +87,19 @@ function ledBy(
   last: Memory['lastLeader'],
 ): NonNullable<Memory['lastLeader']> {
   const record = members.find((member) => member.name === name);
-  // A record that is gone for a moment says nothing about which daemon its member runs.
+  // A briefly missing member key does not show whether the member runs Tenure or Patroni.
   const same = last?.name === name ? last : null;
   const tenure = record === undefined ? same?.tenure === true : record.tenure !== null;
   const paused = (record === undefined ? same?.paused === true : record.pause) && { paused: true };
-  // While its primary stops, a record has no timeline.
+  // The member key has no timeline while the primary stops.
   const timeline = (record?.role === 'primary' ? record.timeline : null) ?? same?.timeline;
   const unclaimed = !tenure && timeline !== undefined && { timeline };
   return { name, leaseId, tenure, modRevision, ...paused, ...unclaimed };
 }
 
 /**
- * An agent that has just begun has seen nobody lead. Whose record says that it is a primary, under a
- * lease that lives, may have led until its key was deleted by hand, and write on (rule S1).
+ * A daemon that has just started has seen no leader. A member that publishes the role `primary` under a live lease may
+ * have led until its key was deleted manually, and may still accept writes (rule S1).
  */
 function presumedLeader(name: string, members: readonly Member[]): Memory['lastLeader'] {
   const [found] = members
@@ -105,8 +111,8 @@ function presumedLeader(name: string, members: readonly Member[]): Memory['lastL
 }
 
 /**
- * The marker belongs to this vacancy only when nobody has led since: a Patroni that does leaves it there, and a backup of the
- * store brings it back.
+ * Returns `tenure/handover` only if no member has led since it was written. A Patroni leader leaves the key in place,
+ * and an etcd backup can bring it back.
  */
 export function validHandover({
   observation,
@@ -121,7 +127,7 @@ export function validHandover({
   const marker = cluster.handover;
   if (marker === null) return null;
   const claimed = cluster.timelines?.claims.at(-1)?.[0] ?? Number.POSITIVE_INFINITY;
-  // This store does not know of the next election (simulator, b3-3-1162).
+  // A peer has seen a later election that etcd has no record of.
   if (observation.peers?.some(({ told }) => (told?.claimed ?? 0) > claimed)) return null;
   if (marker.timeline !== null && marker.timeline < (clusterTimeline(cluster.history) ?? 0))
     return null;

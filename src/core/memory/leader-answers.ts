@@ -2,24 +2,24 @@
 
 export interface LeaderAnswers {
   readonly name: string;
-  /** When it last answered. */
+  /** When the leader last answered. */
   readonly at: number;
-  /** For how long it had done so by then, ms. */
+  /** How long it had been answering by then. */
   readonly forMs: number;
 }
 
 /**
- * What counts of the time from one look to the next, at the most, ms. Of a daemon that stood still nobody knows whether
- * the leader answered meanwhile, nor whether the standby streamed (simulator, test-170376).
+ * The most that the interval between two cycles counts for. A daemon that was frozen does not know whether the leader
+ * answered or the standby streamed in the meantime.
  */
 const UNWATCHED_MS = 5000;
 
-/** ms; 0 where it did not answer at the last look. */
+/** Returns the duration in ms, or 0 if this leader did not answer in the last cycle. */
 export function answeredFor(answers: LeaderAnswers | null, name: string, now: number): number {
   return answers?.name === name ? answers.forMs + Math.min(now - answers.at, UNWATCHED_MS) : 0;
 }
 
-/** @param name the leader that has answered now; null: none has */
+/** @param name the leader that answered in this cycle; null if none did */
 export function rememberLeaderAnswers(
   before: LeaderAnswers | null,
   name: string | null,

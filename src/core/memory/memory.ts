@@ -99,7 +99,7 @@ export function remember(before: Memory, cycle: CycleObservation): Memory {
   const held = cycle.paused === true || isWiped === true;
   const { lastLeader, leaderlessSince } = rememberLeader(before, { ...cycle, held }, replaced);
   const replay = rememberReplay(before.replay, now, postgres);
-  // What pg_rewind found at one leader says nothing about the next.
+  // A failed rewind or clone from one leader says nothing about the next leader.
   const moved = lastLeader?.name !== before.lastLeader?.name;
   const known = moved ? { ...before, failures: underNextLeader(before.failures) } : before;
   const busy = cycle.job?.outcome === null;
@@ -126,7 +126,7 @@ export function remember(before: Memory, cycle: CycleObservation): Memory {
     memberLeaseId: own?.leaseId ?? null,
     owner: rememberOwner(before.owner, before.claim, cycle),
     claim: rememberClaim(before.claim, cycle, replaced ? 0 : before.store.claimed),
-    parted: stillParted(before.parted, cycle),
+    parted: remainingDivergence(before.parted, cycle),
     succeeded: rememberSuccessor(before.succeeded, cycle, cycle.lease.holdsLeaderKey),
     primaryDownSince: primaryDownSince(before, cycle),
     lastRole: sql === null ? before.lastRole : sql.inRecovery ? 'replica' : 'primary',
@@ -159,19 +159,19 @@ export function remember(before: Memory, cycle: CycleObservation): Memory {
   };
 }
 
-/** It takes two cycles with a stream to end this: one may fall into a connection that fails at once. */
+/** Resets only after two cycles of streaming, because one may catch a connection that fails at once. */
 function notStreamingSince(before: Memory, now: number, streaming: boolean): number | null {
   const { streamed, notStreamingSince: since } = before;
   return streaming && (streamed || since === null) ? null : (since ?? now);
 }
 
-function stillParted(before: Memory['parted'], cycle: CycleObservation): Memory['parted'] {
+function remainingDivergence(before: Memory['parted'], cycle: CycleObservation): Memory['parted'] {
   const { dataDirectory, control, sql } = cycle.postgres;
-  // An operator has put other data there while this daemon was down: a copy, or a backup that has reached its target.
+  // An operator replaced the data while the daemon was down, with a copy or a backup that has reached its target.
   const copied = dataDirectory.kind === 'cluster' && dataDirectory.unused === true;
   const promoted = control.known && control.value.timeline > (before?.timeline ?? 0);
   const replaced = copied || promoted || isRewound(before, sql);
-  // Who leads with these data after all has been told to by an operator.
+  // If this member leads despite the divergence, an operator has chosen it.
   return isRemade(cycle) || replaced || cycle.lease.holdsLeaderKey ? null : before;
 }
 
@@ -182,7 +182,7 @@ function receiving(before: Memory, now: number, sql: SqlFacts | null): Memory['r
   return before.receiving?.from === from ? before.receiving : { from, since: now };
 }
 
-/** What came of the question to the leader, which is asked as long as a standby does not stream. */
+/** Updates Memory with the responses of the upstream server and the peers. */
 export function rememberAnswer(earlier: Memory, observation: Observation): Memory {
   const { upstream, now } = observation;
   const parted = rememberParted(observation);
@@ -198,9 +198,9 @@ export function rememberAnswer(earlier: Memory, observation: Observation): Memor
 }
 
 /**
- * By position: a walreceiver that is refused the WAL it asks for shows itself as streaming for a moment, again
- * and again. PostgreSQL begins one only when there is nothing left to replay here or in the archive; that one
- * was begun earlier says nothing of now.
+ * Judges by LSN, because a walreceiver that is refused its WAL repeatedly reports `streaming` for a moment. PostgreSQL
+ * starts a walreceiver only when no local or archived WAL is left, so a standby that is still replaying is not stuck,
+ * even if it had a walreceiver earlier.
  */
 function stranded(
   before: Memory,
@@ -221,15 +221,17 @@ function lapsed(
   { now, name, lease, cluster, postgres: { sql } }: CycleObservation,
 ): boolean {
   if (cluster.known && cluster.value.leader?.name !== name) return false;
-  // Nobody has ever proven the key that it won, and cannot say how long it was cut off (simulator, ri0-11240).
+  // This member won the key but never proved it, so it cannot tell how long it was cut off.
   if (lease.deadline === null) return before.lapsed || (lease.holdsLeaderKey && !cluster.known);
-  // After a standstill of the daemon the renewal may be quicker than the look (simulator, test-161829).
+  // After the daemon was frozen, a renewal may succeed before any cycle sees that the deadline passed.
   if (now >= lease.deadline || lease.revivals > before.revivals) return true;
   return before.lapsed && !(sql.known && !sql.value.inRecovery);
 }
 
-/** After an outage it counts anew: this key may have outlived it by a moment, and those of others not (simulator, n5-3-3377). */
-/** On another lease it may have been away between two looks, and those of others still may be (simulator, test-878187). */
+/**
+ * Restarts after an etcd outage, which this key may have outlived while those of other members expired. Also restarts
+ * on a new lease: the key may have been missing between two cycles, and others may still be.
+ */
 function memberSince(before: Memory, now: number, own: Member | null): number | null {
   if (own === null) return null;
   return own.leaseId === before.memberLeaseId ? (before.memberSince ?? now) : now;

@@ -1,19 +1,19 @@
 /**
- * Whether a standby still has WAL to replay. PostgreSQL connects to its upstream only when it has come to the
- * end of what it has: a replay that is delayed, paused, slow, or fed by the archive does without a connection for
- * hours, and nothing is wrong with it.
+ * Tracks whether a standby still has WAL to replay. PostgreSQL connects to its upstream only after replaying all
+ * available WAL, so a healthy standby can stay disconnected for hours if replay is delayed, paused, slow or fed by the
+ * archive.
  */
 import type { PostgresFacts, SqlFacts } from '../model/server.ts';
 
 export interface Replay {
-  /** Replayed up to here, bytes. */
+  /** The replay LSN. */
   readonly lsn: number;
-  /** When it was first seen there, monotonic ms. */
+  /** When that LSN was first seen. */
   readonly movedAt: number;
 }
 
-/** Received and not replayed, bytes: less may be a record whose end never came. */
-const RECORD = 256 * 1024;
+/** A backlog below this many bytes may be a single incomplete record. */
+const INCOMPLETE_RECORD_BYTES = 256 * 1024;
 
 export function rememberReplay(
   before: Replay | null,
@@ -30,7 +30,7 @@ export function rememberReplay(
 /** Bytes that were received and not yet replayed; 0 if they may be no more than an incomplete record. */
 export function replayBacklog({ receiveLsn, replayLsn }: SqlFacts): number {
   const left = (receiveLsn ?? 0) - (replayLsn ?? 0);
-  return left >= RECORD ? left : 0;
+  return left >= INCOMPLETE_RECORD_BYTES ? left : 0;
 }
 
 /** Whether the standby has local WAL left to replay, and therefore does not try to connect. */
@@ -39,6 +39,6 @@ export function hasMoreToReplay(replay: Replay | null, now: number, sql: SqlFact
   const { receiveLsn, replayLsn, applyDelayMs = 0 } = sql;
   // After a restart, the end of the local WAL is unknown until a walreceiver has run.
   const mayHaveMore = receiveLsn === null || receiveLsn > (replayLsn ?? 0);
-  // Each commit waits for its own time, and no longer than that.
+  // `recovery_min_apply_delay` holds each commit back for at most that long.
   return mayHaveMore && replay !== null && now - replay.movedAt < applyDelayMs;
 }

@@ -4,38 +4,37 @@ import type { Memory, UnplannedStop } from '../model/memory.ts';
 import { rememberEarlyEnds } from './crash-loop.ts';
 import type { CycleObservation } from './cycle.ts';
 
-/** Work that ends PostgreSQL on purpose. */
+/** Jobs that stop PostgreSQL on purpose. */
 const STOPPING: readonly string[] = ['stop', 'handover', 'restart', 'reinitialize'];
 
-/** Work after whose success PostgreSQL runs. */
+/** Jobs that leave PostgreSQL running if they succeed. */
 const LEAVE_RUNNING: readonly string[] = ['bootstrap', 'start', 'restart', 'promote'];
 
-/** Unplanned ends kept: more than make a loop. */
+/** More crashes than are needed to detect a crash loop. */
 const CRASHES_KEPT = 5;
 
 export function serverFailures(
   before: Memory,
   cycle: CycleObservation,
 ): Pick<Memory, 'postmaster' | 'crashes' | 'earlyEnds' | 'checkpointer' | 'unplannedStop'> {
-  const exits = ends(before, cycle);
-  const { crashed, checkpointer } = children(before, cycle);
+  const exits = postmasterExits(before, cycle);
+  const { crashed, checkpointer } = childCrash(before, cycle);
   if (!crashed) return { ...exits, checkpointer, unplannedStop: unplannedStop(before, cycle) };
   const crashes = ledAsPrimary(before, cycle) ? withCrash(exits.crashes, cycle.now) : exits.crashes;
   return { ...exits, crashes, checkpointer, unplannedStop: { at: cycle.now, kind: 'child' } };
 }
 
 /**
- * An end of a primary that nothing of ours had begun, while the lease was good: then the fence was
- * not it either (field D69).
+ * An exit of the primary is a crash if no job caused it and the lease was valid, which rules out the fence (field D69).
  */
-function ends(
+function postmasterExits(
   before: Memory,
   cycle: CycleObservation,
 ): Pick<Memory, 'postmaster' | 'crashes' | 'earlyEnds'> {
   const { now, postgres, job, ended } = cycle;
   const { postmaster, control } = postgres;
-  const early = (unasked: boolean): Memory['earlyEnds'] =>
-    rememberEarlyEnds(before.earlyEnds, now, ended ?? job, postmaster, unasked);
+  const early = (unplanned: boolean): Memory['earlyEnds'] =>
+    rememberEarlyEnds(before.earlyEnds, now, ended ?? job, postmaster, unplanned);
   if (postmaster.kind === 'alive') {
     const { pid, startTicks } = postmaster;
     return {
@@ -44,16 +43,16 @@ function ends(
       earlyEnds: early(false),
     };
   }
-  // It may have ended again before anybody saw it run.
+  // PostgreSQL may have exited again before any cycle saw it running.
   const sawItRun = before.postmaster !== null || (ended?.kind === 'start' && ended.outcome?.ok);
   if (postmaster.kind === 'unknown' || !sawItRun)
     return { postmaster: before.postmaster, crashes: before.crashes, earlyEnds: early(false) };
-  const meant =
+  const planned =
     (job !== null && job.outcome === null) || (ended !== null && STOPPING.includes(ended.kind));
-  const earlyEnds = early(!meant);
-  // Somebody has stopped it: who tries out settings does so again and again.
+  const earlyEnds = early(!planned);
+  // A clean shutdown is no crash: an operator who tries out settings may stop the server repeatedly.
   const clean = control.known && control.value.state === 'shut down';
-  if (meant || clean || !ledAsPrimary(before, cycle))
+  if (planned || clean || !ledAsPrimary(before, cycle))
     return { postmaster: null, crashes: before.crashes, earlyEnds };
   return { postmaster: null, crashes: withCrash(before.crashes, now), earlyEnds };
 }
@@ -67,7 +66,7 @@ function withCrash(crashes: Memory['crashes'], now: number): Memory['crashes'] {
   return [...crashes, now].slice(-CRASHES_KEPT);
 }
 
-function children(
+function childCrash(
   before: Memory,
   { postgres, job }: CycleObservation,
 ): { readonly crashed: boolean; readonly checkpointer: number | null } {
@@ -83,7 +82,7 @@ function children(
   return { crashed, checkpointer: present ?? (crashed ? null : last) };
 }
 
-/** In any role. A job that loses its server reports that itself. */
+/** Covers primaries and standbys. A job that loses its server reports that itself. */
 function unplannedStop(
   before: Memory,
   { now, postgres, job, ended }: CycleObservation,
@@ -103,11 +102,11 @@ export function primaryDownSince(before: Memory, cycle: CycleObservation): numbe
   const { sql, ready, dataDirectory, control } = postgres;
   if (sql.known && !sql.value.inRecovery) return null;
   if (cycle.remoteServers !== undefined && (sql.known || ready === 'accepting')) return null;
-  // A primary that turns us away is up, unless its directory was taken from under it; a standby serves no writes.
+  // A primary that refuses the daemon's login is up, unless its data directory is gone. A standby serves no writes.
   const standby = control.known && control.value.state === 'in archive recovery';
   if (!sql.known && ready === 'accepting' && dataDirectory.kind === 'cluster' && !standby)
     return null;
-  // Hours of replay are no time in which the new primary was down: its first look may fail.
+  // A promotion may replay WAL for hours. That time must not count as downtime if the first query afterwards fails.
   if (ended?.kind === 'promote' && ended.outcome?.ok === true) return now;
   // A planned stop that makes progress does not use up primary_start_timeout.
   const advancedAt = job !== null && STOPPING.includes(job.kind) ? job.heardAt : undefined;

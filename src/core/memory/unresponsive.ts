@@ -7,14 +7,14 @@ import type { Settings } from '../model/settings.ts';
 
 type Limits = Pick<Settings, 'ttlMs' | 'hangTimeoutMs'>;
 
-/** The least default of `tenure.hang_timeout`, ms. */
+/** The minimum default of `tenure.hang_timeout`. */
 const HUNG_MS = 10_000;
-/** And not before it was looked at so many times: one failed look says nothing about a busy machine. */
-const HUNG_LOOKS = 3;
-/** Looks further apart than this are not one silence: nobody was there to hear, ms. */
-const APART_MS = 10_000;
+/** A hang takes at least this many failed probes, because one can fail on a busy machine. */
+const MIN_FAILED_PROBES = 3;
+/** Probes further apart than this start a new period, because the server was not watched in between. */
+const MAX_PROBE_GAP_MS = 10_000;
 
-/** A silent server is looked at again after this time, ms. */
+/** The interval between probes of an unresponsive server. */
 export const SILENT_LOOK_MS = 500;
 /** By how much one probe may be shorter than the last, ms. */
 const PROBE_JITTER_MS = 50;
@@ -25,12 +25,13 @@ interface Identity {
 }
 
 export interface Silence {
-  /** The postmaster that has answered this agent: one that never did may just not be reached so. */
+  /** The postmaster that has answered this daemon. One that never did may be unreachable rather than hung. */
   readonly answeredBy: Identity | null;
-  /** The first look of an unbroken row that heard nothing; null: it was heard at the last one. */
+  /** When the first of the consecutive unanswered probes began; null if the last probe was answered. */
   readonly since: number | null;
-  /** The last look of that row. */
+  /** When the last unanswered probe ended. */
   readonly lastAt: number | null;
+  /** The number of consecutive unanswered probes. */
   readonly looks: number;
   /** How long the last probe took, ms. */
   readonly probeMs?: number;
@@ -38,41 +39,41 @@ export interface Silence {
 
 export const HEARD: Silence = { answeredBy: null, since: null, lastAt: null, looks: 0 };
 
-/** @param working a job is in progress: it has deadlines of its own, and silence may be its doing */
+/** @param jobRuns a job is running, which has its own timeouts and may be why PostgreSQL does not respond */
 export function rememberSilence(
   before: Silence,
   now: number,
   { postmaster, sql, silent }: PostgresFacts,
-  working: boolean,
+  jobRuns: boolean,
   probedAt: number = now,
 ): Silence {
   if (postmaster.kind !== 'alive') return HEARD;
   const { pid, startTicks } = postmaster;
   const same = before.answeredBy?.pid === pid && before.answeredBy.startTicks === startTicks;
   const answeredBy = sql.known ? { pid, startTicks } : same ? before.answeredBy : null;
-  if (silent === undefined || working || answeredBy === null) return { ...HEARD, answeredBy };
-  const goesOn = same && before.lastAt !== null && now - before.lastAt < APART_MS;
+  if (silent === undefined || jobRuns || answeredBy === null) return { ...HEARD, answeredBy };
+  const continues = same && before.lastAt !== null && now - before.lastAt < MAX_PROBE_GAP_MS;
   return {
     answeredBy,
-    since: goesOn ? before.since : probedAt,
+    since: continues ? before.since : probedAt,
     lastAt: now,
     ...(probedAt < now && { probeMs: now - probedAt }),
-    looks: goesOn ? before.looks + 1 : 1,
+    looks: continues ? before.looks + 1 : 1,
   };
 }
 
-/** A silence of this length is a hang, ms. */
+/** A server or disk that is unresponsive for this long is hung. */
 export function hungAfterMs({ ttlMs, hangTimeoutMs }: Limits): number {
   return hangTimeoutMs ?? Math.max(ttlMs, HUNG_MS);
 }
 
-/** How long the server, or its disk, has been hung, ms; null: it is not, or that is not certain yet. */
+/** How long the server or its disk has been hung; null if it is not, or that is not certain yet. */
 export function hungMs(
   { since, looks }: Pick<Silence, 'since' | 'looks'>,
   now: number,
   limits: Limits,
 ): number | null {
-  if (since === null || looks < HUNG_LOOKS) return null;
+  if (since === null || looks < MIN_FAILED_PROBES) return null;
   const silentMs = now - since;
   return silentMs >= hungAfterMs(limits) ? silentMs : null;
 }
@@ -87,7 +88,7 @@ export function lastProbeInMs(
   limits: Limits,
 ): number | null {
   const waits = silences.flatMap(({ since, looks, probeMs = 0 }) => {
-    if (looks + 1 < HUNG_LOOKS || since === null) return [];
+    if (looks + 1 < MIN_FAILED_PROBES || since === null) return [];
     const leftMs = since + hungAfterMs(limits) - now;
     if (leftMs <= 0 || leftMs >= 2 * probeMs + SILENT_LOOK_MS) return [];
     return [Math.max(0, leftMs - probeMs) + PROBE_JITTER_MS];
@@ -96,11 +97,11 @@ export function lastProbeInMs(
 }
 
 export interface DiskSilence {
-  /** Since when nothing that was begun on the disk has come to its end, monotonic ms; null: nothing is pending. */
+  /** Since when no pending disk request has completed; null if none is pending. */
   readonly since: number | null;
-  /** The last look. */
+  /** The time of the last probe. */
   readonly lastAt: number | null;
-  /** Flushed position at that look, bytes; null: unknown. */
+  /** The flush LSN at that probe; null if unknown. */
   readonly flushedLsn: number | null;
   readonly looks: number;
   /** How long the last probe took, ms. */
@@ -109,7 +110,7 @@ export interface DiskSilence {
 
 export const DISK_HEARD: DiskSilence = { since: null, lastAt: null, flushedLsn: null, looks: 0 };
 
-/** WAL that was flushed is a sign of life too: a disk that is only slow, or busy, is none that hangs. */
+/** An advancing flush LSN also counts as a response, so that a slow or busy disk is not taken for a hung one. */
 export function rememberDisk(
   before: DiskSilence,
   now: number,
@@ -119,14 +120,14 @@ export function rememberDisk(
   if (postmaster.kind !== 'alive' || !sql.known || sql.value.inRecovery) return DISK_HEARD;
   const flushedLsn = sql.value.currentLsn;
   if (pending === undefined) return { since: null, lastAt: now, flushedLsn, looks: 0 };
-  const watched = before.lastAt !== null && now - before.lastAt < APART_MS;
-  const still = watched && flushedLsn !== null && flushedLsn === before.flushedLsn;
+  const watched = before.lastAt !== null && now - before.lastAt < MAX_PROBE_GAP_MS;
+  const stalled = watched && flushedLsn !== null && flushedLsn === before.flushedLsn;
   return {
     // A later request is pending, so the disk has completed the earlier one.
-    since: still ? Math.max(before.since ?? pending, pending) : Math.max(probedAt, pending),
+    since: stalled ? Math.max(before.since ?? pending, pending) : Math.max(probedAt, pending),
     lastAt: now,
     ...(probedAt < now && { probeMs: now - probedAt }),
     flushedLsn,
-    looks: still ? before.looks + 1 : 1,
+    looks: stalled ? before.looks + 1 : 1,
   };
 }

@@ -15,8 +15,8 @@ export interface Activity
 }
 
 /**
- * `facts` with the positions and waiting commits of `activity`. Null: more has changed than those, such as the set of
- * walsenders or slots, and only a full observation can describe the server.
+ * Returns `facts` with the LSNs and waiting commits of `activity`. Returns null if anything else has changed, such as
+ * the set of walsenders or slots, because a full observation is then needed.
  */
 export function withActivity(facts: PostgresFacts, activity: Activity): PostgresFacts | null {
   if (!facts.sql.known || outline(facts.sql.value) !== outline(activity)) return null;

@@ -17,7 +17,7 @@ export interface ArchiveReport {
 }
 
 /** Keeps the member key small. The oldest timelines are dropped first. */
-const MOST_RANGES = 32;
+const MAX_RANGES = 32;
 
 export function mergeRanges(ranges: readonly WalRange[]): readonly WalRange[] {
   const merged: [number, number, number][] = [];
@@ -26,14 +26,14 @@ export function mergeRanges(ranges: readonly WalRange[]): readonly WalRange[] {
     if (last?.[0] === timeline && from <= last[2]) last[2] = Math.max(last[2], to);
     else merged.push([timeline, from, to]);
   }
-  return merged.slice(-MOST_RANGES);
+  return merged.slice(-MAX_RANGES);
 }
 
 export function covers(ranges: readonly WalRange[], [timeline, from, to]: WalRange): boolean {
   return ranges.some((range) => range[0] === timeline && range[1] <= from && to <= range[2]);
 }
 
-/** Reads a report from a member key or a state file. Null: it is none. */
+/** Parses a report from a member key or a state file. Returns null if it is invalid. */
 export function archiveReportOf(value: unknown): ArchiveReport | null {
   if (typeof value !== 'object' || value === null) return null;
   const { systemIdentifier, archived, contiguousBelow, primaryOn } = value as Record<
@@ -42,7 +42,7 @@ export function archiveReportOf(value: unknown): ArchiveReport | null {
   >;
   if (typeof systemIdentifier !== 'string' || !isCount(contiguousBelow) || !isCount(primaryOn))
     return null;
-  if (!Array.isArray(archived) || archived.length > MOST_RANGES || !archived.every(isRange))
+  if (!Array.isArray(archived) || archived.length > MAX_RANGES || !archived.every(isRange))
     return null;
   return { systemIdentifier, archived, contiguousBelow, primaryOn };
 }

@@ -2,7 +2,7 @@
 export interface Backup {
   /** Shown where the name of a source member would be. */
   readonly name: 'a backup';
-  /** The restored data must have it. Null: the cluster has none yet. */
+  /** The system identifier that the restored data must have; null if the cluster has none yet. */
   readonly systemIdentifier: string | null;
 }
 

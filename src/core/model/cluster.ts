@@ -1,4 +1,4 @@
-/** What the store says about the cluster (contract section 2), decoded. Terms and units: model.ts. */
+/** The decoded contents of the cluster's keys in etcd. See model.ts for terms and units. */
 import type { ArchiveReport } from './archive.ts';
 import type { HistoryEntry } from './history.ts';
 import type { ReplayObstacle } from './replay-obstacle.ts';
@@ -6,7 +6,7 @@ import type { Tags } from './settings.ts';
 import type { StreamObstacle } from './stream-obstacle.ts';
 import type { RecentTakeover, Vote } from './takeover.ts';
 
-/** State words of member keys and REST answers, exactly as contract section 4 has them. */
+/** The `state` in member keys and REST responses, spelled as in Patroni. */
 export type MemberState =
   | 'initializing new cluster'
   | 'initdb failed'
@@ -24,7 +24,7 @@ export type MemberState =
   | 'stop failed'
   | 'crashed';
 
-/** Role words of member keys and REST answers (contract 2.5, appendix E). */
+/** The `role` in member keys and REST responses, spelled as in Patroni. */
 export type MemberRole =
   | 'primary'
   | 'replica'
@@ -33,15 +33,15 @@ export type MemberRole =
   | 'uninitialized'
   | 'promoted';
 
-/** What other agents and tools read of a member: the content of `members/<name>` (contract 2.5). */
+/** The contents of the member key, `members/<name>`, which other daemons and tools read. */
 export interface MemberRecord {
   /** `postgres://host:port/database`, null when the record has none that can be read. */
   readonly connUrl: string | null;
   /** `http(s)://host:port/patroni`, null when the record has none. */
   readonly apiUrl: string | null;
-  /** A word of {@link MemberState}, or whatever a foreign record says. */
+  /** A {@link MemberState}, or any other text that another program wrote. */
   readonly state: string;
-  /** A word of {@link MemberRole}; `master` of old records is read as `primary`. */
+  /** A {@link MemberRole}. The `master` of old Patroni versions is read as `primary`. */
   readonly role: string;
   /** Patroni protocol version, such as "4.1.4". */
   readonly version: string | null;
@@ -51,7 +51,7 @@ export interface MemberRecord {
   readonly pendingRestart: boolean;
   /** `{setting: {old_value, new_value}}` as published; null: none. */
   readonly pendingRestartReason: Readonly<Record<string, unknown>> | null;
-  /** As published; null: none. */
+  /** The scheduled restart as published; null if there is none. */
   readonly scheduledRestart: Readonly<Record<string, unknown>> | null;
   /** Primary: current position. Standby: max(received, replayed). Null when not published. */
   readonly position: number | null;
@@ -60,43 +60,43 @@ export interface MemberRecord {
   readonly replicationState: string | null;
   readonly timeline: number | null;
   readonly pause: boolean;
-  /** Our own addition; null for members that run Patroni. */
+  /** Null for members that run Patroni. */
   readonly tenure: TenureRecord | null;
   /** Stored as `tenure.archive`; absent where archiving is off, and for Patroni and older daemons. */
   readonly archive?: ArchiveReport;
 }
 
-/** Our object in the member key. Unknown fields of newer versions are ignored. */
+/** The `tenure` object in the member key. Unknown fields of newer versions are ignored. */
 export interface TenureRecord {
   readonly version: string;
-  /** Identity of the data directory's life: changes with every initdb and clone (rule S5). */
+  /** Identifies the data directory. It changes with every initdb and clone (rule S5). */
   readonly incarnation: string | null;
-  /** Its PostgreSQL recently kept crashing as the primary. */
+  /** The member's PostgreSQL recently kept crashing as the primary. */
   readonly crashLoop?: true;
-  /** Whether it runs as a member of a standby cluster. Absent: its version cannot. */
+  /** Whether the member runs in a standby cluster. Absent if its version does not support them. */
   readonly standbyCluster?: boolean;
-  /** It supports takeovers, and has read `tenure.takeover_after`. */
+  /** The member supports takeovers and has read `tenure.takeover_after`. */
   readonly takeover?: true;
-  /** It can fetch missing WAL from another standby, and takes part in elections while outside `/sync`. */
+  /** The member can fetch missing WAL from another standby, and takes part in elections while outside `/sync`. */
   readonly fastForward?: true;
   /** Absent: replay runs freely, or its version does not report this. */
   readonly replay?: ReplayObstacle;
   /** Why this standby will not stream soon. Absent: it may, or its version does not report this. */
   readonly streamObstacle?: StreamObstacle;
-  /** Of the leader: the missing standbys that its commits wait for. */
+  /** On the leader: the missing standbys that its commits wait for. */
   readonly awaited?: readonly string[];
 }
 
 export interface Member extends MemberRecord {
   readonly name: string;
-  /** Decimal lease id behind the key; null when the key has no lease. */
+  /** The key's lease id in decimal; null if the key has no lease. */
   readonly leaseId: string | null;
   readonly modRevision: number;
 }
 
 export interface LeaderKey {
   readonly name: string;
-  /** Decimal lease id behind the key; null when somebody put the key without a lease. */
+  /** The key's lease id in decimal; null if the key was written without a lease. */
   readonly leaseId: string | null;
   readonly createRevision: number;
   readonly modRevision: number;
@@ -104,7 +104,7 @@ export interface LeaderKey {
 
 export type Initialize =
   | { readonly kind: 'absent' }
-  /** A bootstrap is in progress (empty value); `owner` is known when one of our agents runs it. */
+  /** The value is empty during a bootstrap. `owner` is the bootstrapping member, known only if it runs Tenure. */
   | { readonly kind: 'bootstrapping'; readonly modRevision: number; readonly owner: string | null }
   | {
       readonly kind: 'initialized';
@@ -117,50 +117,51 @@ export interface FailoverRequest {
   /** Set for a switchover. */
   readonly leader: string | null;
   readonly candidate: string | null;
-  /** ISO 8601 text, null when it is to happen now. */
+  /** An ISO 8601 timestamp; null for an immediate request. */
   readonly scheduledAt: string | null;
   readonly modRevision: number;
 }
 
-/** `status`: the leader's last published position and slot positions (contract 2.3). */
+/** `status`: the leader's last published LSN and slot positions. */
 export interface StatusKey {
   readonly optime: number | null;
   readonly slots: Readonly<Record<string, number>>;
   readonly retainSlots: readonly string[];
-  /** Not there: neither is the key. */
+  /** Absent if the key does not exist. */
   readonly modRevision?: number;
 }
 
 /** `tenure/timeline`: timeline numbers reserved by winners of the leader key (rule S6). */
 export interface TimelineClaims {
   /**
-   * Newest last: [timeline, member that reserved it, the last who won after it in this store and gave its claim back,
-   * the last elections that ended so (store/reset/returned-reservations.ts)].
+   * The reservations, newest last. Each row is [timeline, member that reserved it]. If later winners released their
+   * reservations, the row also has the last such winner and marks that identify those elections (see
+   * store/reset/returned-reservations.ts).
    */
   readonly claims: readonly (readonly [number, string, string?, unknown?])[];
   readonly modRevision: number;
-  /** The newest are from the store before this one, which was restored or replaced, and not written yet. */
+  /** etcd was restored or replaced and lacks the newest rows. They come from this daemon's memory. */
   readonly forgotten?: true;
 }
 
 /**
- * `tenure/elected`: written in the transaction that takes the leader key, and still there when somebody
- * deletes that key: whoever did not see the winner lead finds here whose lease to wait for (rule S1).
+ * `tenure/elected`: written in the transaction that acquires the leader key, and kept if that key is deleted. It tells
+ * a member that never saw the leader key which lease to wait for (rule S1).
  */
 export interface Elected {
   readonly name: string;
   readonly leaseId: string;
-  /** Where to ask it when its member key is gone too; absent: an older daemon wrote this. */
+  /** The winner's REST address, in case its member key is gone too. Older daemons omit it. */
   readonly apiUrl?: string;
-  /** The ttl that the lease was granted with; absent: an older daemon wrote this. */
+  /** The TTL that the lease was granted with. Older daemons omit it. */
   readonly ttlMs?: number;
   readonly modRevision: number;
 }
 
-/** `tenure/handover`: written in the transaction that releases the leader key on purpose. */
+/** `tenure/handover`: written in the transaction that voluntarily releases the leader key, as in a switchover. */
 export interface Handover {
   readonly leader: string;
-  /** End of the shutdown checkpoint record, bytes: the floor of the race (rule F4). Null: unknown. */
+  /** The shutdown LSN, which a candidate must have reached (rule F4); null if unknown. */
   readonly floorLsn: number | null;
   readonly timeline: number | null;
   readonly candidate: string | null;
@@ -169,10 +170,10 @@ export interface Handover {
   readonly modRevision: number;
 }
 
-/** What only the old leader knows about its release of the key. For monitoring; no rule reads it. */
+/** Details of the release that only the old leader knows. They are for monitoring, and no rule reads them. */
 export interface ReleaseNote {
   readonly cause: string;
-  /** For how long its PostgreSQL had been stopping or down, ms. Null: unknown. */
+  /** How long its PostgreSQL had been stopping or down; null if unknown. */
   readonly downMs: number | null;
 }
 
@@ -183,58 +184,58 @@ export interface ReleaseNote {
 export interface Unconfirmed {
   readonly leader: string;
   readonly timeline: number;
-  /** None of them is above this, bytes. */
+  /** An upper bound on the LSNs of those commits. */
   readonly lsn: number;
   /** At least 1. */
   readonly count: number;
 }
 
-/** Content of `sync`: who holds what was acknowledged (contract 2.3, 5.15; rule S5). */
+/** The contents of `/sync`, which names the members that hold all acknowledged commits (rule S5). */
 export interface SyncContent {
   readonly leader: string | null;
   readonly standbys: readonly string[];
   readonly quorum: number;
 }
 
-/** What a member has seen there, and the mod_revision that it had. */
+/** `/sync` as a member last read it, with its mod_revision. */
 export interface SeenSync extends SyncContent {
   readonly revision: number;
-  /** Seen in the store before this one, whose revisions say nothing here: newest timeline that was claimed then. */
+  /** Set if the value predates an etcd reset, so revisions cannot be compared: the newest timeline reserved then. */
   readonly timeline?: number | undefined;
 }
 
-/** What is to become of `/sync`, if it still is as it was seen. */
+/** A compare-and-swap of `/sync`. */
 export interface SyncWrite {
-  /** Null: the key goes. */
+  /** Null deletes the key. */
   readonly content: SyncContent | null;
-  /** Of the key as it was seen, 0 when it was not there. */
+  /** The expected mod_revision; 0 if the key must not exist. */
   readonly modRevision: number;
 }
 
 export interface SyncKey extends SyncContent {
   readonly modRevision: number;
-  /** It cannot be understood: what it promises is not known (rule S4). */
+  /** The value cannot be parsed, so the synchronous standbys are unknown (rule S4). */
   readonly unreadable?: true;
   /**
-   * The store was restored or replaced, and has an earlier `/sync` than this one, or none; nobody has written it there
-   * since. This is its mod_revision in the store before.
+   * Set if this value is remembered from before etcd was restored or replaced: its mod_revision at that time. etcd has
+   * an older `/sync` or none, and no member has written the key since.
    */
   readonly former?: number;
-  /** With `former`: newest timeline that was claimed then. */
+  /** Set with `former`: the newest timeline that was reserved at that time. */
   readonly timeline?: number;
-  /** By the own record of the leader that wrote it: nobody has seen a later word of that one. */
+  /** This member wrote the value as the leader, and its state file shows that it wrote no later one. */
   readonly last?: true;
 }
 
 /** One linearizable read of everything below the cluster's prefix. */
 export interface ClusterView {
-  /** Store revision of the read. */
+  /** The etcd revision of the read. */
   readonly revision: number;
   readonly initialize: Initialize;
   readonly leader: LeaderKey | null;
   /** Sorted by name. */
   readonly members: readonly Member[];
-  /** `/config` as it stands; absent and unreadable are different things (rule S4). */
+  /** `/config`. An absent key and an unreadable one are treated differently (rule S4). */
   readonly config:
     | { readonly kind: 'absent' }
     | {
@@ -248,12 +249,12 @@ export interface ClusterView {
   readonly history: readonly HistoryEntry[] | null;
   readonly failover: FailoverRequest | null;
   readonly sync: SyncKey | null;
-  /** `/failsafe`: api_url by name of all who have to agree that a leader goes on without the store; null: no such list. */
+  /** `/failsafe`: the `api_url` of each member that must agree to failsafe mode; null if there is no such list. */
   readonly failsafe: Readonly<Record<string, string>> | null;
   readonly timelines: TimelineClaims | null;
   readonly elected: Elected | null;
   readonly handover: Handover | null;
-  /** `tenure/floor`: the last marker that had a floor, however many have led since. */
+  /** `tenure/floor`: the last release that had a shutdown LSN. It is kept across later elections. */
   readonly floor: Handover | null;
   /** `tenure/demotion`: where the primary's WAL ended when this cluster last became a standby cluster. */
   readonly demotion?: Handover;
@@ -261,15 +262,15 @@ export interface ClusterView {
   /** Both are absent when empty. */
   readonly votes?: readonly Vote[];
   readonly takeovers?: readonly RecentTakeover[];
-  /** How often this daemon has seen the store become another one, restored or replaced; not there: never. */
+  /** How often this daemon has seen etcd restored or replaced. Absent if never. */
   readonly replaced?: number;
-  /** The store takes no writes for want of space: no key can be given away or taken. Not there: it does. */
+  /** etcd is out of space and rejects writes, so the leader key can be neither released nor acquired. */
   readonly full?: true;
   /** One line for each key that could not be understood: key, what was found, what is allowed. */
   readonly problems: readonly string[];
 }
 
-/** Whether `/config` says so; a daemon may not have heard of it yet. */
+/** Whether `/config` has `pause` set. A daemon's settings may not reflect that yet. */
 export function isPaused({ config }: ClusterView): boolean {
   const pause = config.kind === 'valid' ? config.values.pause : undefined;
   return ['true', 'on', 'yes', '1'].includes(String(pause).toLowerCase());

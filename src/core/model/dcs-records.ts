@@ -8,67 +8,71 @@ export interface LastLeader {
   readonly name: string;
   readonly leaseId: string | null;
   readonly tenure: boolean;
-  /** mod_revision of the key when it was last seen, or of `tenure/elected`; 0: only presumed. */
+  /** The last seen mod_revision of the leader key or of `tenure/elected`; 0 if inferred from a member key. */
   readonly modRevision: number;
-  /** Its last record said that it lets writes go on without a lease: the cluster was paused. */
+  /** The leader's last member key had `pause` set, so it may accept writes without a lease. */
   readonly paused?: boolean;
-  /** Of a Patroni, which claims none: the one that its record had as a primary. */
+  /** For a Patroni leader, which reserves no timeline: the timeline that it published as the primary. */
   readonly timeline?: number;
-  /** As it was in force then, ms. */
+  /** The longest TTL that the leader's lease may have been granted with. */
   readonly ttlMs?: number;
 }
 
 export interface FormerMembers {
   readonly urls: Urls;
-  /** Who led last, while its own key was there; null: nobody so far. */
+  /** The last leader whose REST address is known; null if there has been none. */
   readonly leader: { readonly name: string; readonly apiUrl: string } | null;
-  /** Whose keys were there when somebody last held the leader key, or until a moment before. */
+  /** The members that had keys when the leader key was last held, or shortly before. */
   readonly led: Urls;
-  /** Of the latter: when their keys were first seen to be gone, monotonic ms. */
+  /** For members in `led`: when their keys were first seen to be gone. */
   readonly missedAt: Readonly<Record<string, number>>;
-  /** When the store could last be read, monotonic ms; null: never. */
+  /** When etcd was last read successfully; null if never. */
   readonly readAt: number | null;
-  /** Until then those are kept who were there before it could not. */
+  /** After an etcd outage, `urls` keeps the members from before the outage until this time. */
   readonly keptUntil: number;
 }
 
-/** What a peer says of the store. */
+/** A peer report: what another member's daemon says, over REST, about its leadership and its view of etcd. */
 export interface PeerWord {
-  /** So long it leads by a proven lease, or by promises of the others, ms; not there: it does not. */
+  /** How much longer the peer leads by a confirmed lease or in failsafe mode. Absent if it does not lead. */
   readonly leadsMs?: number | undefined;
-  /** Its server takes writes, or is not proven to have stopped doing so. */
+  /** The peer's PostgreSQL accepts writes, or is not known to have stopped. */
   readonly mayWrite?: boolean | undefined;
-  /** Whom it has promised that it may go on leading without the store (contract 5.4). */
+  /** The leader to which the peer has given a failsafe promise. */
   readonly promisedTo?: string | undefined;
-  /** So long ago it last read the store, ms. */
+  /** How long ago the peer last read etcd. */
   readonly readMs?: number | undefined;
-  /** Newest timeline that it has seen claimed. */
+  /** The newest timeline reservation that the peer has seen. */
   readonly claimed?: number | undefined;
-  /** `/sync` as it last saw it; not there: none. */
+  /** `/sync` as the peer last read it. Absent if it has seen none. */
   readonly sync?: SeenSync | undefined;
-  /** Who holds the leader key as far as it knows. */
+  /** The holder of the leader key, as far as the peer knows. */
   readonly holder?: string | undefined;
-  /** So long ago, in ms, it saw another store take the place of the one before, in which `leader` led; not there: never. */
+  /** Set if the peer saw etcd restored or replaced: how long ago, and which member led before that. */
   readonly newStore?: { readonly ms: number; readonly leader: string | null } | undefined;
 }
 
+/** A peer report that is kept after the peer stops answering. */
 export interface Told {
   readonly name: string;
-  /** When it last said so, monotonic ms. */
+  /** When the peer last sent the report. */
   readonly at: number;
   readonly told: PeerWord;
 }
 
-/** The data here part from a leader's on a timeline of the same number, or on one whose number a leader may yet take. */
+/**
+ * The local WAL has diverged from a leader's under the same timeline number, or under a number that a leader may still
+ * reserve. Timeline histories cannot show this, so the member must remember it.
+ */
 export interface Parted {
   readonly timeline: number;
-  /** How that showed. */
+  /** How the divergence was detected. */
   readonly why: string;
-  /** Nobody was elected for that timeline. */
+  /** The timeline comes from a manual promotion, without an election. */
   readonly stray?: true | undefined;
 }
 
-/** Who was elected for a timeline. */
+/** The member that was elected for a timeline. */
 export interface TimelineOwner {
   readonly timeline: number;
   readonly leader: string;

@@ -1,4 +1,4 @@
-/** The PostgreSQL events that trigger callbacks (contract 5.18). */
+/** The PostgreSQL events that trigger callbacks. */
 import type { Decision, JobState, Observation } from './model.ts';
 import type { PostgresFacts } from './server.ts';
 
@@ -9,11 +9,11 @@ export interface CallbackEvent {
   readonly role: 'primary' | 'standby_leader' | 'replica' | 'demoted';
 }
 
-/** The server as operators were last told of it. */
+/** The state of PostgreSQL as last reported to callbacks. */
 export interface Told {
-  /** Null: it does not run, for all that they know. */
+  /** Null if PostgreSQL was last reported as stopped, or never reported. */
   readonly running: { readonly pid: number; readonly startTicks: number } | null;
-  /** As it last ran; null: they were told nothing yet. */
+  /** The last reported role; null if no callback has run yet. */
   readonly role: CallbackEvent['role'] | null;
 }
 
@@ -21,14 +21,14 @@ export const TOLD_NOTHING: Told = { running: null, role: null };
 
 export interface Telling {
   readonly told: Told;
-  /** Null: nothing new. */
+  /** Null if nothing has changed. */
   readonly event: CallbackEvent | null;
 }
 
 /**
- * One event at most: a change of role takes the place of the start that it came with, as a callback
- * would otherwise end the one before it.
- * @param job the one in progress, or the last
+ * Returns at most one event. A role change replaces the start that came with it, because a second callback would kill
+ * the first.
+ * @param job the running job, or else the last one
  */
 export function tell(
   before: Told,

@@ -8,9 +8,9 @@ export interface HistoryEntry {
   readonly timeline: number;
   readonly switchLsn: number;
   readonly reason: string;
-  /** ISO 8601 with zone; only in the store's `/history`, and only where it is known. */
+  /** ISO 8601 with a zone. Only `/history` has it, and only where the time is known. */
   readonly at?: string;
-  /** Member that led the following timeline; only in the store's `/history`. */
+  /** The leader of the following timeline. Only `/history` has it. */
   readonly leader?: string;
 }
 
@@ -21,7 +21,7 @@ export interface Position {
   readonly lsn: number;
 }
 
-/** The order of a race: a later timeline before a higher LSN. It says nothing of ancestry. */
+/** Orders candidates in the leader race by timeline, then by LSN. It does not imply ancestry. */
 export function isAhead(theirs: Position, ours: Position): boolean {
   return theirs.timeline === ours.timeline
     ? theirs.lsn > ours.lsn
@@ -41,7 +41,7 @@ export function sharedUntil(
   return server.history.find((entry) => entry.timeline === timeline)?.switchLsn ?? null;
 }
 
-/** Timeline of the cluster by its recorded history: last entry + 1; null when unknown (C-2.3). */
+/** The cluster's timeline according to its history; null if the history is unknown. */
 export function clusterTimeline(history: readonly HistoryEntry[] | null): number | null {
   if (history === null) return null;
   const last = history.at(-1);
@@ -49,8 +49,8 @@ export function clusterTimeline(history: readonly HistoryEntry[] | null): number
 }
 
 /**
- * What `/history` should say, given the leader's own history file: rows already recorded keep
- * their time and leader, the newest gets `at` and `leader` (C-2.3).
+ * Builds `/history` from the leader's own history file. Rows that are already recorded keep their time and leader, and
+ * the newest row gets those of `newest`.
  */
 export function recordedHistory(
   recorded: readonly HistoryEntry[],

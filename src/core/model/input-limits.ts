@@ -22,7 +22,7 @@ export function cutToDepth(value: unknown, levels = MAX_DEPTH): unknown {
   );
 }
 
-/** `undefined` when the text is not JSON. What is nested too deeply is cut off, and `onCut` is told. Never throws. */
+/** Returns `undefined` for invalid JSON and never throws. Cuts off what is nested too deeply, and then calls `onCut`. */
 export function parseJson(text: string, onCut?: () => void): unknown {
   try {
     const parsed: unknown = JSON.parse(text);

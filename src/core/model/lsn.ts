@@ -1,4 +1,4 @@
-/** WAL positions as people and PostgreSQL write them. */
+/** Formats, parses and compares LSNs. */
 
 /** `X/Y` in upper-case hex, as PostgreSQL prints a position. */
 export function formatLsn(bytes: number): string {
@@ -24,13 +24,13 @@ export function parseLsn(text: string): number {
 
 const PAGE = 8192;
 const SMALLEST_SEGMENT = 1_048_576;
-/** Longer ones are rare: full pages of an index that is built come by 32. */
+/** An assumed bound on the length of a WAL record. An index build logs 32 full pages in one. */
 const LONG_RECORD = 1_048_576;
 
 /**
- * Whether WAL that ends at `lsn` is less than what was once there up to `known`. WAL is flushed and sent by records or by
- * whole pages: what came after the last whole record is gone after a crash. Nor is there a record in what pg_switch_wal
- * leaves empty at the end of a segment.
+ * Whether WAL that ends at `lsn` lacks complete records that once reached `known`. WAL is flushed and sent up to a
+ * record or page boundary, and a crash drops an incomplete record, so a page boundary gets some tolerance. A segment
+ * boundary proves nothing, because `pg_switch_wal` leaves the rest of a segment empty.
  */
 export function isLess(lsn: number, known: number): boolean {
   if (known % SMALLEST_SEGMENT === 0) return false;

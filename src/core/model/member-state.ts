@@ -1,16 +1,16 @@
-/** The state and the role in which a member shows itself: in its key, to health checks and to operators (contract 2.5). */
+/** Derives the state and role that a member publishes in its key, in health checks and to operators. */
 
 import type { Memory } from './memory.ts';
 import type { JobState, MemberRole, MemberState, PostgresFacts } from './model.ts';
 
 export interface MemberFacts {
-  /** Null before the first look at the server. */
+  /** Null before PostgreSQL is first observed. */
   readonly postgres: PostgresFacts | null;
   /** The latest job, whether or not it has ended. */
   readonly job: JobState | null;
-  /** Null before the first tick. */
+  /** Null before the first HA cycle. */
   readonly memory: Pick<Memory, 'failures' | 'lastRole'> | null;
-  /** The server has gone since that look. */
+  /** The postmaster has exited since `postgres` was observed. */
   readonly gone: boolean;
   /** Fencing stopped the server, and it has not answered since. */
   readonly fenced?: boolean;
@@ -20,12 +20,12 @@ export interface MemberFacts {
   readonly standbyCluster?: boolean;
 }
 
-/** Null: none is in progress. */
+/** Returns the job if it is still running, and otherwise null. */
 export function unfinished(job: JobState | null): JobState | null {
   return job !== null && job.outcome === null ? job : null;
 }
 
-/** A job will end the server, or is about to: what was seen of it counts no more. */
+/** A job is stopping PostgreSQL or is about to, so earlier observations of it are outdated. */
 export function isEnding(job: JobState | null): boolean {
   return isStopping(job) || isRestarting(job) || unfinished(job)?.kind === 'reinitialize';
 }
@@ -37,7 +37,7 @@ function isStopping(latest: JobState | null): boolean {
   return planned ? job?.stoppingSince !== undefined : job?.kind === 'stop';
 }
 
-/** From the stop on; while it still makes its checkpoint the server serves (appendix E). */
+/** True once the stop begins. During the checkpoint before it, PostgreSQL still serves clients. */
 function isRestarting(latest: JobState | null): boolean {
   const job = unfinished(latest);
   return job?.kind === 'restart' && job.stoppingSince !== undefined;
@@ -65,11 +65,11 @@ export function memberState({
     const last = memory?.failures.at(-1)?.kind;
     if (last === 'start') return 'start failed';
     if (last === 'restart') return 'restart failed';
-    const meant = fenced || ['stop', 'handover', 'reinitialize'].includes(latest?.kind ?? '');
-    return lastRole !== null && !meant && !paused ? 'crashed' : 'stopped';
+    const planned = fenced || ['stop', 'handover', 'reinitialize'].includes(latest?.kind ?? '');
+    return lastRole !== null && !planned && !paused ? 'crashed' : 'stopped';
   }
   if (gone) return fenced ? 'stopping' : 'crashed';
-  // Beside a disk that is late nobody knows yet whether there is a server: others must not count on one.
+  // While the disk is slow to respond, it is unknown whether a server runs, so other members must not rely on one.
   const known = postgres.postmaster.kind === 'alive' || postgres.sql.known || lastRole !== null;
   return postgres.ready === 'rejecting' || !known ? 'starting' : 'running';
 }
@@ -84,7 +84,7 @@ export function memberRole(facts: MemberFacts): MemberRole {
 function serverRole({ postgres, job, memory, holdsLeaderKey }: MemberFacts): MemberRole {
   if (postgres === null) return 'uninitialized';
   if (postgres.sql.known) return postgres.sql.value.inRecovery ? 'replica' : 'primary';
-  // A restart changes nothing but the process (appendix E).
+  // A restart keeps the role, as in Patroni.
   if (isRestarting(job)) return job?.role === 'primary' ? 'primary' : 'replica';
   const { kind } = postgres.dataDirectory;
   if (kind === 'absent' || kind === 'empty' || postgres.interrupted !== null)

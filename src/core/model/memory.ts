@@ -1,4 +1,4 @@
-/** What one HA cycle passes to the next, by subject. Only core/memory produces a Memory. */
+/** What one HA cycle passes to the next, by subject. Only core/memory produces a Memory. Times are monotonic ms. */
 import type { StoreMemory } from '../dcs-reset/detection.ts';
 import type { Detached } from '../memory/detached.ts';
 import type { LeaderAnswers } from '../memory/leader-answers.ts';
@@ -23,31 +23,34 @@ export interface Memory
     ReplicationMemory {}
 
 interface DaemonMemory {
-  /** When the agent started. */
+  /** When the daemon started. */
   readonly startedAt: number;
-  /** Leases that the leader key may have been on when this node's earlier life ended, by its own record on disk. */
+  /** The leases that the leader key may have been attached to when the previous run ended, from the state file. */
   readonly formerLeaseIds: readonly string[];
-  /** The machine was started since then; or this is a copy of it, and that life goes on elsewhere. */
+  /** The boot id has changed since that run: the machine was rebooted, or it is a copy and that run continues. */
   readonly rebooted: boolean;
 }
 
 interface ElectionMemory {
-  /** Last seen holder of the leader key, with the lease that backed it. */
+  /** The last seen holder of the leader key, with its lease. */
   readonly lastLeader: LastLeader | null;
-  /** When the key was first seen free again, with nobody promoted, after the hand-over that wrote this `tenure/floor`. */
+  /**
+   * Set if the leader key became free again, without a promotion, after the switchover that wrote `tenure/floor` (the
+   * shutdown LSN): that key's mod_revision, and when the leader key was first seen free.
+   */
   readonly unmetFloor: { readonly modRevision: number; readonly since: number } | null;
-  /** It held the leader key, and its time was over before it could renew: others may have led since. */
+  /** This member held the leader key and its deadline passed without a renewal, so others may have led since. */
   readonly lapsed: boolean;
-  /** {@link LeaseFacts.revivals} at the last look. */
+  /** {@link LeaseFacts.revivals} in the last cycle. */
   readonly revivals: number;
-  /** Since when the leader key has been free, and anybody could take it: not before a pause was over; null while it is held. */
+  /** Since when the leader key has been free; null while it has a holder. It restarts when `held` ends. */
   readonly leaderlessSince: number | null;
-  /** At the last look members let a free leader key be: the cluster was paused, or the store did not know it. */
+  /** The leader race was on hold in the last cycle: the cluster was paused, or etcd had no record of it. */
   readonly held?: boolean;
-  /** Since when this node has seen its own member key at every look, and on the same lease; null while it does not. */
+  /** Since when every cycle has seen this member's own key on the same lease; null if the last one did not see it. */
   readonly memberSince: number | null;
   readonly memberLeaseId: string | null;
-  /** Whom to ask, also where the store was emptied and they have no key yet. */
+  /** The REST addresses of the members, so that they can be queried while their keys are missing. */
   readonly members: FormerMembers;
   /** Since when enough standbys have voted for a takeover. */
   readonly votedSince?: number | undefined;
@@ -67,69 +70,71 @@ export interface FastForwardAttempt {
 export interface TimelineMemory {
   /** Timelines that this node promoted itself to, by its own record on disk (rule S6). */
   readonly promotedHere: readonly number[];
-  /** The name that this member had then, by timeline; not there: the one that it has. */
+  /** This member's name at each of those promotions, by timeline. A missing entry means the current name. */
   readonly promotedAs: Readonly<Record<string, string>>;
-  /** The postmaster that was last told to promote, by its own record on disk: at the latest by then, and possibly
-   * not yet told: what was never asked for is taken back. */
+  /**
+   * The postmaster that was last asked to promote. It is recorded before the request is sent, and cleared if the
+   * request was never sent.
+   */
   readonly promotionAsked: { readonly pid: number; readonly startTicks: number } | null;
-  /** Who was elected for the timeline that this standby is on; null: not known, or it is none. */
+  /** The member that was elected for the local timeline; null if unknown. */
   readonly owner: TimelineOwner | null;
-  /** The newest claim of a timeline that the store had when it could last be read. */
+  /** The newest timeline reservation that this member has seen in etcd. */
   readonly claim: TimelineOwner | null;
-  /** Known since these data were last compared with a leader's; null: they part from nobody's under one number. */
+  /** The known divergence of the local WAL under a shared timeline number; null if there is none. */
   readonly parted: Parted | null;
-  /** Who took the place of the primary whose data these are; null: nobody, or it has been started since. */
+  /** The member that replaced this one as the primary; null if none did, or PostgreSQL has been started since. */
   readonly succeeded: Successor | null;
 }
 
 interface DcsMemory {
   readonly store: StoreMemory;
-  /** What members have told of a store that this one has forgotten. */
+  /** Recent peer reports that show something that etcd has lost. */
   readonly told: readonly Told[];
   /** Timeline for which this leader has brought `/history` up to date. */
   readonly historyWrittenFor: number | null;
 }
 
 interface HealthMemory {
-  /** The postmaster as it was last seen alive; null once its end has been seen. */
+  /** The postmaster that was last seen alive; null once its exit has been seen. */
   readonly postmaster: { readonly pid: number; readonly startTicks: number } | null;
-  /** PostgreSQL was last known to run as. */
+  /** The role in which PostgreSQL last answered. */
   readonly lastRole: 'primary' | 'replica' | null;
   /** Since when this node, as leader, has had no running primary. */
   readonly primaryDownSince: number | null;
-  /** When a primary of this node ended although nobody had asked it to, newest last (field D69). */
+  /** When the local primary crashed, newest last (field D69). */
   readonly crashes: readonly number[];
   /**
-   * How often in a row a standby of this node ended by itself right after its start, and when it last did, monotonic ms;
-   * null: it has not since it last ran for long.
+   * How many times in a row the local standby exited by itself shortly after starting, and when it last did. Null once
+   * it has kept running for a minute.
    */
   readonly earlyEnds: { readonly count: number; readonly at: number } | null;
   /** Pid of the checkpointer; null from a crash until PostgreSQL answers again. */
   readonly checkpointer?: number | null;
   readonly unplannedStop?: UnplannedStop | null;
-  /** Since when PostgreSQL, which runs, gives no sign of life. */
+  /** Tracks how long the running PostgreSQL has been unresponsive. */
   readonly silence: Silence;
-  /** The same of the disk below a running primary. */
+  /** Tracks how long the disk of a running primary has been unresponsive. */
   readonly diskSilence: DiskSilence;
 }
 
 interface JobMemory {
-  /** Rewinds, clones and starts that failed since the last success, newest last. */
+  /** The jobs that failed since the last success, newest last. */
   readonly failures: readonly {
     readonly kind: JobKind;
     readonly at: number;
     readonly why: string;
     readonly notBegun?: true;
-    /** Of a promotion: another attempt would keep clients waiting for too long. */
+    /** For a promotion: another attempt would keep clients waiting for too long. */
     readonly final?: true;
   }[];
-  /** When pre_promote last refused a promotion of this node; null: it has not since one succeeded. */
+  /** When `pre_promote` last refused a promotion; null if it has not since the last successful one. */
   readonly promotionRefused: number | null;
-  /** Since when no stop of PostgreSQL, nor a hand-over, could even begin, one after the other; null: the last one did. */
+  /** Since when every stop or switchover job has failed before it could begin; null if the last one began. */
   readonly stopRefusedSince: number | null;
-  /** The last requested hand-over that did not come about: mod_revision of the request, and why. */
+  /** The last requested switchover that failed: the request's mod_revision, and the reason. */
   readonly failedHandover: { readonly request: number; readonly why: string } | null;
-  /** PostgreSQL has answered since the last job ended: what it is like now is no longer that job's doing. */
+  /** PostgreSQL has answered since the last job ended, so that job does not explain its current state. */
   readonly answeredSince: boolean;
 }
 
@@ -138,17 +143,17 @@ interface StandbyMemory {
   readonly standbyCluster?: RemoteMemory | undefined;
   /** Since when a running standby that should stream has not been streaming; null while it does. */
   readonly notStreamingSince: number | null;
-  /** The leader, as a primary, has answered at every look of a standby that does not stream: who, and for how long. */
+  /** How long the leader has answered as a primary in every cycle while this standby was not streaming. */
   readonly leaderAnswers: LeaderAnswers | null;
-  /** Whom this standby last received WAL from, as host and port, and since when; null: from nobody so far. */
+  /** The host and port that this standby last streamed from, and since when; null if it has never streamed. */
   readonly receiving: { readonly from: string; readonly since: number } | null;
-  /** The last look saw it stream: one look may fall into a connection that its primary ends at once. */
+  /** The standby was streaming in the last cycle. One cycle may catch a connection that the primary closes at once. */
   readonly streamed: boolean;
-  /** How far this standby has replayed, and when that last moved; null: it is none. */
+  /** This standby's replay LSN and when it last advanced; null if PostgreSQL is stopped or a primary. */
   readonly replay: Replay | null;
   readonly detached?: Detached | undefined;
   readonly received?: Received | undefined;
-  /** A standby that is behind its leader and gets nothing: where it stands, and since when. */
+  /** Set while this standby is behind the leader and receives no WAL: its LSN, and since when it has been there. */
   readonly stranded: { readonly lsn: number; readonly since: number } | null;
   readonly streamAttempts?: StreamAttempts | null;
   /** Since when this member has been asking to leave `/sync`; null while it is not. */
@@ -156,11 +161,11 @@ interface StandbyMemory {
 }
 
 interface ReplicationMemory {
-  /** Of this node as a primary: what its standbys have done lately. */
+  /** On a primary: the recent activity of its standbys. */
   readonly streaming: StreamingMemory;
-  /** By pid. */
+  /** The activity of each walsender, by pid. */
   readonly senders?: Readonly<Record<number, SenderActivity>>;
-  /** Slots that are or were a member's: when it was last in the store. */
+  /** For each slot that is or was a member's: when that member was last seen in etcd. */
   readonly memberSlots: Readonly<Record<string, number>>;
   /** Slots of this server that are, or were, permanent slots of the configuration. */
   readonly configuredSlots?: readonly string[];
@@ -178,7 +183,7 @@ export interface UnplannedStop {
 export interface StreamAttempts {
   readonly leader: string;
   readonly since: number;
-  /** Why the daemon's own replication connection to the leader last failed; null: it did not. */
+  /** Why the daemon's own replication connection to the leader last failed; null if it succeeded. */
   readonly error: string | null;
 }
 
@@ -194,6 +199,6 @@ export interface SenderActivity {
 export interface RemoteMemory {
   /** As last configured. */
   readonly servers: readonly Upstream[];
-  /** The last of them that answered, if the local WAL is part of its history. */
+  /** The last of those servers that answered, if the local WAL is part of its history. */
   readonly source: Upstream | null;
 }

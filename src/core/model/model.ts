@@ -1,21 +1,20 @@
 /**
- * The vocabulary of the decision core.
+ * The types of the decision core.
  *
- * Terminology
- * - leader: the member named by the leader key in the store. There is at most one.
+ * Terms
+ * - leader: the member named by the leader key in etcd. There is at most one.
  * - primary: a PostgreSQL that is not in recovery. Only the leader's PostgreSQL may be one.
- * - lease: the store's promise, for a time, that keys bound to it stay. One lease per agent backs
- *   its member key and, while it leads, the leader key.
- * - deadline: the monotonic instant before which this agent's PostgreSQL may take writes (rule S1).
- * - proven: a renewal that a later linearizable read confirmed (rule S1).
- * - claim: the timeline number reserved in the transaction that takes the leader key (rule S6).
- * - floor: the end of the shutdown checkpoint of a planned hand-over; nobody below it may lead
- *   while a living member has it (rule F4).
- * - job: the one piece of long work in progress on the local PostgreSQL (rule S9).
+ * - lease: an etcd lease. Each daemon has one, for its member key and, while it leads, the leader key.
+ * - deadline: the monotonic time until which this member's PostgreSQL may accept writes (rule S1).
+ * - proven: a lease renewal that a later linearizable read confirmed (rule S1).
+ * - timeline reservation (stored as `claim`): the timeline number reserved in the transaction that acquires the leader
+ *   key (rule S6).
+ * - shutdown LSN (stored as `floor`): the end of the old primary's shutdown checkpoint in a switchover. A member below
+ *   it may not lead while a live member has reached it (rule F4).
+ * - job: a long-running operation on the local PostgreSQL. Only one runs at a time (rule S9).
  *
- * Units: every time is monotonic milliseconds and ends in `Ms` or is called `now`, `…At` or
- * `deadline`; every WAL position (`…Lsn`, `position`) is a number of bytes; names of keys and of
- * PostgreSQL settings keep their own spelling.
+ * Units: durations (`…Ms`) and times (`now`, `…At`, `…Since`, `deadline`) are monotonic milliseconds. WAL positions
+ * (`…Lsn`, `position`) are bytes. Names of keys and PostgreSQL settings keep their own spelling.
  */
 
 import type { Backup } from './backup.ts';
@@ -40,7 +39,7 @@ export type * from './requests.ts';
 export type * from './server.ts';
 export type * from './upstream.ts';
 
-/** A peer's own answer on `GET /patroni` (contract 3.3). */
+/** A peer's response to `GET /patroni`. */
 export interface PeerFacts {
   readonly name: string;
   readonly answer: Known<{
@@ -50,14 +49,14 @@ export interface PeerFacts {
     readonly timeline: number | null;
     readonly tags: Tags;
     readonly watchdogFailed: boolean;
-    /** It has, or may get back, a walreceiver: it could still acknowledge to a former leader. */
+    /** The peer has or may restart a walreceiver, so it could still acknowledge commits to a former leader. */
     readonly receiving: boolean;
-    /** Absent: it has replayed all its WAL, and nothing holds replay back. */
+    /** Absent if the peer has replayed all its WAL and nothing holds replay back. */
     readonly replay?: ReplayLag | undefined;
   }>;
-  /** What it has seen in the store, whatever its PostgreSQL says; not there: no answer, or a Patroni's. */
+  /** The peer report, which does not depend on the peer's PostgreSQL. Absent for Patroni, or without a response. */
   readonly told?: PeerWord;
-  /** It gives no such answer now: this is its word of then, monotonic ms. */
+  /** Set if the peer sent no report in this cycle and `told` is a remembered one: when it was received. */
   readonly toldAt?: number;
 }
 
@@ -93,9 +92,9 @@ export interface JobState {
     readonly endedAt: number;
     /** A promotion that pre_promote did not allow; nothing was done to PostgreSQL. */
     readonly refused?: true;
-    /** It ended before anything was done to PostgreSQL: there was no guard to rely on, or nobody to rewind to. */
+    /** The job ended before it touched PostgreSQL: the guard was unavailable, or there was no rewind source. */
     readonly notBegun?: true;
-    /** The fence or the guard ended PostgreSQL meanwhile: that it failed says nothing of the server. */
+    /** The fence or the guard stopped PostgreSQL during the job, so the failure is not the server's fault. */
     readonly fenced?: true;
   } | null;
   readonly stage: JobStage;
@@ -103,7 +102,7 @@ export interface JobState {
   readonly phase: string;
   /** How much pg_basebackup or pg_rewind has copied, while one of them runs. */
   readonly percent?: number | undefined;
-  /** When it last said how far it is: a copy does so as long as data comes. */
+  /** When the job last reported progress. A copy does so as long as data arrives. */
   readonly heardAt?: number;
   /** Display text for the purpose. Rules read `role`, `upstream`, `source` and `cause`. */
   readonly detail: string;
@@ -115,13 +114,13 @@ export interface JobState {
   readonly source?: string;
   /** For stop. */
   readonly cause?: StopCause;
-  /** For handover: mod_revision of the request in the failover key that asked for it. */
+  /** For a switchover: the mod_revision of the request in the failover key. */
   readonly request?: number;
-  /** Since when PostgreSQL is being stopped by it, and refuses clients. */
+  /** When the job began to stop PostgreSQL, which refuses clients from then on. */
   readonly stoppingSince?: number;
 }
 
-/** No race before `until`: a leader may go on for so long without the store (contract 5.4). */
+/** This member has agreed that `leader` continues in failsafe mode, and stays out of the leader race until `until`. */
 export interface FailsafePromise {
   readonly leader: string;
   readonly until: number;
@@ -129,23 +128,23 @@ export interface FailsafePromise {
   readonly slots: Readonly<Record<string, number>>;
 }
 
-/** The lease as its keeper sees it. */
+/** The state of this daemon's lease. */
 export interface LeaseFacts {
   /** Null until a lease is granted. Decimal. */
   readonly leaseId: string | null;
-  /** True while this agent believes that the leader key is its own. */
+  /** True while this daemon believes that it holds the leader key. */
   readonly holdsLeaderKey: boolean;
   /** mod_revision of the leader key as last proven; null when not held. */
   readonly leaderModRevision: number | null;
-  /** Rule S1: writes only before this; null when leadership was never proven. */
+  /** PostgreSQL may accept writes only before this time (rule S1); null if leadership was never proven. */
   readonly deadline: number | null;
-  /** How often a key was proven again after its deadline had passed, which no look need have seen. */
+  /** How often leadership was proven again after the deadline had passed. That can happen between two cycles. */
   readonly revivals: number;
 }
 
-/** The process that kills PostgreSQL when this agent cannot, as it last said itself. */
+/** The last reported state of the guard, the process that kills PostgreSQL when the daemon cannot. */
 export interface GuardFacts {
-  /** `missing`: it is being replaced; `fired`: it kills what appears until it is told otherwise. */
+  /** `missing`: the guard is being replaced. `fired`: it kills any PostgreSQL process until its next command. */
   readonly state: 'off' | 'missing' | 'disarmed' | 'armed' | 'fired';
   readonly pid: number | null;
 }
@@ -154,65 +153,67 @@ export interface GuardFacts {
 export interface WatchdogFacts {
   /** `idle`: this node does not need it now; `failed`: it is needed and cannot be used. */
   readonly state: 'off' | 'idle' | 'active' | 'failed';
-  /** It is required and cannot be used, and why: this member must not lead. Null: nothing is known against it. */
+  /** Why a required watchdog cannot be used, which bars this member from leading; null if no failure is known. */
   readonly failure: string | null;
 }
 
 export interface Observation {
   readonly now: number;
-  /** Epoch ms by the machine's clock: only what people scheduled is held against it (schedule.ts). */
+  /** Wall-clock time in epoch ms. It is compared only with schedules (schedule.ts). */
   readonly wallNow: number;
   readonly name: string;
   readonly settings: Settings;
   readonly cluster: Known<ClusterView>;
   readonly postgres: PostgresFacts;
   readonly lease: LeaseFacts;
-  /** Asked only when the leader key is free or a hand-over is pending; else []. */
+  /** Peers are queried only when a decision needs them, as in a leader race or a switchover. Otherwise empty. */
   readonly peers: readonly PeerFacts[];
-  /** The leader's server, asked only when this node has to decide how to rejoin. */
+  /** The leader's PostgreSQL, queried only when this member has to decide how to rejoin. */
   readonly upstream: Known<UpstreamFacts>;
-  /** Present when `upstream` is the answer of this server of a remote cluster instead. */
+  /** Set if `upstream` describes this server of a remote cluster instead of the leader. */
   readonly remote?: Upstream;
-  /** Where the timeline of this node's own data comes from, by its own history file; asked with `upstream`. Absent: not known. */
+  /** The history of the local timeline, read together with `upstream`. Absent if unknown. */
   readonly ownHistory?: readonly HistoryEntry[];
-  /** Remaining life of the lease of the leader that vanished without a hand-over, or of one that is not ours
-   * while the leader key carries our name; ms, 0 = gone. */
+  /**
+   * The remaining TTL of the lease of a leader whose key vanished without a release, or of another lease under which
+   * the leader key names this member. 0 if that lease is gone.
+   */
   readonly vanishedLeaseMs: Known<number>;
-  /** What that lease was granted, ms: `ttl` may have been another one; 0: not known. */
+  /** The TTL that this lease was granted with, which may differ from the current `ttl`; 0 if unknown. */
   readonly vanishedTtlMs: number;
   /** The job in progress, or the last one that ended. */
   readonly job: JobState | null;
-  /** What an operator asks of this node, and nothing has been done about yet. */
+  /** An operator's request to this member that has not been handled yet. */
   readonly request: LocalRequest | null;
   readonly scheduledRestart: ScheduledRestart | null;
-  /** What this node has promised to a leader that cannot reach the store; null: nothing that stands. */
+  /** This member's current failsafe promise; null if there is none. */
   readonly promise: FailsafePromise | null;
   /** A leader in failsafe mode: the LSNs that cascading members last reported, by slot name. */
   readonly cascadePositions?: Readonly<Record<string, number>> | undefined;
   /** Only with `tenure.takeover_after`. */
   readonly unreachable?: Unreachable | undefined;
-  /** On the leader, by name: standbys of which neither the daemon nor PostgreSQL answers. */
+  /** On the leader, by name: standbys whose daemon and PostgreSQL are both unreachable. */
   readonly unreachableStandbys?: Readonly<Record<string, Silent>> | undefined;
-  /** The agent has been told to stop. */
+  /** The daemon is shutting down. */
   readonly stopping: boolean;
-  /** `watchdog.mode` is required and the watchdog cannot be used, and why; null: nothing bars this member. */
+  /** Why a required watchdog cannot be used; null if it is usable or not required. */
   readonly watchdogFailure: string | null;
   readonly memory: Memory;
 }
 
-/** One concrete thing to do. Nothing is left to choose when acting. */
+/** One action of a decision. Executing it involves no further choices. */
 export type Step =
   | { readonly do: 'raceInitialize' }
-  /** `leaving`: the system identifier that takes its place. */
+  /** `leaving` is the system identifier to write in place of the released value. */
   | { readonly do: 'releaseInitialize'; readonly modRevision: number; readonly leaving?: string }
   | { readonly do: 'writeInitialize'; readonly systemIdentifier: string }
-  /** The same without a leader: only where there is none. */
+  /** Writes `/initialize` without holding the leader key, and only if it is absent. */
   | { readonly do: 'restoreInitialize'; readonly systemIdentifier: string }
   | { readonly do: 'finishBootstrap'; readonly systemIdentifier: string }
   | { readonly do: 'writeConfig' }
   /** Publishes the end of the shutdown checkpoint with which this cluster stopped accepting writes. */
   | { readonly do: 'writeDemotion'; readonly timeline: number; readonly lsn: number }
-  /** Null claim: a primary that takes its key back and promotes nothing. `sync` is written with the key. */
+  /** Acquires the leader key, reserves timeline `claim` and writes `sync`. `claim` is null if no promotion follows. */
   | {
       readonly do: 'campaign';
       readonly claim: number | null;
@@ -225,19 +226,20 @@ export type Step =
   | { readonly do: 'withdrawVote' }
   /** Streams from another standby, and lets replay run so that the walreceiver can start. */
   | { readonly do: 'fastForward'; readonly from: Upstream; readonly targetLsn: number }
-  /** Reserves a timeline while the leader key is already ours. */
+  /** Reserves a timeline while this member already holds the leader key. */
   | { readonly do: 'claim'; readonly claim: number }
-  /** Gives the newest claim back; `modRevision` is that of the claims as they were seen. */
+  /** Releases the newest timeline reservation, if `tenure/timeline` still has `modRevision`. */
   | { readonly do: 'unclaim'; readonly modRevision: number }
-  /** One that a backup of the store has brought back. */
+  /** Deletes a leader key that was restored from an etcd backup. */
   | { readonly do: 'dropLeaderKey'; readonly leaseId: string; readonly modRevision: number }
+  /** Moves a leader key that names this member to the current lease. This is not a takeover. */
   | { readonly do: 'takeOver'; readonly leaseId: string | null; readonly modRevision: number }
   | {
       readonly do: 'resign';
       readonly floorLsn: number | null;
       readonly timeline: number | null;
       readonly candidate: string | null;
-      /** Only while nobody else may lead: this node may hold more. */
+      /** Releases the key only if no other member may lead, because this member may have more WAL. */
       readonly ifAlone?: true;
     }
   | { readonly do: 'startJob'; readonly job: Job }
@@ -245,22 +247,22 @@ export type Step =
   | { readonly do: 'follow'; readonly upstream: Upstream | null }
   | { readonly do: 'clearFailover'; readonly modRevision: number }
   | { readonly do: 'writeHistory'; readonly timeline: number }
-  /** Says what became of a former primary's unconfirmed commits, and clears their key. */
+  /** Logs what became of a former primary's unconfirmed commits, and clears their key. */
   | { readonly do: 'tellUnconfirmed'; readonly fate: string }
   | {
       readonly do: 'slots';
       readonly create: readonly string[];
       readonly drop: readonly string[];
-      /** Made anew, under the same name. Absent: none. */
+      /** Slots to drop and create again under the same name. */
       readonly renew?: readonly string[];
       readonly advance: Readonly<Record<string, number>>;
     }
   | ({ readonly do: 'writeSync' } & SyncWrite)
-  /** synchronous_standby_names, until it is in force for every process; null: the user's own value. */
+  /** Sets `synchronous_standby_names` and waits until every process uses it. Null restores the user's value. */
   | { readonly do: 'setSynchronousNames'; readonly names: string | null }
-  /** Lets clients in again who were kept out at a start behind the door. */
+  /** Opens the client gate, which rejects clients after a start with `door`. */
   | { readonly do: 'openDoor' }
-  /** Ends a connection of a standby that stands in the way. */
+  /** Terminates a walsender. */
   | { readonly do: 'endSender'; readonly pid: number; readonly startedAt: string }
   /** Terminates the queries that block replay on this standby. `when` ends the log message. */
   | { readonly do: 'endConflicts'; readonly when: string }
@@ -269,16 +271,16 @@ export type Step =
   | { readonly do: 'killOrphans' }
   /** SIGKILL to every process of the instance, without waiting. */
   | { readonly do: 'killEverything' }
-  /** What was killed is started as a standby by whoever starts it; as far as the disk allows (S8). */
+  /** Writes `standby.signal`, if the disk allows, so that a killed server can only restart as a standby (rule S8). */
   | { readonly do: 'markStandby' }
-  /** Tells the operator what became of a request. */
+  /** Replies to an operator's request. */
   | ({ readonly do: 'answer'; readonly request: number } & RequestAnswer)
   | { readonly do: 'dropSchedule'; readonly why: string }
   | { readonly do: 'exit'; readonly code: number; readonly message: string };
 
 export type Job =
   | { readonly kind: 'bootstrap' }
-  /** `basebackup`: by pg_basebackup alone, whatever create_replica_methods says. */
+  /** `basebackup`: use `pg_basebackup` regardless of `create_replica_methods`. */
   | {
       readonly kind: 'clone';
       readonly from: Upstream | Backup;
@@ -288,7 +290,7 @@ export type Job =
       readonly oldData?: 'keep';
     }
   | { readonly kind: 'rewind'; readonly from: Upstream; readonly why: string }
-  /** `door`: nobody but the daemon's own accounts and standbys gets in until `openDoor` (field D39). */
+  /** `door` closes the client gate: only the daemon and standbys can connect until `openDoor` (field D39). */
   | { readonly kind: 'start'; readonly as: 'primary'; readonly door?: true }
   | { readonly kind: 'start'; readonly as: 'standby'; readonly upstream: Upstream | null }
   /** `becomeStandby`: write standby.signal before the stop (rule S8). */
@@ -299,19 +301,19 @@ export type Job =
       readonly why?: StopCause;
     }
   | { readonly kind: 'promote'; readonly claim: number }
-  /** Checkpoint, fast stop, wait for a candidate to hold the end of it, release (rule F4). */
+  /** A switchover: checkpoint, fast stop, wait for a candidate to reach the shutdown LSN, release the key (rule F4). */
   | {
       readonly kind: 'handover';
-      /** Whoever of these holds the end first will do. */
+      /** The key is released as soon as one of these members reaches the shutdown LSN. */
       readonly candidates: readonly string[];
-      /** The one that was asked for; nobody else may win while it lives. */
+      /** The requested candidate. No other member may win while it is alive. */
       readonly named: string | null;
-      /** False when the agent is stopping: the lease is released even if nobody caught up in time. */
+      /** False if the daemon is shutting down: the lease is then released even if no candidate caught up in time. */
       readonly thenStandby: boolean;
-      /** mod_revision of the request in the failover key; null when nobody asked. */
+      /** The mod_revision of the request in the failover key; null if there was no request. */
       readonly request: number | null;
     }
-  /** Checkpoint while serving, fast stop, start as what it was (contract 5.19). */
+  /** A checkpoint while clients are still served, a fast stop, and a start in the same role. */
   | {
       readonly kind: 'restart';
       readonly as: 'primary' | 'standby';
@@ -319,7 +321,7 @@ export type Job =
       /** As for `start`. */
       readonly door?: true;
       readonly timeoutMs: number | null;
-      /** Whom to answer; null for a scheduled one. */
+      /** The id of the request to reply to; null for a scheduled restart. */
       readonly request: number | null;
     }
   /** `basebackup`: as for `clone`. */
@@ -333,10 +335,10 @@ export type Job =
 export interface Decision {
   /** Stable id of the rule, such as `lead.restart-in-place`. */
   readonly rule: RuleId;
-  /** One sentence for people: the same everywhere it is shown. */
+  /** The reason, as one sentence for operators. It is the same wherever it is shown. */
   readonly why: string;
   readonly steps: readonly Step[];
-  /** Longest wait until the next look, ms. */
+  /** The longest wait until the next HA cycle. */
   readonly wakeInMs: number;
   /** Log level, for a rule whose outcomes differ in severity; absent: see rules.ts. */
   readonly level?: 'info' | 'warning' | 'error';

@@ -1,6 +1,6 @@
 /** Derives a member's slot name and application_name. */
 
-/** PostgreSQL allows only [a-z0-9_], at most 63 of them (contract 2.7). */
+/** PostgreSQL allows at most 63 characters from [a-z0-9_]. The mapping is the same as Patroni's. */
 export function slotName(member: string): string {
   if (/^[a-z0-9_]{1,63}$/.test(member)) return member;
   return Array.from(member.toLowerCase(), (character) => {
@@ -13,10 +13,9 @@ export function slotName(member: string): string {
 }
 
 /**
- * What a standby calls itself to its primary: the member's name (contract, appendix B 13), where PostgreSQL keeps
- * that as it is. It cuts a longer one at 63 bytes, and has `?` or, from 16 on, `\xc3` for what is not ASCII: so
- * synchronous_standby_names would match nobody, or two members. Then it is the slot's name with a number that tells
- * it from others that begin alike.
+ * A standby's `application_name` is its member name, as in Patroni, if PostgreSQL keeps that unchanged. PostgreSQL
+ * truncates names at 63 bytes and replaces non-ASCII bytes with `?` (from version 16, with escapes such as `\xc3`), so
+ * `synchronous_standby_names` would match no member, or two. Such members use their slot name and a checksum.
  */
 export function applicationName(member: string): string {
   if (/^[\x20-\x7e]{1,63}$/.test(member)) return member;
@@ -31,7 +30,7 @@ export function nameKey(name: string): string {
 /** In synchronous_standby_names, it makes commits wait while no standby is available. */
 export const PLACEHOLDER = '__patroni_strict_sync_replica_placeholder__';
 
-/** Why a member of this name cannot be a synchronous standby; null: it can. */
+/** Why a member of this name cannot be a synchronous standby; null if it can. */
 export function syncNameProblem(name: string): string | null {
   if (name.includes(',')) return 'a comma separates the names in /sync';
   if (name !== name.trim()) return 'spaces around a name are lost in /sync';

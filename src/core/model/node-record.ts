@@ -14,14 +14,14 @@ export interface NodeRecord extends Optional<TimelineMemory> {
   readonly promise: PromiseRecord | null;
 }
 
-/** What is kept on disk. */
+/** A failsafe promise as it is stored on disk. */
 export interface PromiseRecord {
   readonly leader: string;
-  /** End of the promise on a clock that counts from the machine's start, ms. */
+  /** When the promise ends, in ms since the machine booted. */
   readonly until: number;
-  /** How long it was given for, ms: what it is worth after the machine was started again. */
+  /** The full duration of the promise, which applies again after a reboot. */
   readonly forMs: number;
-  /** Which start of the machine `until` is counted from. */
+  /** The id of the boot that `until` counts from. */
   readonly boot: string;
 }
 

@@ -1,11 +1,11 @@
-/** Converts values to and from Patroni's published fields (contract 2.5, 3.3, 6.6). */
+/** Converts values to and from Patroni's published fields. */
 import type { RestartFilter, ScheduledRestart } from './requests.ts';
 import { parseInstant } from './schedule.ts';
 import type { PendingSetting } from './server.ts';
 
 type Fields = Readonly<Record<string, unknown>>;
 
-/** `{setting: {old_value, new_value}}` (contract 2.5, 6.6); null when there is nothing to say. */
+/** Returns `{setting: {old_value, new_value}}`, or null if no setting is pending. */
 export function pendingReasons(pending: readonly PendingSetting[]): Fields | null {
   if (pending.length === 0) return null;
   return Object.fromEntries(
@@ -16,7 +16,7 @@ export function pendingReasons(pending: readonly PendingSetting[]): Fields | nul
   );
 }
 
-/** As Patroni publishes it (contract 2.5): only the conditions that were given. */
+/** Includes only the conditions that were given, as Patroni does. */
 export function scheduledFields(plan: ScheduledRestart): Fields {
   const { filter, timeoutMs, at, postmasterStartTime } = plan;
   return {
@@ -34,7 +34,7 @@ function versionText(version: number): string {
   return `${Math.floor(version / 10_000)}.${version % 10_000}`;
 }
 
-/** What an earlier life of this agent published; null when it is not what that would write. */
+/** Parses the scheduled restart that the daemon's previous run published. Returns null if it is invalid. */
 export function parseScheduled(fields: Fields): ScheduledRestart | null {
   const { schedule, postmaster_start_time: started, role, postgres_version, timeout } = fields;
   if (typeof schedule !== 'string' || parseInstant(schedule).kind !== 'instant') return null;

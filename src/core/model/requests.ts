@@ -1,11 +1,11 @@
-/** What an operator asks of this node alone, over its own REST API (contract 3.6, 5.19). Terms: model.ts. */
+/** Requests that an operator sends to this member's own REST API. */
 
-/** Conditions of a restart; one that is null is no condition. */
+/** The conditions of a restart. A null field matches any server. */
 export interface RestartFilter {
   readonly role: 'primary' | 'standby_leader' | 'replica' | null;
-  /** Only a server that is older than this, as in `server_version_num`. */
+  /** Restart only if `server_version_num` is below this. */
   readonly olderThan: number | null;
-  /** Only a server with settings that wait for a restart. */
+  /** Restart only if a setting is pending a restart. */
   readonly pendingOnly: boolean;
 }
 
@@ -13,7 +13,7 @@ export interface RestartRequest {
   readonly do: 'restart';
   readonly id: number;
   readonly filter: RestartFilter;
-  /** For the server to come back, ms; null: primary_start_timeout. */
+  /** How long the server may take to come back; null means `primary_start_timeout`. */
   readonly timeoutMs: number | null;
 }
 
@@ -22,25 +22,25 @@ export interface ReinitializeRequest {
   readonly id: number;
   /** Cancels work in progress that can be cancelled. */
   readonly force: boolean;
-  /** From the leader, even where another member has the clonefrom tag. */
+  /** Clone from the leader even if another member has the `clonefrom` tag. */
   readonly fromLeader: boolean;
 }
 
 export type LocalRequest = RestartRequest | ReinitializeRequest;
 
-/** What a request came to: a status and words of contract 3.6, and the reason in ours. */
+/** The reply to a request. `status` and `text` are Patroni's, and `why` is Tenure's reason. */
 export interface RequestAnswer {
   readonly status: number;
   readonly text: string;
   readonly why: string | null;
 }
 
-/** A restart at a time of day. It is for the server that ran when it was asked for, and no other. */
+/** A scheduled restart. It applies only to the postmaster that was running when it was requested. */
 export interface ScheduledRestart {
   readonly filter: RestartFilter;
   readonly timeoutMs: number | null;
-  /** As asked for, ISO 8601 with a zone. */
+  /** The requested time, in ISO 8601 with a zone. */
   readonly at: string;
-  /** As PostgreSQL says it; null: it was not known. */
+  /** As PostgreSQL reports it; null if it was unknown. */
   readonly postmasterStartTime: string | null;
 }

@@ -1,7 +1,4 @@
-/**
- * Times of day that people schedule something for (contract 3.6, 5.11). They are wall time by
- * nature, and the only place where a decision looks at it.
- */
+/** Times of scheduled switchovers and restarts. This is the only place where a decision uses the wall clock. */
 import type { Observation } from './model.ts';
 
 export type Instant =
@@ -9,14 +6,14 @@ export type Instant =
   | { readonly kind: 'no zone' }
   | { readonly kind: 'unreadable' };
 
-const FORM =
+const TIMESTAMP =
   /^\s*(\d{4})-(\d{2})-(\d{2})(?:[T ]\s*(\d{1,2}):(\d{2})(?::(\d{2})(?:[.,](\d{1,9}))?)?)?\s*(Z|UTC|GMT|[+-]\d{2}(?::?\d{2})?)?\s*$/i;
 const DAYS_IN_MONTH = [31, 29, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31];
 const MINUTE_MS = 60_000;
 
-/** ISO 8601, with a blank for the T and names for UTC where people write them. Never throws. */
+/** Parses ISO 8601, and also accepts a space for the `T` and `UTC` or `GMT` as the zone. Never throws. */
 export function parseInstant(text: string): Instant {
-  const match = FORM.exec(text);
+  const match = TIMESTAMP.exec(text);
   if (match === null) return { kind: 'unreadable' };
   const [year, month, day, hour, minute, second] = [1, 2, 3, 4, 5, 6].map((part) =>
     Number(match[part] ?? 0),
@@ -33,7 +30,7 @@ export function parseInstant(text: string): Instant {
   return {
     kind: 'instant',
     epochMs: seconds * 1000 + milliseconds - offset * MINUTE_MS,
-    iso: `${match[1]}-${match[2]}-${match[3]}T${two(hour)}:${two(minute)}:${two(second)}${fraction === '' ? '' : `.${fraction.padEnd(6, '0').slice(0, 6)}`}${zone(offset)}`,
+    iso: `${match[1]}-${match[2]}-${match[3]}T${twoDigits(hour)}:${twoDigits(minute)}:${twoDigits(second)}${fraction === '' ? '' : `.${fraction.padEnd(6, '0').slice(0, 6)}`}${zone(offset)}`,
   };
 }
 
@@ -42,7 +39,7 @@ function daysIn(year: number, month: number): number {
   return month === 2 && !leap ? 28 : (DAYS_IN_MONTH[month - 1] ?? 0);
 }
 
-/** Minutes east of UTC; null when no place on earth has that. */
+/** Minutes east of UTC; null if the offset is out of range. */
 function offsetMinutes(text: string): number | null {
   const match = /^([+-])(\d{2}):?(\d{2})?$/.exec(text);
   if (match === null) return 0;
@@ -51,7 +48,7 @@ function offsetMinutes(text: string): number | null {
   return match[1] === '-' ? -minutes : minutes;
 }
 
-/** The calendar's arithmetic, with years that begin in March. */
+/** Counts years from March, so that the leap day comes last. */
 function daysSinceEpoch(year: number, month: number, day: number): number {
   const shifted = month > 2 ? year : year - 1;
   const era = Math.floor(shifted / 400);
@@ -61,23 +58,23 @@ function daysSinceEpoch(year: number, month: number, day: number): number {
   return era * 146_097 + yearOfEra * 365 + leapDays + dayOfYear - 719_468;
 }
 
-const two = (number: number): string => String(number).padStart(2, '0');
+const twoDigits = (number: number): string => String(number).padStart(2, '0');
 
 function zone(offset: number): string {
   const minutes = Math.abs(offset);
-  return `${offset < 0 ? '-' : '+'}${two(Math.floor(minutes / 60))}:${two(minutes % 60)}`;
+  return `${offset < 0 ? '-' : '+'}${twoDigits(Math.floor(minutes / 60))}:${twoDigits(minutes % 60)}`;
 }
 
 export type Due =
   | { readonly when: 'now' }
   | { readonly when: 'later'; readonly inMs: number }
-  /** Too long ago to be what anybody still wants (contract 5.11), or not to be understood. */
+  /** The time is invalid or was missed. */
   | { readonly when: 'never'; readonly why: string };
 
-/** One look takes seconds where a member is silent: that must not be what makes a schedule too late, ms. */
+/** An HA cycle takes seconds while a member is unresponsive. That alone must not make a schedule count as missed. */
 const LEAST_WINDOW_MS = 5000;
 
-/** Where `at` stands against the wall clock: a schedule missed by more than 1.5 loop_wait is void. */
+/** Compares `at` with the wall clock. As in Patroni, a schedule missed by over 1.5 times `loop_wait` is dropped. */
 export function due(
   at: string,
   { wallNow, settings }: Pick<Observation, 'wallNow' | 'settings'>,

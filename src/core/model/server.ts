@@ -1,4 +1,4 @@
-/** What can be seen of a PostgreSQL server, the local one or the leader's. Terms and units: model.ts. */
+/** Observed facts about a PostgreSQL server, the local one or the leader's. See model.ts for terms and units. */
 import type { ArchiveReport } from './archive.ts';
 import type { HistoryEntry } from './history.ts';
 import type { Known } from './known.ts';
@@ -32,11 +32,11 @@ export interface ControlFile {
 export type DataDirectory =
   | { readonly kind: 'absent' }
   | { readonly kind: 'empty' }
-  /** `unused`: a copy that has never been started since it was made, by whomever. */
+  /** `unused`: the directory is a copy that has never been started. */
   | { readonly kind: 'cluster'; readonly majorVersion: number; readonly unused?: true }
   /** Exists, is not empty, and is not a PostgreSQL cluster. Never touched. */
   | { readonly kind: 'foreign'; readonly why: string }
-  /** `late`: it has not answered in time, as a busy disk may not; nothing is known of it. */
+  /** `late`: the read timed out, as it can on a busy disk, so nothing is known about the directory. */
   | { readonly kind: 'unreadable'; readonly why: string; readonly late?: true };
 
 export type PostmasterProcess =
@@ -46,7 +46,7 @@ export type PostmasterProcess =
       readonly pid: number;
       /** Start time of the process in clock ticks since boot: with the pid, its identity. */
       readonly startTicks: number;
-      /** True when this agent did not start it. */
+      /** True if this daemon did not start the postmaster. */
       readonly adopted: boolean;
     }
   | { readonly kind: 'unknown'; readonly why: string };
@@ -74,7 +74,7 @@ export interface WalSenderFacts {
   readonly replayLsn?: number;
   /** Physical slot that it streams from; null: none. */
   readonly slotName: string | null;
-  /** When the connection was made, as PostgreSQL says it: with the pid, its identity. */
+  /** The connection's `backend_start`. Together with the pid, it identifies the walsender. */
   readonly startedAt: string;
   /** Time of the client's last reply, by the client's clock. Absent: none yet. */
   readonly repliedAt?: string;
@@ -91,20 +91,20 @@ export interface SlotFacts {
   readonly restartLsn: number | null;
   /** Logical only: what its consumer has confirmed. */
   readonly confirmedLsn?: number | null;
-  /** Keeps rows from being vacuumed that its consumer still saw (hot_standby_feedback). */
+  /** The slot holds back vacuum for its consumer (`hot_standby_feedback`). */
   readonly holdsRows?: true;
-  /** Let go for max_slot_wal_keep_size or idle_replication_slot_timeout: it keeps nothing any more, and never will. */
+  /** The slot was permanently invalidated by `max_slot_wal_keep_size` or `idle_replication_slot_timeout`. */
   readonly lost?: true;
   /** Absent: not a logical slot that the daemon manages. */
   readonly mark?: SlotMark;
 }
 
-/** Answers of one round of questions to a running PostgreSQL. */
+/** The results of one round of queries to a running PostgreSQL. */
 export interface SqlFacts {
   readonly inRecovery: boolean;
   readonly serverVersion: number;
   readonly systemIdentifier: string;
-  /** `2026-07-01 12:00:00.123456+00:00` (contract 3.3). */
+  /** Formatted as in Patroni: `2026-07-01 12:00:00.123456+00:00`. */
   readonly postmasterStartTime: string;
   /** Changes under one postmaster only when a child has crashed. Absent: unknown. */
   readonly checkpointerPid?: number;
@@ -112,7 +112,7 @@ export interface SqlFacts {
   readonly timeline: number | null;
   /** Primary only: flushed position. */
   readonly currentLsn: number | null;
-  /** Standby that has had a walreceiver: what came from there, and at least what was replayed. */
+  /** On a standby that has had a walreceiver: the received LSN, and at least the replayed one. */
   readonly receiveLsn: number | null;
   readonly replayLsn: number | null;
   readonly replayTimestamp: string | null;
@@ -124,7 +124,7 @@ export interface SqlFacts {
   readonly walReceiver: WalReceiverFacts | null;
   readonly walSenders: readonly WalSenderFacts[];
   readonly slots: readonly SlotFacts[];
-  /** Standby: an upstream is configured, so that a walreceiver that ends comes back. */
+  /** Standby: an upstream is configured, so PostgreSQL restarts a walreceiver that exits. */
   readonly follows: boolean;
   /** Standby: restore_command is set. */
   readonly hasRestoreCommand?: true;
@@ -132,13 +132,13 @@ export interface SqlFacts {
   readonly synchronousStandbyNames: string;
   /** Some commit waits for standbys. */
   readonly commitsWait: boolean;
-  /** Those that do, 500 of them at most: no two commits ever have the same name. */
+  /** Identifiers of up to 500 waiting commits. An identifier is never reused. */
   readonly waitingCommits: readonly string[];
   /** Settings that wait for a restart. */
   readonly pendingRestart: readonly PendingSetting[];
 }
 
-/** A setting whose value in the file is not the one the server runs with (contract 6.6). */
+/** A setting whose configured value differs from the one that the server runs with. */
 export interface PendingSetting {
   readonly name: string;
   readonly oldValue: string;
@@ -148,33 +148,33 @@ export interface PendingSetting {
 
 export type InterruptedWork = 'bootstrap' | 'clone' | 'rewind';
 
-/** Everything that can be seen of the local PostgreSQL without asking the store. */
+/** Everything that the daemon observes of the local PostgreSQL. */
 export interface PostgresFacts {
   readonly dataDirectory: DataDirectory;
   readonly control: Known<ControlFile>;
   /** `standby.signal` or `recovery.signal` is there. */
   readonly standbySignal: boolean;
   readonly postmaster: PostmasterProcess;
-  /** Processes of this data directory that have no living postmaster. They can still acknowledge. */
+  /** The number of processes of this data directory that outlived their postmaster. They can still acknowledge. */
   readonly orphans: number;
-  /** Accepting connections, refusing them while it starts or stops (57P03), or not answering, but with errors of its own. */
+  /** `rejecting`: the server refuses connections while it starts or stops (57P03). Its other errors mean `accepting`. */
   readonly ready: 'accepting' | 'rejecting' | 'no answer';
-  /** It was asked, or knocked at, and gave no sign of life in time: how. Absent: it did, or that is not known. */
+  /** Set if PostgreSQL did not respond in time to a query or connection attempt: a description of the timeout. */
   readonly silent?: string;
-  /** Since when a look at the data disk, or a write to it, has been without an end, monotonic ms. Absent: none is. */
+  /** Since when a read or write of the data disk has been pending. Absent if none is. */
   readonly diskPendingSince?: number;
   readonly sql: Known<SqlFacts>;
-  /** A primary that lets in nobody but the daemon's own accounts and standbys (field D39). Absent: everybody whom pg_hba allows. */
+  /** The client gate is closed: this primary admits only the daemon's accounts and standbys (field D39). */
   readonly doorShut?: true;
-  /** Replay is paused for settings that are lower than on the primary: the least of each that it needs to go on. */
+  /** Set if replay is paused because settings are lower than on the primary: the minimum value of each. */
   readonly replayNeeds?: Readonly<Record<string, number>>;
   /** A standby whose WAL disk has no room for another segment. */
   readonly walDiskFull?: true;
-  /** Work that a former agent began and did not finish; from our state directory (rule S7). */
+  /** A job that a previous run of the daemon left unfinished, according to `state_dir` (rule S7). */
   readonly interrupted: InterruptedWork | null;
-  /** Identity of the data directory's life, from our state directory (rule S5). */
+  /** Identifies the data directory, and changes with every initdb and clone. It is kept in `state_dir` (rule S5). */
   readonly incarnation: string | null;
-  /** End of the local WAL, looked for only while PostgreSQL is stopped. */
+  /** The end of the local WAL. It is read only while PostgreSQL is stopped. */
   readonly walEnd: Known<WalPoint>;
   /** Absent: archiving is off and no file is kept aside. */
   readonly archive?: ArchiveReport;
@@ -187,7 +187,7 @@ export interface WalPoint {
   readonly lsn: number;
 }
 
-/** What the upstream server itself says, asked over the replication protocol. */
+/** What the upstream server reports over the replication protocol. */
 export interface UpstreamFacts {
   readonly name: string;
   readonly systemIdentifier: string;
@@ -196,19 +196,19 @@ export interface UpstreamFacts {
   /** History of its timeline: [] on the first one. */
   readonly history: readonly HistoryEntry[];
   readonly inRecovery: boolean;
-  /** It has the WAL that a standby here goes on with; absent: not asked, or not known. */
+  /** The upstream still has the WAL that the local standby needs next. Absent if unchecked or unknown. */
   readonly hasWal?: boolean;
-  /** It has our WAL up to its end, or to where it left our timeline; absent: not asked, or not known. */
+  /** The upstream's WAL matches the local WAL up to its end or the switch point. Absent if unchecked or unknown. */
   readonly sameWal?: boolean;
 }
 
 /**
- * A former primary whose place another member has taken. Its next life may ask a store that knows nothing of that: another
- * etcd, a namespace with a slip in it. Its data are a primary's, so nothing but its own record keeps it from leading there,
- * beside the one who does (rule S1).
+ * The member that replaced this former primary. The daemon's next run may connect to an etcd that has no record of
+ * that, for example because of a mistyped namespace. The data directory is still a primary's, so only this record keeps
+ * the member from becoming a second primary (rule S1).
  */
 export interface Successor {
   readonly name: string;
-  /** Latest checkpoint of the data here, bytes: with another one they have been in use since. */
+  /** The latest checkpoint of the local data when it was replaced. A different one means that it has run since. */
   readonly checkpointLsn: number;
 }

@@ -1,6 +1,4 @@
-/**
- * Policy: what operators configured, in the units that rules calculate with.
- */
+/** The operator's configuration, in the units that rules use. */
 import type { TakeoverSettings } from './takeover.ts';
 import { textOf } from './text.ts';
 
@@ -17,11 +15,11 @@ export interface Tags {
   readonly syncPriority: number;
   /** Member to follow instead of the leader. */
   readonly replicatefrom: string | null;
-  /** As published: everything, ours and custom. */
+  /** All tags as published, including custom ones. */
   readonly raw: Readonly<Record<string, unknown>>;
 }
 
-/** What is null matches everything. */
+/** A null field matches every slot. */
 export interface SlotMatcher {
   readonly name: string | null;
   readonly type: string | null;
@@ -38,7 +36,7 @@ export interface LogicalSlot {
   readonly plugin: string;
 }
 
-/** Effective policy of one tick: dynamic configuration where it is known, defaults elsewhere. */
+/** The effective settings of one HA cycle: the dynamic configuration where it is known, and defaults elsewhere. */
 export interface Settings {
   readonly ttlMs: number;
   readonly loopWaitMs: number;
@@ -58,27 +56,27 @@ export interface Settings {
   readonly maximumTimelinesHistory: number;
   /** How long the slot of a member that is gone is kept. */
   readonly memberSlotsTtlMs: number;
-  /** Physical slots that every member which may lead keeps (contract 5.16). */
+  /** Physical slots that are kept on every member that may lead. */
   readonly permanentSlots: readonly string[];
   readonly logicalSlots?: readonly LogicalSlot[];
   /** Permanent slots whose `cluster_type` names the other kind of cluster. */
   readonly inapplicableSlots?: readonly string[];
   /** `tenure.drop_unknown_slots`. */
   readonly dropUnknownSlots?: true;
-  /** Slots that are left alone, whosoever they were. */
+  /** `ignore_slots`: slots that the daemon never touches. */
   readonly ignoreSlots: readonly SlotMatcher[];
   readonly useSlots: boolean;
   readonly usePgRewind: boolean;
   readonly removeDataDirectoryOnRewindFailure: boolean;
   readonly removeDataDirectoryOnDivergedTimelines: boolean;
   readonly paused: boolean;
-  /** A leader that cannot reach the store goes on while all members agree (contract 5.4). */
+  /** A leader that cannot reach etcd continues while all members agree. */
   readonly failsafeMode: boolean;
-  /** For one round of questions in failsafe mode. */
+  /** The timeout for one round of requests to the members in failsafe mode. */
   readonly failsafeTimeoutMs: number;
-  /** Every named standby confirms (`on`), or enough of them (`quorum`); contract 5.15. */
+  /** `on`: every named standby must confirm a commit. `quorum`: enough of them must. */
   readonly synchronousMode: 'off' | 'on' | 'quorum';
-  /** Without a standby nothing is acknowledged. */
+  /** Commits wait even if no standby is available. */
   readonly synchronousModeStrict: boolean;
   /** Standbys that have to confirm, at most; at least 1. */
   readonly synchronousNodeCount: number;
@@ -88,9 +86,9 @@ export interface Settings {
   readonly maximumLagOnSyncnode: number;
   /** The primary's synchronous_commit is remote_apply: commits wait for replay. */
   readonly remoteApply?: true;
-  /** synchronous_standby_names as the user has it: in force while synchronous mode is off. */
+  /** The user's `synchronous_standby_names`, which applies while synchronous mode is off. */
   readonly userSynchronousStandbyNames: string;
-  /** Time for a fast stop of a primary in synchronous modes; 0: as long as any other (contract 5.13). */
+  /** The timeout for a fast stop of a primary in synchronous mode; 0 means the usual timeout. */
   readonly primaryStopTimeoutMs: number;
   /** The leader replicates from another cluster, and no member is promoted. */
   readonly standbyCluster: boolean;
@@ -105,7 +103,7 @@ export interface Settings {
   readonly clonesFromRepository?: true;
 }
 
-/** What is not understood as "off" is taken as asked for: to ignore it could cost commits. */
+/** An unrecognized value means `on`, because ignoring it could lose commits. */
 export function synchronousModeOf(value: unknown): Settings['synchronousMode'] {
   if (value === undefined || value === null) return 'off';
   const word = textOf(value).toLowerCase();

@@ -20,8 +20,8 @@ export function parseTags(raw: Readonly<Record<string, unknown>>): Tags {
 }
 
 /**
- * Whether the member stays out of the leader race, so that nobody may wait for it. Patroni does so for any
- * non-empty `nofailover`, even the text "false". Tenure publishes that tag as a boolean only.
+ * Whether the member stays out of the leader race, so that other members must not wait for it. Patroni stays out for
+ * any non-empty `nofailover`, even the text "false". Tenure publishes that tag as a boolean only.
  */
 export function staysOutOfRace(tags: Tags): boolean {
   return tags.nofailover || tags.failoverPriority <= 0 || Boolean(tags.raw.nofailover);
@@ -29,21 +29,21 @@ export function staysOutOfRace(tags: Tags): boolean {
 
 /** The `zone` tag, in lower case so that two spellings do not pass for two zones. Null: unknown. */
 export function zoneOf({ zone }: Tags['raw']): string | null {
-  return typeof zone === 'string' || typeof zone === 'number' ? word(zone) || null : null;
+  return typeof zone === 'string' || typeof zone === 'number' ? normalized(zone) || null : null;
 }
 
 function priority(never: unknown, value: unknown): number {
-  const parsed = Number.parseInt(word(value), 10);
+  const parsed = Number.parseInt(normalized(value), 10);
   const given = Number.isSafeInteger(parsed) ? parsed : 1;
   return (flag(never) ?? given <= 0) ? 0 : Math.max(1, given);
 }
 
 /** Null: absent, or neither yes nor no. */
 function flag(value: unknown): boolean | null {
-  if (['true', 'on', 'yes', '1'].includes(word(value))) return true;
-  return ['false', 'off', 'no', '0'].includes(word(value)) ? false : null;
+  if (['true', 'on', 'yes', '1'].includes(normalized(value))) return true;
+  return ['false', 'off', 'no', '0'].includes(normalized(value)) ? false : null;
 }
 
-function word(value: unknown): string {
+function normalized(value: unknown): string {
   return typeof value === 'object' ? '' : String(value).trim().toLowerCase();
 }

@@ -40,7 +40,7 @@ export interface Takeover {
   readonly recordMs: number;
 }
 
-/** When a member that no longer answers its probes last did, and when that was established. */
+/** When an unreachable member last answered a probe, and when it was found to be unreachable. */
 export type Silent = Pick<Unreachable, 'heardAt' | 'detectedAt'>;
 
 /** This standby reaches neither the leader's daemon nor its PostgreSQL. */

@@ -1,19 +1,19 @@
 /** The arithmetic of the lease (rule S1, F2). All values are milliseconds. */
 
-/** Clocks of different machines are trusted to run apart by no more than this over one lease. */
+/** The assumed maximum drift between the clocks of two machines during one lease. */
 export function driftMs(ttlMs: number): number {
   return Math.max(50, ttlMs / 1000);
 }
 
-/** Before this instant PostgreSQL may take writes; `sentAt` is when the proven renewal was sent. */
+/** PostgreSQL may accept writes until this time. `sentAt` is when the proven renewal was sent. */
 export function leaseDeadline(sentAt: number, grantedMs: number): number {
   return sentAt + grantedMs - driftMs(grantedMs);
 }
 
 /**
- * Renewals in one lease of a leader: a little more than six. etcd looks for leases that have ended every 500 ms,
- * and with six a usual ttl has renewals, and so its end, in step with that: a leader that took the key right after
- * such a look would always be missed almost 500 ms late.
+ * The number of renewals per TTL on a leader. etcd checks for expired leases every 500 ms. With exactly six renewals
+ * and a usual `ttl`, expiry would stay in phase with that check, and some leaders would always expire almost 500 ms
+ * late.
  */
 const RENEWALS = 6.2;
 
@@ -50,15 +50,15 @@ export function promotionMarginMs(ttlMs: number): number {
   return gracefulStopMs(ttlMs) + 200;
 }
 
-/** Pause before rejoin number `failures` + 1: 1 s, doubled each time, at most a minute. */
+/** The delay before the next rejoin attempt: 1 s, doubled after each failure, and at most a minute. */
 export function rejoinBackoffMs(failures: number): number {
   return failures <= 0 ? 0 : Math.min(60_000, 1000 * 2 ** (failures - 1));
 }
 
-/** Beyond everything that bounds a tick, ms. */
+/** A margin on top of all the timeouts of an HA cycle. */
 const STUCK_AFTER_MS = 10_000;
 
-/** A loop that has not come to the end of a tick for longer is stuck (F2). */
+/** The HA loop is stuck if a cycle takes longer than this (F2). */
 export function longestTickMs({
   ttlMs,
   loopWaitMs,
@@ -67,7 +67,7 @@ export function longestTickMs({
   return loopWaitMs + 2 * retryTimeoutMs + ttlMs + STUCK_AFTER_MS;
 }
 
-/** The longest that a standby waits in a race for members that are away, or silent, and may have more. */
+/** The longest that a candidate waits for missing or unresponsive members that may have more WAL. */
 export function awaitOthersMs(ttlMs: number): number {
   return Math.min(ttlMs, 5000);
 }

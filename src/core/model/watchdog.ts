@@ -1,6 +1,6 @@
 /**
- * The arithmetic of the hardware watchdog (contract 5.18; rule S1; field D5): how long it waits, and
- * by when PostgreSQL must be stopped so that a mere outage of the store does not reset the machine.
+ * Computes the watchdog's timeout, and by when PostgreSQL must be stopped so that an etcd outage alone does not reset
+ * the machine (rule S1; field D5).
  */
 import { driftMs, gracefulStopMs, leaderRenewalMs } from './timing.ts';
 
@@ -10,14 +10,14 @@ export interface WatchdogPolicy {
   readonly safetyMarginMs: number | null;
 }
 
-/** From the sending of a renewal to the keep-alive that its proof allows, ms. */
+/** The time allowed from sending a renewal until it is proven and the watchdog is fed. */
 const PROOF_MS = 1000;
-/** To see that PostgreSQL is gone and to turn the watchdog off, ms. */
-const ROOM_MS = 500;
-/** From asking for a timeout until the device has it, ms. It takes twenty. */
+/** The time allowed to see that PostgreSQL has exited and to disable the watchdog. */
+const DISARM_MS = 500;
+/** The time allowed to set the device's timeout. It usually takes 20 ms. */
 const SETTING_MS = 250;
 
-/** What the device is asked for, whole seconds: it knows no others. 0: ttl is too short for any. */
+/** The timeout to request, in the whole seconds that the device supports; 0 if `ttl` is too short. */
 export function watchdogSeconds(ttlMs: number, { safetyMarginMs }: WatchdogPolicy): number {
   const wantedMs = safetyMarginMs === null ? ttlMs / 2 : ttlMs - safetyMarginMs;
   return Math.max(0, Math.floor(Math.min(wantedMs, ttlMs - driftMs(ttlMs) - PROOF_MS) / 1000));
@@ -28,22 +28,22 @@ export function secondsBefore(deadline: number, now: number): number {
   return Math.max(0, Math.floor((deadline - now - SETTING_MS) / 1000));
 }
 
-/** A keep-alive now keeps the machine running beyond `deadline`: it has come too late (field D5). */
+/** Whether a keep-alive sent now would keep the machine running past `deadline` (field D5). */
 export function keepsTooLong(now: number, timeoutMs: number, deadline: number): boolean {
   return now + timeoutMs > deadline;
 }
 
 /** By when PostgreSQL must be stopped when the watchdog resets the machine at `resetAt`, monotonic ms. */
 export function stopBefore(resetAt: number): number {
-  return resetAt - ROOM_MS;
+  return resetAt - DISARM_MS;
 }
 
 /**
- * Why a device that waits for `timeoutMs` cannot be used; null: it can. Between two renewals there has
- * to be time to stop PostgreSQL in, or the first one that fails would reset the machine.
+ * Why a watchdog with this timeout cannot be used; null if it can. The timeout must leave time to stop PostgreSQL after
+ * a renewal is due, or the first failed renewal would reset the machine.
  */
 export function watchdogUnfit(timeoutMs: number, ttlMs: number): string | null {
-  const neededMs = leaderRenewalMs(ttlMs) + gracefulStopMs(ttlMs) + ROOM_MS;
+  const neededMs = leaderRenewalMs(ttlMs) + gracefulStopMs(ttlMs) + DISARM_MS;
   if (timeoutMs >= neededMs) return null;
   return `the watchdog timeout would be ${timeoutMs} ms, but ttl ${ttlMs} ms requires at least ${Math.ceil(neededMs)} ms: use a longer ttl or a smaller watchdog.safety_margin`;
 }

@@ -13,7 +13,7 @@ import { activeSync, vouched } from '../sync/eligibility.ts';
 import { recordedTimeline } from './reservations.ts';
 import { knownElections } from './timeline-owner.ts';
 
-/** A primary on a timeline that nobody was elected for, while another member leads (simulator, st-1). Null: it is none. */
+/** Detects a primary on a timeline without an election while another member leads. Returns null otherwise. */
 export function promotedByHand({
   name,
   cluster,
@@ -25,7 +25,7 @@ export function promotedByHand({
   const { leader } = cluster.value;
   if (inRecovery || timeline === null || leader === null || leader.name === name) return null;
   const record = memberNamed(cluster.value, leader.name);
-  // Among Patronis no timeline is claimed, and a backup of the store brings back the key of a former leader.
+  // A Patroni leader reserves no timeline, and an etcd backup can bring back the key of a former leader.
   if (!record?.tenure || memory.store.leaderKey === leader.modRevision) return null;
   const known = [recordedTimeline(cluster.value) ?? timeline, record.timeline ?? 0];
   if (timeline <= Math.max(...known, ...knownElections(memory))) return null;
@@ -34,37 +34,37 @@ export function promotedByHand({
   return { timeline, why, stray: true };
 }
 
-/** By an operator, while the daemon was down: the server streams on an earlier timeline again. */
+/** The server streams on an earlier timeline again, so an operator rewound it while the daemon was down. */
 export function isRewound(parted: Parted | null, sql: PostgresFacts['sql']): boolean {
   if (parted?.stray !== true || !sql.known) return false;
   const { walReceiver, timeline } = sql.value;
   return walReceiver?.status === 'streaming' && timeline !== null && timeline < parted.timeline;
 }
 
-/** For the others to elect one of them, in ttl. */
+/** How many times `ttl` the other members get to elect one of themselves. */
 const OTHERS_TTLS = 2;
 
 /**
- * Such data take part in the race all the same where `/sync` says that they have all that was acknowledged, or where
- * nobody else is elected: the operator may have promoted them because the leader was dead.
+ * A manually promoted member still joins the leader race if `/sync` says that it has all acknowledged commits, or if no
+ * other member is elected. The operator may have promoted it because the leader was dead.
  */
-export function isStrayNeeded(s: Situation): boolean {
-  const { observation, cluster } = s;
+export function isStrayNeeded(situation: Situation): boolean {
+  const { observation, cluster } = situation;
   const { name, settings, memory } = observation;
   if (memory.parted?.stray !== true) return false;
-  // Votes would go to them for the number of their timeline, whatever the voters have.
+  // In a quorum, it would win votes by its timeline number, regardless of the WAL that the voters have.
   if (activeSync({ settings, cluster }) !== null)
     return vouched(name, { settings, cluster }) === 'alone';
   const { timeline } = memory.parted;
-  // Started now, they would lead or be waited for, though a better member has been elected since (simulator, sm2-184).
+  // If started now, it would lead or be waited for, although a better member has been elected since.
   if ((recordedTimeline(cluster) ?? 0) >= timeline) return false;
-  if (leaderlessMs(s) > OTHERS_TTLS * settings.ttlMs) return true;
+  if (leaderlessMs(situation) > OTHERS_TTLS * settings.ttlMs) return true;
   return !cluster.members.some(
     (member) => member.name !== name && mayLead(member) && isBetter(member, timeline, cluster),
   );
 }
 
-/** It runs on the timeline of the cluster, and has not followed this member to the stray one. */
+/** The member is on the cluster's timeline and has not followed the manual promotion. */
 function isBetter({ timeline }: Member, stray: number, { history }: ClusterView): boolean {
   return timeline !== null && timeline < stray && timeline >= (clusterTimeline(history) ?? 0);
 }

@@ -1,9 +1,9 @@
-/** Which timelines the store knows of, and which number is free for the next promotion (rule S6). */
+/** Which timelines etcd has a record of, and which number is free for the next promotion (rule S6). */
 import type { ClusterView } from '../model/cluster.ts';
 import { clusterTimeline, type Position } from '../model/history.ts';
 import type { PeerFacts } from '../model/model.ts';
 
-/** Newest timeline that the store knows to be legitimate; null when nothing is recorded. */
+/** The newest timeline in `/history` or in a reservation; null if neither exists. */
 export function recordedTimeline(cluster: ClusterView): number | null {
   const byHistory = clusterTimeline(cluster.history);
   const byClaim = cluster.timelines?.claims.at(-1)?.[0] ?? null;
@@ -11,7 +11,7 @@ export function recordedTimeline(cluster: ClusterView): number | null {
   return byHistory === null ? byClaim : Math.max(byHistory, byClaim);
 }
 
-/** By this store, or by the one before it that a member has seen. */
+/** Whether etcd records the timeline, or a peer saw it reserved before an etcd reset. */
 export function isRecorded(
   timeline: number,
   cluster: ClusterView,
@@ -21,20 +21,21 @@ export function isRecorded(
   return recorded === null || timeline <= Math.max(recorded, claimedElsewhere(peers));
 }
 
-/** Newest claim that another member knows of: a store that was restored from a backup may have forgotten it. 0: none. */
+/** The newest reservation that a peer has seen, which a restored etcd may lack; 0 if there is none. */
 export function claimedElsewhere(peers: readonly PeerFacts[]): number {
   return Math.max(0, ...peers.map(({ told }) => told?.claimed ?? 0));
 }
 
-/** So many promotions may have gone unrecorded. */
+/** The most promotions that are assumed to have gone unrecorded. */
 const PUBLISHED_AHEAD = 100;
 
-/** So many promotions may have been forgotten with the keys of a store that was emptied. */
-const FORGOTTEN = 10;
+/** The most promotions that are assumed to have been lost when etcd was emptied. */
+const LOST_PROMOTIONS = 10;
 
 /**
- * Timeline to reserve: above every claim, every record and every published timeline (S6). Where all of these are gone
- * a member that is down may be on any of the next ones, and would follow its namesake without a word.
+ * The timeline to reserve, above every reserved, recorded and published one (rule S6). After etcd was emptied, some
+ * numbers are skipped: a member that is down may be on one of them, and would silently follow a different timeline of
+ * the same number.
  */
 export function nextTimeline(
   cluster: ClusterView,
@@ -43,25 +44,25 @@ export function nextTimeline(
 ): number {
   const claimed = (cluster.timelines?.claims ?? []).map(([timeline]) => timeline);
   const known = Math.max(own, claimedElsewhere(peers));
-  const least = cluster.timelines === null && isEmptied(cluster) ? known + FORGOTTEN : known;
+  const least = cluster.timelines === null && isEmptied(cluster) ? known + LOST_PROMOTIONS : known;
   const recorded = Math.max(least, clusterTimeline(cluster.history) ?? 0, ...claimed);
   const published = [
     ...cluster.members.map((member) => (member.leaseId === null ? 0 : (member.timeline ?? 0))),
-    // A backup has forgotten it, and a daemon that has just begun knows of no claim (simulator, syA-232).
+    // After a restore, a peer's timeline may be the only evidence: a restarted daemon has seen no reservation.
     ...peers.map(({ answer }) => (answer.known ? (answer.value.timeline ?? 0) : 0)),
-    // A record is not a reservation: one absurd number must not use up all timelines.
+    // A published timeline is not a reservation, and one absurd value must not use up all timeline numbers.
   ].filter((timeline) => timeline <= recorded + PUBLISHED_AHEAD);
   return Math.max(recorded, ...published) + 1;
 }
 
-/** Also once a member has written `/initialize` down again, to take part in the race (simulator, foc-failsafetrue-1053). */
+/** Stays true after a standby has restored only `/initialize` in order to join the leader race. */
 export function isEmptied({ initialize, history, status }: ClusterView): boolean {
   return initialize.kind !== 'initialized' || (history === null && status.optime === null);
 }
 
 /**
- * Whose daemon says that it was elected for a later timeline, or has seen one taken that this store does not know of,
- * while its PostgreSQL is not up: it may have what was written there. Null: nobody.
+ * Finds a peer whose PostgreSQL is not up and that may have WAL of a later timeline: it was elected for one, or has
+ * seen a reservation that etcd lacks. Returns null if there is none.
  */
 export function startingHeir(
   { timeline }: Position,
@@ -69,9 +70,9 @@ export function startingHeir(
   peers: readonly PeerFacts[],
 ): string | null {
   const [newest, winner] = timelines?.claims.at(-1) ?? [0, ''];
-  const heir = peers.find(({ name, answer, told }) => {
+  const candidate = peers.find(({ name, answer, told }) => {
     const claimed = told?.claimed ?? 0;
     return !answer.known && claimed > timeline && (claimed > newest || name === winner);
   });
-  return heir?.name ?? null;
+  return candidate?.name ?? null;
 }

@@ -1,6 +1,6 @@
 /**
- * Remembers who was elected for the local timeline, to detect that its number was reused after an etcd reset
- * (rule S6; simulator, n11-0-13852).
+ * Remembers which member was elected for the local timeline, to detect reuse of its number after an etcd reset (rule
+ * S6).
  */
 import type { ClusterView, TimelineClaims } from '../model/cluster.ts';
 import type { TimelineOwner } from '../model/dcs-records.ts';
@@ -10,10 +10,10 @@ import type { JobState } from '../model/model.ts';
 import type { ControlState, PostgresFacts } from '../model/server.ts';
 import type { Situation } from '../situation.ts';
 
-/** Work that leaves data of the present leader's. */
+/** Jobs after which the data directory matches the current leader's. */
 const REMADE: readonly string[] = ['bootstrap', 'clone', 'reinitialize', 'rewind'];
 
-/** What pg_control says of the data of a primary, also of those that were copied from one and not used yet. */
+/** The states in `pg_control` of a primary's data directory, or of an unused copy of one. */
 const AS_PRIMARY: readonly ControlState[] = ['in production', 'shut down'];
 
 /** The data were last a primary's, or are an unused copy of one. */
@@ -21,56 +21,59 @@ export function isPrimaryData({ control }: Pick<PostgresFacts, 'control'>): bool
   return control.known && AS_PRIMARY.includes(control.value.state);
 }
 
-interface OwnerLook {
+interface OwnerObservation {
   readonly name: string;
   readonly cluster: Known<Pick<ClusterView, 'timelines'>>;
   readonly postgres: Pick<PostgresFacts, 'sql' | 'dataDirectory' | 'control' | 'postmaster'>;
-  /** A job that has ended since the last look. */
+  /** A job that has ended since the last cycle. */
   readonly ended: JobState | null;
 }
 
 /**
- * The newest claim that this member has seen: a store that was restored or emptied may have forgotten it. One that was
- * given back is free again, or each promotion that pre_promote refuses would use a number up.
- * @param claimed newest timeline that this very store had at the last look; 0: it was another one
+ * Remembers the newest timeline reservation, which a restored or emptied etcd may lose. A released reservation is
+ * forgotten, or every promotion that `pre_promote` refuses would use up a number.
+ * @param claimed the newest reservation in etcd in the last cycle; 0 if etcd was reset since
  */
 export function rememberClaim(
   earlier: TimelineOwner | null,
-  cycle: OwnerLook,
+  cycle: OwnerObservation,
   claimed = 0,
 ): TimelineOwner | null {
   const { cluster } = cycle;
   const known = isRemade(cycle) ? null : earlier;
   if (!cluster.known) return known;
   const [timeline, leader] = cluster.value.timelines?.claims.at(-1) ?? [];
-  const givenBack = known?.timeline === claimed && (timeline ?? 0) < claimed;
-  const before = givenBack ? null : known;
+  const released = known?.timeline === claimed && (timeline ?? 0) < claimed;
+  const before = released ? null : known;
   if (timeline === undefined || leader === undefined || timeline < (before?.timeline ?? 0))
     return before;
   return before?.timeline === timeline && before.leader === leader ? before : { timeline, leader };
 }
 
-export function isRemade({ ended, postgres }: Pick<OwnerLook, 'ended' | 'postgres'>): boolean {
+export function isRemade({
+  ended,
+  postgres,
+}: Pick<OwnerObservation, 'ended' | 'postgres'>): boolean {
   const remade = ended?.outcome?.ok === true && REMADE.includes(ended.kind);
   return remade || ['absent', 'empty'].includes(postgres.dataDirectory.kind);
 }
 
-/** A standby of another leader leaves no such data: an operator has put them there, as after a `pg_basebackup` by hand. */
+/** A standby never leaves a primary's data directory behind, so an operator copied it here, as with `pg_basebackup`. */
 function isCopied(
   { leader }: TimelineOwner,
-  { name, postgres }: Pick<OwnerLook, 'name' | 'postgres'>,
+  { name, postgres }: Pick<OwnerObservation, 'name' | 'postgres'>,
 ): boolean {
   return leader !== name && postgres.postmaster.kind === 'none' && isPrimaryData(postgres);
 }
 
 /**
- * As it was when the standby came to that timeline: what the store says later may be of another one.
- * @param claim the last that was known before this look: an outage may have begun right after the election
+ * Records the owner when the server first reaches a timeline. Later, etcd may show another use of the same number.
+ * @param claim the last reservation known before this cycle, in case an etcd outage began right after the election
  */
 export function rememberOwner(
   before: TimelineOwner | null,
   claim: TimelineOwner | null,
-  cycle: OwnerLook,
+  cycle: OwnerObservation,
 ): TimelineOwner | null {
   const { cluster } = cycle;
   const { sql } = cycle.postgres;
@@ -84,7 +87,7 @@ export function rememberOwner(
   return cluster.known ? null : before;
 }
 
-/** Timelines that somebody was elected for, as far as this node knows by itself. */
+/** The timelines that this member knows from its own records to have had an election. */
 export function knownElections({
   promotedHere,
   owner,
@@ -93,12 +96,12 @@ export function knownElections({
   return [...promotedHere, owner?.timeline ?? 0, claim?.timeline ?? 0];
 }
 
-/** Null: nobody has claimed it here, as with a Patroni. */
+/** The member that reserved the timeline; null if none did, as under a Patroni leader. */
 export function ownerOf(timeline: number, claims: TimelineClaims | null): string | null {
   return claims?.claims.findLast(([claimed]) => claimed === timeline)?.[1] ?? null;
 }
 
-/** Who has taken the number of that timeline since; null: nobody. */
+/** Another member that has since reserved the same timeline number; null if none has. */
 export function takenBy(
   { timeline, leader }: TimelineOwner,
   claims: TimelineClaims | null,

@@ -1,14 +1,14 @@
-/** How the leader race treats timelines that etcd has no record of (contract 5.9; rule S6). */
+/** How the leader race treats timelines that etcd has no record of (rule S6). */
 import { type Candidacy, type CandidateSituation, mayLead, no } from '../election/candidacy.ts';
 import { clusterTimeline } from '../model/history.ts';
 import type { Memory } from '../model/memory.ts';
 import { activeSync, isBefore } from '../sync/eligibility.ts';
 import { isRecorded, recordedTimeline } from './reservations.ts';
 
-/** For a member on the timeline of the last leader to take the key: it may not have seen that one lead, ms. */
+/** How long a member on the last leader's timeline gets to acquire the key. It may not have seen that leader. */
 const LED_ON_MS = 5000;
 
-/** A timeline that nobody recorded comes from a promotion outside the race (field D44, D51). */
+/** An unrecorded timeline comes from a promotion outside the leader race (field D44, D51). */
 export function unrecordedTimeline({
   position,
   cluster,
@@ -25,7 +25,7 @@ export function unrecordedTimeline({
       ? no('the local timeline is unknown')
       : null;
   }
-  // A store that was restored from a backup has forgotten it; this node has not (simulator, n5-0-883).
+  // This member was elected for the timeline, and a restored etcd has lost the reservation.
   if (position.timeline > recorded && promotedHere.includes(position.timeline)) return null;
   if (position.timeline > recorded && position.timeline !== lastLeader?.timeline) {
     const follower = cluster.members.find(
@@ -36,39 +36,39 @@ export function unrecordedTimeline({
       `the local timeline ${position.timeline} was never recorded (the cluster is on ${recorded}), and ${follower.name} is on the recorded one`,
     );
   }
-  // By /history alone: a claim whose winner died before promoting binds nobody.
+  // Only `/history` counts here, because the winner of a reservation may have died before its promotion.
   const promoted = clusterTimeline(cluster.history);
   if (settings.checkTimeline && promoted !== null && position.timeline < promoted) {
     return no(
-      `the local timeline ${position.timeline} is older than the cluster's timeline ${promoted}`,
+      `the local timeline ${position.timeline} is older than the cluster'situation timeline ${promoted}`,
     );
   }
   return null;
 }
 
 /**
- * Whether a position of another member on this timeline is held against this node's. A Patroni records its timeline some
- * time after its promotion (simulator, test-197661), and one for which it has skipped a number never (test-190701).
+ * Whether a peer's position on this timeline is compared with the local one. Patroni records its timeline some time
+ * after the promotion, and never if it skipped a number.
  */
-export function counts(timeline: number, s: CandidateSituation): boolean {
-  if (isRecorded(timeline, s.cluster, s.peers)) return true;
-  // Whom /sync lets lead has all that was acknowledged, and another one that is ahead may not lead.
-  if (activeSync(s) !== null) return false;
-  if (timeline === s.position.timeline) return true;
-  return timeline === s.lastLeader?.timeline && s.leaderlessMs <= LED_ON_MS;
+export function counts(timeline: number, situation: CandidateSituation): boolean {
+  if (isRecorded(timeline, situation.cluster, situation.peers)) return true;
+  // A member that `/sync` allows to lead has all acknowledged commits, and another one that is ahead may not lead.
+  if (activeSync(situation) !== null) return false;
+  if (timeline === situation.position.timeline) return true;
+  return timeline === situation.lastLeader?.timeline && situation.leaderlessMs <= LED_ON_MS;
 }
 
 /**
- * A member on this timeline shows that others have led since the leader of `/sync` (simulator, sm1-782). Not where that one
- * was seen on it, as a Patroni: its claim is of the time when it ran Tenure.
+ * Whether this timeline shows that another member has led since the leader named in `/sync`. It does not if that leader
+ * was itself seen on the timeline under Patroni: its reservation dates from when it ran Tenure.
  */
-export function isAfterSync(timeline: number, s: CandidateSituation): boolean {
-  const sync = activeSync(s);
-  if (sync === null || !isBefore(timeline, sync, s.cluster)) return false;
-  return s.lastLeader?.name !== sync.leader || s.lastLeader?.timeline !== timeline;
+export function isAfterSync(timeline: number, situation: CandidateSituation): boolean {
+  const sync = activeSync(situation);
+  if (sync === null || !isBefore(timeline, sync, situation.cluster)) return false;
+  return situation.lastLeader?.name !== sync.leader || situation.lastLeader?.timeline !== timeline;
 }
 
-/** A Patroni held the key, and was never seen as a primary: it may have taken the next number (simulator, test-968952). */
+/** A Patroni member held the leader key and was never seen as a primary, so it may have used the next timeline. */
 export function mayHaveTakenNext(last: Memory['lastLeader']): boolean {
   return last !== null && !last.tenure && last.modRevision > 0 && last.timeline === undefined;
 }

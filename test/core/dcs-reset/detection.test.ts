@@ -1,11 +1,11 @@
-/** Whether the store is still the one that it was (rules S1, S7). */
+/** Detection of a restored or replaced etcd (rules S1, S7). */
 import { expect, it } from 'vitest';
 
 import { FIRST_STORE, rememberStore } from '../../../src/core/dcs-reset/detection.ts';
 import { remember } from '../../../src/core/memory/memory.ts';
 import * as given from '../observations.ts';
 
-it('knows which leader keys others have taken the place of, once the store is another one', () => {
+it('remembers the superseded leader keys after an etcd reset', () => {
   const view = (modRevision: number, replaced = 0) =>
     given.known(
       given.cluster({
@@ -22,7 +22,7 @@ it('knows which leader keys others have taken the place of, once the store is an
   expect(after.past.map(({ modRevision }) => modRevision)).toEqual([5]);
 });
 
-it('revisions of the store before are nothing to this one: its old elections are no news', () => {
+it('does not take an old election for a new one by comparing revisions across a reset', () => {
   const before = given.memory({
     lastLeader: { name: 'n3', leaseId: '3', tenure: true, modRevision: 90 },
     historyWrittenFor: 2,
@@ -32,6 +32,6 @@ it('revisions of the store before are nothing to this one: its old elections are
   const { now, name, postgres, lease } = given.contender();
   const after = remember(before, { now, name, cluster, postgres, lease, job: null, ended: null });
   expect(after.lastLeader?.name).toBe('n3');
-  // What was written to the old one is not there.
+  // The writes from before the reset are missing.
   expect(after.historyWrittenFor).toBeNull();
 });

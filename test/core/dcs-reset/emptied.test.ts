@@ -1,4 +1,4 @@
-/** A standby whose daemon finds a store that knows nothing of its cluster (contract 5.3.11; rule S4). */
+/** A member whose daemon finds an etcd with no record of its cluster (rule S4). */
 import { describe, expect, it } from 'vitest';
 import { decide } from '../../../src/core/decide.ts';
 import type { ClusterView, Observation, PostgresFacts } from '../../../src/core/model/model.ts';
@@ -8,7 +8,7 @@ import * as given from '../observations.ts';
 const RUNNING = given.running(given.standbySql());
 const STOPPED = given.stopped('shut down in recovery', { standbySignal: true });
 
-/** n2 on an etcd where nobody has led, ten minutes after its daemon was started. */
+/** n2 on an etcd that has never had a leader, ten minutes after its daemon started. */
 const onStrangeStore = (
   postgres: PostgresFacts,
   change: Partial<Observation> = {},
@@ -236,7 +236,7 @@ const cases: readonly Case[] = [
   },
 ];
 
-describe('a store that knows nothing of the cluster', () => {
+describe('an etcd with no record of the cluster', () => {
   itDecides(cases);
 
   it('says what to do', () => {
@@ -245,7 +245,7 @@ describe('a store that knows nothing of the cluster', () => {
   });
 });
 
-describe('a daemon that begins beside a running primary and an emptied store', () => {
+describe('a daemon that starts with a running primary and an emptied etcd', () => {
   const begun = (agoMs: number, provingMs: number, formerLeaseIds = ['7'], timeline = 1) => {
     const startedAt = given.NOW - agoMs;
     const members = [given.member('n2', { timeline })];

@@ -1,4 +1,4 @@
-/** What members told of a store before it was restored, while their keys are away (rules S1, S5, S6). */
+/** Peer reports from before an etcd restore, while the peers' keys are missing (rules S1, S5, S6). */
 import { expect, it } from 'vitest';
 import { FIRST_STORE } from '../../../src/core/dcs-reset/detection.ts';
 import { formerStore, rememberTold, withTold } from '../../../src/core/dcs-reset/peer-reports.ts';
@@ -15,7 +15,7 @@ const says = (name: string, told: NonNullable<PeerFacts['told']>): PeerFacts => 
 const after = (now: number, before: ReturnType<typeof rememberTold>, peers: readonly PeerFacts[]) =>
   rememberTold(before, { now, cluster, peers, settings });
 
-it('stands for two ttl after the member was last heard, and not for ever', () => {
+it('a report is kept for two ttl after the peer last answered', () => {
   const told = after(0, [], [says('n3', { claimed: 4 })]);
   expect(withTold([given.peer('n2', 1)], { told }, 1)).toMatchObject([
     { name: 'n2' },
@@ -26,7 +26,7 @@ it('stands for two ttl after the member was last heard, and not for ever', () =>
   expect(after(30_000, goesOn, withTold([], { told: goesOn }, 30_000))).toEqual([]);
 });
 
-it('is nothing where this store knows as much', () => {
+it('a report is dropped if etcd has the same information', () => {
   expect(after(0, [], [says('n3', { claimed: 0 }), given.peer('n2', 1)])).toEqual([]);
   const known = given.known(
     given.leaderless({ timelines: { claims: [[4, 'n3']], modRevision: 2 } }),
@@ -35,19 +35,19 @@ it('is nothing where this store knows as much', () => {
   expect(rememberTold([], { now: 0, cluster: known, peers, settings })).toEqual([]);
 });
 
-it('stands where this member saw that claim given back: the next winner takes the same number (rule S6)', () => {
+it('a report is kept if this member saw that reservation released, since the next winner reuses it (rule S6)', () => {
   const memory = given.memory({ store: { ...FIRST_STORE, highest: 4 } });
   const seen = given.contender({ cluster, memory, peers: [says('n3', { claimed: 4 })] });
   expect(rememberTold([], seen)).toMatchObject([{ name: 'n3', told: { claimed: 4 } }]);
 });
 
-it('a newer word takes the place of the older one', () => {
+it('a newer report replaces the older one', () => {
   const told = after(0, [], [says('n3', { claimed: 4 })]);
   const newer = after(1000, told, [says('n3', { claimed: 5 })]);
   expect(newer.map((one) => [one.at, one.told.claimed])).toEqual([[1000, 5]]);
 });
 
-it('who held a proven lease may write to its end, though it is silent now (simulator, pa0-857)', () => {
+it('an unresponsive peer that held a proven lease may accept writes until the lease ends', () => {
   const told = after(0, [], [says('n3', { leadsMs: 9000 })]);
   const left = (now: number) => withTold([given.silent('n3')], { told }, now)[0]?.told?.leadsMs;
   expect([left(1000), left(8999), left(9000)]).toEqual([8000, 1, undefined]);
@@ -66,7 +66,7 @@ const former = (told: PeerWord, leaderlessMs = 0, highest = 0) =>
     }),
   );
 
-it('a store that others saw change is a new one for a ttl, also to who saw nothing of it', () => {
+it('a reset that peers saw counts for one ttl, also on a member that did not see it', () => {
   const newStore = { ms: 14_000, leader: 'n1' };
   expect(former({ newStore })).toEqual({ until: given.NOW + 1000, leader: 'n1' });
   expect(former({ newStore: { ...newStore, ms: 15_000 } })).toBeNull();
@@ -74,11 +74,11 @@ it('a store that others saw change is a new one for a ttl, also to who saw nothi
   expect(withTold([], { told }, 500)[0]?.told?.newStore?.ms).toBe(14_500);
 });
 
-it('so is one that does not know of an election, until the member that tells has had the time to read it', () => {
+it('an election that etcd lacks counts as a reset until the reporting peer has had time to read etcd', () => {
   const word = { claimed: 4, holder: 'n3' };
   expect(former(word, 1000)).toEqual({ until: given.NOW + 4000, leader: 'n3' });
   expect(former(word, 5000)).toBeNull();
   expect(former({ claimed: 0 })).toBeNull();
-  // Nor is one that was given back (simulator, rd0-21246).
+  // A released reservation is no sign of a reset.
   expect(former(word, 1000, 4)).toBeNull();
 });

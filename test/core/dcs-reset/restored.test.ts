@@ -35,7 +35,7 @@ const former = (change: Partial<Observation>): Observation =>
     ...change,
   });
 
-/** n2 in a store that has `/sync` from a backup; n3, whose PostgreSQL is stopped, has seen a later one. */
+/** n2 with `/sync` from an etcd backup. n3, whose PostgreSQL is stopped, has seen a later value. */
 const synchronous = (backup: readonly string[], later: readonly string[]): Observation =>
   given.contender({
     settings: given.settings({ synchronousMode: 'on' }),
@@ -352,12 +352,12 @@ const cases: readonly Case[] = [
 ];
 itDecides(cases);
 
-it('a timeline that another member has seen claimed is taken', () => {
+it('a timeline that a peer has seen reserved is not reused', () => {
   const seen = given.contender({ peers: [given.peer('n3', 4000, { claimed: 4 })] });
   expect(decide(seen).steps[0]).toMatchObject({ do: 'campaign', claim: 5 });
 });
 
-it('a leader promises anew where the store has forgotten the last /sync', () => {
+it('a leader writes /sync again if etcd has lost the last value', () => {
   const sync = { leader: 'n1', standbys: ['n2'], quorum: 0 };
   const seen = given.leader({
     settings: given.settings({ synchronousMode: 'on' }),

@@ -1,4 +1,4 @@
-/** A standby whose PostgreSQL ends again and again right after its start. */
+/** A standby whose PostgreSQL keeps exiting shortly after starting. */
 import { describe, expect, it } from 'vitest';
 import { decide } from '../../../src/core/decide.ts';
 import type { CycleObservation } from '../../../src/core/memory/cycle.ts';
@@ -28,7 +28,7 @@ const look = (now: number, postgres: PostgresFacts, last: JobState | null): Cycl
   job: last,
   ended: null,
 });
-/** Each start takes no time, and lasts for so long, ms. */
+/** Each start is instant, and the server then runs for the given number of ms. */
 const after = (lasted: readonly number[], last = job): Memory['earlyEnds'] => {
   let now = 0;
   let memory = newMemory(0, { promotedHere: [], leaseId: null });
@@ -42,12 +42,12 @@ const after = (lasted: readonly number[], last = job): Memory['earlyEnds'] => {
   return memory.earlyEnds;
 };
 
-describe('ends right after the start', () => {
-  it('are counted one after the other', () => {
+describe('exits shortly after a start', () => {
+  it('are counted while consecutive', () => {
     expect(after([500, 500, 500])).toEqual({ count: 3, at: 1500 });
   });
 
-  it('are forgotten once it has run for a while, however it ends', () => {
+  it('are forgotten once the server has run for a while, however it exits', () => {
     expect(after([500, 500, 60_000])).toBeNull();
     const ended = remember(
       given.memory({ earlyEnds: { count: 3, at: 0 } }),
@@ -56,14 +56,14 @@ describe('ends right after the start', () => {
     expect(ended.earlyEnds).toBeNull();
   });
 
-  it('are forgotten with the data that they were about', () => {
+  it('are forgotten when the data directory is replaced', () => {
     const memory = given.memory({ earlyEnds: { count: 3, at: 0 } });
     expect(
       remember(memory, look(100, down, job('clone', 50, given.copyOf('n1')))).earlyEnds,
     ).toBeNull();
   });
 
-  it('are none of a primary, nor those that were asked for', () => {
+  it('do not include exits of a primary or requested stops', () => {
     expect(after([500, 500], (kind, at) => job(kind, at, given.asPrimary))).toBeNull();
     const running = given.memory({ postmaster: { pid: 100, startTicks: 1 } });
     const stopping = { ...job('stop', 0, { detail: 'fast' }), outcome: null };
@@ -131,10 +131,10 @@ const cases: readonly Case[] = [
   },
 ];
 
-describe('a standby that has ended', () => {
+describe('a standby that has exited', () => {
   itDecides(cases);
 
-  it('says how often, and when it is started again', () => {
+  it('reports the number of exits and the time until the next start', () => {
     expect(decide(ended(5, 1000)).why).toBe(
       'PostgreSQL exited 5 times in a row shortly after starting (see the PostgreSQL log); starting it again in 7 s',
     );

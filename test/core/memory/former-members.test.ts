@@ -1,4 +1,4 @@
-/** Members whose keys are away: synchronous standbys after an outage of the store (simulator, ma0-2556), and a last leader. */
+/** Members whose keys are missing: synchronous standbys after an etcd outage, and the last leader. */
 import { expect, it } from 'vitest';
 import { decide } from '../../../src/core/decide.ts';
 import {
@@ -24,7 +24,7 @@ function alone(keptUntil: number): readonly string[] {
   return decide({ ...seen, cluster, memory }).steps.map((step) => step.do);
 }
 
-it('is no reason to empty /sync for half a ttl after it', () => {
+it('/sync keeps a standby without a member key for half a ttl after an etcd outage', () => {
   const { ttlMs } = given.settings();
   expect(alone(given.NOW + ttlMs)).not.toContain('writeSync');
   expect(alone(given.NOW + ttlMs / 2)).toContain('writeSync');
@@ -34,7 +34,7 @@ it('is no reason to empty /sync for half a ttl after it', () => {
 const led = { n1: 'one', n2: 'two', n3: 'three' };
 const members = { ...NO_MEMBERS, leader: { name: 'n1', apiUrl: 'one' }, led, readAt: 0 };
 
-it('a last leader without a key bars others while it leads, and never by where its WAL ends', () => {
+it('a last leader without a key blocks the race while it is a primary, but never by its LSN', () => {
   const memory = { ...given.memory(), members, leaderlessSince: given.NOW };
   const counted = (peer: PeerFacts): readonly PeerFacts[] => withoutKey(peer, memory, given.NOW);
   const primary = given.peer('n1', 9000, { inRecovery: false });
@@ -49,7 +49,7 @@ it('a last leader without a key bars others while it leads, and never by where i
   expect(counted(given.silent('n1'))).toEqual([]);
 });
 
-it('other members whose keys went with that of the leader bar for a moment by where their WAL ends', () => {
+it('members whose keys vanished with the leader key briefly block the race by their LSN', () => {
   const memory = { ...given.memory(), members, leaderlessSince: given.NOW };
   const ahead = given.peer('n2', 9000);
   expect(withoutKey(ahead, memory, given.NOW + COMING_BACK_MS - 1)).toEqual([ahead]);
@@ -59,7 +59,7 @@ it('other members whose keys went with that of the leader bar for a moment by wh
   expect(withoutKey(given.silent('n2'), memory, given.NOW)).toEqual([]);
 });
 
-it('whoever had a key while somebody led and has none now is asked, until somebody leads again', () => {
+it('a member whose key vanished with the leader key is queried until there is a leader again', () => {
   const cluster = given.cluster({ leader: null, members: [given.member('n3')] });
   const away = (seen: ClusterView): readonly string[] =>
     vanishedMembers(members, seen, 'n2').map(({ name }) => name);
@@ -97,7 +97,7 @@ it.each([
 it.each([
   ['its key went before this daemon began (b2-4-786)', true],
   ['it was elected and lost its keys between two looks (q-1-2-624)', false],
-])('the last leader is known by its election where %s', (_where, seenElected) => {
+])('the last leader is known from tenure/elected when %s', (_where, seenElected) => {
   const elected = { name: 'n1', leaseId: 'lease-n1', modRevision: 9 };
   const members = [given.member('n1'), given.member('n2')];
   const here = given.leaderless({ members, ...(seenElected && { elected }) });
@@ -126,7 +126,7 @@ it.each([
   ['streams, and its key has just gone', 0, COMING_BACK_MS - 1, []],
   ['streams, and its key stays away', 0, COMING_BACK_MS, ['sync n1:/0@40']],
   ['has not streamed for half a ttl', given.settings().ttlMs / 2, 0, ['sync n1:/0@40']],
-])('the only synchronous standby %s (simulator, wb-1273)', (_given, awayMs, keylessMs, does) => {
+])('the only synchronous standby %s', (_given, awayMs, keylessMs, does) => {
   const here = [given.member('n1', { role: 'primary' })];
   const seen = leading({
     sync: named(['n2']),

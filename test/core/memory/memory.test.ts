@@ -1,4 +1,4 @@
-/** What one tick tells the next about ends that nobody asked for (field D69) and requests that failed (D28). */
+/** What one HA cycle passes to the next, such as crashes (field D69) and failed requests (D28). */
 import { describe, expect, it, test } from 'vitest';
 import type { CycleObservation } from '../../../src/core/memory/cycle.ts';
 import { newMemory, remember, rememberAnswer } from '../../../src/core/memory/memory.ts';
@@ -8,12 +8,12 @@ import { after, down, ended, look, up } from '../../support/cycles.ts';
 import * as given from '../observations.ts';
 import { sender } from '../sync/synchronous-scenes.ts';
 
-it('knows whether the machine was started since the lease was recorded', () => {
+it('detects a reboot since the lease was recorded', () => {
   const since = (leaseBoot?: string) =>
     newMemory(0, { promotedHere: [], leaseId: '7', leaseBoot }, 'this').rebooted;
   expect([since(), since('this'), since('other')]).toEqual([false, false, true]);
 });
-it('knows a leader of our kind by its election while its member key is away', () => {
+it('recognizes a Tenure leader from tenure/elected while its member key is missing', () => {
   const leader = { name: 'n2', leaseId: '7', createRevision: 9, modRevision: 9 };
   const led = (elected: string): boolean | undefined => {
     const cluster = given.cluster({
@@ -26,13 +26,13 @@ it('knows a leader of our kind by its election while its member key is away', ()
   expect([led('7'), led('6')]).toEqual([true, false]);
 });
 
-it('keeps the ttl under which somebody led last', () => {
+it('keeps the ttl of the last leader', () => {
   const free = { cluster: given.known(given.leaderless()), ttlMs: 5000 };
   const looks = [look(1, up(10), { ttlMs: 15_000 }), look(2, up(10), free)];
   expect(after(looks).lastLeader?.ttlMs).toBe(15_000);
 });
 
-it('a leader key that a backup has brought back, after another member took the place of this one (simulator, h-2-1-687)', () => {
+it('detects a restored leader key of this member after another member replaced it', () => {
   const disk = {
     ...{ promotedHere: [], leaseId: '7' },
     succeeded: { name: 'n2', checkpointLsn: 4000 },
@@ -49,7 +49,7 @@ it('a leader key that a backup has brought back, after another member took the p
   expect(found(given.leaderLease())).toMatchObject({ since: null });
 });
 
-it('a leader that could not prove its key before it was cut off may have lost it meanwhile (simulator, ri0-11240)', () => {
+it('a leader that was cut off before it proved its key may have lost it', () => {
   const lease = given.leaderLease({ deadline: null });
   const lapsed = (cluster: CycleObservation['cluster']): boolean =>
     after([look(1, up(10), { lease, cluster }), look(2, up(10), { lease })]).lapsed;
@@ -57,14 +57,14 @@ it('a leader that could not prove its key before it was cut off may have lost it
   expect(lapsed(given.known(given.cluster()))).toBe(false);
 });
 
-it('what standbys did is known of when the server was asked, not of when a slow store answered', () => {
+it('dates standby activity from the PostgreSQL query, not from a slow etcd response', () => {
   const sql = given.primarySql({ commitsWait: true });
   const { streaming } = after([look(9000, given.running(sql), { since: 7000 })]);
   const { lookedAt, primarySince, waitingSince } = streaming;
   expect([lookedAt, primarySince, waitingSince]).toEqual([7000, 7000, 7000]);
 });
 
-it('a standby is away since that was first seen, however long ago the look before was', () => {
+it('a standby counts as missing from when that was first seen, however old the previous cycle is', () => {
   const primary = (walSenders: readonly WalSenderFacts[]): PostgresFacts =>
     given.running(given.primarySql({ walSenders }));
   const looks = [
@@ -73,19 +73,19 @@ it('a standby is away since that was first seen, however long ago the look befor
     look(9250, primary([])),
   ];
   expect(after(looks).streaming.standbys.n2?.streamingAt).toBe(9000);
-  // This daemon stood still in the middle of the look: the answer may be of any moment of it (simulator, a-1-1-805).
+  // The daemon was frozen during the observation, so the answer may date from any moment of it.
   const stood = [look(1000, primary([sender('n2')])), look(9000, primary([]), { since: 1250 })];
   expect(after(stood).streaming.standbys.n2?.streamingAt).toBe(9000);
 });
 
-it('counts how long its own key has been there from the end of an outage (simulator, n5-3-3377)', () => {
+it('memberSince restarts at the end of an etcd outage', () => {
   const outage = { cluster: given.unknown('no answer in time') };
   const looks = [look(1000, up(10)), look(2000, up(10)), look(9000, up(10), outage)];
   expect(after(looks.slice(0, 2)).memberSince).toBe(1000);
   expect(after([...looks, look(9500, up(10)), look(9750, up(10))]).memberSince).toBe(9500);
 });
 
-it('and from when it is on another lease: it was away between two looks (simulator, test-878187)', () => {
+it('memberSince restarts on a new lease, because the key was missing between two cycles', () => {
   const members = [given.member('n1', { leaseId: 'another' })];
   const anew = { cluster: given.known(given.cluster({ members })) };
   const looks = [look(1000, up(10)), look(3000, up(10), anew), look(3200, up(10), anew)];
@@ -93,7 +93,7 @@ it('and from when it is on another lease: it was away between two looks (simulat
 });
 
 describe('crashes', () => {
-  it('D69: each unplanned end of a primary counts once', () => {
+  it('D69: each unplanned exit of a primary counts once', () => {
     const looks = [
       look(1, up(10)),
       look(2, down),
@@ -104,7 +104,7 @@ describe('crashes', () => {
     expect(after(looks).crashes).toEqual([2, 5]);
   });
 
-  it('D69: an end before the first look after the start counts too', () => {
+  it('D69: an exit before the first cycle after the start counts too', () => {
     const looks = [look(1, up(10)), look(2, down), look(3, down, { ended: ended('start') })];
     expect(after(looks).crashes).toEqual([2, 3]);
   });
@@ -114,15 +114,15 @@ describe('crashes', () => {
     ['by a job that has ended', { ended: ended('stop') }],
     ['without a lease', { lease: given.ownLease('n1') }],
     ['by the fence, after the deadline', { lease: given.leaderLease({ deadline: 1 }) }],
-  ])('an end %s does not count', (_how, change) => {
+  ])('an exit %s does not count', (_how, change) => {
     expect(after([look(1, up(10)), look(2, down, change)]).crashes).toEqual([]);
   });
 
-  it('nor does that of a server which somebody has shut down: who tries out settings does so often', () => {
+  it('a clean shutdown by an operator does not count', () => {
     expect(after([look(1, up(10)), look(2, given.stopped('shut down'))]).crashes).toEqual([]);
   });
 
-  it('nor does a process that cannot be seen', () => {
+  it('a postmaster in an unknown state does not count', () => {
     const hidden = { ...down, postmaster: { kind: 'unknown', why: 'EIO' } as const };
     expect(after([look(1, up(10)), look(2, hidden), look(3, up(10))]).crashes).toEqual([]);
   });
@@ -133,7 +133,7 @@ describe('the last leader', () => {
     after([look(1, down, { cluster: given.known(given.leaderless({ members })) })]);
   const n3 = given.member('n3', { role: 'primary', leaseId: 'lease-n3', timeline: 2 });
 
-  it('of an agent that has just begun is whose record says primary under a living lease (simulator, test-8496)', () => {
+  it('is, for a daemon that has just started, the member that publishes primary under a live lease', () => {
     const older = given.member('n2', { role: 'primary', leaseId: 'lease-n2', timeline: 1 });
     expect(seenBy([older, n3]).lastLeader).toEqual({
       name: 'n3',
@@ -147,13 +147,13 @@ describe('the last leader', () => {
     expect(seenBy([{ ...n3, tenure: null }]).lastLeader).toMatchObject({ tenure: false });
   });
 
-  it('that was seen is not replaced by a record', () => {
+  it('is not replaced by a member key once it has been seen', () => {
     const leaderless = given.known(given.leaderless({ members: [n3] }));
     const looks = [look(1, up(10)), look(2, up(10), { cluster: leaderless })];
     expect(after(looks).lastLeader?.name).toBe('n1');
   });
 
-  it('is who won and lost the key between two looks; that is another vacancy (simulator, merged-112)', () => {
+  it('is a member that won and lost the key between two cycles, which restarts leaderlessSince', () => {
     const elected = { name: 'n2', leaseId: 'lease-n2', modRevision: 9 };
     const free = given.known(given.leaderless());
     const won = given.known(given.leaderless({ elected }));
@@ -189,7 +189,7 @@ describe('the last leader', () => {
   it.each([
     ['the end of a pause (simulator, z8-0-4415)', { paused: true }],
     ['when the store knows the cluster again (simulator, rk2-116)', { cluster: emptied }],
-  ])('is missed from %s on: nobody takes its place before', (_when, held) => {
+  ])('counts as missing from %s, because no member could replace it earlier', (_when, held) => {
     const cluster = given.known(given.leaderless());
     const before = [1, 2, 3].map((now) => look(now, up(10), { cluster, ...held }));
     expect(after(before).leaderlessSince).toBe(1);
@@ -197,7 +197,7 @@ describe('the last leader', () => {
     expect(after(looks).leaderlessSince).toBe(4);
   });
 
-  it('is not who won before the one that was seen', () => {
+  it('is not an earlier winner than the one that was seen', () => {
     const elected = { name: 'n2', leaseId: 'lease-n2', modRevision: 4 };
     const free = given.known(given.leaderless({ elected }));
     const looks = [look(1, up(10)), look(2, up(10), { cluster: free })];
@@ -205,7 +205,7 @@ describe('the last leader', () => {
   });
 });
 
-describe('a requested hand-over', () => {
+describe('a requested switchover', () => {
   it('is remembered when it failed, until another one has succeeded', () => {
     const failed = { ...given.ended('handover', false, '', 'missed'), request: 8 };
     const looks = [look(1, up(10)), look(2, down, { ended: failed })];
@@ -237,13 +237,13 @@ describe('promotions that failed', () => {
   const tries = { ...ended('promote'), outcome: null };
   const three = [failed(60_000), failed(120_000), failed(180_000)];
 
-  it('count while one follows the other, however long each of them takes', () => {
+  it('count while consecutive, however long each takes', () => {
     const between = look(170_000, standby, { ...free, job: tries });
     expect(after([...three.slice(0, 2), between, failed(180_000)]).failures).toHaveLength(3);
     expect(after([...three, look(209_999, standby, free)]).failures).toHaveLength(3);
   });
 
-  it('are over after half a minute, though nobody leads whom this node could stream from', () => {
+  it('expire after 30 s, even without a leader to stream from', () => {
     expect(after([...three, look(210_000, standby, free)]).failures).toEqual([]);
   });
 
@@ -264,7 +264,7 @@ describe('promotions that failed', () => {
   );
 });
 
-test('a primary is not down since before its promotion, however long that took', () => {
+test('the duration of a promotion does not count as downtime of the primary', () => {
   const standby = given.running(given.standbySql('n1'));
   const silent = {
     ...up(10),
@@ -276,7 +276,7 @@ test('a primary is not down since before its promotion, however long that took',
   expect(after([...looks, look(9_000_500, silent)]).primaryDownSince).toBe(9_000_000);
 });
 
-test('what pg_rewind or a clone found at one leader is not held against the next', () => {
+test('failed rewinds and clones from one leader do not count under the next', () => {
   const led = (name: string) =>
     given.known(
       given.cluster({ leader: { name, leaseId: 'x', createRevision: 9, modRevision: 9 } }),
@@ -291,7 +291,7 @@ test('what pg_rewind or a clone found at one leader is not held against the next
   expect(after([...clones, still, next]).failures).toHaveLength(1);
 });
 
-test('a standby stands still while it is behind and gets nothing, whatever its walreceiver says', () => {
+test('a standby is stuck while it is behind and receives nothing, whatever its walreceiver reports', () => {
   const at = (lsn: number, status: string | null): PostgresFacts => {
     const sql = given.standbySql('n1', { receiveLsn: lsn, replayLsn: lsn });
     const walReceiver = status === null ? null : sql.walReceiver;
@@ -310,7 +310,7 @@ test('a standby stands still while it is behind and gets nothing, whatever its w
   expect(after([...looks, look(4, at(9000, 'streaming'), { cluster })]).stranded).toBeNull();
 });
 
-test('a standby that has more to replay does not stand still, though it gets nothing', () => {
+test('a standby with WAL left to replay is not stuck, even if it receives nothing', () => {
   const optime = { optime: 2 ** 40, slots: {}, retainSlots: [] };
   const cluster = given.known(given.cluster({ status: optime }));
   const looks = (change: Parameters<typeof given.standbySql>[1]) =>
@@ -325,7 +325,7 @@ test('a standby that has more to replay does not stand still, though it gets not
   expect(after(looks({ applyDelayMs: 500_000 })).stranded).toEqual({ lsn: 4400, since: 600_000 });
 });
 
-test('a connection that the primary ends at once is no streaming', () => {
+test('a connection that the primary closes at once does not count as streaming', () => {
   const standby = (streams: boolean) =>
     given.running(given.standbySql('n1', streams ? {} : { walReceiver: null }));
   const looks = [standby(false), standby(true), standby(false)].map((one, at) => look(at + 1, one));
@@ -334,7 +334,7 @@ test('a connection that the primary ends at once is no streaming', () => {
   expect(after([...looks, ...goesOn]).notStreamingSince).toBeNull();
 });
 
-test('a leader answers from its first answer as a primary on, until there is none', () => {
+test('leaderAnswers runs from the first answer as a primary until an answer is missing', () => {
   const asked = (now: number, upstream: Parameters<typeof rememberAnswer>[1]['upstream']) =>
     given.replica({ now, upstream });
   const n1 = given.known(given.upstream());
@@ -355,7 +355,7 @@ test('a leader answers from its first answer as a primary on, until there is non
   expect(forMs).toEqual([null, 0, 1, null, 0, 0, 5000]);
 });
 
-test('whom a standby receives from, and since when, outlives a connection that is lost', () => {
+test('the last upstream and its start time are kept when the connection is lost', () => {
   const from = (host: string | null) =>
     given.running(given.standbySql(host ?? 'n1', host === null ? { walReceiver: null } : {}));
   const looks = ['n1', 'n1', null, 'n1', 'n3'].map((host, at) => look(at + 1, from(host)));
@@ -363,7 +363,7 @@ test('whom a standby receives from, and since when, outlives a connection that i
   expect(since).toEqual([1, 1, 1, 1, 5]);
 });
 
-it('a key that was proven again after its time may have been lost, though no look saw that (simulator, test-161829)', () => {
+it('a key that was proven again after the deadline may have been lost, even if no cycle saw that', () => {
   const down = { ...up(10), sql: { known: false, why: 'PostgreSQL does not run' } } as const;
   const seen = (
     now: number,

@@ -1,4 +1,4 @@
-/** What callbacks are told of PostgreSQL's life (C-5.18). */
+/** Which PostgreSQL events trigger which callbacks (C-5.18). */
 import { expect, it } from 'vitest';
 import { TOLD_NOTHING, tell } from '../../../src/core/model/events.ts';
 import type { JobState, PostgresFacts } from '../../../src/core/model/model.ts';

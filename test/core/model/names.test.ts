@@ -1,4 +1,4 @@
-/** Members whose names PostgreSQL does not keep as they are: cut at 63 bytes, and not ASCII. */
+/** Member names that PostgreSQL changes, because they are longer than 63 bytes or not ASCII. */
 import { describe, expect, it } from 'vitest';
 import { remember } from '../../../src/core/memory/memory.ts';
 import type { Member } from '../../../src/core/model/model.ts';
@@ -14,12 +14,12 @@ const LONG = `pg-${'0123456789'.repeat(7)}`;
 const OTHER = `${LONG}-b`;
 
 describe('the application name of a member', () => {
-  it('is its name, where PostgreSQL keeps that', () => {
+  it('is the member name if PostgreSQL keeps that unchanged', () => {
     for (const name of ['n2', 'Pg-2.example.org', 'x'.repeat(63)])
       expect(applicationName(name)).toBe(name);
   });
 
-  it('is another one that PostgreSQL keeps, and no other member has', () => {
+  it('is otherwise a unique name that PostgreSQL keeps unchanged', () => {
     const names = [UMLAUT, 'pg-mänchen', LONG, OTHER].map(applicationName);
     expect(new Set(names).size).toBe(names.length);
     for (const name of names) {
@@ -41,7 +41,7 @@ describe.each([UMLAUT, LONG])('a synchronous standby called %s', (name) => {
   const members: readonly Member[] = [given.member('n1', { role: 'primary' }), given.member(name)];
   const names = `"${applicationName(name)}"`;
 
-  it('is required by its application name, and promised by its own', () => {
+  it('has its application name in synchronous_standby_names and its member name in /sync', () => {
     const bent = { members, senders: [streams] };
     expect(done(leading({ ...bent, sync: named([]) }))).toContain(`names ${names}`);
     const required = { ...bent, names, memory: inForce(names) };
@@ -59,7 +59,7 @@ describe.each([UMLAUT, LONG])('a synchronous standby called %s', (name) => {
   });
 });
 
-it('of two members whose names begin alike, one does not speak for the other', () => {
+it('does not confuse two members whose names have the same prefix', () => {
   const view = {
     settings: given.settings({ synchronousMode: 'on' }),
     cluster: { sync: named([LONG]) },

@@ -6,8 +6,8 @@ const epoch = (text: string): number | string => {
   return parsed.kind === 'instant' ? parsed.epochMs : parsed.kind;
 };
 
-describe('a time of day', () => {
-  it('is what the calendar says, in every month and across leap years', () => {
+describe('a scheduled time', () => {
+  it('matches the calendar in every month and across leap years', () => {
     for (let day = Date.UTC(1999, 11, 25); day < Date.UTC(2033, 0, 9); day += 11 * 86_400_000) {
       const text = new Date(day + 45_296_789).toISOString();
       expect([text, epoch(text)]).toEqual([text, Date.parse(text)]);

@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { leaderRenewalMs } from '../../../src/core/model/timing.ts';
 
-/** From one look of etcd for leases that have ended to the next, ms. */
+/** The interval at which etcd checks for expired leases. */
 const LOOK_MS = 500;
 
 it.each([3, 6, 15, 20, 30, 60])(

@@ -1,4 +1,4 @@
-/** A standby that was promoted by hand beside its leader (simulator, st-1). */
+/** A standby that was promoted manually while another member leads. */
 import { describe, expect, test } from 'vitest';
 import { decide } from '../../../src/core/decide.ts';
 import { remember } from '../../../src/core/memory/memory.ts';
@@ -26,12 +26,12 @@ function finds(
 
 const STRAY = finds();
 
-test('is remembered', () => {
+test('a manual promotion is remembered', () => {
   const why = 'this server was promoted to timeline 2 without an election, while n1 was the leader';
   expect(STRAY).toEqual({ timeline: 2, why, stray: true });
 });
 
-test('a primary that may have been elected is not taken for one', () => {
+test('a primary that may have been elected does not count as promoted manually', () => {
   const store = { ...given.memory().store, leaderKey: given.cluster().leader?.modRevision ?? 0 };
   const elected = { timeline: 2, leader: 'n2' };
   for (const known of [{ promotedHere: [2] }, { claim: elected }, { store }])
@@ -53,16 +53,16 @@ describe('stopped, and compared with a leader', () => {
       }),
     );
 
-  test('it stays one until it is rewound', () => {
+  test('it counts as promoted manually until it is rewound', () => {
     expect(compared({ timeline: 1 })).toEqual(STRAY);
   });
 
-  test('beside one that has taken its number it has parted for good', () => {
+  test('it has diverged permanently if the leader has the same timeline number', () => {
     expect(compared({ timeline: 2 })).toEqual({ timeline: 2, why: STRAY?.why });
   });
 });
 
-test('rewound by hand, it is none any more', () => {
+test('a manual rewind clears the record', () => {
   const streams = (timeline: number): Memory['parted'] => {
     const postgres = given.running(given.standbySql('n1', { timeline }));
     const look = { ...given.replica({ postgres }), ended: null };
@@ -71,7 +71,7 @@ test('rewound by hand, it is none any more', () => {
   expect([streams(1), streams(2)]).toEqual([null, STRAY]);
 });
 
-describe('while nobody leads', () => {
+describe('without a leader', () => {
   function starts(
     n3: Partial<Member>,
     view: Partial<ClusterView> = {},
@@ -95,20 +95,20 @@ describe('while nobody leads', () => {
     expect(starts({ timeline: 1 }, {}, { leaderlessMs: leaderlessMs + 1 })).toBe(true);
   });
 
-  test('not to one that is stopped, must not lead, or has followed it', () => {
+  test('it does not defer to a member that is stopped, may not lead, or has followed it', () => {
     const tags = { ...given.member('n3').tags, nofailover: true };
     for (const n3 of [{ timeline: null }, { timeline: 1, tags }, { timeline: 2 }])
       expect(starts(n3)).toBe(true);
   });
 
-  test('nor to one on an older timeline than that of the cluster', () => {
+  test("it does not defer to a member on an older timeline than the cluster's", () => {
     const parted = { timeline: 6, why: '', stray: true } as const;
     const history = [{ timeline: 4, switchLsn: 4000, reason: '' }];
     const started = [4, 5].map((timeline) => starts({ timeline }, { history }, { parted }));
     expect(started).toEqual([true, false]);
   });
 
-  test('for good once somebody has been elected since', () => {
+  test('it stays out permanently once another member has been elected', () => {
     const timelines = { claims: [[2, 'n4']], modRevision: 9 } as const;
     const leaderlessMs = 3 * given.settings().ttlMs;
     expect(starts({ timeline: null }, { timelines }, { leaderlessMs })).toBe(false);

@@ -1,4 +1,4 @@
-/** A timeline number that was taken twice, as the store had forgotten the first time (rule S6). */
+/** A timeline number that was reserved twice because etcd lost the first reservation (rule S6). */
 import { describe, expect, it } from 'vitest';
 import { remember } from '../../../src/core/memory/memory.ts';
 import type { Memory } from '../../../src/core/model/memory.ts';
@@ -19,7 +19,7 @@ const onTwo = (streams: boolean) =>
 const followed = (leader: string, change: Partial<Memory> = {}): Memory =>
   given.memory({ owner: { timeline: 2, leader }, lastRole: 'replica', ...change });
 
-describe('whose timeline the data are on', () => {
+describe('the owner of the local timeline', () => {
   const look = (holder: string, ended: Parameters<typeof rememberOwner>[2]['ended'] = null) => ({
     name: 'n2',
     cluster: given.known(given.cluster(claimed([2, holder]))),
@@ -27,19 +27,19 @@ describe('whose timeline the data are on', () => {
     ended,
   });
 
-  it('is who was elected for it when they came to it, whoever takes the number later', () => {
+  it('is the member elected for it when the server reached it, even if the number is reused', () => {
     const owner = rememberOwner(null, null, look('n1'));
     expect(owner).toEqual({ timeline: 2, leader: 'n1' });
     expect(rememberOwner(owner, null, look('n3'))).toEqual(owner);
   });
 
-  it('is asked anew once the data are another member’s', () => {
+  it('is determined again once the data comes from another member', () => {
     const owner = { timeline: 2, leader: 'n1' };
     expect(rememberOwner(owner, null, look('n3', given.ended('clone', true)))).toBeNull();
     expect(rememberOwner(owner, null, look('n3', given.ended('clone', false)))).toEqual(owner);
   });
 
-  it('is asked anew where an operator has removed the data, or copied those of a primary here', () => {
+  it('is determined again after an operator removed the data or copied it from a primary', () => {
     const owner = { timeline: 2, leader: 'n1' };
     const after = (postgres: PostgresFacts) =>
       rememberOwner(owner, null, { ...look('n3'), postgres });
@@ -55,7 +55,7 @@ describe('whose timeline the data are on', () => {
     ).toEqual({ timeline: 2, leader: 'n3' });
   });
 
-  it('is who was elected last before an outage in which they came to it (simulator, fa0-551)', () => {
+  it('is the last member elected before an etcd outage during which the server reached it', () => {
     const claim = rememberClaim(null, look('n1'));
     const outage = { ...look('n1'), cluster: given.unknown('no answer in time') };
     expect(rememberClaim(claim, outage)).toBe(claim);
@@ -70,13 +70,13 @@ describe('whose timeline the data are on', () => {
     expect(rememberOwner(null, { timeline: 3, leader: 'n1' }, outage)).toBeNull();
   });
 
-  it('is not known of a Patroni, which claims nothing', () => {
+  it('is unknown under a Patroni leader, which reserves no timeline', () => {
     const cluster = given.known(given.cluster({ timelines: null }));
     expect(rememberOwner(null, null, { ...look('n1'), cluster })).toBeNull();
   });
 });
 
-it('a claim that was given back in this very store is free again: pre_promote may say no all night', () => {
+it('a released reservation is free again without an etcd reset, since pre_promote may keep refusing', () => {
   const newestAfter = (...looks: readonly ReturnType<typeof claimed>[]): number => {
     const { now, name, postgres, lease } = given.replica();
     const memory = looks.reduce(
@@ -92,7 +92,7 @@ it('a claim that was given back in this very store is free again: pre_promote ma
   const [four, five] = [claimed([4, 'n1']), claimed([4, 'n1'], [5, 'n3'])];
   expect(newestAfter(five, four)).toBe(4);
   expect(newestAfter(five, four, four)).toBe(4);
-  // Known from the life before: this store may have forgotten it.
+  // The reservation is known from the previous run, so etcd may have lost it.
   expect(newestAfter(four, four)).toBe(5);
 });
 
