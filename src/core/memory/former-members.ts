@@ -150,7 +150,7 @@ export function withoutKey(
 /**
  * The synchronous standbys whose member keys are missing but expected back. After an etcd outage, their keys return a
  * little later than that of a leader that kept running. A standby that streamed just now is also expected back, because
- * etcd may have revoked all leases by mistake.
+ * etcd may have revoked all leases by mistake (test/sim/found/all-leases-revoked-under-a-quorum.json).
  */
 export function keyless(
   { memory, settings, now, name: own }: Observation,

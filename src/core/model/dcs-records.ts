@@ -7,6 +7,7 @@ export type Urls = Readonly<Record<string, string>>;
 export interface LastLeader {
   readonly name: string;
   readonly leaseId: string | null;
+  /** The leader runs Tenure rather than Patroni. */
   readonly tenure: boolean;
   /** The last seen mod_revision of the leader key or of `tenure/elected`; 0 if inferred from a member key. */
   readonly modRevision: number;

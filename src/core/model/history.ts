@@ -1,6 +1,5 @@
 /**
- * Timeline histories: who descends from whom, by switch points, never by comparing numbers
- * (rule S6; field D44, D46).
+ * Timeline histories. Ancestry is decided by switch points, never by timeline numbers (rule S6; field D44, D46).
  */
 
 /** One ancestor: the timeline, the position where its successor left it (bytes), and why. */

@@ -68,7 +68,7 @@ export interface FastForwardAttempt {
 
 /** Also persisted, in the NodeRecord. */
 export interface TimelineMemory {
-  /** Timelines that this node promoted itself to, by its own record on disk (rule S6). */
+  /** The timelines that this member began a promotion to, including failed promotions (rule S6). */
   readonly promotedHere: readonly number[];
   /** This member's name at each of those promotions, by timeline. A missing entry means the current name. */
   readonly promotedAs: Readonly<Record<string, string>>;

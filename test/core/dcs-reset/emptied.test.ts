@@ -67,7 +67,7 @@ const cases: readonly Case[] = [
     observation: onStrangeStore(RUNNING),
     rule: 'campaign.wiped-store',
     steps: [],
-    because: 'the primary that it follows takes writes where no daemon is yet',
+    because: 'its primary accepts writes on a node that has no daemon yet',
   },
   {
     given: 'a standby that was stopped',
@@ -81,28 +81,28 @@ const cases: readonly Case[] = [
     observation: onStrangeStore(RUNNING, {}, { members: [given.member('n2'), given.member('n3')] }),
     rule: 'campaign.wiped-store',
     steps: [],
-    because: 'two standbys are no more the cluster than one',
+    because: 'a second standby does not prove that the primary is gone',
   },
   {
     given: 'an operator who asks for a failover to it',
     observation: onStrangeStore(RUNNING, {}, { failover: asked }),
     rule: 'campaign.restore-initialize',
     steps: ['restoreInitialize'],
-    because: 'he knows that the primary is lost',
+    because: 'the operator knows that the primary is lost',
   },
   {
     given: 'a stopped standby whose standby.signal was taken away',
     observation: onStrangeStore(given.stopped('shut down in recovery', { standbySignal: false })),
     rule: 'campaign.start-standby',
     steps: [startsStandbyOf(null)],
-    because: 'somebody has said that it is none any more',
+    because: 'an operator has marked it as no longer a standby',
   },
   {
     given: 'a primary that was stopped',
     observation: onStrangeStore(given.stopped('shut down')),
     rule: 'campaign.start-standby',
     steps: [startsStandbyOf(null)],
-    because: 'it is the cluster, and takes part in the race',
+    because: 'it has the data of the cluster, so it joins the leader race',
   },
   {
     given: 'the same, whose place n1 took before its daemon ended',
@@ -111,7 +111,7 @@ const cases: readonly Case[] = [
     }),
     rule: 'campaign.wiped-store',
     steps: [],
-    because: 'S1: n1 may serve, and only this etcd, or the namespace here, knows nothing of it',
+    because: 'S1: n1 may be serving, and only this etcd or namespace has no record of that',
   },
   {
     given: 'the same with data that have been in use since',
@@ -124,7 +124,7 @@ const cases: readonly Case[] = [
     ),
     rule: 'campaign.start-standby',
     steps: [startsStandbyOf(null)],
-    because: 'it has led again, and is the cluster',
+    because: 'it has been the primary again since',
   },
   {
     given: 'the same, started to take part in the race',
@@ -134,7 +134,7 @@ const cases: readonly Case[] = [
     ),
     rule: 'campaign.restore-initialize',
     steps: ['restoreInitialize'],
-    because: 'it follows nobody',
+    because: 'it has no upstream',
   },
   {
     given: 'a running standby that follows an archive alone',
@@ -167,20 +167,19 @@ const cases: readonly Case[] = [
     observation: onStrangeStore(RUNNING, { request: RESTART }),
     rule: 'request.restart',
     steps: ['answer'],
-    because: 'it would come up as a standby of nobody',
+    because: 'it would start as a standby without an upstream',
   },
   {
-    given: 'a standby whose daemon has seen a leader, on a store that was wiped',
+    given: 'a standby whose daemon has seen a leader, on an emptied etcd',
     observation: onStrangeStore(RUNNING, {
       memory: given.memory({ leaderlessSince: given.NOW - 600_000 }),
     }),
     rule: 'campaign.restore-initialize',
     steps: ['restoreInitialize'],
-    because:
-      'the lease of that leader is over, and a standby whose daemon was started since waits for the word',
+    because: 'the lease of that leader has expired, and a restarted standby waits for /initialize',
   },
   {
-    given: 'the same, once the store knows the cluster again',
+    given: 'the same, once /initialize is restored',
     observation: onStrangeStore(
       RUNNING,
       { memory: given.memory({ leaderlessSince: given.NOW - 600_000 }) },
@@ -188,23 +187,23 @@ const cases: readonly Case[] = [
     ),
     rule: 'campaign.race',
     steps: [{ do: 'campaign', claim: 12 }, promotesTo(12)],
-    because: 'nobody is ahead',
+    because: 'no member is ahead',
   },
   {
-    given: 'a former primary, all nodes started again beside it and one of them not up yet',
+    given: 'a former primary after all nodes restarted, while one of them is not up yet',
     observation: allStarted([given.silent('n3')]),
     rule: 'campaign.unheard',
     steps: [],
-    because: 'it may have led since, and this store says nothing of how far anybody was',
+    because: 'that node may have led since, and etcd has no record of any LSN',
   },
   {
-    given: 'the same where members have written down again what they know of timelines',
+    given: 'the same after members have restored the timeline reservations',
     observation: allStarted([given.silent('n3')], 29_000, {
       timelines: { claims: [[2, 'n3']], modRevision: 7 },
     }),
     rule: 'campaign.unheard',
     steps: [],
-    because: 'that says who led, and not how far it was (simulator, c5-4-750)',
+    because: 'reservations show which member led, but not its LSN',
   },
   {
     given: 'the same once that one is up, and ahead',
@@ -218,21 +217,21 @@ const cases: readonly Case[] = [
     observation: allStarted([given.silent('n3')], 30_000),
     rule: 'campaign.race',
     steps: [{ do: 'campaign', claim: 12 }, promotesTo(12)],
-    because: 'a cluster without a primary serves nobody',
+    because: 'the cluster needs a primary',
   },
   {
     given: 'the same for a member that an operator names',
     observation: allStarted([given.silent('n3')], 29_000, { failover: asked }),
     rule: 'campaign.race',
     steps: [{ do: 'campaign', claim: 12 }, promotesTo(12)],
-    because: 'he takes the loss upon himself',
+    because: 'the operator accepts the data loss',
   },
   {
-    given: 'a standby that has never seen a leader there, once the store knows the cluster again',
+    given: 'a standby that has never seen a leader there, once /initialize is restored',
     observation: onStrangeStore(RUNNING, {}, { initialize: given.leaderless().initialize }),
     rule: 'campaign.race',
     steps: [{ do: 'campaign', claim: 12 }, promotesTo(12)],
-    because: 'the store is no stranger any more',
+    because: 'etcd now has a record of the cluster',
   },
 ];
 
@@ -258,26 +257,34 @@ describe('a daemon that starts with a running primary and an emptied etcd', () =
 
   it.each([
     ['waits for the keys of the others', begun(2999, 20_000), 'campaign.wait-for-members'],
-    ['stops when one has gone on', begun(100, 10_000, ['7'], 9), 'campaign.stale-primary'],
-    ['leads when none has', begun(3000, 20_000), 'campaign.keep'],
+    [
+      'stops if another member is on a later timeline',
+      begun(100, 10_000, ['7'], 9),
+      'campaign.stale-primary',
+    ],
+    ['leads if no member is on a later timeline', begun(3000, 20_000), 'campaign.keep'],
     ['leads well before its fence acts', begun(700, 3000), 'campaign.keep'],
     ['does not wait where its deadline is near', begun(0, 300), 'campaign.keep'],
     [
-      'nor in a store that knows the cluster',
+      'does not wait if etcd has a record of the cluster',
       { ...begun(100, 10_000), cluster: given.known(given.leaderless()) },
       'campaign.keep',
     ],
-    ['nor beside a standby', { ...begun(100, 10_000), postgres: RUNNING }, 'campaign.wiped-store'],
-    ['adopts a server at once in its first life', begun(100, 10_000, []), 'campaign.keep'],
+    [
+      'does not wait on a standby',
+      { ...begun(100, 10_000), postgres: RUNNING },
+      'campaign.wiped-store',
+    ],
+    ['adopts a server at once in its first run', begun(100, 10_000, []), 'campaign.keep'],
   ])('%s', (_what, observation, rule) => {
     expect(decide(observation).rule).toBe(rule);
   });
 
   it.each([
-    ['waits from when it first saw that store (simulator, test-429803)', 2999, null, 20_000, []],
+    ['waits from its first read of the emptied etcd', 2999, null, 20_000, []],
     ['takes the key after that', 3000, null, 20_000, ['campaign']],
-    ['waits also where it has led itself, and its time is over', 0, 'n1', 20_000, []],
-    ['does not wait within its time', 0, 'n1', 60_001, ['campaign']],
+    ['also waits if it was the leader and its deadline has passed', 0, 'n1', 20_000, []],
+    ['does not wait before its deadline', 0, 'n1', 60_001, ['campaign']],
   ])('in a pause it %s', (_what, seenMs, led, provingMs, steps) => {
     const seen = begun(60_000, provingMs);
     const lastLeader =

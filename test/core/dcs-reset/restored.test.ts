@@ -52,21 +52,21 @@ const synchronous = (backup: readonly string[], later: readonly string[]): Obser
 
 const cases: readonly Case[] = [
   {
-    given: 'a standby whose name a restored leader key carries, on its own lease',
+    given: 'a standby that a restored leader key names, on its own lease',
     observation: former({ postgres: given.running(given.standbySql('n2')), memory: restored() }),
     rule: 'lead.backup-key',
     steps: ['dropLeaderKey'],
-    because: 'others have led since, and may be writing (simulator, r1-73)',
+    because: 'other members have led since, and may be accepting writes',
   },
   {
-    given: 'a stopped server whose name it carries',
+    given: 'a stopped server that the key names',
     observation: former({ memory: restored() }),
     rule: 'lead.backup-key',
     steps: ['dropLeaderKey'],
-    because: 'started in place it would leave out what the cluster wrote since (simulator, r1-21)',
+    because: 'a restart as the primary would lose what the cluster wrote since',
   },
   {
-    given: 'the primary itself, within its time, with the key on an earlier lease of its',
+    given: 'the primary itself, before its deadline, with the key on one of its earlier leases',
     observation: former({
       postgres: given.running(given.primarySql()),
       lease: given.ownLease('n1', { deadline: given.NOW + 5000 }),
@@ -74,17 +74,17 @@ const cases: readonly Case[] = [
     }),
     rule: 'lead.backup-key',
     steps: ['takeOver'],
-    because: 'nobody else can have been elected, and its clients notice nothing',
+    because: 'no other member can have been elected, and clients are not interrupted',
   },
   {
-    given: 'a daemon that began after the restore, with a key of its earlier life',
+    given: 'a daemon that started after the restore, with a key of its previous run',
     observation: former({
       cluster: given.known(given.cluster(claims([1, 'n1'], [2, 'n2']))),
       memory: given.memory({ formerLeaseIds: ['lease-n1'] }),
     }),
     rule: 'lead.backup-key',
     steps: ['dropLeaderKey'],
-    because: 'the others have written down again who was elected (simulator, r1-50)',
+    because: 'the other members have restored the timeline reservations',
   },
   {
     given: 'the same where the others cannot write yet',
@@ -94,27 +94,27 @@ const cases: readonly Case[] = [
     }),
     rule: 'lead.backup-key',
     steps: ['dropLeaderKey'],
-    because: 'they say so themselves (simulator, r2-458)',
+    because: 'their peer reports show the election',
   },
   {
-    given: 'a former leader, where the one who knows of a later one has its PostgreSQL stopped',
+    given: 'a former leader, and a stopped peer that knows of a later one',
     observation: former({
       peers: [{ ...given.silent('n2'), told: { claimed: 2 } }],
       memory: given.memory({ formerLeaseIds: ['lease-n1'] }),
     }),
     rule: 'lead.backup-key',
     steps: ['dropLeaderKey'],
-    because: 'started in place it would leave out what the cluster wrote since (simulator, r5-244)',
+    because: 'a restart as the primary would lose what the cluster wrote since',
   },
   {
-    given: 'the same where another member is on a later timeline, and its daemon knows of no claim',
+    given: 'the same with a peer on a later timeline whose daemon has seen no reservation',
     observation: former({
       peers: [given.peer('n2', 5000, { timeline: 2 })],
       memory: given.memory({ formerLeaseIds: ['lease-n1'] }),
     }),
     rule: 'lead.backup-key',
     steps: ['dropLeaderKey'],
-    because: 'somebody was elected for it (simulator, fc2-1436)',
+    because: 'a member was elected for that timeline',
   },
   {
     given: 'a daemon that began after the restore, and others that have seen a later /sync',
@@ -152,8 +152,7 @@ const cases: readonly Case[] = [
     because: 'promoted by that key it would leave out what only the last leader has',
   },
   {
-    given:
-      'a new life of a leader that was elected after one that never promoted, and replays still',
+    given: 'a restarted leader that is still replaying, elected after one that never promoted',
     observation: former({
       cluster: given.known(given.cluster(claims([1, 'n1'], [2, 'n2'], [3, 'n1']))),
       postgres: given.running(given.standbySql('n2')),
@@ -165,10 +164,10 @@ const cases: readonly Case[] = [
     }),
     rule: 'lead.take-over',
     steps: ['takeOver'],
-    because: 'nobody was elected since, and PostgreSQL may take writes at any moment',
+    because: 'no member was elected since, and PostgreSQL may accept writes at any moment',
   },
   {
-    given: 'the same beside a server that somebody promoted by hand',
+    given: 'the same with a peer that was promoted manually',
     observation: former({
       peers: [given.peer('n2', 9000, { timeline: 2, claimed: 1 })],
       memory: given.memory({ formerLeaseIds: ['lease-n1'] }),
@@ -176,10 +175,10 @@ const cases: readonly Case[] = [
     rule: 'lead.backup-key',
     steps: ['dropLeaderKey'],
     because:
-      'nothing tells it from one that was led there; in the race it counts for nothing (field D44)',
+      'it looks like a standby that followed a leader there, but the race ignores it (field D44)',
   },
   {
-    given: 'a primary within its time, and a restored key of who led before it',
+    given: 'a primary before its deadline, and a restored key of an earlier leader',
     observation: given.replica({
       postgres: given.running(given.primarySql()),
       lease: given.ownLease('n2', { deadline: given.NOW + 5000 }),
@@ -190,7 +189,7 @@ const cases: readonly Case[] = [
     because: 'it is the present leader, whatever the backup says',
   },
   {
-    given: 'the same after its time',
+    given: 'the same after its deadline',
     observation: given.replica({
       postgres: given.running(given.primarySql()),
       lease: given.ownLease('n2', { deadline: given.NOW - 1 }),
@@ -201,7 +200,7 @@ const cases: readonly Case[] = [
     because: 'no lease, no writes (S1)',
   },
   {
-    given: 'a primary within its time whose daemon never saw the leader of the backup lead',
+    given: 'a primary before its deadline whose daemon never saw the leader in the backup',
     observation: given.replica({
       cluster: given.known(given.cluster(claims([1, 'n1'], [2, 'n2']))),
       postgres: given.running(given.primarySql({ timeline: 2 })),
@@ -213,11 +212,12 @@ const cases: readonly Case[] = [
     because: 'it was elected after that one, and its clients need not notice anything',
   },
   {
-    given: 'a free key in a store that was just replaced, and no word of the last leader',
+    given: 'a free key in an etcd that was just replaced, and no response from the last leader',
     observation: given.contender({ memory: restored() }),
     rule: 'campaign.new-store',
     steps: [],
-    because: 'it may write until its lease would have ended, of which this store knows nothing',
+    because:
+      'it may accept writes until its lease would have expired, and etcd has no record of that lease',
   },
   {
     given: 'the same when all say that they are standbys, the last leader too',
@@ -227,7 +227,7 @@ const cases: readonly Case[] = [
     }),
     rule: 'campaign.race',
     steps: [{ do: 'campaign', claim: 2 }, promotesTo(2)],
-    because: 'there is nobody left to wait for',
+    because: 'there is no member left to wait for',
   },
   {
     given: 'the same on a member whose PostgreSQL is stopped',
@@ -237,7 +237,7 @@ const cases: readonly Case[] = [
     }),
     rule: 'campaign.start-standby',
     steps: [startsStandbyOf(null)],
-    because: 'it may have what nobody else has, and says so once it is up (simulator, n5-0-883)',
+    because: 'it may have the most WAL, and can report that once it is up',
   },
   {
     given: 'a member whose PostgreSQL is stopped, and no lease yet',
@@ -247,7 +247,7 @@ const cases: readonly Case[] = [
     }),
     rule: 'campaign.start-standby',
     steps: [startsStandbyOf(null)],
-    because: 'the others count on its word meanwhile (simulator, n1-1-2766)',
+    because: 'the other members rely on its report in the meantime',
   },
   {
     given: 'a member that says it is a standby, and holds a proven lease: it is being promoted',
@@ -257,19 +257,20 @@ const cases: readonly Case[] = [
     }),
     rule: 'campaign.new-store',
     steps: [],
-    because: 'all keys were deleted right after its election (simulator, foc--35)',
+    because: 'all keys were deleted right after its election',
   },
   {
-    given: 'a daemon that has just begun, and a member that saw the store change while another led',
+    given:
+      'a daemon that has just started, and a peer that saw an etcd reset while another member led',
     observation: given.contender({
       peers: [{ ...given.peer('n3', 5000), told: { newStore: { ms: 500, leader: 'n1' } } }],
     }),
     rule: 'campaign.new-store',
     steps: [],
-    because: 'the PostgreSQL of n1 goes on to the end of its lease (simulator, pi0-13936)',
+    because: 'the PostgreSQL of n1 keeps running until its lease ends',
   },
   {
-    given: 'the same in a store that was always this one',
+    given: 'the same without an etcd reset',
     observation: given.contender({
       peers: [{ ...given.peer('n3', 5000), told: { leadsMs: 500 } }],
     }),
@@ -278,7 +279,7 @@ const cases: readonly Case[] = [
     because: 'it takes writes at any moment',
   },
   {
-    given: 'an emptied store, and a member whose PostgreSQL is stopped',
+    given: 'an emptied etcd, and a member whose PostgreSQL is stopped',
     observation: given.contender({
       cluster: given.known(given.leaderless({ initialize: { kind: 'absent' } })),
       postgres: given.stopped('shut down in recovery'),
@@ -289,7 +290,7 @@ const cases: readonly Case[] = [
     because: 'a standby waits there for its primary, after each start of its daemon as well',
   },
   {
-    given: 'a daemon that knows of a later timeline than the store, with its PostgreSQL not up',
+    given: 'a peer that knows of a later timeline than etcd, with its PostgreSQL not up',
     observation: given.contender({ peers: [{ ...given.silent('n3'), told: { claimed: 2 } }] }),
     rule: 'campaign.new-store',
     steps: [],
@@ -303,11 +304,10 @@ const cases: readonly Case[] = [
     }),
     rule: 'campaign.race',
     steps: [{ do: 'campaign', claim: 3 }, promotesTo(3)],
-    because: 'a server that does not come back keeps nobody from leading',
+    because: 'a server that does not come back must not block the election',
   },
   {
-    given:
-      'a member on a timeline that the store has forgotten, and that it was elected for itself',
+    given: 'a member that was elected for its timeline, which etcd has lost',
     observation: given.contender({
       postgres: given.running(given.standbySql('n1', { timeline: 2 })),
       cluster: given.known(
@@ -325,14 +325,14 @@ const cases: readonly Case[] = [
     }),
     rule: 'campaign.race',
     steps: [{ do: 'campaign', claim: 3 }, promotesTo(3)],
-    because: 'nobody else promoted it by hand',
+    because: 'it was not promoted manually',
   },
   {
-    given: 'a member on a timeline that the backup does not know, and another has seen claimed',
+    given: 'a member on a timeline that the backup lacks and that a peer has seen reserved',
     observation: given.contender({ peers: [given.peer('n3', 4000, { timeline: 2, claimed: 2 })] }),
     rule: 'campaign.race',
     steps: [],
-    because: 'it has what was written since (simulator, r2-161)',
+    because: 'it has what was written since',
   },
   {
     given:
@@ -340,14 +340,14 @@ const cases: readonly Case[] = [
     observation: synchronous(['n2'], ['n3']),
     rule: 'campaign.race',
     steps: [],
-    because: 'it lacks what was acknowledged since (simulator, dec19-1-2754 and syon-13)',
+    because: 'it lacks what was acknowledged since',
   },
   {
     given: 'a member that only the later one names',
     observation: synchronous(['n3'], ['n2']),
     rule: 'campaign.race',
     steps: [{ do: 'campaign', claim: 2 }, 'setSynchronousNames', promotesTo(2)],
-    because: 'it has all of it',
+    because: 'it has all acknowledged commits',
   },
 ];
 itDecides(cases);

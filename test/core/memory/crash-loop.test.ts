@@ -88,7 +88,7 @@ const leaderless = {
 };
 const cases: readonly Case[] = [
   {
-    given: 'one end',
+    given: 'one exit',
     observation: ended(1, 0),
     rule: 'follow.restart-standby',
     steps: [startsStandbyOf('n1')],
@@ -99,7 +99,7 @@ const cases: readonly Case[] = [
     observation: ended(5, 7900),
     rule: 'follow.ends-early',
     steps: [],
-    because: 'the next start will end as well',
+    because: 'the server would exit again',
   },
   {
     given: 'the fifth in a row, 8 s ago',
@@ -113,17 +113,17 @@ const cases: readonly Case[] = [
     observation: ended(100, 60_000),
     rule: 'follow.restart-standby',
     steps: [startsStandbyOf('n1')],
-    because: 'no pause is longer',
+    because: 'that is the longest backoff',
   },
   {
-    given: 'nobody leads, and the twentieth end was 4 s ago',
+    given: 'there is no leader, and the twentieth exit was 4 s ago',
     observation: ended(20, 0, leaderless),
     rule: 'campaign.start-standby',
     steps: [],
     because: 'a start would cost more than it brings',
   },
   {
-    given: 'nobody leads, and the twentieth end was 5 s ago',
+    given: 'there is no leader, and the twentieth exit was 5 s ago',
     observation: ended(20, 0, { ...leaderless, now: given.NOW + 1000 }),
     rule: 'campaign.start-standby',
     steps: [startsStandbyOf(null)],

@@ -95,8 +95,8 @@ it.each([
 );
 
 it.each([
-  ['its key went before this daemon began (b2-4-786)', true],
-  ['it was elected and lost its keys between two looks (q-1-2-624)', false],
+  ['its key vanished before this daemon started', true],
+  ['it was elected and lost its keys between two cycles', false],
 ])('the last leader is known from tenure/elected when %s', (_where, seenElected) => {
   const elected = { name: 'n1', leaseId: 'lease-n1', modRevision: 9 };
   const members = [given.member('n1'), given.member('n2')];
@@ -108,11 +108,11 @@ it.each([
 });
 
 it.each([
-  ['nobody has led since', [], 29_999, ['n1']],
+  ['no member has led since', [], 29_999, ['n1']],
   ['its lease would be over', [], 30_000, []],
   ['a Patroni has led since', [{ timeline: 9, switchLsn: 1, reason: '', leader: 'n3' }], 0, []],
 ])(
-  'a daemon that begins after the keys of the last leader went, where %s (test-356434)',
+  'a daemon that starts after the keys of the last leader vanished, when %s',
   (_where, history, now, asked) => {
     const apiUrl = 'http://n1:8008/patroni';
     const elected = { name: 'n1', leaseId: 'lease-n1', apiUrl, modRevision: 9 };

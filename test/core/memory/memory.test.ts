@@ -173,7 +173,7 @@ describe('the last leader', () => {
     ['it was promoted itself', 'n2', 2, 'n2'],
     ['what was promoted before it is all that is recorded', 'n3', 1, 'n2'],
   ])(
-    'of an agent that has just begun is not who won when %s',
+    'is, for a daemon that has just started, not the last winner if %s',
     (_what, leader, timeline, expected) => {
       const cluster = given.leaderless({
         elected: { name: 'n2', leaseId: 'lease-n2', modRevision: 9 },
@@ -187,8 +187,8 @@ describe('the last leader', () => {
 
   const emptied = given.known(given.leaderless({ initialize: { kind: 'absent' } }));
   it.each([
-    ['the end of a pause (simulator, z8-0-4415)', { paused: true }],
-    ['when the store knows the cluster again (simulator, rk2-116)', { cluster: emptied }],
+    ['the end of a pause', { paused: true }],
+    ['the return of /initialize', { cluster: emptied }],
   ])('counts as missing from %s, because no member could replace it earlier', (_when, held) => {
     const cluster = given.known(given.leaderless());
     const before = [1, 2, 3].map((now) => look(now, up(10), { cluster, ...held }));

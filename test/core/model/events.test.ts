@@ -17,7 +17,7 @@ const going = (kind: JobState['kind']): JobState => ({ ...given.ended(kind, true
 
 it.each<[string, readonly Look[], readonly string[]]>([
   ['nothing while there is no server', [[down]], []],
-  ['that it runs, at the first look', [[primary()], [primary()]], ['on_start primary']],
+  ['that it runs, in the first cycle', [[primary()], [primary()]], ['on_start primary']],
   ['that it stopped, once', [[replica()], [down], [down]], ['on_start replica', 'on_stop replica']],
   ['a promotion', [[replica()], [primary()]], ['on_start replica', 'on_role_change primary']],
   [
@@ -35,7 +35,7 @@ it.each<[string, readonly Look[], readonly string[]]>([
     [[primary()], [primary(2), going('restart')]],
     ['on_start primary', 'on_restart primary'],
   ],
-  ['nothing of a server that says nothing', [[primary()], [mute]], ['on_start primary']],
+  ['nothing for a server that does not answer', [[primary()], [mute]], ['on_start primary']],
   [
     'nothing of a bootstrap until it has ended',
     [[primary(), going('bootstrap')], [primary()]],

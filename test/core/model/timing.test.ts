@@ -6,7 +6,7 @@ import { leaderRenewalMs } from '../../../src/core/model/timing.ts';
 const LOOK_MS = 500;
 
 it.each([3, 6, 15, 20, 30, 60])(
-  'at ttl %i a lease that is not renewed any more ends at any time between two looks of etcd',
+  'at ttl %i, lease expiry is spread evenly between two checks of etcd',
   (ttl) => {
     const pause = leaderRenewalMs(ttl * 1000);
     const at = Array.from({ length: 40 }, (_, count) => (count * pause) % LOOK_MS).toSorted(

@@ -113,7 +113,7 @@ itDecides([
     given: 'a standby on a timeline 2 that began elsewhere than the timeline 2 of its leader',
     observation: promotedFrom(3000),
     ...{ rule: 'follow.diverged', steps: [stops('fast')] },
-    because: 'somebody promoted it by hand, and the numbers agree by chance',
+    because: 'it was promoted manually, and the numbers match by chance',
   },
   {
     given: 'a standby on the timeline 2 of its leader by its beginning as well',
@@ -132,7 +132,7 @@ itDecides([
     because: 'it is cut off at once: each byte from there would damage it',
   },
   {
-    given: 'the same after a second without streaming, with leave to clone',
+    given: 'the same after a second without streaming, if cloning is allowed',
     observation: given.replica({
       settings: given.settings({ removeDataDirectoryOnDivergedTimelines: true }),
       cluster: given.known(given.cluster(claimed([2, 'n1']))),

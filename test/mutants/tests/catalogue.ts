@@ -146,8 +146,8 @@ export const mutants: readonly Mutant[] = [
     rule: 'campaign.wiped-store: only a primary restores the store',
     test: 'test/core/election/no-leader.test.ts',
     name: 'D20',
-    find: 'if (leaderlessMs(s) >= patienceMs(observation)) return null;',
-    replace: 'if (patienceMs(observation) >= 0) return null;',
+    find: 'if (leaderlessMs(situation) >= primaryWaitMs(observation)) return null;',
+    replace: 'if (primaryWaitMs(observation) >= 0) return null;',
   },
   {
     id: 'D20-strange',

@@ -35,7 +35,7 @@ export const healthMutants: readonly Mutant[] = [
     rule: 'lead.hung: not before three looks in a row have heard nothing',
     test: 'test/core/leader/hung.test.ts',
     name: 'two failed looks',
-    find: 'since === null || looks < HUNG_LOOKS',
+    find: 'since === null || looks < MIN_FAILED_PROBES',
     replace: 'since === null',
   },
   {
@@ -44,8 +44,8 @@ export const healthMutants: readonly Mutant[] = [
     rule: 'memory: looks that are far apart are not one silence',
     test: 'test/core/leader/hung.test.ts',
     name: 'begins anew',
-    find: 'const goesOn = same && before.lastAt !== null && now - before.lastAt < APART_MS;',
-    replace: 'const goesOn = same && before.lastAt !== null;',
+    find: 'const continues = same && before.lastAt !== null && now - before.lastAt < MAX_PROBE_GAP_MS;',
+    replace: 'const continues = same && before.lastAt !== null;',
   },
   {
     id: 'a stuck loop',
