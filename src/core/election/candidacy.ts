@@ -12,40 +12,40 @@ import { claimedElsewhere, recordedTimeline } from '../timeline/reservations.ts'
 export interface Candidacy {
   readonly eligible: boolean;
   readonly why: string;
-  /** Not eligible now, but only because somebody else should come first: look again soon. */
+  /** True if the member is ineligible only for now, so the check is repeated soon. */
   readonly waiting: boolean;
-  /** Whoever is ahead, and waits for this member to receive nothing more. */
+  /** The peer that is ahead. This member has to stop receiving WAL so that their LSNs can be compared. */
   readonly behind?: string;
-  /** It waits for a better candidate, which may need its vote. */
+  /** This member waits for a better candidate, which may need its vote. */
   readonly yields?: true;
 }
 
 export interface CandidateSituation {
   readonly name: string;
-  /** Where this node's own WAL ends now: received or replayed, whichever is further. Asked fresh, never from the store (field D34). */
+  /** The end of this member's WAL, received or replayed. It comes from PostgreSQL, never from etcd (field D34). */
   readonly position: Position;
   /** Absent: this node has replayed all its WAL, and nothing holds replay back. */
   readonly replay?: ReplayLag | undefined;
   readonly peers: readonly PeerFacts[];
   readonly cluster: ClusterView;
   readonly settings: Settings;
-  /** Valid hand-over marker of the leader that resigned, null when it vanished. */
+  /** The valid marker of a leader that released the leader key; null if the key vanished without one. */
   readonly handover: Handover | null;
-  /** Member that an operator named for a failover while nobody leads (contract 5.9c); null: none. */
+  /** The member that an operator named for a manual failover; null if there is none. */
   readonly requested: string | null;
   /** How long the leader key has been free, ms. */
   readonly leaderlessMs: number;
-  /** How long ago the first winner after the last planned hand-over was without the key again, ms; 0: none was. */
+  /** Time since the first winner after the last switchover lost the key without being promoted; 0 if none did. */
   readonly unmetFloorMs: number;
-  /** How long this node's own member key has been there, ms: little after an outage of the store. */
+  /** How long this member's own key has existed. It is short after an etcd outage. */
   readonly memberMs: number;
-  /** This node could not read the store either, less than a ttl ago: others may be back at any moment. */
+  /** This member could not reach etcd less than one ttl ago, so other members may be about to reconnect too. */
   readonly wasBlind: boolean;
-  /** Timelines that this node was elected for, as its disk remembers. */
+  /** The timelines that this member was elected for, according to its state file. */
   readonly promotedHere: readonly number[];
-  /** The last leader, and if that was a Patroni the timeline that it said it writes on; null: none was seen. */
+  /** The last leader that this member saw. `timeline` is the one it published, and is set only for Patroni. */
   readonly lastLeader: { readonly name: string; readonly timeline?: number } | null;
-  /** Why the watchdog that this node needs cannot be used, null when nothing is known against it. */
+  /** Why the required watchdog cannot be used; null if no failure is known. */
   readonly watchdogFailure: string | null;
 }
 
@@ -55,60 +55,67 @@ export const wait = (why: string): Candidacy => ({ eligible: false, why, waiting
 
 type Answered = Extract<PeerFacts['answer'], { known: true }>['value'];
 
-/** As far as its tags go. */
+/** Whether the member's tags allow its promotion. */
 export function mayLead(member: Member): boolean {
   return !staysOutOfRace(member.tags);
 }
 
-/** It answers, and never takes the key: it must not, or has had none of its own for a ttl and cannot reach the store. */
+/**
+ * Whether a peer that answers will never take the leader key. Its tags or its watchdog forbid that, or it has had no
+ * member key for one ttl and so cannot reach etcd.
+ */
 export function neverLeads(
   name: string,
   { tags, ...facts }: Answered,
-  s: CandidateSituation,
+  situation: CandidateSituation,
 ): boolean {
   if (facts.watchdogFailed || staysOutOfRace(tags)) return true;
-  const here = s.cluster.members.some((member) => member.name === name);
-  // This node may have stood still for almost a ttl of that time, and kept its own key (simulator, test-62276).
-  const patienceMs = (s.wasBlind || refusesStore(name, s) ? 2 : 1) * s.settings.ttlMs;
-  return !here && Math.min(s.leaderlessMs, s.memberMs) > patienceMs;
+  const here = situation.cluster.members.some((member) => member.name === name);
+  // After an outage of its own, this member allows two: it may have been frozen for almost a ttl and kept its key.
+  const patienceMs =
+    (situation.wasBlind || refusesRestoredEtcd(name, situation) ? 2 : 1) * situation.settings.ttlMs;
+  return !here && Math.min(situation.leaderlessMs, situation.memberMs) > patienceMs;
 }
 
 /**
- * Null: it gives none, or has not read the store for more than a ttl and cannot take the key: its lease may live all the same
- * (simulator, t7-0-7831). After an outage that was everybody's that says nothing (simulator, c1-1-12451).
+ * The peer's answer; null if it gave none or has not read etcd for more than one ttl. Such a peer cannot take the
+ * leader key, even if its lease is alive. An old read is ignored if this member could not reach etcd either.
  */
-export function answerOf(name: string, s: CandidateSituation): Answered | null {
-  const { answer, told } = s.peers.find((peer) => peer.name === name) ?? {};
-  const reads = s.wasBlind || (told?.readMs ?? 0) <= unreadMs(s.settings);
+export function answerOf(name: string, situation: CandidateSituation): Answered | null {
+  const { answer, told } = situation.peers.find((peer) => peer.name === name) ?? {};
+  const reads = situation.wasBlind || (told?.readMs ?? 0) <= longestReadGapMs(situation.settings);
   return answer?.known === true && reads ? answer.value : null;
 }
 
 /**
- * From read to read of a member that refuses a restored store, ms: it does so for a ttl from its last answer, which may be
- * a loop_wait after its last read (simulator, test-952978).
+ * The longest gap between two reads by a member that refuses a restored etcd. It refuses for one ttl after the last
+ * reply, which may come one loop_wait after its last read.
  */
-function unreadMs({ ttlMs, loopWaitMs }: Pick<Settings, 'ttlMs' | 'loopWaitMs'>): number {
+function longestReadGapMs({ ttlMs, loopWaitMs }: Pick<Settings, 'ttlMs' | 'loopWaitMs'>): number {
   return ttlMs + loopWaitMs + COMING_BACK_MS;
 }
 
-/** It knows of an election that this store does not: it reads it only after a ttl, and a moment more (simulator, test-196026). */
-function refusesStore(name: string, { peers, cluster }: CandidateSituation): boolean {
+/** The peer knows of an election that etcd lacks, so it treats etcd as restored and refuses it for just over one ttl. */
+function refusesRestoredEtcd(name: string, { peers, cluster }: CandidateSituation): boolean {
   const claimed = peers.find((peer) => peer.name === name)?.told?.claimed ?? 0;
   return claimed > (recordedTimeline(cluster) ?? 0);
 }
 
 /**
- * This node led last, and a backup of the store has brought back the `/sync` of an earlier leader. That one may lead
- * but has less, so it waits for this node, which `/sync` bars: nobody would lead (simulator, a1s-4359).
+ * Whether this member led last and a restore of etcd brought back the `/sync` of an earlier leader. That leader has
+ * less WAL and waits for this member, which `/sync` excludes. Without this exception no member would be promoted.
  */
-export function outgrewSync(s: CandidateSituation): boolean {
-  const { timeline, lsn } = s.position;
-  const sync = activeSync(s);
-  if (sync === null || sync.leader === null || !s.promotedHere.includes(timeline)) return false;
-  const claimed = (s.cluster.timelines?.claims ?? []).map(([number]) => number);
-  const later = [...claimed, claimedElsewhere(s.peers)].filter((number) => number > timeline);
-  if (later.some((number) => !s.promotedHere.includes(number))) return false;
-  const former = answerOf(sync.leader, s);
-  if (former?.timeline !== timeline || !isBefore(timeline, sync, s.cluster)) return false;
+export function outgrewSync(situation: CandidateSituation): boolean {
+  const { timeline, lsn } = situation.position;
+  const sync = activeSync(situation);
+  if (sync === null || sync.leader === null || !situation.promotedHere.includes(timeline))
+    return false;
+  const claimed = (situation.cluster.timelines?.claims ?? []).map(([number]) => number);
+  const later = [...claimed, claimedElsewhere(situation.peers)].filter(
+    (number) => number > timeline,
+  );
+  if (later.some((number) => !situation.promotedHere.includes(number))) return false;
+  const former = answerOf(sync.leader, situation);
+  if (former?.timeline !== timeline || !isBefore(timeline, sync, situation.cluster)) return false;
   return former.inRecovery && !former.receiving && former.position < lsn;
 }

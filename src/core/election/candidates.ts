@@ -1,6 +1,6 @@
 /**
- * Who may be promoted, and why not. One function for the race, for switchover and for explaining
- * (contract 5.9; rules F4, S6; field D26, D34, D44).
+ * Decides whether a member may be promoted, and explains why not. The leader race and its forecast share these checks
+ * (rules F4, S6; field D26, D34, D44).
  */
 
 import { COMING_BACK_MS } from '../memory/former-members.ts';
@@ -42,7 +42,7 @@ import { awaitBetterCandidate, betterCandidate, furthestPeer } from './preferred
 import { successor } from './requested-candidate.ts';
 import { belowUnmetFloor } from './shutdown-lsn.ts';
 
-/** May this node take the free leader key? Rules in order; the first that applies decides. */
+/** Whether this member may take the free leader key. The first check that returns a result decides. */
 export function candidacy(given: CandidateSituation): Candidacy {
   const situation = given.settings.standbyCluster ? withRemoteTimelines(given) : given;
   return (
@@ -50,7 +50,7 @@ export function candidacy(given: CandidateSituation): Candidacy {
     behindPrimary(situation) ??
     requestedMember(situation) ??
     unrecordedTimeline(situation) ??
-    belowFloor(situation) ??
+    behindShutdownLsn(situation) ??
     belowUnmetFloor(situation) ??
     namedCandidate(situation) ??
     tooFewVotes(situation) ??
@@ -79,31 +79,31 @@ export function fastForwardSource(situation: CandidateSituation): WalSource | nu
   return candidacy(forwarded).eligible ? source : null;
 }
 
-/** What an operator can do who knows more than any member. */
+/** Advice for an operator who knows that the missing members will not return. */
 export const OVERRIDE =
   'if the members with more WAL are permanently lost, a manual failover to a named member overrides this';
 
 function barred(situation: CandidateSituation): Candidacy | null {
   const { settings, cluster, name, handover, requested, watchdogFailure } = situation;
   if (watchdogFailure !== null) return no(`watchdog.mode is required, and ${watchdogFailure}`);
-  // In pause only what an operator asked for is done, and by nobody else (contract 5.9).
+  // While the cluster is paused, only the member that an operator named may be promoted.
   const given = handover?.candidate === name && handover.leader !== name;
   if (settings.paused && requested !== name && !given) return no('the cluster is paused');
   if (staysOutOfRace(settings.tags)) {
     return no('the nofailover tag is set');
   }
-  // The leader may be going on without the store, and has asked everybody but this member (contract 5.9a). An
-  // operator may take losses upon himself, not two primaries: his word counts when the leader has stopped.
+  // In failsafe mode the leader may still run without having asked this member. A manual failover may lose data but
+  // must not create two primaries, so it overrides this check only after the leader has released the key.
   const leftOut =
     requested !== name || handover === null ? whyLeftOut(name, settings, cluster) : null;
   if (leftOut !== null) return no(leftOut);
-  // An operator who names this member takes the loss upon himself (contract 5.9c; field D37).
-  const vouchedFor =
+  // An operator who names this member accepts the loss of commits (field D37).
+  const hasAllCommits =
     vouched(name, situation) !== 'no' ||
     holdsEnd(handover, situation.position) ||
-    standsIn(situation);
-  if (requested !== name && !vouchedFor && !outgrewSync(situation)) {
-    // Their own records may be gone by now: nothing else tells an operator whom to look for.
+    replacesSyncStandby(situation);
+  if (requested !== name && !hasAllCommits && !outgrewSync(situation)) {
+    // The reason lists the members of /sync, because their keys may be gone and the operator has to find them.
     const sync = activeSync(situation);
     const named = sync === null ? '' : electors(sync).join(', ');
     return no(
@@ -114,14 +114,14 @@ function barred(situation: CandidateSituation): Candidacy | null {
 }
 
 /**
- * With `synchronous_mode: on`, a standby outside `/sync` holds every commit once a standby in it has disconnected and is
- * not ahead. That one disconnects only if it will not lead itself.
+ * With `synchronous_mode: on`, a standby outside `/sync` holds every commit once a standby in `/sync` has disconnected
+ * and is not ahead. That standby disconnects only if it will not be promoted itself.
  */
-function standsIn(situation: CandidateSituation): boolean {
+function replacesSyncStandby(situation: CandidateSituation): boolean {
   const { name: own, cluster, peers, position } = situation;
   const sync = activeSync(situation);
   if (sync === null || sync.unreadable === true || !supportsFastForward(own, cluster)) return false;
-  // It says nothing about the commits of a later leader.
+  // An outdated /sync says nothing about the commits of a later leader.
   if (sync.former !== undefined || isBefore(position.timeline, sync, cluster)) return false;
   const sameTimeline = peers.filter(
     ({ name, answer }) =>
@@ -146,7 +146,7 @@ function behindPrimary({ name, peers, handover }: CandidateSituation): Candidacy
   const primary = livePrimary(peers, handover);
   if (primary !== null)
     return wait(`${primary} is running as a primary or has won the leader race`);
-  // Who was not asked, and finds a store without `/failsafe`, hears it from who was (simulator, v1-0-15099).
+  // A member that the leader did not ask, and that finds no /failsafe, learns of the failsafe promise from its peers.
   const released = [undefined, name, handover?.leader];
   const promised = peers.find(({ told }) => !released.includes(told?.promisedTo));
   return promised === undefined
@@ -156,28 +156,28 @@ function behindPrimary({ name, peers, handover }: CandidateSituation): Candidacy
       );
 }
 
-/** An operator takes the loss upon himself: neither lag nor a peer that is ahead stands in the way. */
+/** In a manual failover the operator accepts data loss, so neither lag nor a peer that is ahead stops the candidate. */
 function requestedMember(situation: CandidateSituation): Candidacy | null {
   const { requested, name, handover } = situation;
   if (requested === null || (handover === null && isLeftOut(requested, situation))) return null;
   if (requested === name) return yes('an operator asked for a failover to this member');
-  // It could not be promoted, and has given the key back (simulator, s9-0-260).
+  // The candidate could not be promoted and has released the leader key.
   if (requested === handover?.leader && handover.floorLsn === null) return null;
-  if (hadItsTime(situation)) return null;
+  if (candidateTimedOut(situation)) return null;
   const answer = answerOf(requested, situation);
   return answer !== null && !neverLeads(requested, answer, situation)
     ? wait(`an operator asked for a failover to ${requested}, which is alive`)
     : null;
 }
 
-/** A planned hand-over loses nothing: nobody below its end wins while a living member has it (F4). */
-function belowFloor(situation: CandidateSituation): Candidacy | null {
+/** A switchover loses nothing: a member behind the shutdown LSN waits while a live member has that LSN (rule F4). */
+function behindShutdownLsn(situation: CandidateSituation): Candidacy | null {
   const { handover, position, cluster, settings, peers, name, leaderlessMs } = situation;
   const floor = handover?.floorLsn ?? null;
   if (handover === null || floor === null || position.lsn >= floor) return null;
   const { leader, candidate } = handover;
-  // The candidate was seen to have it, and the leader ended there: what they published is older.
-  // Whom /sync lets lead has all that was acknowledged without them.
+  // The old leader and its candidate have the shutdown LSN, even if the LSNs that they published are older. In
+  // synchronous mode they are not needed: a member that /sync allows has every acknowledged commit.
   const planned =
     ![null, name].includes(candidate) &&
     leaderlessMs <= settings.ttlMs &&
@@ -189,7 +189,7 @@ function belowFloor(situation: CandidateSituation): Candidacy | null {
     if (member.name === leader) return false;
     const answer = peers.find((peer) => peer.name === member.name)?.answer;
     const facts = answer?.known === true ? answer.value : null;
-    // It never takes the key, whatever it holds; nor does who went another way than the leader hold its end (S6).
+    // A member with a failed watchdog never takes the key. One on an older timeline lacks the leader's WAL (rule S6).
     const timeline = facts?.timeline ?? member.timeline ?? Number.POSITIVE_INFINITY;
     if (facts?.watchdogFailed === true || timeline < (handover.timeline ?? 0)) return false;
     return Math.max(facts?.position ?? 0, member.position ?? 0) >= floor;
@@ -200,18 +200,18 @@ function belowFloor(situation: CandidateSituation): Candidacy | null {
   );
 }
 
-/** Time that the member which a hand-over names has for itself, ms: the others do not even ask. */
+/** The head start of a switchover's candidate. The other members do not even query it during this time. */
 const NAMED_FIRST_MS = 1000;
 
-/** It answers, and has not taken the key by then: it may be cut off from the store (simulator, out3-1058), ms. */
+/** How long others wait for a candidate that answers but does not take the key: it may be cut off from etcd. */
 const NAMED_ALIVE_MS = 5000;
 
-/** Whoever was to lead has not taken the key, and nothing is lost with this member, which holds the end too. */
-function hadItsTime({ leaderlessMs, handover, position }: CandidateSituation): boolean {
+/** The named candidate has not taken the key in time, and this member has the shutdown checkpoint too. */
+function candidateTimedOut({ leaderlessMs, handover, position }: CandidateSituation): boolean {
   return leaderlessMs > NAMED_ALIVE_MS && holdsEnd(handover, position);
 }
 
-/** Whether somebody else is named, has a living key, and has had less than its time. */
+/** Whether another member is the named candidate, has a live member key, and still has its head start. */
 export function awaitsNamed(
   handover: Handover | null,
   cluster: ClusterView,
@@ -229,23 +229,23 @@ function namedCandidate(situation: CandidateSituation): Candidacy | null {
   const { handover, position, name, cluster, leaderlessMs, settings } = situation;
   const candidate = handover?.candidate ?? null;
   if (candidate === null || leaderlessMs > settings.ttlMs) return null;
-  // Whoever went another way than the leader is no heir of it, whatever its position says (S6).
-  const heir = position.timeline >= (handover?.timeline ?? 0);
-  if (candidate === name && !heir) return null;
-  // A name is no vote: without the end of a clean shutdown the others have to be asked.
+  // A member on an older timeline than the leader's does not have the leader's WAL, whatever its LSN (rule S6).
+  const onLeaderTimeline = position.timeline >= (handover?.timeline ?? 0);
+  if (candidate === name && !onLeaderTimeline) return null;
+  // The named candidate still needs votes unless it has the shutdown checkpoint.
   if (candidate === name && needsVotes(situation)) return null;
   if (candidate === name) return yes('the previous leader named this member as the candidate');
   if (isLeftOut(candidate, situation)) return null;
   if (awaitsNamed(handover, cluster, name, leaderlessMs))
     return wait(`${candidate} is the named candidate`);
   const answer = answerOf(candidate, situation);
-  // It may have been tagged since (simulator, ri2-3377).
+  // The candidate may have been given the nofailover tag since it was named.
   if (answer === null || neverLeads(candidate, answer, situation)) return null;
-  if (hadItsTime(situation)) return null;
+  if (candidateTimedOut(situation)) return null;
   return wait(`${candidate} is the named candidate and is reachable`);
 }
 
-/** Whoever holds the end of a clean shutdown holds everything; others need the votes of `/sync`. */
+/** A member with the shutdown checkpoint has every commit. Any other member may need the votes of `/sync`. */
 function needsVotes({ name, settings, cluster, handover, position }: CandidateSituation): boolean {
   if (vouched(name, { settings, cluster }) !== 'by votes') return false;
   return !holdsEnd(handover, position);
@@ -270,8 +270,8 @@ function tooFewVotes(situation: CandidateSituation): Candidacy | null {
 }
 
 /**
- * The bound operators set on what may be lost. It is held against this node's own fresh position:
- * one that was published before the leader died would bar everybody for ever (field D34).
+ * Applies `maximum_lag_on_failover` to this member's current LSN. An LSN that it published before the leader failed
+ * could exclude every member forever (field D34).
  */
 function lagging({
   cluster,
@@ -281,13 +281,14 @@ function lagging({
   name,
   peers,
 }: CandidateSituation): Candidacy | null {
-  // Whoever /sync lets lead holds everything that was acknowledged, however much more was written.
+  // A member that /sync allows has every acknowledged commit, however much more WAL was written.
   if (activeSync({ settings, cluster }) !== null) return null;
   const floor = handover?.floorLsn ?? null;
   if (handover?.candidate === name || (floor !== null && position.lsn >= floor)) return null;
   const optime = cluster.status.optime;
-  const mayBeOlder = cluster.replaced !== undefined || ledUnpublished(name, position, cluster);
-  if (optime === null || (mayBeOlder && isLeft(optime, position, peers))) return null;
+  const mayBeOlder =
+    cluster.replaced !== undefined || ledWithoutPublishing(name, position, cluster);
+  if (optime === null || (mayBeOlder && isOnOlderTimeline(optime, position, peers))) return null;
   const lag = optime - position.lsn;
   if (lag <= settings.maximumLagOnFailover) return null;
   return wait(
@@ -295,21 +296,28 @@ function lagging({
   );
 }
 
-/** It was the last to be promoted, and `/status` is from before its election. */
-function ledUnpublished(name: string, own: Position, { timelines, status }: ClusterView): boolean {
+/** Whether this member was promoted last and `/status` was written before its election. */
+function ledWithoutPublishing(
+  name: string,
+  own: Position,
+  { timelines, status }: ClusterView,
+): boolean {
   if (timelines === null || status.modRevision === undefined) return false;
-  // Claims are written again with a key that is taken back: a leader's own slot shows that the position was its own.
+  // Reacquiring the key rewrites the reservations too. The member's own slot then shows that it published this LSN.
   if (status.slots[slotName(name)] === status.optime) return false;
   const [claimed, winner] = timelines.claims.at(-1) ?? [];
   return winner === name && claimed === own.timeline && status.modRevision < timelines.modRevision;
 }
 
 /**
- * A backup of the store brings back a position of before, and a leader that falls before it has published leaves that of
- * its predecessor. Who has it is here, on an older timeline, and cannot lead for that: nobody ever could (simulator,
- * sm2-1350, x25-3633).
+ * Whether the LSN in `/status` belongs to an older timeline, as after a restore of etcd or when a leader failed before
+ * it published. A peer on that timeline has the LSN but cannot be promoted, so waiting for it would never end.
  */
-function isLeft(optime: number, { timeline: own }: Position, peers: readonly PeerFacts[]): boolean {
+function isOnOlderTimeline(
+  optime: number,
+  { timeline: own }: Position,
+  peers: readonly PeerFacts[],
+): boolean {
   return peers.some(({ answer }) => {
     if (!answer.known) return false;
     const { timeline, position } = answer.value;
@@ -325,28 +333,28 @@ function behindPeer(situation: CandidateSituation): Candidacy | null {
     const answer = answerOf(peer.name, situation);
     if (answer === null || neverLeads(peer.name, answer, situation)) continue;
     if (isLeftOut(peer.name, situation)) continue;
-    // Who gave the lease away without a floor has said that it cannot lead.
+    // A leader that released the key without a shutdown LSN cannot run a primary.
     if (peer.name === handover?.leader && handover.floorLsn === null) continue;
-    // The former leader may have written more than was ever acknowledged (contract 5.9b).
+    // The old leader may be ahead only by WAL that was never acknowledged.
     const { tags, position: lsn, timeline } = answer;
     const theirs = { timeline: timeline ?? position.timeline, lsn };
     const sync = activeSync(situation);
     const unnamed = vouched(peer.name, situation) === 'no' || peer.name === sync?.leader;
     if (unnamed && !isAfterSync(theirs.timeline, situation)) continue;
     if (!counts(theirs.timeline, situation)) continue;
-    // Where `/sync` counts no votes, members give them only to who is ahead: standing still (simulator, syD-198).
-    const unheard =
+    // With quorum 0, this member votes only by disconnecting for a peer that is ahead. That peer cannot win a tie.
+    const cannotWinTie =
       vouched(peer.name, situation) === 'by votes' && activeSync(situation)?.quorum === 0;
     if (isAhead(theirs, position)) {
       const why = `${peer.name} is ahead at ${at(theirs)}, this member is at ${at(position)}`;
-      const moving = unheard || theirs.timeline === position.timeline;
+      const moving = cannotWinTie || theirs.timeline === position.timeline;
       return { eligible: false, why, waiting: true, ...(moving && { behind: peer.name }) };
     }
     const equal = theirs.timeline === position.timeline && theirs.lsn === position.lsn;
     if (equal && peer.name === first)
       return wait(`${peer.name} is the switchover candidate and has the same LSN`);
-    if (unheard) continue;
-    // A preference alone, and that one may know of a `/sync` that keeps it from leading (simulator, a-3-3-412).
+    if (cannotWinTie) continue;
+    // The wait for a higher priority is bounded, because that peer may know of a /sync that excludes it.
     const preferred =
       tags.failoverPriority > settings.tags.failoverPriority &&
       !isHeldBack(answer.replay?.obstacle);
@@ -360,18 +368,17 @@ function behindPeer(situation: CandidateSituation): Candidacy | null {
 }
 
 /**
- * A member whose lease lives but whose agent does not answer may hold more than we do: it gets a
- * moment, never the whole cluster. So does one that answers and has long not read the store: it may go by a
- * longer ttl than this node (simulator, test-361064).
+ * Waits briefly for a member that has a live lease and may have more WAL, but whose daemon does not answer. The same
+ * applies to a member that answers but has not read etcd for a long time, since it may use a longer ttl.
  */
 function behindSilentPeer(situation: CandidateSituation): Candidacy | null {
   const { position, cluster, peers, name, leaderlessMs, settings, handover } = situation;
   if (leaderlessMs > awaitOthersMs(settings.ttlMs) || activeSync(situation) !== null) return null;
-  const heir = startingHeir(position, cluster, peers);
-  if (heir !== null)
-    return wait(`${heir} may be on a later timeline, and its PostgreSQL is not up yet`);
+  const starting = startingHeir(position, cluster, peers);
+  if (starting !== null)
+    return wait(`${starting} may be on a later timeline, and its PostgreSQL is not up yet`);
   const silent = cluster.members.find((member) => {
-    // Whoever gave the lease away has said that it cannot lead.
+    // The member that released the leader key is not waited for.
     if (member.name === name || member.name === handover?.leader) return false;
     if (!mayLead(member) || isLeftOut(member.name, situation)) return false;
     const answer = peers.find((peer) => peer.name === member.name)?.answer;
@@ -389,11 +396,9 @@ function behindSilentPeer(situation: CandidateSituation): Candidacy | null {
 }
 
 /**
- * After an outage of the store every member key may be gone: whoever comes back first sees nobody,
- * though others hold more. Who knows that it lacks something gives them a moment from when it saw that
- * nobody leads; who has just come back, one from when its own key was there, however long ago the
- * leader went: a store that loses requests, or takes no writes, keeps the keys of all away for longer
- * (simulator, test-295).
+ * After an etcd outage all member keys may be gone, so the first member to return does not see those with more WAL. A
+ * member that knows it lacks WAL waits for a limited time after it found the leader key free. A member that has just
+ * registered waits briefly in any case, because an etcd that loses or refuses writes delays every member's key.
  */
 function behindAbsentMember(situation: CandidateSituation): Candidacy | null {
   const { position, cluster, name, leaderlessMs, memberMs, settings, handover } = situation;
@@ -410,7 +415,7 @@ function behindAbsentMember(situation: CandidateSituation): Candidacy | null {
     return wait(
       `this member is at ${at(position)}, behind the leader's last published LSN ${formatLsn(optime)}, and ${absent.join(', ')} may return with the missing WAL`,
     );
-  const coming = memberMs < COMING_BACK_MS ? [...absent, ...unheardLeader(situation)] : [];
+  const coming = memberMs < COMING_BACK_MS ? [...absent, ...unansweringLastLeader(situation)] : [];
   return coming.length > 0
     ? wait(
         `this member has just registered in etcd; waiting briefly for ${coming.join(', ')}, which may be ahead`,
@@ -418,8 +423,13 @@ function behindAbsentMember(situation: CandidateSituation): Candidacy | null {
     : null;
 }
 
-/** Stopped for want of a lease, it starts as a standby now, with what nobody else may have (simulator, rd1-5286). */
-function unheardLeader({ cluster, name, peers, handover }: CandidateSituation): readonly string[] {
+/** The last leader, if it does not answer. It may be restarting as a standby, with WAL that no other member has. */
+function unansweringLastLeader({
+  cluster,
+  name,
+  peers,
+  handover,
+}: CandidateSituation): readonly string[] {
   const last = cluster.timelines?.claims.at(-1)?.[1] ?? name;
   const heard = peers.some((peer) => peer.name === last && peer.answer.known);
   return last === name || last === handover?.leader || heard ? [] : [last];

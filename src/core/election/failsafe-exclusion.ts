@@ -1,22 +1,22 @@
-/** Excludes members missing from `/failsafe` from the leader race, because the old primary may still run (contract 5.9a). */
+/** Excludes members missing from `/failsafe` from the leader race, because the old primary may still be running. */
 import type { ClusterView } from '../model/cluster.ts';
 import type { Settings } from '../model/settings.ts';
 
-interface LeavingOut {
+interface FailsafeView {
   readonly settings: Pick<Settings, 'failsafeMode'>;
   readonly cluster: ClusterView;
 }
 
-/** Whoever cannot win must not be waited for (simulator, test-1117). */
-export function isLeftOut(name: string, { settings, cluster }: LeavingOut): boolean {
+/** An excluded member cannot win, so the others must not wait for it either. */
+export function isLeftOut(name: string, { settings, cluster }: FailsafeView): boolean {
   const { failsafe } = cluster;
   if (!settings.failsafeMode) return false;
   return failsafe !== null && Object.keys(failsafe).length > 0 && failsafe[name] === undefined;
 }
 
 /**
- * Why this member may not lead before the last leader is known to have stopped, and what an operator can do who
- * knows more than any member: time proves nothing, as the others may agree for ever. Null: it may.
+ * Why this member may not be promoted until the last leader is known to have stopped, with advice for the operator;
+ * null if it may. There is no timeout, because the other members can keep the old primary running indefinitely.
  */
 export function whyLeftOut(
   name: string,

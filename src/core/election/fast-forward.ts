@@ -21,7 +21,7 @@ const RETRY_MS = 3000;
 export interface WalSource {
   readonly upstream: Upstream;
   readonly lsn: number;
-  /** It may still get WAL from the old primary, so its LSN may never stop moving. */
+  /** The source may still get WAL from the old primary, so its LSN may never stop moving. */
   readonly receiving: boolean;
 }
 
@@ -31,8 +31,12 @@ export function supportsFastForward(name: string, cluster: ClusterView): boolean
 }
 
 /** Null: the last attempt has ended, and the next one is not due yet. */
-export function fastForward(s: Situation, rule: RuleId, source: WalSource): Decision | null {
-  const { observation, sql } = s;
+export function fastForward(
+  situation: Situation,
+  rule: RuleId,
+  source: WalSource,
+): Decision | null {
+  const { observation, sql } = situation;
   const { fastForward: last } = observation.memory;
   const lsn = (sql && walPosition(sql)) ?? 0;
   const ended = last?.endedAt;

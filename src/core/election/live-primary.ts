@@ -4,9 +4,8 @@ import type { PeerFacts, SqlFacts } from '../model/model.ts';
 import { upstreamOf } from '../situation.ts';
 
 /**
- * Also who holds a proven lease, and is promoted while it answers: with the leader key deleted by hand right after an
- * election it still says that it is a standby (simulator, foc--35). Who has given the lease away may not know yet that
- * it has.
+ * A member with a confirmed leader lease counts too: if the leader key is deleted right after an election, the winner
+ * still reports a standby while it is promoted. A member that released the key is exempt, as its report may be stale.
  */
 export function livePrimary(
   peers: readonly PeerFacts[],
@@ -20,8 +19,8 @@ export function livePrimary(
 }
 
 /**
- * In pause a primary outlives its daemon, its lease and its records: a standby that still gets WAL from it is the only
- * one to know. Null: nothing comes, or it comes from another standby.
+ * Describes a primary that still sends WAL to this standby; null if there is none or the sender is a standby. While the
+ * cluster is paused, a primary outlives its daemon, its lease and its keys, so only its standbys know that it runs.
  */
 export function primaryWithoutDaemon(
   sql: Pick<SqlFacts, 'walReceiver'> | null,

@@ -10,43 +10,51 @@ import { bestContenders, type Contender, whyPreferred } from './ranking.ts';
 import { successor } from './requested-candidate.ts';
 
 /** Null: this member is among the best candidates. */
-export function betterCandidate(s: CandidateSituation): string | null {
-  if (s.settings.standbyCluster || successor(s.cluster) === s.name) return null;
+export function betterCandidate(situation: CandidateSituation): string | null {
+  if (situation.settings.standbyCluster || successor(situation.cluster) === situation.name)
+    return null;
   const own: Contender = {
-    name: s.name,
-    lsn: s.position.lsn,
-    replay: s.replay,
-    priority: s.settings.tags.failoverPriority,
-    listed: isListed(s.name, s),
+    name: situation.name,
+    lsn: situation.position.lsn,
+    replay: situation.replay,
+    priority: situation.settings.tags.failoverPriority,
+    listed: isListed(situation.name, situation),
     fastForwards: true,
   };
-  const best = bestContenders([own, ...s.peers.flatMap(({ name }) => rival(name, s))]);
+  const best = bestContenders([
+    own,
+    ...situation.peers.flatMap(({ name }) => rival(name, situation)),
+  ]);
   return best[0] === undefined || best.includes(own) ? null : whyPreferred(best[0], own);
 }
 
 /** The wait is bounded, because the better candidate may be unable to lead for a reason that only it knows. */
-export function awaitBetterCandidate(s: CandidateSituation): Candidacy | null {
-  if (Math.min(s.leaderlessMs, s.memberMs) > awaitOthersMs(s.settings.ttlMs)) return null;
-  const why = betterCandidate(s);
+export function awaitBetterCandidate(situation: CandidateSituation): Candidacy | null {
+  if (
+    Math.min(situation.leaderlessMs, situation.memberMs) > awaitOthersMs(situation.settings.ttlMs)
+  )
+    return null;
+  const why = betterCandidate(situation);
   return why === null ? null : { eligible: false, waiting: true, yields: true, why };
 }
 
-function isListed(name: string, s: CandidateSituation): boolean {
-  const sync = activeSync(s);
+function isListed(name: string, situation: CandidateSituation): boolean {
+  const sync = activeSync(situation);
   return sync === null || includesName(electors(sync), name);
 }
 
-function rival(name: string, s: CandidateSituation): Contender[] {
-  const { cluster, handover, position } = s;
-  const [answer, member] = [answerOf(name, s), memberNamed(cluster, name)];
+function rival(name: string, situation: CandidateSituation): Contender[] {
+  const { cluster, handover, position } = situation;
+  const [answer, member] = [answerOf(name, situation), memberNamed(cluster, name)];
   if (answer === null || member === null || answer.timeline !== position.timeline) return [];
-  if (!answer.inRecovery || neverLeads(name, answer, s) || isLeftOut(name, s)) return [];
+  if (!answer.inRecovery || neverLeads(name, answer, situation) || isLeftOut(name, situation))
+    return [];
   // The member that released the leader key, or last led, is not waited for.
-  if (name === handover?.leader || name === activeSync(s)?.leader) return [];
+  if (name === handover?.leader || name === activeSync(situation)?.leader) return [];
   const fastForwards = supportsFastForward(name, cluster);
-  if (vouched(name, s) === 'no' && !fastForwards) return [];
+  if (vouched(name, situation) === 'no' && !fastForwards) return [];
   const { position: lsn, replay, tags } = answer;
-  const listed = activeSync(s) === null || isSynchronous(name, cluster);
+  const listed = activeSync(situation) === null || isSynchronous(name, cluster);
   return [{ name, lsn, replay, priority: tags.failoverPriority, listed, fastForwards }];
 }
 

@@ -1,4 +1,14 @@
-/** Rules for the leader race, while no member holds the leader key (contract 5.9; rules S1, S6, F3, F4; field D13, D20, D26). */
+/**
+ * The leader race: the rules that apply while no member holds the leader key (rules S1, S6, F3, F4; field D13, D20,
+ * D26). In each HA cycle the first rule that applies decides.
+ *
+ * 1. A running primary takes the key back, or is stopped if the cluster has moved on without it.
+ * 2. Every other member waits while the old leader may still accept writes, or while etcd seems restored or emptied.
+ * 3. A standby fetches the WAL it lacks, and disconnects from the old primary if its vote or a fixed LSN is needed.
+ * 4. A standby that `candidacy` (candidates.ts) finds eligible takes the key and reserves a timeline in one etcd
+ *    transaction, and is then promoted. If several members try, etcd lets only one succeed.
+ * 5. A stopped PostgreSQL is started as a standby, so that it can take part.
+ */
 
 import { awaitMembers, awaitUnheard, restoreInitialize, wipedStore } from '../dcs-reset/emptied.ts';
 import { READING_AGAIN, reportedHandover } from '../dcs-reset/overtaken-read.ts';
@@ -37,55 +47,55 @@ import { endOrphans, startStandby } from './start-as-standby.ts';
 const SOON_MS = 250;
 /** Two members that are still replaying may each find the other one better for a moment. */
 const YIELD_MS = 50;
-/** Until the walreceiver has ended, ms. */
-const PROMISE_MS = 20;
+/** How soon to check whether the walreceiver has stopped. */
+const DISCONNECT_MS = 20;
 
 export const campaigning: readonly Rule[] = [
-  (s) => orStart(s, noLease(s)),
-  stalePrimary,
+  (situation) => orStartStandby(situation, awaitOwnLease(situation)),
+  stopStalePrimary,
   awaitMembers,
-  keep,
-  (s) => orStart(s, failsafe(s)),
-  (s) => orStart(s, awaitFormerLeader(s)),
-  (s) => orStart(s, vanishedLease(s)),
-  (s) => orStart(s, stillPaused(s)),
+  reacquireAsPrimary,
+  (situation) => orStartStandby(situation, honorFailsafePromise(situation)),
+  (situation) => orStartStandby(situation, awaitFormerLeader(situation)),
+  (situation) => orStartStandby(situation, awaitOldLease(situation)),
+  (situation) => orStartStandby(situation, awaitPausedLeader(situation)),
   wipedStore,
   restoreInitialize,
   awaitUnheard,
   backOff,
   fetchMissingWal,
-  promise,
-  keptBack,
-  standStill,
-  race,
+  disconnectToVote,
+  sitOutAfterPrePromote,
+  disconnectIfBehind,
+  acquireIfEligible,
   endOrphans,
   startStandby,
   waitForServer,
 ];
 
-function noLease({ observation }: Situation): Decision | null {
+function awaitOwnLease({ observation }: Situation): Decision | null {
   return observation.lease.leaseId === null
     ? decision(observation, 'campaign.no-lease', 'waiting for a lease from etcd', [], SOON_MS)
     : null;
 }
 
 /**
- * Whose PostgreSQL is stopped starts it meanwhile: it may be the one that has everything, and has to say so. In a store
- * that knows nothing of the cluster a standby waits for its primary, and should be none of its own doing.
+ * A member that has to wait starts its standby meanwhile, so that it can report its LSN: it may have the most WAL. It
+ * does not if etcd has no record of the cluster, because a primary should not be turned into a standby then.
  */
-function orStart(s: Situation, waits: Decision | null): Decision | null {
-  if (waits === null || s.cluster.initialize.kind !== 'initialized') return waits;
-  return endOrphans(s) ?? startStandby(s) ?? waits;
+function orStartStandby(situation: Situation, waits: Decision | null): Decision | null {
+  if (waits === null || situation.cluster.initialize.kind !== 'initialized') return waits;
+  return endOrphans(situation) ?? startStandby(situation) ?? waits;
 }
 
-/** A primary that others have left behind must not come back as one (field D13). */
-function stalePrimary(s: Situation): Decision | null {
-  const { observation, sql } = s;
-  if (!runsAsPrimary(s) || sql === null || sql.timeline === null) return null;
+/** Stops a primary if the cluster has moved to a later timeline or has another primary (field D13). */
+function stopStalePrimary(situation: Situation): Decision | null {
+  const { observation, sql } = situation;
+  if (!runsAsPrimary(situation) || sql === null || sql.timeline === null) return null;
   const alive = observation.peers.find(
     (peer) => peer.answer.known && !peer.answer.value.inRecovery,
   );
-  const why = leftBehind(s) ?? (alive && `${alive.name} runs as a primary too`);
+  const why = leftBehind(situation) ?? (alive && `${alive.name} runs as a primary too`);
   if (why === undefined) return null;
   return decision(
     observation,
@@ -96,7 +106,7 @@ function stalePrimary(s: Situation): Decision | null {
   );
 }
 
-/** Why this primary is not the cluster's newest; null when nobody is known to have gone on without it. */
+/** Why this primary is outdated; null if no later timeline is known. */
 export function leftBehind({ observation, cluster, sql }: Situation): string | null {
   const own = sql?.timeline ?? null;
   if (own === null) return null;
@@ -106,18 +116,18 @@ export function leftBehind({ observation, cluster, sql }: Situation): string | n
     (member) => member.name !== observation.name && (member.timeline ?? 0) > own,
   );
   if (ahead !== undefined) return `${ahead.name} is on timeline ${ahead.timeline}`;
-  // Given back where PostgreSQL was not told to take it: so there may be writes on it (simulator, c1f-80).
+  // An unused reservation is removed, so one that remains may have writes on its timeline.
   const claim = cluster.timelines?.claims.findLast(
     ([timeline, member]) => timeline > own && member !== observation.name,
   );
   return claim === undefined ? null : `${claim[1]} was elected for timeline ${claim[0]}`;
 }
 
-/** A primary whose key is gone though its lease lives, or whose agent was away, takes it back. */
-function keep(s: Situation): Decision | null {
-  const { observation } = s;
-  if (!runsAsPrimary(s)) return null;
-  const blocked = barredPrimary(s);
+/** A running primary takes the free leader key back, for example after the key was deleted or its daemon was down. */
+function reacquireAsPrimary(situation: Situation): Decision | null {
+  const { observation } = situation;
+  if (!runsAsPrimary(situation)) return null;
+  const blocked = whyPrimaryIsBarred(situation);
   if (blocked !== null) {
     return decision(
       observation,
@@ -136,8 +146,8 @@ function keep(s: Situation): Decision | null {
   );
 }
 
-/** The nofailover tag is about becoming primary: whoever runs as one keeps its place (contract 5.9a.4). */
-function barredPrimary({ observation }: Situation): string | null {
+/** The nofailover tag is not checked: it prevents a promotion, and a running primary stays the leader, as in Patroni. */
+function whyPrimaryIsBarred({ observation }: Situation): string | null {
   const { deadline } = observation.lease;
   if (observation.watchdogFailure !== null)
     return `watchdog.mode is required, and ${observation.watchdogFailure}`;
@@ -146,16 +156,16 @@ function barredPrimary({ observation }: Situation): string | null {
   return null;
 }
 
-/** A leader that cannot reach the store relies on it that nobody takes its place (contract 5.3, 5.4). */
-function failsafe(s: Situation): Decision | null {
-  const { promise, now, name } = s.observation;
+/** A leader that cannot reach etcd keeps running because this member promised not to replace it (failsafe mode). */
+function honorFailsafePromise(situation: Situation): Decision | null {
+  const { promise, now, name } = situation.observation;
   if (promise === null || promise.leader === name) return null;
-  // It has released the lease itself: it does not rely on anybody any more.
-  if (validHandover(s)?.leader === promise.leader) return null;
+  // The leader has released the key, so it no longer relies on the promise.
+  if (validHandover(situation)?.leader === promise.leader) return null;
   const left = promise.until - now;
   if (left <= 0) return null;
   return decision(
-    s.observation,
+    situation.observation,
     'campaign.failsafe',
     `staying out of the leader race for another ${Math.round(left)} ms: this member agreed that ${promise.leader} stays the primary in failsafe mode`,
     [],
@@ -163,49 +173,51 @@ function failsafe(s: Situation): Decision | null {
   );
 }
 
-/** A key deleted by hand leaves its lease alive, and its holder writing until the deadline (S1). */
-function vanishedLease(s: Situation): Decision | null {
-  const { observation } = s;
+/** If the leader key is deleted by hand, its lease lives on and the leader accepts writes until its deadline (rule S1). */
+function awaitOldLease(situation: Situation): Decision | null {
+  const { observation } = situation;
   const last = observation.memory.lastLeader;
   if (last === null || last.name === observation.name || !last.tenure || last.leaseId === null)
     return null;
-  if (validHandover(s) !== null) return null;
-  // Without the key nothing is proven any more: after one ttl no deadline is left, though the lease
-  // may go on behind the member key for as long as its agent lives.
-  // That is the ttl of the lease: a lower one may have come into force since (simulator, test-4996, s4-0-9943).
+  if (validHandover(situation) !== null) return null;
+  // Without the key the old leader cannot extend its deadline, so the wait ends after one ttl even if the lease lives
+  // on for the member key. The ttl of that lease counts, because the configured one may have been lowered since.
   const { ttlMs } = observation.settings;
-  if (leaderlessMs(s) > Math.max(ttlMs, observation.vanishedTtlMs, last.ttlMs ?? 0)) return null;
-  const why = whyVanished(observation, last.name);
+  if (leaderlessMs(situation) > Math.max(ttlMs, observation.vanishedTtlMs, last.ttlMs ?? 0))
+    return null;
+  const why = whyOldLeaderMayWrite(observation, last.name);
   if (why === null) return null;
-  if (reportedHandover(observation, s.cluster) !== null)
+  if (reportedHandover(observation, situation.cluster) !== null)
     return decision(observation, 'campaign.vanished-lease', READING_AGAIN, [], SOON_MS);
-  const said =
-    s.cluster.handover?.leader === last.name
+  const reason =
+    situation.cluster.handover?.leader === last.name
       ? `delaying failover for up to one ttl: a later timeline exists, so the record that ${last.name} released the leader key may be outdated`
       : `delaying failover: the leader key disappeared without being released, and ${why}`;
-  return decision(observation, 'campaign.vanished-lease', said, [], SOON_MS);
+  return decision(observation, 'campaign.vanished-lease', reason, [], SOON_MS);
 }
 
-function whyVanished({ vanishedLeaseMs: left, peers }: Observation, last: string): string | null {
+function whyOldLeaderMayWrite(
+  { vanishedLeaseMs: left, peers }: Observation,
+  last: string,
+): string | null {
   if (!left.known) return `the lease of ${last} cannot be read: ${left.why}`;
   if (left.value > 0)
     return `the lease of ${last} is valid for another ${Math.round(left.value)} ms`;
-  // Revoked by mistake it says nothing of what its holder does: until its server has stopped, its word has to do
-  // (simulator, s2-0-284).
+  // A lease that was revoked by mistake does not show that the primary has stopped, so the old leader's report counts.
   const writes = peers.some(({ name, told }) => name === last && told?.mayWrite === true);
   return writes ? `${last} may accept writes until its PostgreSQL has stopped` : null;
 }
 
 /**
- * After a pause: the last leader may not have heard of its end, and in pause nothing stops its writes
- * (protocol, "Pause"). Nobody takes its place before its record shows that it has heard, or a ttl has
- * passed since its key went; whoever stays cut off for longer has to be stopped by hand.
+ * The last leader may not know that the pause has ended, and a paused primary is not fenced. The race waits until its
+ * member key shows that it has resumed, or for one ttl. If it is cut off for longer, an operator has to stop it.
  */
-function stillPaused(s: Situation): Decision | null {
-  const { observation, cluster } = s;
+function awaitPausedLeader(situation: Situation): Decision | null {
+  const { observation, cluster } = situation;
   const last = observation.memory.lastLeader;
   if (last === null || last.name === observation.name || last.paused !== true) return null;
-  if (validHandover(s) !== null || leaderlessMs(s) > observation.settings.ttlMs) return null;
+  if (validHandover(situation) !== null || leaderlessMs(situation) > observation.settings.ttlMs)
+    return null;
   const record = cluster.members.find(({ name }) => name === last.name);
   if (record !== undefined && !record.pause) return null;
   return decision(
@@ -217,15 +229,15 @@ function stillPaused(s: Situation): Decision | null {
   );
 }
 
-/** What this node's chances are, for the race and for whoever asks why. */
-export function ownCandidacy(s: Situation): Candidacy | null {
-  const facts = ownFacts(s);
+/** This member's candidacy, for the race and for explanations; null unless PostgreSQL runs as a standby. */
+export function ownCandidacy(situation: Situation): Candidacy | null {
+  const facts = ownFacts(situation);
   return facts && candidacy(facts);
 }
 
-function ownFacts(s: Situation): CandidateSituation | null {
-  const { observation, cluster, sql } = s;
-  if (!runsAsStandby(s) || sql === null) return null;
+function ownFacts(situation: Situation): CandidateSituation | null {
+  const { observation, cluster, sql } = situation;
+  if (!runsAsStandby(situation) || sql === null) return null;
   const facts: CandidateSituation = {
     name: observation.name,
     position: {
@@ -236,10 +248,10 @@ function ownFacts(s: Situation): CandidateSituation | null {
     peers: observation.peers,
     cluster,
     settings: observation.settings,
-    handover: validHandover(s),
+    handover: validHandover(situation),
     requested: observation.settings.paused ? requestedInPause(cluster) : requestedFailover(cluster),
     // Waits for better candidates count from the start of the race.
-    leaderlessMs: Math.max(0, leaderlessMs(s) - backoffMs(s)),
+    leaderlessMs: Math.max(0, leaderlessMs(situation) - backoffMs(situation)),
     unmetFloorMs: observation.now - (observation.memory.unmetFloor?.since ?? observation.now),
     memberMs:
       observation.memory.memberSince === null
@@ -250,7 +262,7 @@ function ownFacts(s: Situation): CandidateSituation | null {
     lastLeader: observation.memory.lastLeader,
     watchdogFailure: observation.watchdogFailure,
   };
-  // Also for the first race after standby_cluster was removed.
+  // This also applies to the first race after standby_cluster was removed.
   return observation.memory.standbyCluster === undefined ? facts : withRemoteTimelines(facts);
 }
 
@@ -259,38 +271,49 @@ function sitsOut(observation: Observation): boolean {
   return refusalMs(observation) !== null || failedPromotion(observation.memory) !== null;
 }
 
-function fetchMissingWal(s: Situation): Decision | null {
-  const facts = sitsOut(s.observation) ? null : ownFacts(s);
+function fetchMissingWal(situation: Situation): Decision | null {
+  const facts = sitsOut(situation.observation) ? null : ownFacts(situation);
   const source = facts && fastForwardSource(facts);
-  return source && fastForward(s, 'campaign.fast-forward', source);
+  return source && fastForward(situation, 'campaign.fast-forward', source);
 }
 
-/** In pause nobody leads but the member that an operator named (contract 5.9, step 2). */
-export function racePaused(s: Situation): Decision | null {
-  const named = requestedInPause(s.cluster) ?? validHandover(s)?.candidate ?? null;
-  if (named !== s.observation.name || s.cluster.leader !== null || !runsAsStandby(s)) return null;
-  // Who has handed over has stopped; after a failover nobody has asked the last leader.
-  const unasked = requestedFailover(s.cluster) !== null && validHandover(s) === null;
+/** While the cluster is paused, only the member that an operator named may take the leader key. */
+export function racePaused(situation: Situation): Decision | null {
+  const named = requestedInPause(situation.cluster) ?? validHandover(situation)?.candidate ?? null;
+  if (
+    named !== situation.observation.name ||
+    situation.cluster.leader !== null ||
+    !runsAsStandby(situation)
+  )
+    return null;
+  // After a switchover the old primary has stopped. In a manual failover it may still be running.
+  const mayStillRun =
+    requestedFailover(situation.cluster) !== null && validHandover(situation) === null;
   const primary =
-    unasked && !s.observation.settings.standbyCluster
-      ? primaryWithoutDaemon(s.sql, s.cluster)
+    mayStillRun && !situation.observation.settings.standbyCluster
+      ? primaryWithoutDaemon(situation.sql, situation.cluster)
       : null;
   if (primary !== null)
     return decision(
-      s.observation,
+      situation.observation,
       'paused.candidate',
       `not acquiring the leader key: ${primary}`,
       [],
       1000,
     );
-  const decided = noLease(s) ?? awaitFormerLeader(s) ?? vanishedLease(s) ?? race(s);
+  const decided =
+    awaitOwnLease(situation) ??
+    awaitFormerLeader(situation) ??
+    awaitOldLease(situation) ??
+    acquireIfEligible(situation);
   return decided === null ? null : { ...decided, rule: 'paused.candidate' };
 }
 
-function race(s: Situation): Decision | null {
-  const { observation, cluster, sql } = s;
-  const chances = ownCandidacy(s);
-  if (chances === null || sql === null) return null;
+/** Takes the leader key and starts the promotion if this member is eligible, and otherwise reports why it is not. */
+function acquireIfEligible(situation: Situation): Decision | null {
+  const { observation, cluster, sql } = situation;
+  const verdict = ownCandidacy(situation);
+  if (verdict === null || sql === null) return null;
   const failed = failedPromotion(observation.memory);
   if (failed !== null)
     return decision(
@@ -300,18 +323,18 @@ function race(s: Situation): Decision | null {
       [],
       1000,
     );
-  if (!chances.eligible) {
-    const waitMs = chances.waiting ? SOON_MS : 1000;
+  if (!verdict.eligible) {
+    const waitMs = verdict.waiting ? SOON_MS : 1000;
     return decision(
       observation,
       'campaign.race',
-      `not acquiring the leader key: ${chances.why}${failedFastForward(s)}`,
+      `not acquiring the leader key: ${verdict.why}${failedFastForward(situation)}`,
       [],
-      chances.yields ? YIELD_MS : waitMs,
+      verdict.yields ? YIELD_MS : waitMs,
     );
   }
   if (observation.settings.standbyCluster) {
-    const why = `acquiring the leader key as the standby leader: ${chances.why}`;
+    const why = `acquiring the leader key as the standby leader: ${verdict.why}`;
     return decision(observation, 'campaign.race', why, [{ do: 'campaign', claim: null }], 0);
   }
   const own = sql.timeline ?? 0;
@@ -320,14 +343,14 @@ function race(s: Situation): Decision | null {
     nextTimeline(cluster, own, observation.peers) + skipped,
     firstFreeTimeline(observation, own),
   );
-  const { sync, names } = beforePromotion(s);
+  const { sync, names } = beforePromotion(situation);
   return decision(
     observation,
     'campaign.race',
-    `acquiring the leader key for timeline ${claim}: ${chances.why}`,
+    `acquiring the leader key for timeline ${claim}: ${verdict.why}`,
     [
       { do: 'campaign', claim, ...(sync === null ? {} : { sync }) },
-      ...firstSlots(s),
+      ...firstSlots(situation),
       ...names,
       { do: 'startJob', job: { kind: 'promote', claim } },
     ],
@@ -335,71 +358,75 @@ function race(s: Situation): Decision | null {
   );
 }
 
-/** A vote counts only of a member that can acknowledge nothing more to the former leader (protocol 0.3). */
-function promise(s: Situation): Decision | null {
-  const { observation, cluster, sql } = s;
+/** A member's vote counts only once it can no longer confirm commits to the old primary. */
+function disconnectToVote(situation: Situation): Decision | null {
+  const { observation, cluster, sql } = situation;
   const sync = activeSync({ settings: observation.settings, cluster });
-  if (sync === null || sql === null || !runsAsStandby(s)) return null;
-  if ((!sql.follows && sql.walReceiver === null) || isCleanSwitchover(s)) return null;
-  if (sync.quorum === 0 && !(includesName(electors(sync), observation.name) && leavesToOthers(s)))
+  if (sync === null || sql === null || !runsAsStandby(situation)) return null;
+  if ((!sql.follows && sql.walReceiver === null) || isCleanSwitchover(situation)) return null;
+  if (
+    sync.quorum === 0 &&
+    !(includesName(electors(sync), observation.name) && leavesToOthers(situation))
+  )
     return null;
   return decision(
     observation,
     'campaign.promise',
     "no leader; disconnecting from the old primary so that this member's quorum vote counts",
     [{ do: 'follow', upstream: null }],
-    PROMISE_MS,
+    DISCONNECT_MS,
   );
 }
 
 /** A named candidate that holds the old primary's shutdown checkpoint needs no votes, and clients are waiting for it. */
-function isCleanSwitchover(s: Situation): boolean {
-  const handover = validHandover(s);
+function isCleanSwitchover(situation: Situation): boolean {
+  const handover = validHandover(situation);
   if (handover === null || handover.floorLsn === null) return false;
-  const { name } = s.observation;
-  if (handover.candidate !== name) return awaitsNamed(handover, s.cluster, name, leaderlessMs(s));
-  const facts = sitsOut(s.observation) ? null : ownFacts(s);
+  const { name } = situation.observation;
+  if (handover.candidate !== name)
+    return awaitsNamed(handover, situation.cluster, name, leaderlessMs(situation));
+  const facts = sitsOut(situation.observation) ? null : ownFacts(situation);
   return facts !== null && holdsEnd(handover, facts.position) && candidacy(facts).eligible;
 }
 
 /** With quorum 0 a member of `/sync` needs no vote, but a standby outside it needs this member's. */
-function leavesToOthers(s: Situation): boolean {
-  const chances = ownCandidacy(s);
-  if (chances === null || sitsOut(s.observation)) return true;
-  return !chances.eligible && (chances.yields === true || !chances.waiting);
+function leavesToOthers(situation: Situation): boolean {
+  const verdict = ownCandidacy(situation);
+  if (verdict === null || sitsOut(situation.observation)) return true;
+  return !verdict.eligible && (verdict.yields === true || !verdict.waiting);
 }
 
 /**
- * A former primary whose agent cannot stop it goes on sending: then each standby finds the other one
- * ahead at every look, for as long as it writes. Nobody promises anything to it any more, so whoever
- * is behind stops receiving, and the positions that are compared stand still (rule F4). So does who has
- * no receiver yet: a former primary that was suspended sends again as soon as it goes on.
+ * An old primary that its daemon cannot stop keeps sending WAL, so each standby may find the other ahead in every HA
+ * cycle. The standby that is behind disconnects, which fixes its LSN (rule F4). It does so even without a walreceiver,
+ * because a frozen primary sends WAL again as soon as it resumes.
  */
-function standStill(s: Situation): Decision | null {
-  const { observation, cluster, sql } = s;
-  const handover = validHandover(s);
-  // Without the end of a clean shutdown, who is ahead may need this vote (simulator, p38quorum-207).
+function disconnectIfBehind(situation: Situation): Decision | null {
+  const { observation, cluster, sql } = situation;
+  const handover = validHandover(situation);
+  // Without a shutdown LSN, the member that is ahead may need this vote
+  // (test/sim/found/vote-after-a-refused-promotion.json).
   const votes =
     handover?.floorLsn === null && activeSync({ settings: observation.settings, cluster }) !== null;
   if (sql === null || (handover !== null && !votes)) return null;
   if (!sql.follows && sql.walReceiver === null) return null;
-  const { behind } = ownCandidacy(s) ?? {};
+  const { behind } = ownCandidacy(situation) ?? {};
   if (behind === undefined) return null;
   return decision(
     observation,
     'campaign.stand-still',
     `no leader and ${behind} is ahead; disconnecting from the old primary so that LSNs can be compared`,
     [{ do: 'follow', upstream: null }],
-    PROMISE_MS,
+    DISCONNECT_MS,
   );
 }
 
-/** Others have ttl or more to take the key in place of this node, whose script said no (contract 5.9). */
-function keptBack(s: Situation): Decision | null {
-  const left = refusalMs(s.observation);
-  if (left === null || !runsAsStandby(s)) return null;
+/** After `pre_promote` refused a promotion, this member leaves the leader key to the others for at least one ttl. */
+function sitOutAfterPrePromote(situation: Situation): Decision | null {
+  const left = refusalMs(situation.observation);
+  if (left === null || !runsAsStandby(situation)) return null;
   return decision(
-    s.observation,
+    situation.observation,
     'campaign.pre-promote',
     `pre_promote did not allow the last promotion; staying out of the leader race for another ${Math.round(left)} ms`,
     [],

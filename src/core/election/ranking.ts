@@ -21,7 +21,7 @@ export interface Contender {
   readonly fastForwards: boolean;
 }
 
-/** Its promotion would have to wait for replay. */
+/** Whether the candidate's promotion would have to wait for replay. */
 export function isSlow({ replay }: Pick<Contender, 'replay'>): boolean {
   return replay !== undefined && (replay.obstacle !== null || replay.bytes > SMALL_BACKLOG);
 }

@@ -1,6 +1,6 @@
 /**
- * Makes a standby that lacks the old primary's shutdown LSN wait, even after a winner lost the key unpromoted
- * (rule F4; simulator, test-725870).
+ * Makes a standby that lacks the old primary's shutdown LSN wait, even after a winner lost the key without being
+ * promoted (rule F4; test/sim/found/unpromoted-heir-*.json).
  */
 
 import { clusterTimeline, isAhead } from '../model/history.ts';
@@ -18,15 +18,15 @@ import {
 } from './candidacy.ts';
 import { isLeftOut } from './failsafe-exclusion.ts';
 
-/** The last hand-over, if its marker no longer stands and no promotion is on record. */
+/** The last switchover, if its marker is no longer current and no promotion has been recorded since. */
 function unmetFloor({ floor, handover, history }: ClusterView): Handover | null {
   if (floor === null || handover?.leader === floor.leader) return null;
   return (clusterTimeline(history) ?? 0) > (floor.timeline ?? 0) ? null : floor;
 }
 
 /**
- * From the first vacancy on: a winner that tries again and again neither ends the wait nor makes it longer. A pause begins
- * it anew, as nothing starts the former leader's PostgreSQL then.
+ * Remembers when the leader key was first free again, so that a winner's repeated attempts neither end nor extend the
+ * wait. A pause restarts the wait, because the old leader's PostgreSQL is not started during a pause.
  */
 export function rememberUnmetFloor(
   before: Memory['unmetFloor'],
@@ -43,15 +43,16 @@ export function rememberUnmetFloor(
 }
 
 /**
- * The former leader gets a ttl to come back, as if it had kept its key. Whom `/sync` lets lead lacks nothing that was
- * acknowledged.
+ * The old leader gets one ttl to return, as if it had kept its key. Synchronous mode needs no wait, because a member
+ * that `/sync` allows has every acknowledged commit.
  */
 export function belowUnmetFloor(situation: CandidateSituation): Candidacy | null {
   const { position, name, cluster, unmetFloorMs, settings } = situation;
   const { leader = name, floorLsn = null, timeline = null } = unmetFloor(cluster) ?? {};
   if (leader === name || floorLsn === null || timeline === null) return null;
-  const holds = !isAhead({ timeline, lsn: floorLsn }, position);
-  if (holds || unmetFloorMs > settings.ttlMs || activeSync(situation) !== null) return null;
+  const hasShutdownLsn = !isAhead({ timeline, lsn: floorLsn }, position);
+  if (hasShutdownLsn || unmetFloorMs > settings.ttlMs || activeSync(situation) !== null)
+    return null;
   if (cannotLead(leader, situation)) return null;
   return wait(
     `this member is at ${formatLsn(position.lsn)}, behind the shutdown LSN ${formatLsn(floorLsn)} of ${leader}, and no member has been promoted since; waiting up to one ttl for ${leader} to return`,

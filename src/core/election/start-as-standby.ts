@@ -1,4 +1,4 @@
-/** Starts a stopped PostgreSQL as a standby so that it can join the leader race (contract 5.9; field D13). */
+/** Starts a stopped PostgreSQL as a standby so that it can join the leader race (field D13). */
 import { pauseAfterEarlyEnds } from '../memory/crash-loop.ts';
 import type { Decision } from '../model/model.ts';
 import { awaitsHeir, pauseAfterFailure } from '../replica/bootstrap.ts';
@@ -7,7 +7,7 @@ import { isStrayNeeded } from '../timeline/manual-promotion.ts';
 import { requestedFailover } from './requested-candidate.ts';
 
 const SOON_MS = 250;
-/** The longest pause before a standby that ends right after each start is started again: it may be the one to lead, ms. */
+/** The longest delay before restarting a standby that keeps crashing. It is short, as that standby may have to lead. */
 const LEADERLESS_PAUSE_MS = 5000;
 
 export function endOrphans({ observation }: Situation): Decision | null {
@@ -22,9 +22,9 @@ export function endOrphans({ observation }: Situation): Decision | null {
   );
 }
 
-/** Whatever it was before: without the lease it is started as a standby, and only as that (field D13). */
-export function startStandby(s: Situation): Decision | null {
-  const { observation } = s;
+/** Without the leader key PostgreSQL is only ever started as a standby, even if it was a primary (field D13). */
+export function startStandby(situation: Situation): Decision | null {
+  const { observation } = situation;
   const { postmaster, interrupted, dataDirectory } = observation.postgres;
   if (postmaster.kind !== 'none' || dataDirectory.kind !== 'cluster') return null;
   if (interrupted !== null) {
@@ -37,7 +37,11 @@ export function startStandby(s: Situation): Decision | null {
     );
   }
   const { parted } = observation.memory;
-  if (parted !== null && requestedFailover(s.cluster) !== observation.name && !isStrayNeeded(s))
+  if (
+    parted !== null &&
+    requestedFailover(situation.cluster) !== observation.name &&
+    !isStrayNeeded(situation)
+  )
     return decision(
       observation,
       'campaign.start-standby',
@@ -57,7 +61,7 @@ export function startStandby(s: Situation): Decision | null {
   const early = pauseAfterEarlyEnds(observation, LEADERLESS_PAUSE_MS);
   if (early !== null)
     return decision(observation, 'campaign.start-standby', early.why, [], Math.min(early.ms, 1000));
-  if (awaitsHeir(s))
+  if (awaitsHeir(situation))
     return decision(
       observation,
       'campaign.start-standby',

@@ -7,13 +7,13 @@ import { staysOutOfRace } from '../model/tags.ts';
 import { activeSync, isSynchronous } from '../sync/eligibility.ts';
 import { mayLead } from './candidacy.ts';
 
-type Heirs = Pick<Settings, 'synchronousMode'>;
+type SyncSettings = Pick<Settings, 'synchronousMode'>;
 
-/** Members that a resigning leader may hope for: alive, allowed to lead, and named in an active `/sync`; best first. */
+/** The running members that may be promoted and, in synchronous mode, are in `/sync`. The best one comes first. */
 export function handoverCandidates(
   cluster: ClusterView,
   leader: string,
-  settings: Heirs,
+  settings: SyncSettings,
 ): readonly string[] {
   const bySync = activeSync({ settings, cluster }) !== null;
   return cluster.members
@@ -29,13 +29,17 @@ export function handoverCandidates(
     .map((member) => member.name);
 }
 
-/** Is there anybody else who could take over from a leader whose PostgreSQL is down? */
-export function failoverPossible(cluster: ClusterView, leader: string, settings: Heirs): boolean {
+/** Whether another member could take over from a leader whose PostgreSQL is down. */
+export function failoverPossible(
+  cluster: ClusterView,
+  leader: string,
+  settings: SyncSettings,
+): boolean {
   if (cluster.full) return false;
   const candidates = handoverCandidates(cluster, leader, settings);
   const sync = activeSync({ settings, cluster });
   if (sync === null) return candidates.length > 0;
-  // The winner needs quorum + 1 standbys of /sync, since the leader that goes may not be there.
+  // The winner needs quorum + 1 standbys of /sync, because the old leader may not be available.
   const voters = cluster.members.filter(
     ({ name, state }) => name !== leader && state === 'running' && isSynchronous(name, cluster),
   );
@@ -53,10 +57,14 @@ export function standIns(cluster: ClusterView, leader: string): readonly string[
 }
 
 /**
- * Members that are there and do not run just now, as when all nodes are restarted one after the other. With the key
- * free such a one would lead as soon as it is up, without what was written meanwhile (F4). /sync lets none.
+ * The members that may lead once they run, as during a rolling restart. If the key were free, one of them would be
+ * promoted without the WAL written meanwhile (rule F4). In synchronous mode `/sync` prevents that.
  */
-export function awaited(cluster: ClusterView, leader: string, settings: Heirs): readonly string[] {
+export function awaited(
+  cluster: ClusterView,
+  leader: string,
+  settings: SyncSettings,
+): readonly string[] {
   if (activeSync({ settings, cluster }) !== null) return [];
   return cluster.members
     .filter(({ name, leaseId }) => name !== leader && leaseId !== null)
@@ -64,22 +72,26 @@ export function awaited(cluster: ClusterView, leader: string, settings: Heirs): 
     .map(({ name }) => name);
 }
 
-/** With the key free somebody else would lead, at once or as soon as it is up. */
-export function othersMayLead(cluster: ClusterView, leader: string, settings: Heirs): boolean {
+/** Whether another member would take a free leader key, at once or as soon as it runs. */
+export function othersMayLead(
+  cluster: ClusterView,
+  leader: string,
+  settings: SyncSettings,
+): boolean {
   return (
     failoverPossible(cluster, leader, settings) || awaited(cluster, leader, settings).length > 0
   );
 }
 
-/** One of these has to hold the end of a leader that is told to stop, or it keeps its key. None: nobody else would lead. */
+/** A leader that shuts down keeps its key unless one of these has its shutdown checkpoint. Empty: no other could lead. */
 export function successors(
   cluster: ClusterView,
   leader: string,
-  settings: Heirs,
+  settings: SyncSettings,
 ): readonly string[] {
   const able = handoverCandidates(cluster, leader, settings);
   if (able.length > 0) return able;
   if (activeSync({ settings, cluster }) === null) return awaited(cluster, leader, settings);
-  // Whom /sync does not name yet may lead all the same when it holds the end, and only then.
+  // A member that is not in /sync yet may still be promoted, but only if it has the shutdown checkpoint.
   return handoverCandidates(cluster, leader, { synchronousMode: 'off' });
 }

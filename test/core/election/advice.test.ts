@@ -1,4 +1,4 @@
-/** What an operator reads when nobody leads, or nothing comes: what is missing, and what helps. */
+/** The reasons that an operator reads when there is no leader or no WAL arrives: what is missing, and what helps. */
 import { describe, expect, it } from 'vitest';
 import { decide } from '../../../src/core/decide.ts';
 import type { Observation, PeerFacts, SyncContent } from '../../../src/core/model/model.ts';
@@ -6,7 +6,7 @@ import * as given from '../observations.ts';
 
 const OVERRIDE = 'a manual failover to a named member overrides this';
 
-describe('nobody may lead by /sync, and the reason says', () => {
+describe('when /sync allows no member to lead, the reason says', () => {
   const contender = (
     synchronousMode: 'on' | 'quorum',
     sync: SyncContent,
@@ -29,7 +29,7 @@ describe('nobody may lead by /sync, and the reason says', () => {
     expect(why).toContain(OVERRIDE);
   });
 
-  it('what helps when all whom it names are gone', () => {
+  it('what helps when all members of /sync are gone', () => {
     const sync = { leader: 'n1', standbys: ['n3'], quorum: 0 };
     const { why } = decide(contender('on', sync, []));
     expect(why).toContain('may lack confirmed commits: synchronous mode allows only n1, n3');
@@ -45,7 +45,7 @@ it('in pause a server that has ended is not started, and the reason says so', ()
   expect(why).toContain('not started automatically until the cluster is resumed');
 });
 
-it('in pause a standby without a leader says that nobody takes over, and what to look at first', () => {
+it('in pause a standby without a leader says that no member takes over, and what to check first', () => {
   const lastLeader = { name: 'n1', leaseId: 'lease-n1', tenure: true, modRevision: 1 };
   const memory = given.memory({ lastLeader });
   const { rule, why } = decide(
@@ -56,7 +56,7 @@ it('in pause a standby without a leader says that nobody takes over, and what to
   expect(why).toContain('make sure first that PostgreSQL of n1 is stopped');
 });
 
-it('a standby that nothing comes to does not say that all is well', () => {
+it('a standby that receives no WAL reports the problem', () => {
   const postgres = given.running(given.standbySql('n1', { walReceiver: null }));
   const upstream = given.unknown('password authentication failed');
   const told = (ms: number): string => {

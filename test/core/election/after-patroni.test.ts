@@ -1,4 +1,4 @@
-/** A switchover from a Patroni: it leaves no marker, only the request (contract 5.9a, 5.9c, 5.11). */
+/** A switchover from a Patroni leader, which leaves no marker, only the request. */
 import { describe } from 'vitest';
 import type { Observation } from '../../../src/core/model/model.ts';
 import { type Case, itDecides, promotesTo } from '../decisions.ts';
@@ -6,7 +6,7 @@ import * as given from '../observations.ts';
 
 const race: Case['steps'] = [{ do: 'campaign', claim: 2 }, promotesTo(2)];
 
-/** n1, a Patroni unless that says otherwise, has gone for it; n2 and n3 are as far on. */
+/** n1, by default a Patroni, has released the leader key for the request. n2 and n3 have the same LSN. */
 function switchedOver(
   candidate: string,
   { paused = false, role = 'demoted', leaderlessMs = 100, priority = 1, tenure = false } = {},
@@ -43,7 +43,7 @@ describe('after a switchover from a Patroni', () => {
       observation: switchedOver('n3', { leaderlessMs: 30_001 }),
       rule: 'campaign.race',
       steps: [{ do: 'campaign', claim: 3 }, promotesTo(3)],
-      because: 'it has not come for the key',
+      because: 'it has not taken the key',
     },
     {
       given: 'this member, which was named and has the lower priority',
@@ -53,7 +53,7 @@ describe('after a switchover from a Patroni', () => {
       because: 'the other one waits for it',
     },
     {
-      given: 'a request that a leader like this one did not live to carry out',
+      given: 'a request that a Tenure leader did not carry out before it failed',
       observation: switchedOver('n3', { tenure: true }),
       rule: 'campaign.race',
       steps: race,
@@ -64,7 +64,7 @@ describe('after a switchover from a Patroni', () => {
       observation: switchedOver('n2', { paused: true }),
       rule: 'paused.candidate',
       steps: [{ do: 'campaign', claim: 3 }, promotesTo(3)],
-      because: 'nobody else may lead',
+      because: 'no other member may lead',
     },
     {
       given: 'the same before the former leader has said that it has stopped',

@@ -16,13 +16,13 @@ const found = (leftMs: number, memory: Partial<Memory>, cluster: Partial<Cluster
     }),
   ).rule;
 
-it('a lease that a daemon like this one has won is left alone to its end', () => {
+it('a lease that a Tenure daemon won is left to expire', () => {
   const elected = { name: 'n1', leaseId: 'lease-n1', modRevision: 5 };
   expect(found(1000, {}, { elected })).toBe('lead.foreign-lease');
   expect(found(1000, {}, { elected: { ...elected, leaseId: 'before' } })).toBe('lead.take-over');
 });
 
-it('the lease in the record of a machine that was started since may be that of its original', () => {
+it('after a reboot, the recorded lease may belong to the machine that this one was copied from', () => {
   const formerLeaseIds = ['lease-n1'];
   expect(found(16_000, { formerLeaseIds })).toBe('lead.take-over');
   expect(found(16_000, { formerLeaseIds, rebooted: true })).toBe('lead.foreign-lease');

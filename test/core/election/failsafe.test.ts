@@ -1,4 +1,4 @@
-/** What a member does that has agreed to a leader going on without the store (contract 5.3, 5.4, 5.9a). */
+/** What a member does after it has agreed that the leader keeps running without etcd. */
 import { describe, expect, it } from 'vitest';
 import { decide } from '../../../src/core/decide.ts';
 import type { Observation, SqlFacts } from '../../../src/core/model/model.ts';
@@ -16,7 +16,7 @@ const failoverTo = (candidate: string) => ({
 });
 const failsafeMode = given.settings({ failsafeMode: true });
 
-/** n3 answers, holds more, and its key is not there: neither is that of the last leader. */
+/** n3 answers and has more WAL. Neither n3 nor the last leader has a member key. */
 const cutOff = (forMs: number): Observation =>
   given.contender({
     settings: failsafeMode,
@@ -36,21 +36,21 @@ const cutOff = (forMs: number): Observation =>
 
 const cases: readonly Case[] = [
   {
-    given: 'a free leader key and a promise that stands',
+    given: 'a free leader key and a valid failsafe promise',
     observation: given.contender({ promise }),
     rule: 'campaign.failsafe',
     steps: [],
     because: 'that leader may still take writes (S1)',
   },
   {
-    given: 'a promise whose time is over',
+    given: 'an expired failsafe promise',
     observation: given.contender({ promise: { ...promise, until: given.NOW } }),
     rule: 'campaign.race',
     steps: [{ do: 'campaign', claim: 2 }, promotesTo(2)],
     because: 'nobody relies on it any more',
   },
   {
-    given: 'a leader that was promised something and has released the lease since',
+    given: 'a leader that got a failsafe promise and has released the key since',
     observation: given.contender({
       promise,
       cluster: given.known(given.leaderless({ handover: marker })),
@@ -87,16 +87,16 @@ const cases: readonly Case[] = [
     }),
     rule: 'campaign.race',
     steps: [],
-    because: 'he takes losses upon himself, not two primaries',
+    because: 'an operator may accept data loss, but not two primaries',
   },
   {
-    given: 'the same, after he has turned failsafe mode off: the leader is lost for good',
+    given: 'the same, after the operator has turned failsafe mode off because the leader is lost',
     observation: given.contender({
       cluster: given.known(given.leaderless({ failsafe, failover: failoverTo('n2') })),
     }),
     rule: 'campaign.race',
     steps: [{ do: 'campaign', claim: 2 }, promotesTo(2)],
-    because: 'only he can know that nobody goes on without the store',
+    because: 'only the operator can know that no primary runs without etcd',
   },
   {
     given: 'the same, after the leader has released the lease',
@@ -123,7 +123,7 @@ const cases: readonly Case[] = [
     }),
     rule: 'campaign.race',
     steps: [{ do: 'campaign', claim: 2 }, promotesTo(2)],
-    because: 'it cannot win: to wait for it would be for ever',
+    because: 'it cannot win: to wait for it would be forever',
   },
   {
     given: 'a member that is ahead and that the list does not name',
@@ -136,28 +136,28 @@ const cases: readonly Case[] = [
     }),
     rule: 'campaign.race',
     steps: [{ do: 'campaign', claim: 2 }, promotesTo(2)],
-    because: 'it cannot win: to wait for it would be for ever (simulator, test-1117)',
+    because: 'it cannot win: to wait for it would be forever',
   },
   {
-    given: 'a member of that list which is ahead, and has had no key in the store for a ttl',
+    given: 'a member of that list which is ahead, and has had no key in etcd for a ttl',
     observation: cutOff(30_001),
     rule: 'campaign.race',
     steps: [{ do: 'campaign', claim: 2 }, promotesTo(2)],
-    because: 'it cannot reach the store, and waiting for it would be waiting for ever',
+    because: 'it cannot reach etcd, and waiting for it would be waiting forever',
   },
   {
     given: 'the same for less than that',
     observation: cutOff(20_000),
     rule: 'campaign.stand-still',
     steps: [{ do: 'follow', upstream: null }],
-    because: 'after an outage of the store members come back one after the other',
+    because: 'after an outage of etcd members come back one after the other',
   },
   {
-    given: 'such a list of a time when failsafe mode was on',
+    given: 'such a list, left over from when failsafe mode was on',
     observation: given.contender({ cluster: given.known(given.leaderless({ failsafe })) }),
     rule: 'campaign.race',
     steps: [{ do: 'campaign', claim: 2 }, promotesTo(2)],
-    because: 'nobody goes by it',
+    because: 'the list is no longer used',
   },
   {
     given: 'failsafe mode and a list that names this member',
@@ -176,13 +176,13 @@ const cases: readonly Case[] = [
 describe('failsafe mode', () => {
   itDecides(cases);
 
-  it('says to whoever may not lead for it what an operator can do', () => {
+  it('tells an excluded member what an operator can do', () => {
     const cluster = given.known(given.leaderless({ failsafe, failover: failoverTo('n2') }));
     const { why } = decide(given.contender({ settings: failsafeMode, cluster }));
     expect(why).toContain('if PostgreSQL is permanently stopped there, set failsafe_mode to false');
   });
 
-  it('moves the slots of a standby along while the store is away', () => {
+  it('advances the slots of a standby while etcd is unreachable', () => {
     const slot = (name: string): SqlFacts['slots'][number] => ({
       name,
       type: 'physical',

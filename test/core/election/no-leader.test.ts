@@ -5,7 +5,7 @@ import type { ClusterView, Member, Observation } from '../../../src/core/model/m
 import { type Case, itDecides, startsStandbyOf, stops } from '../decisions.ts';
 import * as given from '../observations.ts';
 
-/** n3 without data, on a store without anything but keys of members. */
+/** n3 has no data, and etcd has only member keys. */
 const onWipedStore = (
   members: readonly Member[],
   lastLeader: Memory['lastLeader'] = null,
@@ -63,7 +63,7 @@ const cases: readonly Case[] = [
     }),
     rule: 'paused.keep',
     steps: [],
-    because: 'after the pause the newer primary would be cloned from it (simulator, B-260)',
+    because: 'after the pause the newer primary would be cloned from it',
   },
   {
     given: 'a leader key deleted by hand',
@@ -102,7 +102,7 @@ const cases: readonly Case[] = [
     because: 'unknown is not gone (S4)',
   },
   {
-    given: 'D20: a store that was wiped, seen by a replica',
+    given: 'D20: an etcd that was wiped, seen by a replica',
     observation: given.contender({
       cluster: given.known(
         given.leaderless({ initialize: { kind: 'absent' }, history: null, timelines: null }),
@@ -113,7 +113,7 @@ const cases: readonly Case[] = [
     because: 'the primary restores it, a replica must not become the cluster',
   },
   {
-    given: 'D20: a store that was wiped, seen by the primary',
+    given: 'D20: an etcd that was wiped, seen by the primary',
     observation: given.leader({
       cluster: given.known(
         given.leaderless({
@@ -127,10 +127,10 @@ const cases: readonly Case[] = [
     }),
     rule: 'campaign.keep',
     steps: [{ do: 'campaign', claim: null }],
-    because: 'it is the cluster',
+    because: 'it has the data of the cluster',
   },
   {
-    given: 'D20: a store that was wiped, seen by a member without data',
+    given: 'D20: an etcd that was wiped, seen by a member without data',
     observation: onWipedStore([given.member('n2'), given.member('n3', EMPTY)]),
     rule: 'join.wait-for-leader',
     steps: [],
@@ -147,14 +147,14 @@ const cases: readonly Case[] = [
     because: 'its data directory is the cluster',
   },
   {
-    given: 'D20: the same before anybody else has come back, by a daemon that has seen a leader',
+    given: 'D20: the same before another member has returned, by a daemon that has seen a leader',
     observation: onWipedStore([given.member('n3', EMPTY)], given.LAST_LEADER),
     rule: 'join.wait-for-leader',
     steps: [],
     because: 'there is a cluster, wherever it is',
   },
   {
-    given: 'a new store, and a member that failed to make the cluster',
+    given: 'a new etcd, and a member that failed to bootstrap the cluster',
     observation: onWipedStore([given.member('n2', EMPTY), given.member('n3', EMPTY)], {
       ...given.LAST_LEADER,
       modRevision: 0,
@@ -172,10 +172,10 @@ const cases: readonly Case[] = [
     }),
     rule: 'campaign.keep',
     steps: [{ do: 'campaign', claim: null }],
-    because: 'the tag is about becoming primary, and the others may have it too (C-5.9a.4)',
+    because: 'the tag is about becoming primary, and the others may have it too',
   },
   {
-    given: 'D13: an old primary that comes back stopped, while nobody leads',
+    given: 'D13: an old primary that comes back stopped, while no member leads',
     observation: given.replica({
       name: 'n1',
       cluster: given.known(given.leaderless()),
@@ -209,10 +209,10 @@ const cases: readonly Case[] = [
     {
       leaderlessSince: given.NOW - 3000,
       steps: [startsStandbyOf(null)],
-      because: 'nobody else took the key',
+      because: 'no other member took the key',
     },
   ].map(({ leaderlessSince, ...then }) => ({
-    given: `a primary that crashed and gave its key away, ${given.NOW - leaderlessSince} ms later`,
+    given: `a primary that crashed and released the key, ${given.NOW - leaderlessSince} ms later`,
     observation: given.replica({
       name: 'n1',
       cluster: given.known(given.leaderless({ handover: GIVEN_AWAY })),
@@ -237,14 +237,14 @@ const cases: readonly Case[] = [
     observation: given.contender({ settings: given.settings({ paused: true }) }),
     rule: 'paused.wait',
     steps: [],
-    because: 'the operator is at work',
+    because: 'an operator is doing maintenance',
   },
 ];
 
 describe('nobody leads', () => {
   itDecides(cases);
 
-  it('D13: starts an old primary as a standby of nobody', () => {
+  it('D13: starts an old primary as a standby without an upstream', () => {
     const observation = given.replica({
       name: 'n1',
       cluster: given.known(given.leaderless()),
@@ -256,7 +256,7 @@ describe('nobody leads', () => {
     ]);
   });
 
-  it('S6: reserves a timeline above every claim, record and published timeline', () => {
+  it('S6: reserves a timeline above every timeline reservation, record and published timeline', () => {
     const observation = given.contender({
       cluster: given.known(
         given.leaderless({

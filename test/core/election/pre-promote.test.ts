@@ -1,4 +1,4 @@
-/** pre_promote says no: the key goes back, and this member keeps out of the race for ttl (C-5.9, C-5.10). */
+/** When pre_promote refuses, the member releases the leader key and stays out of the race for one ttl. */
 import { describe, expect, it } from 'vitest';
 import { newMemory, remember } from '../../../src/core/memory/memory.ts';
 import type { Memory } from '../../../src/core/model/memory.ts';
@@ -37,7 +37,7 @@ const cases: readonly Case[] = [
     observation: winner({ ...refused(100), cluster: claimed }),
     rule: 'lead.pre-promote',
     steps: ['unclaim', 'resign'],
-    because: 'PostgreSQL was never told to take it, and numbers are not without end (S6)',
+    because: 'PostgreSQL was never asked to promote, and timeline numbers are limited (S6)',
   },
   {
     given: 'one that has been promoted to it before',
@@ -54,7 +54,7 @@ const cases: readonly Case[] = [
     observation: winner(refused(100)),
     rule: 'lead.pre-promote',
     steps: ['resign'],
-    because: 'somebody else is to lead, at once',
+    because: 'another member is to lead, at once',
   },
   {
     given: 'one that has won again after ttl',
@@ -64,7 +64,7 @@ const cases: readonly Case[] = [
     because: 'the script is asked anew',
   },
   {
-    given: 'a free key, little after the refusal',
+    given: 'a free key, shortly after the refusal',
     observation: free(refused(100)),
     rule: 'campaign.pre-promote',
     steps: [],
@@ -82,7 +82,7 @@ const cases: readonly Case[] = [
     observation: free({ ...refused(5001), settings: given.settings({ ttlMs: 5000 }) }),
     rule: 'campaign.pre-promote',
     steps: [],
-    because: 'others may wait that long for members that are away (simulator, wa-38478)',
+    because: 'others may wait that long for members that are away',
   },
 ];
 

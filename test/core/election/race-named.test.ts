@@ -1,4 +1,4 @@
-/** The race while somebody is named who may never take the key: the candidate of a hand-over, or an operator's. */
+/** The race while the named candidate of a switchover or manual failover may never take the key. */
 import { describe } from 'vitest';
 import { NO_MEMBERS } from '../../../src/core/memory/former-members.ts';
 import type { Handover, Observation } from '../../../src/core/model/model.ts';
@@ -8,7 +8,7 @@ import * as given from '../observations.ts';
 const race: Case['steps'] = [{ do: 'campaign', claim: 2 }, promotesTo(2)];
 const toOther = { leader: 'n1', floorLsn: 5000, timeline: 1, candidate: 'n3', modRevision: 50 };
 
-/** n3 was named and answers, and takes no key; n2 holds the end too, or lacks a little. */
+/** n3 was named and answers, but does not take the key. n2 has the shutdown checkpoint too, or lacks a little WAL. */
 const idle = (leaderlessMs: number, floorLsn = 5000): Observation =>
   given.contender({
     cluster: given.known(given.leaderless({ handover: { ...toOther, floorLsn } })),
@@ -32,7 +32,7 @@ const gaveBack = (floorLsn: number | null, leaderlessMs = 1000): Observation =>
     }),
   });
 
-/** n3 has more, and read the store last so long ago. */
+/** n3 has more WAL, and last read etcd the given time ago. */
 const ahead = (readMs: number, keptUntil = 0): Observation =>
   given.contender({
     memory: given.memory({
@@ -44,14 +44,14 @@ const ahead = (readMs: number, keptUntil = 0): Observation =>
   });
 const { ttlMs } = given.settings();
 
-/** n3 goes by its promise, of which this member knows nothing. */
+/** n3 has made a failsafe promise that this member does not know of. */
 const promised = (promisedTo: string, handover: Handover | null = null): Observation =>
   given.contender({
     cluster: given.known(given.leaderless({ handover })),
     peers: [{ ...given.peer('n3', 5000), told: { promisedTo } }],
   });
 
-/** n4 has more and no key, and nobody has led for so long. */
+/** n4 has more WAL and no member key, and the leader key has been free for the given time. */
 const keyless = (leaderlessMs: number, read: Partial<typeof NO_MEMBERS>): Observation => ({
   ...ahead(0),
   peers: [given.peer('n4', 5001)],
@@ -70,14 +70,14 @@ const cases: readonly Case[] = [
     because: 'it cannot take the leader key either',
   },
   {
-    given: 'the same, where this node has stood still in its look',
+    given: 'the same, where this member was frozen during its observation',
     observation: keyless(ttlMs + 1, { readAt: given.NOW - ttlMs / 2 }),
     rule: 'campaign.race',
     steps: [],
-    because: 'nobody has waited for it (simulator, test-62276)',
+    because: 'nobody has waited for it',
   },
   {
-    given: 'the same, where this node stood still before its look',
+    given: 'the same, where this member was frozen before its observation',
     observation: keyless(ttlMs + 1, { keptUntil: given.NOW + 1000 }),
     rule: 'campaign.race',
     steps: [],
@@ -88,39 +88,38 @@ const cases: readonly Case[] = [
     observation: keyless(2 * ttlMs + 1, { keptUntil: given.NOW + 1000 }),
     rule: 'campaign.race',
     steps: [{ do: 'campaign', claim: 2 }, promotesTo(2)],
-    because: 'a node whose every look is slow must not wait for ever',
+    because: 'a member whose every observation is slow must not wait forever',
   },
   {
-    given:
-      'a member that has more and has not read the store for long, as this one until a moment ago',
+    given: 'a member with more WAL that has long not read etcd, like this one until a moment ago',
     observation: ahead(2 * ttlMs, given.NOW + 1000),
     rule: 'campaign.race',
     steps: [],
-    because: 'it may be back at any moment (simulator, c1-1-12451)',
+    because: 'it may be back at any moment',
   },
   {
-    given: 'a member that has promised another one that it may go on without the store',
+    given: 'a member that has promised another one that it may go on without etcd',
     observation: promised('n1'),
     rule: 'campaign.race',
     steps: [],
-    because: 'that one leads, though no key is left of it (simulator, v1-0-15099)',
+    because: 'that one leads, though no key is left of it',
   },
   {
     given: 'the same of one that has released the lease since',
     observation: promised('n1', { ...toOther, candidate: null }),
     rule: 'campaign.race',
     steps: race,
-    because: 'it relies on nobody any more',
+    because: 'it no longer relies on the promise',
   },
   {
     given: 'a member that has promised this one the same',
     observation: promised('n2'),
     rule: 'campaign.race',
     steps: race,
-    because: 'nobody else leads',
+    because: 'no other member leads',
   },
   {
-    given: 'a member that has more, and has read the store within a ttl',
+    given: 'a member that has more, and has read etcd within a ttl',
     observation: ahead(ttlMs),
     rule: 'campaign.race',
     steps: [],
@@ -131,14 +130,14 @@ const cases: readonly Case[] = [
     observation: ahead(2 * ttlMs),
     rule: 'campaign.race',
     steps: race,
-    because: 'it cannot take the key, and nobody would ever lead (simulator, t7-0-7831)',
+    because: 'it cannot take the key, and no member would ever lead',
   },
   {
     given: 'a failover to a member that could not be promoted',
     observation: gaveBack(null),
     rule: 'campaign.race',
     steps: race,
-    because: 'it has said so, and nobody would lead (simulator, s9-0-260)',
+    because: 'it has said so, and no member would lead',
   },
   {
     given: 'a failover to a member that was stopped in between, and is back',
@@ -152,7 +151,7 @@ const cases: readonly Case[] = [
     observation: gaveBack(5000, 5001),
     rule: 'campaign.race',
     steps: race,
-    because: 'it may be cut off from the store, and nothing is lost (simulator, t3-0-5801)',
+    because: 'it may be cut off from etcd, and nothing is lost',
   },
   {
     given: 'a named member that answers, and has not taken the key for 5 s',
@@ -166,17 +165,17 @@ const cases: readonly Case[] = [
     observation: idle(5001),
     rule: 'campaign.race',
     steps: race,
-    because: 'it may be cut off from the store, and nothing is lost (simulator, out3-1058)',
+    because: 'it may be cut off from etcd, and nothing is lost',
   },
   {
-    given: 'the same where this one lacks the end',
+    given: 'the same where this one lacks the shutdown checkpoint',
     observation: idle(5001, 5001),
     rule: 'campaign.race',
     steps: [],
-    because: 'a planned hand-over loses nothing',
+    because: 'a planned switchover loses nothing',
   },
 ];
 
-describe('the race while somebody is named', () => {
+describe('the race with a named candidate', () => {
   itDecides(cases);
 });

@@ -1,4 +1,4 @@
-/** The race in a store that was restored from a backup: what it says is of the past, and members may show that. */
+/** The race after etcd was restored from a backup: its keys are outdated, and the members may show that. */
 import { describe, expect, it } from 'vitest';
 import { decide } from '../../../src/core/decide.ts';
 import type { ClusterView, PeerFacts } from '../../../src/core/model/model.ts';
@@ -18,7 +18,7 @@ const named = (n3: PeerFacts) =>
     peers: [n3],
   });
 
-/** n2 on timeline 2, behind what a leader of timeline 1 published; n3 is on that one. */
+/** n2 is on timeline 2, behind the LSN that a leader of timeline 1 published. n3 is on timeline 1. */
 const behind = (n3: number, change: Partial<ClusterView>) =>
   given.contender({
     cluster: given.known(
@@ -38,31 +38,31 @@ const cases: readonly Case[] = [
     observation: named(given.peer('n3', 4000, { timeline: 2, claimed: 2 })),
     rule: 'campaign.race',
     steps: [],
-    because: 'others have led since, and acknowledged what this one lacks (simulator, sm1-782)',
+    because: 'others have led since, and acknowledged what this one lacks',
   },
   {
     given: 'one on the same timeline',
     observation: named(given.peer('n3', 6000)),
     rule: 'campaign.race',
     steps: [{ do: 'campaign', claim: 2 }, 'setSynchronousNames', promotesTo(2)],
-    because: 'what it has more was not acknowledged',
+    because: 'its extra WAL was not acknowledged',
   },
   {
     given: 'the published position is that of a member on an older timeline',
     observation: behind(9_000_000, { replaced: 1 }),
     rule: 'campaign.race',
     steps: [{ do: 'campaign', claim: 3 }, promotesTo(3)],
-    because: 'that one waits for this one, and nobody ever led (simulator, sm2-1350)',
+    because: 'that member waits for this one, so neither would lead',
   },
   {
     given: 'nobody has the published position',
     observation: behind(8_999_999, { replaced: 1 }),
     rule: 'campaign.race',
     steps: [],
-    because: 'whoever has it may come back',
+    because: 'the member that has it may return',
   },
   {
-    given: 'the store is the one that it was',
+    given: 'etcd was not restored',
     observation: behind(9_000_000, {}),
     rule: 'campaign.race',
     steps: [],
@@ -73,7 +73,7 @@ const cases: readonly Case[] = [
     observation: behind(9_000_000, { timelines: { claims: [[2, 'n2']], modRevision: 7 } }),
     rule: 'campaign.race',
     steps: [{ do: 'campaign', claim: 3 }, promotesTo(3)],
-    because: 'it fell before it had published, and each waited for the other (simulator, x25-3633)',
+    because: 'it failed before it published, and each would wait for the other',
   },
   {
     given: 'it has published since its election',
@@ -101,13 +101,13 @@ const cases: readonly Case[] = [
   },
 ];
 
-describe('after a restore of the store', () => itDecides(cases));
+describe('after a restore of etcd', () => itDecides(cases));
 
-describe('a member on timeline 2 that the /sync of n1 does not name (simulator, a1s-4359)', () => {
+describe('a member on timeline 2 that the /sync of n1 does not name', () => {
   const scene = { position: 4000, timeline: 2, receiving: false, promotedHere: [2], claim: 1 };
 
   it.each([
-    ['leads where n1 has followed it, and stands behind', {}, true],
+    ['leads where n1 has followed it and is behind', {}, true],
     [
       'not where n1 is on its own timeline, with commits of its own perhaps',
       { timeline: 1 },

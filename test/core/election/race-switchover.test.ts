@@ -1,4 +1,4 @@
-/** The race after a leader gave the lease away: what its marker says binds everybody (rules F4, S6). */
+/** The race after a leader released the key: its marker binds every member (rules F4, S6). */
 import { describe } from 'vitest';
 import type { Observation } from '../../../src/core/model/model.ts';
 import { type Case, itDecides, promotesTo } from '../decisions.ts';
@@ -7,7 +7,7 @@ import * as given from '../observations.ts';
 const race: Case['steps'] = [{ do: 'campaign', claim: 2 }, promotesTo(2)];
 const toOther = { leader: 'n1', floorLsn: 5000, timeline: 1, candidate: 'n3', modRevision: 50 };
 
-/** n2 lacks the end of n1, which named n3: both of these say nothing, and published less than they have. */
+/** n2 lacks the shutdown checkpoint of n1, which named n3. Neither answers, and both published less than they have. */
 const below = (
   leaderlessMs: number,
   members = ['n1', 'n2', 'n3'],
@@ -26,7 +26,7 @@ const below = (
     memory: given.memory({ lastRole: 'replica', leaderlessSince: given.NOW - leaderlessMs }),
   });
 
-/** n1 gave the lease to a Patroni, which leaves the marker there, led on timeline 2 and is gone, as is n3. */
+/** n1 switched over to a Patroni, which left the marker in place, led on timeline 2 and is gone, as is n3. */
 const longAgo = (synchronousMode: 'on' | 'off'): Observation =>
   given.contender({
     cluster: given.known(
@@ -46,7 +46,8 @@ const longAgo = (synchronousMode: 'on' | 'off'): Observation =>
 
 const cases: readonly Case[] = [
   {
-    given: 'the end of a hand-over after which somebody else has led, and /sync names others',
+    given:
+      'the shutdown LSN of a switchover after which another member has led, and /sync names others',
     observation: longAgo('on'),
     rule: 'campaign.race',
     steps: [],
@@ -60,11 +61,11 @@ const cases: readonly Case[] = [
     because: 'it is behind by more than maximum_lag_on_failover',
   },
   {
-    given: 'the floor of a hand-over whose candidate has not taken the key for a second',
+    given: 'the shutdown LSN of a switchover whose candidate has not taken the key for a second',
     observation: below(1100),
     rule: 'campaign.race',
     steps: [],
-    because: 'it was seen to hold the end, and so does the former leader (F4)',
+    because: 'it was seen to hold the shutdown checkpoint, and so does the former leader (F4)',
   },
   {
     given: 'the same with the candidate gone for good',
@@ -85,7 +86,7 @@ const cases: readonly Case[] = [
     observation: below(30_001),
     rule: 'campaign.race',
     steps: race,
-    because: 'neither has come for it, and a cluster without a primary serves nobody',
+    because: 'neither has taken the key, and the cluster needs a primary',
   },
   {
     given: 'the same while the candidate lives, and cannot use the watchdog that it needs',
@@ -95,7 +96,7 @@ const cases: readonly Case[] = [
     },
     rule: 'campaign.race',
     steps: race,
-    because: 'it holds the end, and would hold it for ever without leading',
+    because: 'it holds the shutdown checkpoint, and would hold it forever without leading',
   },
   {
     given: 'the same for a member that /sync names',
@@ -108,7 +109,8 @@ const cases: readonly Case[] = [
     because: 'everything that was acknowledged is here',
   },
   {
-    given: 'an end that nobody has, beside a former primary that wrote more on the timeline before',
+    given:
+      'a shutdown LSN that no member has, and an old primary that wrote more on the timeline before',
     observation: given.contender({
       cluster: given.known(
         given.leaderless({
@@ -123,7 +125,7 @@ const cases: readonly Case[] = [
     }),
     rule: 'campaign.race',
     steps: [{ do: 'campaign', claim: 3 }, promotesTo(3)],
-    because: 'it holds something else there, and waits for this one: nobody would ever lead (S6)',
+    because: 'it has diverged and waits for this member, so neither would lead (S6)',
   },
   {
     given: 'a member that an operator named, which cannot use the watchdog that it needs',
@@ -137,17 +139,17 @@ const cases: readonly Case[] = [
     }),
     rule: 'campaign.race',
     steps: race,
-    because: 'it never takes the key, and the request would stand for ever',
+    because: 'it never takes the key, and the request would stand forever',
   },
   {
-    given: 'the end of a leader that could not start, and named nobody',
+    given: 'the shutdown LSN of a leader that could not start and named no candidate',
     observation: below(10_000, ['n1', 'n2', 'n3'], null),
     rule: 'campaign.race',
     steps: race,
-    because: 'it has given up what only it has',
+    because: 'the leader has given up the WAL that only it has',
   },
   {
-    given: 'a peer that is ahead, gave the lease away and cannot lead',
+    given: 'a peer that is ahead, released the key and cannot lead',
     observation: given.contender({
       cluster: given.known(
         given.leaderless({
@@ -169,10 +171,10 @@ const cases: readonly Case[] = [
     }),
     rule: 'campaign.race',
     steps: race,
-    because: 'waiting for it would be waiting for ever',
+    because: 'waiting for it would be waiting forever',
   },
   {
-    given: 'a hand-over to this member, which is on an older timeline',
+    given: 'a switchover to this member, which is on an older timeline',
     observation: given.contender({
       cluster: given.known(
         given.leaderless({
@@ -190,10 +192,10 @@ const cases: readonly Case[] = [
     }),
     rule: 'campaign.race',
     steps: [],
-    because: 'it went another way than the leader (S6)',
+    because: 'it has diverged from the leader (S6)',
   },
   {
-    given: 'the floor of a hand-over that only a silent member has',
+    given: 'the shutdown LSN of a switchover that only a silent member has',
     observation: given.contender({
       cluster: given.known(
         given.leaderless({
@@ -205,10 +207,10 @@ const cases: readonly Case[] = [
     }),
     rule: 'campaign.race',
     steps: [],
-    because: 'a planned hand-over loses nothing (F4)',
+    because: 'a planned switchover loses nothing (F4)',
   },
   {
-    given: 'a hand-over to this member',
+    given: 'a switchover to this member',
     observation: given.contender({
       cluster: given.known(
         given.leaderless({
@@ -219,10 +221,10 @@ const cases: readonly Case[] = [
     }),
     rule: 'campaign.race',
     steps: race,
-    because: 'it holds the floor and was named',
+    because: 'it holds the shutdown LSN and was named',
   },
   {
-    given: 'a hand-over to another member that was tagged nofailover meanwhile',
+    given: 'a switchover to another member that was tagged nofailover meanwhile',
     observation: given.contender({
       cluster: given.known(
         given.leaderless({
@@ -237,10 +239,10 @@ const cases: readonly Case[] = [
     }),
     rule: 'campaign.race',
     steps: race,
-    because: 'it never takes the key (simulator, ri2-3377)',
+    because: 'it never takes the key',
   },
   {
-    given: 'a hand-over to another member that answers',
+    given: 'a switchover to another member that answers',
     observation: given.contender({
       cluster: given.known(
         given.leaderless({
@@ -253,7 +255,7 @@ const cases: readonly Case[] = [
     because: 'the named one goes first',
   },
   {
-    given: 'a hand-over to another member a moment ago, which was not asked',
+    given: 'a switchover to another member a moment ago, which was not asked',
     observation: given.contender({
       cluster: given.known(given.leaderless({ handover: toOther })),
       peers: [],
@@ -264,7 +266,7 @@ const cases: readonly Case[] = [
     because: 'it has the first second for itself',
   },
   {
-    given: 'a hand-over to another member a second ago that does not answer',
+    given: 'a switchover to another member a second ago that does not answer',
     observation: given.contender({
       cluster: given.known(given.leaderless({ handover: toOther })),
       peers: [given.silent('n3')],
@@ -275,7 +277,7 @@ const cases: readonly Case[] = [
     because: 'it has had its time',
   },
   {
-    given: 'a hand-over to another member whose key is gone',
+    given: 'a switchover to another member whose key is gone',
     observation: given.contender({
       cluster: given.known(
         given.leaderless({ handover: toOther, members: [given.member('n1'), given.member('n2')] }),
@@ -287,7 +289,7 @@ const cases: readonly Case[] = [
     because: 'it is gone',
   },
   {
-    given: 'a leader that gave up without a floor, and a candidate that is far behind',
+    given: 'a leader that gave up without a shutdown LSN, and a candidate that is far behind',
     observation: given.contender({
       cluster: given.known(
         given.leaderless({
@@ -329,6 +331,6 @@ const cases: readonly Case[] = [
   },
 ];
 
-describe('the race after a hand-over', () => {
+describe('the race after a switchover', () => {
   itDecides(cases);
 });

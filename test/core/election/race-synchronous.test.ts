@@ -1,4 +1,4 @@
-/** Who may lead by `/sync` (contract 5.9, 5.15; rule S5; field D37, D40; protocol 0.3). */
+/** Which members `/sync` allows to be promoted (rule S5; field D37, D40). */
 import { describe, expect, it } from 'vitest';
 import { decide } from '../../../src/core/decide.ts';
 import type {
@@ -62,7 +62,7 @@ const priority: readonly Case[] = [
     observation: contender({ sync: key({ standbys: ['n3'] }), peers: [] }),
     rule: 'campaign.race',
     steps: [],
-    because: 'this one may lack a commit, however long nobody leads',
+    because: 'this one may lack a commit, however long no member leads',
   },
   {
     given: 'nobody but the leader is named',
@@ -82,7 +82,7 @@ const priority: readonly Case[] = [
     }),
     rule: 'campaign.race',
     steps: floorLsn > 5000 ? [] : race,
-    because: 'whoever holds the end of a clean shutdown holds everything (F4)',
+    because: 'a member with the shutdown checkpoint has every commit (F4)',
   })),
   {
     given: '/sync cannot be read',
@@ -91,10 +91,10 @@ const priority: readonly Case[] = [
     }),
     rule: 'campaign.race',
     steps: [],
-    because: 'S4: what it promised is not known',
+    because: 'S4: its guarantee is unknown',
   },
   {
-    given: 'D37: nobody named is left, and an operator names this member',
+    given: 'D37: no member of /sync is left, and an operator names this member',
     observation: contender({
       sync: key({ standbys: ['n3'] }),
       cluster: { failover: { leader: null, candidate: 'n2', scheduledAt: null, modRevision: 9 } },
@@ -102,7 +102,7 @@ const priority: readonly Case[] = [
     }),
     rule: 'campaign.race',
     steps: race,
-    because: 'the operator takes the loss upon himself, this once',
+    because: 'the operator accepts the loss for this failover',
   },
   {
     given: 'D40: a named member on an older timeline, with check_timeline',
@@ -146,12 +146,11 @@ const priority: readonly Case[] = [
 
 const byVotes: readonly Case[] = [
   {
-    given: 'nobody leads, and this standby still receives',
+    given: 'no member leads, and this standby still receives',
     observation: quorum({ receiving: true }),
     rule: 'campaign.promise',
     steps: [{ do: 'follow', upstream: null }],
-    because:
-      'a vote is a promise: what it has is all it will ever acknowledge to the former leader',
+    because: 'a voter must confirm nothing more to the old primary',
   },
   {
     given: 'a voter that is not ahead, and receives nothing any more',
@@ -181,14 +180,14 @@ const byVotes: readonly Case[] = [
     }),
     rule: 'campaign.race',
     steps: [],
-    because: 'what it holds more may have been acknowledged',
+    because: 'its extra WAL may have been acknowledged',
   },
   {
     given: 'the former leader as the only other voter, behind',
     observation: quorum({ peers: [given.peer('n1', 5000)] }),
     rule: 'campaign.race',
     steps: race,
-    because: 'it is one of those who vote',
+    because: 'it is a voter',
   },
   {
     given: 'no voter itself, with one vote',
@@ -205,7 +204,7 @@ const byVotes: readonly Case[] = [
     because: 'nothing was acknowledged without it',
   },
   {
-    given: 'a planned hand-over whose end this member holds',
+    given: 'a switchover whose shutdown checkpoint this member has',
     observation: quorum({
       cluster: {
         handover: { leader: 'n1', floorLsn: 5000, timeline: 1, candidate: 'n2', modRevision: 9 },
@@ -243,7 +242,7 @@ const byVotes: readonly Case[] = [
     }),
     rule: 'campaign.race',
     steps: [],
-    because: 'a name is no vote',
+    because: 'a named candidate still needs votes',
   },
 ];
 
@@ -259,7 +258,7 @@ const crashed = (mode: Settings['synchronousMode'], sync: ClusterView['sync']): 
   });
 
 describe('a leader whose PostgreSQL has crashed', () => {
-  it('starts in place where /sync is from before a restore: who is named would go by that (simulator, mc1-497)', () => {
+  it('starts in place if /sync predates a restore, because its standbys would rely on it', () => {
     const former: ClusterView['sync'] = {
       ...{ leader: 'n1', standbys: ['n3'], quorum: 0 },
       ...{ modRevision: 4, former: 90, timeline: 1 },
@@ -267,7 +266,7 @@ describe('a leader whose PostgreSQL has crashed', () => {
     expect(decide(crashed('on', former)).rule).toBe('lead.restart-in-place');
   });
 
-  it('D39: hands over to the standby that holds everything, instead of starting in place', () => {
+  it('D39: switches over to the standby that holds everything, instead of starting in place', () => {
     const decision = decide(crashed('on', key({ standbys: ['n3'] })));
     expect(decision.rule).toBe('lead.sync-hand-over');
     expect(decision.steps).toEqual([
@@ -277,7 +276,7 @@ describe('a leader whose PostgreSQL has crashed', () => {
     ]);
   });
 
-  it('is started in place by a daemon that has just begun: /sync may come from a backup (simulator, n6-0-3518)', () => {
+  it('is started in place by a daemon that has just begun: /sync may come from a backup', () => {
     const seen = crashed('on', key({ standbys: ['n3'] }));
     const begun = { ...seen, memory: { ...seen.memory, lastRole: null } };
     expect(decide(begun).rule).toBe('lead.restart-in-place');
@@ -290,8 +289,8 @@ describe('a leader whose PostgreSQL has crashed', () => {
   });
 
   it.each([
-    ['nobody else holds everything', 'on', key({ standbys: [] })],
-    ['whoever does is not there', 'on', key({ standbys: ['n9'] })],
+    ['no other member holds everything', 'on', key({ standbys: [] })],
+    ['the member that does is absent', 'on', key({ standbys: ['n9'] })],
     ['there are not enough voters', 'quorum', key({ standbys: ['n2', 'n9'], quorum: 1 })],
     ['the mode is off', 'off', key({ standbys: ['n2'] })],
   ] as const)('starts in place when %s', (_why, mode, sync) => {
@@ -300,7 +299,7 @@ describe('a leader whose PostgreSQL has crashed', () => {
 });
 
 describe('a member that /sync names leaves it first', () => {
-  /** The store has its record, which asks to be left out. */
+  /** The member key in etcd asks for its removal from `/sync`. */
   const shown = (observation: Observation): Observation => {
     if (!observation.cluster.known) return observation;
     const { value } = observation.cluster;
@@ -397,13 +396,10 @@ describe('a member that /sync names leaves it first', () => {
     ['reinitialize', reinitialize, ['withdraw']],
     ['stop', stopping, ['startJob']],
     ['restart', restarting, ['startJob']],
-  ] as const)(
-    '%s while the store cannot be told: data stays (simulator, test-957)',
-    (_what, bent, steps) => {
-      const { steps: done } = decide(bent(['n2'], given.NOW - 20_000));
-      expect(done.map((step) => step.do)).toEqual(steps);
-    },
-  );
+  ] as const)('%s while etcd cannot be written: the data stays', (_what, bent, steps) => {
+    const { steps: done } = decide(bent(['n2'], given.NOW - 20_000));
+    expect(done.map((step) => step.do)).toEqual(steps);
+  });
 
   it('and copies from the leader itself, not out of an archive, as long as it is named', () => {
     const leader = { job: { from: { name: 'n1' }, basebackup: true } };
@@ -412,7 +408,7 @@ describe('a member that /sync names leaves it first', () => {
   });
 });
 
-it('takes the place of the former leader in /sync with its key (C-5.15)', () => {
+it('takes the place of the former leader in /sync with its key', () => {
   expect(decide(contender({})).steps[0]).toEqual({
     do: 'campaign',
     claim: 2,

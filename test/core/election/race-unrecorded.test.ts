@@ -1,4 +1,4 @@
-/** The race with members on a timeline that the store does not know of. */
+/** The race with members on a timeline that etcd does not know of. */
 import { describe, expect, it } from 'vitest';
 import { decide } from '../../../src/core/decide.ts';
 import { rememberLeader } from '../../../src/core/memory/last-leader.ts';
@@ -12,7 +12,7 @@ const leads = { rule: 'campaign.race', steps: ['campaign', 'startJob'] };
 const waits = { rule: 'campaign.race', steps: [] };
 const standsStill = { rule: 'campaign.stand-still', steps: ['follow'] };
 
-/** n1 as its record was while it held the key. */
+/** The member key of n1 while it was the leader. */
 function ledBy(record: Partial<Member>, before: Memory['lastLeader'] = null): Memory['lastLeader'] {
   const n1 = given.member('n1', { role: 'primary', tenure: null, ...record });
   const cluster = given.known(given.cluster({ members: [n1] }));
@@ -20,7 +20,7 @@ function ledBy(record: Partial<Member>, before: Memory['lastLeader'] = null): Me
   return rememberLeader(earlier, { now: 0, name: 'n2', cluster }, false).lastLeader;
 }
 
-/** The store knows of timeline 1. n2 is on `own` at 5000, n3 as it answers. */
+/** etcd records timeline 1. n2 is on timeline `own` at 5000, and n3 is where its answer says. */
 function race(own: number, n3: PeerFacts, leaderlessMs = 100, ledOn?: number): Observation {
   const timeline = n3.answer.known ? n3.answer.value.timeline : null;
   const members = [given.member('n2', { timeline: own }), given.member('n3', { timeline })];
@@ -44,19 +44,19 @@ describe('after a Patroni whose timeline is not in /history', () => {
       given: 'both on it, the other one ahead',
       observation: race(3, onIt),
       ...standsStill,
-      because: 'that one has writes which this one lacks (simulator, test-197661)',
+      because: 'that one has writes which this one lacks',
     },
     {
       given: 'both on it, the other one behind',
       observation: race(3, given.peer('n3', 4000, { timeline: 3 })),
       ...leads,
-      because: 'somebody has to',
+      because: 'one member has to lead',
     },
     {
       given: 'this member on it, and saw the leader there',
       observation: race(3, given.peer('n3', 6000), 100, 3),
       ...leads,
-      because: 'that promotion was no stray one (simulator, test-190701)',
+      because: 'that promotion was not a manual one',
     },
     {
       given: 'this member on it, and saw the leader on another',
@@ -116,12 +116,12 @@ describe('in synchronous mode after a Patroni that once led as Tenure', () => {
       observation: named(recorded, 3),
       ...leads,
       steps,
-      because: 'nobody else has led since',
+      because: 'no other member has led since',
     },
   ]);
 });
 
-it('skips the number that a Patroni may have taken unseen (simulator, test-968952)', () => {
+it('skips the number that a Patroni may have taken unseen', () => {
   const claim = (lastLeader: Memory['lastLeader']): unknown => {
     const seen = race(1, given.peer('n3', 5000));
     return decide({ ...seen, memory: { ...seen.memory, lastLeader } }).steps[0];
@@ -133,7 +133,7 @@ it('skips the number that a Patroni may have taken unseen (simulator, test-96895
   });
 });
 
-describe('a member that is ahead, and has not read the store for more than a ttl', () => {
+describe('a member that is ahead, and has not read etcd for more than a ttl', () => {
   const blind = (readMs: number, leaderlessMs = TTL_MS, lsn = 6000): Observation =>
     race(1, { ...given.peer('n3', lsn), told: { readMs } }, leaderlessMs);
   const keyless = (claimed: number): Observation => {
@@ -147,15 +147,14 @@ describe('a member that is ahead, and has not read the store for more than a ttl
       given: 'not for much more',
       observation: blind(longestMs),
       ...standsStill,
-      because:
-        'it may refuse a restored store, and be back in a moment (simulator, test-196026, test-952978)',
+      because: 'it may refuse a restored etcd, and be back in a moment',
     },
     { given: 'for longer', observation: blind(longestMs + 1), ...leads, because: 'it is cut off' },
     {
       given: 'for longer, and the leader has just gone',
       observation: blind(longestMs + 1, 5000),
       ...waits,
-      because: 'it has the same moment as one that is silent (simulator, test-361064)',
+      because: 'it gets the same short wait as a member that does not answer',
     },
     {
       given: 'the same, and it is not ahead after all',
@@ -164,7 +163,7 @@ describe('a member that is ahead, and has not read the store for more than a ttl
       because: 'nothing is lost with it',
     },
     {
-      given: 'it has no member key, and knows of an election that the store does not',
+      given: 'it has no member key, and knows of an election that etcd does not',
       observation: keyless(2),
       ...standsStill,
       because: 'it has had no time to write one',

@@ -1,4 +1,4 @@
-/** Quorum mode where `/sync` names one standby: it counts no votes, so nobody gives any (simulator, syD-198). */
+/** Quorum mode with one standby in `/sync`: the quorum is 0, so members do not vote as a matter of course. */
 import { describe } from 'vitest';
 import type { Observation, PeerFacts } from '../../../src/core/model/model.ts';
 import { type Case, itDecides, promotesTo } from '../decisions.ts';
@@ -19,13 +19,13 @@ const beside = (n3: PeerFacts, newest = 1): Observation =>
 
 const cases: readonly Case[] = [
   {
-    given: 'another member as far on, with the higher failover_priority',
+    given: 'another member with the same LSN and the higher failover_priority',
     observation: beside(
       given.peer('n3', 5000, { tags: { ...given.plainTags, failoverPriority: 2 } }),
     ),
     rule: 'campaign.race',
     steps: [{ do: 'campaign', claim: 2 }, 'setSynchronousNames', promotesTo(2)],
-    because: 'that one never gets its vote, and both would wait for ever',
+    because: 'that member would never get its vote, and both would wait forever',
   },
   {
     given: 'another member on a later timeline',

@@ -1,10 +1,10 @@
-/** Who may take the free leader key, and who waits (contract 5.9, rules F4, S6). */
+/** Which member may take the free leader key, and which waits (rules F4, S6). */
 import { describe } from 'vitest';
 import { type Case, itDecides, promotesTo } from '../decisions.ts';
 import * as given from '../observations.ts';
 
 const race: Case['steps'] = [{ do: 'campaign', claim: 2 }, promotesTo(2)];
-/** Receives nothing more. */
+/** A standby that no longer receives WAL. */
 const cut = given.running(given.standbySql('n1', { walReceiver: null, follows: false }));
 
 const cases: readonly Case[] = [
@@ -13,7 +13,7 @@ const cases: readonly Case[] = [
     observation: given.contender(),
     rule: 'campaign.race',
     steps: race,
-    because: 'equal members race, the store decides',
+    because: 'equal members race, etcd decides',
   },
   {
     given: 'D26: a peer has more WAL',
@@ -30,24 +30,24 @@ const cases: readonly Case[] = [
     }),
     rule: 'campaign.stand-still',
     steps: [{ do: 'follow', upstream: null }],
-    because: 'it sends again when it goes on, after positions were compared (simulator, hg2-515)',
+    because: 'it sends WAL again when it resumes, after the LSNs were compared',
   },
   {
     given: 'D26, moving: a peer has more WAL, and the former leader still sends',
     observation: given.contender({ peers: [given.peer('n3', 5001)] }),
     rule: 'campaign.stand-still',
     steps: [{ do: 'follow', upstream: null }],
-    because: 'while positions move each finds the other one ahead, and nobody ever leads',
+    because: 'while positions move each finds the other one ahead, and no member ever leads',
   },
   {
-    given: 'D10: nobody has more, and the former leader still sends',
+    given: 'D10: no member has more, and the former leader still sends',
     observation: given.contender(),
     rule: 'campaign.race',
     steps: race,
     because: 'a promotion ends the receiver anyway',
   },
   {
-    given: 'more WAL than this node may lack, and the former leader still sends',
+    given: 'more WAL than this member may lack, and the former leader still sends',
     observation: given.contender({
       cluster: given.known(
         given.leaderless({ status: { optime: 9_000_000, slots: {}, retainSlots: [] } }),
@@ -92,11 +92,10 @@ const cases: readonly Case[] = [
     }),
     rule: 'campaign.race',
     steps: [],
-    because:
-      'however long nobody else comes, what was acknowledged is on a machine that may come back',
+    because: 'the acknowledged commits are on a machine that may still return',
   },
   {
-    given: 'three promotions of this node that failed',
+    given: 'three promotions of this member that failed',
     observation: given.contender({
       memory: given.memory({
         lastRole: 'replica',
@@ -139,11 +138,10 @@ const cases: readonly Case[] = [
     }),
     rule: 'campaign.race',
     steps: race,
-    because:
-      'what counts is what this node holds now, received counts as held, and no published position does',
+    because: 'only the WAL that this member has received counts, not a published LSN',
   },
   {
-    given: 'D42: a standby whose replay stands still, and that has received more than its peer',
+    given: 'D42: a standby whose replay is stalled, and that has received more than its peer',
     observation: given.contender({
       postgres: given.running(given.standbySql('n1', { receiveLsn: 6000, replayLsn: 100 })),
       peers: [given.peer('n3', 5000)],
@@ -157,7 +155,7 @@ const cases: readonly Case[] = [
     observation: given.contender({ peers: [given.peer('n3', 100, { timeline: 7 })] }),
     rule: 'campaign.race',
     steps: [{ do: 'campaign', claim: 8 }, promotesTo(8)],
-    because: 'numbers are no ancestry: its promotion never went through the store',
+    because: 'a higher number proves no ancestry, and etcd never recorded its promotion',
   },
   {
     given: 'D44: an own timeline that nobody recorded',
@@ -169,7 +167,7 @@ const cases: readonly Case[] = [
     because: 'a member on the recorded timeline lives',
   },
   {
-    given: 'a peer on a newer timeline that the store recorded',
+    given: 'a peer on a newer timeline that etcd recorded',
     observation: given.contender({
       cluster: given.known(
         given.leaderless({
@@ -189,7 +187,7 @@ const cases: readonly Case[] = [
     because: 'it descends from the last leader',
   },
   {
-    given: 'a claim whose winner died before it promoted, with check_timeline',
+    given: 'a timeline reservation whose winner died before it promoted, with check_timeline',
     observation: given.contender({
       settings: given.settings({ checkTimeline: true }),
       cluster: given.known(
@@ -226,7 +224,7 @@ const cases: readonly Case[] = [
     because: 'its deadline is over, only its member key keeps the lease',
   },
   {
-    given: 'a store that came back empty of members, seen by one on an older timeline',
+    given: 'an etcd that came back empty of members, seen by one on an older timeline',
     observation: given.contender({
       cluster: given.known(
         given.leaderless({
@@ -238,10 +236,10 @@ const cases: readonly Case[] = [
     }),
     rule: 'campaign.race',
     steps: [],
-    because: 'those on the newer timeline may come back a moment later (simulator, seed 153)',
+    because: 'those on the newer timeline may come back a moment later',
   },
   {
-    given: 'a store that came back empty of members, seen by one behind the published position',
+    given: 'an etcd that came back empty of members, seen by one behind the published position',
     observation: given.contender({
       cluster: given.known(
         given.leaderless({
@@ -253,11 +251,10 @@ const cases: readonly Case[] = [
     }),
     rule: 'campaign.race',
     steps: [],
-    because: 'n3 may come back with what is missing here (simulator, seed 153)',
+    because: 'n3 may come back with what is missing here',
   },
   {
-    given:
-      'D23: a store that came back empty of members, seen by one that lacks nothing it knows of',
+    given: 'D23: etcd came back without member keys, and this member knows of no WAL that it lacks',
     observation: given.contender({
       cluster: given.known(given.leaderless({ members: [] })),
       peers: [],
@@ -269,7 +266,7 @@ const cases: readonly Case[] = [
     }),
     rule: 'campaign.race',
     steps: [],
-    because: 'n3 may hold what was written after the last published position (simulator, 1223)',
+    because: 'n3 may hold what was written after the last published position',
   },
   ...[true, false].map(
     (answers): Case => ({
@@ -283,7 +280,7 @@ const cases: readonly Case[] = [
       }),
       rule: 'campaign.race',
       steps: answers ? race : [],
-      because: 'it may have what was written while it was alone (simulator, rd1-5286)',
+      because: 'it may have what was written while it was alone',
     }),
   ),
   ...[null, given.NOW - 2900].map(
@@ -300,11 +297,11 @@ const cases: readonly Case[] = [
       }),
       rule: 'campaign.race',
       steps: [],
-      because: 'a store that takes no writes kept the keys of all away (simulator, test-295)',
+      because: 'an etcd that takes no writes kept the keys of all away',
     }),
   ),
   {
-    given: 'the same, when nobody has come back in time',
+    given: 'the same, when no member has returned in time',
     observation: given.contender({
       cluster: given.known(
         given.leaderless({
@@ -317,7 +314,7 @@ const cases: readonly Case[] = [
     }),
     rule: 'campaign.race',
     steps: [{ do: 'campaign', claim: 3 }, promotesTo(3)],
-    because: 'absent members get a moment, not the cluster',
+    because: 'the wait for absent members is bounded',
   },
   {
     given: 'a crash right after the leader published a position that nobody has',

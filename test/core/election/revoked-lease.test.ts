@@ -1,4 +1,4 @@
-/** The lease of a living leader was revoked by mistake, and its own deadline ends its server now (simulator, s2-0-284). */
+/** The lease of a running leader was revoked by mistake, and its own deadline now stops its PostgreSQL. */
 import { describe } from 'vitest';
 import type { Handover, PeerFacts } from '../../../src/core/model/model.ts';
 import { type Case, itDecides, promotesTo } from '../decisions.ts';
@@ -36,7 +36,7 @@ const cases: readonly Case[] = [
     observation: seen(ending('n1')),
     rule: 'campaign.vanished-lease',
     steps: [],
-    because: 'nothing but its word says when its server has stopped',
+    because: 'only its report shows when its server has stopped',
   },
   {
     given: 'the last leader says that it takes none',
@@ -46,7 +46,7 @@ const cases: readonly Case[] = [
     because: 'it is stopped, or a standby',
   },
   {
-    given: 'another member with a server that says nothing',
+    given: 'another member with a server that does not answer',
     observation: seen(ending('n9')),
     rule: 'campaign.race',
     steps: race,
@@ -57,17 +57,17 @@ const cases: readonly Case[] = [
     observation: seen(ending('n1'), TTL_MS + 1),
     rule: 'campaign.race',
     steps: race,
-    because: 'no lease of its lives any more, whatever hangs there',
+    because: 'its lease has expired, whatever hangs there',
   },
   {
     given: 'the same, and ttl was lowered meanwhile',
     observation: seen(ending('n1'), TTL_MS + 1, null, TTL_MS + 2),
     rule: 'campaign.vanished-lease',
     steps: [],
-    because: 'it leads by the ttl that was in force (simulator, s4-0-9943)',
+    because: 'it leads by the ttl that was in force',
   },
   {
-    given: 'the last leader gave its lease away',
+    given: 'the last leader released the key',
     observation: seen(ending('n1'), 1000, handover),
     rule: 'campaign.race',
     steps: race,

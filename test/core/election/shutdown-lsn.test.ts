@@ -1,4 +1,4 @@
-/** n1 has handed over to n3, which cannot be promoted: n2 lacks the end, and waits for n1 (simulator, test-725870). */
+/** n1 has switched over to n3, which cannot be promoted. n2 lacks the shutdown checkpoint and waits for n1. */
 import { describe, expect, it } from 'vitest';
 import { rememberUnmetFloor } from '../../../src/core/election/shutdown-lsn.ts';
 import type { Memory } from '../../../src/core/model/memory.ts';
@@ -41,20 +41,20 @@ const leftOut = {
 const race: Case['steps'] = [{ do: 'campaign', claim: 2 }, promotesTo(2)];
 
 const cases: readonly (readonly [string, Observation, Case['steps'], string])[] = [
-  ['a member that lacks the end', after(), [], 'the former leader may come back with it'],
   [
-    'one on an older timeline',
-    ending({ timeline: 2, floorLsn: 5 }),
+    'a member that lacks the shutdown checkpoint',
+    after(),
     [],
-    'it went another way (S6)',
+    'the former leader may come back with it',
   ],
+  ['one on an older timeline', ending({ timeline: 2, floorLsn: 5 }), [], 'it has diverged (S6)'],
   [
     'the same after a crash of the winner',
     after({ handover: null }),
     [],
     'the former leader was not started under it',
   ],
-  ['one that holds the end', ending({ floorLsn: 5000 }), race, 'nothing is lost'],
+  ['one that holds the shutdown checkpoint', ending({ floorLsn: 5000 }), race, 'nothing is lost'],
   ['more than a ttl', after({}, ttlMs + 1), race, 'the former leader may be gone for good'],
   ['a former leader that may not lead', after({ members: [barred] }), race, 'it never will'],
   ['one that /failsafe leaves out', leftOut, race, 'it may not race'],
@@ -88,7 +88,7 @@ describe('the wait for the former leader', () => {
     expect(seeing(null)).toEqual({ modRevision: 50, since: 2 });
   });
 
-  it('goes on through further tries, and is another one after the next hand-over', () => {
+  it('continues through further attempts, and restarts after the next switchover', () => {
     expect(seeing(seeing(first, { handover: null }))).toEqual(first);
     expect(seeing(first, { floor: { ...FLOOR, modRevision: 55 } })?.since).toBe(2);
   });
@@ -97,7 +97,7 @@ describe('the wait for the former leader', () => {
     expect(rememberUnmetFloor(first, { now: 2, cluster: view(), paused: true })).toBeNull();
   });
 
-  it('is none after a promotion', () => {
+  it('ends with a promotion', () => {
     const history = [{ timeline: 1, switchLsn: 5001, reason: 'no recovery target specified' }];
     expect(seeing(null, { history })).toBeNull();
   });

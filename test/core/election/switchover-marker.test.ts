@@ -1,4 +1,4 @@
-/** What a leader left when it gave its key away counts until somebody else has led. */
+/** The marker of a leader that released its key is valid until another member has led. */
 import { describe, expect, it } from 'vitest';
 import { decide } from '../../../src/core/decide.ts';
 import { leaderLoss } from '../../../src/core/election/outage.ts';
@@ -6,7 +6,7 @@ import { validHandover } from '../../../src/core/memory/last-leader.ts';
 import { trackVacancy } from '../../../src/ha/failovers/vacancy.ts';
 import * as given from '../observations.ts';
 
-it('the marker of a hand-over in a backup is void once others have seen a later election (simulator, b3-3-1162)', () => {
+it('the marker of a switchover in a backup is void once others have seen a later election', () => {
   const handover = { leader: 'n1', floorLsn: 5000, timeline: 1, candidate: 'n3', modRevision: 9 };
   const timelines = { claims: [[1, 'n1']] as const, modRevision: 3 };
   const cluster = given.leaderless({ handover, timelines });
@@ -18,7 +18,7 @@ it('the marker of a hand-over in a backup is void once others have seen a later 
   expect(marker(2)).toBeNull();
 });
 
-it('who waits for the lease behind a void marker says so', () => {
+it('a member that waits for the lease because the marker is outdated says so', () => {
   const handover = {
     leader: 'n1',
     floorLsn: null,

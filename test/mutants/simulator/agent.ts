@@ -210,7 +210,7 @@ export const agentVariants: readonly Variant[] = [
         replace: 'void firstHolder, stopped; const holder = options.name;',
       },
       {
-        find: '    belowFloor(situation) ??\n',
+        find: '    behindShutdownLsn(situation) ??\n',
         replace: '',
       },
       {

@@ -45,8 +45,8 @@ export const coreVariants: readonly Variant[] = [
     kinds: ['delete leader key', 'cut off store', 'daemon pause'],
     edits: [
       {
-        find: '  (s) => orStart(s, vanishedLease(s)),',
-        replace: '  (s) => (vanishedLease(s), null),',
+        find: '  (situation) => orStartStandby(situation, awaitOldLease(situation)),',
+        replace: '  (situation) => (awaitOldLease(situation), null),',
       },
     ],
   },

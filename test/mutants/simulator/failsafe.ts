@@ -25,8 +25,8 @@ export const failsafeVariants: readonly Variant[] = [
     modes,
     edits: [
       {
-        find: '  (s) => orStart(s, failsafe(s)),',
-        replace: '  (s) => (failsafe(s), null),',
+        find: '  (situation) => orStartStandby(situation, honorFailsafePromise(situation)),',
+        replace: '  (situation) => (honorFailsafePromise(situation), null),',
       },
       {
         find: "if (step.do === 'campaign' && promise !== null && ![name, releasedBy].includes(promise.leader))",

@@ -16,7 +16,7 @@ export const hangVariants: readonly Variant[] = [
       {
         file,
         find: '[hung,',
-        replace: '[(s) => (hung(s), null),',
+        replace: '[(situation) => (hung(situation), null),',
       },
     ],
   },
@@ -41,7 +41,7 @@ export const hangVariants: readonly Variant[] = [
       {
         file,
         find: '[diskHangs,',
-        replace: '[(s) => (diskHangs(s), null),',
+        replace: '[(situation) => (diskHangs(situation), null),',
       },
     ],
   },

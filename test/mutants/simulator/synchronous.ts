@@ -92,7 +92,7 @@ export const synchronousVariants: readonly Variant[] = [
     modes: quorum,
     edits: [
       {
-        find: "const leaving = withdraw(s, 'request.reinitialize', 'reinitializing');",
+        find: "const leaving = withdraw(situation, 'request.reinitialize', 'reinitializing');",
         replace: 'void withdraw;\n  const leaving = null;',
       },
     ],

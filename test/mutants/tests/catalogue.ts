@@ -137,7 +137,7 @@ export const mutants: readonly Mutant[] = [
     rule: 'campaign.stale-primary: a primary on an older timeline is stopped',
     test: 'test/core/election/no-leader.test.ts',
     name: 'D13',
-    find: 'const why = leftBehind(s) ?? (alive && ',
+    find: 'const why = leftBehind(situation) ?? (alive && ',
     replace: 'const why = (alive && ',
   },
   {

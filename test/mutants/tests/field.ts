@@ -26,8 +26,8 @@ export const fieldMutants: readonly Mutant[] = [
     rule: 'lead.stuck: killed, and the lease released, beyond primary_start_timeout and 30 s',
     test: 'test/core/leader/leading.test.ts',
     name: 'D11',
-    find: ' stuck, unwatched',
-    replace: ' unwatched',
+    find: ' stuck, watchdogFailed',
+    replace: ' watchdogFailed',
   },
   {
     id: 'D12',

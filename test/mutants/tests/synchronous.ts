@@ -17,8 +17,8 @@ export const synchronousMutants: readonly Mutant[] = [
     rule: 'campaign.race: the member that an operator named may lead, this once',
     test: 'test/core/election/race-synchronous.test.ts',
     name: 'D37',
-    find: 'if (requested !== name && !vouchedFor',
-    replace: 'if (!vouchedFor',
+    find: 'if (requested !== name && !hasAllCommits',
+    replace: 'if (!hasAllCommits',
   },
   {
     id: 'D38',
@@ -36,7 +36,7 @@ export const synchronousMutants: readonly Mutant[] = [
     rule: 'lead.sync-hand-over: a standby that holds everything takes over, nothing is started in place',
     test: 'test/core/election/race-synchronous.test.ts',
     name: 'D39',
-    find: '  handOverInstead,\n',
+    find: '  failOverToSyncStandby,\n',
     replace: '',
   },
   {
