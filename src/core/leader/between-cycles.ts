@@ -26,7 +26,7 @@ export function onlyWatches(
 
 /**
  * Updates what is remembered about PostgreSQL, and nothing that is remembered about etcd.
- * @param since when the activity in `seen.postgres` was queried
+ * @param since when the activity in `observation.postgres` was queried
  */
 export function rememberActivity(observation: Observation, since: number): Memory {
   const { memory, settings } = observation;
@@ -63,6 +63,6 @@ export function needsCycle(last: Observation, decided: Decision, now: Observatio
   const next = decide(now);
   if (!onlyWatches(next, now) || !sameReason(decided, next)) return true;
   if (next.level !== decided.level || next.awaited?.join() !== decided.awaited?.join()) return true;
-  // A step that was carried out is still wanted in the old facts.
+  // The old observation still asks for the steps that were already carried out, so only new steps count.
   return next.steps.some((step) => !decided.steps.some((done) => done.do === step.do));
 }

@@ -1,14 +1,14 @@
-/** Crashes of a primary, of its postmaster or of a child: when another member should take over. */
+/** Decides when another member should take over from a primary whose postmaster or backends keep crashing. */
 import { failoverPossible, handoverCandidates } from '../election/successors.ts';
 import type { Memory } from '../model/memory.ts';
 import type { Decision, Observation, PostgresFacts } from '../model/model.ts';
 import { nameKey } from '../model/names.ts';
 import { decision, type Rule, runsAsPrimary, type Situation } from '../situation.ts';
 
-/** So many crashes within the window are a crash loop. */
+/** This many crashes within the window are a crash loop. */
 const CRASHES = 3;
 export const CRASH_WINDOW_MS = 300_000;
-/** Long enough for a successor to complete a crash loop of its own. */
+/** How long a crash loop is published: long enough for the next leader to go through one of its own. */
 const PUBLISHED_MS = 2 * CRASH_WINDOW_MS;
 const SOON_MS = 200;
 
@@ -41,8 +41,8 @@ export function alsoCrashed({ cluster, name }: Observation): string | null {
 }
 
 /**
- * Each crash allows one attempt, so that a failed switchover ends in a restart in place. A cause that
- * followed the leadership here would follow it to the next member too (rule S11).
+ * Each crash allows one attempt, so that a failed switchover ends in a restart in place. If the previous leader was in
+ * a crash loop too, the cause would probably move to the next leader as well, so this one stays (rule S11).
  */
 export function leavesAfterCrashes({ observation, ours, cluster }: Situation): boolean {
   const { memory, now, job, name, settings } = observation;
@@ -52,9 +52,15 @@ export function leavesAfterCrashes({ observation, ours, cluster }: Situation): b
 }
 
 /** The primary has recovered, so it serves until a standby can take over without losing a commit. */
-function switchOver(s: Situation): Decision | null {
-  const { observation, cluster, sql } = s;
-  if (sql === null || !s.mayWrite || !runsAsPrimary(s) || !leavesAfterCrashes(s)) return null;
+function switchOver(situation: Situation): Decision | null {
+  const { observation, cluster, sql } = situation;
+  if (
+    sql === null ||
+    !situation.mayWrite ||
+    !runsAsPrimary(situation) ||
+    !leavesAfterCrashes(situation)
+  )
+    return null;
   const leastLsn = (sql.currentLsn ?? 0) - observation.settings.maximumLagOnFailover;
   const caughtUp = sql.walSenders
     .filter(({ state, flushLsn }) => state === 'streaming' && (flushLsn ?? 0) >= leastLsn)

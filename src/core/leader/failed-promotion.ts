@@ -32,20 +32,20 @@ export function anotherCanBePromoted({
 }
 
 /** Without another candidate the server keeps running: after a restart it would have to replay again. */
-export function promoteFailed(s: Situation): Decision | null {
-  const { observation, ours } = s;
+export function promoteFailed(situation: Situation): Decision | null {
+  const { observation, ours } = situation;
   const failed = failedPromotion(observation.memory);
-  if (!ours || failed === null || runsAsPrimary(s)) return null;
-  if (anotherCanBePromoted(s))
+  if (!ours || failed === null || runsAsPrimary(situation)) return null;
+  if (anotherCanBePromoted(situation))
     return decision(
       observation,
       'lead.promote-failed',
       `${failed.why}; releasing the leader key`,
-      runsAsStandby(s) ? resignAsStandby(observation) : endAndResign(),
+      runsAsStandby(situation) ? resignAsStandby(observation) : endAndResign(),
       RECHECK_MS,
     );
   const pauseMs = failed.at + rejoinBackoffMs(failed.attempts) - observation.now;
-  if (pauseMs <= 0 || !runsAsStandby(s)) return null;
+  if (pauseMs <= 0 || !runsAsStandby(situation)) return null;
   return decision(
     observation,
     'lead.promote-failed',

@@ -1,7 +1,7 @@
-/** A primary that runs while the leader key is on a lease that is not its daemon's. */
+/** Handles a primary that runs while the leader key is on a lease that does not belong to its daemon. */
 import type { Observation, Step } from '../model/model.ts';
 
-/** It may go on for the time that it was given, and no longer (rule S1). */
+/** The primary may run until its existing deadline, and is then stopped (rule S1). */
 export function primaryWithoutLease(observation: Observation): readonly Step[] {
   const { deadline } = observation.lease;
   const primary = observation.postgres.sql.known && !observation.postgres.sql.value.inRecovery;

@@ -1,4 +1,4 @@
-/** Rules for the member that the leader key names (contract 5.8, 5.10; rules S1, S2, F4; field D6, D69). */
+/** Rules for the member that the leader key names (rules S1, S2, F4; field D6, D69). */
 
 import { returnBackupKey } from '../dcs-reset/restored.ts';
 import { failoverPossible, handoverCandidates } from '../election/successors.ts';
@@ -47,7 +47,7 @@ export const leading: readonly Rule[] = [
   olderData,
   giveUp,
   crashLoop,
-  handOverInstead,
+  failOverToSyncStandby,
   pauseBetweenStarts,
   restartInPlace,
   startThenPromote,
@@ -55,11 +55,11 @@ export const leading: readonly Rule[] = [
 ];
 
 /**
- * The key carries our name under the lease of this node's earlier life: it is ours to move (S8). So is that of
- * a Patroni that looked after this primary before, once nobody renews it any more.
+ * Moves the leader key to the current lease if a previous run of this daemon acquired it (rule S8). The key of a
+ * Patroni that managed this primary is moved too, once its lease is no longer renewed.
  */
-export function moveLeaderKey(s: Situation): Decision | null {
-  const { observation, cluster, ours } = s;
+export function moveLeaderKey(situation: Situation): Decision | null {
+  const { observation, cluster, ours } = situation;
   const leader = cluster.leader;
   if (
     leader === null ||
@@ -71,8 +71,8 @@ export function moveLeaderKey(s: Situation): Decision | null {
   const former =
     (leader.leaseId !== null &&
       observation.memory.formerLeaseIds.includes(leader.leaseId) &&
-      !copied(observation)) ||
-    (runsAsPrimary(s) && !wonByTenure(cluster) && abandoned(observation));
+      !mayBeMachineCopy(observation)) ||
+    (runsAsPrimary(situation) && !wonByTenure(cluster) && isLeaseAbandoned(observation));
   if (!former && leader.leaseId !== observation.lease.leaseId) return null;
   return decision(
     observation,
@@ -83,26 +83,29 @@ export function moveLeaderKey(s: Situation): Decision | null {
   );
 }
 
-/** A leader that is well never lets half of its lease pass: then this node is the copy of a machine that goes on. */
-function copied({ memory, settings, vanishedLeaseMs: left }: Observation): boolean {
+/**
+ * A healthy leader renews before half of its lease has passed, so after a reboot a fresh lease may mean that this
+ * machine is a copy of one that still runs.
+ */
+function mayBeMachineCopy({ memory, settings, vanishedLeaseMs: left }: Observation): boolean {
   return memory.rebooted && !(left.known && left.value <= settings.ttlMs / 2);
 }
 
 /**
- * Patroni leaves no word of its election. A daemon like this one does, and may write until the very end of its
- * lease, cut off from the store (field D3).
+ * Only Tenure records its election. Its primary may accept writes until the very end of the lease, even when it is cut
+ * off from etcd (field D3).
  */
 export function wonByTenure({ leader, elected }: ClusterView): boolean {
   return leader !== null && elected?.leaseId === leader.leaseId;
 }
 
 /** Patroni renews its lease every loop_wait, or retry_timeout later. */
-function abandoned({ vanishedLeaseMs: left, settings }: Observation): boolean {
+function isLeaseAbandoned({ vanishedLeaseMs: left, settings }: Observation): boolean {
   const { ttlMs, loopWaitMs, retryTimeoutMs } = settings;
   return left.known && left.value <= ttlMs - loopWaitMs - retryTimeoutMs;
 }
 
-/** Our name, but a lease we know nothing of: perhaps a second daemon of this name (field D3). */
+/** The leader key has this member's name but an unknown lease, perhaps that of a second daemon (field D3). */
 export function foreignLease({ observation, cluster, ours }: Situation): Decision | null {
   if (cluster.leader === null || cluster.leader.name !== observation.name || ours) return null;
   return decision(
@@ -114,7 +117,7 @@ export function foreignLease({ observation, cluster, ours }: Situation): Decisio
   );
 }
 
-/** Holding the key is not enough: everything below needs a renewal that was proven (S1, field D6). */
+/** Holding the key is not enough: the rules that follow need a confirmed lease renewal (rule S1; field D6). */
 function unproven({ observation, ours, mayWrite }: Situation): Decision | null {
   if (!ours || mayWrite) return null;
   return decision(
@@ -126,14 +129,21 @@ function unproven({ observation, ours, mayWrite }: Situation): Decision | null {
   );
 }
 
-/** Part of the story of the failover: what its clients had been warned of (field D38, promise P2). */
-function unconfirmed(s: Situation): Decision | null {
-  const { observation, ours, cluster, sql } = s;
+/** Reports what the failover did to the commits that no synchronous standby had confirmed (field D38; promise P2). */
+function unconfirmed(situation: Situation): Decision | null {
+  const { observation, ours, cluster, sql } = situation;
   const found = cluster.unconfirmed;
-  if (found === null || !ours || !runsAsPrimary(s) || sql === null || observation.settings.paused)
+  if (
+    found === null ||
+    !ours ||
+    !runsAsPrimary(situation) ||
+    sql === null ||
+    observation.settings.paused
+  )
     return null;
   const { timeline } = sql;
-  if (timeline === null || found.timeline === timeline || historyIsBehind(s, timeline)) return null;
+  if (timeline === null || found.timeline === timeline || historyIsBehind(situation, timeline))
+    return null;
   const left = cluster.history?.find(({ timeline }) => timeline === found.timeline);
   const fate = fateOf(found, left?.switchLsn ?? null, formatLsn(found.lsn));
   return decision(
@@ -145,23 +155,23 @@ function unconfirmed(s: Situation): Decision | null {
   );
 }
 
-function steady(s: Situation): Decision | null {
-  const { observation, ours, sql } = s;
-  if (!ours || !runsAsPrimary(s) || sql === null) return null;
-  const waiting = waitsFor(s);
+function steady(situation: Situation): Decision | null {
+  const { observation, ours, sql } = situation;
+  if (!ours || !runsAsPrimary(situation) || sql === null) return null;
+  const waiting = waitsFor(situation);
   return decision(
     observation,
     'lead.steady',
     `no action. I am (${observation.name}), the leader with the lock${waiting === null ? '' : `; ${waiting}`}`,
-    upkeep(s),
-    watchMs(s, waiting),
+    upkeep(situation),
+    watchMs(situation, waiting),
   );
 }
 
-/** The operator's script said no: somebody else is to lead (contract 5.10). */
-function promotionRefused(s: Situation): Decision | null {
-  const { observation, ours } = s;
-  if (!ours || !runsAsStandby(s) || refusalMs(observation) === null) return null;
+/** `pre_promote` refused the promotion, so the leader key is released for another member. */
+function promotionRefused(situation: Situation): Decision | null {
+  const { observation, ours } = situation;
+  if (!ours || !runsAsStandby(situation) || refusalMs(observation) === null) return null;
   return decision(
     observation,
     'lead.pre-promote',
@@ -171,14 +181,14 @@ function promotionRefused(s: Situation): Decision | null {
   );
 }
 
-export function promote(s: Situation): Decision | null {
-  const { observation, ours, cluster, sql } = s;
-  if (!ours || !runsAsStandby(s) || sql === null || observation.settings.standbyCluster)
+export function promote(situation: Situation): Decision | null {
+  const { observation, ours, cluster, sql } = situation;
+  if (!ours || !runsAsStandby(situation) || sql === null || observation.settings.standbyCluster)
     return null;
   const own = sql.timeline ?? 0;
-  const { sync, names } = beforePromotion(s);
+  const { sync, names } = beforePromotion(situation);
   const written = sync === null ? [] : [{ do: 'writeSync', ...sync } as const];
-  const prepared = [...written, ...firstSlots(s), ...names];
+  const prepared = [...written, ...firstSlots(situation), ...names];
   const failure = observation.memory.failures.findLast(({ kind }) => kind === 'promote');
   const retry = failure === undefined ? '' : `; the last attempt failed: ${failure.why}`;
   const claim =
@@ -207,26 +217,26 @@ export function promote(s: Situation): Decision | null {
   );
 }
 
-/** The server cannot be brought back in the time operators allow: let another lead (contract 5.8). */
-export function giveUp(s: Situation): Decision | null {
-  const { observation, ours, cluster } = s;
+/** Releases the leader key if PostgreSQL fails to start, or stays down for longer than `primary_start_timeout`. */
+export function giveUp(situation: Situation): Decision | null {
+  const { observation, ours, cluster } = situation;
   if (
     !ours ||
-    runsAsPrimary(s) ||
-    runsAsStandby(s) ||
+    runsAsPrimary(situation) ||
+    runsAsStandby(situation) ||
     !failoverPossible(cluster, observation.name, observation.settings)
   )
     return null;
   const since = observation.memory.primaryDownSince;
   const down = since === null ? 0 : observation.now - since;
-  // One that found a server which an operator was starting has not failed: that one has its time.
+  // A start that found an operator's postmaster already there has not failed. That postmaster gets the full timeout.
   const found = observation.postgres.postmaster.kind !== 'none';
   const failed = failedStarts(observation).filter(({ notBegun }) => !(notBegun && found)).length;
   if (perhapsServes(observation, failed > 0)) return null;
   if (failed === 0 && down <= observation.settings.primaryStartTimeoutMs) return null;
   const hasTime = observation.settings.primaryStartTimeoutMs > 0;
   if (failed === 0 && hasTime && (since === null || isShutDown(observation))) return null;
-  // A planned stop that ended in nothing: starting again comes first, it loses nothing (F4).
+  // After a failed switchover or restart, starting again comes first because it loses nothing (rule F4).
   if (failed === 0 && afterFailedPlan(observation)) return null;
   const why =
     failed > 0
@@ -244,26 +254,27 @@ export function giveUp(s: Situation): Decision | null {
 }
 
 /**
- * Its time went by with the shutdown, or without a proven lease. A start needs no recovery, and a standby that was away
- * lacks the end (simulator, wb-64175).
+ * After a clean shutdown a start is tried even if the timeout has passed. It needs no recovery, and a standby that was
+ * away lacks the last WAL (test/sim/found/start-timeout-over-before-a-start.json).
  */
 function isShutDown({ postgres: { postmaster, control } }: Observation): boolean {
   return postmaster.kind === 'none' && control.known && control.value.state === 'shut down';
 }
 
 /**
- * A refusal ("password authentication failed", "too many clients") comes from a server that serves others,
- * and the next leader may say the same. One that says nothing is judged by `lead.hung` and `lead.stuck`.
+ * A server that refuses the daemon ("password authentication failed", "too many clients") still serves others, and the
+ * next leader may refuse it too. A server that does not answer is left to `lead.hung` and `lead.stuck`.
  */
 function perhapsServes({ postgres }: Observation, startFailed: boolean): boolean {
   if (postgres.ready === 'accepting') return true;
   return postgres.ready === 'no answer' && postgres.postmaster.kind !== 'none' && !startFailed;
 }
 
-/** A primary that ends again and again right after it was restarted serves nobody (field D69). */
-function crashLoop(s: Situation): Decision | null {
-  const { observation } = s;
-  if (observation.postgres.postmaster.kind !== 'none' || !leavesAfterCrashes(s)) return null;
+/** A primary that keeps crashing right after each restart releases the leader key (field D69). */
+function crashLoop(situation: Situation): Decision | null {
+  const { observation } = situation;
+  if (observation.postgres.postmaster.kind !== 'none' || !leavesAfterCrashes(situation))
+    return null;
   const recent = recentCrashes(observation.memory, observation.now);
   return decision(
     observation,
@@ -275,21 +286,20 @@ function crashLoop(s: Situation): Decision | null {
 }
 
 /**
- * Started again in place, it would show commits that no standby has confirmed (field D39), and take
- * longer: a standby that holds everything takes over instead.
+ * In synchronous mode a crashed primary is replaced by a standby that has every acknowledged commit. A restart in place
+ * would take longer and expose commits that no standby has confirmed (field D39).
  */
-function handOverInstead(s: Situation): Decision | null {
-  const { observation, ours, cluster } = s;
+function failOverToSyncStandby(situation: Situation): Decision | null {
+  const { observation, ours, cluster } = situation;
   const sync = activeSync({ settings: observation.settings, cluster });
   if (!ours || sync === null || observation.postgres.postmaster.kind !== 'none') return null;
-  // Nor by a daemon that has not seen it run: /sync may come from a backup then, and who is named there lack what this
-  // node has (simulator, n6-0-3518).
+  // If this daemon has not seen the primary run, /sync may come from a backup and list standbys that lack commits.
   if (observation.memory.lastRole !== 'primary' || afterFailedPlan(observation)) return null;
-  // Who is named would go by the one that stands there, and that is from before (simulator, mc1-497).
+  // The standbys would rely on the /sync in etcd, which an earlier leader wrote.
   if (!isOwn(sync, observation.name)) return null;
   if (!failoverPossible(cluster, observation.name, observation.settings)) return null;
   const [best = null] = handoverCandidates(cluster, observation.name, observation.settings);
-  // The race ranks the standbys better when the replay of this one is held up.
+  // If the best standby's replay is held up, no candidate is named and the race ranks the standbys.
   const replays = memberNamed(cluster, best ?? '')?.tenure?.replay === undefined;
   const candidate = sync.quorum === 0 && replays ? best : null;
   return decision(
@@ -305,12 +315,12 @@ function failedStarts({ memory }: Observation): Memory['failures'] {
   return memory.failures.filter(({ kind }) => kind === 'start' || kind === 'restart');
 }
 
-/** Nobody else can lead here: what was in the way of a start may be gone at any moment, and clients wait for that, ms. */
+/** The longest delay between starts. It is short because no other member can lead and the cause may go at any time. */
 const LONGEST_PAUSE_MS = 5000;
 
 /**
- * A server that ends at each start, as with a mistake in postgresql.auto.conf, would be started several times a second for
- * ever, and its log would bury the reason. The first failure is followed by a start at once.
+ * A server that fails at each start, for example over a mistake in postgresql.auto.conf, would be started several times
+ * a second and flood its log. Only the first failure is retried at once.
  */
 function pauseBetweenStarts({ observation, ours }: Situation): Decision | null {
   const failed = failedStarts(observation);
@@ -336,7 +346,7 @@ const PRIMARY_STATES = [
   'starting up',
 ];
 
-/** The data directory was last a primary's, the key never left us: nobody else can have written. */
+/** The data directory was last a primary's and this member never lost the key, so no other member can have written. */
 export function restartInPlace({ observation, ours, cluster }: Situation): Decision | null {
   const { postmaster, control, interrupted, standbySignal } = observation.postgres;
   if (!ours || postmaster.kind !== 'none' || interrupted !== null || !control.known) return null;
@@ -344,7 +354,7 @@ export function restartInPlace({ observation, ours, cluster }: Situation): Decis
     return null;
   // The other site may have continued from the shutdown checkpoint, so this timeline has ended.
   if (observation.memory.standbyCluster !== undefined) return null;
-  // A fresh clone says "in production" too; only a stop of our own puts the signal beside that.
+  // A fresh clone is "in production" too. standby.signal is ignored only if this daemon saw the server as a primary.
   if (standbySignal && observation.memory.lastRole !== 'primary') return null;
   const door = doorFor(cluster);
   return decision(
@@ -356,7 +366,7 @@ export function restartInPlace({ observation, ours, cluster }: Situation): Decis
   );
 }
 
-/** A standby's directory: it has to be promoted properly, on a timeline of its own. */
+/** A standby's data directory has to be promoted, so that it gets a new timeline. */
 function startThenPromote({ observation, ours }: Situation): Decision | null {
   const { postmaster, control, interrupted } = observation.postgres;
   if (!ours || postmaster.kind !== 'none' || interrupted !== null || !control.known) return null;

@@ -8,20 +8,20 @@ import { endAndResign } from './pending-promotion.ts';
 const SOON_MS = 200;
 
 /**
- * Started in place, it would write over what was acknowledged since, and its standbys would be rewound to it. Looked for
- * by a daemon that has just begun: whoever replaces data stops it first, and after any other crash clients wait. A
- * member on an older timeline may have more that nobody follows any more.
+ * Started in place, the copy would overwrite acknowledged commits, and the standbys would be rewound to it. Only a
+ * daemon that has just started checks this: replacing the data requires stopping it, and after a crash clients are
+ * waiting. Members on an older timeline are ignored, because their extra WAL may have been abandoned.
  */
 export function olderData({ observation, ours, cluster }: Situation): Decision | null {
   const { postmaster, walEnd } = observation.postgres;
   if (!ours || postmaster.kind !== 'none' || observation.memory.lastRole !== null || !walEnd.known)
     return null;
   const { timeline, lsn } = walEnd.value;
-  const heirs = handoverCandidates(cluster, observation.name, observation.settings);
+  const candidates = handoverCandidates(cluster, observation.name, observation.settings);
   const ahead = cluster.members.filter(
     (member) => isLess(lsn, member.position ?? 0) && (member.timeline ?? 0) >= timeline,
   );
-  const candidate = heirs.find((name) => ahead.some((member) => member.name === name));
+  const candidate = candidates.find((name) => ahead.some((member) => member.name === name));
   if (candidate === undefined || !failoverPossible(cluster, observation.name, observation.settings))
     return null;
   return decision(

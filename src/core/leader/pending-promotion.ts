@@ -11,9 +11,9 @@ type Resign = Extract<Step, { do: 'resign' }>;
 
 const SOON_MS = 200;
 
-export const promoting: readonly Rule[] = [promotionOver];
+export const promoting: readonly Rule[] = [killPendingPromotion];
 
-/** The very server that was told to promote may be there, and is not known to have done it. */
+/** Whether the postmaster that was asked to promote may still be running, and is not known to have left recovery. */
 export function promotionPending(
   { postmaster, sql }: Pick<PostgresFacts, 'postmaster' | 'sql'>,
   asked: Memory['promotionAsked'],
@@ -24,27 +24,28 @@ export function promotionPending(
   return postmaster.pid === asked.pid && postmaster.startTicks === asked.startTicks;
 }
 
-/** What is known of the local server, and of the work on it. */
+/** What is known about the local PostgreSQL and its job. */
 export interface ServerKnown {
   readonly postgres: PostgresFacts | null;
   readonly job: JobState | null;
-  /** When the look behind `postgres` began, monotonic ms. */
+  /** When the observation in `postgres` began, in monotonic ms. */
   readonly seenSince: number;
   readonly promotionAsked: Memory['promotionAsked'];
 }
 
-/** False only on proof: stopped, or in recovery with nothing under way that would change it (rule S1). */
+/** False only if PostgreSQL is known to be stopped, or in recovery with nothing under way to change that (rule S1). */
 export function mayTakeWrites({ postgres, job, seenSince, promotionAsked }: ServerKnown): boolean {
   const running = job !== null && job.outcome === null;
   const stopped = postgres?.postmaster.kind === 'none' && postgres.orphans === 0;
-  // An operator's script may outlast the watchdog; after it the fence is asked again (simulator, w38s-633).
+  // An operator's script may outlast the watchdog timeout, and the fence is checked again after it
+  // (test/sim/found/watchdog-during-pre-promote.json).
   if (running && stopped && seenSince > job.startedAt && awaitsScript(job)) return false;
   // A postmaster that has written its shutdown checkpoint never serves again, however long it archives.
   if (running && job.stage === 'key-released') return false;
   if (running && job.kind === 'promote') return true;
   if (running && job.role === 'primary') return true;
   if (postgres === null) return true;
-  // What was seen before the last work ended says nothing of what it left running.
+  // An observation from before the last job ended does not show what that job left running.
   if (job !== null && job.outcome !== null && seenSince <= job.outcome.endedAt) return true;
   if (stopped) return false;
   if (promotionPending(postgres, promotionAsked)) return true;
@@ -56,12 +57,12 @@ function awaitsScript({ kind, stage }: JobState): boolean {
   return kind === 'promote' ? stage === 'beginning' : kind === 'restart' && stage === 'before-stop';
 }
 
-/** The same of a server that is known to be a standby: one that says nothing may have done it long ago. */
+/** A promotion is pending on a server that answers as a standby. One that does not answer may already be a primary. */
 export function mayStillPromote({ postgres, memory }: Observation): boolean {
   return postgres.sql.known && promotionPending(postgres, memory.promotionAsked);
 }
 
-/** Whoever has the beginning of a clean shutdown's checkpoint has every row before it. */
+/** The step that releases the key. After a clean shutdown it carries the checkpoint's LSN, which follows every commit. */
 export function resignation({ postgres }: Observation): Resign {
   const { control } = postgres;
   const clean = control.known && control.value.state === 'shut down' ? control.value : null;
@@ -74,8 +75,8 @@ export function resignation({ postgres }: Observation): Resign {
 }
 
 /**
- * Gives the key back: first everything of PostgreSQL has SIGKILL pending, backends that outlived their
- * postmaster included (protocol 0.5), and whoever starts the directory gets a standby (S8).
+ * Releases the leader key. First every PostgreSQL process is sent SIGKILL, including orphaned backends, and
+ * standby.signal is written so that any later start gives a standby (rule S8).
  */
 export function endAndResign(
   resign: Resign = { do: 'resign', floorLsn: null, timeline: null, candidate: null },
@@ -83,25 +84,25 @@ export function endAndResign(
   return [{ do: 'killEverything' }, { do: 'markStandby' }, resign];
 }
 
-/** Gives back the key of a standby, which goes on as one unless it may still become a primary. */
+/** Releases the leader key of a standby. The standby keeps running unless a promotion is pending. */
 export function resignAsStandby(observation: Observation, resign?: Resign): readonly Step[] {
   const steps = endAndResign(resign);
   return mayStillPromote(observation) ? steps : [...unclaim(observation), ...steps.slice(-1)];
 }
 
-/** This node holds the key as it was won, and has never told PostgreSQL to take the timeline that came with it. */
+/** This member holds the key from its election, and has never asked PostgreSQL to promote to the reserved timeline. */
 export function wonUnasked(observation: Observation): boolean {
   return unclaim(observation).length > 0;
 }
 
 /**
- * The timeline that was reserved with the key, if PostgreSQL was never told to take it: a night of
- * promotions that pre_promote refuses would use up more numbers than a promotion can skip (S6).
+ * Removes the timeline reservation if PostgreSQL was never asked to promote. Otherwise a night of promotions that
+ * `pre_promote` refuses would use up more timeline numbers than a promotion can skip (rule S6).
  */
 function unclaim({ name, cluster, postgres, memory }: Observation): readonly Step[] {
   const { leader, timelines } = cluster.known ? cluster.value : { leader: null, timelines: null };
   const [claim, member] = timelines?.claims.at(-1) ?? [0, ''];
-  // One transaction wrote both: this claim is not an earlier one's, nor was it given back before.
+  // Equal revisions show that the reservation was written with this leader key and has not been removed since.
   if (timelines === null || leader?.modRevision !== timelines.modRevision) return [];
   const timeline = postgres.sql.known ? postgres.sql.value.timeline : null;
   const unused = timeline !== null && claim > timeline && !memory.promotedHere.includes(claim);
@@ -110,10 +111,16 @@ function unclaim({ name, cluster, postgres, memory }: Observation): readonly Ste
 }
 
 /**
- * The authority for it has gone. One that says nothing is left to the deadline while nobody else leads,
- * as a former primary may be. In pause nothing is stopped but beside another leader.
+ * Kills a server whose promotion is pending after the leader key was lost. While there is no other leader, a server
+ * that does not answer is left to the fence, like any old primary. During a pause, only a server that answers is
+ * killed, and only if another member leads.
  */
-function promotionOver({ observation, cluster, ours, otherLeader }: Situation): Decision | null {
+function killPendingPromotion({
+  observation,
+  cluster,
+  ours,
+  otherLeader,
+}: Situation): Decision | null {
   if (ours || !promotionPending(observation.postgres, observation.memory.promotionAsked))
     return null;
   const { paused } = observation.settings;
@@ -123,7 +130,7 @@ function promotionOver({ observation, cluster, ours, otherLeader }: Situation): 
     (otherLeader === null ? paused || !known : paused && !known)
   )
     return null;
-  // A key of this node's earlier life is taken over, and the promotion with it.
+  // A key from a previous run of this daemon is moved to the new lease, and the promotion continues.
   const { leader } = cluster;
   const former = leader?.leaseId ?? null;
   const own = leader?.name === observation.name && former !== null;

@@ -43,8 +43,8 @@ export function rememberSenders(
 }
 
 /** Added to a routine decision, whose own steps must not wait for a walsender that is slow to exit. */
-export function withAbandonedSenders(decided: Decision, s: Situation): Decision {
-  const { observation, cluster, sql } = s;
+export function withAbandonedSenders(decided: Decision, situation: Situation): Decision {
+  const { observation, cluster, sql } = situation;
   if (sql === null || !ROUTINE.includes(decided.rule)) return decided;
   const suspects = cluster.members
     .filter((member) => member.name !== observation.name && isDisconnected(member))
@@ -79,7 +79,7 @@ function isDisconnected({ state, role, position, replicationState }: Member): bo
 }
 
 function serves(sender: WalSenderFacts, member: string): boolean {
-  // At the end of a timeline it releases the slot and waits for the standby, which may still be replaying.
+  // At the end of a timeline the walsender releases the slot and waits for the standby, which may still be replaying.
   if (sender.state === 'startup') return false;
   if (nameKey(sender.applicationName) !== nameKey(member)) return false;
   return sender.slotName === null ? sender.flushLsn !== null : sender.slotName === slotName(member);

@@ -19,20 +19,20 @@ import {
 import { anotherCanBePromoted, whyPromotionHangs } from './failed-promotion.ts';
 import { endAndResign, mayStillPromote } from './pending-promotion.ts';
 
-/** A directory that cannot be read for this long will not be started from, ms. */
+/** A data directory that cannot be read for this long is given up. */
 const UNREADABLE_MS = 5000;
-/** Beyond primary_start_timeout, and since a job last made progress, ms. */
+/** A leader is stuck this long after both primary_start_timeout and the last progress of its job. */
 const STUCK_MS = 30_000;
-/** Where that is 0, which is meant for crashes, the least time that a planned stop and start get, ms. */
+/** The time for a planned stop and start if primary_start_timeout is 0, a value that is meant for crashes. */
 const PLANNED_MS = 120_000;
 const PLANNED: readonly (JobKind | undefined)[] = ['handover', 'restart', 'start'];
-/** For what was sent SIGKILL to be gone, ms. */
+/** How soon to check that the killed processes are gone. */
 const SOON_MS = 250;
 
-/** Also for a daemon that was told to stop: on such a disk no stop comes to its end, and the key would stay. */
+/** These rules also apply during the daemon's shutdown: on such a disk a stop never finishes, and the key would stay. */
 export const withoutDisk: readonly Rule[] = [diskHangs, unreadable];
 
-export const unfit: readonly Rule[] = [hung, promotionHangs, stuck, unwatched];
+export const unfit: readonly Rule[] = [hung, promotionHangs, stuck, watchdogFailed];
 
 function downMs({ observation }: Situation): number {
   const { primaryDownSince } = observation.memory;
@@ -46,18 +46,18 @@ function jobIdleMs({ observation: { job, now } }: Situation): number {
   return now - job.outcome.endedAt;
 }
 
-/** Nothing is written to a disk that does not answer, or to a directory that is not ours. */
-function letOthersLead(
-  s: Situation,
+/** standby.signal is not written to a disk that may hang or to a foreign directory, unless a promotion is pending. */
+function killAndRelease(
+  situation: Situation,
   rule: RuleId,
   why: string,
   disk: 'answers' | 'perhaps not' = 'perhaps not',
 ): Decision {
   return decision(
-    s.observation,
+    situation.observation,
     rule,
     `${why}; killing PostgreSQL and releasing the leader key`,
-    disk === 'answers' || mayStillPromote(s.observation)
+    disk === 'answers' || mayStillPromote(situation.observation)
       ? endAndResign()
       : [
           { do: 'killEverything' },
@@ -68,11 +68,11 @@ function letOthersLead(
 }
 
 /**
- * It runs, holds the key and serves nobody: ended before the key goes, as it may come back to life.
- * Where nobody else can lead it is ended as well, and started again in place.
+ * Kills a primary that runs but does not respond. It is killed before the key is released, because it may recover. If
+ * no other member can lead, it is restarted in place.
  */
-function hung(s: Situation): Decision | null {
-  const { observation, ours, cluster } = s;
+function hung(situation: Situation): Decision | null {
+  const { observation, ours, cluster } = situation;
   const { postmaster, silent } = observation.postgres;
   if (!ours || observation.settings.paused || postmaster.kind !== 'alive' || silent === undefined)
     return null;
@@ -80,7 +80,7 @@ function hung(s: Situation): Decision | null {
   if (silentMs === null) return null;
   const why = `PostgreSQL hangs: no response for ${Math.round(silentMs / 1000)} s (${silent})`;
   if (failoverPossible(cluster, observation.name, observation.settings))
-    return letOthersLead(s, 'lead.hung', why, diskAnswers(s));
+    return killAndRelease(situation, 'lead.hung', why, diskAnswers(situation));
   return decision(
     observation,
     'lead.hung',
@@ -95,41 +95,44 @@ function diskAnswers({ observation }: Situation): 'answers' | 'perhaps not' {
   return observation.now - diskPendingSince < UNREADABLE_MS ? 'answers' : 'perhaps not';
 }
 
-function promotionHangs(s: Situation): Decision | null {
+function promotionHangs(situation: Situation): Decision | null {
   const why =
-    s.ours && !s.observation.settings.paused && !runsAsPrimary(s) ? whyPromotionHangs(s) : null;
-  if (why === null || !anotherCanBePromoted(s)) return null;
-  return letOthersLead(s, 'lead.promote-hangs', why, diskAnswers(s));
+    situation.ours && !situation.observation.settings.paused && !runsAsPrimary(situation)
+      ? whyPromotionHangs(situation)
+      : null;
+  if (why === null || !anotherCanBePromoted(situation)) return null;
+  return killAndRelease(situation, 'lead.promote-hangs', why, diskAnswers(situation));
 }
 
-/** Queries are answered from memory, and nothing that is written is ever acknowledged (field D67). */
-function diskHangs(s: Situation): Decision | null {
-  const { observation, ours, cluster } = s;
-  if (!ours || observation.settings.paused || !runsAsPrimary(s)) return null;
+/** With a hung disk, the primary still answers queries from memory but no write ever completes (field D67). */
+function diskHangs(situation: Situation): Decision | null {
+  const { observation, ours, cluster } = situation;
+  if (!ours || observation.settings.paused || !runsAsPrimary(situation)) return null;
   if (observation.postgres.diskPendingSince === undefined) return null;
   const silentMs = hungMs(observation.memory.diskSilence, observation.now, observation.settings);
   if (silentMs === null || !failoverPossible(cluster, observation.name, observation.settings))
     return null;
   const seconds = Math.round(silentMs / 1000);
-  return letOthersLead(
-    s,
+  return killAndRelease(
+    situation,
     'lead.disk-hangs',
     `the data disk hangs: neither the daemon nor PostgreSQL could write to it for ${seconds} s`,
   );
 }
 
-function unreadable(s: Situation): Decision | null {
-  const { observation, ours, cluster } = s;
+function unreadable(situation: Situation): Decision | null {
+  const { observation, ours, cluster } = situation;
   const { dataDirectory, diskPendingSince, interrupted } = observation.postgres;
-  if (!ours || observation.settings.paused || runsAsPrimary(s) || interrupted !== null) return null;
+  if (!ours || observation.settings.paused || runsAsPrimary(situation) || interrupted !== null)
+    return null;
   if (dataDirectory.kind !== 'unreadable' && dataDirectory.kind !== 'foreign') return null;
   if (
-    downMs(s) < UNREADABLE_MS ||
+    downMs(situation) < UNREADABLE_MS ||
     !failoverPossible(cluster, observation.name, observation.settings)
   )
     return null;
-  // A disk that is only busy is late now and then, above all below a server that stops, or recovers. A daemon that
-  // leaves has asked for nothing but that stop, and it loses nothing if it comes to its end (F4).
+  // A busy disk is sometimes slow, especially while PostgreSQL stops or recovers. A daemon that is shutting down waits
+  // longer, because a stop that finishes loses nothing (rule F4).
   const late = dataDirectory.kind === 'unreadable' && dataDirectory.late === true;
   const mayServe = observation.postgres.ready === 'accepting' && runningJob(observation) === null;
   const patienceMs =
@@ -139,19 +142,19 @@ function unreadable(s: Situation): Decision | null {
     runningJob(observation)?.heardAt ?? 0,
   );
   if (late && observation.now - advancedAt < patienceMs) return null;
-  return letOthersLead(s, 'lead.unreadable', `data directory: ${dataDirectory.why}`);
+  return killAndRelease(situation, 'lead.unreadable', `data directory: ${dataDirectory.why}`);
 }
 
 /**
- * Nothing would reset this machine when all else fails, and the operator wants no primary without
- * that: a primary is stopped, a standby gives the key back (contract 5.10).
+ * `watchdog.mode: required` allows no primary without a working watchdog. A primary is stopped, and the leader key is
+ * released once PostgreSQL is stopped or a standby.
  */
-function unwatched(s: Situation): Decision | null {
-  const { observation, ours } = s;
+function watchdogFailed(situation: Situation): Decision | null {
+  const { observation, ours } = situation;
   const { watchdogFailure: failure, postgres } = observation;
   if (!ours || observation.settings.paused || failure === null || runningJob(observation) !== null)
     return null;
-  const standby = runsAsStandby(s) && !mayStillPromote(observation);
+  const standby = runsAsStandby(situation) && !mayStillPromote(observation);
   const safe = standby || (postgres.postmaster.kind === 'none' && postgres.orphans === 0);
   return decision(
     observation,
@@ -164,16 +167,20 @@ function unwatched(s: Situation): Decision | null {
   );
 }
 
-function stuck(s: Situation): Decision | null {
-  const { observation, ours, cluster } = s;
-  if (!ours || observation.settings.paused || runsAsPrimary(s)) return null;
+function stuck(situation: Situation): Decision | null {
+  const { observation, ours, cluster } = situation;
+  if (!ours || observation.settings.paused || runsAsPrimary(situation)) return null;
   const job = runningJob(observation);
   const planned = PLANNED.includes(job?.kind) || afterFailedPlan(observation);
   const startMs = observation.settings.primaryStartTimeoutMs || (planned ? PLANNED_MS : 0);
-  if (downMs(s) < startMs + STUCK_MS) return null;
+  if (downMs(situation) < startMs + STUCK_MS) return null;
   // A promotion may take as long as replay does, and any other job as long as it advances.
-  if (job?.kind === 'promote' || jobIdleMs(s) < STUCK_MS) return null;
+  if (job?.kind === 'promote' || jobIdleMs(situation) < STUCK_MS) return null;
   if (!failoverPossible(cluster, observation.name, observation.settings)) return null;
   const what = job === null ? 'PostgreSQL has not recovered' : `${job.kind} makes no progress`;
-  return letOthersLead(s, 'lead.stuck', `${what} (down for ${Math.round(downMs(s) / 1000)} s)`);
+  return killAndRelease(
+    situation,
+    'lead.stuck',
+    `${what} (down for ${Math.round(downMs(situation) / 1000)} s)`,
+  );
 }

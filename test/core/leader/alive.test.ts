@@ -1,4 +1,4 @@
-/** A leader whose PostgreSQL runs, and does not tell the daemon what it is: whether it may be ended. */
+/** Whether a leader's PostgreSQL may be stopped when it runs but does not answer the daemon's queries. */
 import { describe, expect, it } from 'vitest';
 import { remember } from '../../../src/core/memory/memory.ts';
 import type { PostgresFacts } from '../../../src/core/model/model.ts';
@@ -31,7 +31,7 @@ const atOnce = given.settings({ primaryStartTimeoutMs: 0 });
 describe('a primary that holds the lease', () => {
   itDecides([
     {
-      given: 'one look without an answer, and primary_start_timeout 0',
+      given: 'one probe without an answer, and primary_start_timeout 0',
       observation: given.leader({ postgres: NO_ANSWER, settings: atOnce, memory: downFor(3) }),
       rule: 'lead.wait-for-server',
       steps: [],
@@ -57,7 +57,7 @@ describe('a primary that holds the lease', () => {
       because: 'it was planned, and has a minute to stop and one to start',
     },
     {
-      given: 'a switchover that nobody caught up with in that time, and primary_start_timeout 0',
+      given: 'a switchover that no member caught up with in that time, and primary_start_timeout 0',
       observation: given.leader({
         postgres: given.stopped('shut down', { standbySignal: true }),
         settings: atOnce,
@@ -66,7 +66,7 @@ describe('a primary that holds the lease', () => {
       }),
       rule: 'lead.restart-in-place',
       steps: [startsPrimary],
-      because: 'it has rows that nobody else has (F4)',
+      because: 'it has rows that no other member has (F4)',
     },
     {
       given: 'a crash, and primary_start_timeout 0',
@@ -87,11 +87,11 @@ describe('a primary that holds the lease', () => {
       because: 'it serves everybody else, and the next leader would refuse us as well',
     },
     {
-      given: 'a start that ended in a password that does not fit',
+      given: 'a start that ended with a wrong password',
       observation: given.leader({ postgres: WRONG_PASSWORD, memory: downFor(100, true) }),
       rule: 'lead.wait-for-server',
       steps: [],
-      because: 'the start went well for everybody else',
+      because: 'the start went well foreverybody else',
     },
     {
       given: 'a server that has answered with nothing but errors of its own for too long',
@@ -101,18 +101,18 @@ describe('a primary that holds the lease', () => {
       because: 'it serves nobody, and another member can',
     },
     {
-      given: 'a standby that turns the daemon away, which cannot promote it',
+      given: 'a standby that refuses the login of the daemon, which therefore cannot promote it',
       observation: given.leader({ postgres: STANDBY, memory: downFor(330_000) }),
       rule: 'lead.stuck',
       steps: ['killEverything', 'resign'],
-      because: 'nobody else may lead while it keeps the key',
+      because: 'no other member may lead while it keeps the key',
     },
   ]);
 });
 
 describe('a primary is down', () => {
-  const since = (...looks: readonly PostgresFacts[]): number | null =>
-    looks.reduce(
+  const since = (...servers: readonly PostgresFacts[]): number | null =>
+    servers.reduce(
       (memory, postgres, index) =>
         remember(memory, {
           now: given.NOW + index,
@@ -127,7 +127,7 @@ describe('a primary is down', () => {
     ).primaryDownSince;
   const crashed = given.stopped('in production');
 
-  it('from its end, through its recovery, until it takes connections', () => {
+  it('from its exit, through its recovery, until it accepts connections', () => {
     expect(since(crashed, RECOVERING, NO_ANSWER)).toBe(given.NOW);
     expect(since(crashed, RECOVERING, WRONG_PASSWORD)).toBeNull();
     expect(since(NO_ANSWER, WRONG_PASSWORD, NO_ANSWER)).toBe(given.NOW + 2);

@@ -1,4 +1,4 @@
-/** Crashes below a living postmaster, and when a primary that keeps crashing stays the leader. */
+/** Backend crashes that the postmaster survives, and when a primary that keeps crashing stays the leader. */
 import { expect, it } from 'vitest';
 import { decide } from '../../../src/core/decide.ts';
 import type { Observation, PostgresFacts } from '../../../src/core/model/model.ts';
@@ -8,13 +8,16 @@ import { members, sender } from '../sync/synchronous-scenes.ts';
 
 const serving = (checkpointerPid: number): PostgresFacts =>
   given.running(given.primarySql({ checkpointerPid, walSenders: [sender('n2')] }));
-const mute = { ...serving(1), sql: given.unknown('terminating connection') };
-const recovering = { ...mute, control: given.known(given.control({ state: 'in crash recovery' })) };
+const unresponsive = { ...serving(1), sql: given.unknown('terminating connection') };
+const recovering = {
+  ...unresponsive,
+  control: given.known(given.control({ state: 'in crash recovery' })),
+};
 
 it.each<[string, PostgresFacts[], number[]]>([
   ['a recovery between two cycles', [serving(1), serving(2)], [1]],
-  ['a long recovery, once', [serving(1), mute, recovering, recovering, serving(2)], [2]],
-  ['no terminated session', [serving(1), mute, serving(1)], []],
+  ['a long recovery, once', [serving(1), unresponsive, recovering, recovering, serving(2)], [2]],
+  ['no terminated session', [serving(1), unresponsive, serving(1)], []],
   ['no restart by hand', [serving(1), { ...serving(2), postmaster: up(7).postmaster }], []],
 ])('counts %s', (_what, servers, crashes) => {
   expect(after(servers.map((server, at) => look(at, server))).crashes).toEqual(crashes);

@@ -1,4 +1,4 @@
-/** A data disk that hangs below a primary that answers from memory (rule F2; field D67). */
+/** A data disk that hangs while the primary answers from memory (rule F2; field D67). */
 import { describe, expect, it } from 'vitest';
 import { decide } from '../../../src/core/decide.ts';
 import {
@@ -29,14 +29,14 @@ const hung = (change: Partial<Observation> = {}, said: Partial<DiskSilence> = {}
 
 const cases: readonly Case[] = [
   {
-    given: 'D67: a disk that has taken nothing for longer than ttl',
+    given: 'D67: a disk that has completed no write for longer than ttl',
     observation: hung(),
     rule: 'lead.disk-hangs',
     steps: ['killEverything', 'resign'],
     because: 'it answers from memory, and nobody can commit',
   },
   {
-    given: 'one with nobody else to lead',
+    given: 'one with no other member to lead',
     observation: hung({ cluster: given.known(given.cluster({ members: [given.member('n1')] })) }),
     rule: 'lead.steady',
     steps: [],
@@ -57,14 +57,14 @@ const cases: readonly Case[] = [
     because: 'a busy disk takes seconds',
   },
   {
-    given: 'two looks, however far apart',
+    given: 'two probes, however far apart',
     observation: hung({}, { looks: 2 }),
     rule: 'lead.steady',
     steps: [],
     because: 'they say nothing of the time between them',
   },
   {
-    given: 'a look at the data directory that has no end yet',
+    given: 'a read of the data directory that has not finished',
     observation: hung(
       {
         postgres: given.running(given.primarySql(), {
@@ -76,7 +76,7 @@ const cases: readonly Case[] = [
     ),
     rule: 'join.unreadable',
     steps: [],
-    because: 'it is not another directory: its disk is silent, and nothing is begun on it',
+    because: 'the disk is unresponsive, so no job is started on it',
   },
   {
     given: 'pause',
@@ -89,17 +89,17 @@ const cases: readonly Case[] = [
 
 const handingOver = { ...given.ended('handover', true, 'to n2'), outcome: null };
 
-/** The daemon was told to stop: a hand-over writes to the disk first, and so does every stop. */
+/** The daemon is shutting down. A switchover writes to the disk first, and so does every stop. */
 const leaves: readonly Case[] = [
   {
     given: 'a daemon that was told to stop, a disk that hangs',
     observation: hung({ stopping: true, job: handingOver }),
     rule: 'lead.disk-hangs',
     steps: ['killEverything', 'resign'],
-    because: 'the hand-over would never end, and the key stay until the daemon is killed',
+    because: 'the switchover would never end, and the key stay until the daemon is killed',
   },
   {
-    given: 'a daemon that was told to stop, a disk that has just begun to say nothing',
+    given: 'a daemon that was told to stop, a disk that has just stopped responding',
     observation: hung({ stopping: true, job: handingOver }, { since: given.NOW - 5000 }),
     rule: 'leave.finish-job',
     steps: [],
@@ -107,7 +107,7 @@ const leaves: readonly Case[] = [
   },
 ];
 
-/** n1's PostgreSQL is being shut down for a switchover, and has been for 6 s; the disk has said nothing for `ms`. */
+/** n1's PostgreSQL has been shutting down for a switchover for 6 s, and the disk has not responded for `ms`. */
 const stopping = (ms: number): Observation =>
   given.leader({
     postgres: given.running(given.primarySql(), {
@@ -124,7 +124,7 @@ describe('a disk that hangs', () => {
   itDecides([
     ...cases,
     {
-      given: 'one look that is late, in the middle of a switchover',
+      given: 'one late read, in the middle of a switchover',
       observation: stopping(1500),
       rule: 'busy.wait',
       steps: [],
@@ -135,7 +135,7 @@ describe('a disk that hangs', () => {
       observation: stopping(6000),
       rule: 'lead.unreadable',
       steps: ['killEverything', 'resign'],
-      because: 'it will not come to its end, nor be started again',
+      because: 'it will neither finish nor be started again',
     },
     ...leaves,
     {
@@ -143,14 +143,14 @@ describe('a disk that hangs', () => {
       observation: { ...stopping(6000), stopping: true },
       rule: 'leave.finish-job',
       steps: [],
-      because: 'what comes to its end loses nothing',
+      because: 'a stop that finishes loses nothing',
     },
     {
       given: 'the same, and no answer for longer than ttl',
       observation: { ...stopping(31_000), stopping: true },
       rule: 'lead.unreadable',
       steps: ['killEverything', 'resign'],
-      because: 'it will not come to its end',
+      because: 'it will not finish',
     },
   ]);
 
@@ -160,17 +160,17 @@ describe('a disk that hangs', () => {
   });
 });
 
-type Look = readonly [now: number, pending: number | null, flushed: number];
+type Sample = readonly [now: number, pending: number | null, flushed: number];
 
-const primary = ([, pending, currentLsn]: Look): PostgresFacts => ({
+const primary = ([, pending, currentLsn]: Sample): PostgresFacts => ({
   ...given.running(given.primarySql({ currentLsn })),
   ...(pending === null ? {} : { diskPendingSince: pending }),
 });
-const after = (...looks: readonly Look[]): DiskSilence =>
-  looks.reduce((before, look) => rememberDisk(before, look[0], primary(look)), DISK_HEARD);
+const after = (...looks: readonly Sample[]): DiskSilence =>
+  looks.reduce((before, sample) => rememberDisk(before, sample[0], primary(sample)), DISK_HEARD);
 
-describe('the silence of a disk', () => {
-  it.each<[string, readonly Look[], number | null, number]>([
+describe('the time that a disk is unresponsive', () => {
+  it.each<[string, readonly Sample[], number | null, number]>([
     ['is none while nothing is pending', [[1, null, 7]], null, 0],
     [
       'began with what is pending',
@@ -211,9 +211,14 @@ describe('the silence of a disk', () => {
       1100,
       1,
     ],
-    ['begins with the first look, as nobody knows what was before', [[600, 200, 7]], 600, 1],
     [
-      'begins anew when nobody was there to look',
+      'begins with the first observation, since the time before is unknown',
+      [[600, 200, 7]],
+      600,
+      1,
+    ],
+    [
+      'begins anew after a gap in the observations',
       [
         [100, null, 7],
         [600, 200, 7],
@@ -226,7 +231,7 @@ describe('the silence of a disk', () => {
     expect(after(...looks)).toMatchObject({ since, looks: seen });
   });
 
-  it('is that of a primary that answers, and of nothing else', () => {
+  it('is measured only on a primary that answers', () => {
     const before = after([100, null, 7], [600, 200, 7]);
     for (const facts of [
       given.stopped('in production'),

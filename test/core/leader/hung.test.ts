@@ -1,4 +1,4 @@
-/** A server that runs and says nothing (rule F2; field D67, contract section 9, issue 10). */
+/** A server that runs but does not respond (rule F2; field D67). */
 import { describe, expect, it } from 'vitest';
 import { decide } from '../../../src/core/decide.ts';
 import type { CycleObservation } from '../../../src/core/memory/cycle.ts';
@@ -12,7 +12,7 @@ import * as given from '../observations.ts';
 const HOW = 'PostgreSQL: no answer in 2300 ms';
 const answers = given.running(given.primarySql());
 const deaf: PostgresFacts = { ...answers, silent: 'it takes no connections' };
-const mute = given.running(given.primarySql(), {
+const unresponsive = given.running(given.primarySql(), {
   sql: given.unknown(HOW),
   ready: 'no answer',
   silent: HOW,
@@ -32,12 +32,12 @@ const silence = (change: Partial<Silence> = {}): Silence => ({
 });
 const hung = (
   change: Partial<Observation> = {},
-  said: Partial<Silence> = {},
+  remembered: Partial<Silence> = {},
   memory: Partial<Memory> = {},
 ): Observation =>
   given.leader({
-    postgres: mute,
-    memory: given.memory({ lastRole: 'primary', silence: silence(said), ...memory }),
+    postgres: unresponsive,
+    memory: given.memory({ lastRole: 'primary', silence: silence(remembered), ...memory }),
     ...change,
   });
 const alone = given.known(given.cluster({ members: [given.member('n1')] }));
@@ -64,7 +64,7 @@ const cases: readonly Case[] = [
     because: 'it is killed before the key is released, so safety does not rest on the lease',
   },
   {
-    given: 'a primary that has said nothing for longer than ttl',
+    given: 'a primary that has not responded for longer than ttl',
     observation: hung(),
     rule: 'lead.hung',
     steps: ['killEverything', 'markStandby', 'resign'],
@@ -78,21 +78,21 @@ const cases: readonly Case[] = [
     because: 'clients cannot reach it',
   },
   {
-    given: 'one with nobody else to lead',
+    given: 'one with no other member to lead',
     observation: hung({ cluster: alone }),
     rule: 'lead.hung',
     steps: ['killEverything'],
     because: 'it is started again in place, under the same key',
   },
   {
-    given: 'a silence shorter than ttl',
+    given: 'no response for less than ttl',
     observation: hung({}, { since: given.NOW - 29_000 }),
     rule: 'lead.wait-for-server',
     steps: [],
     because: 'ttl is what may pass before a failure is acted on',
   },
   {
-    given: 'a silence longer than a very short ttl',
+    given: 'no response for longer than a very short ttl',
     observation: hung(
       { settings: given.settings({ ttlMs: 3000 }), lease: given.leaderLease() },
       { since: given.NOW - 9000 },
@@ -102,11 +102,11 @@ const cases: readonly Case[] = [
     because: 'a busy machine is silent for seconds, and comes back',
   },
   {
-    given: 'two failed looks, however far apart',
+    given: 'two failed probes, however far apart',
     observation: hung({}, { looks: 2 }),
     rule: 'lead.wait-for-server',
     steps: [],
-    because: 'one failed look says nothing',
+    because: 'one failed probe proves nothing',
   },
   {
     given: 'a hung primary in pause',
@@ -117,7 +117,7 @@ const cases: readonly Case[] = [
   },
 ];
 
-const look = (
+const cycle = (
   now: number,
   postgres: PostgresFacts,
   change: Partial<CycleObservation> = {},
@@ -144,36 +144,56 @@ describe('a hung server', () => {
   });
 });
 
-describe('silence', () => {
+describe('the time that a server is unresponsive', () => {
   const since = (looks: readonly CycleObservation[]): readonly [number | null, number] => {
-    const said = after(...looks);
-    return [said.since, said.looks];
+    const remembered = after(...looks);
+    return [remembered.since, remembered.looks];
   };
 
   it.each<[string, readonly CycleObservation[], readonly [number | null, number]]>([
-    ['begins with the first look that heard nothing', [look(1, answers), look(2, mute)], [2, 1]],
-    ['goes on', [look(1, answers), look(2, mute), look(4000, mute), look(8000, deaf)], [2, 3]],
-    ['ends with an answer', [look(1, answers), look(2, mute), look(3, answers)], [null, 0]],
-    ['ends with a refusal', [look(1, answers), look(2, mute), look(3, full)], [null, 0]],
+    ['begins with the first unanswered probe', [cycle(1, answers), cycle(2, unresponsive)], [2, 1]],
+    [
+      'goes on',
+      [cycle(1, answers), cycle(2, unresponsive), cycle(4000, unresponsive), cycle(8000, deaf)],
+      [2, 3],
+    ],
+    [
+      'ends with an answer',
+      [cycle(1, answers), cycle(2, unresponsive), cycle(3, answers)],
+      [null, 0],
+    ],
+    ['ends with a refusal', [cycle(1, answers), cycle(2, unresponsive), cycle(3, full)], [null, 0]],
     [
       'is not that of a job in progress',
-      [look(1, answers), look(2, mute, { job: { ...given.ended('stop', true), outcome: null } })],
+      [
+        cycle(1, answers),
+        cycle(2, unresponsive, { job: { ...given.ended('stop', true), outcome: null } }),
+      ],
       [null, 0],
     ],
     [
-      'begins anew when nobody was there to hear: the daemon or the machine was stopped',
-      [look(1, answers), look(2, mute), look(3000, mute), look(60_000, mute)],
+      'begins anew after the daemon or the machine was frozen',
+      [
+        cycle(1, answers),
+        cycle(2, unresponsive),
+        cycle(3000, unresponsive),
+        cycle(60_000, unresponsive),
+      ],
       [60_000, 1],
     ],
-    ['says nothing about a server that never answered', [look(1, mute), look(2, mute)], [null, 0]],
+    [
+      'says nothing about a server that never answered',
+      [cycle(1, unresponsive), cycle(2, unresponsive)],
+      [null, 0],
+    ],
     [
       'says nothing about another postmaster',
-      [look(1, answers), look(2, other(mute)), look(3, other(mute))],
+      [cycle(1, answers), cycle(2, other(unresponsive)), cycle(3, other(unresponsive))],
       [null, 0],
     ],
     [
       'is over with the process',
-      [look(1, answers), look(2, mute), look(3, given.stopped('in production'))],
+      [cycle(1, answers), cycle(2, unresponsive), cycle(3, given.stopped('in production'))],
       [null, 0],
     ],
   ])('%s', (_what, looks, expected) => {
@@ -185,7 +205,7 @@ describe('silence', () => {
   });
 });
 
-it('a look without an answer after a hand-over that was given up before its stop: nothing hangs', () => {
+it('an unanswered probe after a switchover that was abandoned before its stop is no hang', () => {
   const failed = given.ended('handover', false, '', 'the checkpoint before it takes too long');
   const outcome = { ok: false, why: '', endedAt: given.NOW - 50, notBegun: true } as const;
   const seen = given.leader({

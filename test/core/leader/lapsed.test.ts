@@ -1,4 +1,4 @@
-/** A leader whose time was over before it could renew, and whose key is there all the same (rule S1). */
+/** A leader whose deadline passed before it could renew, although its key still exists (rule S1). */
 import { itDecides, startsPrimary } from '../decisions.ts';
 import * as given from '../observations.ts';
 
@@ -13,10 +13,10 @@ itDecides([
     }),
     rule: 'lead.backup-key',
     steps: ['dropLeaderKey'],
-    because: 'n2 was elected meanwhile, and etcd restored from a backup (simulator, r5-50)',
+    because: 'n2 was elected meanwhile, and etcd restored from a backup',
   },
   {
-    given: 'the same where nobody has led since',
+    given: 'the same where no member has led since',
     observation: given.leader({
       postgres: given.stopped('in production'),
       peers: [given.peer('n2', 9000)],
@@ -27,7 +27,7 @@ itDecides([
     because: 'etcd was away, and nothing has changed',
   },
   {
-    given: 'such a leader whose key was proven again between its look and its decision',
+    given: 'such a leader whose key was confirmed again between its observation and its decision',
     observation: given.leader({
       postgres: given.stopped('in production'),
       peers: [given.peer('n2', 9000, { timeline: 2, claimed: 2 })],
@@ -35,7 +35,7 @@ itDecides([
     }),
     rule: 'lead.backup-key',
     steps: ['dropLeaderKey'],
-    because: 'its daemon may stand still anywhere',
+    because: 'its daemon may be frozen anywhere',
   },
   {
     given: 'such a leader in a pause, where another one has led since',
@@ -47,6 +47,6 @@ itDecides([
     }),
     rule: 'paused.release',
     steps: ['dropLeaderKey'],
-    because: 'a hand-over would name it as the next leader (simulator, test-318669)',
+    because: 'a switchover would name it as the next leader',
   },
 ]);

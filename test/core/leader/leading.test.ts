@@ -11,7 +11,7 @@ import {
 } from '../decisions.ts';
 import * as given from '../observations.ts';
 
-/** A primary that another daemon, or Patroni, has looked after until a moment ago. */
+/** A primary that another daemon, or Patroni, managed until a moment ago. */
 const inherited = (change: Partial<Observation>): Observation =>
   given.leader({ lease: given.ownLease('new', { deadline: given.NOW - 5000 }), ...change });
 
@@ -54,14 +54,14 @@ const cases: readonly Case[] = [
     }),
     rule: 'lead.steady',
     steps: ['writeHistory'],
-    because: 'patronictl remove takes it away with all else, and the files still tell it',
+    because: 'patronictl remove deletes it, and the history files still have its content',
   },
   {
-    given: 'a dead postmaster and a proven lease',
+    given: 'a dead postmaster and a confirmed lease',
     observation: given.leader({ postgres: given.stopped('in production') }),
     rule: 'lead.restart-in-place',
     steps: [startsPrimary],
-    because: 'nobody else can have written, so the same timeline goes on',
+    because: 'no other member can have written, so the same timeline goes on',
   },
   {
     given: 'a dead postmaster and a lease that is nearly over',
@@ -126,7 +126,7 @@ const cases: readonly Case[] = [
     because: 'it will not be started from, and another member can serve (F2)',
   },
   {
-    given: 'D11: a stop that does not come to its end on a disk that hangs',
+    given: 'D11: a stop that does not finish on a disk that hangs',
     observation: given.leader({
       postgres: given.running(given.primarySql(), {
         sql: given.unknown('no answer'),
@@ -144,7 +144,7 @@ const cases: readonly Case[] = [
     because: 'SIGKILL pending on everything allows the release (S1)',
   },
   {
-    given: 'a hand-over that nobody caught up with, and primary_start_timeout 0',
+    given: 'a switchover that no member caught up with, and primary_start_timeout 0',
     observation: given.leader({
       settings: given.settings({ primaryStartTimeoutMs: 0 }),
       postgres: given.stopped('shut down', { standbySignal: true }),
@@ -173,7 +173,7 @@ const cases: readonly Case[] = [
     because: 'nothing else would end it',
   },
   {
-    given: 'SIGTERM after a hand-over that nobody caught up with',
+    given: 'SIGTERM after a switchover that no member caught up with',
     observation: given.leader({
       stopping: true,
       postgres: given.stopped('shut down', { standbySignal: true }),
@@ -181,10 +181,10 @@ const cases: readonly Case[] = [
     }),
     rule: 'leave.stopped',
     steps: [{ do: 'exit', code: 0 }],
-    because: 'the lease is left to run out, so that this node can come back first (F4)',
+    because: 'the lease is left to run out, so that this member can come back first (F4)',
   },
   {
-    given: 'D6: the key is held, but no renewal was ever proven',
+    given: 'D6: the key is held, but no renewal was ever confirmed',
     observation: given.leader({
       postgres: given.running(given.standbySql()),
       lease: given.leaderLease({ deadline: null }),
@@ -194,7 +194,7 @@ const cases: readonly Case[] = [
     because: 'a key that was set by an update that failed is no authority to promote',
   },
   {
-    given: 'a standby that holds the key with its claim',
+    given: 'a standby that holds the key with its timeline reservation',
     observation: given.leader({
       postgres: given.running(given.standbySql('n3')),
       cluster: given.known(
@@ -214,7 +214,7 @@ const cases: readonly Case[] = [
     because: 'it reserved timeline 2 with the key',
   },
   {
-    given: 'a standby that holds the key, and whose claim was overtaken',
+    given: 'a standby that holds the key, and whose timeline reservation was overtaken',
     observation: given.leader({
       postgres: given.running(given.standbySql('n3')),
       cluster: given.known(
@@ -234,7 +234,7 @@ const cases: readonly Case[] = [
     because: 'a timeline is never used twice (S6)',
   },
   {
-    given: 'the key of an earlier life',
+    given: 'the key of a previous run',
     observation: given.leader({
       lease: given.ownLease('new'),
       memory: given.memory({ formerLeaseIds: ['lease-n1'] }),
@@ -258,17 +258,17 @@ const cases: readonly Case[] = [
     observation: inherited({ vanishedLeaseMs: given.known(10_000) }),
     rule: 'lead.take-over',
     steps: ['takeOver'],
-    because: 'the Patroni or the daemon that it was is gone',
+    because: 'the previous Patroni or daemon is gone',
   },
   {
     given: 'D3: the same, while somebody renews it',
     observation: inherited({ vanishedLeaseMs: given.known(11_000) }),
     rule: 'lead.foreign-lease',
     steps: [stops('immediate')],
-    because: 'the time to prove leadership is over, and a twin may lead',
+    because: 'the deadline has passed, and a second daemon of this name may lead',
   },
   {
-    given: 'D69: the third end within five minutes',
+    given: 'D69: the third crash within five minutes',
     observation: given.leader({
       postgres: given.stopped('in production'),
       memory: given.memory({
@@ -281,7 +281,7 @@ const cases: readonly Case[] = [
     because: 'another member can serve',
   },
   {
-    given: 'three ends, one of them long ago',
+    given: 'three crashes, one of them long ago',
     observation: given.leader({
       postgres: given.stopped('in production'),
       memory: given.memory({
@@ -323,21 +323,21 @@ const cases: readonly Case[] = [
     }),
     rule: 'lead.give-up',
     steps: [stops('immediate')],
-    because: 'its timeout is the start timeout of C-5.6; it is stopped, then the lease released',
+    because: 'its timeout counts as the start timeout: it is stopped, then the key is released',
   },
   {
-    given: 'D9: asynchronous, and no standby streams any more, while everybody sees the store',
+    given: 'D9: asynchronous, and no standby streams any more, while everybody sees etcd',
     observation: given.leader({ postgres: given.running(given.primarySql({ walSenders: [] })) }),
     rule: 'lead.steady',
     steps: [],
-    because: 'the lease is proven, and clients are served: nobody else may lead',
+    because: 'the lease is confirmed, and clients are served: no other member may lead',
   },
   {
     given: 'SIGTERM',
     observation: given.leader({ stopping: true }),
     rule: 'leave.hand-over',
     steps: [switchesOverTo(['n2', 'n3'])],
-    because: 'the lease is handed over, not left to run out',
+    because: 'the leader key is released, not left to run out',
   },
   {
     given: 'SIGTERM in pause',
@@ -351,7 +351,7 @@ const cases: readonly Case[] = [
     observation: given.leader({ cluster: given.unknown('no endpoint answers') }),
     rule: 'blind.primary',
     steps: [],
-    because: 'the lease was proven until then',
+    because: 'the lease was confirmed until then',
   },
   {
     given: 'D8: etcd that cannot be read, after the deadline',

@@ -1,11 +1,11 @@
-/** A leader whose data directory was replaced by a copy or a snapshot of before, within its ttl. */
+/** A leader whose data directory was replaced by an older copy or snapshot within its ttl. */
 import { describe, expect, it } from 'vitest';
 import { decide } from '../../../src/core/decide.ts';
 import type { Memory } from '../../../src/core/model/memory.ts';
 import type { Member, Observation } from '../../../src/core/model/model.ts';
 import * as given from '../observations.ts';
 
-/** It held 5000 bytes of WAL, and n2 has so many. */
+/** The leader has 5000 bytes of WAL, and n2 has the given amount. */
 const back = (
   replica: Partial<Member>,
   state: 'in production' | 'shut down' = 'in production',
@@ -19,9 +19,9 @@ const back = (
     memory: given.memory({ lastRole }),
   });
 
-describe('a leader whose daemon has just begun, beside data that are stopped', () => {
+describe('a leader whose daemon has just started while PostgreSQL is stopped', () => {
   it.each(['in production', 'shut down'] as const)(
-    'lets a member lead that has more from it: %s',
+    'releases the key to a member that has more of its WAL: %s',
     (state) => {
       const decision = decide(back({ position: 5001, timeline: 2 }, state));
       expect(decision.rule).toBe('lead.older-data');
@@ -30,11 +30,14 @@ describe('a leader whose daemon has just begun, beside data that are stopped', (
   );
 
   it.each([
-    ['nobody has more', back({ position: 5000, timeline: 2 })],
-    ['who has more has the rest of a record alone', back({ position: 8192, timeline: 2 })],
-    ['who has more has a switched segment', back({ position: 16_777_216, timeline: 2 })],
-    ['who has more is on a timeline that was left', back({ position: 9000, timeline: 1 })],
-    ['who has more cannot lead', back({ position: 9000, timeline: 2, state: 'stopped' })],
+    ['no member has more', back({ position: 5000, timeline: 2 })],
+    ['a member is ahead only by the rest of a record', back({ position: 8192, timeline: 2 })],
+    ['a member is ahead only by a switched segment', back({ position: 16_777_216, timeline: 2 })],
+    ['the member that is ahead is on an abandoned timeline', back({ position: 9000, timeline: 1 })],
+    [
+      'the member that is ahead cannot lead',
+      back({ position: 9000, timeline: 2, state: 'stopped' }),
+    ],
     [
       'it is the daemon that saw it crash',
       back({ position: 9000, timeline: 2 }, undefined, 'primary'),

@@ -1,4 +1,4 @@
-/** A promotion that was asked for and has not come about: nobody else leads beside it (rules S1, S8). */
+/** No other member may lead while a requested promotion can still complete (rules S1, S8). */
 import { describe, expect, it } from 'vitest';
 import { mayTakeWrites, promotionPending } from '../../../src/core/leader/pending-promotion.ts';
 import type { Memory } from '../../../src/core/model/memory.ts';
@@ -41,14 +41,14 @@ const cases: readonly Case[] = [
     because: 'nothing can come of them: the standby is left as it is',
   },
   {
-    given: 'the same where nobody else can lead',
+    given: 'the same where no other member can lead',
     observation: winner({
       memory: memory({ failures: FAILED }),
       cluster: given.known(given.cluster({ members: [given.member('n1')] })),
     }),
     rule: 'lead.promote-failed',
     steps: [],
-    because: 'ended, it would begin its replay anew, and the cluster has only this one',
+    because: 'if killed it would replay again, and the cluster has no other candidate',
   },
   {
     given: 'a promotion that was asked for of the server before this one',
@@ -60,7 +60,7 @@ const cases: readonly Case[] = [
     because: 'it ended with that server',
   },
   {
-    given: 'pre_promote saying no to the second try',
+    given: 'pre_promote refusing the second attempt',
     observation: winner({ memory: memory({ promotionRefused: given.NOW - 100 }) }),
     rule: 'lead.pre-promote',
     steps: END,
@@ -99,7 +99,7 @@ const cases: readonly Case[] = [
     observation: loser({ job: { ...running, outcome: null } }),
     rule: 'busy.lost-leadership',
     steps: ['killEverything', 'markStandby'],
-    because: 'it must not come to its end',
+    because: 'it must not finish',
   },
   {
     given: 'another leader after the promotion has failed, or a restart of the daemon',
@@ -113,7 +113,7 @@ const cases: readonly Case[] = [
     observation: loser({ settings: PAUSED }),
     rule: 'promotion.over',
     steps: ['killEverything', stops('immediate')],
-    because: 'two primaries are no maintenance',
+    because: 'a pause does not permit two primaries',
   },
   {
     given: 'the same while the daemon is being stopped',
@@ -139,10 +139,10 @@ const cases: readonly Case[] = [
     }),
     rule: 'paused.wait',
     steps: [],
-    because: 'nobody else leads',
+    because: 'no other member leads',
   },
   {
-    given: 'a server that says nothing, beside another leader',
+    given: 'a server that does not answer, beside another leader',
     observation: loser({ postgres: silent }),
     rule: 'promotion.over',
     steps: ['killEverything', stops('immediate')],
@@ -163,17 +163,17 @@ const cases: readonly Case[] = [
     because: 'it may have been the primary for long, and only be busy',
   },
   {
-    given: 'one while nobody leads',
+    given: 'one while no member leads',
     observation: given.contender({
       postgres: silent,
       memory: memory({ leaderlessSince: given.NOW - 100 }),
     }),
     rule: 'campaign.wait-for-server',
     steps: [],
-    because: 'it is given its time, which the fence ends',
+    because: 'the fence stops it at the deadline',
   },
   {
-    given: "a key of this node's earlier life",
+    given: "a key of this member's previous run",
     observation: given.leader({
       postgres: STANDBY,
       lease: given.ownLease('n1', { leaseId: 'new' }),
@@ -201,13 +201,13 @@ describe('a promotion that is pending', () => {
 
   it.each<[string, Parameters<typeof promotionPending>[0], boolean]>([
     ['in recovery', STANDBY, true],
-    ['that says nothing', { ...STANDBY, sql: given.unknown('no answer') }, true],
+    ['that does not answer', { ...STANDBY, sql: given.unknown('no answer') }, true],
     [
-      'that cannot be told to be there',
+      'whose presence is unknown',
       { ...STANDBY, postmaster: { kind: 'unknown', why: 'EIO' } },
       true,
     ],
-    ['that has done it', given.running(given.primarySql()), false],
+    ['that has been promoted', given.running(given.primarySql()), false],
     ['that is gone', given.stopped('in archive recovery'), false],
     [
       'that is another one',

@@ -1,4 +1,7 @@
-/** The leader key was won without an answer, and the data directory is of no use (simulator, test-9593). */
+/**
+ * The leader key was won but the reply was lost, and the data directory is unusable
+ * (test/sim/found/key-won-unheard-and-directory-lost.json).
+ */
 import { describe, expect, it } from 'vitest';
 import { decide } from '../../../src/core/decide.ts';
 import type { Observation, PostgresFacts } from '../../../src/core/model/model.ts';
@@ -36,7 +39,7 @@ describe.each<PostgresFacts['dataDirectory']>([
     expect(stepsOf(held)).toContain('resign');
   });
 
-  it('one from a backup is deleted: it must leave no word of a hand-over', () => {
+  it('one from a backup is deleted without leaving a switchover marker', () => {
     const restored = fromBackup({ ...held, lease: unheard });
     expect(stepsOf(restored)).toEqual([...first, 'dropLeaderKey']);
   });
@@ -54,7 +57,7 @@ describe('a disk that hangs does not say whether PostgreSQL runs', () => {
   } as const;
   const seen = given.leader({ postgres, lease: unheard });
 
-  it('it is ended before the key of a backup is deleted', () => {
+  it('it is killed before the key of a backup is deleted', () => {
     expect(stepsOf(fromBackup(seen))).toEqual(['killEverything', 'dropLeaderKey']);
   });
 
@@ -81,7 +84,7 @@ it('in pause a primary is left alone when its disk is late', () => {
   expect(stepsOf({ ...seen, postgres: { ...seen.postgres, dataDirectory } })).toEqual([]);
 });
 
-it('backends that outlived their postmaster are ended before the key of a backup is deleted', () => {
+it('backends that outlived their postmaster are killed before the key of a backup is deleted', () => {
   const seen = given.leader({
     lease: unheard,
     postgres: { ...given.stopped('in production'), orphans: 2 },

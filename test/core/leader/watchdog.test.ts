@@ -1,4 +1,4 @@
-/** A watchdog that is required and does not work: no primary without it (contract 5.10, 5.18). */
+/** No primary runs while a required watchdog does not work. */
 import { describe, expect, it } from 'vitest';
 import { decide } from '../../../src/core/decide.ts';
 import { watchdogSeconds, watchdogUnfit } from '../../../src/core/model/watchdog.ts';
