@@ -64,8 +64,8 @@ export function describeUnreachable(leader: string, unreachable: Unreachable | u
 }
 
 /** A string says why this member does not vote. */
-function voterOf(s: Situation): Voter | string {
-  const { observation, cluster, sql, otherLeader } = s;
+function voterOf(situation: Situation): Voter | string {
+  const { observation, cluster, sql, otherLeader } = situation;
   const { unreachable, settings } = observation;
   const obstacle = takeoverObstacle(cluster, settings, observation.promise !== null);
   if (obstacle !== null) return obstacle;
@@ -76,7 +76,7 @@ function voterOf(s: Situation): Voter | string {
     return 'the leader is no longer known to be unreachable';
   // A vote from outside /sync does not count, but it offers this standby's WAL and its candidacy.
   if (!listed && !hasQuorumOfVotes(cluster)) return 'too few synchronous standbys have voted';
-  if (sql === null || !runsAsStandby(s) || !isOurs(observation.postgres, cluster))
+  if (sql === null || !runsAsStandby(situation) || !isOurs(observation.postgres, cluster))
     return 'PostgreSQL is not running as a standby';
   // After a restart, WAL that it has confirmed may not be replayed yet.
   if (sql.receiveLsn === null) return "the end of this standby's WAL is not known yet";
@@ -84,21 +84,21 @@ function voterOf(s: Situation): Voter | string {
     return 'another operation is in progress';
   if (isNewStore(observation.memory, observation.now, settings.ttlMs))
     return 'etcd was restored or replaced';
-  return { ...s, sql, leader: otherLeader.name, leaderRevision };
+  return { ...situation, sql, leader: otherLeader.name, leaderRevision };
 }
 
 function asVoter(rule: (voter: Voter) => Decision | null): Rule {
-  return (s) => {
-    const voter = voterOf(s);
+  return (situation) => {
+    const voter = voterOf(situation);
     return typeof voter === 'string' ? null : rule(voter);
   };
 }
 
 /** For a synchronous standby that cannot reach the leader and keeps following it; null: it is not in that state. */
-export function whyNoVote(s: Situation): string | null {
-  const { observation, cluster, otherLeader } = s;
+export function whyNoVote(situation: Situation): string | null {
+  const { observation, cluster, otherLeader } = situation;
   if (!isSynchronous(observation.name, cluster)) return null;
-  const why = voterOf(s);
+  const why = voterOf(situation);
   if (!observation.unreachable || otherLeader === null || typeof why !== 'string') return null;
   return `${describeUnreachable(otherLeader.name, observation.unreachable)}; failover waits for its lease because ${why}`;
 }
@@ -108,11 +108,11 @@ function ownVote({ cluster, observation }: Situation): Vote | undefined {
 }
 
 /** The standby reconnects only in a later cycle, whose read shows whether the vote was used. */
-function withdrawVote(s: Situation): Decision | null {
-  const why = ownVote(s) && voterOf(s);
+function withdrawVote(situation: Situation): Decision | null {
+  const why = ownVote(situation) && voterOf(situation);
   if (typeof why !== 'string') return null;
   const text = `withdrawing the vote for a takeover: ${why}`;
-  return decision(s.observation, 'takeover.withdraw', text, [{ do: 'withdrawVote' }], 0);
+  return decision(situation.observation, 'takeover.withdraw', text, [{ do: 'withdrawVote' }], 0);
 }
 
 function vote(voter: Voter): Decision | null {
@@ -158,7 +158,7 @@ function waitedMs({ observation: { memory, unreachable, now } }: Voter): number 
   return now - (memory.votedSince ?? unreachable?.detectedAt ?? now);
 }
 
-/** Also where the candidate has enough votes without it: a standby that is ahead would have to be rewound. */
+/** This applies even if the candidate already has enough votes: a standby that is ahead would have to be rewound. */
 function fetchMissingWal(voter: Voter): Decision | null {
   const { cluster, sql } = voter;
   const own = ownCandidacy(voter);

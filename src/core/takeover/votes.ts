@@ -7,11 +7,11 @@ import { memberNamed, upstreamOf } from '../situation.ts';
 import { isSynchronous } from '../sync/eligibility.ts';
 import { without } from '../sync/quorum.ts';
 
-/** For votes that are not needed: a standby that is ahead of the winner has to be rewound. */
+/** How long to wait for votes that are not needed: a standby that is ahead of the winner has to be rewound. */
 const LATE_VOTE_MS = 250;
-/** For a better candidate, which may have failed since it voted. */
+/** How long to wait for a better candidate, which may have failed since it voted. */
 const BETTER_CANDIDATE_MS = 1000;
-/** The same, if that candidate has to fast-forward or this member's promotion would be slow. */
+/** The wait for a better candidate if it has to fast-forward, or if this member's promotion would be slow. */
 const LONG_WAIT_MS = 5000;
 
 export type CastVote = Vote & { readonly lsn: number };
