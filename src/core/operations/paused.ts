@@ -1,4 +1,7 @@
-/** Maintenance mode: the daemon watches and keeps the lease, and changes nothing (contract 5.3, 5.9a, 5.10). */
+/**
+ * Rules for a paused cluster (maintenance mode): the daemon renews its lease and changes only what an operator asks
+ * for.
+ */
 
 import { awaitMembers } from '../dcs-reset/emptied.ts';
 import { returnBackupKey } from '../dcs-reset/restored.ts';
@@ -29,16 +32,16 @@ import { wantedSlots } from '../slots/slots.ts';
 import { watchMs } from '../sync/synchronous.ts';
 
 export const paused: readonly Rule[] = [
-  (s) => (s.observation.settings.paused ? finish(s) : null),
-  (s) => (s.observation.settings.paused ? release(s) : null),
-  (s) => (s.observation.settings.paused ? keep(s) : null),
-  (s) => (s.observation.settings.paused ? racePaused(s) : null),
-  (s) => (s.observation.settings.paused ? rejoin(s) : null),
-  (s) => (s.observation.settings.paused ? follow(s) : null),
-  (s) => (s.observation.settings.paused ? leave(s) : null),
+  (situation) => (situation.observation.settings.paused ? finish(situation) : null),
+  (situation) => (situation.observation.settings.paused ? release(situation) : null),
+  (situation) => (situation.observation.settings.paused ? keep(situation) : null),
+  (situation) => (situation.observation.settings.paused ? racePaused(situation) : null),
+  (situation) => (situation.observation.settings.paused ? rejoin(situation) : null),
+  (situation) => (situation.observation.settings.paused ? follow(situation) : null),
+  (situation) => (situation.observation.settings.paused ? leave(situation) : null),
 ];
 
-/** A machine that was started again in pause comes up without its server: nobody should wait for that. */
+/** After a reboot during a pause PostgreSQL stays stopped. The reason says so, so that the operator does not wait. */
 function leave({ observation, cluster }: Situation): Decision {
   const stopped = observation.postgres.postmaster.kind === 'none';
   const why = stopped
@@ -47,53 +50,56 @@ function leave({ observation, cluster }: Situation): Decision {
   return decision(
     observation,
     'paused.wait',
-    cluster.leader === null ? `${why}; ${vacant(observation)}` : why,
+    cluster.leader === null ? `${why}; ${noLeaderAdvice(observation)}` : why,
   );
 }
 
-/** What helps, and what has to be known before: the last leader may be a primary that only lacks its daemon. */
-function vacant({ memory, name }: Observation): string {
+/** Advice for a paused cluster without a leader. The last leader may still run as a primary without its daemon. */
+function noLeaderAdvice({ memory, name }: Observation): string {
   const last = memory.lastLeader?.name ?? name;
   const cycle = last === name ? '' : ` (make sure first that PostgreSQL of ${last} is stopped)`;
   return `there is no leader, and none is elected until the cluster is resumed or a manual failover names a member${cycle}`;
 }
 
 /**
- * What was begun for an operator is not left half-way, as nobody else would serve in pause: a primary that was
- * stopped for a hand-over that came to nothing runs again, and who has won the key for one is promoted.
+ * Finishes an operator's request, because no other member takes over during a pause. A primary that was stopped for a
+ * failed switchover is started again, and a candidate that has won the key is promoted.
  */
-function finish(s: Situation): Decision | null {
-  const { observation, ours, mayWrite } = s;
+function finish(situation: Situation): Decision | null {
+  const { observation, ours, mayWrite } = situation;
   if (!ours) return null;
-  const decided = afterFailedPlan(observation) ? restartInPlace(s) : promoteElected(s);
+  const decided = afterFailedPlan(observation)
+    ? restartInPlace(situation)
+    : promoteElected(situation);
   if (decided === null) return null;
   if (mayWrite) return { ...decided, rule: 'paused.finish' };
   const why = 'paused: waiting for a lease renewal before starting or promoting the primary';
   return decision(observation, 'paused.finish', why, [], 1000);
 }
 
-/** PostgreSQL was never told to: the tick that took the key did not come to it. */
-function promoteElected(s: Situation): Decision | null {
-  const { observation } = s;
-  if (!runsAsStandby(s) || !wonUnasked(observation) || mayStillPromote(observation)) return null;
+/** Promotes a winner whose HA cycle took the leader key but ended before it asked PostgreSQL to promote. */
+function promoteElected(situation: Situation): Decision | null {
+  const { observation } = situation;
+  if (!runsAsStandby(situation) || !wonUnasked(observation) || mayStillPromote(observation))
+    return null;
   return failedPromotion(observation.memory) !== null || refusalMs(observation) !== null
     ? null
-    : promote(s);
+    : promote(situation);
 }
 
 /**
- * A leader without a running primary would hold the key for nothing. Where that was shut down in order it may have what nobody
- * else has, and names itself: it is up again soon after the pause (simulator, z8-0-4415).
+ * A leader without a running primary releases the key. After a clean shutdown it may have WAL that no other member has,
+ * so it names itself as the candidate: its PostgreSQL starts soon after the pause ends.
  */
-function release(s: Situation): Decision | null {
-  const { observation, ours } = s;
+function release(situation: Situation): Decision | null {
+  const { observation, ours } = situation;
   if (!ours) return null;
   const running =
     observation.postgres.postmaster.kind !== 'none' &&
     !(observation.postgres.sql.known && observation.postgres.sql.value.inRecovery);
   if (running) return null;
-  // Others have led since: named, it would take the key after the pause without asking them (simulator, test-318669).
-  const returned = returnBackupKey(s);
+  // The key comes from a backup, and others have led since. As the candidate, this member would not compare LSNs.
+  const returned = returnBackupKey(situation);
   if (returned !== null) return { ...returned, rule: 'paused.release' };
   const ended = resignation(observation);
   const { floorLsn } = ended;
@@ -111,20 +117,20 @@ function release(s: Situation): Decision | null {
   );
 }
 
-function keep(s: Situation): Decision | null {
-  const { observation, cluster, ours } = s;
-  if (!runsAsPrimary(s)) return null;
+function keep(situation: Situation): Decision | null {
+  const { observation, cluster, ours } = situation;
+  if (!runsAsPrimary(situation)) return null;
   if (ours)
     return decision(
       observation,
       'paused.keep',
       `paused. I am (${observation.name}), the leader with the lock`,
-      upkeep(s),
-      watchMs(s),
+      upkeep(situation),
+      watchMs(situation),
     );
   if (cluster.leader !== null)
     return (
-      moveLeaderKey(s) ??
+      moveLeaderKey(situation) ??
       warning(
         decision(
           observation,
@@ -133,12 +139,12 @@ function keep(s: Situation): Decision | null {
         ),
       )
     );
-  const behind = leftBehind(s);
+  const behind = leftBehind(situation);
   if (behind !== null)
     return warning(
       decision(observation, 'paused.keep', `paused: not acquiring the leader key: ${behind}`),
     );
-  const waits = awaitMembers(s);
+  const waits = awaitMembers(situation);
   if (waits !== null) return { ...waits, rule: 'paused.keep' };
   return decision(
     observation,
@@ -148,14 +154,14 @@ function keep(s: Situation): Decision | null {
   );
 }
 
-/** What an operator asked for is carried through to the end: a standby that streams (contract 5.13). */
-function rejoin(s: Situation): Decision | null {
-  const { observation, otherLeader } = s;
+/** A switchover or reinitialization that an operator requested is finished by starting the standby. */
+function rejoin(situation: Situation): Decision | null {
+  const { observation, otherLeader } = situation;
   const { postmaster, interrupted, orphans } = observation.postgres;
   const asked = observation.job?.kind === 'handover' || observation.job?.kind === 'reinitialize';
   if (!asked || observation.job?.outcome?.ok !== true || otherLeader === null) return null;
   if (postmaster.kind !== 'none' || orphans > 0 || interrupted !== null) return null;
-  const target = followUpstream(s, otherLeader);
+  const target = followUpstream(situation, otherLeader);
   if (!target.known) return null;
   const upstream = target.value;
   return decision(
@@ -167,17 +173,17 @@ function rejoin(s: Situation): Decision | null {
   );
 }
 
-function follow(s: Situation): Decision | null {
-  const { observation, otherLeader, sql } = s;
-  if (otherLeader === null || !runsAsStandby(s)) return null;
-  const target = followTarget(s, otherLeader);
+function follow(situation: Situation): Decision | null {
+  const { observation, otherLeader, sql } = situation;
+  if (otherLeader === null || !runsAsStandby(situation)) return null;
+  const target = followTarget(situation, otherLeader);
   const upstream = target === null ? null : upstreamOf(target);
   const receiver = sql?.walReceiver ?? null;
   const connected =
     receiver !== null && receiver.host === upstream?.host && receiver.port === upstream?.port;
   const steps: Step[] = [];
-  // Without its slots moving along a standby would keep WAL for as long as the pause lasts.
-  const slots = wantedSlots(s);
+  // A standby whose slots did not advance would retain WAL for the whole pause.
+  const slots = wantedSlots(situation);
   if (slots !== null) steps.push(slots);
   if (!connected && upstream !== null) steps.push({ do: 'follow', upstream });
   const why = `paused: following ${target?.name ?? 'no upstream'}`;

@@ -1,4 +1,4 @@
-/** Restarts standbys first for settings that must be at least as high on a standby as on its primary (contract 6.4). */
+/** Restarts standbys first for settings that must be at least as high on a standby as on its primary. */
 
 import type { Decision, Member } from '../model/model.ts';
 import type { PendingSetting } from '../model/server.ts';
@@ -10,7 +10,7 @@ const SOON_MS = 200;
 
 export const raising: readonly Rule[] = [raise];
 
-/** Names of PostgreSQL's settings. */
+/** The settings that pg_control records, and that must be at least as high on a standby as on its primary. */
 export const STANDBY_NEEDS: readonly string[] = [
   'max_connections',
   'max_prepared_transactions',
@@ -20,22 +20,22 @@ export const STANDBY_NEEDS: readonly string[] = [
 ];
 
 /**
- * Also what pg_control says nothing of: from PostgreSQL 18 on a standby ends where its replay meets one more
- * origin than it has room for, and all of them would at once.
+ * pg_control does not record the added setting. From PostgreSQL 18 on, a standby exits when it replays more origins
+ * than it has room for, and all standbys would do so at once.
  */
 const REPLICAS_FIRST: readonly string[] = [...STANDBY_NEEDS, 'max_active_replication_origins'];
 
-function raisedHere({ sql }: Situation): readonly PendingSetting[] {
+function pendingIncreases({ sql }: Situation): readonly PendingSetting[] {
   return (sql?.pendingRestart ?? []).filter(
     ({ name, oldValue, newValue }) =>
       REPLICAS_FIRST.includes(name) && Number(newValue) > Number(oldValue),
   );
 }
 
-/** Why the primary may not be restarted with what is raised; null: nothing stands in the way. */
-export function raisedTooEarly(s: Situation): string | null {
-  const { observation, cluster } = s;
-  for (const { name, newValue } of raisedHere(s)) {
+/** Why the primary must not be restarted with a raised setting yet; null if it may be. */
+export function raisedTooEarly(situation: Situation): string | null {
+  const { observation, cluster } = situation;
+  for (const { name, newValue } of pendingIncreases(situation)) {
     const behind = cluster.members.filter(
       (member) =>
         member.name !== observation.name && member.leaseId !== null && waitsFor(member, name),
@@ -46,7 +46,7 @@ export function raisedTooEarly(s: Situation): string | null {
   return null;
 }
 
-/** A member that has published that it still runs with less, or (Patroni below 3.3) not with what. */
+/** Whether the member still runs with a lower value. Patroni before 3.3 publishes only that some restart is pending. */
 function waitsFor({ pendingRestart, pendingRestartReason: reason }: Member, name: string): boolean {
   if (reason === null) return pendingRestart;
   const values = reason[name];
@@ -56,19 +56,23 @@ function waitsFor({ pendingRestart, pendingRestartReason: reason }: Member, name
 }
 
 /**
- * The primary came back with more (after a crash nobody waits), or was the last to run with what has been lowered:
- * PostgreSQL from 14 on pauses the replay and says so in its log alone. Without a restart, which gives it at least
- * what pg_control asks for, that would last for ever (contract 5.14). A person pauses it to keep what the primary
- * has lost: only what the primary is known to run with tells one from the other.
+ * Restarts a standby that has a lower setting than its primary, as after a crash of the primary or when a setting was
+ * lowered on the standby first. PostgreSQL 14 and later pause replay then, until a restart with the values from
+ * pg_control. An operator may also pause replay, to rescue data, so the primary's values must be known to be higher.
  */
-function raise(s: Situation): Decision | null {
-  const { observation, otherLeader, sql } = s;
+function raise(situation: Situation): Decision | null {
+  const { observation, otherLeader, sql } = situation;
   const [first] = Object.entries(observation.postgres.replayNeeds ?? {});
-  if (otherLeader === null || first === undefined || !runsAsStandby(s) || !sql?.replayPaused)
+  if (
+    otherLeader === null ||
+    first === undefined ||
+    !runsAsStandby(situation) ||
+    !sql?.replayPaused
+  )
     return null;
-  const leaving = withdraw(s, 'follow.raise', 'restarting', 'stops');
+  const leaving = withdraw(situation, 'follow.raise', 'restarting', 'stops');
   if (leaving !== null) return leaving;
-  const target = followTarget(s, otherLeader);
+  const target = followTarget(situation, otherLeader);
   const upstream = target === null ? null : upstreamOf(target);
   return decision(
     observation,

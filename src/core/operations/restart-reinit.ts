@@ -1,4 +1,4 @@
-/** What an operator asked of this node itself: restart, reinitialize (contract 3.6, 5.19; rules S7, S9). */
+/** Rules for an operator's request to restart or reinitialize this member (rules S7, S9). */
 
 import type { Decision, JobKind, Upstream } from '../model/model.ts';
 import type {
@@ -30,56 +30,58 @@ const SOON_MS = 200;
 
 export const requesting: readonly Rule[] = [restart, reinitialize, scheduledRestart];
 
-/** Words of contract 3.6, each with the reason in ours. */
+/** These are Patroni's reply texts. Tenure adds its own reason separately. */
 const NOT_SATISFIED = 'restart conditions are not satisfied';
 export const STILL_STARTING = 'postgres is still starting';
 const NO_LEADER = 'Cluster has no leader, can not reinitialize';
 
-function answer(s: Situation, rule: RuleId, text: string, why: string): Decision | null {
-  const { observation } = s;
+function answer(situation: Situation, rule: RuleId, text: string, why: string): Decision | null {
+  const { observation } = situation;
   if (observation.request === null) return null;
-  const told: RequestAnswer = { status: 503, text, why };
+  const reply: RequestAnswer = { status: 503, text, why };
   return decision(
     observation,
     rule,
     `${observation.request.do} refused: ${why}`,
-    [{ do: 'answer', request: observation.request.id, ...told }],
+    [{ do: 'answer', request: observation.request.id, ...reply }],
     SOON_MS,
   );
 }
 
-function restart(s: Situation): Decision | null {
-  const { request } = s.observation;
+function restart(situation: Situation): Decision | null {
+  const { request } = situation.observation;
   if (request?.do !== 'restart') return null;
   const refuse = (text: string, why: string): Decision | null =>
-    answer(s, 'request.restart', text, why);
-  const job = runningJob(s.observation);
+    answer(situation, 'request.restart', text, why);
+  const job = runningJob(situation.observation);
   if (job?.kind === 'start') return refuse(STILL_STARTING, `start ${job.detail}: ${job.phase}`);
   if (job !== null) return refuse(`${job.kind} already in progress`, job.phase);
-  const unmet = unmetCondition(s, request.filter);
+  const unmet = unmetCondition(situation, request.filter);
   if (unmet !== null) return refuse(NOT_SATISFIED, unmet);
-  const early = runsAsPrimary(s) ? raisedTooEarly(s) : null;
-  // Patroni has no words for this, and an operator cannot do without them: patronictl shows nothing else.
+  const early = runsAsPrimary(situation) ? raisedTooEarly(situation) : null;
+  // Patroni has no text for this case. The reason goes into the text, because patronictl shows nothing else.
   if (early !== null) return refuse(`${NOT_SATISFIED}: ${early}`, early);
-  const plan = restartAs(s);
+  const plan = restartAs(situation);
   if (typeof plan === 'string') {
-    const starting = s.observation.postgres.ready === 'rejecting';
+    const starting = situation.observation.postgres.ready === 'rejecting';
     return refuse(starting ? STILL_STARTING : 'restart failed', plan);
   }
-  return begin(s, 'request.restart', plan, request);
+  return begin(situation, 'request.restart', plan, request);
 }
 
 function begin(
-  s: Situation,
+  situation: Situation,
   rule: RuleId,
   plan: Exclude<ReturnType<typeof restartAs>, string>,
   { timeoutMs, id }: Pick<RestartRequest, 'timeoutMs'> & { readonly id?: number },
 ): Decision {
-  // Commits would wait for it (contract 5.19).
-  const leaving = runsAsStandby(s) ? withdraw(s, rule, 'restarting', 'stops') : null;
+  // A synchronous standby leaves /sync first, or commits would wait for its restart.
+  const leaving = runsAsStandby(situation)
+    ? withdraw(situation, rule, 'restarting', 'stops')
+    : null;
   if (leaving !== null) return leaving;
   return decision(
-    s.observation,
+    situation.observation,
     rule,
     `asked to restart PostgreSQL as ${plan.as}`,
     [
@@ -92,49 +94,51 @@ function begin(
   );
 }
 
-/** As what it is to come up again, or why it cannot be restarted now. */
-function restartAs(s: Situation):
+/** The role and upstream for the restart, or the reason why PostgreSQL cannot be restarted now. */
+function restartAs(situation: Situation):
   | {
       readonly as: 'primary' | 'standby';
       readonly upstream: Upstream | null;
       readonly door?: true;
     }
   | string {
-  const { observation, otherLeader } = s;
-  if (runsAsPrimary(s)) {
-    // It comes back as a primary, so the authority for that must last (rule S1).
-    if (!s.ours) return 'this primary does not hold the leader key';
-    const early = raisedTooEarly(s);
+  const { observation, otherLeader } = situation;
+  if (runsAsPrimary(situation)) {
+    // PostgreSQL comes back as a primary, so the leader key and enough lease time are required (rule S1).
+    if (!situation.ours) return 'this primary does not hold the leader key';
+    const early = raisedTooEarly(situation);
     if (early !== null) return early;
-    return s.mayWrite
+    return situation.mayWrite
       ? {
           as: 'primary',
           upstream: null,
-          ...doorFor(s.cluster),
+          ...doorFor(situation.cluster),
         }
       : "too little confirmed time is left on the leader's lease; check the connection to etcd";
   }
-  if (!runsAsStandby(s) && !isLeftStopped(s))
+  if (!runsAsStandby(situation) && !isLeftStopped(situation))
     return observation.postgres.sql.known
       ? 'PostgreSQL is not running'
       : observation.postgres.sql.why;
-  // It would come up as a standby of nobody.
-  if (followsStranger(observation, s.cluster, observation.memory))
+  // The standby would come back without an upstream.
+  if (followsStranger(observation, situation.cluster, observation.memory))
     return 'this standby follows a primary that etcd has no record of';
   const { standbyCluster } = observation.settings;
-  // Its primary may only lack a daemon: commits may wait for this standby, and by it others know that it runs.
+  // The primary may be running without its daemon. Its commits may need this standby, whose stream shows that it runs.
   if (
     observation.settings.paused &&
     !standbyCluster &&
     otherLeader === null &&
-    s.sql?.follows === true
+    situation.sql?.follows === true
   )
     return 'the cluster is paused and has no leader, so this standby would not reconnect; start Tenure on the primary first, or use pg_ctl';
-  const upstream = standbyCluster ? standbyUpstream(s) : followUpstream(s, otherLeader);
+  const upstream = standbyCluster
+    ? standbyUpstream(situation)
+    : followUpstream(situation, otherLeader);
   return upstream.known ? { as: 'standby', upstream: upstream.value } : upstream.why;
 }
 
-/** A standby that only the pause keeps from being started, as after a reboot; not one that we stopped to compare it. */
+/** A standby that is stopped only because of the pause, as after a reboot, and not for a comparison or a rewind. */
 function isLeftStopped({ observation, cluster, otherLeader }: Situation): boolean {
   const { postgres, settings, memory, job } = observation;
   const { postmaster, control, standbySignal, interrupted } = postgres;
@@ -144,16 +148,16 @@ function isLeftStopped({ observation, cluster, otherLeader }: Situation): boolea
   return wasStandby && interrupted === null && isOurs(postgres, cluster);
 }
 
-/** Conditions hold for the server that runs now (contract 5.19: checked when it is done). */
-function unmetCondition(s: Situation, filter: RestartFilter): string | null {
-  const { sql } = s;
+/** The conditions of a restart are checked when it is carried out, as in Patroni. */
+function unmetCondition(situation: Situation, filter: RestartFilter): string | null {
+  const { sql } = situation;
   if (sql === null) {
     const { role, olderThan, pendingOnly } = filter;
     const any = (role ?? 'replica') === 'replica' && olderThan === null && !pendingOnly;
-    return !any && isLeftStopped(s) ? 'PostgreSQL is a replica that is not running' : null;
+    return !any && isLeftStopped(situation) ? 'PostgreSQL is a replica that is not running' : null;
   }
   const inRecoveryAs =
-    s.ours && s.observation.settings.standbyCluster ? 'standby_leader' : 'replica';
+    situation.ours && situation.observation.settings.standbyCluster ? 'standby_leader' : 'replica';
   const role = sql.inRecovery ? inRecoveryAs : 'primary';
   if (filter.role !== null && filter.role !== role) return `PostgreSQL is a ${role}`;
   if (filter.olderThan !== null && sql.serverVersion >= filter.olderThan)
@@ -162,8 +166,8 @@ function unmetCondition(s: Situation, filter: RestartFilter): string | null {
   return null;
 }
 
-function scheduledRestart(s: Situation): Decision | null {
-  const { observation, sql } = s;
+function scheduledRestart(situation: Situation): Decision | null {
+  const { observation, sql } = situation;
   const plan = observation.scheduledRestart;
   if (plan === null || observation.settings.paused || runningJob(observation) !== null) return null;
   const drop = (why: string): Decision =>
@@ -179,26 +183,26 @@ function scheduledRestart(s: Situation): Decision | null {
     return drop('PostgreSQL has been restarted since the restart was scheduled');
   const state = due(plan.at, observation);
   if (state.when === 'later') return null;
-  const how = restartAs(s);
-  // Begun in time, it waits for the leader to name another in /sync: longer than a schedule may be late.
+  const how = restartAs(situation);
+  // A restart that began in time may wait for its replacement in /sync for longer than a schedule may be late.
   if (state.when === 'never' && observation.memory.withdrawingSince === null)
     return drop(typeof how === 'string' ? `${state.why}; ${how}` : state.why);
-  const unmet = unmetCondition(s, plan.filter);
+  const unmet = unmetCondition(situation, plan.filter);
   if (unmet !== null) return drop(unmet);
   return typeof how === 'string'
     ? null
-    : begin(s, 'request.scheduled-restart', how, { timeoutMs: plan.timeoutMs });
+    : begin(situation, 'request.scheduled-restart', how, { timeoutMs: plan.timeoutMs });
 }
 
-/** Work that leaves the data directory as it was, or is about to be replaced anyway (rule S9). */
+/** These jobs can be cancelled, because a reinitialization replaces the data directory anyway (rule S9). */
 const CANCELLABLE: readonly JobKind[] = ['clone', 'reinitialize', 'rewind', 'start'];
 
-function reinitialize(s: Situation): Decision | null {
-  const { observation, cluster, otherLeader } = s;
+function reinitialize(situation: Situation): Decision | null {
+  const { observation, cluster, otherLeader } = situation;
   const { request } = observation;
   if (request?.do !== 'reinitialize') return null;
   const refuse = (text: string, why: string): Decision | null =>
-    answer(s, 'request.reinitialize', text, why);
+    answer(situation, 'request.reinitialize', text, why);
   if (cluster.leader === null) return refuse(NO_LEADER, 'no member holds the leader key');
   if (otherLeader === null)
     return refuse(
@@ -224,35 +228,41 @@ function reinitialize(s: Situation): Decision | null {
     const why = `logging in to ${otherLeader.name} before reinitializing`;
     return decision(observation, 'request.reinitialize', why, [], SOON_MS);
   }
-  return beginReinitialize(s, request, otherLeader);
+  return beginReinitialize(situation, request, otherLeader);
 }
 
 function beginReinitialize(
-  s: Situation,
+  situation: Situation,
   request: ReinitializeRequest,
   otherLeader: NonNullable<Situation['otherLeader']>,
 ): Decision | null {
-  const { observation } = s;
-  const from = request.fromLeader ? upstreamOf(otherLeader) : cloneSource(s, otherLeader);
-  const problem = from === null ? `${otherLeader.name} has no usable conn_url` : sourceProblem(s);
-  // There is a leader: Patroni, which does not ask it first, has no words for this.
+  const { observation } = situation;
+  const from = request.fromLeader ? upstreamOf(otherLeader) : cloneSource(situation, otherLeader);
+  const problem =
+    from === null ? `${otherLeader.name} has no usable conn_url` : sourceProblem(situation);
+  // Patroni does not check the source first, so it has no text for this case.
   if (from === null || problem !== null)
-    return answer(s, 'request.reinitialize', `${problem}, can not reinitialize`, problem ?? '');
-  const leaving = withdraw(s, 'request.reinitialize', 'reinitializing');
+    return answer(
+      situation,
+      'request.reinitialize',
+      `${problem}, can not reinitialize`,
+      problem ?? '',
+    );
+  const leaving = withdraw(situation, 'request.reinitialize', 'reinitializing');
   if (leaving !== null) return leaving;
-  // Not out of an archive that may be what is wrong (contract 5.19), or too old (see cloneSource).
-  const alone = request.fromLeader || isNamed(s);
+  // pg_basebackup is used then, because the archive may be the problem or may be too old (see cloneSource).
+  const alone = request.fromLeader || isNamed(situation);
   const job = { kind: 'reinitialize', from, request: request.id } as const;
   return decision(
     observation,
     'request.reinitialize',
-    `asked to reinitialize from ${alone ? from.name : sourceText(s, from)}`,
+    `asked to reinitialize from ${alone ? from.name : sourceText(situation, from)}`,
     [{ do: 'startJob', job: alone ? { ...job, basebackup: true } : job }],
     SOON_MS,
   );
 }
 
-/** A copy is given up only for one that is there to be had (rule S7). */
+/** The data directory is given up only if a source for the new one is available (rule S7). */
 function sourceProblem({ observation, cluster }: Situation): string | null {
   if (!observation.upstream.known)
     return `the leader cannot be reached: ${observation.upstream.why}`;

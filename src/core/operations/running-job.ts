@@ -1,4 +1,4 @@
-/** A job is in progress on the local PostgreSQL (rule S9). */
+/** Rules that apply while a job is running on the local PostgreSQL (rule S9). */
 
 import { promotionPending } from '../leader/pending-promotion.ts';
 import type { Decision } from '../model/model.ts';
@@ -13,7 +13,7 @@ import {
 } from '../situation.ts';
 import { inProgress } from './job-progress.ts';
 
-/** A promotion that hangs wakes nobody, ms. */
+/** A promotion that hangs triggers no event, so it is polled. */
 const PROMOTION_CHECK_MS = 1000;
 
 export const busy: readonly Rule[] = [
@@ -28,7 +28,7 @@ export const busy: readonly Rule[] = [
   },
 ];
 
-/** A start as primary, or a promotion, must not outlive the authority for it. The fence covers the rest. */
+/** Aborts a promotion or a start as a primary when another member has the leader key. The fence covers other cases. */
 function lostLeadership({ observation, otherLeader }: Situation): Decision | null {
   const job = runningJob(observation);
   const pending = promotionPending(observation.postgres, observation.memory.promotionAsked);
@@ -50,12 +50,12 @@ function lostLeadership({ observation, otherLeader }: Situation): Decision | nul
   );
 }
 
-/** A start that is nearly there is not cut for a new leader, ms. */
+/** A start gets this long to finish before it is cancelled to follow a new leader. */
 const STARTING_MS = 10_000;
 
 /** A standby that is not consistent yet waits for WAL that only its upstream could send. */
-function upstreamGone(s: Situation): Decision | null {
-  const { observation, otherLeader } = s;
+function upstreamGone(situation: Situation): Decision | null {
+  const { observation, otherLeader } = situation;
   const job = runningJob(observation);
   if (job?.kind !== 'start' || otherLeader === null) return null;
   // A backup that was restored without a leader may need WAL that is not in the archive.
@@ -64,7 +64,10 @@ function upstreamGone(s: Situation): Decision | null {
   if (!restored && job.upstream === undefined) return null;
   const upstream = job.upstream ?? 'no upstream';
   if (upstream === otherLeader.name) return null;
-  if (upstream === observation.settings.tags.replicatefrom && !isGone(s, upstream, job.startedAt))
+  if (
+    upstream === observation.settings.tags.replicatefrom &&
+    !isGone(situation, upstream, job.startedAt)
+  )
     return null;
   if (observation.now - job.startedAt < STARTING_MS) return null;
   return decision(
@@ -77,13 +80,12 @@ function upstreamGone(s: Situation): Decision | null {
 }
 
 /**
- * A clone or rewind from a member that is gone cannot finish. After an outage of
- * the store members' keys are gone for a moment, and hours of copying are not thrown away for that: a source
- * that goes on sending is there. One whose machine has lost its power would never end the connection. A copy that
- * is only written to the disk needs nobody any more, nor may a program of the operator, which restores a backup.
+ * Cancels a clone or rewind whose source is gone, since a host that lost power never closes the connection. Member keys
+ * vanish briefly after an etcd outage, so a source that still sends data counts as present. A job that only syncs to
+ * disk, or runs an operator's restore program, may need no source and is not cancelled.
  */
-function sourceGone(s: Situation): Decision | null {
-  const { observation } = s;
+function sourceGone(situation: Situation): Decision | null {
+  const { observation } = situation;
   const job = runningJob(observation);
   if (job?.source === undefined || job.stage !== 'reading-source') return null;
   // A server of the remote cluster never has a member key.
@@ -92,7 +94,7 @@ function sourceGone(s: Situation): Decision | null {
     observation.memory.memberSlots[slotName(job.source)] === undefined
   )
     return null;
-  if (!isGone(s, job.source, Math.max(job.startedAt, job.heardAt ?? 0))) return null;
+  if (!isGone(situation, job.source, Math.max(job.startedAt, job.heardAt ?? 0))) return null;
   return decision(
     observation,
     'busy.source-gone',
@@ -102,7 +104,7 @@ function sourceGone(s: Situation): Decision | null {
   );
 }
 
-/** No member of this name for a ttl, in which nothing else was heard of it either. */
+/** Whether the member has had no key, and has sent no data, for one ttl. */
 function isGone({ observation, cluster }: Situation, name: string, heardAt: number): boolean {
   if (memberNamed(cluster, name) !== null) return false;
   const lastSeen = observation.memory.memberSlots[slotName(name)] ?? 0;

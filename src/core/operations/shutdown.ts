@@ -1,4 +1,4 @@
-/** Rules for the daemon's shutdown: switch over, stop PostgreSQL, exit (contract 5.13; F4, S8). */
+/** Rules for the daemon's shutdown: switch over, stop PostgreSQL, exit (rules F4, S8). */
 
 import {
   failoverPossible,
@@ -22,26 +22,29 @@ import {
 import { hasReplacement, isNamed, withdraw } from '../sync/leave-sync.ts';
 
 const SOON_MS = 200;
-/** For a promotion to come to its end when the agent is told to stop, ms: there may be hours of WAL to replay. */
+/** How long a shutdown waits for a promotion, which may have hours of WAL to replay. */
 const PROMOTION_MS = 60_000;
 const CANCELLABLE: readonly string[] = ['clone', 'bootstrap', 'start', 'restart', 'reinitialize'];
 
 export const leaving: readonly Rule[] = [
-  (s) => (s.observation.stopping ? (endPromotion(s) ?? finishJob(s.observation)) : null),
-  (s) => (s.observation.stopping ? leaveSyncPaused(s) : null),
+  (situation) =>
+    situation.observation.stopping
+      ? (killOverduePromotion(situation) ?? finishJob(situation.observation))
+      : null,
+  (situation) => (situation.observation.stopping ? leaveSyncPaused(situation) : null),
   stopped,
-  handOver,
-  (s) =>
-    s.observation.stopping && runsAsStandby(s)
-      ? withdraw(s, 'leave.sync', 'stopping PostgreSQL', 'stops')
+  switchOver,
+  (situation) =>
+    situation.observation.stopping && runsAsStandby(situation)
+      ? withdraw(situation, 'leave.sync', 'stopping PostgreSQL', 'stops')
       : null,
   replaced,
   ({ observation }) => (observation.stopping ? stopServer(observation) : null),
 ];
 
 /**
- * The same without a view of the store: PostgreSQL is stopped, the lease runs out by itself. Not in pause:
- * the store is away for maintenance then as likely as not (contract 5.13).
+ * The shutdown while etcd is unreachable: PostgreSQL is stopped and the lease is left to expire. During a pause
+ * PostgreSQL keeps running, because etcd may well be down for maintenance.
  */
 export function leaveBlind(observation: Observation): Decision {
   return (
@@ -53,7 +56,7 @@ export function leaveBlind(observation: Observation): Decision {
           'leave.stopped-blind',
           'PostgreSQL is stopped; exiting without updating etcd, which is unreachable',
           [
-            ...markOnce(observation),
+            ...markStandbyIfNeeded(observation),
             { do: 'exit', code: 0, message: 'stopped; the lease is left to expire' },
           ],
         )
@@ -62,16 +65,18 @@ export function leaveBlind(observation: Observation): Decision {
 }
 
 /**
- * A synchronous standby without a daemon cannot be promoted, so it gives its place to another. With no other
- * it stays: its PostgreSQL keeps confirming commits, and a restart of the daemon must not end that.
+ * A synchronous standby without a daemon cannot be promoted, so it gives its place to another standby. If there is
+ * none, it stays in `/sync`: its PostgreSQL keeps confirming commits, and a restart of the daemon must not stop that.
  */
-function leaveSyncPaused(s: Situation): Decision | null {
-  const exit = leavePaused(s.observation);
-  if (exit === null || !runsAsStandby(s)) return exit;
-  const asking = hasReplacement(s) ? withdraw(s, 'leave.paused', 'exiting', 'stops') : null;
+function leaveSyncPaused(situation: Situation): Decision | null {
+  const exit = leavePaused(situation.observation);
+  if (exit === null || !runsAsStandby(situation)) return exit;
+  const asking = hasReplacement(situation)
+    ? withdraw(situation, 'leave.paused', 'exiting', 'stops')
+    : null;
   if (asking !== null) return asking;
   // The member key outlives the daemon, and without nosync a higher sync_priority would bring it back.
-  const replaced = s.observation.memory.withdrawingSince !== null && !isNamed(s);
+  const replaced = situation.observation.memory.withdrawingSince !== null && !isNamed(situation);
   return replaced ? { ...exit, steps: [{ do: 'withdraw' }, ...exit.steps] } : exit;
 }
 
@@ -88,8 +93,8 @@ function leavePaused(observation: Observation): Decision | null {
 function finishJob(observation: Observation): Decision | null {
   const job = runningJob(observation);
   if (job === null) return null;
-  // A primary that was being restarted has to run again before it can hand over without loss. In pause PostgreSQL is
-  // left as it is, and nothing would start it before the end of that.
+  // A primary that is being restarted has to run again before it can switch over without loss. During a pause, a
+  // cancelled start would leave PostgreSQL stopped until the cluster is resumed.
   const restart = job.kind === 'restart';
   const needed =
     (restart && job.role === 'primary') ||
@@ -109,18 +114,21 @@ function finishJob(observation: Observation): Decision | null {
   );
 }
 
-/** Whoever has all that was received here may lead at once; else this node is given the time to come back first (F4). */
-function endPromotion({ observation, cluster, ours, sql }: Situation): Decision | null {
+/**
+ * Kills an overdue promotion. The key is released only if a candidate has all of this member's WAL. Otherwise it is
+ * left to expire, so that this member can return first (rule F4).
+ */
+function killOverduePromotion({ observation, cluster, ours, sql }: Situation): Decision | null {
   const job = runningJob(observation);
   if (job?.kind !== 'promote' || !mayStillPromote(observation) || sql === null) return null;
   if (observation.now - job.startedAt < PROMOTION_MS) return null;
   const end = standbyLsn(sql);
   const candidates = handoverCandidates(cluster, observation.name, observation.settings);
-  const heir = cluster.members.some(
+  const candidateHasAllWal = cluster.members.some(
     ({ name, position }) => candidates.includes(name) && (position ?? 0) >= end,
   );
   const released =
-    ours && heir && failoverPossible(cluster, observation.name, observation.settings);
+    ours && candidateHasAllWal && failoverPossible(cluster, observation.name, observation.settings);
   return decision(
     observation,
     'leave.finish-job',
@@ -130,8 +138,8 @@ function endPromotion({ observation, cluster, ours, sql }: Situation): Decision 
   );
 }
 
-function stopped(s: Situation): Decision | null {
-  const { observation, ours } = s;
+function stopped(situation: Situation): Decision | null {
+  const { observation, ours } = situation;
   if (!observation.stopping || observation.postgres.postmaster.kind !== 'none') return null;
   if (observation.postgres.orphans > 0) {
     return decision(
@@ -142,63 +150,65 @@ function stopped(s: Situation): Decision | null {
       SOON_MS,
     );
   }
-  // A primary that was shut down cleanly, or a member that was elected and not promoted, may hold rows that nobody
-  // else has: its lease is left to run out, so that this node can come back first (F4).
+  // A primary that was shut down cleanly, or a member that was elected but not promoted, may have commits that no other
+  // member has. Its lease is left to expire, so that it can return first (rule F4).
   const { control } = observation.postgres;
-  // By its data alone: this daemon may have only just begun, or have stood still since the promotion (simulator, b4-3-159
-  // and test-751988). A standby says "shut down in recovery".
+  // Only pg_control is used, because this daemon may have just started or been frozen since the promotion
+  // (test/sim/found/stop-after-an-unseen-promotion.json). A standby's state is "shut down in recovery".
   const clean = control.known && control.value.state === 'shut down';
   const elected = observation.job?.kind === 'promote' && observation.job.outcome?.ok === false;
-  // Also a primary's data that were being started as a standby, to be promoted: pg_control has forgotten their shutdown.
+  // A primary's data directory may have been started as a standby to be promoted, which overwrites its shutdown state.
   const unpromoted =
     control.known &&
     AS_STANDBY.includes(control.value.state) &&
     !observation.settings.standbyCluster;
   const mayHoldMore = clean || elected || unpromoted;
-  const others = othersMayLead(s.cluster, observation.name, observation.settings);
+  const others = othersMayLead(situation.cluster, observation.name, observation.settings);
   if (ours && mayHoldMore && others) {
     return decision(
       observation,
       'leave.stopped',
       'PostgreSQL is stopped, and no other member is known to have all its WAL; leaving the leader key to expire',
       [
-        ...markOnce(observation),
+        ...markStandbyIfNeeded(observation),
         { do: 'exit', code: 0, message: 'stopped; the lease is left to expire' },
       ],
     );
   }
   const resign = { do: 'resign', floorLsn: null, timeline: null, candidate: null } as const;
   return decision(observation, 'leave.stopped', 'PostgreSQL is stopped', [
-    ...markOnce(observation),
+    ...markStandbyIfNeeded(observation),
     ...(ours ? [mayHoldMore ? ({ ...resign, ifAlone: true } as const) : resign] : []),
     { do: 'exit', code: 0, message: 'stopped' },
   ]);
 }
 
 /**
- * Whoever starts the directory next gets a standby (S8), also where the server ended by itself, or while it was started as
- * a primary (simulator, c6-1-823).
+ * Writes standby.signal if it is missing, so that the next start gives a standby (rule S8). This also covers a server
+ * that exited by itself, or while it was starting as a primary.
  */
-function markOnce({ postgres: { dataDirectory, standbySignal } }: Observation): readonly Step[] {
+function markStandbyIfNeeded({
+  postgres: { dataDirectory, standbySignal },
+}: Observation): readonly Step[] {
   return dataDirectory.kind === 'cluster' && !standbySignal ? [{ do: 'markStandby' }] : [];
 }
 
 /**
- * Where standby.signal can never be written, as on a read-only file system, hand-over and stop fail by turns. A disk that
- * is only busy takes it in the end: to stop at once may lose what no standby has.
+ * If standby.signal cannot be written, as on a read-only file system, the switchover and the stop fail in turn. They
+ * are retried for a while, because a busy disk recovers and an immediate stop may lose WAL that no standby has.
  */
 function cannotStop({ memory, settings, job, now }: Observation): boolean {
   const patienceMs = hungAfterMs(settings);
   const since = memory.stopRefusedSince ?? now;
-  // One from long ago says nothing about now.
+  // Only a recent refusal counts.
   const last = job?.outcome?.notBegun ? job.outcome.endedAt : -Infinity;
   return now - last < patienceMs && now - since >= patienceMs;
 }
 
-function handOver(s: Situation): Decision | null {
-  const { observation, ours, cluster } = s;
-  if (!observation.stopping || !ours || !runsAsPrimary(s)) return null;
-  // This very one has failed. One that an operator asked for, perhaps long ago, says nothing about it.
+function switchOver(situation: Situation): Decision | null {
+  const { observation, ours, cluster } = situation;
+  if (!observation.stopping || !ours || !runsAsPrimary(situation)) return null;
+  // The shutdown's own switchover is not repeated after a failure. An operator's earlier one does not count.
   const { job } = observation;
   const failed = job?.outcome?.ok === false;
   if (failed && job.kind === 'handover' && job.request === undefined) return null;
@@ -220,10 +230,10 @@ function handOver(s: Situation): Decision | null {
   );
 }
 
-/** A primary that others have replaced takes no more writes, not even for the time of a fast stop (S1). */
-function replaced(s: Situation): Decision | null {
-  const { observation, otherLeader } = s;
-  if (!observation.stopping || otherLeader === null || !runsAsPrimary(s)) return null;
+/** A primary that has been replaced must accept no more writes, not even during a fast shutdown (rule S1). */
+function replaced(situation: Situation): Decision | null {
+  const { observation, otherLeader } = situation;
+  if (!observation.stopping || otherLeader === null || !runsAsPrimary(situation)) return null;
   return decision(
     observation,
     'leave.replaced',

@@ -3,7 +3,7 @@
 /** Patroni before 4.0 publishes `master`. */
 const LEADER_ROLES: readonly string[] = ['primary', 'master', 'standby_leader'];
 
-/** By what the member publishes: holding the leader key does not mean that it was promoted. A standby leader counts too. */
+/** Goes by the published role, because a member may hold the leader key before it is promoted. A standby leader counts. */
 export function takesWrites(
   member: { readonly role: string; readonly state: string } | undefined,
 ): boolean {

@@ -1,6 +1,6 @@
 /**
- * Rules for a switchover or failover request, which stays in the failover key until it succeeds or fails
- * (contract 5.11; field D27, D28, D35, D71).
+ * Rules for a switchover or failover request, which stays in the failover key until it succeeds or fails (field D27,
+ * D28, D35, D71).
  */
 
 import { bestContenders, type Contender } from '../election/ranking.ts';
@@ -32,50 +32,58 @@ import { activeSync, isSynchronous } from '../sync/eligibility.ts';
 const SOON_MS = 200;
 
 export const handing: readonly Rule[] = [
-  (s) => (asked(s) === null ? null : settled(s)),
-  (s) => withRequest(s, voided),
-  (s) => withRequest(s, refused),
-  (s) => withRequest(s, requested),
+  (situation) => (pendingRequest(situation) === null ? null : settled(situation)),
+  (situation) => withRequest(situation, dropExpired),
+  (situation) => withRequest(situation, refused),
+  (situation) => withRequest(situation, requested),
 ];
 
-/** The request that this node, as the running leader with a proven lease, has to do something about. */
-function asked(s: Situation): FailoverRequest | null {
-  const runs = s.observation.settings.standbyCluster ? runsAsStandby(s) : runsAsPrimary(s);
-  return s.ours && s.mayWrite && runs ? s.cluster.failover : null;
+/** The pending request, if this member is the running leader and has a confirmed lease. */
+function pendingRequest(situation: Situation): FailoverRequest | null {
+  const runs = situation.observation.settings.standbyCluster
+    ? runsAsStandby(situation)
+    : runsAsPrimary(situation);
+  return situation.ours && situation.mayWrite && runs ? situation.cluster.failover : null;
 }
 
-type Answer = (s: Situation, request: FailoverRequest) => Decision | null;
+type Answer = (situation: Situation, request: FailoverRequest) => Decision | null;
 
-/** Not before its time, and nothing scheduled in pause (contract 5.11). */
-function withRequest(s: Situation, answer: Answer): Decision | null {
-  const request = asked(s);
+/** Applies `answer` to a request that is due. A scheduled request is not handled while the cluster is paused. */
+function withRequest(situation: Situation, answer: Answer): Decision | null {
+  const request = pendingRequest(situation);
   if (request === null) return null;
-  if (request.scheduledAt === null) return answer(s, request);
-  if (s.observation.settings.paused || due(request.scheduledAt, s.observation).when === 'later')
+  if (request.scheduledAt === null) return answer(situation, request);
+  if (
+    situation.observation.settings.paused ||
+    due(request.scheduledAt, situation.observation).when === 'later'
+  )
     return null;
-  return answer(s, request);
+  return answer(situation, request);
 }
 
-function clear(s: Situation, rule: RuleId, why: string): Decision {
-  const step: Step = { do: 'clearFailover', modRevision: s.cluster.failover?.modRevision ?? 0 };
-  return decision(s.observation, rule, why, [step], SOON_MS);
+function clear(situation: Situation, rule: RuleId, why: string): Decision {
+  const step: Step = {
+    do: 'clearFailover',
+    modRevision: situation.cluster.failover?.modRevision ?? 0,
+  };
+  return decision(situation.observation, rule, why, [step], SOON_MS);
 }
 
-function settled(s: Situation): Decision | null {
-  const { failover, leader } = s.cluster;
+function settled(situation: Situation): Decision | null {
+  const { failover, leader } = situation.cluster;
   if (failover === null || leader === null || !isOver(failover, leader)) return null;
   return clear(
-    s,
+    situation,
     'hand-over.settled',
     'cleaning up the failover key after acquiring the leader lock',
   );
 }
 
-function voided(s: Situation, { scheduledAt }: FailoverRequest): Decision | null {
+function dropExpired(situation: Situation, { scheduledAt }: FailoverRequest): Decision | null {
   if (scheduledAt === null) return null;
-  const state = due(scheduledAt, s.observation);
+  const state = due(scheduledAt, situation.observation);
   return state.when === 'never'
-    ? clear(s, 'hand-over.void', `scheduled switchover dropped: ${state.why}`)
+    ? clear(situation, 'hand-over.void', `scheduled switchover dropped: ${state.why}`)
     : null;
 }
 
@@ -97,11 +105,13 @@ function leaderFacts({
   return { name, from, cluster, settings, peers };
 }
 
-function refused(s: Situation, request: FailoverRequest): Decision | null {
-  const failed = s.observation.memory.failedHandover;
+function refused(situation: Situation, request: FailoverRequest): Decision | null {
+  const failed = situation.observation.memory.failedHandover;
   const why =
-    failed?.request === request.modRevision ? failed.why : objection(leaderFacts(s), request);
-  return why === null ? null : clear(s, 'hand-over.refused', `request refused: ${why}`);
+    failed?.request === request.modRevision
+      ? failed.why
+      : objection(leaderFacts(situation), request);
+  return why === null ? null : clear(situation, 'hand-over.refused', `request refused: ${why}`);
 }
 
 /** Why the leader refuses the request. Null: it starts the switchover. */
@@ -120,19 +130,19 @@ export function objection(leader: LeaderFacts, request: FailoverRequest): string
     : `there is no member ${request.candidate}`;
 }
 
-function requested(s: Situation, request: FailoverRequest): Decision | null {
-  const leader = leaderFacts(s);
+function requested(situation: Situation, request: FailoverRequest): Decision | null {
+  const leader = leaderFacts(situation);
   const { able: candidates } = candidatesFor(leader, request);
   const kind = requestedFailover({ failover: request }) === null ? 'switchover' : 'manual failover';
   const why = `stepping down on request, for a ${kind} to ${request.candidate ?? `the best of ${candidates.join(', ')}`}`;
-  if (s.observation.settings.standbyCluster) {
+  if (situation.observation.settings.standbyCluster) {
     // A standby leader has no writes to stop, so its PostgreSQL keeps running.
     const { position: floorLsn, timeline } = leader.from;
     const step: Step = { do: 'resign', floorLsn, timeline, candidate: candidates[0] ?? null };
-    return decision(s.observation, 'hand-over.requested', why, [step], SOON_MS);
+    return decision(situation.observation, 'hand-over.requested', why, [step], SOON_MS);
   }
   return decision(
-    s.observation,
+    situation.observation,
     'hand-over.requested',
     why,
     [
@@ -157,7 +167,7 @@ export function candidatesFor(
 ): { readonly able: readonly string[]; readonly barred: readonly string[] } {
   const manual = requestedFailover({ failover: request }) !== null;
   const named = request.candidate === null ? null : memberNamed(cluster, request.candidate);
-  // Best first: among those that hold the end at the same time the first one asked wins.
+  // The best candidate comes first, because it wins if several have the shutdown checkpoint at the same time.
   const ordered = handoverCandidates(cluster, leader, settings);
   const members = cluster.members.filter((member) =>
     request.candidate === null ? member.name !== leader : member === named,
@@ -176,7 +186,7 @@ export function candidatesFor(
   };
 }
 
-/** While the primary writes, replay is always this close behind, bytes. */
+/** A replay backlog of up to this many bytes is normal while the primary writes. */
 const USUAL_BACKLOG = 1024 * 1024;
 
 /** The switchover goes to whichever candidate has the shutdown checkpoint first, so the slower ones are left out. */
@@ -202,9 +212,9 @@ function rank(ordered: readonly string[], name: string): number {
 }
 
 /**
- * Why this member may not take over from a leader at `from`, null when it may: the one answer for
- * the leader and for whoever receives the request (contract 3.7 step 7, 5.11; field D26, D35).
- * @param manual a failover, which may go to a member that is not synchronous
+ * Why this member may not take over from a leader at `from`; null if it may. The leader and the member that receives
+ * the request use the same check (field D26, D35).
+ * @param manual true for a manual failover, which may go to a member that is not synchronous
  */
 export function candidateProblem(
   member: Member,

@@ -1,4 +1,4 @@
-/** Work on purpose that has failed: what it leaves behind, and for how long that counts (rules F4, S9). */
+/** What a failed planned operation leaves behind, and for how long that counts (rules F4, S9). */
 import { describe, expect, it } from 'vitest';
 import { decide } from '../../../src/core/decide.ts';
 import { newMemory, remember } from '../../../src/core/memory/memory.ts';
@@ -26,7 +26,7 @@ describe('a stop that failed', () => {
 
   itDecides([
     {
-      given: 'a primary that gives no answer long after a hand-over that failed',
+      given: 'a primary that gives no answer long after a switchover that failed',
       observation: given.leader({ postgres: mute, job: failed(), memory: since }),
       rule: 'lead.wait-for-server',
       steps: [],
@@ -44,7 +44,7 @@ describe('a stop that failed', () => {
       because: 'the same goes for it',
     },
     {
-      given: 'no answer right after a hand-over that could not even begin',
+      given: 'no answer right after a switchover that could not even begin',
       observation: given.leader({
         postgres: mute,
         job: failed({ outcome: { ...notBegun, notBegun: true } }),
@@ -79,7 +79,7 @@ describe('a stop that failed', () => {
       because: 'it goes on starting',
     },
     {
-      given: 'a crash long after a hand-over that failed, and primary_start_timeout 0',
+      given: 'a crash long after a switchover that failed, and primary_start_timeout 0',
       observation: given.leader({
         settings: given.settings({ primaryStartTimeoutMs: 0 }),
         postgres: given.stopped('in production'),
@@ -98,7 +98,7 @@ describe('a stop that failed', () => {
       }),
       rule: 'lead.restart-in-place',
       steps: [startsPrimary],
-      because: 'a standby that was away lacks its end (simulator, wb-64175)',
+      because: 'a standby that was away lacks the shutdown checkpoint',
     },
     {
       given: 'a clean shutdown, and primary_start_timeout 0',
@@ -109,7 +109,7 @@ describe('a stop that failed', () => {
       }),
       rule: 'lead.give-up',
       steps: ['killEverything', 'markStandby', { do: 'resign', floorLsn: 4000, timeline: 1 }],
-      because: 'the operator wants a failover at once (contract 5.8)',
+      because: 'the operator wants a failover at once',
     },
     {
       given: 'SIGTERM long after a switchover that failed before PostgreSQL was stopped',
@@ -119,7 +119,7 @@ describe('a stop that failed', () => {
       because: 'clients would wait for the end of the lease',
     },
     {
-      given: 'SIGTERM, and its own hand-over has failed',
+      given: 'SIGTERM, and its own switchover has failed',
       observation: given.leader({ stopping: true, job: failed(), memory: since }),
       rule: 'leave.stop',
       steps: [stops('fast')],
@@ -127,8 +127,8 @@ describe('a stop that failed', () => {
     },
   ]);
 
-  it('counts until PostgreSQL has answered a look that began after it', () => {
-    const look = (sql: boolean, job: JobState | null, ended: JobState | null = null) => ({
+  it('counts until PostgreSQL has answered a probe that began after it', () => {
+    const cycle = (sql: boolean, job: JobState | null, ended: JobState | null = null) => ({
       now: 1,
       name: 'n1',
       cluster: given.known(given.cluster()),
@@ -138,16 +138,16 @@ describe('a stop that failed', () => {
       ended,
     });
     const running = { ...failed(), outcome: null };
-    const looks = [
-      look(true, null),
-      look(true, running),
-      look(false, failed(), failed()),
-      look(true, failed()),
-      look(false, failed()),
-      look(false, failed(), failed()),
+    const cycles = [
+      cycle(true, null),
+      cycle(true, running),
+      cycle(false, failed(), failed()),
+      cycle(true, failed()),
+      cycle(false, failed()),
+      cycle(false, failed(), failed()),
     ];
     let memory = newMemory(0, { promotedHere: [], leaseId: null });
-    const counts = looks.map((one) => {
+    const counts = cycles.map((one) => {
       memory = remember(memory, one);
       return memory.answeredSince;
     });
@@ -179,7 +179,7 @@ describe('in pause', () => {
 
   itDecides([
     {
-      given: 'a switchover that nobody caught up with',
+      given: 'a switchover that no member caught up with',
       observation: given.leader({
         settings: PAUSED,
         postgres: down,
@@ -188,10 +188,10 @@ describe('in pause', () => {
       }),
       rule: 'paused.finish',
       steps: [startsPrimary],
-      because: 'nobody else would serve before the end of the pause',
+      because: 'no other member would serve before the end of the pause',
     },
     {
-      given: 'the same without a proven lease',
+      given: 'the same without a confirmed lease',
       observation: given.leader({
         settings: PAUSED,
         postgres: down,
@@ -208,18 +208,18 @@ describe('in pause', () => {
       observation: given.leader({ settings: PAUSED, postgres: down, job: failed(), memory: since }),
       rule: 'paused.release',
       steps: [{ do: 'resign', floorLsn: 4000, timeline: 1, candidate: 'n1' }],
-      because: 'whoever stopped it had a reason (5.3.12)',
+      because: 'the operator stopped it on purpose',
     },
     {
       given:
-        'the candidate of a switchover that has the key, and was not promoted in the same tick',
+        'the candidate of a switchover that has the key, and was not promoted in the same HA cycle',
       observation: elected(),
       rule: 'paused.finish',
       steps: [promotesTo(2)],
-      because: 'the former leader has stopped for it, and nobody else may lead',
+      because: 'the former leader has stopped for it, and no other member may lead',
     },
     {
-      given: 'the same, and its first renewal is not proven yet',
+      given: 'the same, and its first renewal is not confirmed yet',
       observation: elected({ lease: unproven }),
       rule: 'paused.finish',
       steps: [],
@@ -249,7 +249,7 @@ describe('SIGTERM while a standby is being restarted', () => {
 
   itDecides([
     {
-      given: 'a cluster at work',
+      given: 'a cluster that is not paused',
       observation: given.replica({ stopping: true, job }),
       rule: 'leave.finish-job',
       steps: ['cancelJob'],
@@ -278,18 +278,18 @@ describe('SIGTERM at the leader while the only other member is being restarted',
   };
   const stopped = { postgres: down, job: failed(), memory: primary };
 
-  it('frees the key only for who holds everything: that one would lead without the last commits (F4)', () => {
+  it('releases the key only to a member with all WAL, since another would lose the last commits (F4)', () => {
     expect(candidates({})).toEqual(['n2']);
     expect(candidates(stopped)).toBe('exit');
   });
 
-  it('frees it in synchronous mode, where /sync lets nobody lead who lacks any', () => {
+  it('releases it in synchronous mode, where /sync excludes members that lack commits', () => {
     const settings = given.settings({ synchronousMode: 'on' });
     expect(candidates({ settings }, sync)).toEqual([]);
     expect(candidates({ ...stopped, settings }, sync)).toBe('resign');
   });
 
-  it('frees it where there is no other member', () => {
+  it('releases it if there is no other member', () => {
     const cluster = alone;
     expect(candidates({ cluster })).toEqual([]);
     expect(candidates({ ...stopped, cluster })).toBe('resign');

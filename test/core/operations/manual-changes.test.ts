@@ -1,4 +1,4 @@
-/** What people do behind the daemon's back: restarts with pg_ctl, `standby.signal` removed, another name. */
+/** Changes that bypass the daemon: a restart with pg_ctl, a removed `standby.signal`, a new member name. */
 import { describe, expect, it } from 'vitest';
 import { decide } from '../../../src/core/decide.ts';
 import type { Memory } from '../../../src/core/model/memory.ts';
@@ -51,7 +51,7 @@ describe('a standby that is started without its standby.signal', () => {
         postgres: given.running(given.standbySql(), { standbySignal: false }),
       }),
       ...{ rule: 'follow.steady', steps: ['markStandby'] },
-      because: 'whoever starts it next would get a second primary (S8)',
+      because: 'the next start would give a second primary (S8)',
     },
   ]);
 
@@ -87,7 +87,8 @@ describe('a standby that is started without its standby.signal', () => {
         after({ timeline: 2, history: [{ timeline: 1, switchLsn: 4800, reason: 'x' }] }),
       ),
       ...{ rule, steps: [] },
-      because: 'pg_rewind would go back to where the timelines part, not to where the data do',
+      because:
+        'pg_rewind would go back to where the timelines fork, not to where the data diverged',
     },
     {
       given: 'an operator has put a copy of the leader in its place',
@@ -148,7 +149,7 @@ describe('synchronous_standby_names set by ALTER SYSTEM', () => {
   it.each([
     ['none, in strict mode', '', ['sync n1:/0@40'], 'n2 would lead without what is acknowledged'],
     ['any standby', '*', ['sync n1:/0@40'], 'a commit may be on n3 alone'],
-    ['nobody that there is', `"${PLACEHOLDER}"`, ['names "n2"'], 'nothing is acknowledged'],
+    ['no existing member', `"${PLACEHOLDER}"`, ['names "n2"'], 'nothing is acknowledged'],
   ])('%s', (_given, names, does, because) => {
     const observation = leading({ settings: strict, sync: named(['n2']), names });
     expect(done(observation), because).toEqual(does);

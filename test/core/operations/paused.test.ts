@@ -1,4 +1,4 @@
-/** Maintenance mode, rule by rule (contract 5.2 to 5.18, as far as it speaks of pause). */
+/** Maintenance mode, rule by rule. */
 import { describe, expect, it } from 'vitest';
 import { decide } from '../../../src/core/decide.ts';
 import { newMemory, remember } from '../../../src/core/memory/memory.ts';
@@ -39,17 +39,17 @@ const cases: readonly Case[] = [
     }),
     rule: 'paused.keep',
     steps: [],
-    because: 'it continues to run as primary without lock (5.10.3)',
+    because: 'it continues to run as primary without lock',
   },
   {
-    given: 'a primary whose key is on the lease of its earlier life',
+    given: 'a primary whose key is on the lease of its previous run',
     observation: leader({
       lease: given.ownLease('new'),
       memory: given.memory({ formerLeaseIds: ['lease-n1'] }),
     }),
     rule: 'lead.take-over',
     steps: ['takeOver'],
-    because: 'at the end of the pause it has to be proven (S1)',
+    because: 'at the end of the pause it has to be confirmed (S1)',
   },
   {
     given: 'a primary while the key is free',
@@ -59,7 +59,7 @@ const cases: readonly Case[] = [
     }),
     rule: 'paused.keep',
     steps: [{ do: 'campaign', claim: null }],
-    because: 'its cluster is its own (5.9a.4)',
+    because: 'its cluster is its own',
   },
   {
     given: 'a leader without /initialize and /config',
@@ -70,7 +70,7 @@ const cases: readonly Case[] = [
     }),
     rule: 'paused.keep',
     steps: ['writeInitialize', 'writeConfig'],
-    because: 'the owner of the key writes them in pause too (5.3.5)',
+    because: 'the owner of the key writes them in pause too',
   },
   {
     given: 'a leader with a new member',
@@ -79,7 +79,7 @@ const cases: readonly Case[] = [
     }),
     rule: 'paused.keep',
     steps: ['slots'],
-    because: 'slots are synchronised, and only unknown ones not dropped (5.16)',
+    because: 'slots are synchronised, and only unknown ones not dropped',
   },
   {
     given: 'a leader of another cluster',
@@ -92,7 +92,7 @@ const cases: readonly Case[] = [
     }),
     rule: 'join.other-cluster',
     steps: ['resign'],
-    because: 'it warns and releases the key, and does not end (5.3.11)',
+    because: 'it warns and releases the key, and does not end',
   },
   {
     given: 'a replica of another cluster',
@@ -105,21 +105,21 @@ const cases: readonly Case[] = [
     }),
     rule: 'join.other-cluster',
     steps: [],
-    because: 'it warns, and does not end (5.3.11)',
+    because: 'it warns, and does not end',
   },
   {
     given: 'a leader whose PostgreSQL was stopped by hand',
     observation: leader({ postgres: given.stopped('shut down') }),
     rule: 'paused.release',
     steps: [{ do: 'resign', floorLsn: 4000, timeline: 1, candidate: 'n1' }],
-    because: 'nobody can be served by this key (5.3.12)',
+    because: 'nobody can be served by this key',
   },
   {
     given: 'a leader whose PostgreSQL was made a standby by hand',
     observation: leader({ postgres: given.running(given.standbySql('n2')) }),
     rule: 'paused.release',
     steps: ['resign'],
-    because: 'the owner that is no primary deletes the key (5.10.1)',
+    because: 'the owner that is no primary deletes the key',
   },
   {
     given: 'a leader whose PostgreSQL gives no answer',
@@ -135,38 +135,38 @@ const cases: readonly Case[] = [
     observation: replica({ postgres: given.stopped('shut down in recovery') }),
     rule: 'paused.wait',
     steps: [],
-    because: 'whoever stopped it had a reason (5.3.12)',
+    because: 'the operator stopped it on purpose',
   },
   {
     given: 'an empty data directory with a leader to clone from',
     observation: replica({ postgres: given.emptyDirectory() }),
     rule: 'join.wait-for-leader',
     steps: [],
-    because: 'paused: running with empty data directory (5.3.10)',
+    because: 'paused: running with empty data directory',
   },
   {
-    given: 'an empty store and an empty data directory',
+    given: 'an empty etcd and an empty data directory',
     observation: contender({
       cluster: given.known(given.leaderless({ initialize: { kind: 'absent' }, members: [] })),
       postgres: given.emptyDirectory(),
     }),
     rule: 'join.wait-for-leader',
     steps: [],
-    because: 'nothing is bootstrapped in pause (5.3.10)',
+    because: 'nothing is bootstrapped in pause',
   },
   {
     given: 'a leader whose data directory is gone',
     observation: leader({ postgres: given.emptyDirectory() }),
     rule: 'join.lost-directory',
     steps: ['killEverything', 'resign'],
-    because: 'the owner releases the key (5.3.10)',
+    because: 'the owner releases the key',
   },
   {
-    given: 'a replica while nobody leads',
+    given: 'a replica while no member leads',
     observation: contender(),
     rule: 'paused.wait',
     steps: [],
-    because: 'nobody is elected (5.9a.5)',
+    because: 'no member is elected',
   },
   {
     given: 'a replica that an operator named, and that a primary without its daemon sends WAL to',
@@ -182,7 +182,7 @@ const cases: readonly Case[] = [
     because: 'in pause it writes on without a lease (S1)',
   },
   {
-    given: 'a replica that an operator named while nobody leads',
+    given: 'a replica that an operator named while no member leads',
     observation: contender({
       postgres: given.running(given.standbySql('n1', { walReceiver: null })),
       cluster: given.known(
@@ -193,7 +193,7 @@ const cases: readonly Case[] = [
     }),
     rule: 'paused.candidate',
     steps: [{ do: 'campaign', claim: 2 }, promotesTo(2)],
-    because: 'what an operator asks for is done (5.9a.2, 5.9c)',
+    because: 'what an operator asks for is done',
   },
   {
     given: 'another replica than the one that an operator named',
@@ -206,7 +206,7 @@ const cases: readonly Case[] = [
     }),
     rule: 'paused.wait',
     steps: [],
-    because: 'it is not its turn (5.9c)',
+    because: 'it is not its turn',
   },
   {
     given: 'a replica that streams',
@@ -220,7 +220,7 @@ const cases: readonly Case[] = [
     observation: replica({ postgres: given.running(given.standbySql('n3')) }),
     rule: 'paused.follow',
     steps: [{ do: 'follow', upstream: { name: 'n1' } }],
-    because: 'following by a reload interrupts nothing (5.10.3)',
+    because: 'following by a reload interrupts nothing',
   },
   {
     given: 'a replica whose slots lag behind those of the leader',
@@ -238,17 +238,17 @@ const cases: readonly Case[] = [
     }),
     rule: 'paused.follow',
     steps: ['slots'],
-    because: 'they would keep WAL for as long as the pause lasts (5.16)',
+    because: 'they would keep WAL for as long as the pause lasts',
   },
   {
-    given: 'a primary without a view of the store, its lease over',
+    given: 'a primary without a view of etcd, its lease over',
     observation: leader({
       cluster: given.unknown('no endpoint answers'),
       lease: given.leaderLease({ deadline: given.NOW - 1 }),
     }),
     rule: 'blind.wait',
     steps: [],
-    because: 'paused: nothing (5.4)',
+    because: 'paused: nothing',
   },
   {
     given: 'a switchover without a candidate',
@@ -261,7 +261,7 @@ const cases: readonly Case[] = [
     }),
     rule: 'hand-over.refused',
     steps: ['clearFailover'],
-    because: 'in pause only a named candidate (5.11)',
+    because: 'in pause only a named candidate',
   },
   {
     given: 'a switchover that is scheduled and due',
@@ -279,14 +279,14 @@ const cases: readonly Case[] = [
     }),
     rule: 'paused.keep',
     steps: [],
-    because: 'schedules are ignored while paused (5.11)',
+    because: 'schedules are ignored while paused',
   },
   {
-    given: 'a leader that is told to end',
+    given: 'a leader that is told to stop',
     observation: leader({ stopping: true }),
     rule: 'leave.paused',
     steps: [{ do: 'exit', code: 0 }],
-    because: 'PostgreSQL and leader key stay (5.13)',
+    because: 'PostgreSQL and leader key stay',
   },
 ];
 
@@ -330,7 +330,7 @@ describe('after a pause', () => {
       because: 'it may be cut off, and believe in the pause',
     },
     {
-      given: 'a leader that has heard of the end',
+      given: 'a leader that has resumed',
       observation: resumed(false),
       rule: 'campaign.race',
       steps: [{ do: 'campaign', claim: 2 }, promotesTo(2)],
@@ -351,9 +351,9 @@ describe('after a pause', () => {
     },
   ]);
 
-  it('what its record said last is remembered', () => {
+  it('the last pause flag in its member key is remembered', () => {
     const memory = newMemory(0, { promotedHere: [], leaseId: null });
-    const look = (pause: boolean | null) => ({
+    const cycle = (pause: boolean | null) => ({
       now: 1,
       name: 'n2',
       cluster: given.known(
@@ -366,10 +366,10 @@ describe('after a pause', () => {
       job: null,
       ended: null,
     });
-    const paused = remember(memory, look(true));
+    const paused = remember(memory, cycle(true));
     expect(paused.lastLeader?.paused).toBe(true);
-    expect(remember(paused, look(null)).lastLeader?.paused).toBe(true);
-    expect(remember(paused, look(false)).lastLeader?.paused).toBeUndefined();
+    expect(remember(paused, cycle(null)).lastLeader?.paused).toBe(true);
+    expect(remember(paused, cycle(false)).lastLeader?.paused).toBeUndefined();
   });
 
   it('the first decision is that of a cluster that never was paused', () => {
@@ -377,7 +377,7 @@ describe('after a pause', () => {
   });
 });
 
-it('a leader that was shut down in order names itself: it is up again soon after the pause (simulator, z8-0-4415)', () => {
+it('a leader that was shut down cleanly names itself, because it starts soon after the pause', () => {
   const { steps } = decide(leader({ postgres: given.stopped('shut down') }));
   const [resign] = steps;
   expect(resign).toMatchObject({ do: 'resign', candidate: 'n1' });

@@ -1,13 +1,13 @@
-/** Standbys that have less of a setting than their primary (contract 6.4). */
+/** Standbys that have a lower value of a setting than their primary. */
 import { describe, expect, it } from 'vitest';
 import { decide } from '../../../src/core/decide.ts';
 import * as given from '../observations.ts';
 
-/** PostgreSQL pauses the replay of a standby that has less than its primary, for ever. */
+/** PostgreSQL pauses replay indefinitely on a standby that has a lower value than its primary. */
 describe('a standby', () => {
   it.each([
     ['a paused replay, and fewer connections than the primary', true, 61, true],
-    // Nobody was restarted yet after a change: whoever goes on replays what is to be rescued from.
+    // No server was restarted after the change. Resuming would replay the damage that the operator wants to avoid.
     ['a replay that a person has paused', true, null, false],
     ['a replay that goes on', false, null, false],
   ])('with %s', (_what, replayPaused, primarys, restarted) => {

@@ -1,4 +1,4 @@
-/** What an operator asks of one node: what is begun, what is refused and in which words (contract 3.6, 5.19). */
+/** Restart and reinitialize requests: which are started, which are refused, and with what text. */
 import { describe, expect, it } from 'vitest';
 import { decide } from '../../../src/core/decide.ts';
 import type {
@@ -67,7 +67,7 @@ const cases: readonly {
     step: job('restart', { as: 'standby', upstream: expect.objectContaining({ name: 'n1' }) }),
   },
   {
-    given: 'S1: a restart of a primary whose lease is not proven',
+    given: 'S1: a restart of a primary whose lease is not confirmed',
     observation: given.leader({
       request: restart(),
       lease: given.leaderLease({ deadline: given.NOW + 10 }),
@@ -111,8 +111,8 @@ const cases: readonly {
       ['is refused while a replica waits for it too', 'max_connections', '60', '61', false],
       ['of PostgreSQL 18 too', 'max_active_replication_origins', '60', '61', false],
       ['is refused while an old Patroni waits for something', 'max_connections', '60', '61', null],
-      ['is not what replicas need less of', 'max_connections', '61', '60', true],
-      ['is nothing to replicas', 'shared_buffers', '10', '20', true],
+      ['is allowed if the value is lowered instead', 'max_connections', '61', '60', true],
+      ['is allowed if replicas do not depend on it', 'shared_buffers', '10', '20', true],
     ] as const
   ).map(([what, name, oldValue, newValue, goes]) => ({
     given: `a raised setting of the leader ${what}`,
@@ -154,7 +154,7 @@ const cases: readonly {
     step: answer('restart failed'),
   },
   {
-    given: 'a store that cannot be read',
+    given: 'an etcd that cannot be read',
     observation: given.replica({ request: restart(), cluster: given.unknown('no endpoint') }),
     step: answer('restart failed'),
   },
@@ -297,7 +297,7 @@ describe('a restart in pause', () => {
   const steps = (change: Partial<Observation>) =>
     decide(given.replica({ ...asked, postgres, ...change })).steps;
 
-  it('takes no standby from a primary whose daemon is away', () => {
+  it('does not disconnect a standby from a primary whose daemon is down', () => {
     const following = given.running(given.standbySql());
     const decided = decide(given.contender({ ...asked, postgres: following }));
     expect(decided.steps).toEqual([answer('restart failed')]);
@@ -318,21 +318,21 @@ describe('a restart in pause', () => {
 
   it.each<[string, Partial<Observation>]>([
     ['a former primary', { postgres: given.stopped('in production', { standbySignal: true }) }],
-    ['what a rewind has left in pieces', { postgres: { ...postgres, interrupted: 'rewind' } }],
-    ['data that have parted', { memory: given.memory({ parted: { timeline: 1, why: '' } }) }],
-    ['what was stopped to be compared', { job: given.ended('stop', true, 'diverged') }],
-    ['a standby of nobody', { cluster: given.known(given.leaderless()) }],
+    ['the data of an interrupted rewind', { postgres: { ...postgres, interrupted: 'rewind' } }],
+    ['data that has diverged', { memory: given.memory({ parted: { timeline: 1, why: '' } }) }],
+    ['a server that was stopped to be compared', { job: given.ended('stop', true, 'diverged') }],
+    ['a standby without a leader', { cluster: given.known(given.leaderless()) }],
     [
       'a standby of a leader without an address',
       { cluster: given.known(given.cluster({ members: [] })) },
     ],
-    ['what was not meant', { request: restart({ pendingOnly: true }) }],
+    ['a server that the filter excludes', { request: restart({ pendingOnly: true }) }],
   ])('does not start %s', (_what, change) => {
     expect(steps(change)).toMatchObject([{ do: 'answer', status: 503 }]);
   });
 });
 
-it('a look of 2 s does not make a schedule void at loop_wait 1', () => {
+it('an observation of 2 s does not void a schedule at loop_wait 1', () => {
   const scheduledRestart = plan({ at: new Date(given.WALL_NOW - 2100).toISOString() });
   const settings = given.settings({ loopWaitMs: 1000 });
   expect(decide(given.leader({ scheduledRestart, settings })).steps).toContainEqual(

@@ -1,4 +1,4 @@
-/** What is said of a job that is in progress. */
+/** The text for a job that is in progress. */
 import { expect, it } from 'vitest';
 import { decide } from '../../../src/core/decide.ts';
 import * as given from '../observations.ts';

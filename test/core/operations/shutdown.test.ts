@@ -1,4 +1,4 @@
-/** A daemon that was told to stop (contract 5.13; rules F4, S1, S8). */
+/** The daemon's shutdown (rules F4, S1, S8). */
 import { describe, expect, it } from 'vitest';
 import { decide } from '../../../src/core/decide.ts';
 import { remember } from '../../../src/core/memory/memory.ts';
@@ -13,10 +13,10 @@ const cases: readonly Case[] = [
     observation: given.leader({ stopping: true }),
     rule: 'leave.hand-over',
     steps: [switchesOverTo(['n2', 'n3'])],
-    because: 'somebody else can go on',
+    because: 'another member can go on',
   },
   {
-    given: 'a primary that others have replaced while its agent was stopped',
+    given: 'a primary that others have replaced while its daemon was stopped',
     observation: given.leader({
       stopping: true,
       cluster: given.known(
@@ -28,7 +28,7 @@ const cases: readonly Case[] = [
     }),
     rule: 'leave.replaced',
     steps: [stops('immediate')],
-    because: 'a fast stop would go on acknowledging (simulator, 2026-3716)',
+    because: 'a fast stop would go on acknowledging',
   },
   {
     given: 'a replica',
@@ -39,7 +39,7 @@ const cases: readonly Case[] = [
   },
 ];
 
-it('F4: a synchronous leader hands over also to a standby that /sync does not name yet, if it holds the end', () => {
+it('F4: a synchronous leader switches over also to a standby that /sync does not name yet, if it holds the shutdown checkpoint', () => {
   const sync = { leader: 'n1', standbys: [], quorum: 0, modRevision: 4 };
   const observation = given.leader({
     stopping: true,
@@ -52,7 +52,7 @@ it('F4: a synchronous leader hands over also to a standby that /sync does not na
 
 const asked = given.memory({ promotionAsked: { pid: 100, startTicks: 1 }, lastRole: 'replica' });
 const leads = { leader: { name: 'n2', leaseId: 'lease-n2', createRevision: 9, modRevision: 9 } };
-/** n2 was elected and told to promote so long ago, and has 5000 bytes; n3 has as many as `other`. */
+/** n2 was elected and began its promotion the given time ago. It has 5000 bytes of WAL, and n3 has `other`. */
 const promotes = (ms: number, other: number): Observation =>
   given.replica({
     stopping: true,
@@ -72,7 +72,7 @@ const promotions: readonly Case[] = [
     observation: promotes(1000, 5000),
     rule: 'leave.finish-job',
     steps: [],
-    because: 'it is over in a moment, and is handed over without a loss then',
+    because: 'it is over in a moment, and is switched over without a loss then',
   },
   {
     given: 'a promotion that has been replaying for two hours',
@@ -82,11 +82,11 @@ const promotions: readonly Case[] = [
     because: 'another standby has everything, and clients wait',
   },
   {
-    given: 'the same, and nobody else who has everything',
+    given: 'the same, and no other member has all its WAL',
     observation: promotes(7_200_000, 4999),
     rule: 'leave.finish-job',
     steps: ['killEverything', 'markStandby'],
-    because: 'this node may come back before its lease is over',
+    because: 'this member may come back before its lease is over',
   },
   {
     given: 'the same, when PostgreSQL has ended',
@@ -108,7 +108,7 @@ const promotions: readonly Case[] = [
     }),
     rule: 'leave.stopped',
     steps: [{ do: 'exit', code: 0 }],
-    because: 'this node alone may have its last writes (simulator, b4-3-159)',
+    because: 'this member alone may have its last writes',
   },
   {
     given:
@@ -120,7 +120,7 @@ const promotions: readonly Case[] = [
     }),
     rule: 'leave.stopped',
     steps: [{ do: 'exit', code: 0 }],
-    because: 'it has taken writes while the daemon stood still (simulator, test-751988)',
+    because: 'it has taken writes while the daemon was frozen',
   },
   ...AS_STANDBY.map(
     (state): Case => ({
@@ -140,7 +140,7 @@ const promotions: readonly Case[] = [
       observation: given.leader({ stopping: true, postgres: given.stopped(state) }),
       rule: 'leave.stopped',
       steps: state === 'shut down' ? ['markStandby', 'exit'] : ['markStandby', 'resign', 'exit'],
-      because: 'whoever starts it next must not get a second primary (S8; simulator, c6-1-823)',
+      because: 'the next start must not give a second primary (S8)',
     }),
   ),
 ];
@@ -149,28 +149,28 @@ const BLIND = given.unknown('no answer in 10000 ms');
 const PAUSED = given.settings({ paused: true });
 const blind: readonly Case[] = [
   {
-    given: 'a primary, and the store cannot be read',
+    given: 'a primary, and etcd cannot be read',
     observation: given.leader({ stopping: true, cluster: BLIND }),
     rule: 'leave.stop',
     steps: [stops('fast')],
     because: 'nobody would hold its lease any more',
   },
   {
-    given: 'a primary in pause, and the store cannot be read',
+    given: 'a primary in pause, and etcd cannot be read',
     observation: given.leader({ stopping: true, cluster: BLIND, settings: PAUSED }),
     rule: 'leave.paused',
     steps: [{ do: 'exit', code: 0 }],
-    because: 'a daemon that goes in pause leaves PostgreSQL as it is, store or not',
+    because: 'a daemon that goes in pause leaves PostgreSQL as it is, etcd or not',
   },
   {
-    given: 'a replica in pause, and the store cannot be read',
+    given: 'a replica in pause, and etcd cannot be read',
     observation: given.replica({ stopping: true, cluster: BLIND, settings: PAUSED }),
     rule: 'leave.paused',
     steps: [{ do: 'exit', code: 0 }],
     because: 'it is left running as well',
   },
   {
-    given: 'a standby in pause that may still be promoted, and the store cannot be read',
+    given: 'a standby in pause that may still be promoted, and etcd cannot be read',
     observation: given.replica({
       stopping: true,
       cluster: BLIND,
@@ -183,14 +183,14 @@ const blind: readonly Case[] = [
   },
 ];
 
-/** As on a read-only file system: what needs standby.signal first does not even begin. */
+/** As on a read-only file system, a job that has to write standby.signal first does not even begin. */
 const refused = (kind: JobState['kind'], endedAt: number): JobState => ({
   ...given.ended(kind, false, 'fast'),
   outcome: { ok: false, why: 'cannot write standby.signal: EROFS', endedAt, notBegun: true },
 });
 
 describe('a stop that cannot begin', () => {
-  /** What is begun in 40 s, with a ttl of 30 s, each thing failing after half a second. */
+  /** The jobs that start within 40 s, with a ttl of 30 s, if each fails after half a second. */
   const begun = (): string[] => {
     let memory = given.memory({ lastRole: 'primary', historyWrittenFor: 1 });
     let job: JobState | null = null;
@@ -216,7 +216,7 @@ describe('a stop that cannot begin', () => {
     expect(found.length).toBeGreaterThan(60);
   });
 
-  it('and was long ago keeps nobody from handing over', () => {
+  it('does not prevent a switchover if it was long ago', () => {
     const ago = given.NOW - 60_000;
     const memory = given.memory({ lastRole: 'primary', stopRefusedSince: ago });
     const job = refused('stop', ago);
@@ -224,7 +224,7 @@ describe('a stop that cannot begin', () => {
   });
 });
 
-describe('an agent that is told to stop', () => {
+describe('a daemon that is told to stop', () => {
   itDecides([...cases, ...promotions, ...blind]);
 
   it('is immediate only with a primary that has no right to be one', () => {

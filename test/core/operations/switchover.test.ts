@@ -1,4 +1,4 @@
-/** A leader that is asked to hand over: what it does, what it refuses, and when (contract 5.11). */
+/** What a leader does with a switchover request, what it refuses, and when. */
 import { describe, expect, it } from 'vitest';
 import { decide } from '../../../src/core/decide.ts';
 import type { ClusterView, FailoverRequest, Observation } from '../../../src/core/model/model.ts';
@@ -13,7 +13,7 @@ const request = (change: Partial<FailoverRequest> = {}): FailoverRequest => ({
   ...change,
 });
 
-/** n1 leads and is asked; n2 and n3 answer, and are where it is. */
+/** n1 leads and has the request. n2 and n3 answer and have the same LSN as n1. */
 const asked = (
   failover: FailoverRequest,
   change: Partial<Observation> = {},
@@ -43,7 +43,7 @@ const cases: readonly Case[] = [
     observation: asked(request(), { peers: [] }),
     rule: 'hand-over.refused',
     steps: ['clearFailover'],
-    because: 'nobody is handed a cluster unseen (S4)',
+    because: 'a candidate in an unknown state is not promoted (S4)',
   },
   {
     given: 'a candidate that does not answer',
@@ -103,7 +103,7 @@ const cases: readonly Case[] = [
     because: 'one member is synchronous, and only that one is a candidate',
   },
   {
-    given: "somebody else's request",
+    given: 'a request for another leader',
     observation: asked(request({ leader: 'n2' })),
     rule: 'hand-over.refused',
     steps: ['clearFailover'],
@@ -114,10 +114,10 @@ const cases: readonly Case[] = [
     observation: asked(request({ leader: null, modRevision: 4 })),
     rule: 'hand-over.settled',
     steps: ['clearFailover'],
-    because: 'it is how this node came to lead, or has been overtaken',
+    because: 'it is how this member came to lead, or has been overtaken',
   },
   {
-    given: 'D28: a request whose hand-over has failed',
+    given: 'D28: a request whose switchover has failed',
     observation: asked(request(), {
       memory: given.memory({
         lastRole: 'primary',
@@ -150,7 +150,7 @@ const cases: readonly Case[] = [
     because: 'it cannot cancel the first',
   },
   {
-    given: 'D64: another leader seen while a hand-over is carried out',
+    given: 'D64: another leader seen while a switchover is carried out',
     observation: asked(
       request(),
       { job: { ...given.ended('handover', true, 'to n3'), outcome: null } },
@@ -165,10 +165,10 @@ const cases: readonly Case[] = [
     observation: asked(request(), { postgres: given.stopped('shut down') }),
     rule: 'lead.restart-in-place',
     steps: [startsPrimary],
-    because: 'D28: after a hand-over that failed the lease is kept and PostgreSQL comes back',
+    because: 'D28: after a switchover that failed the lease is kept and PostgreSQL comes back',
   },
   {
-    given: 'a lease that is not proven',
+    given: 'a lease that is not confirmed',
     observation: asked(request(), { lease: given.leaderLease({ deadline: given.NOW + 10 }) }),
     rule: 'lead.unproven',
     steps: [],
@@ -207,7 +207,7 @@ const cases: readonly Case[] = [
     observation: asked(at('tomorrow')),
     rule: 'hand-over.void',
     steps: ['clearFailover'],
-    because: 'it would stand there for ever',
+    because: 'it would stand there forever',
   },
   {
     given: 'a schedule in pause',
@@ -253,7 +253,7 @@ describe('a leader with a request', () => {
     expect(candidates(asked(failover, { settings: synchronous }, { sync }))).toEqual(['n2']);
   });
 
-  it('looks again when the scheduled time has come', () => {
+  it('wakes when the scheduled time has come', () => {
     expect(decide(asked(at('2026-12-01T03:00:05Z'))).wakeInMs).toBe(5000);
     expect(decide(asked(at('2026-12-01T04:00:05Z'))).wakeInMs).toBe(10_000);
   });
