@@ -13,7 +13,9 @@ type Named = Pick<Member, 'name'>;
 
 /** How long a disconnected standby stays in `/sync` beside others that confirm, without `takeover_after`. */
 const DISCONNECTED_MS = 2000;
-/** The same for one that is connected and flushes nothing. Longer, because an overloaded standby can still vote. */
+/**
+ * The same limit for a connected standby that flushes nothing. It is longer, as an overloaded standby can still vote.
+ */
 const UNRESPONSIVE_MS = 3000;
 const DEMOTED_MS = 1000;
 /** A member in one of these states does not stream again within seconds. */
@@ -32,18 +34,18 @@ function unreachable(observation: Observation, member: Named): Silent | null {
 }
 
 /** The member streams, is reachable, and does not hold up commits. */
-export function canConfirm(s: Situation, sql: SqlFacts, member: Member): boolean {
-  const { observation } = s;
-  if (!mayConfirm(s, member) || senderOf(s, sql, member) === null) return false;
+export function canConfirm(situation: Situation, sql: SqlFacts, member: Member): boolean {
+  const { observation } = situation;
+  if (!mayConfirm(situation, member) || senderOf(situation, sql, member) === null) return false;
   const stalled = isStalled(observation.memory.streaming, member.name, lookedAt(observation));
   return !stalled && unreachable(observation, member) === null;
 }
 
 /** The member has had WAL to flush for seconds and has flushed none, whether or not commits wait for it. */
-export function isUnresponsive(s: Situation, sql: SqlFacts, member: Member): boolean {
-  const { observation } = s;
+export function isUnresponsive(situation: Situation, sql: SqlFacts, member: Member): boolean {
+  const { observation } = situation;
   const progress = progressOf(observation, member);
-  const flushLsn = senderOf(s, sql, member)?.flushLsn ?? null;
+  const flushLsn = senderOf(situation, sql, member)?.flushLsn ?? null;
   if (progress === undefined || flushLsn === null || flushLsn >= (sql.currentLsn ?? 0))
     return false;
   const limitMs = Math.max(UNRESPONSIVE_MS, observation.settings.takeover?.afterMs ?? 0);
@@ -93,12 +95,14 @@ export function awaitedWithoutKey({ observation, cluster }: Situation): readonly
 }
 
 /** The members that commits wait for when no standby confirms them. */
-export function comingBack(s: Situation): readonly Named[] {
-  const { observation, cluster } = s;
+export function comingBack(situation: Situation): readonly Named[] {
+  const { observation, cluster } = situation;
   const away = cluster.members
-    .filter((member) => mayConfirm(s, member) && !staysStopped(observation, member))
-    .filter((member) => isWorthWaitingFor(observation, member) && !wasLostEarlier(s, member));
-  return [...away, ...awaitedWithoutKey(s)];
+    .filter((member) => mayConfirm(situation, member) && !staysStopped(observation, member))
+    .filter(
+      (member) => isWorthWaitingFor(observation, member) && !wasLostEarlier(situation, member),
+    );
+  return [...away, ...awaitedWithoutKey(situation)];
 }
 
 /** After a switchover, the old primary is stopped for a moment before it starts as a standby. */
@@ -117,14 +121,21 @@ function wasLostEarlier({ observation, cluster }: Situation, member: Member): bo
  * Standbys of `/sync` that are not among `able`, and stay while enough others confirm. No commit waits for them, but
  * a failover needs their votes, so they stay only long enough to ride out a reconnection.
  */
-export function brieflyAbsent(s: Situation, sql: SqlFacts, able: readonly Member[]): string[] {
-  const { observation, cluster } = s;
+export function brieflyAbsent(
+  situation: Situation,
+  sql: SqlFacts,
+  able: readonly Member[],
+): string[] {
+  const { observation, cluster } = situation;
   const justLeft = (member: Named): boolean =>
     absentMs(observation, member) < (observation.settings.takeover?.afterMs ?? DISCONNECTED_MS);
   const stays = (member: Member): boolean => {
-    if (!mayConfirm(s, member) || member.state === 'stopped' || cannotStream(member)) return false;
+    if (!mayConfirm(situation, member) || member.state === 'stopped' || cannotStream(member))
+      return false;
     if (unreachable(observation, member) !== null) return false;
-    return senderOf(s, sql, member) === null ? justLeft(member) : !isUnresponsive(s, sql, member);
+    return senderOf(situation, sql, member) === null
+      ? justLeft(member)
+      : !isUnresponsive(situation, sql, member);
   };
   const missing = cluster.members.filter(
     (member) => includesName(cluster.sync?.standbys ?? [], member.name) && !able.includes(member),
@@ -134,19 +145,23 @@ export function brieflyAbsent(s: Situation, sql: SqlFacts, able: readonly Member
   );
 }
 
-/** For the log: each member with the reason why it confirms nothing. */
-export function describeAbsent(s: Situation, sql: SqlFacts, members: readonly Named[]): string {
-  return members.map(({ name }) => `${name} (${whyAbsent(s, sql, name)})`).join(', ');
+/** Lists the members for the log, each with the reason why it confirms no commits. */
+export function describeAbsent(
+  situation: Situation,
+  sql: SqlFacts,
+  members: readonly Named[],
+): string {
+  return members.map(({ name }) => `${name} (${whyAbsent(situation, sql, name)})`).join(', ');
 }
 
-function whyAbsent(s: Situation, sql: SqlFacts, name: string): string {
-  const member = s.cluster.members.find((one) => one.name === name);
+function whyAbsent(situation: Situation, sql: SqlFacts, name: string): string {
+  const member = situation.cluster.members.find((one) => one.name === name);
   if (member === undefined) return 'no member key';
-  if (unreachable(s.observation, member) !== null) return 'unreachable';
+  if (unreachable(situation.observation, member) !== null) return 'unreachable';
   const { streamObstacle, replay } = member.tenure ?? {};
   if (streamObstacle) return describeStreamObstacle(streamObstacle, replay);
   if (member.state !== 'running') return member.state;
-  if (senderOf(s, sql, member) !== null) return 'connected, but not flushing WAL';
+  if (senderOf(situation, sql, member) !== null) return 'connected, but not flushing WAL';
   if (replay) return describeStreamObstacle('replay', replay);
   return sendersOf(sql, name).length > 0 ? 'catching up' : 'not connected';
 }

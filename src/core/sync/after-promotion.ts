@@ -19,21 +19,21 @@ import { mayConfirm, remoteStandbys } from './standbys.ts';
 import { requireOneOf } from './zones.ts';
 
 /**
- * Before a promotion: this node takes the old leader's place in `/sync`, and PostgreSQL requires
- * what that promises before it takes its first write (contract 5.15, prepromote; field D40).
+ * Before a promotion, this member takes the old leader's place in `/sync` and sets synchronous_standby_names, so that
+ * the guarantee holds from the first write (field D40).
  */
-export function beforePromotion(s: Situation): {
+export function beforePromotion(situation: Situation): {
   readonly sync: SyncWrite | null;
   readonly names: readonly Step[];
 } {
-  const { settings, name } = s.observation;
-  const { cluster } = s;
+  const { settings, name } = situation.observation;
+  const { cluster } = situation;
   const { sync } = cluster;
-  // Left there, it would speak for this leader's writes if the mode is on again before they are known (simulator, se1-58).
+  // A leftover `/sync` would wrongly cover this leader's writes if the mode were turned on again.
   if (settings.synchronousMode === 'off')
     return { sync: sync && { content: null, modRevision: sync.modRevision }, names: [] };
   const promised =
-    sync === null || sync.unreadable || isFormer(sync, s)
+    sync === null || sync.unreadable || isOfEarlierLeader(sync, situation)
       ? NO_PROMISE
       : inherited({ ...sync, voters: sync.standbys }, name);
   const same =
@@ -49,14 +49,16 @@ export function beforePromotion(s: Situation): {
       !member.tags.nosync &&
       !member.tags.nostream,
   );
-  const nobody = settings.synchronousModeStrict || others ? NOBODY : NO_REQUIREMENT;
-  const remote = remoteStandbys(s, promised.voters).map((member) => member.name);
+  const withoutVoters = settings.synchronousModeStrict || others ? NOBODY : NO_REQUIREMENT;
+  const remote = remoteStandbys(situation, promised.voters).map((member) => member.name);
   const required =
-    promised.voters.length > 0 ? requireOneOf(remote, firstRequirement(s, promised)) : nobody;
+    promised.voters.length > 0
+      ? requireOneOf(remote, firstRequirement(situation, promised))
+      : withoutVoters;
   const text = formatRequirement(required, settings.synchronousMode === 'quorum');
-  // Shown is not in force for every process yet, if waiting for that failed (see rememberStreaming).
-  const known = text === '' || s.observation.memory.streaming.inForce?.names === text;
-  const inForce = known && s.sql?.synchronousStandbyNames === text;
+  // SHOW may report the value before every process applies it, if the wait for that failed (see rememberStreaming).
+  const known = text === '' || situation.observation.memory.streaming.inForce?.names === text;
+  const inForce = known && situation.sql?.synchronousStandbyNames === text;
   return {
     sync: same ? null : { content, modRevision: sync?.modRevision ?? 0 },
     names: inForce ? [] : [{ do: 'setSynchronousNames', names: text }],
@@ -64,13 +66,16 @@ export function beforePromotion(s: Situation): {
 }
 
 /**
- * Another one has led since its leader, which a backup of the store, or a mode that was off for a while, leaves there:
- * neither that leader nor its standbys need to have what was written since (simulator, b7-3-1173).
+ * Whether another member has led since `/sync` was written, as after an etcd restore or a period with the mode off. The
+ * members that it lists may then lack later commits.
  */
-function isFormer(sync: SyncKey, { cluster, sql, observation: { name } }: Situation): boolean {
-  // A store that was emptied knows no claim, but these data have come to a later timeline (simulator, h-4-2-205).
+function isOfEarlierLeader(
+  sync: SyncKey,
+  { cluster, sql, observation: { name } }: Situation,
+): boolean {
+  // An emptied etcd has no timeline reservations, but the local timeline still shows later promotions.
   const present = sql?.timeline ?? 0;
-  // The timeline that this node has been elected for begins with this promotion.
+  // This member's reservation for the coming promotion is skipped.
   const [led] = cluster.timelines?.claims.findLast(
     ([timeline, winner]) => winner !== name || timeline <= present,
   ) ?? [0];
@@ -78,13 +83,13 @@ function isFormer(sync: SyncKey, { cluster, sql, observation: { name } }: Situat
 }
 
 /**
- * The former leader has gone, and nothing is acknowledged before another standby takes its place. All who
- * may are required from the first commit on, so that the first of them can at once (F4).
+ * No commit is acknowledged until another standby replaces the former leader. In priority mode all eligible standbys
+ * are required from the first commit, so that the first to connect can replace it at once (F4).
  */
-function firstRequirement(s: Situation, promised: Promised): Requirement {
+function firstRequirement(situation: Situation, promised: Promised): Requirement {
   if (promised.quorum > 0) return requirementOf(promised);
-  const others = s.cluster.members.filter(
-    (member) => mayConfirm(s, member) && member.state === 'running',
+  const others = situation.cluster.members.filter(
+    (member) => mayConfirm(situation, member) && member.state === 'running',
   );
   const voters = union(
     promised.voters,

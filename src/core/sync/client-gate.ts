@@ -15,25 +15,25 @@ interface View {
 }
 
 /**
- * What a start as primary, or a restart, is given: a door, or none. Also where the mode was switched off a moment ago: as long
- * as `/sync` is there, it may count again before the start is over (simulator, b2-2-266).
+ * Whether a start or restart as primary closes the client gate. It does so even if the mode was just turned off: while
+ * `/sync` exists, the mode may be on again before the start ends.
  */
 export function doorFor({ sync }: Pick<ClusterView, 'sync'>): { readonly door?: true } {
   if (sync === null) return {};
   return sync.standbys.length > 0 || sync.unreadable === true ? { door: true } : {};
 }
 
-/** Standbys hold everything that recovery found. */
-function held({ memory, cluster }: Observation, sql: SqlFacts): boolean {
+/** Whether the required standbys have all WAL that recovery found. */
+function standbysHaveRecoveredWal({ memory, cluster }: Observation, sql: SqlFacts): boolean {
   const { recovered } = memory.streaming;
   if (recovered === null) return false;
   const confirmed = confirmedLsn(sql);
   if (confirmed !== null && confirmed >= recovered.lsn) return true;
-  return cluster.known && heldBelow(cluster.value, sql, recovered.lsn);
+  return cluster.known && membersReportWal(cluster.value, sql, recovered.lsn);
 }
 
-/** One that streams from another standby confirms nothing here, and has it all the same (simulator, pb1-472). */
-function heldBelow({ members }: ClusterView, sql: SqlFacts, lsn: number): boolean {
+/** A cascading standby confirms nothing to the primary, but its member key shows that it has the WAL. */
+function membersReportWal({ members }: ClusterView, sql: SqlFacts, lsn: number): boolean {
   const required = parseRequirement(sql.synchronousStandbyNames);
   if (required === null || required.count === 0) return false;
   const holders = members.filter(
@@ -47,34 +47,34 @@ function heldBelow({ members }: ClusterView, sql: SqlFacts, lsn: number): boolea
   return holders.length >= required.count;
 }
 
-/** Nobody is asked to confirm anything, and nobody is named who would have to. */
-function nobodyAsked({ settings, cluster }: View, sql: SqlFacts): boolean {
+/** Whether neither PostgreSQL nor `/sync` relies on a standby. */
+function requiresNoStandby({ settings, cluster }: View, sql: SqlFacts): boolean {
   if (settings.synchronousMode === 'off') return cluster.sync === null;
   const required = parseRequirement(sql.synchronousStandbyNames);
-  // A form that names no fixed set is the user's own: nothing is promised under it.
+  // A value that names no fixed set is the user's own and carries no guarantee.
   if (required === null) return true;
   return doorFor(cluster).door === undefined && required.count === 0;
 }
 
 /**
- * The step that opens the door, once it may be; none where it is open.
- * @param cluster null: the store cannot be read, and only what standbys confirm counts
+ * The step that opens the client gate, if it is closed and may be opened.
+ * @param cluster null if etcd is unreachable; then only the standbys' confirmations count
  */
 export function opening(observation: Observation, cluster: ClusterView | null): readonly Step[] {
   const { postgres, settings } = observation;
   if (postgres.doorShut !== true || !postgres.sql.known || postgres.sql.value.inRecovery) return [];
   const sql = postgres.sql.value;
-  const free = cluster !== null && nobodyAsked({ settings, cluster }, sql);
-  return free || held(observation, sql) ? [{ do: 'openDoor' }] : [];
+  const free = cluster !== null && requiresNoStandby({ settings, cluster }, sql);
+  return free || standbysHaveRecoveredWal(observation, sql) ? [{ do: 'openDoor' }] : [];
 }
 
-/** What the door is shut for, or why it opens; for people. */
+/** Explains, for the log, why the client gate stays closed or opens. */
 export function doorWhy(observation: Observation, sql: SqlFacts, opens: boolean): string {
   const lsn = observation.memory.streaming.recovered?.lsn ?? sql.currentLsn ?? 0;
   const names = sql.synchronousStandbyNames;
   if (!opens)
     return `rejecting client connections: commits up to ${formatLsn(lsn)} may never have been confirmed; waiting for standbys (${names}) to flush them`;
-  return held(observation, sql)
+  return standbysHaveRecoveredWal(observation, sql)
     ? `accepting client connections: standbys (${names}) have all WAL up to ${formatLsn(lsn)}`
     : 'accepting client connections: no synchronous standby is required';
 }

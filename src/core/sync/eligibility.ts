@@ -1,4 +1,4 @@
-/** What `/sync` says about who may lead (rule S5; contract 5.9, 5.15; field D40). */
+/** Which members `/sync` allows to become the leader, and which version of `/sync` counts (rule S5; field D40). */
 import type { ClusterView, Handover, SeenSync, SyncKey, TimelineClaims } from '../model/cluster.ts';
 import type { PeerWord } from '../model/dcs-records.ts';
 import type { Position } from '../model/history.ts';
@@ -11,7 +11,9 @@ interface View {
   readonly cluster: Pick<ClusterView, 'sync'>;
 }
 
-/** `/sync` while it decides: synchronous mode is on, and the key names a leader or cannot be read. */
+/**
+ * Returns `/sync` if it restricts the election: synchronous mode is on, and the key names a leader or is unreadable.
+ */
 export function activeSync({ settings, cluster }: View): SyncKey | null {
   const { sync } = cluster;
   if (settings.synchronousMode === 'off' || sync === null) return null;
@@ -19,8 +21,8 @@ export function activeSync({ settings, cluster }: View): SyncKey | null {
 }
 
 /**
- * Whether a member holds every acknowledged commit by itself, together with enough others, or is
- * not known to. Without an active `/sync` nobody is asked for more than in asynchronous mode.
+ * Whether a member is known to have every acknowledged commit: by itself, only with enough votes, or not at all.
+ * Without an active `/sync`, every member qualifies by itself, as in asynchronous mode.
  */
 export type Vouched = 'alone' | 'by votes' | 'no';
 
@@ -33,30 +35,32 @@ export function vouched(name: string, view: View): Vouched {
   return view.settings.synchronousMode === 'quorum' ? 'by votes' : 'no';
 }
 
-/** Whoever has the end of the leader's clean shutdown has all that it ever acknowledged, whatever `/sync` says (rule F4). */
+/**
+ * A member that has reached the leader's shutdown LSN has every acknowledged commit, whatever `/sync` says (rule F4).
+ */
 export function holdsEnd(handover: Handover | null, { lsn, timeline }: Position): boolean {
-  const floor = handover?.floorLsn ?? null;
-  return floor !== null && lsn >= floor && timeline === handover?.timeline;
+  const shutdownLsn = handover?.floorLsn ?? null;
+  return shutdownLsn !== null && lsn >= shutdownLsn && timeline === handover?.timeline;
 }
 
-/** Named in `/sync` as a standby: one that a switchover may go to (contract 3.7, 5.11). */
+/** Whether `/sync` lists the member as a standby, which makes it a valid switchover candidate. */
 export function isSynchronous(name: string, { sync }: Pick<ClusterView, 'sync'>): boolean {
   return sync !== null && sync.leader !== null && includesName(sync.standbys, name);
 }
 
-/** Whether this leader's promise stands there: one that the store has forgotten has to be written again, whoever's it was. */
+/** Whether etcd holds this leader's guarantee. One recovered from peer reports (`former`) has to be written again. */
 export function isOwn({ leader, former }: SyncKey, name: string): boolean {
   return former === undefined && leader !== null && includesName([leader], name);
 }
 
-/** Those who vote: the leader and the standbys of `/sync`. */
+/** The members that vote: the leader and the standbys of `/sync`. */
 export function electors({ leader, standbys }: SyncKey): readonly string[] {
   return [...(leader === null ? [] : [leader]), ...standbys];
 }
 
 /**
- * Votes that `name` needs besides its own WAL, and those it has. A vote is a promise: only a member
- * that has cut its walreceiver can acknowledge nothing more to the former leader (protocol 0.3).
+ * Counts the votes that `name` needs and has. Only a standby that has stopped its walreceiver votes, because it can
+ * confirm no further commits to the former leader.
  */
 export function ballot(
   name: string,
@@ -66,7 +70,7 @@ export function ballot(
 ): {
   readonly needed: number;
   readonly votes: readonly string[];
-  /** Who has none to give, and why: an expired certificate looks like a member that is down. */
+  /** The members that gave no vote, with reasons. Otherwise an expired certificate would look like an outage. */
   readonly missing: readonly string[];
 } {
   const voters = electors(sync);
@@ -79,12 +83,14 @@ export function ballot(
   });
   const missing = voters
     .filter((voter) => !includesName([name, ...votes], voter))
-    .map((voter) => `${voter} ${withheld(peers.find((one) => includesName([voter], one.name)))}`);
+    .map(
+      (voter) =>
+        `${voter} ${whyVoteIsMissing(peers.find((one) => includesName([voter], one.name)))}`,
+    );
   return { needed, votes, missing };
 }
 
-/** Why a member that is asked for its vote gives none. */
-function withheld(peer: PeerFacts | undefined): string {
+function whyVoteIsMissing(peer: PeerFacts | undefined): string {
   if (peer === undefined) return 'has no member key';
   if (!peer.answer.known) return `does not answer: ${peer.answer.why}`;
   if (!peer.answer.value.inRecovery) return 'is not a standby';
@@ -92,10 +98,10 @@ function withheld(peer: PeerFacts | undefined): string {
 }
 
 /**
- * A store that was restored from a backup says who was synchronous then. While nobody leads, the newest `/sync` that any
- * member has seen counts, and is written with the leader key.
+ * A restored etcd holds an outdated `/sync`. While there is no leader, the newest `/sync` that any member has seen
+ * counts, and the winner writes it with the leader key.
  *
- * @param name this node, whose word `sync` is
+ * @param name this member, whose own view is `sync`
  */
 export function newestSync(
   name: string,
@@ -105,7 +111,7 @@ export function newestSync(
   if (leader !== null) return sync;
   let newest = sync;
   for (const { told } of peers) {
-    const observation = told && wordOf(told, timelines);
+    const observation = told && reportedSync(told, timelines);
     if (
       observation === undefined ||
       (newest?.last === true && observation.leader === newest.leader)
@@ -119,13 +125,15 @@ export function newestSync(
   }
   if (newest === null || newest.last === true) return newest;
   const { leader: author } = newest;
-  // Where this node knows of no word of its own, as after a deletion by hand, it alone is sure (simulator, b1-2-699).
+  // If this member knows no `/sync` of its own, as after a manual deletion, only itself is sure to have every commit.
   const known = sync ?? { leader: name, standbys: [], quorum: 0 };
   const own = author === name ? known : peers.find((peer) => peer.name === author)?.told?.sync;
   return own ? sureOf(newest, own) : newest;
 }
 
-/** It has read nothing since before the leader of `sync` was elected: its revision may be of another store. */
+/**
+ * The peer has read nothing since before the leader of `sync` was elected, so its revision may be from another etcd.
+ */
 function isFromBefore(
   told: PeerWord | undefined,
   sync: SyncKey,
@@ -135,8 +143,11 @@ function isFromBefore(
   return isOutdated(told?.claimed ?? 0, electedFor({ ...seenOf(sync), timeline: 0 }, timelines));
 }
 
-/** Whoever knows of a later election than this store has not taken notice of the restore yet (simulator, c1-0-5794). */
-function wordOf(
+/**
+ * The `/sync` that a peer reports. A peer that knows a later election than etcd has not noticed the restore yet, so its
+ * report is dated by that election.
+ */
+function reportedSync(
   { sync, claimed = 0 }: PeerWord,
   timelines: TimelineClaims | null,
 ): SeenSync | undefined {
@@ -145,8 +156,8 @@ function wordOf(
 }
 
 /**
- * What is true whichever of two words of one leader is its last. Its own may be the older one, as it fell before the last
- * was on its disk (simulator, y1-2404); others may remember a store before that, with higher revisions (simulator, mc3-169).
+ * The guarantee that holds whichever of two versions from one leader is the later. The leader's own may be older, if it
+ * crashed before saving the last one. Other members may remember an earlier etcd with higher revisions.
  */
 export function sureOf(newest: SyncKey, own: Omit<SeenSync, 'revision'>): SyncKey {
   const comparable = newest.timeline === undefined && own.timeline === undefined;
@@ -164,25 +175,25 @@ export function seenOf(sync: SyncKey): SeenSync {
 }
 
 /**
- * Revisions of two stores tell nothing: an emptied one begins again, and may be replaced by a backup of the one before
- * (simulator, fc1-1566). Then it counts whose leader was elected later.
+ * Revisions of different etcd clusters are not comparable: an emptied one starts over, and may be replaced by a backup
+ * of its predecessor. In that case the version whose leader was elected later is newer.
  */
 export function isNewer(
   one: SeenSync,
   other: SeenSync | null,
   timelines: TimelineClaims | null,
 ): boolean {
-  // Whoever was elected later has taken it away with the mode (simulator, cts-67).
+  // A later leader may have deleted `/sync` because the mode was turned off.
   if (other === null)
     return one.revision > 0 && electedFor(one, timelines) >= (timelines?.claims.at(-1)?.[0] ?? 0);
   const comparable = one.timeline === undefined && other.timeline === undefined;
-  // A word is no newer because its leader was elected again since it was seen (simulator, test-273487).
-  const term = (word: SeenSync): number => word.timeline || electedFor(word, timelines);
+  // A version does not become newer when its leader is elected again.
+  const term = (seen: SeenSync): number => seen.timeline || electedFor(seen, timelines);
   const later = comparable ? 0 : term(one) - term(other);
   return later === 0 ? one.revision > other.revision : later > 0;
 }
 
-/** Timeline for which its leader was elected, as far as that is known; 0: a Patroni, which claims nothing. */
+/** The last known timeline for which the leader of this `/sync` was elected; 0 for Patroni, which reserves none. */
 export function electedFor(
   { leader, timeline = 0 }: SeenSync,
   timelines: TimelineClaims | null,
@@ -191,21 +202,22 @@ export function electedFor(
   return Math.max(claim, timeline);
 }
 
-/** A Patroni is elected for no timeline: then it is not known. */
+/** Timeline 0 is unknown (a Patroni leader) and never counts as outdated. */
 export function isOutdated(timeline: number, than: number): boolean {
   return timeline !== 0 && timeline < than;
 }
 
-/** `/sync` is of a leader before the one of `timeline`: a backup of the store, or a mode that was off, leaves it there. */
+/** Whether `/sync` predates the leader of `timeline`, as after an etcd restore or a period with the mode off. */
 export function isBefore(
   timeline: number,
   sync: SyncKey,
   { timelines }: Pick<ClusterView, 'timelines'>,
 ): boolean {
-  // It has won since, and was never promoted (simulator, r38on-404).
-  const gaveBack = timelines?.claims.some(
+  // The leader of `/sync` won a later election and was not promoted
+  // (test/sim/found/claim-given-back-in-synchronous-mode.json).
+  const released = timelines?.claims.some(
     ([after, , who]) => who === sync.leader && after >= timeline,
   );
-  if (gaveBack && sync.former === undefined) return false;
+  if (released && sync.former === undefined) return false;
   return isOutdated(electedFor(seenOf(sync), timelines), timeline);
 }

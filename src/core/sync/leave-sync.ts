@@ -1,6 +1,6 @@
 /**
- * A member leaves `/sync` before its data directory is touched or its server stopped on purpose
- * (rule S5; contract 5.12, 5.13): what it confirmed is about to be gone, so others confirm first.
+ * A member leaves `/sync` before its data directory is changed or its server is stopped on purpose, so that other
+ * standbys take over its part of the guarantee first (rule S5).
  */
 
 import type { Decision } from '../model/model.ts';
@@ -18,27 +18,29 @@ export function isNamed({ observation, cluster }: Situation): boolean {
 }
 
 /**
- * Asks the leader to name another, and waits; null when nothing stands in the way any more. Once the
- * store shows what was asked (or, where no data is given up, in any case) twice loop_wait at most, as Patroni's members do: in strict mode with two nodes the leader has nobody else
- * to name. Then the copy comes from the leader itself: before it is consistent it cannot lead, and
- * afterwards it holds all that was acknowledged.
+ * Asks the leader to replace this member in `/sync`, and waits. Returns null when the member may proceed.
+ *
+ * As in Patroni, the wait ends after twice loop_wait, because in strict mode the leader may have no replacement. A
+ * member that discards data also needs its request to be visible in etcd. It then copies from the leader itself: the
+ * copy cannot lead before it is consistent, and has every acknowledged commit afterwards.
  */
 export function withdraw(
-  s: Situation,
+  situation: Situation,
   rule: RuleId,
   before: string,
   what: 'stops' | 'gives up data' = 'gives up data',
 ): Decision | null {
-  const { observation } = s;
+  const { observation } = situation;
   const since = observation.memory.withdrawingSince;
-  if (s.otherLeader === null || !isNamed(s)) return null;
-  const asked = what === 'stops' || memberNamed(s.cluster, observation.name)?.tags.nosync === true;
+  if (situation.otherLeader === null || !isNamed(situation)) return null;
+  const asked =
+    what === 'stops' || memberNamed(situation.cluster, observation.name)?.tags.nosync === true;
   if (asked && since !== null && observation.now - since >= 2 * observation.settings.loopWaitMs)
     return null;
   return decision(
     observation,
     rule,
-    `asking ${s.otherLeader.name} to replace this member in /sync before ${before}`,
+    `asking ${situation.otherLeader.name} to replace this member in /sync before ${before}`,
     [{ do: 'withdraw' }],
     SOON_MS,
   );

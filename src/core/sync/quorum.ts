@@ -1,24 +1,27 @@
 /**
- * The arithmetic of synchronous replication (rule S5; contract C-5.15; field D40). Pure sets.
+ * The set arithmetic of synchronous replication (rule S5; field D40).
  *
- * `/sync` makes a promise: of the voters and the leader, every set of `quorum` + 1 has a member that
- * holds every acknowledged commit. What keeps it is the requirement, synchronous_standby_names: a
- * commit is acknowledged when `count` of `names` have flushed it, and by the leader, who always has.
- * Priority mode is the case of quorum 0 and count = all names: each voter holds everything.
+ * The guarantee is the content of `/sync`: among the voters and the leader, any `quorum` + 1 members include one that
+ * has every acknowledged commit. The requirement is synchronous_standby_names: a commit is acknowledged once `count` of
+ * `names` have flushed it. Priority mode has quorum 0 and requires all names, so each voter has every commit.
  *
- * Names are compared without case, as PostgreSQL and Patroni compare them; what PostgreSQL says of a member is its
- * application name, which is the same one here (names.ts).
+ * Invariant: the requirement upholds the guarantee at every moment. The two cannot change atomically, so `nextStep`
+ * changes one at a time: it tightens the requirement, waits for new voters to catch up, writes the guarantee, and then
+ * relaxes the requirement. It skips the steps that a change does not need.
+ *
+ * Names are compared case-insensitively, as in PostgreSQL and Patroni. A member's name equals its application_name
+ * under this comparison (model/names.ts).
  */
 
 import { applicationName, nameKey, PLACEHOLDER, syncNameProblem } from '../model/names.ts';
 
-/** The promise, as `/sync` has it beside the leader's name. */
+/** The guarantee that `/sync` stores with the leader's name. */
 export interface Promised {
   readonly voters: readonly string[];
   readonly quorum: number;
 }
 
-/** What PostgreSQL waits for before it acknowledges; count 0: nothing. */
+/** The standbys that PostgreSQL waits for before it acknowledges a commit. With count 0 it waits for none. */
 export interface Requirement {
   readonly count: number;
   readonly names: readonly string[];
@@ -28,7 +31,7 @@ export const NO_PROMISE: Promised = { voters: [], quorum: 0 };
 export const NO_REQUIREMENT: Requirement = { count: 0, names: [] };
 
 export { PLACEHOLDER };
-/** Nobody can acknowledge (contract 6.2). */
+/** Blocks all commits, because no standby has the placeholder name. */
 export const NOBODY: Requirement = { count: 1, names: [PLACEHOLDER] };
 
 export function includesName(names: Iterable<string>, name: string): boolean {
@@ -45,7 +48,7 @@ export function without(names: readonly string[], others: Iterable<string>): rea
   return names.filter((name) => !includesName(left, name));
 }
 
-/** Sorted, each once. */
+/** Returns the names sorted and without duplicates. */
 export function union(...lists: readonly (readonly string[])[]): readonly string[] {
   const found = new Map(lists.flat().map((name) => [nameKey(name), name]));
   return [...found.values()].sort();
@@ -57,15 +60,15 @@ export function lacking(voters: readonly string[], required: Requirement): numbe
   return voters.length - Math.max(0, Math.min(required.count, required.names.length) - outside);
 }
 
-/** May PostgreSQL acknowledge under `required` while `/sync` promises `promised`? */
+/** Whether every commit acknowledged under `required` satisfies the guarantee `promised`. */
 export function keeps(required: Requirement, promised: Promised): boolean {
   return lacking(promised.voters, required) <= promised.quorum;
 }
 
 /**
- * May `/sync` promise `next` instead of `current`?
- * @param required in force for every process of the server; null when that is not known
- * @param holders have flushed everything that was acknowledged before `required` came into force
+ * Whether `/sync` may change from `current` to `next`.
+ * @param required the requirement that every server process applies; null if unknown
+ * @param holders the standbys that have flushed all commits acknowledged before `required` took effect
  */
 export function mayPromise(
   next: Promised,
@@ -73,7 +76,7 @@ export function mayPromise(
   required: Requirement | null,
   holders: readonly string[],
 ): boolean {
-  // Whatever is in force: a set that the new promise counts on contains one of the old promise.
+  // A weaker guarantee is always safe: each set that it relies on contains a set that the old one relied on.
   const added = without(next.voters, current.voters).length;
   if (next.quorum - added >= current.quorum || next.voters.length === 0) return true;
   if (required === null || !keeps(required, next)) return false;
@@ -90,7 +93,7 @@ export function samePromise(some: Promised, other: Promised): boolean {
 
 export interface GuaranteeState {
   readonly promised: Promised;
-  /** As the server has it; null when it cannot be calculated with (a user's own form). */
+  /** The server's current setting; null if it names no fixed set (see `parseRequirement`). */
   readonly required: Requirement | null;
   /** Whether `required` is known to be in force for every process of the server. */
   readonly inForce: boolean;
@@ -104,9 +107,7 @@ export type GuaranteeStep =
   | { readonly do: 'wait'; readonly for: readonly string[] };
 
 /**
- * The next single safe step towards promising and requiring what is wanted. A guarantee is extended
- * before it is used, and no longer used before it is shrunk: at every moment, what may be
- * acknowledged keeps what `/sync` promises. `wanted.required` keeps `wanted.promised`.
+ * Returns the next step towards `wanted` that preserves the invariant. `wanted.required` must uphold `wanted.promised`.
  */
 export function nextStep(
   state: GuaranteeState,
@@ -122,32 +123,32 @@ export function nextStep(
   const next = keeps(wanted.required, promised)
     ? wanted.required
     : between(promised, wanted.promised);
-  // Again, where it is there but not known to be in force, and something depends on that.
+  // An equal setting is applied again if the new guarantee depends on it and it is not known to be in force.
   if (!sameRequirement(required, next) || (!agreed && !inForce))
     return { do: 'require', next: { ...next, names: union(next.names) } };
   return agreed ? { do: 'nothing' } : { do: 'wait', for: without(wanted.promised.voters, holders) };
 }
 
-/** Keeps both promises: the present one and the one to come. */
+/** The intermediate requirement, which upholds both the current and the wanted guarantee. */
 function between(promised: Promised, wanted: Promised): Requirement {
   const names = union(promised.voters, wanted.voters);
   return { count: names.length - Math.min(promised.quorum, wanted.quorum), names };
 }
 
 /**
- * The least that PostgreSQL has to wait for to keep `promised`. One of them in any case: after a restore of the store so
- * little may be sure that all have to vote, and the leader would acknowledge alone (simulator, rvs3-58).
+ * The weakest requirement that upholds the guarantee. It needs at least one standby: after an etcd restore the quorum
+ * may equal the number of voters, and the leader would then acknowledge commits alone.
  */
 export function requirementOf({ voters, quorum }: Promised): Requirement {
   if (voters.length === 0) return NO_REQUIREMENT;
   return { count: Math.max(1, voters.length - quorum), names: union(voters) };
 }
 
-/** As a value of synchronous_standby_names: `"a"`, `2 ("a","b")`, `ANY 1 ("a","b")` (contract 5.15). */
+/** Formats a value of synchronous_standby_names: `"a"`, `2 ("a","b")` or `ANY 1 ("a","b")`. */
 export function formatRequirement({ count, names }: Requirement, quorumMode: boolean): string {
   if (count <= 0 || names.length === 0) return '';
   const list = union(names.map(applicationName)).map((name) => `"${name.replaceAll('"', '""')}"`);
-  // By priority fewer than all would be no fixed set: whoever is promised may be among the others.
+  // A priority list with a lower count names no fixed set, so ANY is used in priority mode too.
   if (quorumMode || count < names.length) return `ANY ${count} (${list.join(',')})`;
   return list.length === 1 ? String(list[0]) : `${count} (${list.join(',')})`;
 }
@@ -182,9 +183,8 @@ function parseNames(text: string): readonly string[] | null {
 }
 
 /**
- * What the new leader promises in the old leader's place, before it is promoted (contract 5.15;
- * field D40): of the same set, so whoever held everything still does. A leader that the promise did
- * not cover, taken by an operator, promises nothing.
+ * The guarantee that the new leader `name` writes before its promotion (field D40). It swaps places with the old
+ * leader, so the set of members is unchanged. A leader from outside that set inherits no guarantee.
  */
 export function inherited(
   promised: Promised & { readonly leader: string | null },
@@ -193,7 +193,7 @@ export function inherited(
   const { leader, voters, quorum } = promised;
   if (leader !== null && nameKey(leader) === nameKey(name)) return { voters, quorum };
   if (leader === null || !includesName(voters, name)) return NO_PROMISE;
-  // What is promised of a set holds for each part of it, so the former leader may be left out.
+  // The guarantee also holds for every subset, so a former leader with an unusable name can be left out.
   if (syncNameProblem(leader) !== null) return { voters: without(voters, [name]), quorum };
   return { voters: union(without(voters, [name]), [leader]), quorum };
 }

@@ -1,7 +1,4 @@
-/**
- * Tracks standbys' progress across HA cycles, since PostgreSQL has no event for one that disconnects or stalls
- * (rule F1; contract 5.15).
- */
+/** Tracks standbys' progress across HA cycles, since PostgreSQL has no event for a disconnect or a stall (rule F1). */
 import type { ClusterView, Unconfirmed } from '../model/cluster.ts';
 import type { Urls } from '../model/dcs-records.ts';
 import type { Known } from '../model/known.ts';
@@ -20,7 +17,7 @@ export interface StandbyProgress {
   /** When the standby could last confirm commits. The wait for it counts from then. */
   readonly streamingAt: number;
   readonly gone?: true;
-  /** It reconnected `at`, too recently to be waited for anew; `lostAt` was its `streamingAt` before. */
+  /** The standby reconnected `at`, too recently to restart the wait. `lostAt` is its earlier `streamingAt`. */
   readonly returned?: { readonly at: number; readonly lostAt: number };
   /** Time of its last reply, by its own clock. */
   readonly repliedAt?: string;
@@ -33,41 +30,38 @@ export interface StandbyProgress {
 export interface NamesInForce {
   readonly names: string;
   /**
-   * Own flushed position right after, bytes: nothing above it was acknowledged under other names. Null: a
-   * standby, which acknowledges nothing; then it is the first that is seen after the promotion.
+   * The flush LSN just after the names took effect: no later commit was acknowledged under other names. It is null on a
+   * standby, and is set to the first LSN observed after the promotion.
    */
   readonly lsn: number | null;
-  /** The user's own value was asked for. */
+  /** The names are the user's configured value, restored because the mode is off. */
   readonly ofUser: boolean;
 }
 
 /** A primary as it was first seen after its start. */
 export interface Recovered {
-  /** Start of its postmaster, as PostgreSQL says it. */
+  /** The postmaster's start time, as PostgreSQL reports it. */
   readonly startedAt: string;
-  /** Own flushed position then, bytes: every commit that recovery found is below. */
+  /** The flush LSN at that observation. Every recovered commit lies below it. */
   readonly lsn: number;
 }
 
 export interface StreamingMemory {
-  /**
-   * When the server was asked for all of this: a slow store may have answered seconds later, and nothing of that
-   * time is known. Not there: no primary was looked at.
-   */
+  /** When the primary was last queried; absent if it never was. The HA cycle may end seconds later if etcd is slow. */
   readonly lookedAt?: number;
   /** Since when this node has run as a primary; null while it does not. */
   readonly primarySince: number | null;
-  /** synchronous_standby_names that this agent brought into force for every process. */
+  /** The synchronous_standby_names that this daemon has applied to every server process. */
   readonly inForce: NamesInForce | null;
-  /** A write of `/sync` may still take effect: until another one has, nothing is built on what is seen. */
+  /** A write of `/sync` may still take effect. The observed value is not relied on until another write succeeds. */
   readonly syncUnsettled: boolean;
   /** Since when commits have been waiting for standbys without a break; null while none waits. */
   readonly waitingSince: number | null;
-  /** What recovery had left of the server that runs: see {@link Recovered}. */
+  /** The end of the WAL that the running primary recovered at its start. */
   readonly recovered: Recovered | null;
-  /** By application name in lower case. */
+  /** The progress of each standby, by application_name in lower case. */
   readonly standbys: Readonly<Record<string, StandbyProgress>>;
-  /** Commits that wait, and those that were given up. */
+  /** The commits that wait for standbys, and those whose wait was cancelled. */
   readonly waits: WaitMemory;
 }
 
@@ -81,7 +75,7 @@ export const NO_STREAMING: StreamingMemory = {
   waits: NO_WAITS,
 };
 
-/** Who is away or stands still was so then: since that time nobody has looked (simulator, wi2-52). */
+/** When the standbys were last observed. Absences and stalls are measured up to then, as nothing later is known. */
 export function lookedAt({
   memory,
   now,
@@ -92,10 +86,10 @@ export function lookedAt({
   return memory.streaming.lookedAt ?? now;
 }
 
-/** Commits that have waited this long for a standby that does not move find it stalled, ms. */
+/** A standby is stalled once commits have waited, and it has flushed nothing, for this long. */
 const STALL_MS = 1000;
 
-/** Connected, and yet it confirms nothing of what commits are waiting for. */
+/** Whether commits are waiting while the standby makes no progress. */
 export function isStalled(memory: StreamingMemory, name: string, now: number): boolean {
   const { waitingSince, standbys } = memory;
   const progress = standbys[nameKey(name)];
@@ -113,60 +107,60 @@ export function replaysLate({ standbys }: StreamingMemory, name: string, now: nu
 /** A connection that ends sooner does not renew the wait: a standby that keeps failing would hold commits for ever. */
 const STABLE_MS = 2000;
 
-/** Commits after a promotion come before the checkpoint, and before `/history`, for so long, ms. */
+/** For this long after a promotion, commits take precedence over the checkpoint and `/history`. */
 const COMMITS_FIRST_MS = 1000;
 
 /**
- * A new primary whose commits wait for a standby: that one's disk, and this one's, are theirs before
- * they are a checkpoint's, which writes all that replay has left.
+ * Whether a new primary should postpone its checkpoint, whose writes would compete for the disks with the commits that
+ * wait for a standby.
  */
 export function commitsComeFirst(
   { primarySince }: StreamingMemory,
   mode: Settings['synchronousMode'],
   now: number,
 ): boolean {
-  // Otherwise there may be no other look for a whole loop_wait.
+  // With the mode off, the next HA cycle may be a whole loop_wait away.
   if (mode === 'off' || primarySince === null) return false;
   return now - primarySince < COMMITS_FIRST_MS;
 }
 
-/** Longer than a look takes, even with a slow store: retry_timeout is less than ttl / 2. At least, ms. */
-const STOOD_STILL_MS = 5000;
+/** A gap between HA cycles of at least this and ttl / 2 means a freeze: even a slow etcd times out sooner. */
+const FROZEN_MS = 5000;
 
 /**
  * The part of a gap between two HA cycles that is not held against standbys. If this machine was frozen, they had
  * nothing to confirm. Part of a shorter gap still counts, so that the wait also ends when every cycle is slow.
  */
-function unobservedMs(gapMs: number, { ttlMs = 30_000, standbyTimeoutMs }: StreamingLook): number {
-  if (gapMs >= Math.max(ttlMs / 2, STOOD_STILL_MS)) return gapMs;
+function unobservedMs(gapMs: number, { ttlMs = 30_000, standbyTimeoutMs }: StreamingCycle): number {
+  if (gapMs >= Math.max(ttlMs / 2, FROZEN_MS)) return gapMs;
   return standbyTimeoutMs === undefined ? 0 : Math.max(0, gapMs - standbyTimeoutMs / 2);
 }
 
-function withoutGap(before: StreamingMemory, now: number, cycle: StreamingLook): StreamingMemory {
-  const still = unobservedMs(now - (before.lookedAt ?? now), cycle);
-  if (still === 0) return before;
+function withoutGap(before: StreamingMemory, now: number, cycle: StreamingCycle): StreamingMemory {
+  const skippedMs = unobservedMs(now - (before.lookedAt ?? now), cycle);
+  if (skippedMs === 0) return before;
   const standbys = Object.entries(before.standbys).map(([name, progress]) => {
     const { movedAt, streamingAt } = progress;
     // A standby that streamed in the last cycle counts as streaming until this one finds otherwise.
-    const at = streamingAt === before.lookedAt ? now : streamingAt + still;
-    return [name, { ...progress, movedAt: movedAt + still, streamingAt: at }];
+    const at = streamingAt === before.lookedAt ? now : streamingAt + skippedMs;
+    return [name, { ...progress, movedAt: movedAt + skippedMs, streamingAt: at }];
   });
   return {
     ...before,
     lookedAt: now,
-    waitingSince: before.waitingSince === null ? null : before.waitingSince + still,
+    waitingSince: before.waitingSince === null ? null : before.waitingSince + skippedMs,
     standbys: Object.fromEntries(standbys),
   };
 }
 
-interface StreamingLook {
+interface StreamingCycle {
   readonly name: string;
-  /** Time that the lease is granted for; not there: as by default. */
+  /** The lease's ttl; the default ttl if absent. */
   readonly ttlMs?: number;
   readonly standbyTimeoutMs?: number | undefined;
-  /** When all had answered; not there: at once. */
+  /** When the observation was complete; if absent, the time of the query. */
   readonly now?: number;
-  /** Members by name, also those whose keys are away for a moment. */
+  /** The members by name, including those whose keys are briefly missing. */
   readonly members?: Urls;
 }
 
@@ -176,11 +170,11 @@ export function rememberStreaming(
   now: number,
   postgres: Pick<PostgresFacts, 'sql' | 'postmaster'>,
   cluster: Known<ClusterView>,
-  cycle: StreamingLook,
+  cycle: StreamingCycle,
 ): StreamingMemory {
   const { name, now: answeredAt = now, members: known = {} } = cycle;
   if (postgres.postmaster.kind === 'none') return NO_STREAMING;
-  // No answer says nothing about the standbys (S4).
+  // A failed query says nothing about the standbys (S4).
   if (!postgres.sql.known) return earlier;
   const before = withoutGap(earlier, now, cycle);
   const sql = postgres.sql.value;
@@ -188,7 +182,7 @@ export function rememberStreaming(
   if (sql.inRecovery) return inForce?.lsn === null ? { ...NO_STREAMING, inForce } : NO_STREAMING;
   const present = cluster.known ? namesOf(cluster.value) : null;
   const members = present && [...present, ...Object.keys(known)].map(nameKey);
-  const kept = Object.entries(before.standbys)
+  const remembered = Object.entries(before.standbys)
     .filter(([name]) => members?.includes(name) !== false)
     .map(([name, progress]) => [name, asGone(progress, before, answeredAt)]);
   const streaming = progressOf({ ...before, lookedAt: earlier.lookedAt ?? now }, now, sql, members);
@@ -199,12 +193,12 @@ export function rememberStreaming(
     syncUnsettled: before.syncUnsettled,
     waitingSince: sql.commitsWait ? (before.waitingSince ?? now) : null,
     recovered: recovered(before.recovered, sql),
-    standbys: { ...Object.fromEntries(kept), ...streaming },
+    standbys: { ...Object.fromEntries(remembered), ...streaming },
     waits: rememberWaits(waitsOf(before, sql), sql, ownUnconfirmed(name, sql, cluster)),
   };
 }
 
-/** Whose key is away for a moment is still awaited as a standby that `/sync` names (simulator, b7-4-1234). */
+/** Includes the standbys of `/sync`, which are still awaited while their member keys are briefly missing. */
 function namesOf({ members, sync }: ClusterView): readonly string[] {
   return [...members.map(({ name }) => name), ...(sync?.standbys ?? [])];
 }
@@ -214,7 +208,7 @@ function stillInForce(before: NamesInForce | null, sql: SqlFacts): NamesInForce 
   return before.lsn !== null || sql.inRecovery ? before : { ...before, lsn: sql.currentLsn };
 }
 
-/** Another postmaster has recovered more, even if nobody saw that none ran in between. */
+/** A new start time means another recovery, even if no HA cycle saw the server down. */
 function recovered(
   before: Recovered | null,
   { postmasterStartTime: startedAt, currentLsn }: SqlFacts,
@@ -223,13 +217,13 @@ function recovered(
   return currentLsn === null ? null : { startedAt, lsn: currentLsn };
 }
 
-/** With its server every client that waited has lost its connection, and was told of nothing (simulator, c5-4-41). */
+/** A restart disconnects all waiting clients without a reply, so their commits do not count as cancelled waits. */
 function waitsOf({ waits, recovered: former }: StreamingMemory, sql: SqlFacts): WaitMemory {
   const isSame = former === null || former.startedAt === sql.postmasterStartTime;
   return isSame ? waits : { ...waits, waiting: [], ended: [] };
 }
 
-/** What this primary has published of its present life. */
+/** The unconfirmed commits that this primary has published for its current timeline. */
 function ownUnconfirmed(
   name: string,
   { timeline }: SqlFacts,

@@ -1,9 +1,11 @@
 /**
- * The leader's rules for synchronous replication (rules S2, S5; field D36, D37, D40, D43): the next safe step
- * towards the standbys that voters.ts selects. The arithmetic is in quorum.ts.
+ * The leader's rules for synchronous replication (rules S2, S5; field D36, D37, D40, D43).
  *
- * A standby that is gone or stalled is replaced at once when another streams. `/sync` is emptied only when no
- * standby may return soon, and never in strict mode.
+ * In each HA cycle voters.ts selects the wanted standbys, quorum.ts computes the next safe change, and `synchronize`
+ * turns it into a write of `/sync` or of synchronous_standby_names, or waits for a standby to catch up.
+ *
+ * Invariant: `/sync` never guarantees more than PostgreSQL enforces. A standby is therefore required before `/sync`
+ * relies on it, and `/sync` stops relying on it before commits stop waiting for it.
  */
 
 import { upkeep } from '../leader/upkeep.ts';
@@ -31,12 +33,12 @@ import { commitsComeFirst, isStalled, lookedAt } from './streaming.ts';
 import { confirmedLsn } from './unconfirmed-commits.ts';
 import { wantedGuarantee } from './voters.ts';
 
-/** From look to look while standbys have to be watched: PostgreSQL has no event for their end (F1), ms. */
+/** Interval between HA cycles in synchronous mode. PostgreSQL has no event for a lost standby (F1). */
 export const WATCH_MS = 250;
-/** While a change is on its way and commits may wait for it, ms: after a step of ours, for a standby. */
+/** Shorter intervals while commits may be waiting: after the leader's own step, and while a standby catches up. */
 const SOON_MS = 10;
 const WAITING_MS = 50;
-/** A connection whose standby has confirmed nothing for so long keeps the standby from coming back, ms. */
+/** The walsender of a stalled standby is terminated after this time, because it blocks a reconnection. */
 const DEAD_SENDER_MS = 5000;
 /** After a promotion, standbys are expected to connect within this time. */
 const RECONNECTING_MS = 3000;
@@ -44,37 +46,39 @@ const RECONNECTING_MS = 3000;
 const LONG_WAIT_MS = 1000;
 
 export const synchronizing: readonly Rule[] = [
-  leads(endSender),
-  leads((s) => decided(s, 'writeSync')),
-  leads((s) => decided(s, 'setSynchronousNames')),
-  leads(behindDoor),
+  onLeader(terminateSender),
+  onLeader((situation) => decided(situation, 'writeSync')),
+  onLeader((situation) => decided(situation, 'setSynchronousNames')),
+  onLeader(whileGateClosed),
 ];
 
 /** A checkpoint that ends sooner is not worth changing the failover candidates for, ms. */
 const LONG_CHECKPOINT_MS = 2000;
 
 /** The checkpoint before a planned stop may take minutes: commits must not wait that long for a dead standby. */
-export function whileServing(waiting: Decision, s: Situation): Decision {
-  const job = runningJob(s.observation);
+export function whileServing(waiting: Decision, situation: Situation): Decision {
+  const job = runningJob(situation.observation);
   if (job?.stage !== 'before-stop' || waiting.steps.length > 0) return waiting;
-  for (const rule of s.observation.now - job.startedAt < LONG_CHECKPOINT_MS ? [] : synchronizing) {
-    const change = rule(s);
+  for (const rule of situation.observation.now - job.startedAt < LONG_CHECKPOINT_MS
+    ? []
+    : synchronizing) {
+    const change = rule(situation);
     if (change !== null) return change;
   }
-  return { ...waiting, wakeInMs: Math.min(waiting.wakeInMs, watchMs(s)) };
+  return { ...waiting, wakeInMs: Math.min(waiting.wakeInMs, watchMs(situation)) };
 }
 
 /** Adds the missing standbys that commits wait for, which the leader publishes, and the end of that wait. */
-export function withAwaited(decided: Decision, s: Situation): Decision {
-  const { observation, sql } = s;
+export function withAwaited(decided: Decision, situation: Situation): Decision {
+  const { observation, sql } = situation;
   if (
     observation.settings.synchronousMode === 'off' ||
-    !s.ours ||
-    !runsAsPrimary(s) ||
+    !situation.ours ||
+    !runsAsPrimary(situation) ||
     sql === null
   )
     return decided;
-  const { awaited } = wantedGuarantee(s, sql);
+  const { awaited } = wantedGuarantee(situation, sql);
   if (awaited === undefined) return decided;
   const { waitingSince } = observation.memory.streaming;
   const isLong =
@@ -85,117 +89,132 @@ export function withAwaited(decided: Decision, s: Situation): Decision {
   return { ...decided, awaited, wakeInMs, ...(isLong && { level: 'warning' }) };
 }
 
-function leads(rule: (s: Situation, sql: SqlFacts) => Decision | null): Rule {
-  return (s) =>
-    s.ours && s.mayWrite && runsAsPrimary(s) && s.sql !== null ? rule(s, s.sql) : null;
+function onLeader(rule: (situation: Situation, sql: SqlFacts) => Decision | null): Rule {
+  return (situation) =>
+    situation.ours && situation.mayWrite && runsAsPrimary(situation) && situation.sql !== null
+      ? rule(situation, situation.sql)
+      : null;
 }
 
-interface Next {
+interface NextAction {
   readonly why: string;
   readonly step: Step | null;
-  /** Safe as soon as `step` is done; then commits need not wait for another look. */
+  /** A step that is safe once `step` is done. Running both spares commits another HA cycle. */
   readonly following?: Step;
   readonly level?: 'warning';
 }
 
-function decided(s: Situation, kind: Step['do']): Decision | null {
-  const next = s.sql === null ? null : synchronize(s, s.sql);
+function decided(situation: Situation, kind: Step['do']): Decision | null {
+  const next = situation.sql === null ? null : synchronize(situation, situation.sql);
   if (next === null || next.step?.do !== kind) return null;
   const rule = kind === 'writeSync' ? 'sync.write' : 'sync.names';
   const steps = [next.step, ...(next.following === undefined ? [] : [next.following])];
-  const { settings, memory, now } = s.observation;
-  const rest = [...upkeep(s), ...opening(s.observation, s.cluster)];
-  // Clients of a new primary wait. Later, a step that fails again and again must not keep the rest from being done.
+  const { settings, memory, now } = situation.observation;
+  const rest = [...upkeep(situation), ...opening(situation.observation, situation.cluster)];
+  // Right after a promotion clients are waiting. Later, a step that keeps failing must not block the upkeep.
   const first = commitsComeFirst(memory.streaming, settings.synchronousMode, now);
   const all = first ? [...steps, ...rest] : [...rest, ...steps];
   const { why, level } = next;
-  return { ...decision(s.observation, rule, why, all, SOON_MS), ...(level && { level }) };
+  return { ...decision(situation.observation, rule, why, all, SOON_MS), ...(level && { level }) };
 }
 
-/** It runs, and serves nobody yet (field D39). Nothing else waits for that. */
-function behindDoor(s: Situation, sql: SqlFacts): Decision | null {
-  const { observation, cluster } = s;
+/** The primary runs with its client gate closed (field D39). The upkeep continues meanwhile. */
+function whileGateClosed(situation: Situation, sql: SqlFacts): Decision | null {
+  const { observation, cluster } = situation;
   if (observation.postgres.doorShut !== true) return null;
   const steps = opening(observation, cluster);
   const opens = steps.length > 0;
   const why = doorWhy(observation, sql, opens);
-  const shutMs = watchMs(s, confirmedLsn(sql) === null ? null : why);
-  const wakeInMs = opens ? SOON_MS : shutMs;
-  return decision(observation, 'lead.door', why, [...upkeep(s), ...steps], wakeInMs);
+  const closedMs = watchMs(situation, confirmedLsn(sql) === null ? null : why);
+  const wakeInMs = opens ? SOON_MS : closedMs;
+  return decision(observation, 'lead.door', why, [...upkeep(situation), ...steps], wakeInMs);
 }
 
 /** What the leader waits for before synchronous replication is as configured; null: nothing. */
-export function waitsFor(s: Situation): string | null {
-  if (s.observation.settings.synchronousMode === 'off' || s.sql === null) return null;
-  const next = synchronize(s, s.sql);
+export function waitsFor(situation: Situation): string | null {
+  if (situation.observation.settings.synchronousMode === 'off' || situation.sql === null)
+    return null;
+  const next = synchronize(situation, situation.sql);
   return next?.step === null ? next.why : null;
 }
 
-/** How long a leader may look away, ms. `waiting`: see {@link waitsFor}. */
-export function watchMs(s: Situation, waiting: string | null = null): number {
-  const { synchronousMode, loopWaitMs } = s.observation.settings;
+/** The longest time until the leader's next HA cycle. `waiting` is the result of {@link waitsFor}. */
+export function watchMs(situation: Situation, waiting: string | null = null): number {
+  const { synchronousMode, loopWaitMs } = situation.observation.settings;
   if (synchronousMode === 'off') return loopWaitMs;
-  return Math.min(loopWaitMs, waiting !== null && endsSoon(s) ? WAITING_MS : WATCH_MS);
+  return Math.min(loopWaitMs, waiting !== null && endsSoon(situation) ? WAITING_MS : WATCH_MS);
 }
 
-function endsSoon(s: Situation): boolean {
-  const { observation, sql } = s;
+function endsSoon(situation: Situation): boolean {
+  const { observation, sql } = situation;
   if (
     observation.now - (observation.memory.streaming.primarySince ?? observation.now) <
     RECONNECTING_MS
   )
     return true;
-  return sql === null || wantedGuarantee(s, sql).awaited === undefined;
+  return sql === null || wantedGuarantee(situation, sql).awaited === undefined;
 }
 
-function synchronize(s: Situation, sql: SqlFacts): Next | null {
-  const { observation, cluster } = s;
+function synchronize(situation: Situation, sql: SqlFacts): NextAction | null {
+  const { observation, cluster } = situation;
   const { sync } = cluster;
-  if (observation.settings.synchronousMode === 'off') return switchedOff(s, sql);
+  if (observation.settings.synchronousMode === 'off') return switchedOff(situation, sql);
   if (sync === null || sync.unreadable === true || !isOwn(sync, observation.name))
     return write(
-      s,
+      situation,
       { leader: observation.name, standbys: [], quorum: 0 },
       'this leader has no synchronous standby yet',
     );
-  const wanted = wantedGuarantee(s, sql);
+  const wanted = wantedGuarantee(situation, sql);
   const promised = { voters: sync.standbys, quorum: sync.quorum };
   const required = parseRequirement(sql.synchronousStandbyNames);
-  if (observation.postgres.doorShut !== true && !isKept(required, promised))
+  if (observation.postgres.doorShut !== true && !isUpheld(required, promised))
     return {
-      ...write(s, { leader: observation.name, standbys: [], quorum: 0 }, notKept(sql)),
+      ...write(
+        situation,
+        { leader: observation.name, standbys: [], quorum: 0 },
+        describeNotUpheld(sql),
+      ),
       level: 'warning',
     };
   const { inForce } = observation.memory.streaming;
-  const state = { promised, required, inForce: inForce !== null, holders: holders(s, sql) };
+  const state = { promised, required, inForce: inForce !== null, holders: holders(situation, sql) };
   const first = nextStep(state, wanted);
   if (first.do === 'nothing' && wanted.awaited) return { why: wanted.why, step: null };
-  const next = carriedOut(s, first, wanted.why);
+  const next = toAction(situation, first, wanted.why);
   if (next !== null && first.do === 'promise') {
-    const second = carriedOut(s, nextStep({ ...state, promised: first.next }, wanted), wanted.why);
+    const second = toAction(
+      situation,
+      nextStep({ ...state, promised: first.next }, wanted),
+      wanted.why,
+    );
     if (second?.step?.do === 'setSynchronousNames') return { ...next, following: second.step };
   }
   if (next?.step?.do !== 'setSynchronousNames' || !observation.memory.streaming.syncUnsettled)
     return next;
-  // It would take effect on a revision that is gone then.
+  // A write of `/sync` may still be in flight. Rewriting the key changes its revision, so that write will fail.
   const { leader, standbys, quorum } = sync;
-  return write(s, { leader, standbys, quorum }, 'the outcome of an earlier write is unknown');
+  return write(
+    situation,
+    { leader, standbys, quorum },
+    'the outcome of an earlier write is unknown',
+  );
 }
 
 /**
- * Somebody else may set the names, with ALTER SYSTEM, say, or a Patroni that was started again in pause: then commits do
- * without those whom `/sync` names. Behind the door there are none.
+ * Whether the server's setting still upholds `/sync`. ALTER SYSTEM, or a Patroni started during a pause, may have
+ * changed it. Callers skip this check while the client gate is closed, since no client can commit.
  */
-function isKept(required: Requirement | null, promised: Promised): boolean {
+function isUpheld(required: Requirement | null, promised: Promised): boolean {
   if (promised.voters.length === 0) return true;
   return required !== null && (keeps(required, promised) || sameRequirement(required, NOBODY));
 }
 
-function notKept({ synchronousStandbyNames: names }: SqlFacts): string {
+function describeNotUpheld({ synchronousStandbyNames: names }: SqlFacts): string {
   return `commits may not wait for the listed standbys because synchronous_standby_names = '${names}' was set outside Tenure`;
 }
 
-function carriedOut(s: Situation, next: GuaranteeStep, why: string): Next | null {
+function toAction(situation: Situation, next: GuaranteeStep, why: string): NextAction | null {
   switch (next.do) {
     case 'nothing':
       return null;
@@ -206,10 +225,14 @@ function carriedOut(s: Situation, next: GuaranteeStep, why: string): Next | null
       };
     case 'promise': {
       const { voters, quorum } = next.next;
-      return write(s, { leader: s.observation.name, standbys: union(voters), quorum }, why);
+      return write(
+        situation,
+        { leader: situation.observation.name, standbys: union(voters), quorum },
+        why,
+      );
     }
     case 'require':
-      return names(formatted(s, next.next), why);
+      return names(formatted(situation, next.next), why);
   }
 }
 
@@ -217,7 +240,7 @@ function formatted({ observation }: Situation, required: Requirement): string {
   return formatRequirement(required, observation.settings.synchronousMode === 'quorum');
 }
 
-function write({ cluster }: Situation, content: SyncContent | null, why: string): Next {
+function write({ cluster }: Situation, content: SyncContent | null, why: string): NextAction {
   const text =
     content === null
       ? 'removing /sync'
@@ -226,19 +249,19 @@ function write({ cluster }: Situation, content: SyncContent | null, why: string)
   return { why: `${text}: ${why}`, step: { do: 'writeSync', content, modRevision } };
 }
 
-function names(text: string, why: string): Next {
+function names(text: string, why: string): NextAction {
   return {
     why: `synchronous_standby_names = '${text}': ${why}`,
     step: { do: 'setSynchronousNames', names: text },
   };
 }
 
-/** The promise is withdrawn before what keeps it; then the user's own setting applies (contract 5.15). */
-function switchedOff(s: Situation, sql: SqlFacts): Next | null {
-  if (s.cluster.sync !== null) return write(s, null, 'synchronous_mode is off');
-  const { userSynchronousStandbyNames: own } = s.observation.settings;
-  const { inForce } = s.observation.memory.streaming;
-  // Once: an ALTER SYSTEM may stand above it.
+/** Deletes `/sync` first, and only then restores the user's own synchronous_standby_names. */
+function switchedOff(situation: Situation, sql: SqlFacts): NextAction | null {
+  if (situation.cluster.sync !== null) return write(situation, null, 'synchronous_mode is off');
+  const { userSynchronousStandbyNames: own } = situation.observation.settings;
+  const { inForce } = situation.observation.memory.streaming;
+  // The value is restored only once, because ALTER SYSTEM may override it.
   if (sql.synchronousStandbyNames === own || inForce?.ofUser === true) return null;
   return {
     why: `synchronous_standby_names = '${own}': synchronous_mode is off`,
@@ -247,25 +270,25 @@ function switchedOff(s: Situation, sql: SqlFacts): Next | null {
 }
 
 /** Standbys that have flushed all that was acknowledged before the present names came into force. */
-function holders(s: Situation, sql: SqlFacts): readonly string[] {
-  const { inForce } = s.observation.memory.streaming;
+function holders(situation: Situation, sql: SqlFacts): readonly string[] {
+  const { inForce } = situation.observation.memory.streaming;
   const lsn = inForce?.lsn ?? null;
   if (lsn === null) return [];
-  return s.cluster.members
-    .filter((member) => (senderOf(s, sql, member)?.flushLsn ?? -1) >= lsn)
+  return situation.cluster.members
+    .filter((member) => (senderOf(situation, sql, member)?.flushLsn ?? -1) >= lsn)
     .map(({ name }) => name);
 }
 
 /**
- * One connection counts per name: with two of one name one standby would confirm for two. And one
- * that is stalled, or half open, keeps the member's slot from its next connection (protocol S5).
+ * Terminates a duplicate or stalled walsender. With two connections of one name, one standby would confirm for two. A
+ * stalled or half-open connection holds the slot that the member needs to reconnect.
  */
-function endSender(s: Situation, sql: SqlFacts): Decision | null {
-  const { observation, cluster } = s;
+function terminateSender(situation: Situation, sql: SqlFacts): Decision | null {
+  const { observation, cluster } = situation;
   if (observation.settings.synchronousMode === 'off') return null;
   for (const { name } of cluster.members) {
     const found = [...sendersOf(sql, name)].sort((a, b) => (a.startedAt < b.startedAt ? -1 : 1));
-    const strange = found.find(({ slotName: slot }) => slot !== slotName(name));
+    const onOtherSlot = found.find(({ slotName: slot }) => slot !== slotName(name));
     const progress = observation.memory.streaming.standbys[nameKey(name)];
     const stalled =
       isStalled(observation.memory.streaming, name, lookedAt(observation)) &&
@@ -273,7 +296,7 @@ function endSender(s: Situation, sql: SqlFacts): Decision | null {
       lookedAt(observation) - progress.movedAt >= DEAD_SENDER_MS;
     const one =
       found.length > 1
-        ? ((observation.settings.useSlots ? strange : null) ?? found[0])
+        ? ((observation.settings.useSlots ? onOtherSlot : null) ?? found[0])
         : stalled
           ? found[0]
           : undefined;

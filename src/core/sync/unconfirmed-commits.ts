@@ -1,32 +1,32 @@
 /**
- * Commits whose wait for standbys was ended before one had confirmed them: a cancel, a terminated
- * backend. They are visible, their clients were warned, and a failover may lose them (field D38,
- * promise P2). PostgreSQL counts them nowhere, so one look at who waits is held against the next.
+ * Counts commits whose wait for standbys was ended by a cancel or a terminated backend. They are visible, their clients
+ * were warned, and a failover may lose them (field D38, promise P2). PostgreSQL does not count them, so the waiting
+ * backends of consecutive HA cycles are compared.
  */
 import type { Unconfirmed } from '../model/cluster.ts';
 import type { SqlFacts } from '../model/server.ts';
 import { includesName, parseRequirement } from './quorum.ts';
 
-/** A commit that waits, or has just ceased to. */
+/** A commit that is waiting for standbys, or has just stopped waiting. */
 interface Wait {
   readonly id: string;
-  /** Its record ends above this: it did not wait yet when so much was flushed. */
+  /** Lower bound of the commit's LSN: the flush LSN in the last cycle before it waited. */
   readonly low: number;
-  /** And not above this: so much was flushed when it was first seen waiting. */
+  /** Upper bound of the commit's LSN: the flush LSN when it was first seen waiting. */
   readonly high: number;
   /** Too few standbys were connected to confirm it when it was last seen waiting. */
   readonly alone: boolean;
 }
 
 export interface WaitMemory {
-  /** synchronous_standby_names that all of this was seen under. */
+  /** The synchronous_standby_names under which these waits were observed. */
   readonly names: string;
-  /** Own flushed position at the last look. */
+  /** The primary's flush LSN in the last HA cycle. */
   readonly flushed: number;
   readonly waiting: readonly Wait[];
-  /** Ceased to wait between the last look and the one before it. */
+  /** The waits that ended between the last two HA cycles. */
   readonly ended: readonly Wait[];
-  /** Given up so far and confirmed by nobody since; null: none. */
+  /** The cancelled waits whose commits are still unconfirmed; null if there are none. */
   readonly total: Pick<Unconfirmed, 'lsn' | 'count'> | null;
 }
 
@@ -38,7 +38,7 @@ export const NO_WAITS: WaitMemory = {
   total: null,
 };
 
-/** Up to where enough standbys have confirmed; null: not enough of them are there, or nobody is asked. */
+/** The LSN that enough standbys have flushed; null if too few are connected or no fixed set is required. */
 export function confirmedLsn(sql: SqlFacts): number | null {
   const required = parseRequirement(sql.synchronousStandbyNames);
   if (required === null || required.count === 0) return null;
@@ -53,7 +53,7 @@ export function confirmedLsn(sql: SqlFacts): number | null {
   return flushed[required.count - 1] ?? null;
 }
 
-/** @param published what the store has of this primary's present life, when nothing is remembered */
+/** @param published the total in etcd for this primary's timeline, used when none is remembered */
 export function rememberWaits(
   before: WaitMemory,
   sql: SqlFacts,
@@ -62,7 +62,7 @@ export function rememberWaits(
   const names = sql.synchronousStandbyNames;
   const flushed = sql.currentLsn ?? before.flushed;
   const confirmed = confirmedLsn(sql);
-  // Under other names other standbys confirm, and none at all with no names: nothing can be told.
+  // Waits can be compared only while the same fixed, non-empty set of standbys is required.
   const same = before.names === names && parseRequirement(names) !== null && names !== '';
   const known = new Map(before.waiting.map((wait) => [wait.id, wait]));
   const waiting = sql.waitingCommits.map(
@@ -76,7 +76,7 @@ export function rememberWaits(
   const ended = same
     ? before.waiting.filter((wait) => !present.has(wait.id) && !isConfirmed(wait))
     : [];
-  // A look behind: what released them may have come after the standbys were looked at.
+  // A wait is judged one cycle late, as its confirmation may have arrived just after the walsenders were read.
   const givenUp = same
     ? before.ended.filter((wait) => (confirmed === null ? wait.alone : !isConfirmed(wait)))
     : [];
@@ -98,12 +98,12 @@ function total(
   const former = before.total ?? published;
   const count = (former?.count ?? 0) + givenUp.length;
   const lsn = Math.max(former?.lsn ?? 0, ...givenUp.map(({ high }) => high));
-  // Standbys that have come back hold them by now.
+  // The total is cleared once the standbys have flushed all of these commits.
   if (count === 0 || (confirmed !== null && confirmed >= lsn)) return null;
   return { count, lsn };
 }
 
-/** What became of a former primary's commits that nobody had confirmed, for people. */
+/** Describes, for the log, whether a former primary's unconfirmed commits survived the failover. */
 export function fateOf(
   { leader, timeline, lsn, count }: Unconfirmed,
   switchLsn: number | null,

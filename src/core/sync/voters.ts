@@ -1,4 +1,15 @@
-/** Selects the standbys that `/sync` should list and that commits should wait for. */
+/**
+ * Selects the voters: the standbys that `/sync` should list and that commits should wait for.
+ *
+ * 1. `rankedStandbys` orders the standbys that can confirm commits now.
+ * 2. Priority mode takes the first synchronous_node_count. Quorum mode adds all that can be promoted at once, and
+ * briefly keeps absent voters. With synchronous_cross_zone, `acrossZones` is tried first.
+ * 3. If no standby can confirm, `/sync` stays as it is and commits wait while one may return soon, or without limit in
+ * strict mode. Otherwise `/sync` is emptied.
+ *
+ * Invariant: the wanted requirement upholds the wanted guarantee. The result is only a target; quorum.ts orders the
+ * steps that reach it.
+ */
 import type { Member, SqlFacts } from '../model/model.ts';
 import { nameKey } from '../model/names.ts';
 import { isHeldBack } from '../model/replay-obstacle.ts';
@@ -48,51 +59,54 @@ export interface Wanted {
 const namesOf = (members: readonly Pick<Member, 'name'>[]): readonly string[] =>
   members.map(({ name }) => name);
 
-export function wantedGuarantee(s: Situation, sql: SqlFacts): Wanted {
-  const { settings } = s.observation;
-  const zoned = selectsByZone(settings) ? acrossZones(s, sql) : null;
+export function wantedGuarantee(situation: Situation, sql: SqlFacts): Wanted {
+  const { settings } = situation.observation;
+  const zoned = selectsByZone(settings) ? acrossZones(situation, sql) : null;
   if (zoned !== null) return zoned;
-  const able = confirming(s, sql);
-  if (able.length === 0) return withNobody(s, sql);
+  const able = rankedStandbys(situation, sql);
+  if (able.length === 0) return withoutStandbys(situation, sql);
   const needed = namesOf(able.slice(0, settings.synchronousNodeCount));
   if (settings.synchronousMode !== 'quorum')
-    return guarantee({ voters: needed, quorum: 0 }, s, sql);
-  const streaming = union(needed, namesOf(able.filter((one) => reserveRank(s, sql, one) === 0)));
+    return guarantee({ voters: needed, quorum: 0 }, situation, sql);
+  const streaming = union(
+    needed,
+    namesOf(able.filter((one) => reserveRank(situation, sql, one) === 0)),
+  );
   const enough = needed.length === settings.synchronousNodeCount;
-  const voters = enough ? union(streaming, brieflyAbsent(s, sql, able)) : streaming;
-  return guarantee({ voters, quorum: voters.length - needed.length }, s, sql);
+  const voters = enough ? union(streaming, brieflyAbsent(situation, sql, able)) : streaming;
+  return guarantee({ voters, quorum: voters.length - needed.length }, situation, sql);
 }
 
 /**
  * 0 for a standby that can be promoted at once. The others are listed in `/sync` only when too few of those stream,
  * lowest rank first: a failover would depend on a member that should not lead, or that cannot vote.
  */
-function reserveRank(s: Situation, sql: SqlFacts, member: Member): number {
+function reserveRank(situation: Situation, sql: SqlFacts, member: Member): number {
   const { tags, tenure } = member;
-  if (isUnresponsive(s, sql, member) || tenure?.streamObstacle === 'crash-loop') return 3;
+  if (isUnresponsive(situation, sql, member) || tenure?.streamObstacle === 'crash-loop') return 3;
   if (staysOutOfRace(tags)) return 2;
   return isHeldBack(tenure?.replay) ? 1 : 0;
 }
 
 /** Standbys that can confirm now, best first. */
-function confirming(s: Situation, sql: SqlFacts): readonly Member[] {
-  const { observation, cluster } = s;
+function rankedStandbys(situation: Situation, sql: SqlFacts): readonly Member[] {
+  const { observation, cluster } = situation;
   const named = cluster.sync?.standbys ?? [];
   // Standbys overtake each other all the time, so the one that PostgreSQL already waits for is preferred.
-  const asked = parseRequirement(sql.synchronousStandbyNames)?.names ?? [];
-  const flushed = (member: Member): number => senderOf(s, sql, member)?.flushLsn ?? 0;
+  const requiredNames = parseRequirement(sql.synchronousStandbyNames)?.names ?? [];
+  const flushed = (member: Member): number => senderOf(situation, sql, member)?.flushLsn ?? 0;
   const late = ({ name }: Member): boolean =>
     replaysLate(observation.memory.streaming, name, lookedAt(observation));
   // Once another standby has released the commits, this one no longer counts as stalled.
   const heldUp = ({ name }: Member): boolean =>
     observation.memory.streaming.standbys[nameKey(name)]?.heldUpCommits === true;
   const bound = observation.settings.maximumLagOnSyncnode;
-  const yes = (one: boolean): number => (one ? 1 : 0);
-  const connected = cluster.members.filter((member) => canConfirm(s, sql, member));
+  const rank = (one: boolean): number => (one ? 1 : 0);
+  const connected = cluster.members.filter((member) => canConfirm(situation, sql, member));
   const streaming = connected
     .filter(({ state }) => state === 'running')
     .filter((member) => bound <= 0 || (sql.currentLsn ?? 0) - flushed(member) <= bound);
-  const current = withoutReplayLag(s, sql, streaming);
+  const current = withoutReplayLag(situation, sql, streaming);
   const isRemote = (member: Member): boolean => inOtherZone(member, observation.settings);
   // Lag is no reason to give up the last standby in another zone.
   const needed =
@@ -101,12 +115,12 @@ function confirming(s: Situation, sql: SqlFacts): readonly Member[] {
       : [];
   return [...current, ...needed].toSorted(
     (a, b) =>
-      yes(heldUp(a)) - yes(heldUp(b)) ||
-      reserveRank(s, sql, a) - reserveRank(s, sql, b) ||
+      rank(heldUp(a)) - rank(heldUp(b)) ||
+      reserveRank(situation, sql, a) - reserveRank(situation, sql, b) ||
       b.tags.syncPriority - a.tags.syncPriority ||
-      yes(late(a)) - yes(late(b)) ||
-      yes(includesName(named, b.name)) - yes(includesName(named, a.name)) ||
-      yes(includesName(asked, b.name)) - yes(includesName(asked, a.name)) ||
+      rank(late(a)) - rank(late(b)) ||
+      rank(includesName(named, b.name)) - rank(includesName(named, a.name)) ||
+      rank(includesName(requiredNames, b.name)) - rank(includesName(requiredNames, a.name)) ||
       flushed(b) - flushed(a) ||
       (a.name < b.name ? -1 : 1),
   );
@@ -117,39 +131,41 @@ function confirming(s: Situation, sql: SqlFacts): readonly Member[] {
  * best standby, so that a bulk load, which all replay late, leaves the selection as it is.
  */
 function withoutReplayLag(
-  s: Situation,
+  situation: Situation,
   sql: SqlFacts,
   standbys: readonly Member[],
 ): readonly Member[] {
-  const { remoteApply, maximumLagOnSyncnode: bound } = s.observation.settings;
+  const { remoteApply, maximumLagOnSyncnode: bound } = situation.observation.settings;
   if (!remoteApply || bound <= 0) return standbys;
-  const replayed = (member: Member): number | undefined => senderOf(s, sql, member)?.replayLsn;
+  const replayed = (member: Member): number | undefined =>
+    senderOf(situation, sql, member)?.replayLsn;
   const best = Math.max(...standbys.map((member) => replayed(member) ?? 0));
   return standbys.filter((member) => best - (replayed(member) ?? best) <= bound);
 }
 
-/** Null: no standby in another zone streams or is worth waiting for, so the ordinary selection applies. */
-function acrossZones(s: Situation, sql: SqlFacts): Wanted | null {
-  const { observation, cluster } = s;
+/** Returns null if no standby in another zone streams or is worth waiting for. The ordinary selection then applies. */
+function acrossZones(situation: Situation, sql: SqlFacts): Wanted | null {
+  const { observation, cluster } = situation;
   const promised = { voters: cluster.sync?.standbys ?? [], quorum: cluster.sync?.quorum ?? 0 };
-  const expected = remoteStandbys(s, promised.voters).filter(
-    (member) => isWorthWaitingFor(observation, member) && !streamsWithoutOwnSlot(s, sql, member),
+  const expected = remoteStandbys(situation, promised.voters).filter(
+    (member) =>
+      isWorthWaitingFor(observation, member) && !streamsWithoutOwnSlot(situation, sql, member),
   );
-  const able = confirming(s, sql);
-  const staying = brieflyAbsent(s, sql, able);
+  const able = rankedStandbys(situation, sql);
+  const staying = brieflyAbsent(situation, sql, able);
   const absent = cluster.members.filter(({ name }) => staying.includes(name));
-  const isReserve = (member: Member): boolean => reserveRank(s, sql, member) > 0;
+  const isReserve = (member: Member): boolean => reserveRank(situation, sql, member) > 0;
   const selected = selectAcrossZones(observation.settings, able, absent, isReserve);
-  if (selected !== null) return guarantee(selected, s, sql);
+  if (selected !== null) return guarantee(selected, situation, sql);
   // The zone of a standby whose member key is briefly missing is unknown.
-  const awaited = [...expected, ...awaitedWithoutKey(s)];
+  const awaited = [...expected, ...awaitedWithoutKey(situation)];
   const present = parseRequirement(sql.synchronousStandbyNames);
   if (awaited.length === 0 || present === null) return null;
   if (confirmsLocally(present, observation.settings, cluster.members)) return null;
   const required = keeps(present, promised)
     ? present
     : requireOneOf(namesOf(expected), requirementOf(promised));
-  const why = `commits wait ${waitLimit(s)} for a standby in another zone: ${describeAbsent(s, sql, awaited)}`;
+  const why = `commits wait ${waitLimit(situation)} for a standby in another zone: ${describeAbsent(situation, sql, awaited)}`;
   return { promised, required, why, awaited: namesOf(awaited) };
 }
 
@@ -158,47 +174,54 @@ function waitLimit({ observation }: Situation): string {
   return `up to ${isSet ? 'standby_timeout' : 'half of ttl'}`;
 }
 
-function guarantee(promised: Promised, s: Situation, sql: SqlFacts): Wanted {
-  const before = s.cluster.sync?.standbys ?? [];
-  const came = without(promised.voters, before);
-  const went = without(before, promised.voters).map((name) => {
-    const member = s.cluster.members.find((one) => one.name === name);
-    const isLost = member && mayConfirm(s, member) && !canConfirm(s, sql, member);
-    return isLost ? describeAbsent(s, sql, [member]) : name;
+function guarantee(promised: Promised, situation: Situation, sql: SqlFacts): Wanted {
+  const before = situation.cluster.sync?.standbys ?? [];
+  const added = without(promised.voters, before);
+  const removed = without(before, promised.voters).map((name) => {
+    const member = situation.cluster.members.find((one) => one.name === name);
+    const isLost = member && mayConfirm(situation, member) && !canConfirm(situation, sql, member);
+    return isLost ? describeAbsent(situation, sql, [member]) : name;
   });
-  const say = (verb: string, list: readonly string[]): readonly string[] =>
+  const describe = (verb: string, list: readonly string[]): readonly string[] =>
     list.length === 0 ? [] : [`${list.join(', ')} ${verb}`];
-  const why = [...say('can confirm commits', came), ...say('no longer selected', went)].join(', ');
+  const why = [
+    ...describe('can confirm commits', added),
+    ...describe('no longer selected', removed),
+  ].join(', ');
   return { promised, required: requirementOf(promised), why: why || 'as configured' };
 }
 
-function withNobody(s: Situation, sql: SqlFacts): Wanted {
-  const { observation, cluster } = s;
+function withoutStandbys(situation: Situation, sql: SqlFacts): Wanted {
+  const { observation, cluster } = situation;
   const { synchronousModeStrict: strict } = observation.settings;
-  const kept = { voters: cluster.sync?.standbys ?? [], quorum: cluster.sync?.quorum ?? 0 };
-  const soon = comingBack(s);
-  const eligible = cluster.members.filter((member) => mayConfirm(s, member));
+  const listedNow = { voters: cluster.sync?.standbys ?? [], quorum: cluster.sync?.quorum ?? 0 };
+  const soon = comingBack(situation);
+  const eligible = cluster.members.filter((member) => mayConfirm(situation, member));
   const listed = (members: readonly Pick<Member, 'name'>[]): string =>
-    members.length === 0 ? '' : `: ${describeAbsent(s, sql, members)}`;
-  const held = sameRequirement(parseRequirement(sql.synchronousStandbyNames), NOBODY);
-  if (!strict && (soon.length === 0 || (kept.voters.length === 0 && !held))) {
+    members.length === 0 ? '' : `: ${describeAbsent(situation, sql, members)}`;
+  const blocksCommits = sameRequirement(parseRequirement(sql.synchronousStandbyNames), NOBODY);
+  if (!strict && (soon.length === 0 || (listedNow.voters.length === 0 && !blocksCommits))) {
     const why = `no standby can confirm commits${listed(eligible)}`;
     return { promised: NO_PROMISE, required: NO_REQUIREMENT, why };
   }
   const awaited = strict ? eligible : soon;
   const why = strict
     ? `commits wait for a standby, because synchronous_mode_strict is on${listed(awaited)}`
-    : `commits wait ${waitLimit(s)} for a standby${listed(awaited)}`;
+    : `commits wait ${waitLimit(situation)} for a standby${listed(awaited)}`;
   const waiting = { why, awaited: namesOf(awaited) };
-  if (kept.voters.length === 0) return { promised: NO_PROMISE, required: NOBODY, ...waiting };
-  return { promised: kept, required: stillRequired(sql, kept, namesOf(soon)), ...waiting };
+  if (listedNow.voters.length === 0) return { promised: NO_PROMISE, required: NOBODY, ...waiting };
+  return {
+    promised: listedNow,
+    required: stillRequired(sql, listedNow, namesOf(soon)),
+    ...waiting,
+  };
 }
 
-/** More than is promised, as long as whoever is waited for may come: then that one can be promised at once. */
-function stillRequired(sql: SqlFacts, kept: Promised, soon: readonly string[]): Requirement {
+/** Keeps a stricter requirement while its standbys may return, so that `/sync` can list a returning one at once. */
+function stillRequired(sql: SqlFacts, listedNow: Promised, soon: readonly string[]): Requirement {
   const present = parseRequirement(sql.synchronousStandbyNames);
-  const awaited = union(kept.voters, soon);
+  const awaited = union(listedNow.voters, soon);
   const stays =
-    present !== null && keeps(present, kept) && without(present.names, awaited).length === 0;
-  return stays ? present : requirementOf(kept);
+    present !== null && keeps(present, listedNow) && without(present.names, awaited).length === 0;
+  return stays ? present : requirementOf(listedNow);
 }

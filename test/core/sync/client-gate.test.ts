@@ -1,4 +1,4 @@
-/** The door of a primary that was started in place (field D39; protocol 3). */
+/** The client gate of a primary that was restarted in place (field D39). */
 import { describe, expect, it } from 'vitest';
 import { decide } from '../../../src/core/decide.ts';
 import type {
@@ -25,7 +25,7 @@ const crashed = (settings: Partial<Settings>, sync: ClusterView['sync']): Observ
     memory: given.memory({ lastRole: 'primary', primaryDownSince: given.NOW - 10 }),
   });
 
-describe('D39: a start in place is behind a door', () => {
+describe('D39: a start in place closes the client gate', () => {
   const unreadable = { ...named([]), leader: null, unreadable: true } as never;
   it.each([
     ['/sync names a standby that is away', on, named(['n2']), true],
@@ -33,7 +33,7 @@ describe('D39: a start in place is behind a door', () => {
     ['/sync cannot be read (S4)', on, unreadable, true],
     ['/sync names nobody', on, named([]), undefined],
     ['there is no /sync', strict, null, undefined],
-    ['the mode was switched off (simulator, b2-2-266)', {}, named(['n2']), true],
+    ['the mode was switched off', {}, named(['n2']), true],
   ] as const)('%s: %j', (_why, settings, sync, door) => {
     const decision = decide(crashed(settings, sync));
     expect(decision.rule).toBe('lead.restart-in-place');
@@ -76,7 +76,7 @@ const behind = (bent: Bent = {}): Observation => {
   return at({ ...seen, postgres: { ...seen.postgres, doorShut: true } }, 4999);
 };
 
-describe('D39: it is opened', () => {
+describe('D39: the client gate opens', () => {
   const quorum = { synchronousMode: 'quorum' } as const;
   const both = named(['n2', 'n3'], { quorum: 1 });
   const cases: readonly (readonly [string, Bent, boolean])[] = [
@@ -127,7 +127,7 @@ describe('D39: it is opened', () => {
     expect(steps.includes('openDoor'), JSON.stringify(steps)).toBe(opens);
   });
 
-  it('when a standby that streams from another one has it, and so confirms nothing (simulator, pb1-472)', () => {
+  it('when a standby that streams from another one has it, and so confirms nothing', () => {
     const opens = (change: Partial<Member>, names = '"n2"'): boolean => {
       const { steps } = decide(at(behind({ settings: strict, names }), 5000, change));
       return steps.some((step) => step.do === 'openDoor');
@@ -140,13 +140,13 @@ describe('D39: it is opened', () => {
     expect(opens({}, '"n4"')).toBe(false);
   });
 
-  it('not under no names while /sync still names somebody: they come first', () => {
+  it('not while synchronous_standby_names is empty and /sync still lists a standby', () => {
     const { rule, steps } = decide(behind({ names: '' }));
     expect(rule).toBe('sync.names');
     expect(steps.map((step) => step.do)).not.toContain('openDoor');
   });
 
-  it('says what it waits for, and looks again soon', () => {
+  it('later, logging what it waits for and checking again soon', () => {
     const { rule, why, wakeInMs } = decide(behind());
     expect(rule).toBe('lead.door');
     expect(why).toContain('0/1388');
@@ -154,7 +154,7 @@ describe('D39: it is opened', () => {
     expect(wakeInMs).toBeLessThanOrEqual(250);
   });
 
-  it('in pause too, and by what standbys confirm when the store cannot be read', () => {
+  it('in pause too, and by the confirmations of standbys while etcd is unreachable', () => {
     const paused = behind({ senders: [sender('n2')], settings: { paused: true } });
     expect(decide(paused).steps).toContainEqual({ do: 'openDoor' });
     const blind = { cluster: given.unknown('no answer') };
@@ -164,7 +164,7 @@ describe('D39: it is opened', () => {
     expect(decide({ ...behind({ sync: named([]), names: '' }), ...blind }).steps).toEqual([]);
   });
 
-  it('keeps nothing else waiting: the standby that is gone for long leaves /sync', () => {
+  it('without delaying the removal of a long-absent standby from /sync', () => {
     const gone = behind({
       members: [given.member('n1', { role: 'primary' })],
       memory: { standbys: {} },
@@ -173,19 +173,19 @@ describe('D39: it is opened', () => {
   });
 });
 
-describe('what recovery had left', () => {
+describe('the recovered LSN', () => {
   const look = (before: typeof NO_STREAMING, sql: SqlFacts) =>
     rememberStreaming(before, given.NOW, given.running(sql), given.known(given.cluster()), {
       name: 'n1',
     });
 
-  it('is where the log was when this postmaster was first seen', () => {
+  it('is the flush LSN when this postmaster was first seen', () => {
     const first = look(NO_STREAMING, given.primarySql());
     expect(first.recovered).toEqual({ startedAt: STARTED, lsn: 5000 });
     expect(look(first, given.primarySql({ currentLsn: 9000 })).recovered?.lsn).toBe(5000);
   });
 
-  it('is another for the next one, even if nobody saw the end of this one', () => {
+  it('changes with a new postmaster, even if no HA cycle saw the restart', () => {
     const first = look(NO_STREAMING, given.primarySql());
     const next = { postmasterStartTime: 'later', currentLsn: 9000 };
     expect(look(first, given.primarySql(next)).recovered).toEqual({

@@ -1,4 +1,4 @@
-/** Which `/sync` is the newest, of two stores (rule S5). */
+/** Which version of `/sync` is the newest after etcd was emptied or restored (rule S5). */
 import { expect, it } from 'vitest';
 import type { SyncKey } from '../../../src/core/model/cluster.ts';
 import type { PeerFacts } from '../../../src/core/model/model.ts';
@@ -16,19 +16,19 @@ const newest = (seen: NonNullable<NonNullable<PeerFacts['told']>['sync']>, sync 
   ]);
 const told = { leader: 'n1', standbys: ['n2'], quorum: 0, revision: 90 };
 
-it('is that whose leader was elected later, whatever the revisions are (simulator, fd1-673)', () => {
+it('is the one whose leader was elected later, regardless of revisions', () => {
   expect(newest({ ...told, timeline: 1 })).toBe(own);
   expect(newest(told)).toBe(own);
   expect(newest({ ...told, timeline: 3, revision: 9 })).toMatchObject({ leader: 'n1', former: 9 });
 });
 
-it('is what this node wrote last, whatever others remember of it (simulator, pb0-3313)', () => {
+it('is what this node wrote last, whatever others remember of it', () => {
   const sync = { leader: 'n1', standbys: [], quorum: 0, modRevision: 10, last: true } as const;
   expect(newest({ ...told, timeline: 1 }, sync)).toBe(sync);
   expect(newest({ ...told, timeline: 2, leader: 'n3' }, sync)).toMatchObject({ leader: 'n3' });
 });
 
-it('is what is sure whichever word of a leader was its last (simulator, mc3-169, y1-2404)', () => {
+it('is the guarantee common to two versions from one leader', () => {
   const own = { ...told, leader: 'n3', standbys: ['n1', 'n2'], revision: 13, timeline: 2 };
   const others = { ...own, standbys: ['n2', 'n4'], revision: 78 };
   const peers = [
@@ -45,14 +45,14 @@ it('is what is sure whichever word of a leader was its last (simulator, mc3-169,
   expect(itself).toMatchObject({ leader: 'n3', standbys: ['n2'], former: 78 });
 });
 
-it('names nobody beside a leader that knows of none itself, as after a deletion by hand (simulator, b1-2-699)', () => {
+it('lists no standby if the leader itself knows none, as after a manual deletion', () => {
   const peers = [{ ...given.silent('n2'), told: { sync: told } }];
   expect(newestSync('n1', { leader: null, sync: null, timelines }, peers)).toMatchObject({
     ...{ leader: 'n1', standbys: [], former: 90 },
   });
 });
 
-it('is that of whoever knows of a later election than a store that was restored, whatever its revision is (simulator, c1-0-5794)', () => {
+it('is that of a peer that knows a later election than the restored etcd', () => {
   const word = { ...told, leader: 'n3', standbys: ['n1'] };
   const heard = (claimed: number) =>
     newestSync('n2', { leader: null, sync: own, timelines }, [
@@ -62,7 +62,7 @@ it('is that of whoever knows of a later election than a store that was restored,
   expect(heard(1)).toBe(own);
 });
 
-it('needs as many votes as the less certain word asks for', () => {
+it('needs as many votes as the weaker version asks for', () => {
   const one = { ...told, standbys: ['n2', 'n3', 'n4'], quorum: 1, timeline: 1 };
   const sync = {
     leader: 'n1',
@@ -80,13 +80,13 @@ it('needs as many votes as the less certain word asks for', () => {
   expect(found).toMatchObject({ standbys: ['n3', 'n4'], quorum: 2, former: 95 });
 });
 
-it('is the later one of one store', () => {
+it('is the later one within one etcd', () => {
   const sync = { leader: 'n2', standbys: [], quorum: 0, modRevision: 89 };
   expect(newest(told, sync)).toMatchObject({ leader: 'n1', former: 90 });
   expect(newest({ ...told, revision: 88 }, sync)).toBe(sync);
 });
 
-it('is none where whoever was elected last has taken it away with the mode (simulator, cts-67)', () => {
+it('is absent if the last elected leader deleted it when the mode was turned off', () => {
   const peers = [{ ...given.silent('n1'), told: { sync: told } }];
   const found = (...winners: readonly string[]): SyncKey | null => {
     const claims = winners.map((winner, index) => [index + 1, winner] as const);
@@ -97,7 +97,7 @@ it('is none where whoever was elected last has taken it away with the mode (simu
   expect(found('n2', 'n1')).toMatchObject({ leader: 'n1', standbys: ['n2'] });
 });
 
-it('is not a word of an earlier term of the same leader, whatever its revision is (simulator, test-273487)', () => {
+it('is not a version from an earlier term of the same leader, whatever its revision is', () => {
   const claims = {
     claims: [
       [1, 'n2'],
@@ -116,7 +116,7 @@ it('is not a word of an earlier term of the same leader, whatever its revision i
   expect(heard(3)).toMatchObject({ standbys: ['n1', 'n3'] });
 });
 
-it('is not the word of a member that has read nothing since before the last election', () => {
+it('is not the report of a member that has read nothing since before the last election', () => {
   const claims = {
     claims: [
       [1, 'n2'],

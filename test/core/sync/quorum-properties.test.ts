@@ -1,7 +1,7 @@
 /**
- * Rule S5, whatever happens: commits, standbys that come, go and stall, servers that have only half
- * taken a new setting, changes of mind about who is wanted. At no moment may a set that `/sync`
- * would let lead lack an acknowledged commit; and when things are quiet, the plan comes to its end.
+ * Checks rule S5 under random commits, standbys that join, leave and stall, half-applied settings and changing
+ * selections. No set that `/sync` allows to lead may ever lack an acknowledged commit, and the steps must reach the
+ * wanted state once the events stop.
  */
 
 import { describe, expect, it } from 'vitest';
@@ -60,14 +60,14 @@ const event: fc.Arbitrary<Event> = fc.oneof(
   },
 );
 
-/** Commits are numbers; whoever is in `flushed` has all up to that one. */
+/** Commits are numbered. `flushed` holds the last commit that each member has. */
 class Model {
   leader = 'a';
   promised: Promised = NO_PROMISE;
-  /** In the file; and what some processes may still go by. */
+  /** The setting in the file, and earlier ones that some processes may still apply. */
   required: Requirement = NO_REQUIREMENT;
   older: Requirement[] = [];
-  /** Own position when `required` was known to be in force. */
+  /** The leader's position when `required` was known to be in force. */
   since: number | null = null;
   written = 0;
   acknowledged = 0;
@@ -86,7 +86,7 @@ class Model {
     return name === this.leader ? this.written : (this.flushed.get(name) ?? 0);
   }
 
-  /** Any of the settings that some process may go by is enough for an acknowledgement. */
+  /** A commit is acknowledged if it satisfies any setting that a process may still apply. */
   acknowledge(): void {
     for (const { count, names } of [this.required, ...this.older]) {
       const reached =
@@ -151,7 +151,7 @@ class Model {
     this.acknowledge();
   }
 
-  /** By the rules of the race: who has the votes takes the old leader's place, and holds everything. */
+  /** A member with enough votes replaces the old leader, and must have every acknowledged commit. */
   failover(name: string): void {
     const { voters, quorum } = this.promised;
     const electorate = [this.leader, ...voters];
@@ -171,7 +171,7 @@ class Model {
     this.want(this.wanted.promised.voters, 1);
   }
 
-  /** Of voters and leader, every set of quorum + 1 has one that holds everything. */
+  /** Among the voters and the leader, any quorum + 1 members include one with every acknowledged commit. */
   holds(): boolean {
     const lacking = this.promised.voters.filter((name) => this.at(name) < this.acknowledged).length;
     return lacking <= this.promised.quorum && this.written >= this.acknowledged;
@@ -198,7 +198,7 @@ describe('the guarantee, under any order of events', () => {
     );
   });
 
-  it('comes to what is wanted once standbys flush and settings are taken', () => {
+  it('reaches the wanted state once standbys flush and settings apply', () => {
     fc.assert(
       fc.property(scenario, ({ quorumMode, events }) => {
         const model = new Model(quorumMode);
@@ -231,7 +231,7 @@ describe('the guarantee, under any order of events', () => {
     );
   });
 
-  it('never acknowledges under what does not keep the promise', () => {
+  it('never acknowledges under a requirement that breaks the guarantee', () => {
     fc.assert(
       fc.property(scenario, ({ quorumMode, events }) => {
         const model = new Model(quorumMode);
@@ -250,7 +250,7 @@ describe('synchronous_standby_names', () => {
     const name = fc.constantFrom('n1', 'n-2', 'A.b', 'with "quotes"', 'ünï');
     fc.assert(
       fc.property(fc.uniqueArray(name, { minLength: 1 }), fc.boolean(), (names, quorumMode) => {
-        // In the mode by priority too: after a restore of the store little may be sure of many.
+        // This applies in priority mode too, since an etcd restore can leave a quorum above 0.
         const count = Math.max(1, names.length - 1);
         const read = parseRequirement(formatRequirement({ count, names }, quorumMode));
         expect(sameRequirement(read, { count, names })).toBe(true);
@@ -285,7 +285,7 @@ describe('synchronous_standby_names', () => {
     expect(formatRequirement(required, quorumMode)).toBe(text);
   });
 
-  it('promises nothing new on a requirement that is not known to be in force', () => {
+  it('guarantees nothing new on a requirement that is not known to be in force', () => {
     const next = { voters: ['b'], quorum: 0 };
     const required = { count: 1, names: ['b'] };
     expect(mayPromise(next, NO_PROMISE, required, ['b'])).toBe(true);

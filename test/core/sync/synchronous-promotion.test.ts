@@ -1,4 +1,4 @@
-/** What a new leader promises before it is promoted, and what a primary remembers of its standbys (C-5.15; D40). */
+/** What a new leader guarantees before its promotion, and what a primary remembers of its standbys (D40). */
 import { describe, expect, it } from 'vitest';
 import type {
   ClusterView,
@@ -88,17 +88,17 @@ describe('before a promotion', () => {
     expect(done(promoting(sync, settings))).toEqual([...steps, 'promote']);
   });
 
-  it('nobody else is named where another one has led since (simulator, b7-3-1173)', () => {
+  it('no standby is listed if another member has led since', () => {
     const claims = [[1, 'n1'] as const, [2, 'n3'] as const, [3, 'n2'] as const];
     const steps = done(promoting(named(['n2']), on, members(), claims));
     expect(steps).toEqual(['sync n2:/0@40', `names "${PLACEHOLDER}"`, 'promote']);
-    // Nor where the store has forgotten that, and these data have not (simulator, h-4-2-205).
+    // The same holds if etcd has lost the reservation and only the local timeline shows it.
     const seen = promoting(named(['n2']), on, members(), [[1, 'n1']]);
     const postgres = given.running(given.standbySql('n1', { timeline: 2 }));
     expect(done({ ...seen, postgres })).toEqual(['claim', ...steps]);
   });
 
-  it('alone in a mode that is not strict, nobody is waited for', () => {
+  it('a lone leader waits for no standby unless the mode is strict', () => {
     const alone = members().slice(1, 2);
     expect(done(promoting(null, on, alone))).toEqual(['sync n2:/0@0', 'promote']);
     const steps = done(promoting(null, strict, alone));
@@ -138,7 +138,7 @@ describe('what a primary remembers of its standbys', () => {
     expect(look(third, 4000, { ...behind, commitsWait: false }).waitingSince).toBeNull();
   });
 
-  it('nothing of a time in which this daemon stood still (simulator, pa1-4463)', () => {
+  it('nothing of a time in which this daemon was frozen', () => {
     const there = look(alive, 1000, { walSenders: [sender('n2')] });
     const away = look(there, 2000, { commitsWait: true });
     expect(away.standbys.n2?.streamingAt).toBe(2000);
@@ -182,7 +182,7 @@ describe('what a primary remembers of its standbys', () => {
     expect(rememberStreaming(before, 1, silent, cluster, { name: 'n1' })).toBe(before);
   });
 
-  it('no commit that waited when the server was restarted as given up (simulator, c5-4-41)', () => {
+  it('no commit that waited when the server was restarted as given up', () => {
     const names = { synchronousStandbyNames: '"n2"', commitsWait: true, waitingCommits: ['7/1'] };
     const after = (restarted: boolean): StreamingMemory['waits']['total'] => {
       const next = {
@@ -196,7 +196,7 @@ describe('what a primary remembers of its standbys', () => {
     expect(after(true)).toBeNull();
   });
 
-  it('members only, so that it cannot grow, and whom /sync names (simulator, b7-4-1234)', () => {
+  it('members only, so that it cannot grow, and whom /sync names', () => {
     const of = (name: string) =>
       Object.keys(look(alive, 1, { walSenders: [sender(name)] }).standbys);
     expect(of('stranger1')).toEqual([]);

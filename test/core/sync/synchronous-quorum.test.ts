@@ -1,4 +1,4 @@
-/** The leader's part of synchronous replication by quorum: the orders of contract 5.15 (S5). */
+/** The order of the leader's steps in quorum mode (S5). */
 import { describe, expect, it } from 'vitest';
 import { decide } from '../../../src/core/decide.ts';
 import {
@@ -17,7 +17,7 @@ const without = (name: string) => members().filter((one) => one.name !== name);
 
 const byQuorum: readonly Case[] = [
   {
-    given: 'nobody is named, and two stream',
+    given: 'no standby is listed, and two stream',
     bent: { sync: named([]) },
     does: ['names ANY 1 ("n2","n3")'],
     because: 'from empty, PostgreSQL waits first',
@@ -31,7 +31,7 @@ const byQuorum: readonly Case[] = [
       memory: inForce('ANY 1 ("n2","n3")'),
     },
     does: ['sync n1:n2,n3/1@40'],
-    because: 'two of leader and voters are one too many to miss it',
+    because: 'any two of the leader and the voters include one with every commit',
   },
   {
     given: 'a third member comes',
@@ -41,7 +41,7 @@ const byQuorum: readonly Case[] = [
       names: 'ANY 1 ("n2")',
     },
     does: ['sync n1:n2,n3/1@40', 'names ANY 1 ("n2","n3")'],
-    because: 'voters first, then those whom PostgreSQL asks',
+    because: 'the voters grow before synchronous_standby_names does',
   },
   {
     given: 'and is a voter',
@@ -58,7 +58,7 @@ const byQuorum: readonly Case[] = [
       memory: seenAgo(1000, 'n2'),
     },
     does: [],
-    because: 'nobody waits for it',
+    because: 'no commit waits for it',
   },
   {
     given: 'one of two voters is gone',
@@ -69,7 +69,7 @@ const byQuorum: readonly Case[] = [
       senders: [sender('n3')],
     },
     does: ['names ANY 1 ("n3")'],
-    because: 'those whom PostgreSQL asks first, then the voters',
+    because: 'synchronous_standby_names shrinks before the voters do',
   },
   {
     given: 'more have to confirm',

@@ -1,4 +1,4 @@
-/** n1 leads in a synchronous mode, to be bent in one place at a time; and what it does, in one word each. */
+/** Scenes in which n1 leads in a synchronous mode. Each test changes one aspect. */
 import { decide } from '../../../src/core/decide.ts';
 import type {
   ClusterView,
@@ -97,7 +97,7 @@ export function leading(bent: Bent): Observation {
   });
 }
 
-/** What is done, in one word each. */
+/** A short form of each step. */
 export function done(observation: Observation): readonly string[] {
   return decide(observation).steps.map((step) => {
     switch (step.do) {

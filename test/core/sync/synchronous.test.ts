@@ -1,4 +1,4 @@
-/** The leader's part of synchronous replication: which step, and in which order (contract 5.15; S5). */
+/** The order of the leader's steps in priority mode (S5). */
 import { describe, expect, it } from 'vitest';
 import { decide } from '../../../src/core/decide.ts';
 import type { Member } from '../../../src/core/model/model.ts';
@@ -30,16 +30,16 @@ const priority: readonly Case[] = [
     given: 'D33: /sync of another leader',
     bent: { sync: named(['n3'], { leader: 'n2' }), names: '"n3"' },
     does: ['sync n1:/0@40'],
-    because: 'what was promised for its writes says nothing about these',
+    because: 'the guarantee of another leader does not cover these writes',
   },
   {
     given: '/sync that cannot be read',
     bent: { sync: { leader: null, standbys: [], quorum: 0, modRevision: 40, unreadable: true } },
     does: ['sync n1:/0@40'],
-    because: 'what it promised is not known',
+    because: 'what it guaranteed is not known',
   },
   {
-    given: 'nobody is named, and two stream',
+    given: 'no standby is listed, and two stream',
     bent: { sync: named([]) },
     does: ['names "n2"'],
     because: 'PostgreSQL waits for a standby before it is named',
@@ -48,7 +48,7 @@ const priority: readonly Case[] = [
     given: 'a write of /sync that may still take effect',
     bent: { sync: named([]), memory: { syncUnsettled: true } },
     does: ['sync n1:/0@40'],
-    because: 'it must not change the promise behind the back of what keeps it',
+    because: 'a late write must not change the guarantee after the requirement has changed',
   },
   {
     given: 'the names are there, but not known to be in force, and another standby is ahead now',
@@ -58,7 +58,7 @@ const priority: readonly Case[] = [
       senders: [sender('n2'), sender('n3', { flushLsn: 5001 })],
     },
     does: ['names "n2"'],
-    because: 'an earlier life of the agent may not have seen them taken by every process',
+    because: 'a previous run of the daemon may not have seen them taken by every process',
   },
   {
     given: 'the names are in force, and the standby is behind what was acknowledged before',
@@ -76,7 +76,7 @@ const priority: readonly Case[] = [
     given: 'all is as configured',
     bent: { sync: named(['n2']), names: '"n2"' },
     does: [],
-    because: 'a standby that streams stays, whoever else could take its place',
+    because: 'a standby that streams stays, even if another could take its place',
   },
   {
     given: 'a standby that prefers to be synchronous',
@@ -104,7 +104,7 @@ const priority: readonly Case[] = [
       senders: [sender('n3')],
     },
     does: ['sync n1:n3/0@40', 'names "n3"'],
-    because: 'first nobody may rely on it, then nobody waits for it',
+    because: '/sync stops relying on it first, then no commit waits for it',
   },
   {
     given: 'and /sync has been written',
@@ -115,7 +115,7 @@ const priority: readonly Case[] = [
       senders: [sender('n3')],
     },
     does: ['names "n3"'],
-    because: 'then nobody waits for it',
+    because: 'then no commit waits for it',
   },
   {
     given: 'D40: the named standby is gone, and another streams',
@@ -166,7 +166,7 @@ const priority: readonly Case[] = [
       memory: seenAgo(2000, 'n2'),
     },
     does: [],
-    because: 'nobody waits for it',
+    because: 'no commit waits for it',
   },
   {
     given: 'the only standby is gone for a moment',
@@ -183,7 +183,7 @@ const priority: readonly Case[] = [
       memory: { ...inForce('2 ("n2","n3")'), primarySince: given.NOW - 100 },
     },
     does: [],
-    because: 'whoever comes can take the place of the former leader at once',
+    because: 'the first standby to connect can replace the former leader at once',
   },
   {
     given: 'the same, and that standby has gone',
@@ -207,7 +207,7 @@ const priority: readonly Case[] = [
       memory: seenAgo(2000, 'n2'),
     },
     does: ['sync n1:/0@40', 'names '],
-    because: 'nobody is left who may come back soon',
+    because: 'no standby may return soon',
   },
   {
     given: 'the standbys have been away for half of ttl',
@@ -216,7 +216,7 @@ const priority: readonly Case[] = [
     because: 'then writing goes on without them',
   },
   {
-    given: 'they were not yet when the server was asked, and the store took long to answer',
+    given: 'they were not yet when the server was asked, and etcd took long to answer',
     bent: {
       sync: named(['n2']),
       names: '"n2"',
@@ -230,7 +230,7 @@ const priority: readonly Case[] = [
     given: 'and /sync is empty',
     bent: { sync: named([]), names: '"n2"', senders: [], memory: seenAgo(15_001, 'n2', 'n3') },
     does: ['names '],
-    because: 'S2: what waits is let go only after /sync was written',
+    because: 'S2: waiting commits are released only after /sync was written',
   },
   {
     given: 'strict, and the standbys have been away for long',
@@ -245,10 +245,10 @@ const priority: readonly Case[] = [
     because: 'strict mode acknowledges nothing alone, and keeps who may lead',
   },
   {
-    given: 'strict, and nobody was ever named',
+    given: 'strict, and no standby was ever listed',
     bent: { settings: strict, sync: named([]), senders: [] },
     does: [`names "${PLACEHOLDER}"`],
-    because: 'nobody can acknowledge',
+    because: 'no standby can confirm commits',
   },
   {
     given: 'the named standby asks to leave',
@@ -332,7 +332,7 @@ const priority: readonly Case[] = [
     given: 'the mode is off, and /sync is there',
     bent: { settings: { synchronousMode: 'off' }, sync: named(['n2']), names: '"n2"' },
     does: ['sync -'],
-    because: 'the promise goes before what keeps it',
+    because: 'the guarantee is withdrawn before the requirement',
   },
   {
     given: 'the mode is off, /sync is gone, and the names are still ours',
@@ -341,7 +341,7 @@ const priority: readonly Case[] = [
     because: 'then what the user has configured applies',
   },
   {
-    given: 'the mode is off, and something stands above what the user has configured',
+    given: 'the mode is off, and another setting overrides what the user has configured',
     bent: {
       settings: { synchronousMode: 'off' },
       names: 'altered',
@@ -381,7 +381,7 @@ describe('the leader, in priority mode', () => {
     expect(done(observation), decide(observation).why).toEqual(does);
   });
 
-  it('looks at least every 250 ms', () => {
+  it('runs an HA cycle at least every 250 ms', () => {
     const steady = leading({ sync: named(['n2']), names: '"n2"' });
     expect(decide(steady)).toMatchObject({ rule: 'lead.steady', wakeInMs: 250 });
     expect(decide(given.leader()).wakeInMs).toBe(10_000);

@@ -1,4 +1,4 @@
-/** Commits that were given up while they waited for a standby (field D38, promise P2). */
+/** Commits whose wait for a standby was cancelled (field D38, promise P2). */
 import { describe, expect, it } from 'vitest';
 import { decide } from '../../../src/core/decide.ts';
 import type { ClusterView, SqlFacts, Unconfirmed } from '../../../src/core/model/model.ts';
@@ -12,7 +12,7 @@ import {
 import * as given from '../observations.ts';
 import { sender } from './synchronous-scenes.ts';
 
-/** What one look finds: own flushed position, who waits, and what n2 has flushed (null: it is gone). */
+/** One observation: the flush LSN, the waiting commits, and the flush LSN of n2 (null if it is gone). */
 type Look = readonly [
   flushed: number,
   waiting: readonly string[],
@@ -61,7 +61,7 @@ describe('a commit that ceases to wait', () => {
       null,
     ],
     [
-      'as its standby, which went afterwards, was seen to have confirmed it (simulator, n3-0-4438)',
+      'as its standby, which went afterwards, was seen to have confirmed it',
       [idle, [5100, ['7/1'], null], [5100, [], 5100], [5100, [], null]],
       null,
     ],
@@ -95,7 +95,7 @@ describe('a commit that ceases to wait', () => {
     expect(seen([[5200, [], 5100]], lost).total).toBeNull();
   });
 
-  it('is known from the store after PostgreSQL was started again', () => {
+  it('is known from etcd after PostgreSQL was started again', () => {
     const published: Unconfirmed = { leader: 'n1', timeline: 1, lsn: 5100, count: 3 };
     expect(rememberWaits(NO_WAITS, facts([5200, [], null]), published).total).toEqual({
       lsn: 5100,
@@ -143,7 +143,7 @@ describe('the next leader', () => {
   it.each([
     [5001, 'some or all of them are lost'],
     [5000, 'they were kept'],
-  ])('D38: says what became of commits up to %i', (lsn, fate) => {
+  ])('D38: logs what became of commits up to %i', (lsn, fate) => {
     const decision = decide(after(lsn));
     expect(decision.rule).toBe('lead.unconfirmed');
     expect(decision.why).toContain('2 commits visible on n3');
@@ -151,7 +151,7 @@ describe('the next leader', () => {
     expect(decision.steps).toEqual([{ do: 'tellUnconfirmed', fate: decision.why }]);
   });
 
-  it('says it also when its daemon has begun since: the history is there', () => {
+  it('logs it also after a daemon restart, from the history', () => {
     expect(decide(after(5001, {}, null)).rule).toBe('lead.unconfirmed');
   });
 
@@ -161,7 +161,7 @@ describe('the next leader', () => {
     expect(decision.steps).toContainEqual({ do: 'writeHistory', timeline: 2 });
   });
 
-  it('says nothing of its own, which are not lost', () => {
+  it('logs nothing about its own commits, which are not lost', () => {
     expect(decide(after(5001, { leader: 'n1', timeline: 2 })).rule).toBe('lead.steady');
   });
 });

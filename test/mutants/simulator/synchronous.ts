@@ -143,8 +143,8 @@ export const synchronousVariants: readonly Variant[] = [
     modes: { ...on, strict: false },
     edits: [
       {
-        find: 'if (able.length === 0) return withNobody(s, sql);',
-        replace: 'if (able.length >= 0) return withNobody(s, sql);',
+        find: 'if (able.length === 0) return withoutStandbys(situation, sql);',
+        replace: 'if (able.length >= 0) return withoutStandbys(situation, sql);',
       },
     ],
   },

@@ -125,8 +125,8 @@ export const fieldMutants: readonly Mutant[] = [
     rule: 'sync: only who streams can confirm; the names follow',
     test: 'test/core/sync/synchronous.test.ts',
     name: 'D29',
-    find: 'if (!mayConfirm(s, member) || senderOf(s, sql, member) === null) return false;',
-    replace: 'if (!mayConfirm(s, member)) return false;',
+    find: 'if (!mayConfirm(situation, member) || senderOf(situation, sql, member) === null) return false;',
+    replace: 'if (!mayConfirm(situation, member)) return false;',
   },
   {
     id: 'D30',
@@ -143,7 +143,7 @@ export const fieldMutants: readonly Mutant[] = [
     rule: 'sync: a primary is never its own standby',
     test: 'test/core/field.test.ts',
     name: 'D31',
-    find: 'if (name === s.observation.name || leaseId === null || tags.nostream) return false;',
+    find: 'if (name === situation.observation.name || leaseId === null || tags.nostream) return false;',
     replace: 'if (leaseId === null || tags.nostream) return false;',
   },
   {

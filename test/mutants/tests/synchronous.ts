@@ -8,8 +8,8 @@ export const synchronousMutants: readonly Mutant[] = [
     rule: 'sync: a member whose lease is over confirms nothing, and is replaced at once',
     test: 'test/core/sync/synchronous.test.ts',
     name: 'D36',
-    find: 'if (name === s.observation.name || leaseId === null || tags.nostream) return false;',
-    replace: 'if (name === s.observation.name || tags.nostream) return false;',
+    find: 'if (name === situation.observation.name || leaseId === null || tags.nostream) return false;',
+    replace: 'if (name === situation.observation.name || tags.nostream) return false;',
   },
   {
     id: 'D37',
@@ -45,7 +45,7 @@ export const synchronousMutants: readonly Mutant[] = [
     rule: 'lead.door: clients are let in when standbys hold all that recovery found',
     test: 'test/core/sync/client-gate.test.ts',
     name: 'D39',
-    find: 'return cluster.known && heldBelow(cluster.value, sql, recovered.lsn);',
+    find: 'return cluster.known && membersReportWal(cluster.value, sql, recovered.lsn);',
     replace: 'return true;',
   },
   {
