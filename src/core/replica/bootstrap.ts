@@ -1,7 +1,4 @@
-/**
- * Rules that check the data directory and fill an empty one by bootstrap or clone (contract 5.3.10–11, 5.7; rules S4, S7;
- * field D20).
- */
+/** Rules that check the data directory and fill an empty one by bootstrap or clone (rules S4, S7; field D20). */
 
 import { returnBackupKey } from '../dcs-reset/restored.ts';
 import { moveLeaderKey } from '../leader/leading.ts';
@@ -25,7 +22,7 @@ import { includesName } from '../sync/quorum.ts';
 const SOON_MS = 250;
 
 export const joining: readonly Rule[] = [
-  unheardKey,
+  releaseUnconfirmedKey,
   ({ observation }) => unreadableDirectory(observation),
   ({ observation }) => foreignDirectory(observation),
   otherCluster,
@@ -40,62 +37,69 @@ export const joining: readonly Rule[] = [
 ];
 
 /**
- * Won without an answer, the key lives for as long as the member key does, and the rules below would never let it come
- * to those of a leader. Only who holds it can release it (simulator, test-9593).
+ * Handles a leader key that this member won without receiving etcd's reply, when its data directory is empty or
+ * unusable. The key lives as long as the member key, and the rules below would keep the leader's rules from releasing
+ * it (test/sim/found/key-won-unheard-and-directory-lost.json).
  */
-function unheardKey(s: Situation): Decision | null {
-  const { observation, cluster, ours } = s;
+function releaseUnconfirmedKey(situation: Situation): Decision | null {
+  const { observation, cluster, ours } = situation;
   if (ours || cluster.leader?.leaseId !== observation.lease.leaseId) return null;
   const settle = (known: Situation, ...first: Step[]): Decision | null => {
     const decided = returnBackupKey(known) ?? moveLeaderKey(known);
     return decided && { ...decided, rule: 'join.unheard-key', steps: [...first, ...decided.steps] };
   };
   const unusable =
-    unreadableDirectory(observation) ?? foreignDirectory(observation) ?? otherCluster(s);
-  // A primary has its deadline, or is left alone in pause; the lease of a daemon that ends runs out.
-  if (unusable === null ? !empty(observation) : runsAsPrimary(s) || unusable.steps.length > 0)
+    unreadableDirectory(observation) ?? foreignDirectory(observation) ?? otherCluster(situation);
+  // A primary is fenced at its deadline, or left alone in pause. If the daemon exits, its lease expires.
+  if (
+    unusable === null ? !empty(observation) : runsAsPrimary(situation) || unusable.steps.length > 0
+  )
     return null;
-  // The key of a backup waits for word that no primary runs, and a disk that hangs gives none.
-  const waits = returnBackupKey(s)?.steps.length === 0;
+  // A restored key is released only once it is known that no primary runs, which a hung disk never confirms.
+  const waits = returnBackupKey(situation)?.steps.length === 0;
   const mayWrite =
     observation.settings.paused || observation.now < (observation.lease.deadline ?? 0);
-  if (unusable !== null && (mayWrite || !waits)) return settle(s);
-  // With SIGKILL pending it is as good as gone, and on a lost volume it may never be more than that (rule S1).
+  if (unusable !== null && (mayWrite || !waits)) return settle(situation);
+  // A process with SIGKILL pending counts as gone. On a lost volume it may never exit (rule S1).
   const postgres = { ...observation.postgres, postmaster: { kind: 'none' }, orphans: 0 } as const;
   return settle(
-    { ...s, sql: null, observation: { ...observation, postgres } },
+    { ...situation, sql: null, observation: { ...observation, postgres } },
     { do: 'killEverything' },
   );
 }
 
 /**
- * Whatever is in it: never touched, never guessed at (S4, S7). Below a server that runs it is the disk that
- * hangs or fails; how long a leader may go on like that is for leader/unhealthy.ts to say.
+ * An unreadable data directory is never changed or assumed empty (S4, S7). Under a running server it means a hung or
+ * failing disk; leader/unhealthy.ts decides how long a leader may continue.
  */
 export function unreadableDirectory(observation: Observation): Decision | null {
   const { dataDirectory, diskPendingSince: since } = observation.postgres;
   if (dataDirectory.kind !== 'unreadable') return null;
   const { why, late } = dataDirectory;
   if (since === undefined && late !== true)
-    return keptOut(observation, 'join.unreadable', `data directory: ${why}`);
-  // It may only be slow, as after a crash of the whole machine: that ends no daemon, not even at its start. And it
-  // may have answered since the look gave it up.
-  const said =
+    return refuseDirectory(observation, 'join.unreadable', `data directory: ${why}`);
+  // The disk may only be slow, as after a machine crash, or may have answered since the observation timed out. The
+  // daemon therefore does not exit, even at startup.
+  const message =
     since === undefined
       ? `data directory: ${why}`
       : `the data disk has not answered for ${Math.round((observation.now - since) / 1000)} s; waiting for it to respond`;
-  return decision(observation, 'join.unreadable', said, [], 1000);
+  return decision(observation, 'join.unreadable', message, [], 1000);
 }
 
-/** Not a PostgreSQL cluster: never touched either. */
+/** A directory that holds something other than a PostgreSQL cluster is never changed. */
 export function foreignDirectory(observation: Observation): Decision | null {
   const { dataDirectory, interrupted } = observation.postgres;
   if (dataDirectory.kind !== 'foreign' || interrupted !== null) return null;
-  return keptOut(observation, 'join.foreign-directory', `data directory: ${dataDirectory.why}`);
+  return refuseDirectory(
+    observation,
+    'join.foreign-directory',
+    `data directory: ${dataDirectory.why}`,
+  );
 }
 
-/** At its start the daemon says so and ends; later there may be a server to look after. */
-function keptOut(observation: Observation, rule: RuleId, why: string): Decision {
+/** At startup the daemon logs the reason and exits. Later it keeps running, as it may have a server to manage. */
+function refuseDirectory(observation: Observation, rule: RuleId, why: string): Decision {
   const neverRan =
     observation.memory.lastRole === null && observation.postgres.postmaster.kind !== 'alive';
   return decision(
@@ -115,24 +119,28 @@ function otherCluster({ observation, cluster, ours }: Situation): Decision | nul
   if (own === expected) return null;
   const why = `the data directory has system identifier ${own}, but the cluster's is ${expected}: it belongs to another cluster. If that is intended, as after pg_upgrade, see docs/guide/operations.md, "Major upgrade or point-in-time restore"`;
   if (observation.settings.paused) {
-    // Whoever is the cluster's own may have it (contract 5.3.11).
+    // The leader key is released so that a member with this cluster's data can take it.
     const resign = { do: 'resign', floorLsn: null, timeline: null, candidate: null } as const;
     return decision(observation, 'join.other-cluster', why, ours ? [resign] : []);
   }
   return decision(observation, 'join.other-cluster', why, [{ do: 'exit', code: 1, message: why }]);
 }
 
-function finishBootstrap(s: Situation): Decision | null {
-  const { observation, cluster } = s;
-  if (cluster.leader !== null || !bootstrapIsOurs(s) || observation.postgres.interrupted !== null)
+function finishBootstrap(situation: Situation): Decision | null {
+  const { observation, cluster } = situation;
+  if (
+    cluster.leader !== null ||
+    !bootstrapIsOurs(situation) ||
+    observation.postgres.interrupted !== null
+  )
     return null;
-  if (s.sql === null) return awaitFirstAnswer(observation);
-  if (!runsAsPrimary(s)) return null;
+  if (situation.sql === null) return awaitFirstAnswer(observation);
+  if (!runsAsPrimary(situation)) return null;
   return decision(
     observation,
     'join.finish-bootstrap',
     'initialized a new cluster',
-    [{ do: 'finishBootstrap', systemIdentifier: s.sql.systemIdentifier }],
+    [{ do: 'finishBootstrap', systemIdentifier: situation.sql.systemIdentifier }],
     0,
   );
 }
@@ -153,10 +161,14 @@ export function bootstrapIsOurs({ observation, cluster }: Situation): boolean {
   );
 }
 
-/** Our own bootstrap failed, now or in an earlier life: give the key back, then pause, then try again. */
-function bootstrapFailed(s: Situation): Decision | null {
-  const { observation, cluster } = s;
-  if (!bootstrapIsOurs(s) || cluster.initialize.kind !== 'bootstrapping' || runsAsPrimary(s))
+/** After this member's bootstrap has failed, in this run or a previous one, releases `/initialize` for a retry. */
+function bootstrapFailed(situation: Situation): Decision | null {
+  const { observation, cluster } = situation;
+  if (
+    !bootstrapIsOurs(situation) ||
+    cluster.initialize.kind !== 'bootstrapping' ||
+    runsAsPrimary(situation)
+  )
     return null;
   if (observation.postgres.postmaster.kind !== 'none') {
     return decision(
@@ -168,7 +180,7 @@ function bootstrapFailed(s: Situation): Decision | null {
     );
   }
   const { modRevision } = cluster.initialize;
-  const kept = keepBootstrapped(s, modRevision);
+  const kept = keepBootstrapped(situation, modRevision);
   if (kept !== null) return kept;
   const why =
     observation.job?.kind === 'bootstrap' || observation.job?.kind === 'clone'
@@ -184,11 +196,12 @@ function bootstrapFailed(s: Situation): Decision | null {
 }
 
 /**
- * PostgreSQL has ended between its bootstrap and the word of that in the store. No clone replaces whole data: beside a
- * cluster that another member made now, this one would stay out (S7, S8; simulator, bootstrapbreaks-232).
+ * PostgreSQL exited after the bootstrap, before it was recorded in etcd. A clone never replaces complete data, so this
+ * member would be locked out if another one bootstrapped now (S7, S8;
+ * test/sim/found/crash-at-the-end-of-a-bootstrap.json).
  */
-function keepBootstrapped(s: Situation, modRevision: number): Decision | null {
-  const { observation, cluster } = s;
+function keepBootstrapped(situation: Situation, modRevision: number): Decision | null {
+  const { observation, cluster } = situation;
   const { dataDirectory, interrupted, control, standbySignal } = observation.postgres;
   if (dataDirectory.kind !== 'cluster' || interrupted !== null || !control.known) return null;
   const keep = (how: string, ...steps: Step[]): Decision =>
@@ -199,7 +212,7 @@ function keepBootstrapped(s: Situation, modRevision: number): Decision | null {
       steps,
       1000,
     );
-  if (!standbySignal && cluster.leader === null && forgotten(s) === null) {
+  if (!standbySignal && cluster.leader === null && forgotten(situation) === null) {
     const leaving = control.value.systemIdentifier;
     return keep('writing its system identifier to /initialize', {
       do: 'releaseInitialize',
@@ -207,7 +220,7 @@ function keepBootstrapped(s: Situation, modRevision: number): Decision | null {
       leaving,
     });
   }
-  // Somebody else may lead, or have led: that is for the rules of an emptied store, which go by member keys.
+  // Another member may lead or have led. The rules for an emptied etcd handle that, and they read the member keys.
   const shown = cluster.members.some(
     (member) => member.name === observation.name && showsData(member),
   );
@@ -228,9 +241,8 @@ export function empty(observation: Observation): boolean {
 }
 
 /**
- * The leader's data directory is gone: nobody can be served by this key. A server that was started
- * there before (something was mounted over it, it was moved) goes on taking writes, so it is ended
- * first (contract 5.3.10).
+ * The leader's data directory is gone, so it releases the key. A server may still accept writes if the directory was
+ * moved or mounted over, so it is killed first.
  */
 function lostDirectory({ observation, ours }: Situation): Decision | null {
   if (!ours || !empty(observation)) return null;
@@ -244,7 +256,7 @@ function lostDirectory({ observation, ours }: Situation): Decision | null {
   );
 }
 
-/** Whatever still runs there belongs to a data directory that is no more. */
+/** Kills the processes of a data directory that no longer exists. */
 function lostServer({ observation }: Situation): Decision | null {
   const { postmaster, orphans } = observation.postgres;
   if (!empty(observation) || (postmaster.kind !== 'alive' && orphans === 0)) return null;
@@ -258,8 +270,8 @@ function lostServer({ observation }: Situation): Decision | null {
 }
 
 /**
- * Why there is a cluster already, though the store does not know it any more: it was wiped. A new one
- * beside it would be empty, and shut out all that have the data. Null: nobody knows of any.
+ * Evidence that a cluster exists although etcd was wiped; null if there is none. A bootstrap would create an empty
+ * cluster and lock out the members that have the data.
  */
 export function forgotten({ observation, cluster }: Situation): string | null {
   const holder = cluster.members.find(
@@ -267,18 +279,18 @@ export function forgotten({ observation, cluster }: Situation): string | null {
   );
   if (holder !== undefined) return `${holder.name} has a data directory`;
   const last = observation.memory.lastLeader;
-  // One that is only presumed may have failed to make the cluster.
+  // A leader that is only presumed (revision 0) may have failed its bootstrap.
   if (last === null || last.modRevision === 0) return null;
   return `${last.name} was its leader (to bootstrap a new cluster, restart this daemon)`;
 }
 
-function bootstrap(s: Situation): Decision | null {
-  const { observation, cluster } = s;
+function bootstrap(situation: Situation): Decision | null {
+  const { observation, cluster } = situation;
   if (!empty(observation) || cluster.leader !== null || cluster.initialize.kind !== 'absent')
     return null;
   const pause = pauseAfterFailure(observation);
   if (
-    forgotten(s) !== null ||
+    forgotten(situation) !== null ||
     !observation.settings.mayBootstrap ||
     observation.settings.standbyCluster ||
     observation.settings.tags.nofailover ||
@@ -296,11 +308,11 @@ function bootstrap(s: Situation): Decision | null {
   );
 }
 
-function clone(s: Situation): Decision | null {
-  const { observation, otherLeader } = s;
+function clone(situation: Situation): Decision | null {
+  const { observation, otherLeader } = situation;
   if (!empty(observation) || otherLeader === null || observation.settings.paused) return null;
   const pause = pauseAfterFailure(observation);
-  const from = cloneSource(s, otherLeader);
+  const from = cloneSource(situation, otherLeader);
   if (from === null || pause > 0) {
     const why =
       from === null
@@ -314,25 +326,25 @@ function clone(s: Situation): Decision | null {
       Math.max(SOON_MS, Math.min(pause, 1000)),
     );
   }
-  const leaving = withdraw(s, 'join.clone', 'cloning');
+  const leaving = withdraw(situation, 'join.clone', 'cloning');
   if (leaving !== null) return leaving;
   return decision(
     observation,
     'join.clone',
-    `the data directory is empty; cloning from ${sourceText(s, from)}`,
-    [{ do: 'startJob', job: cloneJob(s, from, 'the data directory is empty') }],
+    `the data directory is empty; cloning from ${sourceText(situation, from)}`,
+    [{ do: 'startJob', job: cloneJob(situation, from, 'the data directory is empty') }],
     SOON_MS,
   );
 }
 
-function cloneWithoutLeader(s: Situation): Decision | null {
-  const { observation, cluster } = s;
+function cloneWithoutLeader(situation: Situation): Decision | null {
+  const { observation, cluster } = situation;
   const { settings, postgres } = observation;
   if (!settings.clonesWithoutLeader || settings.paused || cluster.leader !== null) return null;
   const unfinished = postgres.interrupted === 'clone' && postgres.postmaster.kind === 'none';
   if (cluster.initialize.kind !== 'initialized' || !(empty(observation) || unfinished)) return null;
   const obstacle =
-    trustedWithCommits(s) ??
+    trustedWithCommits(situation) ??
     (pauseAfterFailure(observation) > 0 ? 'backing off after a failed attempt' : null);
   if (obstacle !== null)
     return decision(
@@ -363,19 +375,18 @@ function trustedWithCommits({ observation, cluster }: Situation): string | null 
 }
 
 /**
- * A running member with the clonefrom tag, else the leader; the leader after a failure (contract 2.8). No slot keeps
- * the WAL after a copy of a member that does not stream, and after that of our own data it is gone: another such copy
- * would get nothing either (simulator, x-727).
+ * Selects a running member with the clonefrom tag, or else the leader. The leader is also used after a failure, and
+ * when this standby's next WAL is gone: a copy of another standby could lack the same WAL.
  */
-export function cloneSource(s: Situation, leader: Member): Upstream | null {
-  const { observation, cluster } = s;
-  // Whom /sync names may lead as soon as it is consistent: only the leader's copy has everything (S5).
-  if (isNamed(s) || observation.memory.stranded !== null) return upstreamOf(leader);
+export function cloneSource(situation: Situation, leader: Member): Upstream | null {
+  const { observation, cluster } = situation;
+  // A member of `/sync` may lead as soon as it is consistent, and only a copy of the leader has every commit (S5).
+  if (isNamed(situation) || observation.memory.stranded !== null) return upstreamOf(leader);
   const tagged = cluster.members.filter(
     (member) =>
       member.tags.clonefrom &&
       !member.tags.nostream &&
-      !staysBehind(member, s) &&
+      !staysBehind(member, situation) &&
       member.state === 'running' &&
       member.name !== observation.name &&
       member.name !== leader.name,
@@ -386,8 +397,8 @@ export function cloneSource(s: Situation, leader: Member): Upstream | null {
 }
 
 /**
- * No slot goes back: that of this node may be further on than a copy of such a member, at this leader or at the next
- * (simulator, test-193283, cf-1682).
+ * A slot cannot move backwards, so this member's slot may already be past a copy of a lagging standby that does not
+ * stream (test/sim/found/copy-of-a-member-that-stays-behind.json).
  */
 function staysBehind(member: Member, { cluster }: Situation): boolean {
   // A copy of a standby is sure to reach only what that one has replayed.
@@ -395,19 +406,19 @@ function staysBehind(member: Member, { cluster }: Situation): boolean {
   return member.replicationState !== 'streaming' && copied < (cluster.status.optime ?? 0);
 }
 
-/** What an archive has may be of yesterday, and is consistent all the same: see {@link cloneSource}. */
-export function cloneJob(s: Situation, from: Upstream, why: string): Job {
+/** A member of `/sync` uses pg_basebackup, since an old backup is consistent too: see {@link cloneSource}. */
+export function cloneJob(situation: Situation, from: Upstream, why: string): Job {
   return {
     kind: 'clone',
     from,
     why,
-    ...(isNamed(s) && { basebackup: true }),
-    ...(mustKeepData(s.observation) && { oldData: 'keep' }),
+    ...(isNamed(situation) && { basebackup: true }),
+    ...(mustKeepData(situation.observation) && { oldData: 'keep' }),
   };
 }
 
-export function sourceText(s: Situation, from: Upstream): string {
-  const restores = s.observation.settings.clonesFromRepository && !isNamed(s);
+export function sourceText(situation: Situation, from: Upstream): string {
+  const restores = situation.observation.settings.clonesFromRepository && !isNamed(situation);
   return restores ? `${REPOSITORY} (if that fails, from ${from.name})` : from.name;
 }
 
@@ -423,15 +434,15 @@ function mustKeepData(observation: Observation): boolean {
 export function pauseAfterFailure(observation: Observation): number {
   const { failures } = observation.memory;
   const last = failures.at(-1);
-  // The first failure is repeated at once: two clones on a fresh primary can step on each other.
+  // The first failure is retried at once, because two clones from a new primary can interfere with each other.
   if (last === undefined || failures.length < 2) return 0;
   return Math.max(0, last.at + rejoinBackoffMs(failures.length - 1) - observation.now);
 }
 
-function waitForLeader(s: Situation): Decision | null {
-  const { observation, cluster } = s;
+function waitForLeader(situation: Situation): Decision | null {
+  const { observation, cluster } = situation;
   if (!empty(observation)) return null;
-  const wiped = cluster.initialize.kind === 'absent' ? forgotten(s) : null;
+  const wiped = cluster.initialize.kind === 'absent' ? forgotten(situation) : null;
   const why =
     cluster.initialize.kind === 'bootstrapping'
       ? `${cluster.initialize.owner ?? 'another member'} is bootstrapping`
@@ -439,29 +450,31 @@ function waitForLeader(s: Situation): Decision | null {
         ? 'paused with an empty data directory'
         : wiped !== null
           ? `etcd has no record of this cluster, but ${wiped}; waiting for its leader`
-          : `waiting for leader to bootstrap${ownerless(cluster)}`;
+          : `waiting for leader to bootstrap${describeLeftoverKeys(cluster)}`;
   return decision(observation, 'join.wait-for-leader', why, [], 1000);
 }
 
-/** All nodes were emptied to begin anew, say, and the store still has the keys of before. */
-function ownerless({ initialize, leader, members }: Situation['cluster']): string {
+/** A hint for the case that all data directories were emptied while etcd kept the old keys. */
+function describeLeftoverKeys({ initialize, leader, members }: Situation['cluster']): string {
   const holders = members.some(({ role }) => !['', 'uninitialized'].includes(role));
   if (initialize.kind !== 'initialized' || leader !== null || holders) return '';
   return `: etcd records a cluster with system identifier ${initialize.systemIdentifier}, but no registered member has its data; start a member that does. To start over with an empty cluster instead, remove the keys (tenurectl remove)`;
 }
 
-/** For another member to take a key that was given away, before its last holder races for it again, ms. */
-const HEIR_MS = 3000;
+/** How long a member that released the leader key leaves it to others before it rejoins the race. */
+const SUCCESSOR_WAIT_MS = 3000;
 
 /**
- * A primary that crashed may have a record that nobody else has. Started now it would recover that, and then
- * stand beside the new leader's history; compared first, it is rewound.
+ * A crashed primary may have WAL that no other member has. If it started now, it would replay that WAL and diverge from
+ * the new leader. By waiting, it is compared and rewound first.
  */
 export function awaitsHeir({ observation, cluster }: Situation): boolean {
   const { control } = observation.postgres;
   const crashed = control.known && control.value.state === 'in production';
   const since = observation.memory.leaderlessSince ?? observation.now;
   return (
-    crashed && cluster.handover?.leader === observation.name && observation.now - since < HEIR_MS
+    crashed &&
+    cluster.handover?.leader === observation.name &&
+    observation.now - since < SUCCESSOR_WAIT_MS
   );
 }

@@ -1,4 +1,4 @@
-/** Whom a standby streams from: the leader, or the member that its tags name (contract 5.10.3). */
+/** Selects a standby's upstream: the leader, or the member in its replicatefrom tag. */
 
 import { answeredFor } from '../memory/leader-answers.ts';
 import type { ClusterView, Known, Member, Observation, Upstream } from '../model/model.ts';
@@ -9,34 +9,41 @@ import { isSynchronous } from '../sync/eligibility.ts';
 import { isDeposedPrimary } from '../takeover/deposed.ts';
 import { isTakenTwice } from '../timeline/timeline-owner.ts';
 
-/** Where to stream from under this leader; null: from nobody. Unknown: that member has no address. */
-export function followUpstream(s: Situation, leader: Member | null): Known<Upstream | null> {
-  const target = leader === null ? null : followTarget(s, leader);
+/** The upstream's address; null if there is no upstream, unknown if it has published no address. */
+export function followUpstream(
+  situation: Situation,
+  leader: Member | null,
+): Known<Upstream | null> {
+  const target = leader === null ? null : followTarget(situation, leader);
   const upstream = target === null ? null : upstreamOf(target);
   return target !== null && upstream === null
     ? { known: false, why: `${target.name} has not published a usable conn_url` }
     : { known: true, value: upstream };
 }
 
-/** The member named by replicatefrom while it runs and is of use, else the leader; null: nobody. */
-export function followTarget(s: Situation, leader: Member): Member | null {
-  if (isTakenTwice(s)) return null;
-  const { observation, cluster } = s;
+/** The replicatefrom member while it runs and can supply WAL, or else the leader. Null means no upstream. */
+export function followTarget(situation: Situation, leader: Member): Member | null {
+  if (isTakenTwice(situation)) return null;
+  const { observation, cluster } = situation;
   const { nostream, replicatefrom } = observation.settings.tags;
   if (nostream) return null;
   if (replicatefrom === null || replicatefrom === observation.name) return leader;
   const member = memberNamed(cluster, replicatefrom);
   if (member === null || member.state !== 'running') return leader;
   if (isDeposedPrimary(member, cluster)) return leader;
-  if (staysToConfirm(s, observation.name)) return leader;
-  if (startsAnew(observation) || lacksHistories(s, member) || givesNothing(s, member, leader))
+  if (staysToConfirm(situation, observation.name)) return leader;
+  if (
+    restartsOnWrongTimeline(observation) ||
+    lacksHistories(situation, member) ||
+    sendsNoWal(situation, member, leader)
+  )
     return leader;
   return streamsFrom(observation.name, member, leader, cluster) ? leader : member;
 }
 
 /**
- * It came to be named in `/sync` while it streamed from the leader, and no other standby there could take its place:
- * behind its `replicatefrom` member it would confirm nothing, and in strict mode commits would wait for ever.
+ * Whether a standby in `/sync` keeps streaming from the leader because no other standby can replace it. As a cascading
+ * standby it would confirm nothing, and in strict mode commits would wait for ever.
  */
 export function staysToConfirm({ observation, cluster }: Situation, name: string): boolean {
   const { synchronousMode, synchronousModeStrict: strict } = observation.settings;
@@ -54,14 +61,14 @@ export function staysToConfirm({ observation, cluster }: Situation, name: string
   return willing.some((member) => member.name === name) && !willing.some(relieves);
 }
 
-/** A start compares the own histories with a leader's only: a standby may have lost its way itself. */
-function startsAnew({ job, postgres }: Observation): boolean {
+/** This start must use the leader's timeline history, because another standby may target a wrong timeline too. */
+function restartsOnWrongTimeline({ job, postgres }: Observation): boolean {
   return postgres.postmaster.kind === 'none' && job?.cause === 'lost its way';
 }
 
 /**
- * PostgreSQL asks for the history of every timeline between its own and that of its upstream. A standby need not
- * have them; whoever was promoted has (simulator, sim-e-76).
+ * PostgreSQL requests the history file of every timeline between its own and its upstream's. A standby may lack some,
+ * while a promoted server has them all.
  */
 function lacksHistories({ observation, sql }: Situation, member: Member): boolean {
   const { control } = observation.postgres;
@@ -69,23 +76,20 @@ function lacksHistories({ observation, sql }: Situation, member: Member): boolea
   return own !== null && (member.timeline ?? 0) > own + 1;
 }
 
-/** So long a standby that the leader could serve waits for one that has more and does not send it, ms. */
+/** How long a standby waits for WAL from its replicatefrom member before it falls back to a reachable leader. */
 const WAITING_MS = 10_000;
 
-/** So long it stays with the leader at least, as nothing tells whether the member would send by now, ms. */
+/** The minimum time that it then stays with the leader, since it cannot tell whether the member has recovered. */
 const STAYING_MS = 30_000;
 
-/**
- * What the member has more by its record may have come here since the look at this server, bytes: of two that stream
- * side by side one seems to be behind at every look.
- */
-const SIDE_BY_SIDE = 16 * 1024 * 1024;
+/** A smaller lead is ignored: the two positions are read at different times, so one standby always seems behind. */
+const POSITION_TOLERANCE_BYTES = 16 * 1024 * 1024;
 
 /**
- * The member has what comes next and does not send it: the network between the two is cut, or it was cloned
- * and lacks older WAL, which the leader keeps by its slot. From there the standby catches up, and goes back.
+ * The member has the next WAL but does not send it: it is unreachable, or it was cloned and lacks older WAL. The
+ * standby catches up from the leader, whose slot retains that WAL, and then returns.
  */
-function givesNothing({ observation, sql }: Situation, member: Member, leader: Member): boolean {
+function sendsNoWal({ observation, sql }: Situation, member: Member, leader: Member): boolean {
   if (sql === null) return false;
   const more = (member.position ?? 0) - standbyLsn(sql);
   const { leaderAnswers: answers, receiving } = observation.memory;
@@ -93,12 +97,14 @@ function givesNothing({ observation, sql }: Situation, member: Member, leader: M
   const { walReceiver: receiver } = sql;
   if (receiver !== null) {
     if (receiver.host !== from?.host || receiver.port !== from.port) return false;
-    return more > SIDE_BY_SIDE || observation.now - (receiving?.since ?? 0) < STAYING_MS;
+    return (
+      more > POSITION_TOLERANCE_BYTES || observation.now - (receiving?.since ?? 0) < STAYING_MS
+    );
   }
   return more > 0 && answeredFor(answers, leader.name, observation.now) >= WAITING_MS;
 }
 
-/** A ring of replicatefrom gets nothing from the leader, whose slots would hold WAL for it until the disk is full. */
+/** Detects a cycle of replicatefrom tags. It would receive no WAL, and its slots would fill the leader's disk. */
 function streamsFrom(name: string, member: Member, leader: Member, cluster: ClusterView): boolean {
   const passed = new Set<string>();
   let at: Member | null = member;

@@ -9,9 +9,9 @@ import { isPrimaryData } from '../timeline/timeline-owner.ts';
 import { isOurs } from './identity.ts';
 import { hiddenDivergence, type LocalHistory, type Rejoin, rejoin } from './rewind-or-clone.ts';
 
-type Looked = Omit<Observation, 'lease' | 'job' | 'request'>;
+type Observed = Omit<Observation, 'lease' | 'job' | 'request'>;
 
-/** @param position where the WAL here ends; of a running standby, what it has received */
+/** @param position the end of the local WAL; for a running standby, the received LSN */
 export function compare(
   { observation, cluster }: Pick<Situation, 'observation' | 'cluster'>,
   leader: Member,
@@ -27,18 +27,19 @@ export function compare(
 }
 
 /**
- * That the data part from the leader's under one timeline number is remembered, for the next life too: the WAL by which
- * they were compared will be gone one day, and that leader may fall. Started to take part in the race, such data could
- * win it by their position, or be damaged by the WAL of who does.
+ * Remembers, across daemon restarts, that the local data diverged from the leader's under the same timeline number. The
+ * WAL that showed it will be removed, and that leader may fail. Such data could otherwise win a leader race by its LSN,
+ * or be corrupted by the winner's WAL.
  */
-export function rememberParted(observation: Looked): Parted | null {
+export function rememberParted(observation: Observed): Parted | null {
   const { upstream, cluster, name, memory } = observation;
   const { walEnd, control } = observation.postgres;
-  // A stray timeline whose number a leader has taken since is kept from every race, as any other that parts.
-  const firm = memory.parted?.stray === true ? null : memory.parted;
+  // The mark of a manual promotion (`stray`) is provisional. It becomes an ordinary divergence, which bars every race,
+  // once a leader uses the same timeline number.
+  const confirmed = memory.parted?.stray === true ? null : memory.parted;
   if (!upstream.known || upstream.value.inRecovery || !walEnd.known || !cluster.known)
-    return firm ?? secondPrimary(observation) ?? memory.parted ?? promotedByHand(observation);
-  // A leader that was upgraded in pause, say, has another cluster's data: should that be taken back, ours are whole.
+    return confirmed ?? secondPrimary(observation) ?? memory.parted ?? promotedByHand(observation);
+  // The leader may have been upgraded during a pause. If that is rolled back, the local data is still valid.
   if (!control.known || control.value.systemIdentifier !== upstream.value.systemIdentifier)
     return memory.parted;
   const { timelines } = cluster.value;
@@ -49,35 +50,35 @@ export function rememberParted(observation: Looked): Parted | null {
     timelines,
   );
   const { timeline } = walEnd.value;
-  if (found !== null) return firm ?? { timeline, why: found.why };
-  // Numbers tell them from this leader's; the next one may take the same number.
-  const astray = memory.parted?.stray === true && memory.parted.timeline === timeline;
-  return astray && sharedUntil(timeline, upstream.value) === null ? memory.parted : null;
+  if (found !== null) return confirmed ?? { timeline, why: found.why };
+  // The mark stays: this leader's timeline number differs, but the next leader may use the same one.
+  const promotedManually = memory.parted?.stray === true && memory.parted.timeline === timeline;
+  return promotedManually && sharedUntil(timeline, upstream.value) === null ? memory.parted : null;
 }
 
 /**
- * Two primaries on one timeline have parted, whether or not the leader lives to be asked for its WAL (simulator, br1-75).
- * Not where this one may be the rightful one: it was elected for that timeline, the leader key is its own under a former
- * name, or a backup of the store has brought that key back.
+ * Two primaries on one timeline have diverged, even if the leader fails before its WAL can be compared. The exception
+ * is a server that may be the legitimate primary: it was elected for that timeline, the leader key is its own under a
+ * former name, or an etcd restore brought that key back.
  */
-function secondPrimary({ name, cluster, postgres, memory }: Looked): Parted | null {
+function secondPrimary({ name, cluster, postgres, memory }: Observed): Parted | null {
   if (!cluster.known || !postgres.sql.known) return null;
   const { inRecovery, timeline } = postgres.sql.value;
   const { leader } = cluster.value;
   if (inRecovery || timeline === null || leader === null || leader.name === name) return null;
   const record = memberNamed(cluster.value, leader.name);
   const [claimed = 0, winner] = cluster.value.timelines?.claims.at(-1) ?? [];
-  // The record of a successor may still have the timeline before its promotion; a Patroni claims none.
+  // A successor's member key may still show the timeline before its promotion, and Patroni reserves no timeline.
   if (claimed > timeline || record?.tenure === null) return null;
   const serves = record?.role === 'primary' && record.timeline === timeline;
-  // It may have stopped since (simulator, of9-220).
+  // The elected leader may have stopped since.
   const elected = claimed === timeline && winner === leader.name;
   if (!serves && !elected) return null;
   const rightful =
     memory.promotedHere.includes(timeline) ||
     memory.formerLeaseIds.some((id) => id === leader.leaseId) ||
     memory.store.leaderKey === leader.modRevision;
-  // A first life knows none of that, as after a Patroni of another name.
+  // A daemon's first run has none of this memory, as when it replaces a Patroni of another name.
   if (rightful || memory.formerLeaseIds.length === 0 || !isOurs(postgres, cluster.value))
     return null;
   return {
@@ -86,7 +87,7 @@ function secondPrimary({ name, cluster, postgres, memory }: Looked): Parted | nu
   };
 }
 
-export function localHistory(observation: Looked, position: Known<Position>): LocalHistory {
+export function localHistory(observation: Observed, position: Known<Position>): LocalHistory {
   const { postgres, memory, upstream } = observation;
   return {
     position,
@@ -104,34 +105,34 @@ export function localHistory(observation: Looked, position: Known<Position>): Lo
   };
 }
 
-/** Clients of the next leader wait for nobody else, where it has one standby. */
-function hasHandedOver({ cluster, name }: Looked): boolean {
+/** After a switchover this member must start at once: it may be the only standby that can confirm commits. */
+function hasHandedOver({ cluster, name }: Observed): boolean {
   return cluster.known && cluster.value.handover?.leader === name;
 }
 
-/** So many rewinds in a row that found nobody, over a quarter of a minute, are not by chance. */
+/** This many consecutive rewinds that could not begin, over about 15 seconds, count as a failed rewind. */
 const REWINDS_BEGUN = 5;
 
-/** One that never ran, as the leader was just restarted, says nothing about the next. */
+/** A rewind that never began, for example while the leader restarted, does not predict that the next one fails. */
 function rewindFailed({ failures }: Observation['memory']): boolean {
   const rewinds = failures.filter(({ kind }) => kind === 'rewind');
   return rewinds.length >= REWINDS_BEGUN || rewinds.some(({ notBegun }) => !notBegun);
 }
 
-/** A record from before the leader's promotion says nothing about the checkpoint after it (S4, field D47). */
+/** A member key from before the leader's promotion says nothing about the checkpoint after it (S4, field D47). */
 function checkpointKnown(leader: Member, upstream: Known<UpstreamFacts>): boolean {
   if (!leader.checkpointAfterPromote || !upstream.known) return false;
   return leader.role === 'primary' && leader.timeline === upstream.value.timeline;
 }
 
-/** Unknown is not gone (S4). */
+/** True only if the WAL is known to be gone (S4). */
 export function lacksWal(upstream: UpstreamFacts): boolean {
   return upstream.hasWal === false;
 }
 
 /**
- * So long a standby stands still before the WAL that its leader lacks counts as gone, ms: an archive may be slow, and a
- * copy takes longer.
+ * How long a standby makes no progress before WAL that its leader lacks counts as gone. The archive may be slow, and a
+ * clone would take longer.
  */
 export const STRANDED_MS = 5 * 60_000;
 

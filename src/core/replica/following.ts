@@ -1,4 +1,4 @@
-/** Rules that make and keep this member a standby while another is the leader (contract 5.10.3, 5.14; rules S6–S8). */
+/** Rules that make and keep this member a standby while another is the leader (rules S6–S8). */
 
 import { dropBackupKey } from '../dcs-reset/restored.ts';
 import { pauseAfterEarlyEnds } from '../memory/crash-loop.ts';
@@ -28,18 +28,18 @@ import { whileDiskFull, whileReplaying } from './obstacles.ts';
 import { standing, whyNotStreaming } from './standby-state.ts';
 
 const SOON_MS = 250;
-/** A standby between two leaders is not streaming for a moment; longer than this is worth a question. */
+/** A leader change interrupts streaming briefly. After this long, the standby is checked for divergence. */
 const NOT_STREAMING_MS = 1000;
 
 export const following: readonly Rule[] = [
   dropBackupKey,
   demote,
-  endOrphans,
-  endsEarly,
+  killOrphans,
+  delayAfterCrashLoop,
   restartStandby,
   pauseBetweenTries,
   rejoinStopped,
-  partedWhileRunning,
+  stopKnownDiverged,
   divergedWhileRunning,
   lostWay,
   walGone,
@@ -51,14 +51,14 @@ export const following: readonly Rule[] = [
   waitForServer,
 ];
 
-/** No lease, no writes. There is no time for a fast stop: the new leader is writing already (S1). */
-function demote(s: Situation): Decision | null {
-  const { observation, otherLeader } = s;
+/** Stops a primary that lacks the leader key. The stop is immediate, as the new leader already accepts writes (S1). */
+function demote(situation: Situation): Decision | null {
+  const { observation, otherLeader } = situation;
   if (otherLeader === null || observation.postgres.postmaster.kind === 'none') return null;
-  const primary = runsAsPrimary(s);
+  const primary = runsAsPrimary(situation);
   // Without the signal file a server that does not answer is, or is about to be, a primary (S4).
-  const perhaps = s.sql === null && !observation.postgres.standbySignal;
-  if (!primary && !perhaps) return null;
+  const mayBePrimary = situation.sql === null && !observation.postgres.standbySignal;
+  if (!primary && !mayBePrimary) return null;
   return decision(
     observation,
     'follow.demote',
@@ -68,7 +68,7 @@ function demote(s: Situation): Decision | null {
   );
 }
 
-function endOrphans({ observation, otherLeader }: Situation): Decision | null {
+function killOrphans({ observation, otherLeader }: Situation): Decision | null {
   if (
     otherLeader === null ||
     observation.postgres.postmaster.kind !== 'none' ||
@@ -84,7 +84,7 @@ function endOrphans({ observation, otherLeader }: Situation): Decision | null {
   );
 }
 
-function endsEarly({ observation, otherLeader }: Situation): Decision | null {
+function delayAfterCrashLoop({ observation, otherLeader }: Situation): Decision | null {
   if (otherLeader === null || observation.postgres.postmaster.kind !== 'none') return null;
   const pause = pauseAfterEarlyEnds(observation);
   if (pause === null) return null;
@@ -92,15 +92,15 @@ function endsEarly({ observation, otherLeader }: Situation): Decision | null {
 }
 
 /** A directory that was a standby's when it stopped can be started at once; it is compared later. */
-function restartStandby(s: Situation): Decision | null {
-  const { observation, otherLeader } = s;
+function restartStandby(situation: Situation): Decision | null {
+  const { observation, otherLeader } = situation;
   const { control, interrupted, standbySignal, postmaster } = observation.postgres;
   const idle = otherLeader && idleRewind(observation, otherLeader);
   if (idle !== null)
     return refusal(observation, 'follow.restart-standby', `not starting PostgreSQL: ${idle}`);
   if (otherLeader === null || postmaster.kind !== 'none' || interrupted !== null) return null;
   if (!control.known || !standbySignal || observation.memory.failures.length > 0) return null;
-  // Stopped on purpose to be rewound, cloned or compared (simulator, u-1-622): starting it again would go in circles.
+  // The standby was stopped to be rewound, cloned or compared. Starting it again would loop.
   const cause = observation.job?.cause;
   if (cause === 'diverged' || cause === 'lost its way') return null;
   const made =
@@ -112,10 +112,10 @@ function restartStandby(s: Situation): Decision | null {
     control.value.state !== 'in archive recovery'
   )
     return null;
-  const target = followUpstream(s, otherLeader);
+  const target = followUpstream(situation, otherLeader);
   if (!target.known) return null;
   return startStandby(
-    s,
+    situation,
     target.value,
     made ? `after the ${observation.job?.kind}` : 'it was a standby when it stopped',
   );
@@ -156,13 +156,13 @@ function pauseBetweenTries({ observation, otherLeader }: Situation): Decision | 
   );
 }
 
-function rejoinStopped(s: Situation): Decision | null {
-  const { observation, otherLeader } = s;
+function rejoinStopped(situation: Situation): Decision | null {
+  const { observation, otherLeader } = situation;
   if (otherLeader === null || observation.postgres.postmaster.kind !== 'none') return null;
-  const verdict = compare(s, otherLeader, observation.postgres.walEnd);
-  const target = followUpstream(s, otherLeader);
+  const verdict = compare(situation, otherLeader, observation.postgres.walEnd);
+  const target = followUpstream(situation, otherLeader);
   const from = upstreamOf(otherLeader);
-  const say = (why: string, steps: readonly Step[]): Decision =>
+  const decide = (why: string, steps: readonly Step[]): Decision =>
     decision(observation, 'follow.rejoin', why, steps, SOON_MS);
   // The first attempt has warned of the loss, and a rewind that keeps being refused discards nothing.
   const retried = verdict.how === 'rewind' && observation.memory.failures.at(-1)?.kind === 'rewind';
@@ -170,46 +170,52 @@ function rejoinStopped(s: Situation): Decision | null {
     ? 'the previous attempt failed'
     : 'if this succeeds, any writes that only this member holds are discarded';
   const discard = (why: string, steps: readonly Step[]): Decision => ({
-    ...say(`${why}; ${note}`, steps),
+    ...decide(`${why}; ${note}`, steps),
     level: 'warning',
   });
   switch (verdict.how) {
     case 'follow':
-      if (!target.known) return say(target.why, []);
-      return say(`following ${nameOf(target.value)}: ${verdict.why}`, [startUnder(target.value)]);
+      if (!target.known) return decide(target.why, []);
+      return decide(`following ${nameOf(target.value)}: ${verdict.why}`, [
+        startUnder(target.value),
+      ]);
     case 'rewind':
-      if (from === null) return say(`${otherLeader.name} has not published a usable conn_url`, []);
+      if (from === null)
+        return decide(`${otherLeader.name} has not published a usable conn_url`, []);
       return (
-        withdraw(s, 'follow.rejoin', 'rewinding') ??
+        withdraw(situation, 'follow.rejoin', 'rewinding') ??
         discard(`rewinding to ${from.name}: ${verdict.why}`, [
           { do: 'startJob', job: { kind: 'rewind', from, why: verdict.why } },
         ])
       );
     case 'clone': {
-      const source = cloneSource(s, otherLeader);
+      const source = cloneSource(situation, otherLeader);
       if (source === null)
-        return say(`${otherLeader.name} has not published a usable conn_url`, []);
+        return decide(`${otherLeader.name} has not published a usable conn_url`, []);
       return (
-        withdraw(s, 'follow.rejoin', 'cloning') ??
-        discard(`cloning from ${sourceText(s, source)}: ${verdict.why}`, [
-          { do: 'startJob', job: cloneJob(s, source, verdict.why) },
+        withdraw(situation, 'follow.rejoin', 'cloning') ??
+        discard(`cloning from ${sourceText(situation, source)}: ${verdict.why}`, [
+          { do: 'startJob', job: cloneJob(situation, source, verdict.why) },
         ])
       );
     }
     case 'wait':
-      return say(verdict.why, []);
+      return decide(verdict.why, []);
     case 'refuse':
       return refusal(observation, 'follow.rejoin', `not starting PostgreSQL: ${verdict.why}`);
   }
 }
 
-/** Started by hand or for a race, it would get WAL of the leader that does not fit its data (see `rememberParted`). */
-function partedWhileRunning(s: Situation): Decision | null {
-  const { observation, otherLeader, sql } = s;
+/**
+ * Stops a standby that is or may be diverged (see `rememberDivergence`), before it replays the leader's WAL. It may
+ * have been started manually or for a leader race.
+ */
+function stopKnownDiverged(situation: Situation): Decision | null {
+  const { observation, otherLeader, sql } = situation;
   const { parted } = observation.memory;
-  if (otherLeader === null || !runsAsStandby(s)) return null;
+  if (otherLeader === null || !runsAsStandby(situation)) return null;
   const known = [null, parted?.timeline].includes(sql?.timeline ?? null) ? parted : null;
-  const why = known?.why ?? mayPart(s, otherLeader);
+  const why = known?.why ?? whyCompareWithPatroni(situation, otherLeader);
   if (why === null) return null;
   const stop = decision(
     observation,
@@ -223,10 +229,10 @@ function partedWhileRunning(s: Situation): Decision | null {
 }
 
 /**
- * A Patroni knows of no claims. One that has seen nothing of the promotion here takes the same number, and only a
- * comparison of both, with this server stopped, tells (simulator, p7-183). Null: it has been made, or need not be.
+ * Patroni ignores timeline reservations and may reuse the timeline of a promotion here. Only a comparison with this
+ * server stopped can detect that. Returns null if the comparison is done or unnecessary.
  */
-function mayPart({ observation, sql }: Situation, leader: Member): string | null {
+function whyCompareWithPatroni({ observation, sql }: Situation, leader: Member): string | null {
   const timeline = sql?.timeline ?? null;
   if (leader.tenure !== null || timeline === null || observation.settings.standbyCluster)
     return null;
@@ -236,13 +242,13 @@ function mayPart({ observation, sql }: Situation, leader: Member): string | null
   return `its WAL must be compared with that of ${leader.name}, which runs Patroni and may also use timeline ${timeline}`;
 }
 
-/** A running standby that does not stream may have gone another way than the leader (S6, field D44). */
-function divergedWhileRunning(s: Situation): Decision | null {
-  const { observation, otherLeader, sql } = s;
+/** A running standby that does not stream may have diverged from the leader (S6, field D44). */
+function divergedWhileRunning(situation: Situation): Decision | null {
+  const { observation, otherLeader, sql } = situation;
   if (
     otherLeader === null ||
     sql === null ||
-    !runsAsStandby(s) ||
+    !runsAsStandby(situation) ||
     !notStreaming(observation) ||
     !observation.upstream.known
   )
@@ -252,7 +258,7 @@ function divergedWhileRunning(s: Situation): Decision | null {
     sql.timeline === null
       ? { known: false, why: 'no timeline yet' }
       : { known: true, value: { timeline: sql.timeline, lsn } };
-  const verdict = compare(s, otherLeader, position);
+  const verdict = compare(situation, otherLeader, position);
   if (verdict.how === 'follow' || verdict.how === 'wait') return null;
   if (verdict.how === 'refuse') {
     return refusal(
@@ -275,24 +281,24 @@ function divergedWhileRunning(s: Situation): Decision | null {
   );
 }
 
-/** So long a standby may look for the timeline of a leader that answers by itself, ms. */
+/** How long a standby may take to reach the timeline of a leader that accepts connections. */
 export const LOST_WAY_MS = 20_000;
 
 /**
- * Its WAL is the leader's, but its recovery heads for a timeline that the leader never took: it has
- * the history of a promotion that nobody continued. A start from the leader's history ends that
- * (field D51). Where both are on one timeline only a promotion of this node's own, ended by a crash
- * before its first record, is reason enough: there are others why a standby does not stream. One that replays, or is
- * to stream from nobody, has lost nothing: started again it would begin its replay anew, each time. Nor does a start
- * help where the WAL on that way is gone: it would be followed by the next, for ever (simulator, wal1-1081).
+ * Restarts a standby that has not diverged, but whose recovery targets the timeline of an abandoned promotion. The
+ * start uses the leader's history instead (field D51).
+ *
+ * On the leader's own timeline, only an unfinished local promotion or a position beyond the leader's justifies this. A
+ * standby that is replaying or has no upstream is left alone, since each restart would repeat its replay. So is one
+ * whose next WAL is gone, which would be restarted for ever.
  */
-export function lostWay(s: Situation): Decision | null {
-  const { observation, otherLeader, sql } = s;
-  if (otherLeader === null || sql === null || sql.timeline === null || !runsAsStandby(s))
+export function lostWay(situation: Situation): Decision | null {
+  const { observation, otherLeader, sql } = situation;
+  if (otherLeader === null || sql === null || sql.timeline === null || !runsAsStandby(situation))
     return null;
   const { replay, leaderAnswers: answers, notStreamingSince } = observation.memory;
   if (notStreamingSince === null || !observation.upstream.known) return null;
-  // After a long vacancy it has not even tried yet, and a restart would end its clients for nothing.
+  // After a long time without a leader the standby has not tried yet, and a restart would only disconnect clients.
   if (answeredFor(answers, otherLeader.name, observation.now) < LOST_WAY_MS) return null;
   const moves = replay !== null && observation.now - replay.movedAt < LOST_WAY_MS;
   if (!sql.follows || moves || hasMoreToReplay(replay, observation.now, sql)) return null;
@@ -300,11 +306,11 @@ export function lostWay(s: Situation): Decision | null {
   const { timeline, inRecovery, lsn: end } = observation.upstream.value;
   const torn = Math.max(0, ...observation.memory.promotedHere);
   const lsn = standbyLsn(sql);
-  // It wants the rest of a record that a crash broke off, where the leader has not even come to.
+  // The standby asks for the rest of a record that a crash cut off, at an LSN that the leader has not reached.
   const beyond = timeline === sql.timeline && lsn > end;
   if (inRecovery || (timeline === sql.timeline && torn <= timeline && !beyond)) return null;
   const position: Known<Position> = { known: true, value: { timeline: sql.timeline, lsn } };
-  if (compare(s, otherLeader, position).how !== 'follow') return null;
+  if (compare(situation, otherLeader, position).how !== 'follow') return null;
   const lost = beyond
     ? `it asks for WAL from ${formatLsn(lsn)} on, and ${otherLeader.name} is at ${formatLsn(end)}`
     : timeline === sql.timeline
@@ -324,9 +330,9 @@ export function lostWay(s: Situation): Decision | null {
   );
 }
 
-/** It was away for longer than its slot: it serves what it has, and is no redundancy any more. */
-function walGone(s: Situation): Decision | null {
-  const { observation, otherLeader } = s;
+/** Reports a standby whose next WAL the leader has removed. It still serves reads but provides no redundancy. */
+function walGone(situation: Situation): Decision | null {
+  const { observation, otherLeader } = situation;
   const { stranded } = observation.memory;
   if (
     stranded === null ||
@@ -335,34 +341,34 @@ function walGone(s: Situation): Decision | null {
     !lacksWal(observation.upstream.value)
   )
     return null;
-  const calm = steady(s);
-  if (calm === null) return null;
+  const decided = steady(situation);
+  if (decided === null) return null;
   return {
-    ...calm,
+    ...decided,
     rule: 'follow.wal-gone',
     why: `this standby is stuck at ${formatLsn(stranded.lsn)}: ${otherLeader?.name} has removed the WAL that it needs next; reinitialize it, or enable remove_data_directory_on_diverged_timelines`,
   };
 }
 
-function awaitLease(s: Situation): Decision | null {
-  const why = whyNoVote(s);
+function awaitLease(situation: Situation): Decision | null {
+  const why = whyNoVote(situation);
   if (why === null) return null;
-  const decided = steady(s);
+  const decided = steady(situation);
   return decided && { ...decided, rule: 'takeover.unavailable', why };
 }
 
-function diskFull(s: Situation): Decision | null {
-  const decided = s.observation.postgres.walDiskFull ? steady(s) : null;
-  return decided && whileDiskFull(s, decided);
+function diskFull(situation: Situation): Decision | null {
+  const decided = situation.observation.postgres.walDiskFull ? steady(situation) : null;
+  return decided && whileDiskFull(situation, decided);
 }
 
-function replaying(s: Situation): Decision | null {
-  const decided = s.observation.memory.detached === undefined ? null : steady(s);
-  return decided && s.sql && whileReplaying(s, s.sql, decided);
+function replaying(situation: Situation): Decision | null {
+  const decided = situation.observation.memory.detached === undefined ? null : steady(situation);
+  return decided && situation.sql && whileReplaying(situation, situation.sql, decided);
 }
 
-function cannotStream(s: Situation): Decision | null {
-  const decided = whyNotStreaming(s.observation) === null ? null : steady(s);
+function cannotStream(situation: Situation): Decision | null {
+  const decided = whyNotStreaming(situation.observation) === null ? null : steady(situation);
   return decided && { ...decided, rule: 'follow.not-streaming' };
 }
 
@@ -376,14 +382,14 @@ function notStreaming(observation: Observation): boolean {
   return since !== null && observation.now - since >= NOT_STREAMING_MS;
 }
 
-function steady(s: Situation): Decision | null {
-  const { observation, otherLeader, sql } = s;
-  if (otherLeader === null || sql === null || !runsAsStandby(s)) return null;
-  const target = followTarget(s, otherLeader);
+function steady(situation: Situation): Decision | null {
+  const { observation, otherLeader, sql } = situation;
+  if (otherLeader === null || sql === null || !runsAsStandby(situation)) return null;
+  const target = followTarget(situation, otherLeader);
   const upstream = target === null ? null : upstreamOf(target);
-  // Taken away by hand: at its next start, by whomever, it would take writes beside the leader (S8).
+  // If standby.signal was removed manually, the next start would create a second primary (S8).
   const steps: Step[] = observation.postgres.standbySignal ? [] : [{ do: 'markStandby' }];
-  const slots = wantedSlots(s);
+  const slots = wantedSlots(situation);
   if (slots !== null) steps.push(slots);
   if (target !== null && upstream === null) {
     return decision(
@@ -401,7 +407,7 @@ function steady(s: Situation): Decision | null {
     receiver.host === upstream.host &&
     receiver.port === upstream.port;
   if (!connected) steps.push({ do: 'follow', upstream });
-  // Only what it watches counts as time without a stream; and with two to choose from the other one's turn comes soon.
+  // Time without streaming counts only while it is observed, and a cascading standby may have to change upstream soon.
   const settled = connected && !notStreaming(observation);
   return decision(
     observation,
@@ -434,9 +440,9 @@ function waitForServer({ observation, otherLeader }: Situation): Decision | null
 }
 
 /**
- * Before version 16 pg_rewind goes by the last checkpoints: a standby that has come to a later timeline than its leader, and
- * to no checkpoint there, is "on the same timeline". Started, it would be stopped and rewound for ever. Nor is it copied
- * anew: it may be the last to have what a later leader acknowledged (rule S7; simulator, syI-265). Null: it was no such rewind.
+ * Explains a rewind that changed nothing; null otherwise. Before version 16, pg_rewind compares the last checkpoints,
+ * so it misses a standby that is on a later timeline than its leader but has no checkpoint there. Starting that standby
+ * would loop, and a clone could destroy the last copy of acknowledged commits (rule S7).
  */
 export function idleRewind(
   { job, postgres: { control } }: Observation,

@@ -13,14 +13,14 @@ import type {
   Successor,
 } from '../model/model.ts';
 
-/** False only where that is known. */
+/** Returns false only if the server is known not to be a primary. */
 export function perhapsPrimary(facts: PostgresFacts): boolean {
   if (facts.postmaster.kind === 'none') return facts.orphans > 0;
   if (facts.sql.known) return !facts.sql.value.inRecovery;
   return !facts.standbySignal;
 }
 
-/** Not positively another's: nothing is there yet, or nothing contradicts it. */
+/** Whether the data may belong to this cluster: the directory is empty, or nothing contradicts it. */
 export function mayBeOurs(
   { dataDirectory, control }: PostgresFacts,
   { initialize }: ClusterView,
@@ -30,7 +30,7 @@ export function mayBeOurs(
   return control.value.systemIdentifier === initialize.systemIdentifier;
 }
 
-/** Positively this cluster's: nothing is written into any other folder, an empty one included (S7). */
+/** Whether the data is known to belong to this cluster. No other directory is written to, even an empty one (S7). */
 export function isOurs(
   { dataDirectory, control }: PostgresFacts,
   { initialize }: ClusterView,
@@ -40,7 +40,7 @@ export function isOurs(
   return control.value.systemIdentifier === initialize.systemIdentifier;
 }
 
-/** What pg_control says of a standby's data. */
+/** The pg_control states of a standby. */
 export const AS_STANDBY: readonly ControlState[] = ['in archive recovery', 'shut down in recovery'];
 
 interface Found {
@@ -57,20 +57,21 @@ export function rememberSuccessor(
 ): Successor | null {
   if (leads) return null;
   if (!cluster.known || !control.known) return before;
-  const leader = cluster.value.leader?.name ?? heirOf(name, cluster.value, control.value);
+  const leader =
+    cluster.value.leader?.name ?? switchoverCandidate(name, cluster.value, control.value);
   if (leader === null || leader === name) return before;
   const { state, checkpointLsn } = control.value;
-  // That it follows somebody pg_control says itself.
+  // Once pg_control shows a standby, the successor need not be remembered.
   if (AS_STANDBY.includes(state)) return null;
   const same = before?.name === leader && before.checkpointLsn === checkpointLsn;
   return same ? before : { name: leader, checkpointLsn };
 }
 
 /**
- * To whom this node has handed over, with what is here now: a daemon that ends right after that does not see the other
- * one elected, which happens all the same.
+ * The candidate of this member's switchover, if the data has not changed since. A daemon that exits right after the
+ * switchover does not see the election, which happens anyway.
  */
-function heirOf(
+function switchoverCandidate(
   name: string,
   { handover }: Pick<ClusterView, 'handover'>,
   { state, checkpointLsn }: ControlFile,
@@ -79,7 +80,7 @@ function heirOf(
   return isLast && state === 'shut down' ? handover.candidate : null;
 }
 
-/** Who took the place of what is here; null: nobody who is known. */
+/** The member that succeeded the local data as the primary; null if none is known. */
 export function successorOf(
   { control }: Pick<PostgresFacts, 'control'>,
   succeeded: Successor | null,
@@ -88,7 +89,7 @@ export function successorOf(
   return control.value.checkpointLsn === succeeded.checkpointLsn ? succeeded.name : null;
 }
 
-/** What pg_control says also of a standby that replays for hours before it takes a connection. */
+/** Recognizes a standby from pg_control, which works even while it replays for hours without accepting connections. */
 export function standsBy({
   standbySignal,
   control,
@@ -98,36 +99,35 @@ export function standsBy({
   return standbySignal && control.known && AS_STANDBY.includes(control.value.state);
 }
 
-/** A standby of nobody comes of these, as of a former primary that is to take part in the race. */
+/** These jobs can leave a standby without an upstream, such as a former primary started for the leader race. */
 const STARTED: readonly (JobKind | undefined)[] = ['start', 'restart'];
 
-const NOBODY = { lastLeader: null, succeeded: null } as const;
+const NO_KNOWN_LEADER = { lastLeader: null, succeeded: null } as const;
 
 /**
- * A standby of somebody whom this store has never named to this daemon: its primary may serve where no daemon
- * looks after it yet, or under another etcd, namespace or scope. Neither silence nor time says anything about it.
- * An operator's word does; so does taking `standby.signal` away. Until then its settings are not touched either:
- * whom it follows stands among them.
- * So it is with a former primary whose place another member has taken.
- * @param memory whom this daemon has seen lead, and its last life
+ * Whether this is a standby, or a replaced primary, whose leader this daemon has never seen in etcd. That leader may
+ * run without a daemon, or under another etcd, namespace or scope, so no timeout proves that it is gone. Only a
+ * requested failover or the removal of `standby.signal` overrides this. Until then the server's settings, which name
+ * its upstream, are left unchanged.
+ * @param memory the leaders that this daemon has seen, including in its previous run
  */
 export function followsStranger(
   { name, postgres, job }: Pick<Observation, 'name' | 'postgres' | 'job'>,
   view: ClusterView,
-  { lastLeader: last, succeeded }: Pick<Memory, 'lastLeader' | 'succeeded'> = NOBODY,
+  { lastLeader: last, succeeded }: Pick<Memory, 'lastLeader' | 'succeeded'> = NO_KNOWN_LEADER,
 ): boolean {
   const { standbySignal, control, sql } = postgres;
   if (view.initialize.kind === 'initialized' || requestedFailover(view) === name) return false;
-  // One that is presumed by its record has not led here: it may be that primary, whose daemon has just begun.
+  // A leader presumed from its member key has not led here. It may be that primary, with a newly started daemon.
   const led = last !== null && last.modRevision > 0;
   if (led || (view.leader === null && view.elected !== null)) return false;
   if (!standbySignal || STARTED.includes(job?.kind)) return false;
-  // Also one that follows an archive alone.
+  // This includes a standby that only restores from an archive.
   if (sql.known) return sql.value.inRecovery;
   if (successorOf(postgres, succeeded) !== null) return true;
   return !control.known || AS_STANDBY.includes(control.value.state);
 }
 
-/** What is said of it then. Patroni ends instead, if its standby runs (contract 5.3.11). */
+/** The message for that case. Patroni exits instead if its standby is running. */
 export const STRANGE_STORE =
   'etcd has no record of this cluster, and the local PostgreSQL is a standby whose primary may still be running. Start Tenure on the primary first, and check etcd3, namespace and scope. If that primary is lost, see docs/guide/troubleshooting.md';

@@ -7,13 +7,13 @@ import { describeStreamObstacle, type StreamObstacle } from '../model/stream-obs
 import type { Situation } from '../situation.ts';
 import { includesName } from '../sync/quorum.ts';
 
-/** Exits in a row, each shortly after a start. */
+/** This many consecutive exits, each shortly after a start, are a crash loop. */
 const CRASH_LOOP_EXITS = 2;
 /** A standby with little free space can still stream into recycled segments, so it has this long to try. */
 const DISK_FULL_MS = 1000;
 /** With a full disk, the standby connects for a moment once in this period. */
 const DISK_RETRY = { everyMs: 60_000, forMs: 2000 };
-/** As long as a promotion lets queries block replay. */
+/** How long queries may block replay; the same as during a promotion. */
 const CONFLICT_MS = 1000;
 const WATCH_MS = 100;
 /** The leader decides within this time whether to wait, so the standby reports its progress promptly. */
@@ -39,17 +39,22 @@ export function streamObstacle({ postgres, memory, now }: Standby): StreamObstac
  * standby, the queries that block replay are terminated.
  * @param steady the decision of a standby that follows the leader
  */
-export function whileReplaying(s: Situation, sql: SqlFacts, steady: Decision): Decision | null {
-  const { memory, now, settings } = s.observation;
+export function whileReplaying(
+  situation: Situation,
+  sql: SqlFacts,
+  steady: Decision,
+): Decision | null {
+  const { memory, now, settings } = situation.observation;
   const { detached } = memory;
-  if (detached === undefined || s.otherLeader === null || settings.tags.nostream) return null;
+  if (detached === undefined || situation.otherLeader === null || settings.tags.nostream)
+    return null;
   if (!hasMoreToReplay(memory.replay, now, sql)) return null;
   const detachedMs = now - detached.since;
-  const { name: leader, tenure } = s.otherLeader;
-  const awaited = includesName(tenure?.awaited ?? [], s.observation.name);
-  const hurried = detachedMs < WATCH_FOR_MS || (awaited && sql.replayBlocked);
-  const wakeInMs = Math.min(steady.wakeInMs, hurried ? WATCH_MS : 1000);
-  if (detachedMs < CONFLICT_MS && streamObstacle(s.observation) === null)
+  const { name: leader, tenure } = situation.otherLeader;
+  const awaited = includesName(tenure?.awaited ?? [], situation.observation.name);
+  const urgent = detachedMs < WATCH_FOR_MS || (awaited && sql.replayBlocked);
+  const wakeInMs = Math.min(steady.wakeInMs, urgent ? WATCH_MS : 1000);
+  if (detachedMs < CONFLICT_MS && streamObstacle(situation.observation) === null)
     return { ...steady, wakeInMs };
   const cause = describeStreamObstacle('replay', replayObstacle(sql));
   const why = `not streaming from ${leader}: ${cause}, and PostgreSQL connects only after it has replayed the WAL that it has`;

@@ -1,6 +1,6 @@
 /**
- * How a node that is not the leader comes to follow it: follow, rewind or clone, from timelines
- * and histories (rule S6, S7; contract 5.14; field D44–D48).
+ * Decides from timelines and their histories whether a member can follow the leader, or needs a rewind or a clone
+ * (rules S6, S7; field D44–D48).
  */
 
 import type { Parted, TimelineOwner } from '../model/dcs-records.ts';
@@ -19,7 +19,7 @@ import { takenBy } from '../timeline/timeline-owner.ts';
 
 export type Rejoin =
   | { readonly how: 'follow'; readonly why: string }
-  /** `discardedBytes`: WAL after the point where both histories part. */
+  /** `discardedBytes` is the amount of local WAL after the point of divergence. */
   | { readonly how: 'rewind'; readonly why: string; readonly discardedBytes: number | null }
   | { readonly how: 'clone'; readonly why: string }
   | { readonly how: 'wait'; readonly why: string }
@@ -30,20 +30,20 @@ export interface LocalHistory {
   readonly position: Known<Position>;
   readonly control: Known<ControlFile>;
   readonly interrupted: InterruptedWork | null;
-  /** Ends of failed rejoins since the last success. */
+  /** The number of failed attempts to rejoin since the last success. */
   readonly failures: number;
-  /** pg_rewind said that it cannot, or could not even begin again and again. */
+  /** pg_rewind failed, or repeatedly could not begin. */
   readonly rewindFailed: boolean;
-  /** The leader has removed the WAL that comes next, and nothing else brings it. */
+  /** The leader has removed the WAL that comes next, and no other source supplies it. */
   readonly walGone: boolean;
-  /** Timelines that this node promoted to, by its own journal. */
+  /** The timelines that this member was promoted to, according to its node state. */
   readonly promotedHere: readonly number[];
   readonly promotedAs: Memory['promotedAs'];
   readonly owner: TimelineOwner | null;
-  /** Of the timeline that its data are on; null: not known. */
+  /** The history of the local timeline; null if unknown. */
   readonly history: readonly HistoryEntry[] | null;
   readonly parted: Parted | null;
-  /** It has been a primary, and has not handed over to whoever leads now: numbers do not tell what it wrote, or beside whom. */
+  /** The data is a former primary's that did not switch over, so timeline numbers cannot rule out divergence. */
   readonly unasked: boolean;
 }
 
@@ -88,7 +88,7 @@ export function rejoin(
       why: `waiting for the promotion of ${leader.name} before comparing WAL`,
     };
   if (diverged === null) {
-    // Nothing here that the leader does not have; but S7: only with leave, and from a leader that is one.
+    // The data has not diverged. A clone needs the operator's permission and a promoted leader (S7).
     if (local.walGone && settings.removeDataDirectoryOnDivergedTimelines && !upstream.inRecovery)
       return { how: 'clone', why: `${leader.name} has removed the WAL after ${at(position)}` };
     return {
@@ -102,7 +102,7 @@ export function rejoin(
   return repair(diverged, leader, control, local, settings);
 }
 
-/** Equal numbers with other contents: nothing but these looks would keep PostgreSQL from mixing the two (S6). */
+/** Detects different WAL under the same timeline number, which PostgreSQL itself would mix (S6). */
 export function hiddenDivergence(
   name: string,
   local: LocalHistory,
@@ -114,23 +114,26 @@ export function hiddenDivergence(
   return (
     takenTwice(name, position, local, claims) ??
     otherBeginning(position, local.history, upstream) ??
-    besideLeader(position, upstream) ??
-    partedBefore(position, local.parted, upstream)
+    wroteAsSecondPrimary(position, upstream) ??
+    rememberedDivergence(position, local.parted, upstream)
   );
 }
 
 interface Divergence {
   readonly why: string;
   readonly discardedBytes: number | null;
-  /** pg_rewind cannot see it: same timeline number, other contents (S6). */
+  /** The WAL differs under the same timeline number, which pg_rewind cannot detect (S6). */
   readonly sameNumber: boolean;
 }
 
 /**
- * A standby took writes while another member led: `standby.signal` was removed by hand, or somebody started it without
- * the daemon. Neither a number nor a position tells, and replay of the leader's WAL would damage the data.
+ * A standby accepted writes while another member led, because `standby.signal` was removed or it was started without
+ * the daemon. Its timeline and LSN do not show this, and replaying the leader's WAL would corrupt the data.
  */
-function besideLeader({ timeline }: Position, { name, sameWal }: UpstreamFacts): Divergence | null {
+function wroteAsSecondPrimary(
+  { timeline }: Position,
+  { name, sameWal }: UpstreamFacts,
+): Divergence | null {
   if (sameWal !== false) return null;
   return {
     why: `this server accepted writes on timeline ${timeline} as a second primary: its WAL differs from that of ${name}`,
@@ -139,8 +142,8 @@ function besideLeader({ timeline }: Position, { name, sameWal }: UpstreamFacts):
   };
 }
 
-/** The WAL that told is gone by now, or nobody could be asked for it. */
-function partedBefore(
+/** Uses the remembered divergence when the WAL that showed it is gone or cannot be fetched. */
+function rememberedDivergence(
   { timeline }: Position,
   parted: Parted | null,
   upstream: UpstreamFacts,
@@ -150,7 +153,7 @@ function partedBefore(
   return { why: parted.why, discardedBytes: null, sameNumber: true };
 }
 
-/** The number was claimed again, by another member: equal numbers hide different contents. */
+/** Another member has reserved the same timeline number, so its WAL differs. */
 function takenTwice(
   name: string,
   { timeline }: Position,
@@ -170,8 +173,8 @@ function takenTwice(
 }
 
 /**
- * Two members were promoted to one number, and no claim tells: one by hand, say, while its daemon was down. PostgreSQL
- * compares numbers alone, and would stream other rows into these data (rule S6).
+ * Two members were promoted to the same timeline without a reservation, for example one manually while its daemon was
+ * down. PostgreSQL compares only the numbers and would stream foreign WAL into this data (rule S6).
  */
 function otherBeginning(
   { timeline }: Position,
@@ -228,8 +231,8 @@ function repair(
       : refuse(diverged.why, 'pg_rewind cannot distinguish timelines with the same number', REMOVE);
   }
   const rewindable = control.dataChecksums || control.walLogHints;
-  // Without leave to clone it is tried again, with pauses: what was missing may be there by then, and
-  // nothing else could ever bring this node back.
+  // Without permission to clone, the rewind is retried with a backoff: its obstacle may go away, and there is no other
+  // way to rejoin.
   const giveUp = local.rewindFailed && (mayClone || settings.removeDataDirectoryOnRewindFailure);
   if (settings.usePgRewind && rewindable && !giveUp) {
     // Before that checkpoint pg_control of the leader still names the old timeline, and pg_rewind

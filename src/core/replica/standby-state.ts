@@ -5,8 +5,8 @@ import { isInconclusive } from '../model/known.ts';
 import type { StreamAttempts } from '../model/memory.ts';
 import type { Observation } from '../model/model.ts';
 
-/** After that people are told, ms: a leader that has just been elected needs a moment. */
-const TELL_MS = 10_000;
+/** A standby is reported as not streaming only after this time, because a new leader needs a moment. */
+const REPORT_AFTER_MS = 10_000;
 
 export function rememberStreamAttempts(observation: Observation): StreamAttempts | null {
   const { memory, cluster, upstream, now } = observation;
@@ -20,17 +20,17 @@ export function rememberStreamAttempts(observation: Observation): StreamAttempts
   return isInconclusive(upstream) ? attempts : { ...attempts, error: upstream.why };
 }
 
-/** Why a standby that should stream does not; null: it does, or has had no need or no time to. */
+/** Why the standby does not stream; null if it streams, need not stream, or has not had time to connect. */
 export function whyNotStreaming(observation: Observation): string | null {
   const { memory, now, upstream, postgres, settings } = observation;
   const attempts = rememberStreamAttempts(observation);
   if (attempts === null || settings.tags.nostream || !postgres.sql.known) return null;
-  if (now - (memory.notStreamingSince ?? now) < TELL_MS) return null;
+  if (now - (memory.notStreamingSince ?? now) < REPORT_AFTER_MS) return null;
   if (attempts.error !== null) return attempts.error;
   const { replay } = memory;
   // PostgreSQL connects only after it has replayed what is in pg_wal and in the archive.
   const idleMs = now - Math.max(attempts.since, replay?.movedAt ?? 0);
-  if (idleMs < TELL_MS || hasMoreToReplay(replay, now, postgres.sql.value)) return null;
+  if (idleMs < REPORT_AFTER_MS || hasMoreToReplay(replay, now, postgres.sql.value)) return null;
   if (observation.remote !== undefined && !observation.lease.holdsLeaderKey)
     return `no WAL arrives from ${attempts.leader}; see the walreceiver's error in the PostgreSQL log`;
   const asked = observation.remote?.name ?? attempts.leader;
@@ -39,10 +39,10 @@ export function whyNotStreaming(observation: Observation): string | null {
     : `${asked} accepts replication connections; see the walreceiver's error in the PostgreSQL log`;
 }
 
-/** "No action" would be believed by whoever looks for the reason of a lag. */
+/** The standby's status line. It avoids "no action" when streaming has stopped, which would mislead an operator. */
 export function standing(observation: Observation, source: string): string {
   const { name, memory, now } = observation;
-  if (now - (memory.notStreamingSince ?? now) < TELL_MS)
+  if (now - (memory.notStreamingSince ?? now) < REPORT_AFTER_MS)
     return `no action. I am (${name}), a secondary, and following ${source}`;
   const why = whyNotStreaming(observation) ?? 'see the PostgreSQL log';
   return `I am (${name}), a secondary, following ${source}, but not streaming: ${why}`;

@@ -1,4 +1,4 @@
-/** A bootstrap that did not come to its end in the store (contract 5.7; rule S8). */
+/** A bootstrap whose completion was not recorded in etcd (rule S8). */
 import { expect, it } from 'vitest';
 import { decide } from '../../../src/core/decide.ts';
 import type { MemberRole, Observation, PostgresFacts } from '../../../src/core/model/model.ts';
@@ -18,7 +18,7 @@ const owner = (postgres: PostgresFacts, role: MemberRole): Observation =>
     ),
   });
 
-it('whole data put their system identifier in the place of the bootstrap, in one step', () => {
+it('complete data replaces the bootstrap marker with its system identifier in one step', () => {
   const { steps } = decide(owner(given.stopped('in production'), 'uninitialized'));
   expect(steps).toEqual([
     { do: 'releaseInitialize', modRevision: 3, leaving: expect.stringMatching(/^\d+$/) },
@@ -41,7 +41,7 @@ itDecides([
     observation: owner(given.stopped('shut down in recovery', { standbySignal: true }), 'replica'),
     rule: 'join.bootstrap-failed',
     steps: ['releaseInitialize'],
-    because: 'its primary may serve where this store does not know of it',
+    because: 'its primary may serve without being known to this etcd',
   },
   {
     given: 'data that were never finished',
@@ -51,7 +51,7 @@ itDecides([
     ),
     rule: 'join.bootstrap-failed',
     steps: ['releaseInitialize'],
-    because: 'anybody may begin anew',
+    because: 'any member may bootstrap again',
   },
 ]);
 

@@ -1,4 +1,4 @@
-/** What happens to copies and standbys that somebody else's absence has cut off. */
+/** Clones and standbys that were cut off by the absence of a member. */
 import { describe, expect, it } from 'vitest';
 import { decide } from '../../../src/core/decide.ts';
 import type { Job, Member, Observation, SqlFacts } from '../../../src/core/model/model.ts';
@@ -61,7 +61,7 @@ describe('a standby without a connection, from before the promotion of its leade
       }),
     });
 
-  it('is started again when it stands still: it has lost its way', () => {
+  it('is restarted when it makes no progress, as it targets a wrong timeline', () => {
     expect(decide(standby({})).rule).toBe('follow.lost-way');
     expect(decide(standby({ receiveLsn: 4400, applyDelayMs: 600_000 })).rule).toBe(
       'follow.lost-way',
@@ -75,7 +75,7 @@ describe('a standby without a connection, from before the promotion of its leade
     ['waits for its delay', standby({ receiveLsn: 4400, applyDelayMs: 3_600_000 })],
     ['is to stream from nobody', standby({ follows: false })],
     [
-      'needs WAL that its leader has removed, which no start brings back (simulator, wal1-1081)',
+      'needs WAL that its leader has removed, which no start brings back',
       {
         ...standby({}),
         upstream: given.known(
@@ -113,7 +113,7 @@ describe('a standby whose WAL is gone at the leader', () => {
   });
   const stop = given.ended('stop', true, given.stoppedFor('diverged'));
 
-  it('says so, and goes on serving', () => {
+  it('reports it and keeps serving reads', () => {
     expect(decide(stuck(false))).toMatchObject({
       rule: 'follow.wal-gone',
       why: expect.stringMatching(
@@ -148,7 +148,7 @@ describe('a standby whose WAL is gone at the leader', () => {
     );
   });
 
-  it('is not cloned from a copy that ends where it was itself (simulator, x-727)', () => {
+  it('is not cloned from a copy that ends where it was itself', () => {
     const sources = (tags: Partial<Member['tags']>): Partial<Observation> => ({
       cluster: given.known(
         given.cluster({
@@ -177,17 +177,14 @@ it.each([
   ['is behind, but streams', 'streaming', 4001, 'n3'],
   ['is behind, and does not stream', null, 4001, 'n1'],
   ['does not stream, but has replayed all that the leader published', null, 4000, 'n3'],
-])(
-  'a clonefrom member that %s (simulator, test-193283)',
-  (_how, replicationState, optime, from) => {
-    const tags = { ...given.plainTags, clonefrom: true };
-    const members = [
-      given.member('n1', { role: 'primary' }),
-      given.member('n3', { tags, replicationState, position: 6000, replayLsn: 4000 }),
-    ];
-    const status = { ...given.cluster().status, optime };
-    const cluster = given.known(given.cluster({ members, status }));
-    const job = jobOf(given.replica({ cluster, postgres: given.emptyDirectory() }));
-    expect(job).toMatchObject({ kind: 'clone', from: { name: from } });
-  },
-);
+])('a clonefrom member that %s', (_how, replicationState, optime, from) => {
+  const tags = { ...given.plainTags, clonefrom: true };
+  const members = [
+    given.member('n1', { role: 'primary' }),
+    given.member('n3', { tags, replicationState, position: 6000, replayLsn: 4000 }),
+  ];
+  const status = { ...given.cluster().status, optime };
+  const cluster = given.known(given.cluster({ members, status }));
+  const job = jobOf(given.replica({ cluster, postgres: given.emptyDirectory() }));
+  expect(job).toMatchObject({ kind: 'clone', from: { name: from } });
+});

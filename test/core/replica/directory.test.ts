@@ -1,4 +1,4 @@
-/** Whose the data directory is, and whether it can be read, comes before anything that is done to it (S4, S7). */
+/** A data directory is changed only if it is readable and belongs to this cluster (S4, S7). */
 import { describe, expect, it } from 'vitest';
 import { decide } from '../../../src/core/decide.ts';
 import * as given from '../observations.ts';
@@ -15,7 +15,7 @@ describe('a data directory', () => {
     ]);
   });
 
-  it('all are empty, and the store has the keys of a cluster: that says how to go on', () => {
+  it('the log says how to proceed when all are empty and etcd still has the keys of a cluster', () => {
     const empty = { dataDirectory: { kind: 'empty' }, control: given.unknown('empty') } as const;
     const nobody = given.leaderless({ members: [] });
     const seen = given.contender({
@@ -30,7 +30,7 @@ describe('a data directory', () => {
     expect(there.why, 'somebody has the data').toBe('waiting for leader to bootstrap');
   });
 
-  it('a disk that is only late with its answer ends no daemon at its start', () => {
+  it('a slow disk does not make the daemon exit at startup', () => {
     const postgres = given.stopped('shut down', {
       dataDirectory: { kind: 'unreadable', why: 'data directory: no answer in 1500 ms' },
       control: given.unknown('no answer'),

@@ -11,7 +11,7 @@ import type {
 import { rememberParted } from '../../../src/core/replica/compare-wal.ts';
 import * as given from '../observations.ts';
 
-/** n2 is stopped; somebody had started it as a primary beside n1, on the same timeline. */
+/** n2 is stopped, after it ran as a second primary beside n1 on the same timeline. */
 const beside = (
   change: Partial<UpstreamFacts> | null,
   parted: Observation['memory']['parted'] = null,
@@ -24,12 +24,12 @@ const beside = (
   });
 const FOUND = rememberParted(beside({ sameWal: false }));
 
-test('data that part from the leader’s on its own timeline are remembered, until they are the same or made anew', () => {
+test('divergence on the same timeline is remembered until the WAL matches or the data is replaced', () => {
   expect(FOUND).toEqual({
     timeline: 1,
     why: 'this server accepted writes on timeline 1 as a second primary: its WAL differs from that of n1',
   });
-  // Nobody answers, the leader is a standby yet, or has removed that WAL.
+  // The leader does not answer, is still a standby, or has removed that WAL.
   for (const change of [null, { inRecovery: true }, {}])
     expect(rememberParted(beside(change, FOUND))).toEqual(FOUND);
   expect(rememberParted(beside({ sameWal: true }, FOUND))).toBeNull();
@@ -38,13 +38,13 @@ test('data that part from the leader’s on its own timeline are remembered, unt
   expect(remember(look.memory, { ...look, ended: null }).parted).toEqual(FOUND);
 });
 
-test('a leader with the data of another cluster, as after pg_upgrade in pause, says nothing of them', () => {
+test('a leader with the data of another cluster, as after pg_upgrade in pause, proves no divergence', () => {
   const other = { systemIdentifier: '7000000000000000009', sameWal: false };
   expect(rememberParted(beside(other))).toBeNull();
   expect(rememberParted(beside({ ...other, sameWal: true }, FOUND))).toEqual(FOUND);
 });
 
-test('a copy or a backup that an operator has put in their place is not barred by them', () => {
+test('a copy or a backup that replaces diverged data is not barred', () => {
   const look = { ...beside(null, FOUND), ended: null };
   const dataDirectory = { kind: 'cluster', majorVersion: 17, unused: true } as const;
   const copied = { ...look, postgres: { ...look.postgres, dataDirectory } };
@@ -55,7 +55,7 @@ test('a copy or a backup that an operator has put in their place is not barred b
   expect(remember(look.memory, restored).parted).toBeNull();
 });
 
-test('they follow nobody, also when the WAL that told has been removed', () => {
+test('diverged data follows no leader, even after the WAL that showed it is removed', () => {
   const { why } = decide(beside({}, FOUND));
   expect(why).toMatch(
     /^not starting PostgreSQL: this server accepted writes on timeline 1 as a second/,
@@ -63,7 +63,7 @@ test('they follow nobody, also when the WAL that told has been removed', () => {
   expect(decide(beside({}))).toMatchObject({ steps: [{ do: 'startJob' }] });
 });
 
-test('started all the same, they are stopped before a leader’s WAL gets into them', () => {
+test('a diverged standby that was started is stopped before it replays WAL of the leader', () => {
   const started = (parted: Observation['memory']['parted']): Observation =>
     given.replica({ memory: given.memory({ parted }) });
   expect(decide(started(FOUND))).toMatchObject({
@@ -101,7 +101,7 @@ test('a former leader is compared with a Patroni, which may have taken the numbe
   expect(decide(given.replica({ cluster, memory, job: started })).rule).toBe('follow.steady');
 });
 
-test('they take no part in a race, unless an operator names that member', () => {
+test('diverged data stays out of the race unless an operator names the member', () => {
   const vacant = (failover: FailoverRequest | null): Observation => ({
     ...beside(null, FOUND),
     cluster: given.known(given.leaderless({ failover })),
@@ -115,7 +115,7 @@ test('they take no part in a race, unless an operator names that member', () => 
   expect(decide(vacant(named)).steps).toMatchObject([{ do: 'startJob' }]);
 });
 
-test('a primary on the timeline of its leader has parted, though that one never answers (simulator, br1-75)', () => {
+test('a primary on the timeline of its leader has diverged, even if the leader never answers', () => {
   const finds = (
     change: Partial<Member>,
     known: Partial<Observation['memory']> = {},

@@ -25,7 +25,7 @@ const onTwo = given.upstream({
   lsn: 6000,
 });
 
-/** Long enough ago for the next try. */
+/** A failure whose backoff has expired. */
 const rewindFailed = (how: { readonly notBegun?: true }, times = 1) =>
   given.memory({
     lastRole: 'primary',
@@ -47,7 +47,7 @@ const exPrimary = (end: number, change: Partial<Observation> = {}): Observation 
     ...change,
   });
 
-/** Does not stream from a leader that has answered for so long, ms. */
+/** A standby that does not stream although its leader has answered for this long, ms. */
 const withoutStream = (answersMs: number) =>
   given.memory({
     lastRole: 'replica',
@@ -174,17 +174,17 @@ const cases: readonly {
     observation: exPrimary(4501, { memory: rewindFailed({}) }),
     rule: 'follow.rejoin',
     job: 'rewind',
-    because: 'nothing is destroyed without leave (S7), and nothing else brings it back',
+    because: 'nothing is destroyed without permission (S7), and nothing else brings it back',
   },
   {
-    given: 'a diverged member whose rewind failed, and leave to clone then',
+    given: 'a diverged member whose rewind failed, and permission to clone then',
     observation: exPrimary(4501, { memory: rewindFailed({}), settings: mayClone }),
     rule: 'follow.rejoin',
     job: 'clone',
     because: 'the operator allowed it',
   },
   {
-    given: 'leave to clone, and a rewind that found nobody',
+    given: 'permission to clone, and a rewind that could not connect',
     observation: exPrimary(4501, {
       memory: rewindFailed({ notBegun: true }),
       settings: mayClone,
@@ -194,7 +194,7 @@ const cases: readonly {
     because: 'a leader that was just restarted is no reason to give up a data directory',
   },
   {
-    given: 'leave to clone, and five rewinds that found nobody',
+    given: 'permission to clone, and five rewinds that could not connect',
     observation: exPrimary(4501, {
       memory: rewindFailed({ notBegun: true }, 5),
       settings: mayClone,
@@ -215,7 +215,7 @@ const cases: readonly {
     observation: exPrimary(4501, { settings: given.settings({ usePgRewind: false }) }),
     rule: 'follow.rejoin',
     job: null,
-    because: 'nothing is destroyed without leave (S7)',
+    because: 'nothing is destroyed without permission (S7)',
   },
   {
     given: 'a diverged member with pg_rewind off and removal allowed',
@@ -276,7 +276,7 @@ const cases: readonly {
     because: 'it can never stream again as it is',
   },
   {
-    given: 'D51: a running standby that heads for a timeline nobody continued',
+    given: 'D51: a running standby that heads for a timeline that was abandoned',
     observation: given.replica({
       cluster: given.known(second),
       postgres: given.running(

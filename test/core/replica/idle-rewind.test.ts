@@ -3,7 +3,7 @@ import { decide } from '../../../src/core/decide.ts';
 import type { ControlFile, Observation } from '../../../src/core/model/model.ts';
 import * as given from '../observations.ts';
 
-/** n2 had come to timeline 2, with its last checkpoint on 1; pg_rewind to n1 has just ended well. */
+/** n2 reached timeline 2 with its last checkpoint on timeline 1. pg_rewind to n1 has just succeeded. */
 function rewound(change: Partial<ControlFile>, timeline = 1): Observation {
   const state = 'shut down in recovery';
   const control = given.known(given.control({ state, minRecoveryEndTimeline: 2, ...change }));

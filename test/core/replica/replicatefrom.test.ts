@@ -1,4 +1,4 @@
-/** Whom a standby streams from that is told to stream from another one, or from nobody (contract 5.10.3). */
+/** The upstream of a standby with the replicatefrom or nostream tag. */
 import { describe, expect, it } from 'vitest';
 import { decide } from '../../../src/core/decide.ts';
 import * as given from '../observations.ts';
@@ -32,7 +32,7 @@ it.each([
     given.stopped('shut down', { walEnd: given.known({ timeline: 1, lsn: 9 }) }),
   ],
   ['a leader that handed over in pause', given.stopped('shut down'), true],
-])('nostream: %s is started, and streams from nobody', (_what, postgres, paused = false) => {
+])('nostream: %s is started, and has no upstream', (_what, postgres, paused = false) => {
   const observation = given.replica({
     settings: given.settings({ tags: { ...given.plainTags, nostream: true }, paused }),
     postgres,
@@ -79,7 +79,7 @@ it.each([
   });
 });
 
-describe('a standby that has lost its way', () => {
+describe('a standby that targets a wrong timeline', () => {
   const stopped = (sameWal: boolean) =>
     given.replica({
       settings: given.settings({ tags: { ...given.plainTags, replicatefrom: 'n3' } }),
@@ -97,7 +97,7 @@ describe('a standby that has lost its way', () => {
     ]);
   });
 
-  it('is not started on other WAL than that of its leader, again and again (simulator, u-1-622)', () => {
+  it('is not started on other WAL than that of its leader, again and again', () => {
     expect(decide(stopped(false)).why).toMatch(/its WAL differs from that of n1/);
   });
 });
@@ -108,7 +108,7 @@ it.each([
   ['n3 has more, and does not send it', null, 6000, 15_000, 'n1'],
   ['n3 has no more itself', null, 5000, 15_000, 'n3'],
   ['the leader sends what n3 has', 'n1', 20_000_000, 60_000, 'n1'],
-  // By the record of a member that streams side by side with this one (simulator, test-5187).
+  // The member streams in parallel, and is ahead only because its key was read later.
   ['the leader has sent all but the last of what n3 has', 'n1', 6000, 60_000, 'n3'],
   ['the leader has just sent what n3 has', 'n1', 5000, 15_000, 'n1'],
   ['the leader has sent what n3 has for a while', 'n1', 5000, 60_000, 'n3'],

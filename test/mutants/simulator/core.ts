@@ -108,7 +108,7 @@ export const coreVariants: readonly Variant[] = [
     edits: [
       {
         find: '  dropBackupKey,\n  demote,',
-        replace: '  dropBackupKey,\n  (s) => (demote(s), null),',
+        replace: '  dropBackupKey,\n  (situation) => (demote(situation), null),',
       },
       {
         find: 'if (settings.paused) return { state: before, actions: [] };',
@@ -123,7 +123,8 @@ export const coreVariants: readonly Variant[] = [
     edits: [
       {
         find: '  steady,\n  waitForServer,',
-        replace: '  (s) => (steady(s), null),\n  (s) => (waitForServer(s), null),',
+        replace:
+          '  (situation) => (steady(situation), null),\n  (situation) => (waitForServer(situation), null),',
       },
     ],
   },
