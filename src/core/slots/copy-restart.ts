@@ -8,31 +8,35 @@ import { logicalTask } from './logical-slots.ts';
 
 const RULE = 'follow.copy-slots';
 const SOON_MS = 200;
-/** Between the turns of two standbys, so that the second sees the first one restarting, ms. */
+/** The interval between two standbys' turns, so that the second sees the first one restarting. */
 const TURN_MS = 2000;
 /** How long a standby waits for another that is not streaming, ms. */
 const PATIENCE_MS = 60_000;
 
 export const copyingSlots: readonly Rule[] = [restartToCopy];
 
-function restartToCopy(s: Situation): Decision | null {
-  const { observation, cluster, otherLeader, sql } = s;
+function restartToCopy(situation: Situation): Decision | null {
+  const { observation, cluster, otherLeader, sql } = situation;
   const { copyableSlots } = observation.postgres;
-  if (!copyableSlots || sql === null || !runsAsStandby(s) || observation.settings.paused)
+  if (!copyableSlots || sql === null || !runsAsStandby(situation) || observation.settings.paused)
     return null;
   if (otherLeader?.role !== 'primary' || otherLeader.state !== 'running') return null;
   // A restart would end an operator's replay pause, or remove the candidate of a switchover.
   if (sql.replayPaused || cluster.failover?.scheduledAt === null) return null;
-  if (restartFailed(s)) return null;
-  const task = logicalTask(s, sql);
+  if (restartFailed(situation)) return null;
+  const task = logicalTask(situation, sql);
   if (task?.role !== 'copies' || sql.walReceiver?.status !== 'streaming') return null;
   const names = copyableSlots.names.filter((name) => task.slots.some((slot) => slot.name === name));
-  const target = followUpstream(s, otherLeader);
-  if (names.length === 0 || !target.known || !hasTurn(s, observation.now - copyableSlots.since))
+  const target = followUpstream(situation, otherLeader);
+  if (
+    names.length === 0 ||
+    !target.known ||
+    !hasTurn(situation, observation.now - copyableSlots.since)
+  )
     return null;
   const job = { kind: 'restart', as: 'standby', timeoutMs: null, request: null } as const;
   return (
-    withdraw(s, RULE, 'restarting to copy logical slots', 'stops') ??
+    withdraw(situation, RULE, 'restarting to copy logical slots', 'stops') ??
     decision(
       observation,
       RULE,

@@ -4,10 +4,10 @@ import { formatLsn } from '../model/lsn.ts';
 import type { SqlFacts } from '../model/model.ts';
 import { slotName } from '../model/names.ts';
 
-/** Less does no harm, and whoever reads from it may be about to come back, bytes. */
+/** A slot that retains less is harmless, and its consumer may be about to return. */
 export const IDLE_SLOT_BYTES = 1024 ** 3;
 
-/** One line each, the same as long as nobody uses it. Those of members are looked after. */
+/** Returns one warning per slot, whose text is stable while the slot is idle. Member slots are managed and excluded. */
 export function idleSlots(
   { slots, currentLsn, replayLsn }: SqlFacts,
   { members, status }: Pick<ClusterView, 'members' | 'status'>,

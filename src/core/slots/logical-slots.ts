@@ -18,11 +18,11 @@ export function keepsCopies({ useSlots, standbyCluster, tags }: Settings): boole
 }
 
 /** Null: no logical slot is configured or to be dropped. */
-export function logicalTask(s: Situation, sql: SqlFacts): LogicalSlotsTask | null {
-  const { observation, cluster, otherLeader } = s;
+export function logicalTask(situation: Situation, sql: SqlFacts): LogicalSlotsTask | null {
+  const { observation, cluster, otherLeader } = situation;
   const { logicalSlots: slots = [], ignoreSlots: ignore, paused } = observation.settings;
   if (slots.length === 0 && sql.slots.every(({ type }) => type === 'physical')) return null;
-  const feedbackSlot = feedbackSlotOf(s, sql);
+  const feedbackSlot = feedbackSlotOf(situation, sql);
   const standbyRole =
     keepsCopies(observation.settings) && feedbackSlot !== null ? 'copies' : 'none';
   const role = sql.inRecovery ? standbyRole : 'primary';

@@ -1,4 +1,4 @@
-/** Physical replication slots for the members (contract 2.7, 5.16). */
+/** Manages the members' physical replication slots. */
 
 import type { Known } from '../model/known.ts';
 import type { LogicalSlotsChange } from '../model/logical-slots.ts';
@@ -24,22 +24,22 @@ type SlotsStep = Step & { do: 'slots' } & LogicalSlotsChange;
 const NO_CHANGE = { do: 'slots', create: [], drop: [], advance: {} } as const;
 
 /**
- * What is to be done about slots, null when nothing. Every node keeps one for every other member,
- * so that a new leader's replicas find theirs, and the permanent ones. Those that nobody streams from
- * are moved along, or they would hold WAL until the disk is full: on a standby to the positions that
- * the leader published, on the leader to those of members that stream from another one. A member key
- * without a lease was put by hand: nobody would ever use its slot.
+ * The slot changes that are due; null if there are none.
  *
- * The slot of a member that went away is kept for member_slots_ttl. A permanent slot is dropped once it is removed
- * from the configuration. Other slots may be a user's, and stay unless drop_unknown_slots is set.
- * In pause none is dropped (contract 5.16).
+ * Every member keeps the permanent slots and one for each other member, so that replicas find theirs on a new leader.
+ * Inactive slots are advanced so that they do not fill the disk: on a standby to the positions that the leader
+ * published, on the leader to those of cascading members. A member key without a lease was written manually and gets no
+ * slot.
+ *
+ * An absent member's slot is kept for member_slots_ttl. A permanent slot is dropped once it is removed from the
+ * configuration. Other slots may be a user's, and stay unless drop_unknown_slots is set. No slot is dropped in pause.
  */
-export function wantedSlots(s: Situation): SlotsStep | null {
-  const { observation, cluster, sql } = s;
+export function wantedSlots(situation: Situation): SlotsStep | null {
+  const { observation, cluster, sql } = situation;
   if (!observation.settings.useSlots || sql === null) return null;
   const own = slotName(observation.name);
   const leads = !observation.settings.tags.nofailover;
-  const source = isSource(s, sql);
+  const source = isSource(situation, sql);
   // A member that never leads keeps WAL only for its own standbys, unless a candidate may have to fast-forward from it.
   const keepsWal = leads || isSynchronous(observation.name, cluster);
   const others = streamingMembers(cluster).filter(
@@ -48,19 +48,19 @@ export function wantedSlots(s: Situation): SlotsStep | null {
   );
   const wanted = new Set(others.map(({ name }) => slotName(name)));
   if (leads) for (const name of observation.settings.permanentSlots) wanted.add(name);
-  const renew = observation.settings.paused ? [] : spoiled(s, sql, wanted);
+  const renew = observation.settings.paused ? [] : slotsToRecreate(situation, sql, wanted);
   if (keepsWal) for (const name of retained(cluster)) wanted.add(name);
   const create = [...wanted].filter(
-    (wish) => wish !== own && !sql.slots.some(({ name }) => name === wish),
+    (slot) => slot !== own && !sql.slots.some(({ name }) => name === slot),
   );
-  const drop = observation.settings.paused ? [] : abandoned(s, sql, wanted, own);
-  // Also those that nobody wants any more: as long as the leader has them they would hold WAL here for ever.
+  const drop = observation.settings.paused ? [] : abandoned(situation, sql, wanted, own);
+  // Unwanted slots are advanced too. They would otherwise retain WAL here for as long as the leader has them.
   const advance = advances(
     sql,
-    !source && sql.inRecovery ? neededBy(s, sql) : heldBy(cluster, sql),
+    !source && sql.inRecovery ? neededBy(situation, sql) : heldBy(cluster, sql),
   );
   const steps = create.length + drop.length + renew.length + Object.keys(advance).length;
-  const logical = logicalTask(s, sql);
+  const logical = logicalTask(situation, sql);
   if (steps === 0 && logical === null) return null;
   return {
     do: 'slots',
@@ -73,24 +73,26 @@ export function wantedSlots(s: Situation): SlotsStep | null {
 }
 
 /**
- * Before a promotion, for data that were rewound or copied and have followed nobody since: a slot that is made after it
- * begins at its checkpoint, and keeps nothing of what the others lack up to there (simulator, wb-108069).
- * Unsafe copies of logical slots are dropped before a consumer can connect.
+ * Creates the slots of rewound or cloned data before its promotion. A slot created afterwards would start at the new
+ * checkpoint and miss WAL that other members need (test/sim/found/rewound-and-promoted-without-slots.json). Unsafe
+ * copies of logical slots are dropped before a consumer can connect.
  */
-export function firstSlots(s: Situation): readonly SlotsStep[] {
-  if (s.sql === null) return [];
-  const create = s.sql.slots.every(({ type }) => type === 'logical')
-    ? (wantedSlots(s)?.create ?? [])
+export function firstSlots(situation: Situation): readonly SlotsStep[] {
+  if (situation.sql === null) return [];
+  const create = situation.sql.slots.every(({ type }) => type === 'logical')
+    ? (wantedSlots(situation)?.create ?? [])
     : [];
   const discard =
-    s.sql.inRecovery && !s.observation.settings.standbyCluster ? unsafeCopies(s, s.sql) : {};
+    situation.sql.inRecovery && !situation.observation.settings.standbyCluster
+      ? unsafeCopies(situation, situation.sql)
+      : {};
   if (Object.keys(discard).length > 0) return [{ ...NO_CHANGE, create, discard }];
   return create.length === 0 ? [] : [{ ...NO_CHANGE, create }];
 }
 
 /**
- * Of members that are away, and that the leader keeps a slot for: a data directory that was rewound or copied
- * meanwhile has none, and as the next leader it would have removed their WAL (simulator, x-62).
+ * The slots that the leader retains for absent members. A member that was rewound or cloned meanwhile has to create
+ * them, or it would lack their WAL as the next leader.
  */
 function retained({ members, status }: ClusterView): readonly string[] {
   if (status.retainSlots.length === 0) return [];
@@ -99,13 +101,16 @@ function retained({ members, status }: ClusterView): readonly string[] {
 }
 
 /**
- * Slots that do harm, or no good, until they are made anew. One that nobody streams from keeps the rows that its
- * standby saw last, for ever: here when the standby follows another member, and on a standby, which tells its
- * primary, as after each switchover (field D55). A new one begins at the latest checkpoint, so this waits until
- * no older WAL is kept for its member. One that was let go keeps nothing, and nobody can stream from it (field D58).
+ * The slots to drop and create again. An invalidated slot is unusable (field D58). An inactive slot with an xmin holds
+ * back vacuum for ever, on the primary too through hot_standby_feedback; every switchover leaves such slots (field
+ * D55). A new slot starts at the latest checkpoint, so that kind is replaced only once it retains no older WAL.
  */
-function spoiled(s: Situation, sql: SqlFacts, wanted: ReadonlySet<string>): string[] {
-  const { observation, cluster } = s;
+function slotsToRecreate(
+  situation: Situation,
+  sql: SqlFacts,
+  wanted: ReadonlySet<string>,
+): string[] {
+  const { observation, cluster } = situation;
   const { control } = observation.postgres;
   const suspects = sql.slots.filter(
     ({ name, type, active, holdsRows, lost }) =>
@@ -113,12 +118,12 @@ function spoiled(s: Situation, sql: SqlFacts, wanted: ReadonlySet<string>): stri
   );
   if (suspects.length === 0) return [];
   const redoLsn = control.known ? control.value.redoLsn : Number.POSITIVE_INFINITY;
-  const comes = ({ name, tags: { replicatefrom } }: Member): boolean =>
-    isSource(s, sql)
+  const streamsFromHere = ({ name, tags: { replicatefrom } }: Member): boolean =>
+    isSource(situation, sql)
       ? [null, observation.name].includes(replicatefrom)
-      : replicatefrom === observation.name && !staysToConfirm(s, name);
+      : replicatefrom === observation.name && !staysToConfirm(situation, name);
   const elsewhere = cluster.members
-    .filter((member) => !comes(member))
+    .filter((member) => !streamsFromHere(member))
     .map(({ name }) => slotName(name));
   return suspects
     .filter(
@@ -133,7 +138,7 @@ function spoiled(s: Situation, sql: SqlFacts, wanted: ReadonlySet<string>): stri
     .map(({ name }) => name);
 }
 
-/** Inactive physical slots that nobody comes back for: our own, those of members gone for too long, former permanent ones. */
+/** Inactive physical slots that are no longer needed: this member's own, expired members' and former permanent ones. */
 function abandoned(
   { observation: { settings, memory, now }, cluster }: Situation,
   sql: SqlFacts,
@@ -171,8 +176,8 @@ function isSource({ ours, observation }: Situation, sql: SqlFacts): boolean {
 }
 
 /**
- * When each slot was last a member's: those in the store now, those that a former leader still kept.
- * While the store cannot be read nobody is known to be gone (S4).
+ * Records when each slot's member was last seen, including slots that a former leader retained. While etcd is
+ * unreachable, no member counts as gone (S4).
  */
 export function rememberSlots(
   before: Memory['memberSlots'],
@@ -183,15 +188,15 @@ export function rememberSlots(
   const { members, status } = cluster.value;
   const slots: Record<string, number> = { ...before };
   for (const name of status.retainSlots) slots[name] ??= now;
-  // A member that does not stream any more comes back for its slot no more than one that is gone.
+  // A nostream member will not use its slot, so it counts as absent.
   for (const { name, leaseId, tags } of members)
     if (leaseId !== null && !tags.nostream) slots[slotName(name)] = now;
   return slots;
 }
 
 /**
- * `/status.retain_slots`: members' slots that are kept, also for members that are away (contract 2.3). This node is one of
- * them, or the next leader may have no slot for it: one whose data were copied after this node fell (simulator, m-2-1197).
+ * `/status.retain_slots`: the member slots that are kept, including those of absent members. The leader lists itself,
+ * because a successor that was cloned after it failed would otherwise have no slot for it.
  */
 export function retainedSlots({
   name: self,
@@ -210,9 +215,8 @@ export function retainedSlots({
 }
 
 /**
- * Slots of members that are not among those who are here. Older leaders do not say which of all are members'. Whoever
- * published them has none at itself, and is a member like the others once somebody else was elected: that one may be
- * gone before it has published anything (simulator, n1-1-2646).
+ * The slots of members that are not in `here`. Older leaders do not publish which slots are members', so all count.
+ * Former leaders' slots are added, because a successor may fail before it publishes its own list.
  */
 export function absentSlots(
   { status: { retainSlots, slots }, timelines }: Pick<ClusterView, 'status' | 'timelines'>,
@@ -226,8 +230,8 @@ export function absentSlots(
 }
 
 /**
- * How far members hold the WAL themselves, by slot: whoever streams from another standby never moves
- * its slot here (contract 5.16). On another timeline it may have to be rewound, and need more.
+ * Each member's WAL position, by slot name, since a cascading standby never advances its slot here. A member on another
+ * timeline is left out: it may be rewound and need older WAL.
  */
 function heldBy({ members }: ClusterView, { timeline }: SqlFacts): Record<string, number> {
   const running = members.filter(
@@ -238,19 +242,20 @@ function heldBy({ members }: ClusterView, { timeline }: SqlFacts): Record<string
 }
 
 /**
- * Up to where WAL may go on a standby: what the leader published, but nothing that a member here still has to get. A
- * leader whose data were copied while that member was down has a new slot for it, and no older WAL (simulator, wal1-33).
+ * How far a standby may advance each slot: to the position that the leader published, but not past the slot's member. A
+ * leader that was cloned while that member was down has a newer slot and lacks the older WAL.
  */
-function neededBy(s: Situation, sql: SqlFacts): Record<string, number> {
-  const { cluster } = s;
+function neededBy(situation: Situation, sql: SqlFacts): Record<string, number> {
+  const { cluster } = situation;
   const { members, leader, status } = cluster;
-  const needed: Record<string, number> = { ...unpublished(s, sql), ...status.slots };
-  // Nor may that of one whose key is away: it may only be cut off from the store (simulator, test-2485).
+  const needed: Record<string, number> = { ...unpublished(situation, sql), ...status.slots };
+  // The slot of a member without a key is not advanced, since the member may only be cut off from etcd.
   for (const slot of retained(cluster)) needed[slot] = 0;
   for (const { name, role, state, position } of members) {
     const slot = slotName(name);
     const published = needed[slot];
-    // Who holds the key may never be promoted, and `/status` is that of the leader before (simulator, test-32118).
+    // The holder of the leader key may never be promoted, and `/status` is still its predecessor's
+    // (test/sim/found/slot-of-a-winner-that-is-refused.json).
     const leads = name === leader?.name && (role === 'primary' || role === 'standby_leader');
     if (published === undefined || leads) continue;
     needed[slot] = state === 'running' ? Math.min(published, position ?? 0) : 0;
@@ -259,9 +264,9 @@ function neededBy(s: Situation, sql: SqlFacts): Record<string, number> {
 }
 
 /**
- * What a leader that runs Patroni may not say: before 4.0, and with `member_slots_ttl: 0`, it publishes no slots of
- * members, before 3.2 no physical ones at all. Nothing would move them here, as long as it leads. Of a permanent one
- * its replicas have none, and a new leader makes it anew: here it keeps no more than what PostgreSQL itself needs.
+ * Positions for the slots that a Patroni leader may not publish, which would otherwise never advance here. Patroni
+ * omits member slots before 4.0 or with `member_slots_ttl: 0`, and all physical slots before 3.2. A permanent slot
+ * advances to the redo LSN, since Patroni too would create it afresh on a new leader.
  */
 function unpublished({ observation, cluster }: Situation, sql: SqlFacts): Record<string, number> {
   const leads = cluster.members.find(({ name }) => name === cluster.leader?.name);
@@ -272,7 +277,7 @@ function unpublished({ observation, cluster }: Situation, sql: SqlFacts): Record
   return { ...Object.fromEntries(permanent), ...heldBy(cluster, sql) };
 }
 
-/** Where inactive physical slots may move to, by what is needed no more: up to `positions`. */
+/** The target LSN of each inactive physical slot that can advance towards `positions`. */
 function advances(
   sql: SqlFacts,
   positions: Readonly<Record<string, number>>,
@@ -280,7 +285,7 @@ function advances(
   const end = (sql.inRecovery ? sql.replayLsn : sql.currentLsn) ?? 0;
   const advance: Record<string, number> = {};
   for (const { name, type, active, restartLsn, lost } of sql.slots) {
-    // Let go for its idleness, a slot still shows where it was, and PostgreSQL refuses to move it.
+    // A slot invalidated for idleness still shows its position, but PostgreSQL refuses to advance it.
     if (type !== 'physical' || active || restartLsn === null || lost) continue;
     const target = Math.min(positions[name] ?? 0, end);
     if (target > restartLsn) advance[name] = target;
@@ -289,8 +294,8 @@ function advances(
 }
 
 /**
- * The same without a view of the store, by what a leader in failsafe mode sends along (contract 5.4):
- * an outage must not fill the disk with WAL. Null: nothing to do.
+ * Advances a standby's slots to the positions that the leader sends in failsafe mode, so that an etcd outage does not
+ * fill the disk with WAL. Returns null if no slot can advance.
  */
 export function promisedSlots(observation: Observation): SlotsStep | null {
   const { promise, postgres, settings } = observation;
@@ -311,9 +316,7 @@ export function cascadeSlots(
   return Object.keys(advance).length === 0 ? [] : [{ ...NO_CHANGE, advance }];
 }
 
-/**
- * `/status.slots`: every slot with the position up to which its WAL may go (contract 2.3).
- */
+/** `/status.slots`: for each slot, the LSN before which its WAL may be removed. */
 export function publishedSlots(
   observation: Pick<Observation, 'name' | 'settings'> & { readonly postgres: PostgresFacts | null },
 ): Readonly<Record<string, number>> {

@@ -1,4 +1,4 @@
-/** Slots that fill the disk without a word of PostgreSQL's. */
+/** Slots that fill the disk without a warning from PostgreSQL. */
 import { expect, test } from 'vitest';
 import type { SlotFacts, SqlFacts } from '../../../src/core/model/model.ts';
 import { idleSlots } from '../../../src/core/slots/idle-slots.ts';

@@ -1,4 +1,4 @@
-/** Which slots are made, kept and given up (contract 5.16). */
+/** Which slots are created, kept and dropped. */
 import { describe, expect, it } from 'vitest';
 import { decide } from '../../../src/core/decide.ts';
 import type { Member, SlotFacts } from '../../../src/core/model/model.ts';
@@ -26,14 +26,14 @@ const slot = (name: string, more: Partial<SlotFacts> = {}): SlotFacts => ({
 interface Scene {
   readonly slots: readonly string[] | readonly SlotFacts[];
   readonly settings?: Partial<Settings>;
-  /** How long ago the member of a slot was last in the store, ms. */
+  /** How long ago the member of each slot was last seen in etcd, ms. */
   readonly gone?: Readonly<Record<string, number>>;
   readonly standby?: boolean;
-  /** What the leader keeps slots for. */
+  /** The slots that the leader retains. */
   readonly retained?: readonly string[];
   /** The leader runs a Patroni that publishes no slots. */
   readonly old?: true;
-  /** Of n3, which holds no more than its slots unless this says so. */
+  /** Overrides for n3, whose position otherwise equals that of its slots. */
   readonly n3?: Partial<Member>;
   readonly n1?: Partial<Member>;
 }
@@ -93,7 +93,7 @@ describe('slots', () => {
       without,
     ],
     [
-      'of a member that is away are made where they are missing, as after a rewind (simulator, x-62)',
+      'of a member that is away are made where they are missing, as after a rewind',
       {
         slots: [slot('n1', { restartLsn: 450 }), slot('n3')],
         standby: true,
@@ -102,7 +102,7 @@ describe('slots', () => {
       { create: ['n4'] },
     ],
     [
-      'of a member that is away are not made where nobody will lead',
+      'of a member that is away are not made on a nofailover member',
       {
         slots: MEMBERS,
         settings: { tags: { ...given.plainTags, nofailover: true } },
@@ -121,7 +121,7 @@ describe('slots', () => {
       { drop: ['n4'] },
     ],
     [
-      'that nobody wants any more follow the leader’s on a standby',
+      'that are no longer wanted follow the leader’s on a standby',
       { slots: [slot('n1'), slot('n3'), slot('backup', { restartLsn: 300 })], standby: true },
       { advance: { backup: 400, n1: 450 } },
     ],
@@ -131,7 +131,7 @@ describe('slots', () => {
       { advance: { n3: 3000 } },
     ],
     [
-      'of a member that is away stay, on a standby (simulator, test-2485)',
+      'of a member that is away stay, on a standby',
       { slots: [slot('n1'), slot('n3'), slot('backup')], standby: true, retained: ['backup'] },
       { advance: { n1: 450 } },
     ],
@@ -141,12 +141,12 @@ describe('slots', () => {
         ['stay while their member is down', { position: null, state: 'stopped' }, {}],
       ] as const
     ).map(([what, n3, advance]): [string, Scene, { advance: object }] => [
-      `${what}, on a standby, wherever a new leader’s begin (simulator, wal1-33)`,
+      `${what}, on a standby, wherever a new leader’s begin`,
       { slots: [slot('n1'), slot('n3', { restartLsn: 50 })], standby: true, n3 },
       { advance: { n1: 450, ...advance } },
     ]),
     [
-      'keep what a winner lacks that is not promoted yet (simulator, test-32118)',
+      'keep what a winner lacks that is not promoted yet',
       { slots: [slot('n1'), slot('n3')], standby: true, n1: { role: 'replica', position: 200 } },
       { advance: { n1: 200 } },
     ],
@@ -171,7 +171,7 @@ describe('slots', () => {
       { advance: { backup: 450 } },
     ],
     [
-      'that were let go for their idleness are not moved, although they show a position',
+      'that were invalidated for idleness are not moved, although they show a position',
       {
         slots: [slot('n1', { restartLsn: 450 }), slot('n3'), slot('backup', { lost: true })],
         standby: true,
@@ -179,7 +179,7 @@ describe('slots', () => {
       without,
     ],
     [
-      'follow nobody beyond the leader’s own end',
+      'never advance beyond the leader’s own end',
       { slots: MEMBERS, n3: { position: 9000 } },
       { advance: { n3: 5000 } },
     ],
@@ -208,7 +208,11 @@ describe('slots', () => {
       { slots: [...MEMBERS, 'n4'], gone: { n4: 31 * MINUTE }, settings: { paused: true } },
       without,
     ],
-    ['that never were a member’s are somebody’s', { slots: [...MEMBERS, 'barman'] }, without],
+    [
+      'that never were a member’s are left to their user',
+      { slots: [...MEMBERS, 'barman'] },
+      without,
+    ],
     [
       'that ignore_slots names are left alone',
       {
@@ -242,7 +246,7 @@ describe('slots', () => {
       { advance: { backup: 400, n1: 450 } },
     ],
     [
-      'that are permanent are not made where nobody will lead',
+      'that are permanent are not made on a nofailover member',
       {
         slots: MEMBERS,
         settings: { permanentSlots: ['backup'], tags: { ...given.plainTags, nofailover: true } },
@@ -259,8 +263,8 @@ describe('slots', () => {
   const elsewhere = { tags: { ...given.plainTags, replicatefrom: 'n2' } };
   it.each<[string, Scene, readonly string[] | undefined]>([
     ['D55: that hold rows on a standby', { slots: holding, standby: true }, ['n3']],
-    ['D55: that hold rows for who streams from another', { slots: holding, n3: elsewhere }, ['n3']],
-    ['not that of who comes back for it', { slots: holding }, undefined],
+    ['D55: that hold rows for a cascading member', { slots: holding, n3: elsewhere }, ['n3']],
+    ['not that of a member that returns for it', { slots: holding }, undefined],
     ['not in pause', { slots: holding, standby: true, settings: { paused: true } }, undefined],
     [
       'not while older WAL is kept for its member',
@@ -274,7 +278,7 @@ describe('slots', () => {
       ['n3'],
     ],
     [
-      'permanent ones too: whoever streams from them would find none after a failover',
+      'permanent ones too: their consumers would find none after a failover',
       {
         slots: [slot('n1'), slot('n3'), slot('backup', { lost: true })],
         settings: { permanentSlots: ['backup'] },
@@ -283,7 +287,7 @@ describe('slots', () => {
       ['backup'],
     ],
     [
-      'not those of nobody here',
+      'not those of unknown owners',
       { slots: [slot('n2'), slot('n3'), slot('barman', { lost: true })] },
       undefined,
     ],
@@ -319,7 +323,7 @@ describe('slots', () => {
     expect(retainedSlots(seen)).toEqual(['n1', 'n2', 'n4']);
   });
 
-  it('tell who is away: also who published them, if somebody else was elected since (simulator, n1-1-2646)', () => {
+  it('identify absent members, including their publisher if another member was elected since', () => {
     const slots = { n1: 500, n2: 90, n3: 80, cdc: 7 };
     const view = given.leaderless({
       status: { optime: 500, slots, retainSlots: ['n2', 'n3'] },
@@ -329,7 +333,7 @@ describe('slots', () => {
   });
 });
 
-it('makes the first slots of rewound data before their promotion (simulator, wb-108069)', () => {
+it('makes the first slots of rewound data before their promotion', () => {
   const { steps } = decide(
     given.replica({
       cluster: given.known(given.leaderless()),

@@ -14,8 +14,8 @@ export const slotVariants: readonly Variant[] = [
     kinds: ['node crash', 'isolate', 'cut nodes', 'switchover'],
     edits: [
       {
-        find: '(wish) => wish !== own && !sql.slots',
-        replace: '(wish) => wish === own && !sql.slots',
+        find: '(slot) => slot !== own && !sql.slots',
+        replace: '(slot) => slot === own && !sql.slots',
       },
     ],
   },
@@ -48,7 +48,7 @@ export const slotVariants: readonly Variant[] = [
     kinds: ['node crash', 'isolate', 'disk hangs', 'switchover'],
     edits: [
       {
-        find: 'sql.inRecovery ? neededBy(s, sql)',
+        find: 'sql.inRecovery ? neededBy(situation, sql)',
         replace: 'sql.inRecovery ? (void neededBy, cluster.status.slots)',
       },
     ],
