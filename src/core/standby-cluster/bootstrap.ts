@@ -15,8 +15,8 @@ const SOON_MS = 250;
 export const standbyBootstrap: readonly Rule[] = [initialize, bootstrap];
 
 /** No primary will come to write `/initialize`, so any member with data does. */
-function initialize(s: Situation): Decision | null {
-  const { observation, cluster } = s;
+function initialize(situation: Situation): Decision | null {
+  const { observation, cluster } = situation;
   const { dataDirectory, interrupted, control } = observation.postgres;
   if (dataDirectory.kind !== 'cluster' || interrupted !== null || !control.known) return null;
   const { systemIdentifier } = control.value;
@@ -29,21 +29,21 @@ function initialize(s: Situation): Decision | null {
       0,
     );
   const { initialize: key, leader, members } = cluster;
-  if (key.kind === 'bootstrapping' && bootstrapIsOurs(s))
+  if (key.kind === 'bootstrapping' && bootstrapIsOurs(situation))
     return write({
       do: 'releaseInitialize',
       modRevision: key.modRevision,
       leaving: systemIdentifier,
     });
-  const primary = runsAsPrimary(s) || members.some(({ role }) => role === 'primary');
+  const primary = runsAsPrimary(situation) || members.some(({ role }) => role === 'primary');
   if (key.kind !== 'absent' || leader !== null || primary) return null;
   return write({ do: 'restoreInitialize', systemIdentifier });
 }
 
-function bootstrap(s: Situation): Decision | null {
-  const { observation, cluster } = s;
-  if (!mayCopy(s)) return null;
-  const job = copyJob(s);
+function bootstrap(situation: Situation): Decision | null {
+  const { observation, cluster } = situation;
+  if (!mayCopy(situation)) return null;
+  const job = copyJob(situation);
   if (typeof job === 'string')
     return {
       ...decision(
@@ -65,28 +65,29 @@ function bootstrap(s: Situation): Decision | null {
   );
 }
 
-function mayCopy(s: Situation): boolean {
-  const { observation, cluster } = s;
+function mayCopy(situation: Situation): boolean {
+  const { observation, cluster } = situation;
   const { settings, postgres } = observation;
   if (!empty(observation) && postgres.interrupted === null) return false;
   if (postgres.postmaster.kind !== 'none' || postgres.orphans > 0) return false;
   if (cluster.leader !== null || settings.paused || settings.tags.nofailover) return false;
-  if (cluster.initialize.kind === 'absent') return settings.mayBootstrap && forgotten(s) === null;
+  if (cluster.initialize.kind === 'absent')
+    return settings.mayBootstrap && forgotten(situation) === null;
   // Unlike a primary cluster, one that has lost all its data can get it again.
-  return cluster.initialize.kind === 'initialized' && leaderlessMs(s) > settings.ttlMs;
+  return cluster.initialize.kind === 'initialized' && leaderlessMs(situation) > settings.ttlMs;
 }
 
-/** Or why there can be none now. */
-function copyJob(s: Situation): Job | string {
+/** Returns the clone job, or the reason why none can start now. */
+function copyJob(situation: Situation): Job | string {
   const {
     observation,
     cluster: { initialize: key },
-  } = s;
+  } = situation;
   const { remote, upstream, settings, memory, postgres } = observation;
   const why = 'the standby cluster has no leader';
   if (pauseAfterFailure(observation) > 0)
     return `backing off after a failed attempt (${memory.failures.at(-1)?.why})`;
-  if (remote !== undefined) return cloneJob(s, remote, why);
+  if (remote !== undefined) return cloneJob(situation, remote, why);
   if (settings.clonesWithoutLeader && postgres.interrupted !== 'rewind')
     return {
       kind: 'clone',

@@ -7,18 +7,18 @@ import { opening } from '../sync/client-gate.ts';
 
 const SOON_MS = 200;
 
-/** Before the rules of synchronous replication, which would release waiting commits now that the mode counts as off. */
+/** These rules precede those of synchronous replication, which would release waiting commits as the mode is now off. */
 export const demoting: readonly Rule[] = [demote, demoted];
 
-function demote(s: Situation): Decision | null {
-  const { observation, ours } = s;
-  if (!ours || !runsAsPrimary(s)) return null;
+function demote(situation: Situation): Decision | null {
+  const { observation, ours } = situation;
+  if (!ours || !runsAsPrimary(situation)) return null;
   if (observation.settings.paused) {
     const why =
       'paused: standby_cluster is set, but this primary accepts writes until the cluster is resumed';
     return {
       ...decision(observation, 'standby.demote', why, [
-        ...upkeep(s),
+        ...upkeep(situation),
         ...opening(observation, null),
       ]),
       level: 'warning',
@@ -38,7 +38,7 @@ function demote(s: Situation): Decision | null {
   );
 }
 
-/** Goes by the data directory, so that a daemon restarted in between still publishes it. */
+/** Publishes the shutdown LSN. It is read from the data directory, so that a restarted daemon still publishes it. */
 function demoted({ observation, cluster, ours }: Situation): Decision | null {
   const { postmaster, control, walEnd } = observation.postgres;
   if (!ours || postmaster.kind !== 'none' || !control.known || !walEnd.known) return null;

@@ -12,14 +12,14 @@ import { decision, type Rule, runsAsStandby, type Situation } from '../situation
 import { standbyRejoin } from './rejoin.ts';
 import { compareWithUpstream, remoteUpstream, streamsFrom } from './remote.ts';
 
-/** Between two searches for the remote primary, ms. */
+/** The interval between searches for the remote primary. */
 const SEARCH_MS = 1000;
 
 export const standbyLeading: readonly Rule[] = [
-  (s) => named('standby.take-over', resumeLeadership(s)),
-  (s) => named('standby.give-up', cannotRun(s)),
+  (situation) => named('standby.take-over', resumeLeadership(situation)),
+  (situation) => named('standby.give-up', cannotRun(situation)),
   ...standbyRejoin,
-  raise,
+  restartForParameters,
   lead,
 ];
 
@@ -27,12 +27,15 @@ function named(rule: RuleId, decided: Decision | null): Decision | null {
   return decided && { ...decided, rule };
 }
 
-function resumeLeadership(s: Situation): Decision | null {
-  return moveLeaderKey(s) ?? (s.observation.settings.paused ? null : foreignLease(s));
+function resumeLeadership(situation: Situation): Decision | null {
+  return (
+    moveLeaderKey(situation) ??
+    (situation.observation.settings.paused ? null : foreignLease(situation))
+  );
 }
 
-function cannotRun(s: Situation): Decision | null {
-  const { observation, ours, cluster } = s;
+function cannotRun(situation: Situation): Decision | null {
+  const { observation, ours, cluster } = situation;
   if (!ours || observation.settings.paused) return null;
   const { postmaster, interrupted } = observation.postgres;
   const problem =
@@ -44,7 +47,7 @@ function cannotRun(s: Situation): Decision | null {
     postmaster.kind !== 'none' ||
     !failoverPossible(cluster, observation.name, observation.settings)
   )
-    return giveUp(s);
+    return giveUp(situation);
   return decision(
     observation,
     'standby.give-up',
@@ -54,7 +57,7 @@ function cannotRun(s: Situation): Decision | null {
   );
 }
 
-function raise({ observation, ours, sql }: Situation): Decision | null {
+function restartForParameters({ observation, ours, sql }: Situation): Decision | null {
   const [needed] = Object.entries(observation.postgres.replayNeeds ?? {});
   if (!ours || observation.settings.paused || needed === undefined || !sql?.replayPaused)
     return null;
@@ -69,14 +72,14 @@ function raise({ observation, ours, sql }: Situation): Decision | null {
   return decision(observation, 'standby.raise', why, [{ do: 'startJob', job }], SEARCH_MS);
 }
 
-function lead(s: Situation): Decision | null {
-  const { observation, ours } = s;
+function lead(situation: Situation): Decision | null {
+  const { observation, ours } = situation;
   const { settings, postgres, upstream: answer } = observation;
   if (!ours) return null;
-  if (!runsAsStandby(s))
+  if (!runsAsStandby(situation))
     return settings.paused ? null : named('standby.lead', waitForServer(observation));
   const upstream = remoteUpstream(observation);
-  const steps: readonly Step[] = [...maintenance(s), { do: 'follow', upstream }];
+  const steps: readonly Step[] = [...maintenance(situation), { do: 'follow', upstream }];
   const found = streamsFrom(postgres, upstream) && answer.known && !answer.value.inRecovery;
   const wakeInMs = found || !settings.remoteServers?.length ? settings.loopWaitMs : SEARCH_MS;
   const who = `I am (${observation.name}), the standby leader with the lock`;
@@ -115,14 +118,14 @@ function replicationProblem(
 }
 
 /** `/history` lists this cluster's own promotions, and is brought up to date by the next one. */
-function maintenance(s: Situation): readonly Step[] {
-  const { sync, timelines, demotion } = s.cluster;
+function maintenance(situation: Situation): readonly Step[] {
+  const { sync, timelines, demotion } = situation.cluster;
   // Until the other site continues this cluster's last timeline, /sync says who has every acknowledged commit.
   const own = [null, timelines?.claims.at(-1)?.[0], demotion?.timeline];
-  const stillValid = own.includes(s.sql?.timeline ?? null);
+  const stillValid = own.includes(situation.sql?.timeline ?? null);
   return [
-    ...(s.observation.postgres.standbySignal ? [] : [{ do: 'markStandby' } as const]),
-    ...upkeep(s).filter((step) => step.do !== 'writeHistory'),
+    ...(situation.observation.postgres.standbySignal ? [] : [{ do: 'markStandby' } as const]),
+    ...upkeep(situation).filter((step) => step.do !== 'writeHistory'),
     ...(sync === null || stillValid
       ? []
       : [{ do: 'writeSync', content: null, modRevision: sync.modRevision } as const]),

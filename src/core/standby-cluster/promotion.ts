@@ -18,11 +18,12 @@ export function firstFreeTimeline({ memory, remote, upstream }: Observation, own
 }
 
 /** Only a readable `/config` without the section ends a standby cluster. */
-export function unknownConfig(s: Situation): Decision | null {
-  const { observation, cluster, otherLeader } = s;
+export function unknownConfig(situation: Situation): Decision | null {
+  const { observation, cluster, otherLeader } = situation;
   if (observation.settings.standbyCluster || observation.memory.standbyCluster === undefined)
     return null;
-  if (cluster.config.kind === 'valid' || otherLeader !== null || !runsAsStandby(s)) return null;
+  if (cluster.config.kind === 'valid' || otherLeader !== null || !runsAsStandby(situation))
+    return null;
   return decision(
     observation,
     'standby.unknown-config',

@@ -37,10 +37,10 @@ const BYPASS_MS = 30_000;
 
 export const standbyRejoin: readonly Rule[] = [stopped, diverged, bypassLeader];
 
-/** Whom this member streams from once it runs. */
-export function standbyUpstream(s: Situation): Known<Upstream | null> {
-  if (s.otherLeader !== null) return followUpstream(s, s.otherLeader);
-  return { known: true, value: remoteUpstream(s.observation) };
+/** This member's upstream once it runs. */
+export function standbyUpstream(situation: Situation): Known<Upstream | null> {
+  if (situation.otherLeader !== null) return followUpstream(situation, situation.otherLeader);
+  return { known: true, value: remoteUpstream(situation.observation) };
 }
 
 function starting({ observation }: Situation, why: string, job?: Job): Decision {
@@ -52,8 +52,8 @@ function starting({ observation }: Situation, why: string, job?: Job): Decision 
     : decision(observation, 'standby.start', why, [{ do: 'startJob', job }], SOON_MS);
 }
 
-function stopped(s: Situation): Decision | null {
-  const { observation, otherLeader } = s;
+function stopped(situation: Situation): Decision | null {
+  const { observation, otherLeader } = situation;
   const { postgres, settings } = observation;
   if (settings.paused || postgres.postmaster.kind !== 'none') return null;
   if (postgres.orphans > 0)
@@ -64,18 +64,18 @@ function stopped(s: Situation): Decision | null {
       [{ do: 'killOrphans' }],
       0,
     );
-  const delay = whyDelayed(s);
-  if (delay !== null) return starting(s, delay);
+  const delay = whyDelayed(situation);
+  if (delay !== null) return starting(situation, delay);
   if (isFreshCopy(observation) && observation.memory.failures.at(-1)?.kind !== 'start')
-    return start(s);
+    return start(situation);
   const verdict = compareWithUpstream(observation);
-  if (verdict.how === 'rewind' || verdict.how === 'clone') return repair(s, verdict);
+  if (verdict.how === 'rewind' || verdict.how === 'clone') return repair(situation, verdict);
   // A diverged standby leader serves reads without a stream. A replica would mix its leader's WAL into its own.
   const unsafe =
     otherLeader !== null && (verdict.how === 'refuse' || observation.memory.parted !== null);
   const awaited = observation.job?.cause === 'diverged' && isInconclusive(observation.upstream);
   const held = verdict.how !== 'follow' && (unsafe || awaited || postgres.interrupted !== null);
-  return held ? starting(s, verdict.why) : start(s);
+  return held ? starting(situation, verdict.why) : start(situation);
 }
 
 function whyDelayed({ observation }: Situation): string | null {
@@ -89,16 +89,16 @@ function whyDelayed({ observation }: Situation): string | null {
   return idle ?? pauseAfterEarlyEnds(observation)?.why ?? null;
 }
 
-function start(s: Situation): Decision {
-  const target = standbyUpstream(s);
-  if (!target.known) return starting(s, target.why);
+function start(situation: Situation): Decision {
+  const target = standbyUpstream(situation);
+  if (!target.known) return starting(situation, target.why);
   const upstream = target.value;
-  const why = `starting as ${s.ours ? 'the standby leader' : 'a standby'}, following ${upstream?.name ?? 'no upstream'}`;
-  return starting(s, why, { kind: 'start', as: 'standby', upstream });
+  const why = `starting as ${situation.ours ? 'the standby leader' : 'a standby'}, following ${upstream?.name ?? 'no upstream'}`;
+  return starting(situation, why, { kind: 'start', as: 'standby', upstream });
 }
 
-function repair(s: Situation, { how, why }: Rejoin): Decision {
-  const { observation, otherLeader } = s;
+function repair(situation: Situation, { how, why }: Rejoin): Decision {
+  const { observation, otherLeader } = situation;
   // A standby leader that has not reached the remote timeline may have diverged too.
   const caughtUp =
     observation.upstream.known &&
@@ -106,18 +106,18 @@ function repair(s: Situation, { how, why }: Rejoin): Decision {
     otherLeader.replicationState !== null;
   const local =
     how === 'clone' && otherLeader !== null && (caughtUp || observation.remote === undefined);
-  const from = local ? cloneSource(s, otherLeader) : (observation.remote ?? null);
-  if (from === null) return starting(s, `${why}, and there is no server to ${how} from`);
-  const job: Job = how === 'clone' ? cloneJob(s, from, why) : { kind: 'rewind', from, why };
+  const from = local ? cloneSource(situation, otherLeader) : (observation.remote ?? null);
+  if (from === null) return starting(situation, `${why}, and there is no server to ${how} from`);
+  const job: Job = how === 'clone' ? cloneJob(situation, from, why) : { kind: 'rewind', from, why };
   const text = `${how === 'clone' ? 'cloning' : 'rewinding'} from ${from.name}: ${why}; if this succeeds, any writes that ${from.name} lacks are discarded`;
-  return { ...starting(s, text, job), level: 'warning' };
+  return { ...starting(situation, text, job), level: 'warning' };
 }
 
-/** Stops a standby for the repair. What it cannot repair, a standby leader reports under its own rule. */
-function diverged(s: Situation): Decision | null {
-  const { observation, ours, cluster } = s;
+/** Stops a diverged standby for its repair. A standby leader that cannot be repaired is reported by `lead` instead. */
+function diverged(situation: Situation): Decision | null {
+  const { observation, ours, cluster } = situation;
   const { now, memory, settings, remote } = observation;
-  if (settings.paused || !runsAsStandby(s) || cluster.leader === null) return null;
+  if (settings.paused || !runsAsStandby(situation) || cluster.leader === null) return null;
   if (now - (memory.notStreamingSince ?? now) < NOT_STREAMING_MS) return null;
   const { how, why } = compareWithUpstream(observation);
   if (how === 'rewind' || how === 'clone')
@@ -140,19 +140,24 @@ function diverged(s: Situation): Decision | null {
       level: 'error',
     };
   }
-  const behindLeader = (s.otherLeader?.timeline ?? 0) > (s.sql?.timeline ?? 0);
+  const behindLeader = (situation.otherLeader?.timeline ?? 0) > (situation.sql?.timeline ?? 0);
   const lost =
     remote && (ours || behindLeader)
-      ? lostWay({ ...s, otherLeader: unknownMember(remote.name) })
+      ? lostWay({ ...situation, otherLeader: unknownMember(remote.name) })
       : null;
   return lost && { ...lost, rule: 'standby.diverged' };
 }
 
 /** A standby leader that was cloned or rewound lacks older WAL, which the remote primary may still have. */
-function bypassLeader(s: Situation): Decision | null {
-  const { observation, otherLeader, sql } = s;
+function bypassLeader(situation: Situation): Decision | null {
+  const { observation, otherLeader, sql } = situation;
   const { now, memory, upstream, postgres } = observation;
-  if (otherLeader === null || sql === null || !runsAsStandby(s) || observation.settings.paused)
+  if (
+    otherLeader === null ||
+    sql === null ||
+    !runsAsStandby(situation) ||
+    observation.settings.paused
+  )
     return null;
   const source = remoteSource(observation);
   if (source === null || (walPosition(sql) ?? 0) >= (otherLeader.position ?? 0)) return null;
@@ -171,12 +176,16 @@ function bypassLeader(s: Situation): Decision | null {
 }
 
 /** Without a leader to stream from, a member gets the WAL to finish its start, or to be eligible, from the remote cluster. */
-export function catchUp(s: Situation): Decision | null {
-  const { observation, otherLeader } = s;
+export function catchUp(situation: Situation): Decision | null {
+  const { observation, otherLeader } = situation;
   const { remote, settings, postgres } = observation;
   if (otherLeader !== null || remote === undefined || postgres.postmaster.kind !== 'alive')
     return null;
-  if (settings.paused || settings.tags.nostream || !(startsSlowly(s) || lacksWalToLead(s)))
+  if (
+    settings.paused ||
+    settings.tags.nostream ||
+    !(startsSlowly(situation) || lacksWalToLead(situation))
+  )
     return null;
   return decision(
     observation,
@@ -197,12 +206,16 @@ function startsSlowly({ observation, cluster }: Situation): boolean {
   return !cluster.timelines?.claims.some(([reserved]) => reserved === timeline);
 }
 
-function lacksWalToLead(s: Situation): boolean {
-  const { observation, cluster } = s;
-  if (cluster.leader !== null || leaderlessMs(s) < WAITING_MS || runningJob(observation) !== null)
+function lacksWalToLead(situation: Situation): boolean {
+  const { observation, cluster } = situation;
+  if (
+    cluster.leader !== null ||
+    leaderlessMs(situation) < WAITING_MS ||
+    runningJob(observation) !== null
+  )
     return false;
   if (observation.settings.synchronousMode !== 'off' || remoteSource(observation) === null)
     return false;
-  const chances = ownCandidacy(s);
+  const chances = ownCandidacy(situation);
   return chances?.eligible === false && chances.behind === undefined;
 }

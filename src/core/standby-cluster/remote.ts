@@ -14,10 +14,10 @@ export interface RemoteAnswer {
   readonly facts: UpstreamFacts;
 }
 
-/** WAL comes from restore_command, if at all. */
+/** The upstream when no remote server is usable. WAL then comes only from restore_command. */
 const NO_SERVER: Upstream = { name: 'no remote server', host: '', port: 0 };
 
-/** Undefined: this is no standby cluster. */
+/** Returns undefined unless this is a standby cluster. */
 export function remoteServersOf({
   standbyCluster,
   remoteServers = [],
@@ -121,7 +121,7 @@ export function compareWithUpstream(observation: Observation): Rejoin {
     : { how: 'refuse', why: `${why}: set it, or reinitialize this member` };
 }
 
-/** Just copied or rewound: the WAL that makes the data consistent may still have to be streamed. */
+/** Whether the data was just cloned or rewound, and may still have to stream the WAL that makes it consistent. */
 export function isFreshCopy({
   postgres: { dataDirectory, interrupted },
   job,

@@ -1,4 +1,4 @@
-/** Which members stand in the way of adding `standby_cluster` to `/config`. */
+/** Finds the members that prevent adding `standby_cluster` to `/config`. */
 import type { Member } from '../model/model.ts';
 import { asksForStandbyCluster } from '../model/settings.ts';
 
@@ -13,7 +13,7 @@ export function olderMembers(members: readonly Member[]): readonly string[] {
     .map(({ name }) => name);
 }
 
-/** Why this change of `/config` is refused; empty: it is not. */
+/** The reasons to refuse this change of `/config`; empty if it is allowed. */
 export function demotionFaults(
   before: Config,
   after: Config,
