@@ -35,7 +35,7 @@ describe('a copy whose source has no member key', () => {
 
   it.each([
     ['data still comes, however long it has been away', copying(10 * ttl, 1000), 'busy.wait'],
-    ['an outage of the store has just ended', copying(1000, 10 * ttl), 'busy.wait'],
+    ['an outage of etcd has just ended', copying(1000, 10 * ttl), 'busy.wait'],
     ['nothing has come for longer than ttl', copying(2 * ttl, ttl + 1), 'busy.source-gone'],
     ['it is all here, or comes from a backup', copying(2 * ttl, 2 * ttl, 'other'), 'busy.wait'],
   ])('%s: %s', (_when, observation, rule) => {
@@ -73,7 +73,7 @@ describe('a standby without a connection, from before the promotion of its leade
     ['has much left that a query holds up', standby({ receiveLsn: 4000 + 2 ** 18 })],
     ['was paused by somebody', standby({ replayPaused: true })],
     ['waits for its delay', standby({ receiveLsn: 4400, applyDelayMs: 3_600_000 })],
-    ['is to stream from nobody', standby({ follows: false })],
+    ['has no upstream', standby({ follows: false })],
     [
       'needs WAL that its leader has removed, which no start brings back',
       {

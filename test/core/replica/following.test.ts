@@ -287,7 +287,7 @@ const cases: readonly {
     }),
     rule: 'follow.lost-way',
     job: 'stop',
-    because: 'only a start looks at the histories anew',
+    because: 'only a start rereads the histories',
   },
   {
     given: 'a running standby whose leader was elected after a long vacancy',

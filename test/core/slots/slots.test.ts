@@ -301,7 +301,7 @@ describe('slots', () => {
     expect(publishedSlots(seen)).toEqual({ n1: 5000, n2: 100, cdc: 300 });
   });
 
-  it('are remembered as a member’s from the store and from what a former leader kept', () => {
+  it('are remembered as a member’s from etcd and from what a former leader kept', () => {
     const value = given.cluster({
       members: [given.member('n-2'), given.member('by-hand', { leaseId: null })],
       status: { optime: 1, slots: {}, retainSlots: ['n4', 'n5'] },

@@ -342,7 +342,7 @@ export const cases: readonly Case[] = [
     observation: leader(removed, answers(R8, { inRecovery: true })),
     rule: 'lead.promote',
     steps: ['claim', promotesTo(2)],
-    because: 'nobody else takes the next timeline',
+    because: 'no other member takes the next timeline',
   },
   {
     given: 'the section removed with the remote cluster unreachable',
@@ -373,7 +373,7 @@ export const cases: readonly Case[] = [
     ),
     rule: 'standby.unknown-config',
     steps: [],
-    because: 'nobody has removed the section',
+    because: 'the section was not removed',
   },
   {
     given: 'a replica that gets nothing from its leader',

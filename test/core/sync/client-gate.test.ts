@@ -31,7 +31,7 @@ describe('D39: a start in place closes the client gate', () => {
     ['/sync names a standby that is away', on, named(['n2']), true],
     ['/sync names voters', { synchronousMode: 'quorum' }, named(['n2', 'n3'], { quorum: 1 }), true],
     ['/sync cannot be read (S4)', on, unreadable, true],
-    ['/sync names nobody', on, named([]), undefined],
+    ['/sync is empty', on, named([]), undefined],
     ['there is no /sync', strict, null, undefined],
     ['the mode was switched off', {}, named(['n2']), true],
   ] as const)('%s: %j', (_why, settings, sync, door) => {
@@ -86,7 +86,7 @@ describe('D39: the client gate opens', () => {
       { senders: [sender('n2', { flushLsn: 4999 })] },
       false,
     ],
-    ['not for one that nobody names', { senders: [sender('n3')] }, false],
+    ['not for an unlisted standby', { senders: [sender('n3')] }, false],
     ['not for one that copies', { senders: [sender('n2', { state: 'backup' })] }, false],
     ['when the standby holds everything that was recovered', { senders: [sender('n2')] }, true],
     [
@@ -114,7 +114,7 @@ describe('D39: the client gate opens', () => {
       { senders: [sender('n2')], memory: { recovered: null } },
       false,
     ],
-    ['when /sync names nobody and PostgreSQL asks nobody', { sync: named([]), names: '' }, true],
+    ['when /sync and synchronous_standby_names are empty', { sync: named([]), names: '' }, true],
     ["when the names are the user's own form", { sync: named([]), names: '*' }, true],
     [
       'not by names of the user while /sync is still there, in mode off',

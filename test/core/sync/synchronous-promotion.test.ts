@@ -56,7 +56,7 @@ describe('before a promotion', () => {
 
   it.each([
     [
-      'D40: the former leader stays named, and whoever may take its place is required too',
+      'D40: the former leader stays named, and each possible replacement is required too',
       named(['n2']),
       on,
       ['sync n2:n1/0@40', 'names 2 ("n1","n3")'],
@@ -74,7 +74,7 @@ describe('before a promotion', () => {
       ['sync n2:n1,n3/1@40', 'names ANY 1 ("n1","n3")'],
     ],
     [
-      'where a restored store has left so little sure that all have to vote',
+      'where an etcd restore requires the votes of all',
       named(['n2', 'n3'], { quorum: 2 }),
       quorum,
       ['sync n2:n1,n3/2@40', 'names ANY 1 ("n1","n3")'],

@@ -36,7 +36,7 @@ const idle: Look = [5000, [], 5000];
 describe('a commit that ceases to wait', () => {
   it.each<[string, readonly Look[], WaitMemory['total']]>([
     [
-      'D38: while its standby is gone: nobody has confirmed it',
+      'D38: while its standby is gone: it is unconfirmed',
       [idle, [5100, ['7/1'], null], [5100, [], null], [5100, [], null]],
       { lsn: 5100, count: 1 },
     ],
@@ -76,7 +76,7 @@ describe('a commit that ceases to wait', () => {
       null,
     ],
     [
-      'where nobody can confirm',
+      'where no standby can confirm',
       [
         [5000, [], null, `"${PLACEHOLDER}"`],
         [5100, ['7/1'], null, `"${PLACEHOLDER}"`],
