@@ -1,4 +1,4 @@
-/** The real side of the seam in postgres.ts: puts the parts of this folder together. */
+/** Implements the `Postgres` interface for a real server by wiring together the parts of this folder. */
 import { join } from 'node:path';
 import { within } from '../base/clock.ts';
 import { messageOf } from '../base/errors.ts';
@@ -63,10 +63,10 @@ import { changeUsers } from './sql/users.ts';
 import { readHistory } from './wal/history.ts';
 import { askAndCompare } from './wal/same-wal.ts';
 
-/** For one file to be read, ms. */
+/** Timeout for reading one file, ms. */
 const FILE_MS = 2000;
-/** For tools of an earlier agent to end, ms. */
-const STRAY_MS = 5000;
+/** Time for tools left by a previous run of the daemon to exit, ms. */
+const LEFTOVER_TOOLS_MS = 5000;
 
 export class LocalPostgres implements Postgres {
   readonly archive: ArchiveKeeper;
@@ -78,17 +78,19 @@ export class LocalPostgres implements Postgres {
   readonly #bypass: RestoreBypass;
   readonly #nextTimeline: NextTimeline;
   readonly #listeners: HintListener[] = [];
-  #tidied: Promise<void> | null = null;
-  #searched: Promise<WorkMarker | null> | null = null;
-  /** Why a former agent's swap is still not finished, as it was logged. */
-  #waiting: string | null = null;
-  /** Work that this object does now: not yet an interrupted one. */
+  #cleanup: Promise<void> | null = null;
+  #markerSearch: Promise<WorkMarker | null> | null = null;
+  /** The last cleanup error that was logged, so that it is not repeated. */
+  #cleanupError: string | null = null;
+  /**
+   * True while this object bootstraps, clones or rewinds, so that its own marker is not reported as interrupted work.
+   */
   #working = false;
   #resetting = false;
-  /** Changed by {@link changeUsers} alone; every part has this very object. */
+  /** All parts share this object, so they see the credentials that {@link changeUsers} sets. */
   readonly #options: Changeable;
 
-  /** @throws RangeError `listen` cannot be read. @throws PostgresError a certificate or key cannot be used */
+  /** @throws RangeError `listen` is invalid. @throws PostgresError a certificate or key cannot be used */
   constructor(given: LocalPostgresOptions) {
     readUsers(given);
     const options: Changeable = { ...given };
@@ -150,7 +152,7 @@ export class LocalPostgres implements Postgres {
     this.statistics = new StatisticsReader(this.#parts);
   }
 
-  /** Names that a process of this server may have. */
+  /** The command names that this server's processes may have. */
   get commands(): readonly string[] {
     return commandsOf(this.#parts.tools);
   }
@@ -161,7 +163,7 @@ export class LocalPostgres implements Postgres {
   }
 
   async observe(ask: { readonly searchWalEnd: boolean }): Promise<PostgresFacts> {
-    await this.#tidy();
+    await this.#cleanUpOnce();
     const facts = await this.#probe.look(ask.searchWalEnd);
     const archive = this.archive.observe(facts, this.#working);
     const receiver = facts.sql.known ? facts.sql.value.walReceiver : null;
@@ -180,8 +182,8 @@ export class LocalPostgres implements Postgres {
   }
 
   /**
-   * Programs that are nowhere or do not belong to the data directory, one line each. Asked at start,
-   * not when a failover needs them.
+   * Returns one message for each program that is missing or does not match the data directory's version. The daemon
+   * checks this at startup, before a failover needs the programs.
    */
   async missingTools(wanted: readonly ToolName[]): Promise<readonly string[]> {
     const version = await dataVersion(this.#parts.places).catch(() => null);
@@ -220,7 +222,7 @@ export class LocalPostgres implements Postgres {
   }
 
   async bootstrap(progress: Progress, signal: AbortSignal): Promise<BootstrapOutcome> {
-    await this.#tidy();
+    await this.#cleanUpOnce();
     return await this.#work(async () => await bootstrapServer(this.#parts, progress, signal));
   }
 
@@ -305,9 +307,9 @@ export class LocalPostgres implements Postgres {
   }
 
   async clone(...how: Parameters<Postgres['clone']>): Promise<string | undefined> {
-    await this.#tidy();
-    // A complete copy that cannot be put in place, as on a disk that has just become full, is put there later.
-    this.#tidied = null;
+    await this.#cleanUpOnce();
+    // If a complete copy cannot be moved into place, as on a full disk, the next cleanup moves it.
+    this.#cleanup = null;
     return await this.#work(async () => {
       const [, progress, signal, , oldData] = how;
       const walDir = oldData === 'discard' ? configuredWalDir(this.#parts) : null;
@@ -355,11 +357,11 @@ export class LocalPostgres implements Postgres {
   }
 
   killEverything(): { readonly signalled: number } {
-    return this.#toAll((postmaster) => this.#parts.instance.kill(postmaster));
+    return this.#signalAll((postmaster) => this.#parts.instance.kill(postmaster));
   }
 
   freezeEverything(): { readonly signalled: number } {
-    return this.#toAll((postmaster) => this.#parts.instance.freeze(postmaster));
+    return this.#signalAll((postmaster) => this.#parts.instance.freeze(postmaster));
   }
 
   markStandby(): Promise<void> {
@@ -390,14 +392,14 @@ export class LocalPostgres implements Postgres {
     await leaveNoStubs(this.#parts);
   }
 
-  /** Prepares for a promotion while nobody waits for it. */
+  /** Prepares for a promotion ahead of time, while no client is waiting. */
   #whileStreaming(timeline: number | null): void {
     this.#bypass.streams();
     if (timeline !== null) this.#nextTimeline.check(timeline);
     this.#resetStandbyNames();
   }
 
-  /** In the background, one at a time: the disk may hang. */
+  /** Runs in the background, one call at a time, because the disk may hang. */
   #resetStandbyNames(): void {
     if (this.#resetting || this.#working) return;
     this.#resetting = true;
@@ -407,13 +409,13 @@ export class LocalPostgres implements Postgres {
     resetStandbyNames(this.#parts).then(done, done);
   }
 
-  #toAll(send: (postmaster: ReturnType<Postmaster['lookNow']>) => number): {
+  #signalAll(send: (postmaster: ReturnType<Postmaster['lookNow']>) => number): {
     readonly signalled: number;
   } {
     try {
       return { signalled: send(this.#parts.postmaster.lookNow()) };
     } catch (error) {
-      // Whoever gives the leader key back after this must not take them for dead.
+      // The caller may release the leader key next, so it must not assume that the processes are dead.
       throw new PostgresError(`cannot signal the processes of PostgreSQL: ${messageOf(error)}`);
     }
   }
@@ -428,11 +430,11 @@ export class LocalPostgres implements Postgres {
     }
   }
 
-  /** A directory that a clone or rewind left in pieces is not started (S7, field D48). */
+  /** Refuses a data directory that a clone or rewind left incomplete (S7, field D48). */
   async #refuseUnfinished(): Promise<void> {
-    await this.#tidy();
+    await this.#cleanUpOnce();
     const marker = await this.#parts.markers.read();
-    // A copy that only has to be put in place makes what is there now the past: nobody writes to it.
+    // Once a finished clone is being swapped in, the old directory is obsolete and must not be written to.
     const beside = marker !== null && marker.folder !== null && !marker.swapping;
     const kind = beside ? marker.replaces : (marker?.kind ?? null);
     if (marker === null || kind === null) return;
@@ -441,39 +443,39 @@ export class LocalPostgres implements Postgres {
     );
   }
 
-  /** Once, and after each clone: finishes or clears away what is left of one beside the data directory. */
-  async #tidy(): Promise<void> {
+  /** Finishes or discards an interrupted clone. Runs once at startup and again after each clone. */
+  async #cleanUpOnce(): Promise<void> {
     if (this.#working) return;
-    this.#tidied ??= this.#clearAway().catch((error: unknown) => {
-      this.#tidied = null;
+    this.#cleanup ??= this.#cleanUpInterruptedWork().catch((error: unknown) => {
+      this.#cleanup = null;
       const why = messageOf(error);
-      if (why !== this.#waiting)
+      if (why !== this.#cleanupError)
         this.#parts.log(
           'error',
           `cannot clean up after interrupted work on the data directory: ${why}`,
         );
-      this.#waiting = why;
+      this.#cleanupError = why;
     });
-    await this.#tidied;
+    await this.#cleanup;
   }
 
-  /** On disk again. A disk that hangs keeps one search waiting, not one more each look. */
+  /** Reconstructs a lost work marker and saves it. Callers share one search, because the disk may hang. */
   async #lostMarker(): Promise<WorkMarker | null> {
     const { clock, markers, places } = this.#parts;
-    this.#searched ??= lostMarker(places).finally(() => {
-      this.#searched = null;
+    this.#markerSearch ??= lostMarker(places).finally(() => {
+      this.#markerSearch = null;
     });
-    const marker = await within(clock, FILE_MS, 'the data directory', this.#searched);
+    const marker = await within(clock, FILE_MS, 'the data directory', this.#markerSearch);
     if (marker !== null) await markers.begin(marker);
     return marker;
   }
 
-  /** @throws PostgresError it cannot be done now; nothing was touched, and it is tried again */
-  async #clearAway(): Promise<void> {
+  /** @throws PostgresError the cleanup is not possible now; nothing was changed, and it will be retried */
+  async #cleanUpInterruptedWork(): Promise<void> {
     const { markers, places, log, postmaster } = this.#parts;
     const marker = (await markers.read()) ?? (await this.#lostMarker());
     if (marker !== null) {
-      const ended = await endStrayTools(this.#parts, STRAY_MS);
+      const ended = await endStrayTools(this.#parts, LEFTOVER_TOOLS_MS);
       if (ended > 0) log('info', `killed ${ended} processes of an unfinished ${marker.kind}`);
     }
     if (marker !== null && (await isAnother(this.#parts, marker))) {
@@ -486,7 +488,7 @@ export class LocalPostgres implements Postgres {
     if (marker?.recovering === true) await abandonRecovery(this.#parts);
     if (marker?.kind === 'clone' && marker.folder !== null) {
       if (marker.swapping) {
-        // Somebody may have started the old directory: it is not taken from under a server.
+        // An operator may have started the old directory, which must not be moved while a server uses it.
         const found = await postmaster.look();
         if (found.kind !== 'none') {
           const why =
@@ -506,7 +508,7 @@ export class LocalPostgres implements Postgres {
         await markers.abandon(marker);
       }
     }
-    // May take minutes, and nothing waits for it.
+    // This may take minutes, so it runs in the background.
     removeLeftovers(places, null, log).catch((error: unknown) => log('warning', messageOf(error)));
   }
 }

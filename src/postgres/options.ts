@@ -1,15 +1,12 @@
-/**
- * What a LocalPostgres has to be told once, and the places on disk that follow from it.
- * What may change while the agent runs is in ServerSettings.
- */
+/** The fixed options of a LocalPostgres, and the paths derived from them. Reloadable settings are in ServerSettings. */
 import { basename, dirname, join, resolve } from 'node:path';
 import type { Clock } from '../base/clock.ts';
 import type { Log } from '../base/log/log.ts';
 
-/** A database user, with the libpq words of contract 6.2 for how it connects. */
+/** A database user and its libpq connection parameters. */
 export interface Credentials {
   readonly username: string;
-  /** Absent: the server is expected not to ask for one. */
+  /** Absent if the server is not expected to ask for a password. */
   readonly password?: string;
   readonly sslmode?: string;
   readonly sslcert?: string;
@@ -23,21 +20,21 @@ export interface Credentials {
   readonly sslnegotiation?: string;
 }
 
-/** Options of initdb and pg_basebackup as people write them (C-6.7): strings, or maps of one entry. */
+/** Options of initdb and pg_basebackup as written in YAML: strings, or maps with one entry. */
 export type ToolOptions =
   | readonly (string | Readonly<Record<string, unknown>>)[]
   | Readonly<Record<string, unknown>>;
 
-/** A program of the operator that makes a cluster or a replica (C-6.7). */
+/** A custom bootstrap or replica creation method. */
 export interface OwnMethod {
   readonly name: string;
-  /** Split into words, without a shell. */
+  /** The command line. It is split into words and run without a shell. */
   readonly command: string;
-  /** Handed over as `--name=value`. */
+  /** Passed as `--name=value`. */
   readonly options: Readonly<Record<string, string>>;
-  /** Nothing but the command and its options: no scope, data directory, role, connection string. */
+  /** Omits the standard arguments: scope, data directory, role and connection string. */
   readonly noParameters: boolean;
-  /** Wants the data directory as it is. */
+  /** The data directory is not emptied before the method runs. */
   readonly keepData: boolean;
   /** Works without a server to copy from. */
   readonly noLeader?: true;
@@ -47,43 +44,40 @@ export interface OwnMethod {
 
 export interface BootstrapMethod {
   readonly program: OwnMethod;
-  /**
-   * Recovery settings with which what the program left is started until it is a primary, targets
-   * included; null: it is started as a primary at once.
-   */
+  /** Recovery settings, including targets, for the restored data. If null, the server starts directly as a primary. */
   readonly recoveryConf: Readonly<Record<string, string>> | null;
-  /** The program has said itself how to recover: recovery.signal and its settings stay. */
+  /** Keeps the recovery.signal and recovery settings that the program wrote. */
   readonly keepRecoveryConf: boolean;
 }
 
 export interface LocalPostgresOptions {
-  /** Name of this member: application_name and slot name come from it. */
+  /** The member's name, from which application_name and the slot name are derived. */
   readonly name: string;
-  /** Name of the cluster, and its cluster_name. */
+  /** The cluster's name, also used as cluster_name. */
   readonly scope: string;
   readonly dataDir: string;
-  /** Where postgresql.conf and its like live; default: the data directory. */
+  /** The directory of postgresql.conf; default: the data directory. */
   readonly configDir?: string;
-  /** Default `postgresql`: the word in `postgresql.conf` and `postgresql.base.conf`. */
+  /** The base name of `postgresql.conf` and `postgresql.base.conf`; default `postgresql`. */
   readonly configBaseName?: string;
   /** A file that the generated configuration includes instead of `postgresql.base.conf`. */
   readonly customConf?: string;
   /** '' or absent: PATH, then Debian's /usr/lib/postgresql/<major>/bin. */
   readonly binDir?: string;
-  /** Other names of the tools: `postgres`, `initdb`, … */
+  /** Custom executable names for `postgres`, `initdb` and the other tools. */
   readonly binNames?: Readonly<Record<string, string>>;
   /** `host:port`; several hosts as `a,b:port`; `*` for all. */
   readonly listen: string;
-  /** `host:port` where others reach this server: a name that its certificate may have. */
+  /** The `host:port` at which other members reach this server. Its certificate may carry this host name. */
   readonly connectAddress: string;
-  /** Our own state; default `<dataDir>.tenure`. Never inside the data directory (S7). */
+  /** The daemon's state directory; default `<dataDir>.tenure`. It is never inside the data directory (S7). */
   readonly stateDir?: string;
   readonly pgpassPath: string;
   readonly superuser: Credentials;
-  /** Has its turn where the superuser is turned away, see users.ts. */
+  /** Fallback credentials, tried when the server rejects `superuser`; see sql/users.ts. */
   readonly otherSuperuser?: Credentials;
   readonly replication: Credentials;
-  /** Absent: the superuser rewinds. */
+  /** The user for pg_rewind; default: the superuser. */
   readonly rewind?: Credentials;
   /** Database to connect to; default `postgres`. */
   readonly database?: string;
@@ -97,7 +91,7 @@ export interface LocalPostgresOptions {
   readonly basebackup?: ToolOptions;
   /** Connect to the local server through its socket directory. */
   readonly useUnixSocket?: boolean;
-  /** Bound of small pieces of work with the local server, ms; default 60,000 (C-6.2 pg_ctl_timeout). */
+  /** `pg_ctl_timeout`: the limit for short operations on the local server, ms; default 60,000. */
   readonly ctlTimeoutMs?: number;
   readonly clock: Clock;
   readonly log: Log;
@@ -108,9 +102,9 @@ export interface Places {
   readonly dataDir: string;
   readonly configDir: string;
   readonly stateDir: string;
-  /** The generated file. */
+  /** The postgresql.conf that Tenure generates. */
   readonly conf: string;
-  /** What was postgresql.conf before us. */
+  /** The original postgresql.conf, renamed. */
   readonly baseConf: string;
   readonly hba: string;
   readonly ident: string;
@@ -147,7 +141,7 @@ export interface Listen {
   readonly port: number;
 }
 
-/** @throws RangeError the port is none */
+/** @throws RangeError the port is invalid */
 export function parseListen(text: string): Listen {
   const colon = text.lastIndexOf(':');
   const bare = colon < 0 || text.endsWith(']');
@@ -164,8 +158,8 @@ export function parseListen(text: string): Listen {
 }
 
 /**
- * The address to reach our own server by TCP: this machine's own where it listens there, as pg_hba.conf often
- * lets the superuser in from nowhere else; else the first one listed.
+ * Returns the TCP address of the local server. Loopback is preferred, because pg_hba.conf often admits the superuser
+ * only from there. Otherwise the first listen address is used.
  */
 export function localAddress(listen: Listen): string | null {
   const { addresses } = listen;

@@ -1,4 +1,4 @@
-/** What the operations on the local server share. Made once, by LocalPostgres. */
+/** The objects that all operations on the local server share. LocalPostgres creates them once. */
 import { type Clock, TimeoutError, within } from '../base/clock.ts';
 import type { Log } from '../base/log/log.ts';
 import { DEFAULT_STALL_MS } from '../base/progress.ts';
@@ -38,7 +38,7 @@ export interface Parts {
   readonly upstreams: Upstreams;
 }
 
-/** For a program to say its version, ms. */
+/** Timeout for `postgres --version`, ms. */
 const VERSION_MS = 5000;
 
 /** Database that sessions and tools connect to. */
@@ -46,12 +46,12 @@ export function databaseOf(options: LocalPostgresOptions): string {
   return options.database ?? 'postgres';
 }
 
-/** With less, ms, a file could not be read on a busy machine: `pg_ctl_timeout: 0` stands for not waiting for a start. */
-const LEAST_MS = 10_000;
+/** `pg_ctl_timeout: 0` means "do not wait for a start", but reading a file on a busy machine still takes time. */
+const MIN_CTL_TIMEOUT_MS = 10_000;
 
-/** Bound of small pieces of work, ms. */
+/** The limit for short operations, ms. */
 export function ctlTimeout(options: LocalPostgresOptions): number {
-  return Math.max(LEAST_MS, options.ctlTimeoutMs ?? 60_000);
+  return Math.max(MIN_CTL_TIMEOUT_MS, options.ctlTimeoutMs ?? 60_000);
 }
 
 /** The operator's limits for long work, with the default of `tenure.stall_timeout`. */
@@ -62,14 +62,19 @@ export function timeoutsOf({
   return { ...timeouts, stallMs: timeouts?.stallMs ?? DEFAULT_STALL_MS };
 }
 
-/** A tool of the data directory's version. @throws PostgresError no data directory, too old, no tool */
+/**
+ * Finds a tool for the data directory's version. @throws PostgresError no data directory, unsupported version, or no
+ * tool
+ */
 export async function toolFor(parts: Parts, tool: ToolName): Promise<string> {
   const version = await dataVersion(parts.places);
   refuseOld(version);
   return parts.tools.find(tool, version);
 }
 
-/** Why our programs cannot work with a data directory of this major version; null: they can. */
+/**
+ * Explains why the installed programs cannot use a data directory of this major version, or returns null if they can.
+ */
 export async function wrongVersion(parts: Parts, version: number): Promise<string | null> {
   const { tools, places, clock } = parts;
   const file = tools.find('postgres', version);
@@ -81,8 +86,8 @@ export async function wrongVersion(parts: Parts, version: number): Promise<strin
 }
 
 /**
- * pg_control of the data directory, or of a copy of it. Whatever cannot be understood here is asked of
- * pg_controldata: a newer version of the file, a wrong checksum. @throws PostgresError
+ * Reads pg_control of a data directory. Falls back to pg_controldata if the file has a newer format or a wrong
+ * checksum. @throws PostgresError
  */
 export async function readControl(
   parts: Parts,
@@ -92,7 +97,7 @@ export async function readControl(
   const { clock, places, tools } = parts;
   const read = readControlBytes(dataDir);
   const control = await within(clock, timeoutMs, 'pg_control', read).catch((error: unknown) => {
-    // The program would wait for the same disk.
+    // pg_controldata would hang on the same disk.
     if (error instanceof TimeoutError) throw new PostgresError(error.message, { cause: error });
     return null;
   });

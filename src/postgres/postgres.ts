@@ -1,6 +1,6 @@
 /**
- * The seam to the local PostgreSQL: facts out, work in. Owned by the loop; the simulator implements
- * the same interface. Nothing here decides anything about the cluster.
+ * The interface through which the HA loop observes and controls the local PostgreSQL. The simulator implements it too.
+ * Implementations make no decisions about the cluster.
  */
 
 import { TimeoutError } from '../base/clock.ts';
@@ -16,11 +16,11 @@ import type {
 import type { LogicalSlot } from '../core/model/settings.ts';
 import type { OwnMethod, ToolOptions } from './options.ts';
 
-/** Effective configuration of the server (dynamic over local, as contract 6.1 has it). */
+/** The server's effective configuration, merged from the dynamic and the local configuration. */
 export interface ServerSettings {
   /** `postgresql.parameters`, values as text. */
   readonly parameters: Readonly<Record<string, string>>;
-  /** Null: the section is not set, the file stays as it is. */
+  /** If null, the section is not set and the file is left unchanged. */
   readonly pgHba: readonly string[] | null;
   readonly pgIdent: readonly string[] | null;
   /** The daemon may bypass restore_command. Absent in a standby cluster, which may have no other source of WAL. */
@@ -32,25 +32,21 @@ export interface ServerSettings {
   readonly useSlots: boolean;
   /** Logical slots to copy from the primary when a standby starts without them. */
   readonly copiedSlots?: readonly LogicalSlot[];
-  /**
-   * synchronous_standby_names is the leader's to set, by {@link Postgres.setSynchronousNames}; what
-   * `parameters` says of it does not apply.
-   */
+  /** If true, only {@link Postgres.setSynchronousNames} sets synchronous_standby_names; `parameters` cannot. */
   readonly synchronous: boolean;
-  /** What applies only while the server is a primary, or a standby; absent: the same for both. */
+  /** Settings that apply only to a primary or only to a standby. */
   readonly byRole?: { readonly [R in 'primary' | 'replica']: RoleSettings };
-  /** Replaces `byRole.replica` on a standby leader; absent: this is no standby cluster. */
+  /** Replaces `byRole.replica` on a standby leader. Present only in a standby cluster. */
   readonly standbyLeader?: RoleSettings & {
-    /** On the remote primary. */
+    /** The slot on the remote primary. */
     readonly slotName: string | null;
     readonly applyDelay: string | null;
   };
-  /** How replicas are made; absent: with pg_basebackup. */
+  /** How replicas are created; default: with pg_basebackup. */
   readonly making?: MakingSettings;
   readonly timeouts?: Timeouts;
 }
 
-/** The operator's `tenure.*_timeout` settings for long work (rule S11), ms; absent: not set. */
 export interface PromotionOptions {
   /** Called whenever the promotion has advanced. */
   readonly onProgress?: () => void;
@@ -58,6 +54,7 @@ export interface PromotionOptions {
   readonly archiveWaitMs?: number;
 }
 
+/** The operator's `tenure.*_timeout` settings for long operations (rule S11), ms. */
 export interface Timeouts {
   readonly stallMs?: number | undefined;
   readonly stopMs?: number | undefined;
@@ -68,7 +65,7 @@ export interface Timeouts {
   readonly hangMs?: number | undefined;
 }
 
-/** Laid over the settings for everybody; null: nothing of its own. */
+/** Overrides of the common settings for one role. A null field overrides nothing. */
 export interface RoleSettings {
   readonly parameters: Readonly<Record<string, string>>;
   readonly pgHba: readonly string[] | null;
@@ -83,13 +80,13 @@ export interface MakingSettings {
   readonly rewind: ToolOptions;
 }
 
-/** More than who it is. */
+/** Options of {@link Postgres.askUpstream}. */
 export interface Asking {
-  /** The connection is kept for so long, for the next question (F4), ms. */
+  /** How long the connection stays open for the next query (F4), ms. */
   readonly keepMs?: number;
-  /** Whether a primary has the WAL from this position on, bytes. */
+  /** Also checks whether a primary still has the WAL from this LSN on. */
   readonly walAt?: number;
-  /** Where the WAL of our stopped server ends: whether a primary has the same before it. */
+  /** The end of the stopped local server's WAL. Also checks whether a primary has the same WAL up to there. */
   readonly walEnd?: WalPoint;
   /**
    * For jobs: wait for a slow login, up to `tenure.stall_timeout`. Otherwise the call fails when the login
@@ -103,15 +100,15 @@ export interface Asking {
 }
 
 /**
- * For `keepMs`, where we stream from that server next: a few questions come one after the other, and then it may have
- * no walsender to spare for another connection.
+ * The `keepMs` for a server that this standby is about to stream from. It covers a few consecutive queries, and then
+ * frees the walsender, which may be the last one available.
  */
 export const BRIEFLY_MS = 100;
 
 /** Reports a job's progress. `phase` and `percent` are for display; rules read `stage`, which defaults to `other`. */
 export type Progress = (phase: string, percent?: number, stage?: JobStage) => void;
 
-/** A process for as long as it lives: its pid alone comes back. */
+/** Identifies a process. The start time is included because pids are reused. */
 export interface ProcessId {
   readonly pid: number;
   readonly startTicks: number;
@@ -127,9 +124,9 @@ export interface StopPreparation {
 }
 
 export interface ArchiverFacts {
-  /** It uses an archive_library, which the daemon cannot run. */
+  /** The archiver uses an archive_library, which the daemon cannot run. */
   readonly library: boolean;
-  /** Files that wait for it. */
+  /** The number of files that wait to be archived. */
   readonly backlog: number;
 }
 
@@ -139,9 +136,9 @@ export interface BootstrapOutcome {
 
 export interface Postgres {
   /**
-   * One round of questions, bounded to about 2.5 s; what gives no answer is unknown, never absent.
-   * Does not reject. `searchWalEnd` asks for the end of the local WAL of a stopped server, which
-   * reads WAL from the last checkpoint on.
+   * Collects the server's state in about 2.5 s at most, and never rejects. A fact that cannot be read is reported as
+   * unknown, never as absent. `searchWalEnd` also finds the end of a stopped server's WAL, which means reading it from
+   * the last checkpoint on.
    */
   observe(ask: { readonly searchWalEnd: boolean }): Promise<PostgresFacts>;
 
@@ -152,40 +149,39 @@ export interface Postgres {
   activity(): Promise<Activity | null>;
 
   /**
-   * Asks another server who it is: IDENTIFY_SYSTEM, TIMELINE_HISTORY; and {@link Asking}.
+   * Queries another server with IDENTIFY_SYSTEM and TIMELINE_HISTORY.
    * @throws PostgresError
    */
   askUpstream(upstream: Upstream, timeoutMs: number, how?: Asking): Promise<UpstreamFacts>;
 
   /**
-   * Called at once when something happened to the server: its postmaster ended, the kept session
-   * closed. A hint to look; never proof.
+   * Registers a listener for events such as the postmaster's exit or the end of the persistent session. An event is a
+   * reason to observe again, but proves nothing.
    */
   onHint(listener: HintListener): void;
 
   /**
-   * PostgreSQL was not asked yet whether it would start with the settings in force, or gave no answer, and it is
-   * time to ask: `configure` with the same ones does. Absent: never.
+   * True if PostgreSQL has not yet validated the current settings and an attempt is due. Calling `configure` with the
+   * same settings makes that attempt.
    */
   readonly unjudged?: boolean;
 
   /**
-   * New effective configuration: writes the files, reloads a running server when something changed.
-   * Like everything here that writes them for the loop, it lets go of a disk that does not answer: what
-   * has begun goes on, and comes to its end before anything later begins.
+   * Writes the configuration files, and reloads a running server if they changed. Like the other methods that write
+   * them for the HA loop, it stops waiting for a hung disk. The write then continues, and later writes queue behind it.
    * @throws PostgresError, TimeoutError not done in 5 s, or an earlier change is not done yet
    */
   configure(settings: ServerSettings): Promise<void>;
 
-  /** initdb, configuration, start, users, post_bootstrap. Marks its work as unfinished until it ends. */
+  /** Runs initdb, configures and starts the server, creates users and runs post_bootstrap, all under a work marker. */
   bootstrap(progress: Progress, signal: AbortSignal): Promise<BootstrapOutcome>;
 
   /**
-   * Starts and waits until it accepts connections (standby: consistent recovery) or `timeoutMs` ms
-   * are over. Ends orphans first. `primary` removes the standby signal, `standby` writes it.
-   * `door`: a primary that lets in nobody but the daemon's own accounts and standbys, until
-   * {@link openDoor}; where there can be none it says so, and starts without.
-   * @throws PostgresError the server ended or is not up in time
+   * Kills orphans, starts the server and waits up to `timeoutMs` until it accepts connections. `primary` removes
+   * standby.signal, and `standby` writes it. With `behindGate`, a primary starts behind the client gate: it admits only the
+   * daemon's users and standbys until {@link openClientGate}. If the gate cannot be set up, that is logged and the server
+   * starts without it.
+   * @throws PostgresError the server exited or is not ready in time
    */
   start(
     as: 'primary' | 'standby',
@@ -198,17 +194,18 @@ export interface Postgres {
     whileAdvancing?: boolean,
   ): Promise<void>;
 
-  /** Lets everybody in whom the user's rules let in. Does nothing where the door is open. @throws PostgresError */
+  /**
+   * Opens the client gate, so that the operator's pg_hba rules apply. Does nothing if it is open. @throws PostgresError
+   */
   openDoor(): Promise<void>;
 
   /**
-   * Stops and waits until every process of the instance is gone.
-   * `becomeStandby`: standby.signal is on disk before the signal of a fast stop is sent, or none is
-   * sent (rule S8); an immediate stop is for the worst, signals first and writes it if it can.
-   * Fast stop: `onShutDown` is called with the end of the shutdown checkpoint record as soon as
-   * pg_control says "shut down", before lingering walsenders end; then they are ended, and what else
-   * keeps the postmaster (rule F4).
-   * @throws PostgresError something is still there, also after SIGKILL; or a fast stop was not begun
+   * Stops the server and waits until all its processes are gone.
+   * With `becomeStandby`, a fast stop begins only after standby.signal is on disk (rule S8). An immediate stop is an
+   * emergency, so it signals first and then writes the file if it can.
+   * A fast stop calls `onShutDown` with the shutdown LSN as soon as pg_control says "shut down". It then terminates the
+   * remaining walsenders and anything else that delays the postmaster's exit (rule F4).
+   * @throws PostgresError a process survived SIGKILL, or a fast stop could not begin
    */
   stop(
     mode: 'fast' | 'immediate',
@@ -223,13 +220,13 @@ export interface Postgres {
       readonly awaitArchiver?: () => boolean;
       readonly onShutDown?: (end: WalPoint) => void;
       /**
-       * Fast stop: while it returns true, walsenders are left to deliver the end of the shutdown,
-       * however long the postmaster waits for them; the time-out still ends it.
+       * Fast stop: while this returns true, walsenders may keep delivering the shutdown checkpoint. The timeout still
+       * applies.
        */
       readonly holdSenders?: () => boolean;
       /**
-       * Fast stop: members that are to have that end. Walsenders of others keep clients waiting for a few seconds
-       * at most.
+       * Fast stop: the failover candidates, which need the shutdown checkpoint. Walsenders of other readers may delay
+       * the stop by only a few seconds.
        */
       readonly heirs?: readonly string[];
     },
@@ -238,20 +235,19 @@ export interface Postgres {
   /** Before a fast stop, while serving: disconnects stalled WAL readers. Never rejects. Absent: nothing to do. */
   prepareStop?(how: StopPreparation): Promise<void>;
 
-  /** Of the running server; null: unknown. Never rejects. */
+  /** Returns the state of the running server's archiver, or null if it is unknown. Never rejects. */
   archiver?(): Promise<ArchiverFacts | null>;
 
   /** CHECKPOINT while serving. @throws PostgresError it failed, or made no progress for `stallMs` */
   checkpoint(stallMs: number): Promise<void>;
 
   /**
-   * Writes stub histories up to `claim` - 1 (rule S6), promotes, waits until it takes writes.
-   * `permission` is asked for when all is prepared, just before PostgreSQL is told to, with the
-   * postmaster that will be; where it rejects, or no postmaster is to be seen, so does this, and nothing
-   * was promoted. What was received is replayed first, however long that takes: `timeoutMs` is
-   * for how long replay may stand still. `onWritable` is called as soon as it takes writes; what is left
-   * to do then concerns no client.
-   * Returns the timeline that PostgreSQL is on afterwards.
+   * Writes placeholder history files up to the reserved timeline minus one (rule S6), promotes, waits until the server
+   * accepts writes, and returns its new timeline.
+   * `permission` is called with the postmaster just before pg_promote(). If it rejects, or no postmaster is found, this
+   * call rejects and nothing is promoted.
+   * All received WAL is replayed first; `timeoutMs` limits only the time without replay progress. `onWritable` is
+   * called as soon as the server accepts writes; the remaining work affects no client.
    */
   promote(
     claim: number | null,
@@ -262,15 +258,15 @@ export interface Postgres {
   ): Promise<number>;
 
   /**
-   * Points a running standby at `upstream` (null: nobody) by reload; creates its slot there first if it can.
-   * Returns whether anything changed. @throws as {@link configure}
+   * Points a running standby at `upstream` (null: none) by a reload, after trying to create its slot there. Returns
+   * whether anything changed. @throws as {@link configure}
    */
   follow(upstream: Upstream | null): Promise<boolean>;
 
   /** Like `follow(null)`, but returns only once no walreceiver runs and none can start. @throws as {@link configure} */
   disconnect?(): Promise<void>;
 
-  /** Ends a pause of replay, if there is one. @throws PostgresError */
+  /** Resumes replay if it is paused. @throws PostgresError */
   resumeReplay?(): Promise<void>;
 
   /** Terminates the queries that block replay, if any do. `when` ends the log message. @throws PostgresError */
@@ -280,10 +276,10 @@ export interface Postgres {
   noteTakeover?(timeline: number): void;
 
   /**
-   * pg_basebackup into a marked folder, swapped in when complete. The server must be stopped or absent.
-   * @param basebackup no other method; default: as `create_replica_methods` has it
-   * @param oldData `keep`: moved aside, or the clone is refused; `discard`: left-over WAL and tablespace
-   * directories are cleared too; default: the data directory and what it links to are replaced
+   * Clones into a marked directory, and swaps that in when it is complete. The server must not be running.
+   * @param basebackup use only pg_basebackup; default: follow `create_replica_methods`
+   * @param oldData `keep`: moved aside, or the clone is refused; `discard`: left-over WAL and tablespace directories
+   * are cleared too; default: the data directory and what it links to are replaced
    * @returns the name of the source, if that was not `from`
    */
   clone(
@@ -294,10 +290,12 @@ export interface Postgres {
     oldData?: 'keep' | 'discard',
   ): Promise<string | undefined> | Promise<void>;
 
-  /** pg_rewind, marked before it begins; then configuration and standby.signal again. The server must be stopped. */
+  /**
+   * Runs pg_rewind under a work marker, then restores the configuration and standby.signal. The server must be stopped.
+   */
   rewind(from: Upstream, progress: Progress, signal?: AbortSignal): Promise<void>;
 
-  /** Physical slots on the local server: created, dropped when inactive, made anew, advanced. */
+  /** Creates, drops (if inactive), recreates and advances physical slots on the local server. */
   slots(change: {
     readonly create: readonly string[];
     readonly drop: readonly string[];
@@ -306,18 +304,17 @@ export interface Postgres {
   }): Promise<void>;
 
   /**
-   * Sets synchronous_standby_names (null: the user's own value) on the running server, and waits until
-   * it is in force for every process of it. Returns the value in force, and the flushed position then
-   * (null in recovery): nothing above that is acknowledged under the former value.
-   * Nothing else weakens the value on a running primary (rule S2).
-   * @throws PostgresError it is not in force in `timeoutMs` ms; it may come into force later
+   * Sets synchronous_standby_names (null: the operator's value) and waits until every server process uses it. Returns
+   * the value in force and the flush LSN at that moment (null in recovery). No commit above that LSN is acknowledged
+   * under the old value. No other method weakens the value on a running primary (rule S2).
+   * @throws PostgresError the value is not in force after `timeoutMs`; it may still take effect later
    */
   setSynchronousNames(
     names: string | null,
     timeoutMs: number,
   ): Promise<{ readonly names: string; readonly flushedLsn: number | null }>;
 
-  /** Ends the connection of a standby, if it is still the one that began at `startedAt`. @throws PostgresError */
+  /** Terminates a walsender, if the pid still belongs to the one that started at `startedAt`. @throws PostgresError */
   endSender(pid: number, startedAt: string): Promise<void>;
 
   /** Content of `<timeline>.history`, parsed; [] for timeline 1. */
@@ -327,20 +324,20 @@ export interface Postgres {
   }>;
 
   /**
-   * SIGKILL to every process of this instance, orphans included, without waiting for anything (rule S1).
-   * @throws PostgresError the processes cannot be looked at: some may live
+   * Sends SIGKILL to every process of this instance, including orphans, without waiting (rule S1).
+   * @throws PostgresError the processes cannot be listed, so some may be alive
    */
   killEverything(): { readonly signalled: number };
   /** SIGSTOP to every process of this instance: the first half of {@link killEverything}. @throws PostgresError likewise */
   freezeEverything(): { readonly signalled: number };
   /**
-   * After {@link killEverything}: no promotion is asked for any more, and standby.signal is there, whatever
-   * a promotion had done to it. Waits up to a second for what was killed, and 2 s for each of two files. Never rejects.
+   * Called after {@link killEverything}: removes a pending promotion request and writes standby.signal, which a
+   * promotion may have removed. Waits up to 1 s for the killed processes and 2 s for each file. Never rejects.
    */
   markStandby(): Promise<void>;
   /**
-   * Whether its files alone say that it is a standby: then nothing of it takes writes, however long it gives no answer.
-   * False as well when they cannot be read within half a second. Never rejects.
+   * Whether the files alone prove that the server is a standby, which accepts no writes even while it is unresponsive.
+   * Returns false if they cannot be read within half a second. Never rejects.
    */
   standsBy(): Promise<boolean>;
   /** SIGINT (fast) or SIGQUIT (immediate) to the postmaster, without waiting. */
@@ -352,7 +349,7 @@ export interface Postgres {
   close(): Promise<void>;
 }
 
-/** PostgreSQL, or a tool of it, failed or gave no answer; the message says what was run and what it said last. */
+/** PostgreSQL or one of its tools failed or timed out. The message names the command and quotes its last output. */
 export class PostgresError extends Error {
   override readonly name: string = 'PostgresError';
 }
@@ -369,12 +366,12 @@ export function isLoginPending(error: unknown): boolean {
   return error instanceof LoginPending || (error instanceof Error && isLoginPending(error.cause));
 }
 
-/** It ended before anything was done, by what may be over soon: it says nothing about the next try. */
+/** The operation failed before it changed anything, for a reason that may be transient. A retry may succeed. */
 export class NotBegun extends PostgresError {
   override readonly name = 'NotBegun';
 }
 
-/** The time for a start is over, and the server goes on with it. */
+/** The start timed out, but the server is still starting. */
 export class StillStarting extends PostgresError {
   override readonly name = 'StillStarting';
 }

@@ -1,6 +1,6 @@
 /**
- * Operators' callbacks (contract 5.18): `<command> <action> <role> <scope>`, beside everything else.
- * One at a time: the next one ends the one that runs, with its children; on_reload has a lane of its own.
+ * Runs the operator's callbacks in the background as `<command> <action> <role> <scope>`, as Patroni does. One runs at
+ * a time, and a new one kills the running one with its children. on_reload has a separate queue.
  */
 import type { Clock } from '../../base/clock.ts';
 import type { Log } from '../../base/log/log.ts';
@@ -9,27 +9,27 @@ import type { CallbackAction, CallbackEvent } from '../../core/model/events.ts';
 import { failureOf, run } from './run.ts';
 import { shellWords } from './tool-options.ts';
 
-/** A callback that is idle for this long is ended, ms: it would otherwise stay for ever. */
+/** A callback that is idle for this long is killed, ms. It would otherwise stay for ever. */
 const CALLBACK_MS = 600_000;
-/** A daemon that ends waits this long for an idle on_stop, ms. */
-const LAST_MS = 30_000;
+/** An exiting daemon waits this long for an idle on_stop, ms. */
+const ON_STOP_WAIT_MS = 30_000;
 
 export type CallbackCommands = Readonly<Partial<Record<CallbackAction, string>>>;
 
-/** What runs, and what comes after it; a later one takes the place of that. */
+/** The running callback and those queued after it. A new event replaces the queued ones. */
 interface Lane {
   running: AbortController | null;
   next: CallbackEvent[];
-  /** What was told last. */
+  /** The action of the latest event that replaced the queue. */
   last: CallbackAction | null;
-  /** Ends with the last program. */
+  /** Resolves when the last callback has exited. */
   work: Promise<void>;
 }
 
 const idle = (): Lane => ({ running: null, next: [], last: null, work: Promise.resolve() });
 
 export interface CallbacksOptions {
-  /** As they are configured now. */
+  /** Returns the currently configured commands. */
   readonly commands: () => CallbackCommands;
   readonly scope: string;
   readonly clock: Clock;
@@ -38,7 +38,7 @@ export interface CallbacksOptions {
 
 export class Callbacks {
   readonly #options: CallbacksOptions;
-  readonly #life: Lane = idle();
+  readonly #lifecycle: Lane = idle();
   readonly #reload: Lane = idle();
   /** When on_stop was last seen to be active. */
   #activeAt: number | null = null;
@@ -47,12 +47,12 @@ export class Callbacks {
     this.#options = options;
   }
 
-  /** Returns at once; what becomes of it is only logged. */
+  /** Returns at once. The callback's outcome is only logged. */
   tell(event: CallbackEvent): void {
     if (this.#options.commands()[event.action] === undefined) return;
-    const lane = event.action === 'on_reload' ? this.#reload : this.#life;
+    const lane = event.action === 'on_reload' ? this.#reload : this.#lifecycle;
     if (event.role === 'demoted' && lane.last === 'on_stop' && lane.running !== null) {
-      // It comes right after on_stop, which may be removing a service address and must not be killed.
+      // This event directly follows on_stop, which may be removing a service address and must not be killed.
       lane.next = [...lane.next.filter(({ action }) => action === 'on_stop'), event];
       return;
     }
@@ -63,14 +63,18 @@ export class Callbacks {
   }
 
   /**
-   * For the end of the daemon: on_stop often takes a service address away, and a program that writes when
-   * nobody reads any more is killed in the middle of it. Resolves when it has ended, or was idle for 30 s.
+   * Resolves when on_stop has exited or was idle for 30 s. The daemon waits for this before it exits: on_stop often
+   * removes a service address, and would die of SIGPIPE if it wrote output after the daemon was gone.
    */
   async stopped(): Promise<void> {
-    if (this.#life.last !== 'on_stop') return;
+    if (this.#lifecycle.last !== 'on_stop') return;
     const { clock, log } = this.#options;
-    const wait = { what: 'callback on_stop', stallMs: LAST_MS, measure: () => this.#activeAt };
-    await whileProgressing(clock, wait, this.#life.work).catch((error: unknown) =>
+    const wait = {
+      what: 'callback on_stop',
+      stallMs: ON_STOP_WAIT_MS,
+      measure: () => this.#activeAt,
+    };
+    await whileProgressing(clock, wait, this.#lifecycle.work).catch((error: unknown) =>
       log('warning', `${String(error)}; the daemon exits without waiting for the callback`),
     );
   }

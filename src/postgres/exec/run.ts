@@ -1,7 +1,7 @@
 /**
- * The one place that runs PostgreSQL's tools. Each gets a process group of its own, so that a
- * signal to the agent's terminal does not reach it (field D62) and so that nothing of it is left
- * behind when it is given up. Its time limits and cancellation hold whatever the tool or its children do.
+ * Runs PostgreSQL's tools. Each gets its own process group, so that signals to the daemon's terminal do not reach it
+ * (field D62) and so that it can be killed with its children. Time limits and cancellation hold whatever the tool or
+ * its children do.
  */
 import { execa } from 'execa';
 import { type Clock, TimeoutError } from '../../base/clock.ts';
@@ -11,11 +11,11 @@ import { type ProgressMark, whileProgressing } from '../../base/progress.ts';
 import { PostgresError } from '../postgres.ts';
 import { activityOf } from '../process/activity.ts';
 
-/** Kept of each output stream, bytes: the end of it. */
+/** How much of the end of each output stream is kept, bytes. */
 const KEPT_BYTES = 256 * 1024;
 /** From SIGTERM to SIGKILL, ms. */
 const TERM_GRACE_MS = 1000;
-/** For the last output after the exit, ms: a grandchild may hold the pipe open for ever. */
+/** The wait for remaining output after the exit, ms. A grandchild may hold the pipe open for ever. */
 const PIPE_GRACE_MS = 200;
 
 export interface RunRequest {
@@ -32,24 +32,24 @@ export interface RunRequest {
   readonly signal?: AbortSignal;
   readonly env?: Readonly<Record<string, string>>;
   readonly cwd?: string;
-  /** Default C, so that messages can be read; initdb needs the user's own. */
+  /** The default is C, so that messages can be parsed. initdb needs the operator's locale. */
   readonly locale?: 'C' | 'inherited';
-  /** An open file that it gets as its standard input; else it gets none. */
+  /** A file descriptor for standard input; default: none. */
   readonly stdin?: number;
   /** How much of the end of stdout is kept; default 256 kB. */
   readonly keptBytes?: number;
   readonly onStart?: (pid: number) => void;
-  /** Each line of stderr as it comes. */
+  /** Called with each line of stderr as it arrives. */
   readonly onLine?: (line: string) => void;
   /**
-   * A program of the operator's, whose words may be secrets: `what` has only the names of its options,
-   * and what it says comes without the values of those that are named like one.
+   * Marks an operator's program, whose arguments may be secrets. `what` then has only the option names, and the values
+   * of options with secret-like names are redacted from the output.
    */
   readonly own?: boolean;
 }
 
 export interface RunResult {
-  /** The command as a person would type it, arguments included unless it is the operator's own. */
+  /** The command line, for messages. The argument values of an operator's program are omitted. */
   readonly what: string;
   /** Null: did not start, or was ended by a signal. */
   readonly exitCode: number | null;
@@ -79,8 +79,8 @@ export function toolSessions(): ReadonlySet<number> {
   return running;
 }
 
-/** The agent's own secrets and its supervisor's socket are nobody else's business (C-6.8). */
-const OURS = /^(?:PATRONI_|TENURE_|NOTIFY_SOCKET$)/;
+/** The daemon's secrets and its supervisor's socket are not passed to child processes. */
+const DAEMON_VARIABLES = /^(?:PATRONI_|TENURE_|NOTIFY_SOCKET$)/;
 
 function environmentWithout(...left: readonly RegExp[]): Record<string, string> {
   const kept: Record<string, string> = {};
@@ -91,7 +91,7 @@ function environmentWithout(...left: readonly RegExp[]): Record<string, string> 
 }
 
 export function serverEnvironment(): Record<string, string> {
-  return environmentWithout(OURS, /^KUBERNETES_/);
+  return environmentWithout(DAEMON_VARIABLES, /^KUBERNETES_/);
 }
 
 /** libpq's variables, as opposed to those of other programs, such as PGBACKREST_STANZA. */
@@ -100,17 +100,17 @@ const LIBPQ =
 
 /** The `env` of a tool that runs the operator's commands, as pg_rewind runs restore_command. */
 export function commandEnvironment(): Record<string, string> {
-  return environmentWithout(OURS, /^KUBERNETES_/, /^LC_ALL$/, LIBPQ);
+  return environmentWithout(DAEMON_VARIABLES, /^KUBERNETES_/, /^LC_ALL$/, LIBPQ);
 }
 
 /**
- * PostgreSQL's own tools go without libpq's variables: where they connect to is said on their command line. The
- * operator's programs are told things by variables (PGDATA, PGBACKREST_STANZA, KUBERNETES_SERVICE_HOST).
+ * PostgreSQL's tools do not get libpq's variables, because their command line says where to connect. An operator's
+ * programs keep variables such as PGDATA, PGBACKREST_STANZA and KUBERNETES_SERVICE_HOST.
  */
 function toolEnvironment(request: RunRequest): Record<string, string> {
   const kept = request.own
-    ? environmentWithout(OURS)
-    : environmentWithout(OURS, /^KUBERNETES_/, /^PG[A-Z]/);
+    ? environmentWithout(DAEMON_VARIABLES)
+    : environmentWithout(DAEMON_VARIABLES, /^KUBERNETES_/, /^PG[A-Z]/);
   return { ...kept, ...(request.locale === 'inherited' ? {} : { LC_ALL: 'C' }), ...request.env };
 }
 
@@ -161,7 +161,7 @@ export async function run(request: RunRequest): Promise<RunResult> {
   const closed = new Promise<void>((resolve) => events.once('close', () => resolve()));
   const ending = await boundedEnd(request, exit, pid, killGroup);
   if (notStarted === null) await Promise.race([closed, clock.wait(PIPE_GRACE_MS)]);
-  // Whatever it has started and left behind, when it did not end by itself.
+  // A tool that was cut short may have left children behind.
   if (ending !== 'ended') killGroup('SIGKILL');
   if (pid !== undefined) running.delete(pid);
   const end = ended as { code: number | null; signal: NodeJS.Signals | null } | null;
@@ -235,7 +235,7 @@ function groupKiller(pid: number | undefined): (signal: NodeJS.Signals) => void 
     try {
       process.kill(-pid, signal);
     } catch {
-      // The group is empty: what was asked for.
+      // The group is already empty.
     }
   };
 }
@@ -273,17 +273,17 @@ class Tail {
   }
 }
 
-/** The name of a long option stays; what it is set to, and every other word, may be a secret. */
+/** Keeps only the name of a long option. Its value, and any other argument, may be a secret. */
 function withoutValue(word: string): string {
   return /^--[A-Za-z][\w-]*(?==|$)/.exec(word)?.[0] ?? '…';
 }
 
-/** One line: what was run, how it ended, what it said last. */
+/** Describes a failure in one line: the command, how it ended, and its last output. */
 export function failureOf(result: RunResult, timeoutMs: number = result.durationMs): string {
   const tool = result.what.split(' ')[0]?.split('/').pop() ?? result.what;
   if (result.notStarted !== null) return `${tool} could not be started: ${result.notStarted}`;
-  const said = lastLines(result.stderr || result.stdout);
-  return `${tool} ${howItEnded(result, timeoutMs)}${said} (${result.what})`;
+  const output = lastLines(result.stderr || result.stdout);
+  return `${tool} ${howItEnded(result, timeoutMs)}${output} (${result.what})`;
 }
 
 function howItEnded(result: RunResult, timeoutMs: number): string {
@@ -294,7 +294,7 @@ function howItEnded(result: RunResult, timeoutMs: number): string {
   return `failed with exit code ${result.exitCode}`;
 }
 
-/** `: ` and the last lines that say something, or ''. */
+/** Returns `: ` followed by the last lines that are neither blank nor progress reports, or ''. */
 export function lastLines(text: string, count = 4): string {
   const lines = text
     .split(/[\r\n]+/)

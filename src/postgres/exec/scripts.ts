@@ -1,6 +1,6 @@
 /**
- * The operator's own programs around a promotion and a stop (C-5.10, C-5.13). Their words come from
- * the configuration; no shell reads them, and nothing else is put among them.
+ * Runs the operator's pre_promote and before_stop scripts. Their arguments come only from the configuration, and no
+ * shell interprets them.
  */
 import type { Clock } from '../../base/clock.ts';
 import { messageOf } from '../../base/errors.ts';
@@ -12,13 +12,13 @@ import { shellWords } from './tool-options.ts';
 /** Default of `tenure.script_timeout`. */
 const DEFAULT_SCRIPT_MS = 60_000;
 
-/** Command lines; null: nothing is to be asked. */
+/** The command lines; null if a script is not configured. */
 export interface ScriptCommands {
   readonly prePromote: string | null;
   readonly beforeStop: string | null;
 }
 
-/** The script before a promotion has said no, or did not say yes in time. */
+/** The pre_promote script failed or timed out. */
 export class PromotionRefused extends Error {
   override readonly name = 'PromotionRefused';
 }
@@ -26,7 +26,7 @@ export class PromotionRefused extends Error {
 export interface Scripts {
   /** @throws PromotionRefused */
   prePromote(signal?: AbortSignal): Promise<void>;
-  /** Whatever becomes of it, the stop goes on. Never rejects. */
+  /** Never rejects, because the stop proceeds whatever the script's outcome. */
   beforeStop(): Promise<void>;
 }
 
@@ -37,7 +37,7 @@ export const noScripts: Scripts = {
 
 /**
  * A script has a total time limit, because one that retries for ever looks like one that makes progress.
- * @param commands as they are configured now, like `timeouts`
+ * @param commands returns the current configuration, as does `timeouts`
  */
 export function localScripts(
   commands: () => ScriptCommands,
@@ -45,7 +45,7 @@ export function localScripts(
   log: Log,
   timeouts: () => Timeouts | undefined = () => undefined,
 ): Scripts {
-  const of = async (
+  const runScript = async (
     what: string,
     command: string | null,
     signal?: AbortSignal,
@@ -70,11 +70,11 @@ export function localScripts(
   };
   return {
     prePromote: async (signal) => {
-      const failure = await of('pre_promote', commands().prePromote, signal).catch(String);
+      const failure = await runScript('pre_promote', commands().prePromote, signal).catch(String);
       if (failure !== null) throw new PromotionRefused(failure);
     },
     beforeStop: async () => {
-      const failure = await of('before_stop', commands().beforeStop).catch(String);
+      const failure = await runScript('before_stop', commands().beforeStop).catch(String);
       if (failure !== null) log('warning', `${failure}; stopping PostgreSQL anyway`);
     },
   };
@@ -84,7 +84,7 @@ function succeeded({ exitCode, timedOut, cancelled }: RunResult): boolean {
   return exitCode === 0 && !timedOut && !cancelled;
 }
 
-/** @throws PostgresError quotes that do not match */
+/** @throws PostgresError a quote is not closed */
 function wordsOf(what: string, command: string): readonly string[] {
   try {
     return shellWords(command);

@@ -1,8 +1,8 @@
-/** Options of initdb and pg_basebackup as people write them in YAML (C-6.7), and shell words. */
+/** Converts YAML options of initdb, pg_basebackup and pg_rewind to arguments, and splits command lines. */
 import type { ToolOptions } from '../options.ts';
 import { PostgresError } from '../postgres.ts';
 
-/** Options that the daemon sets itself, or that would break what it does: nobody else may give them. */
+/** Options that the operator may not give, because the daemon sets them or they would break its work. */
 export const INITDB_OWN: ReadonlySet<string> = new Set([
   'pgdata',
   'nosync',
@@ -99,7 +99,7 @@ function isList(
 }
 
 /**
- * A command line in words, with quotes and backslashes as a shell has them; nothing is expanded.
+ * Splits a command line into words, treating quotes and backslashes as a shell does. Nothing is expanded.
  * @throws PostgresError a quote is not closed
  */
 export function shellWords(text: string): string[] {

@@ -34,7 +34,7 @@ export class Tools {
 
   /**
    * @param version major version of the data directory; null when there is none yet
-   * @throws PostgresError it is nowhere
+   * @throws PostgresError the tool was not found
    */
   find(tool: ToolName, version: number | null): string {
     const name = this.nameOf(tool);
@@ -47,7 +47,7 @@ export class Tools {
     throw new PostgresError(`${name} was not found in ${folders.join(', ')} (postgresql.bin_dir)`);
   }
 
-  /** What {@link find} says about those that are nowhere, one line each. */
+  /** Returns one error message for each tool that is not found. */
   missing(wanted: readonly ToolName[], version: number | null): string[] {
     return wanted.flatMap((tool) => {
       try {
@@ -89,13 +89,13 @@ function executable(path: string): boolean {
   }
 }
 
-/** Major version of `postgres (PostgreSQL) 15.20 (Debian …)`; null when it says something else. */
+/** Parses the major version from `postgres (PostgreSQL) 15.20 (Debian …)`. Returns null for other text. */
 export function parseVersion(text: string): number | null {
   const match = /\(PostgreSQL\) (\d+)/.exec(text);
   return match === null ? null : Number(match[1]);
 }
 
-/** @throws PostgresError too old to work with */
+/** @throws PostgresError the version is too old */
 export function refuseOld(version: number): void {
   if (version >= OLDEST_VERSION) return;
   throw new PostgresError(tooOld(version));

@@ -1,14 +1,14 @@
 /**
- * Whether the disk below a running primary still takes anything: one that hangs lets PostgreSQL answer
- * from memory, and only commits wait (field D67). The times of two things that are there are set, and
- * forced to the disk: nothing is left behind, and pg_wal may be elsewhere.
+ * Checks that a running primary's disk still accepts writes. On a hung disk PostgreSQL answers queries from memory, and
+ * only commits wait (field D67). The probe sets and syncs the timestamps of two existing paths, so it leaves no files
+ * behind and also covers a pg_wal on another disk.
  */
 import { open } from 'node:fs/promises';
 import type { Clock } from '../../base/clock.ts';
 import type { Places } from '../options.ts';
 
-/** From the end of one probe to the next, ms: each is a write to the file system's journal. */
-const EVERY_MS = 5000;
+/** Pause between probes, ms. Each one writes to the file system's journal. */
+const INTERVAL_MS = 5000;
 
 export class DiskProbe {
   readonly #clock: Clock;
@@ -16,19 +16,19 @@ export class DiskProbe {
   #begunAt: number | null = null;
   #endedAt = Number.NEGATIVE_INFINITY;
 
-  /** `touch` writes to the disk; it may never come to its end. */
+  /** `touch` writes to the disk, and may never settle. */
   constructor(clock: Clock, touch: (advanced: () => void) => Promise<void>) {
     this.#clock = clock;
     this.#touch = touch;
   }
 
-  /** When the probe in progress began its current step, monotonic ms; null: none is. */
+  /** When the running probe began its current step, monotonic ms; null if none is running. */
   get pendingSince(): number | null {
     return this.#begunAt;
   }
 
-  /** Begins one when it is time; returns at once. Never more than one: each may hold a thread for ever. */
-  look(everyMs: number = EVERY_MS): void {
+  /** Starts a probe if one is due, and returns at once. Only one runs at a time, because it may block a thread. */
+  look(everyMs: number = INTERVAL_MS): void {
     if (this.#begunAt !== null || this.#clock.now() - this.#endedAt < everyMs) return;
     const advanced = (): void => {
       this.#begunAt = this.#clock.now();
@@ -38,7 +38,7 @@ export class DiskProbe {
       this.#begunAt = null;
       this.#endedAt = this.#clock.now();
     };
-    // A refusal is an answer: what PostgreSQL makes of it is for PostgreSQL to say.
+    // An error also shows that the disk responds. PostgreSQL handles disk errors itself.
     this.#touch(advanced).then(end, end);
   }
 }

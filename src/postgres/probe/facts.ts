@@ -1,4 +1,4 @@
-/** One round of questions to a running server, in one query (C-appendix C). */
+/** The status query that each HA cycle sends to a running server, and its parser. */
 import { parseLsn } from '../../core/model/lsn.ts';
 import type { ControlFile, SqlFacts, WalReceiverFacts } from '../../core/model/model.ts';
 import { SLOT_MARKS } from '../../core/model/server.ts';
@@ -22,9 +22,9 @@ export const WAITING_COMMITS = `CASE WHEN pg_is_in_recovery() OR current_setting
 const IGNORED_OVERRIDE = `s.source = 'command line' AND f.sourcefile LIKE '%/postgresql.auto.conf'`;
 
 /**
- * Numbers beyond 2^53 and positions come as text. Functions that are errors in recovery, or outside
- * of it, stand behind CASE; a promotion in the middle of the query is still an error. Other members that only
- * ask something over the replication protocol are no standbys.
+ * LSNs and numbers beyond 2^53 are returned as text. CASE guards the functions that fail in or outside of recovery, but
+ * a promotion during the query still causes an error. Replication connections that other members open only for queries
+ * are not listed as standbys.
  */
 export const FACTS_SQL = `SELECT json_build_object(
   'recovery', pg_is_in_recovery(),
@@ -89,9 +89,9 @@ interface Document {
   readonly replayedAt: string | null;
   readonly paused: boolean;
   readonly blocked?: boolean;
-  /** Of a standby with its replay paused. */
+  /** The current values of the settings that can pause replay. Set only while replay is paused. */
   readonly has?: RequiredSettings | null;
-  /** Milliseconds. */
+  /** recovery_min_apply_delay, ms. */
   readonly delay?: number;
   readonly checksums: string;
   readonly hints: string;
@@ -134,12 +134,12 @@ interface Document {
   readonly restores?: boolean;
   readonly synchronous: string;
   readonly waiting: readonly string[];
-  /** The file is read again only where a setting waits. */
+  /** Settings that are pending a restart. The configuration files are read only if there are any. */
   readonly restart: readonly {
     readonly name: string;
     readonly old: string;
     readonly new: string;
-    /** ALTER SYSTEM has set it in vain. `new` is the value of the next command line. */
+    /** The command line overrides the value from ALTER SYSTEM. `new` is the value on the next command line. */
     readonly ignored?: boolean;
   }[];
 }
@@ -147,13 +147,13 @@ interface Document {
 export interface ServerFacts {
   readonly sql: SqlFacts;
   readonly control: ControlFile;
-  /** What a standby whose replay is paused runs with, of the settings that may have paused it. */
+  /** The current values of the settings that can pause replay; null unless replay is paused. */
   readonly has: RequiredSettings | null;
   /** Settings of the command line for which ALTER SYSTEM has another value. */
   readonly ignoredOverrides?: readonly string[];
 }
 
-/** @throws PostgresError the answer is not the query's */
+/** @throws PostgresError the result is empty */
 export function parseFacts(text: string | null | undefined): ServerFacts {
   if (!text) throw new PostgresError('PostgreSQL returned an empty result for the status query');
   const document = JSON.parse(text) as Document;
@@ -266,7 +266,7 @@ function position(text: string | null): number | null {
   return text === null ? null : parseLsn(text);
 }
 
-/** A walreceiver that has just begun says where its segment begins, up to 16 MB before what was replayed long ago. */
+/** A new walreceiver reports the start of its segment, which can be up to 16 MB behind the replay LSN. */
 function receivedBy({ received, replayed }: Document): number | null {
   return received === null ? null : Math.max(parseLsn(received), position(replayed) ?? 0);
 }

@@ -1,6 +1,6 @@
 /**
- * A failure that a full disk has caused names the disk: PostgreSQL says so in one line of a log that may
- * be on that disk, and what Node says has no path (field D67).
+ * Adds the name of the full disk to errors that it caused. PostgreSQL reports it only in a log that may be on that
+ * disk, and Node's error has no path (field D67).
  */
 import { statfs } from 'node:fs/promises';
 import { within } from '../../base/clock.ts';
@@ -8,8 +8,8 @@ import { messageOf } from '../../base/errors.ts';
 import type { Parts } from '../parts.ts';
 import { PostgresError } from '../postgres.ts';
 
-/** For one disk to say how much is free, ms. */
-const ASK_MS = 1000;
+/** Timeout for reading one disk's free space, ms. */
+const STATFS_MS = 1000;
 const NO_SPACE = /ENOSPC|EDQUOT|no space left on device|disk quota exceeded/i;
 const MEGABYTE = 1024 * 1024;
 export const SEGMENT_BYTES = 16 * MEGABYTE;
@@ -18,17 +18,17 @@ export interface Disk {
   readonly role: string;
   readonly path: string;
   readonly freeBytes: number;
-  /** With less than this nothing can be begun there. */
+  /** The disk counts as full with less free space than this. */
   readonly neededBytes: number;
 }
 
 /**
- * '' or one sentence about the fullest disk. One that refuses a large file has room for a small one, so
- * what was said counts as well as what is free now.
+ * Returns a sentence about the fullest disk, or '' if none is full. A disk that refused a large file may still have
+ * some room, so the error message counts as well as the free space.
  */
-export function fullDisk(disks: readonly Disk[], said: string): string {
+export function fullDisk(disks: readonly Disk[], message: string): string {
   const found = disks
-    .filter(({ freeBytes, neededBytes }) => freeBytes < neededBytes || NO_SPACE.test(said))
+    .filter(({ freeBytes, neededBytes }) => freeBytes < neededBytes || NO_SPACE.test(message))
     .sort((one, other) => one.freeBytes - other.freeBytes)[0];
   return found === undefined
     ? ''
@@ -36,8 +36,8 @@ export function fullDisk(disks: readonly Disk[], said: string): string {
 }
 
 /**
- * Does `work`; a failure of PostgreSQL's, or for want of room, comes with the disk that is full.
- * @throws PostgresError with it; anything else as it was
+ * Runs `work`. If it fails with a PostgresError or for lack of space, adds any full disk to the message.
+ * @throws PostgresError if a disk is full; otherwise the original error
  */
 export async function namingFullDisk<T>(
   parts: Pick<Parts, 'places' | 'clock'>,
@@ -46,15 +46,15 @@ export async function namingFullDisk<T>(
   try {
     return await work();
   } catch (error) {
-    const said = messageOf(error);
-    if (!(error instanceof PostgresError) && !NO_SPACE.test(said)) throw error;
-    const full = fullDisk(await disksOf(parts), said);
+    const message = messageOf(error);
+    if (!(error instanceof PostgresError) && !NO_SPACE.test(message)) throw error;
+    const full = fullDisk(await disksOf(parts), message);
     if (full === '') throw error;
-    throw new PostgresError(`${said}; ${full}`, { cause: error });
+    throw new PostgresError(`${message}; ${full}`, { cause: error });
   }
 }
 
-/** Those that answer. A new WAL segment is made whole before it is used; 16 MB unless initdb was told otherwise. */
+/** Returns the disks that respond. A new WAL segment is allocated in full, which is 16 MB by default. */
 async function disksOf({ places, clock }: Pick<Parts, 'places' | 'clock'>): Promise<Disk[]> {
   const wanted = [
     { role: 'data directory', path: places.dataDir, neededBytes: MEGABYTE },
@@ -62,7 +62,7 @@ async function disksOf({ places, clock }: Pick<Parts, 'places' | 'clock'>): Prom
     { role: 'state directory', path: places.stateDir, neededBytes: MEGABYTE },
   ];
   const asked = wanted.map(async (disk): Promise<Disk[]> => {
-    const found = await within(clock, ASK_MS, disk.path, statfs(disk.path)).catch(() => null);
+    const found = await within(clock, STATFS_MS, disk.path, statfs(disk.path)).catch(() => null);
     return found === null ? [] : [{ ...disk, freeBytes: found.bavail * found.bsize }];
   });
   return (await Promise.all(asked)).flat();

@@ -28,7 +28,7 @@ export class HangWatch {
     return this.#reported;
   }
 
-  /** Does nothing if it is running. */
+  /** Does nothing if the watch is already running. */
   start(): void {
     if (this.#cancel === null) this.#check();
   }
@@ -59,7 +59,7 @@ export class HangWatch {
     });
   }
 
-  /** Once for each delay: from then on the loop schedules its own probes. */
+  /** Wakes the loop once per delay. After that the loop schedules its own probes. */
   #report(): void {
     const disk = this.#disk.pendingSince !== null;
     const late = disk || this.#querying || isFrozen(this.#parts.postmaster.current());

@@ -1,4 +1,4 @@
-/** What a running server says of itself, for a configuration that fits it (C-6.9). */
+/** Reads a running server's settings, from which a matching configuration is generated. */
 import { readFile, readlink } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { ClientConfig } from 'pg';
@@ -20,31 +20,31 @@ export interface Inventory {
   readonly version: string;
   readonly dataDir: string;
   readonly configDir: string;
-  /** Null: it does not run on this machine, as far as can be seen. */
+  /** Null if the server does not appear to run on this machine. */
   readonly binDir: string | null;
   readonly listenAddresses: string;
   readonly port: number;
   readonly clusterName: string;
-  /** As whom it was asked. */
+  /** The user that ran the queries. */
   readonly user: string;
-  /** It was asked over a Unix socket, where the superuser may need no password. */
+  /** The connection used a Unix socket, where the superuser may need no password. */
   readonly overSocket?: boolean;
-  /** Set in a file or on the command line. */
+  /** The settings that come from a file or the command line. */
   readonly settings: Readonly<Record<string, string>>;
   readonly hba: readonly string[];
   readonly ident: readonly string[];
 }
 
-/** For the login and all questions, ms. */
-const ASK_MS = DEFAULT_LOGIN_MS;
+/** Timeout for the login and all queries together, ms. */
+const TIMEOUT_MS = DEFAULT_LOGIN_MS;
 
-const WHO = `SELECT current_setting('server_version') AS version, current_setting('data_directory') AS data,
+const SERVER_SQL = `SELECT current_setting('server_version') AS version, current_setting('data_directory') AS data,
   current_setting('config_file') AS config, current_setting('hba_file') AS hba,
   current_setting('ident_file') AS ident, current_setting('listen_addresses') AS listen,
   current_setting('port') AS port, current_setting('cluster_name') AS cluster,
   (inet_server_addr() IS NULL)::text AS socket`;
 
-const ASKER = `SELECT current_user AS who, current_setting('is_superuser') AS super`;
+const USER_SQL = `SELECT current_user AS who, current_setting('is_superuser') AS super`;
 
 /**
  * A clone lacks included files such as conf.d, so a default value counts if it overrides another line. Only the files
@@ -60,24 +60,24 @@ const SETTINGS = `WITH files AS (SELECT lower(name) AS name, setting, applied FR
   ORDER BY name`;
 
 /**
- * @param dsn as libpq has it: `host=… user=…` or postgresql://…; undefined: PGHOST and its like
- * @throws PostgresError it cannot be asked, or not as a superuser
+ * @param dsn a libpq connection string or URI; if undefined, PGHOST and the related variables apply
+ * @throws PostgresError the server cannot be queried, or the user is not a superuser
  */
 export async function takeInventory(clock: Clock, dsn: string | undefined): Promise<Inventory> {
-  const client = newClient(targetOf(dsn), ASK_MS, () => undefined);
+  const client = newClient(targetOf(dsn), TIMEOUT_MS, () => undefined);
   try {
     const questions = async (): Promise<Inventory> => {
       await connectClient(client);
-      const [asker] = await ask(client, clock, ASKER, ASK_MS);
+      const [asker] = await ask(client, clock, USER_SQL, TIMEOUT_MS);
       if (asker?.super !== 'on')
         throw new PostgresError(
           `${asker?.who} is not a superuser; only a superuser can read all settings`,
         );
-      const [who] = await ask(client, clock, WHO, ASK_MS);
-      const rows = await ask(client, clock, SETTINGS, ASK_MS);
+      const [who] = await ask(client, clock, SERVER_SQL, TIMEOUT_MS);
+      const rows = await ask(client, clock, SETTINGS, TIMEOUT_MS);
       return await described({ ...asker, ...who }, rows);
     };
-    return await within(clock, ASK_MS, 'querying PostgreSQL', questions());
+    return await within(clock, TIMEOUT_MS, 'querying PostgreSQL', questions());
   } catch (error) {
     if (error instanceof PostgresError) throw error;
     const elsewhere =
@@ -89,7 +89,7 @@ export async function takeInventory(clock: Clock, dsn: string | undefined): Prom
   }
 }
 
-/** @throws PostgresError it is no connection string */
+/** @throws PostgresError the connection string is invalid */
 function targetOf(dsn: string | undefined): ClientConfig {
   if (dsn === undefined) {
     const { PGHOST, PGUSER, PGDATABASE } = process.env;
@@ -131,7 +131,7 @@ async function described(who: Row, rows: readonly Row[]): Promise<Inventory> {
   };
 }
 
-/** Where the program of the running postmaster lies. */
+/** Returns the directory of the running postmaster's executable. */
 async function binDirOf(dataDir: string): Promise<string | null> {
   const pid = Number(
     (await readIfThere(join(dataDir, 'postmaster.pid')).catch(() => null))?.split('\n')[0],

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import type { Clock } from '../../base/clock.ts';
 import { type ProcessIdentity, readProcess } from '../../base/proc.ts';
 
-/** Stopped by a signal. */
+/** Whether the postmaster is stopped by a signal. */
 export function isFrozen(postmaster: ProcessIdentity | null): boolean {
   return postmaster !== null && readProcess(postmaster.pid)?.state === 'T';
 }
@@ -60,7 +60,7 @@ export class WalWrites {
     return this.#seenAt;
   }
 
-  /** The server has answered: writes up to now say nothing about its next silence. */
+  /** Called when the server answers. Earlier writes must not count the next time it is unresponsive. */
   reset(): void {
     this.#mark = null;
   }

@@ -3,7 +3,7 @@ import { createConnection, isIP } from 'node:net';
 import type { Clock } from '../../base/clock.ts';
 import type { LocalTarget } from '../sql/connect.ts';
 
-/** Protocol: length 8, code 80877104. It is answered before authentication, and is not logged. */
+/** A GSSENCRequest: length 8, code 80877104. It is answered before authentication, and is not logged. */
 const ENCRYPTION_REQUEST = Buffer.from([0, 0, 0, 8, 4, 210, 22, 48]);
 
 /** `unknown`: not asked, or failed for a reason that says nothing about the server. */
@@ -24,15 +24,15 @@ export function ping(
   accepted: () => boolean = () => false,
 ): Promise<PingResult> {
   const socketFolder = host.startsWith('/');
-  // A name would be resolved first, and that may take long without the server's doing.
+  // A slow DNS lookup would be mistaken for an unresponsive server.
   if (!socketFolder && isIP(host) === 0) return Promise.resolve('unknown');
   return new Promise((resolve) => {
     const where = socketFolder ? { path: `${host}/.s.PGSQL.${port}` } : { host, port };
     const socket = createConnection(where, () => socket.write(ENCRYPTION_REQUEST));
-    const end = (heard: PingResult): void => {
+    const end = (result: PingResult): void => {
       cancel();
       socket.destroy();
-      resolve(heard);
+      resolve(result);
     };
     const deadline = clock.now() + timeoutMs;
     const check = (): void => {
@@ -45,7 +45,7 @@ export function ping(
     socket.on('error', (error: NodeJS.ErrnoException) =>
       end(error.code === 'ECONNREFUSED' ? 'silent' : 'unknown'),
     );
-    // It took the connection and gave it up: somebody is there.
+    // Something accepted the connection and closed it, so the server is not known to be unresponsive.
     socket.on('end', () => end('unknown'));
   });
 }

@@ -36,27 +36,27 @@ import { ReceivedWal } from './received-wal.ts';
 import { settingsBlockingReplay } from './required-settings.ts';
 import { WalSpace } from './wal-space.ts';
 
-/** For the disk, the server, and pg_controldata, ms. Disk and server are asked at the same time. */
+/** Timeouts for the disk, the server and pg_controldata, ms. The disk and the server are queried concurrently. */
 const DISK_MS = 1500;
 const SQL_MS = 2300;
 const CONTROL_MS = 1000;
-/** For pg_control after a slow read of it, ms. */
+/** Timeout for pg_control after a slow read, ms. */
 const SLOW_CONTROL_MS = 5000;
-/** How long one look waits for the search for the end of the WAL, ms; the search goes on. */
+/** How long one observation waits for the search for the end of the WAL, ms. The search continues afterwards. */
 const WAL_END_MS = 10_000;
-/** For how long a late answer or a WAL write counts as a sign of life, ms: longer than a look takes. */
+/** How long a late answer or a WAL write counts as a sign of life, ms. It is longer than an observation takes. */
 const SIGN_OF_LIFE_MS = 4000;
 /** A disk request that is pending for this long may be what holds up a login, ms. */
 const DISK_SUSPECT_MS = 5000;
 const IDENTIFY_MS = 500;
-/** For a server to take a connection, ms; and how often it is tried while it does, ms. */
+/** The timeout of a ping, and the interval between successful pings, ms. */
 const PING_MS = 2000;
 const PING_EVERY_MS = 4000;
-/** From one look through all processes of the machine to the next while the postmaster lives: ms, and times what it took. */
+/** The pause between process scans while the postmaster lives: at least `ms`, and `times` the scan's duration. */
 const LIST_EVERY = { ms: 1000, times: 50 };
 
 /** Why {@link PostmasterProcess} is unknown although the server answers. */
-const UNSEEN =
+const INVISIBLE_POSTMASTER =
   'a server answers for this data directory, but its postmaster is not visible to the daemon';
 
 export function unknown<T>(why: string): Known<T> {
@@ -74,44 +74,44 @@ interface DiskFacts {
 interface Answer {
   readonly ready: PostgresFacts['ready'];
   readonly facts: Known<ServerFacts>;
-  /** How it was silent; null: a sign of life, or none can be expected. */
+  /** In what way the server is unresponsive. Null if it showed a sign of life, or none can be expected. */
   readonly silent: string | null;
   /** No answer yet, but the server shows signs of life. */
   readonly slow?: true;
 }
 
-/** Looks at one server; remembers what saves the next look some work. */
+/** Observes one server, and caches what makes the next observation cheaper. */
 export class ServerProbe {
   readonly #parts: Parts;
   #disk: Promise<DiskFacts> | null = null;
   #diskSince: number | null = null;
-  readonly #probe: DiskProbe;
+  readonly #diskProbe: DiskProbe;
   readonly #hangWatch: HangWatch;
   readonly #receivedWal: ReceivedWal;
   readonly #walWrites: WalWrites;
   readonly #walSpace: WalSpace;
   readonly #sessions: SessionPool;
   #controlMs = CONTROL_MS;
-  /** A search whose result no look has used yet, and the pg_control that it began with. */
+  /** A search whose result no observation has used yet, and the pg_control that it began with. */
   #walSearch: { readonly control: string; readonly end: Promise<Known<WalPoint>> } | null = null;
   #pinging: Promise<PingResult> | null = null;
   #pingedAt = Number.NEGATIVE_INFINITY;
-  /** Start of the postmaster whose door was last seen open: a door is never shut on a running server. */
-  #open: string | null = null;
+  /** The start time of the postmaster whose client gate was seen open. The gate never closes on a running server. */
+  #gateOpenFor: string | null = null;
   #replay: { readonly at: string; readonly timeline: number } | null = null;
-  /** What a walreceiver of this very server last received. */
+  /** The timeline that a walreceiver last received, and the start time of its postmaster. */
   #received: { readonly by: string; readonly timeline: number } | null = null;
   #configurationLoadedAt: string | null = null;
-  #listed = { until: 0, pid: 0 };
-  /** A standby, as it was last seen; null: it was not one. */
-  #standing: Pick<SqlFacts, 'replayLsn' | 'timeline'> | null = null;
+  #lastScan = { until: 0, pid: 0 };
+  /** The standby's position at the last observation; null if the server was not a standby. */
+  #lastStandby: Pick<SqlFacts, 'replayLsn' | 'timeline'> | null = null;
 
   /** @param wake asks for an HA cycle */
   constructor(parts: Parts, wake: (why: string) => void) {
     this.#parts = parts;
     this.#receivedWal = new ReceivedWal(parts);
-    this.#probe = new DiskProbe(parts.clock, (advanced) => touchDisk(parts.places, advanced));
-    this.#hangWatch = new HangWatch(parts, this.#probe, wake);
+    this.#diskProbe = new DiskProbe(parts.clock, (advanced) => touchDisk(parts.places, advanced));
+    this.#hangWatch = new HangWatch(parts, this.#diskProbe, wake);
     this.#walWrites = new WalWrites(parts.clock, parts.places.wal);
     this.#walSpace = new WalSpace(parts.places.wal);
     this.#sessions = new SessionPool(parts.clock);
@@ -123,11 +123,11 @@ export class ServerProbe {
   }
 
   async look(searchWalEnd: boolean): Promise<PostgresFacts> {
-    const [disk, first] = await Promise.all([this.#lookAtDisk(), this.#askServer()]);
+    const [disk, first] = await Promise.all([this.#observeDisk(), this.#queryServer()]);
     const { instance } = this.#parts;
     const alive = this.#parts.postmaster.current();
     const orphans = disk.postmaster.kind === 'none' ? instance.orphans(alive) : [];
-    if (alive !== null) this.#list(alive);
+    if (alive !== null) this.#recordProcesses(alive);
     const { postmaster, answer } = await this.#confirm(disk.postmaster, first);
     const control = await this.#control(disk, answer);
     const stopped = postmaster.kind === 'none' && orphans.length === 0;
@@ -137,7 +137,7 @@ export class ServerProbe {
     const needs = answer.facts.known
       ? await settingsBlockingReplay(this.#parts, answer.facts.value)
       : null;
-    const shut = primary && (await this.#isGateClosed(answer.facts.value.sql));
+    const gateClosed = primary && (await this.#isGateClosed(answer.facts.value.sql));
     const inProduction = control.known && control.value.state === 'in production';
     const slowPrimary = answer.slow === true && postmaster.kind === 'alive' && inProduction;
     if (postmaster.kind === 'alive' && (primary || slowPrimary)) this.#hangWatch.start();
@@ -153,7 +153,7 @@ export class ServerProbe {
       ...(silent === null ? {} : { silent }),
       ...pending,
       sql: answer.facts.known ? { known: true, value: answer.facts.value.sql } : answer.facts,
-      ...(shut && { doorShut: true }),
+      ...(gateClosed && { doorShut: true }),
       ...(needs && { replayNeeds: needs }),
       ...(disk.standbySignal && this.#walSpace.isFull() && { walDiskFull: true }),
       interrupted: disk.marker,
@@ -189,21 +189,24 @@ export class ServerProbe {
     }
   }
 
-  /** Whose children they are is lost with the postmaster. Among thousands it takes long, and all else waits. */
-  #list(postmaster: ProcessIdentity): void {
+  /**
+   * Records the postmaster's children, since parentage is lost when it dies. Throttled, because a scan of thousands of
+   * processes blocks the event loop.
+   */
+  #recordProcesses(postmaster: ProcessIdentity): void {
     const { pid } = postmaster;
     const { clock, instance } = this.#parts;
     const at = clock.now();
-    if (pid === this.#listed.pid && at < this.#listed.until) return;
+    if (pid === this.#lastScan.pid && at < this.#lastScan.until) return;
     instance.processes(postmaster);
     const pause = Math.max(LIST_EVERY.ms, LIST_EVERY.times * (clock.now() - at));
-    this.#listed = { until: at + pause, pid };
+    this.#lastScan = { until: at + pause, pid };
   }
 
   /**
-   * Answers although no postmaster is to be seen. The kept session may be with a backend that
-   * outlived its postmaster (protocol 0.5), which says nothing of a server that others can reach: a
-   * new connection tells. If that gets answers too, the server is where we cannot see processes.
+   * Handles a server that answers although no postmaster is visible. The persistent session may be connected to an
+   * orphaned backend, so a new connection is tried. If that works too, the server runs where the daemon cannot see its
+   * processes.
    */
   async #confirm(
     postmaster: PostmasterProcess,
@@ -211,44 +214,44 @@ export class ServerProbe {
   ): Promise<{ readonly postmaster: PostmasterProcess; readonly answer: Answer }> {
     if (postmaster.kind !== 'none' || !answer.facts.known) return { postmaster, answer };
     this.#parts.session.reset();
-    const again = await this.#askServer();
+    const again = await this.#queryServer();
     const found = await this.#parts.postmaster.look();
     if (found.kind !== 'none' || !again.facts.known) return { postmaster: found, answer: again };
-    return { postmaster: { kind: 'unknown', why: UNSEEN }, answer: again };
+    return { postmaster: { kind: 'unknown', why: INVISIBLE_POSTMASTER }, answer: again };
   }
 
   /** Timeline of a running standby that has replayed up to `replayLsn`, for reserving the next one. */
   async timeline(replayLsn: number | null): Promise<number | null> {
-    // Where it was at the last look it is on the same timeline as then.
-    if (replayLsn !== null && replayLsn === this.#standing?.replayLsn)
-      return this.#standing.timeline;
-    const { facts } = await this.#askServer();
+    // If the replay LSN has not moved since the last observation, neither has the timeline.
+    if (replayLsn !== null && replayLsn === this.#lastStandby?.replayLsn)
+      return this.#lastStandby.timeline;
+    const { facts } = await this.#queryServer();
     return facts.known ? facts.value.sql.timeline : null;
   }
 
-  /** Not known to be open is shut: it is opened again then. */
+  /** A gate that is not known to be open counts as closed, so that the loop opens it again. */
   async #isGateClosed({ postmasterStartTime }: SqlFacts): Promise<boolean> {
-    if (this.#open === postmasterStartTime) return false;
+    if (this.#gateOpenFor === postmasterStartTime) return false;
     const { clock, places } = this.#parts;
-    const shut = await within(
+    const gateClosed = await within(
       clock,
       DISK_MS,
       'checking the client gate',
       isGateClosed(places.conf),
     ).catch(() => true);
-    if (!shut) this.#open = postmasterStartTime;
-    return shut;
+    if (!gateClosed) this.#gateOpenFor = postmasterStartTime;
+    return gateClosed;
   }
 
-  /** Whichever has waited for longer. */
+  /** Returns the start of the oldest pending disk request. */
   #pending(): Pick<PostgresFacts, 'diskPendingSince'> {
-    const began = [this.#diskSince, this.#probe.pendingSince].filter((at) => at !== null);
+    const began = [this.#diskSince, this.#diskProbe.pendingSince].filter((at) => at !== null);
     return began.length === 0 ? {} : { diskPendingSince: Math.min(...began) };
   }
 
   /**
-   * A hung disk keeps one reading waiting, not one more each tick. A marker found by one that was under way is looked for
-   * again: its work may have ended since, and would pass for broken off.
+   * Observations share one read, so that a hung disk blocks only one. If an earlier read finds a work marker, the disk
+   * is read again: the work may have finished since, and would be mistaken for interrupted.
    */
   async #readDisk(): Promise<DiskFacts> {
     if (this.#disk !== null) {
@@ -263,7 +266,7 @@ export class ServerProbe {
     return await this.#disk;
   }
 
-  async #lookAtDisk(): Promise<DiskFacts> {
+  async #observeDisk(): Promise<DiskFacts> {
     try {
       return await within(this.#parts.clock, DISK_MS, 'data directory', this.#readDisk());
     } catch (error) {
@@ -284,12 +287,12 @@ export class ServerProbe {
     }
   }
 
-  async #askServer(): Promise<Answer> {
+  async #queryServer(): Promise<Answer> {
     const { clock } = this.#parts;
     const deadline = clock.now() + SQL_MS;
     const pinged = this.#sharedPing();
     try {
-      const facts = await within(clock, SQL_MS, 'PostgreSQL', this.#question(deadline));
+      const facts = await within(clock, SQL_MS, 'PostgreSQL', this.#queryFacts(deadline));
       this.#walWrites.reset();
       const silent = (await pinged) === 'silent' ? 'it does not accept connections' : null;
       return { ready: 'accepting', facts: { known: true, value: facts }, silent };
@@ -300,7 +303,7 @@ export class ServerProbe {
         silent: null,
       };
       if (sqlState(error) !== null) return answer;
-      // The daemon's own trouble, with TLS for example, says nothing about a server that commits.
+      // A problem on the daemon's side, with TLS for example, says nothing about a server that commits.
       if (!isSilence(error)) return this.#recentlyActive() ? { ...answer, slow: true } : answer;
       const slow = (await pinged) !== 'silent' && this.#showsLife(error);
       return slow ? { ...answer, slow } : { ...answer, silent: 'it does not answer queries' };
@@ -331,28 +334,28 @@ export class ServerProbe {
     return this.#pinging;
   }
 
-  /** Not more often than it may change anything: a connection costs the server a process. */
+  /** Pings are throttled because each connection costs the server a process. */
   async #ping(): Promise<PingResult> {
     const { clock, session, postmaster } = this.#parts;
-    // Otherwise this look begins a login, which tests the same.
+    // Without a session this observation starts a login, which tests the same thing.
     const needed = session.connected || session.loggingIn;
     if (!needed || clock.now() - this.#pingedAt < PING_EVERY_MS) return 'unknown';
     this.#pingedAt = clock.now();
-    // The server's socket is named by a file, and a disk that hangs says nothing about the server.
+    // Finding the socket reads a file. A hung disk must not count as an unresponsive server.
     const target = await within(clock, PING_MS, 'postmaster.pid', presentTarget(this.#parts)).catch(
       () => null,
     );
     const running = postmaster.current();
     const accepted = running === null ? undefined : watchForks(running);
-    const heard = target === null ? 'unknown' : await ping(target, clock, PING_MS, accepted);
-    if (heard === 'silent') this.#pingedAt = Number.NEGATIVE_INFINITY;
-    return heard;
+    const result = target === null ? 'unknown' : await ping(target, clock, PING_MS, accepted);
+    if (result === 'silent') this.#pingedAt = Number.NEGATIVE_INFINITY;
+    return result;
   }
 
-  async #question(deadline: number): Promise<ServerFacts> {
-    this.#standing = null;
+  async #queryFacts(deadline: number): Promise<ServerFacts> {
+    this.#lastStandby = null;
     const facts = await this.#factsAndTimeline(deadline);
-    if (facts.sql.inRecovery) this.#standing = facts.sql;
+    if (facts.sql.inRecovery) this.#lastStandby = facts.sql;
     return facts;
   }
 
@@ -362,7 +365,7 @@ export class ServerProbe {
     try {
       rows = await session.query(FACTS_SQL, deadline - clock.now());
     } catch (error) {
-      // A promotion in the middle of the query: the second time is after it.
+      // A promotion ended during the query. The second attempt runs after it.
       if (sqlState(error) !== '55000') throw error;
       rows = await session.query(FACTS_SQL, Math.max(1, deadline - clock.now()));
     }
@@ -400,14 +403,14 @@ export class ServerProbe {
       this.#replay = { at, timeline };
       return timeline;
     } catch {
-      // All walsenders in use, say: then pg_control's has to do.
+      // All walsenders may be in use, for example. The caller then uses the timeline in pg_control.
       return null;
     }
   }
 
   /**
-   * The timeline of the last walreceiver or of pg_control, as long as it must be the one that is replayed: PostgreSQL
-   * moves to another only with its history file in pg_wal. Saves a connection when clients wait (F4).
+   * Returns the timeline of the last walreceiver or of pg_control, unless pg_wal has a newer history file, without
+   * which PostgreSQL cannot switch timelines. This saves a connection while clients wait (F4).
    */
   async #stillReceived({ postmasterStartTime, timeline }: SqlFacts): Promise<number | null> {
     const known = this.#received?.by === postmasterStartTime ? this.#received.timeline : timeline;
@@ -484,7 +487,7 @@ async function diskFacts(parts: Parts): Promise<DiskFacts> {
     dataDirectory: directory,
     standbySignal: standby || recovery,
     postmaster: process,
-    // A clone beside the data directory has not touched it: it is what it was before.
+    // A clone in a separate directory has not touched the data directory, whose earlier state still applies.
     marker: marker?.folder === null ? marker.kind : (marker?.replaces ?? null),
     incarnation,
   };

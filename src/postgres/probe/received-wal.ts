@@ -6,12 +6,12 @@ import { type Parts, readControl, timeoutsOf, toolFor } from '../parts.ts';
 import { PostgresError } from '../postgres.ts';
 import { findWalEnd } from '../wal/wal-end.ts';
 
-/** How long one look waits for the search, ms. */
-const LOOK_MS = 1000;
+/** How long one observation waits for the search, ms. */
+const WAIT_MS = 1000;
 
 export class ReceivedWal {
   readonly #parts: Parts;
-  /** Of the server that was started then: until a walreceiver brings more, nothing is written there. */
+  /** The search for the postmaster that started at `by`. The result holds until a walreceiver writes more WAL. */
   #found: { readonly by: string; readonly end: Promise<WalPoint | null> } | null = null;
 
   constructor(parts: Parts) {
@@ -19,16 +19,16 @@ export class ReceivedWal {
   }
 
   /**
-   * The same, with what the standby holds as received.
-   * @throws PostgresError it is still looked for: that is not known, and less would be wrong (S4)
+   * Returns `sql` with the end of the WAL on disk as the receive LSN.
+   * @throws PostgresError the search is still running; reporting a lower LSN would be wrong (S4)
    */
   async added(sql: SqlFacts): Promise<SqlFacts> {
-    // A walreceiver is begun when all that is here has been replayed.
+    // PostgreSQL starts a walreceiver only after it has replayed all local WAL.
     if (!sql.inRecovery || sql.follows || sql.receiveLsn !== null) return sql;
     const { postmasterStartTime: by, replayLsn } = sql;
     if (this.#found?.by !== by) this.#found = { by, end: this.#search() };
     const what = "finding the end of this standby's WAL";
-    const end = await within(this.#parts.clock, LOOK_MS, what, this.#found.end).catch(
+    const end = await within(this.#parts.clock, WAIT_MS, what, this.#found.end).catch(
       (error: unknown) => {
         throw new PostgresError(messageOf(error), { cause: error });
       },
@@ -38,7 +38,7 @@ export class ReceivedWal {
     return { ...sql, timeline: end.timeline, receiveLsn: end.lsn };
   }
 
-  /** Null: it cannot be found. What is replayed has to do then, or nobody might ever lead. */
+  /** Returns null if the search fails. The replay LSN is used then, or no member might ever be elected. */
   async #search(): Promise<WalPoint | null> {
     const { clock, places, log } = this.#parts;
     const { stallMs } = timeoutsOf(this.#parts);

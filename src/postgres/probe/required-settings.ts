@@ -4,13 +4,13 @@ import { type Parts, readControl } from '../parts.ts';
 import type { RequiredSettings } from '../wal/controlfile.ts';
 import type { ServerFacts } from './facts.ts';
 
-/** For pg_controldata, ms. */
+/** Timeout for reading pg_control, ms. */
 const CONTROL_MS = 1000;
 
 /**
- * PostgreSQL writes down what its primary runs with before it pauses a replay for that. A replay that a
- * person has paused looks the same otherwise.
- * @returns the settings that it has less of than it needs; null: none, replay goes on, or it is not known
+ * PostgreSQL records the primary's values in pg_control before it pauses replay. Nothing else distinguishes this from a
+ * pause by an operator.
+ * @returns the required values of the settings that are too low; null if there are none, or that is unknown
  */
 export async function settingsBlockingReplay(
   parts: Parts,

@@ -11,7 +11,7 @@ export class WalSpace {
     this.#directory = directory;
   }
 
-  /** The last known answer. Starts a new request unless one is pending, as it stays on a hung disk. */
+  /** Returns the last known answer, and starts a new request unless one is pending, as on a hung disk. */
   isFull(): boolean {
     if (!this.#asking) void this.#ask();
     return this.#full;

@@ -44,7 +44,7 @@ export function diskWaitOf(pid: number): string {
   return `${throttled ? '' : wakeupsOf(pid)}/${completedWrites(awaitedDevices(pid))}`;
 }
 
-/** As `major:minor`. */
+/** The devices that the process waits for, as `major:minor`. */
 function awaitedDevices(pid: number): ReadonlySet<string | undefined> {
   const mounts = new Set(awaitedFiles(pid).map((fd) => field(`${pid}/fdinfo/${fd}`, 'mnt_id')));
   const used = table(`${pid}/mountinfo`).filter(([id]) => mounts.has(Number(id)));
@@ -82,7 +82,7 @@ export function cpuSteps(pid: number): number {
   return Math.floor((user + system) / CPU_STEP);
 }
 
-/** From the state on: the command before it may contain spaces. */
+/** The fields of /proc/<pid>/stat from the state on. The command name before them may contain spaces. */
 function statFields(pid: number): readonly string[] {
   const stat = procFile(`${pid}/stat`);
   return stat.slice(stat.lastIndexOf(')') + 2).split(' ');

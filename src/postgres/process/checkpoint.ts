@@ -22,7 +22,7 @@ export async function checkpointServer(parts: Parts, stallMs: number): Promise<v
     return activityOf(Children.of(parts, parts.postmaster.current())?.ofKind('checkpointer') ?? []);
   };
   try {
-    // Not on the kept session: it would be blocked for as long, and has a statement_timeout.
+    // The persistent session would be blocked meanwhile, and it has a statement_timeout.
     await withOwnSession(parts, '-c statement_timeout=0', async (session) => {
       await session.connect();
       const done = session.query('CHECKPOINT', Number.POSITIVE_INFINITY);

@@ -1,4 +1,4 @@
-/** The postmaster's children by what they do, as their process titles tell. */
+/** Classifies the postmaster's children by their process titles. */
 
 import { type ProcessEntry, type ProcessIdentity, processTitle } from '../../base/proc.ts';
 import type { ProgressMark } from '../../base/progress.ts';

@@ -1,7 +1,6 @@
 /**
- * What a postmaster said before it ended early (field D61). It writes to the agent's own output,
- * which can be read back only where that is a file; the server's log file, and a dry run of its
- * configuration, say the rest.
+ * Finds out why a postmaster exited early (field D61). It writes to the daemon's own output, which can be read back
+ * only if that is a file. The server's log file and a dry run of the configuration are the other sources.
  */
 import { open, readFile, stat } from 'node:fs/promises';
 import { isAbsolute, join } from 'node:path';
@@ -10,7 +9,7 @@ import type { Places } from '../options.ts';
 import type { Parts } from '../parts.ts';
 import { dataVersion } from '../sql/connect.ts';
 
-/** Read back at most, bytes. */
+/** The most that is read from one log, bytes. */
 const READ_BYTES = 16 * 1024;
 const DRY_RUN_MS = 2000;
 
@@ -26,21 +25,21 @@ export async function noteLogs(places: Places): Promise<LogSizes> {
   return sizes;
 }
 
-/** `: ` and what it said last, or ''. */
+/** Returns `: ` followed by the server's last messages, or ''. */
 export async function explainExit(
   parts: Parts,
   postgres: string,
   before: LogSizes,
 ): Promise<string> {
   const paths = new Set([...before.keys(), ...(await collectedLogs(parts.places))]);
-  let said = '';
-  for (const path of paths) said += await readFrom(path, before.get(path) ?? 0);
-  const complaints = said
+  let output = '';
+  for (const path of paths) output += await readFrom(path, before.get(path) ?? 0);
+  const errors = output
     .split('\n')
     .filter((line) => /\b(?:FATAL|PANIC|ERROR|HINT|DETAIL):/.test(line));
-  if (complaints.length > 0) return lastLines(complaints.join('\n'));
+  if (errors.length > 0) return lastLines(errors.join('\n'));
   const version = await dataVersion(parts.places).catch(() => 0);
-  // Computed only once the libraries are loaded, so that these are tried too.
+  // shared_memory_size is computed after the preloaded libraries are loaded, so the dry run tests them too.
   const setting = version >= 15 ? 'shared_memory_size' : 'data_directory';
   const dry = await run({
     file: postgres,
@@ -49,7 +48,7 @@ export async function explainExit(
     timeoutMs: DRY_RUN_MS,
   });
   if (dry.exitCode !== 0 && dry.stderr !== '') return lastLines(dry.stderr);
-  return said === '' ? ": see PostgreSQL's log" : lastLines(said);
+  return output === '' ? ": see PostgreSQL's log" : lastLines(output);
 }
 
 async function collectedLogs(places: Places): Promise<string[]> {
@@ -61,7 +60,7 @@ async function collectedLogs(places: Places): Promise<string[]> {
     .map((path) => (isAbsolute(path) ? path : join(places.dataDir, path)));
 }
 
-/** Null for anything but a file. */
+/** Returns null unless the path is a regular file. */
 async function sizeOf(path: string): Promise<number | null> {
   const found = await stat(path).catch(() => null);
   return found?.isFile() ? found.size : null;

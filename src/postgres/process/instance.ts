@@ -1,7 +1,7 @@
 /**
- * Every process of one PostgreSQL instance, its orphans included, and how to stop them for good.
- * A backend outlives its postmaster's `kill -9` and goes on acknowledging commits (protocol 0.5),
- * so "the postmaster is gone" says nothing. Synchronous: it runs against the lease's deadline (S1).
+ * Finds and kills all processes of one PostgreSQL instance, including orphans. A backend survives a `kill -9` of its
+ * postmaster and keeps acknowledging commits, so a missing postmaster proves nothing. The code is synchronous because
+ * it races the lease deadline (S1).
  */
 import { closeSync, openSync, statSync } from 'node:fs';
 import {
@@ -16,11 +16,11 @@ import {
   signalProcess,
 } from '../../base/proc.ts';
 
-/** Looks at a SIGSTOPped postmaster until it stands still, so that no fork is under way. */
-const STOP_LOOKS = 200;
+/** How often the postmaster's state is read after SIGSTOP, to be sure that no fork is in progress. */
+const STOP_CHECKS = 200;
 
-/** One look at all processes serves the questions that come right after each other, ms: it takes longer itself. */
-const GLANCE_MS = 5;
+/** How long consecutive calls share one scan of /proc, ms. The scan itself takes longer. */
+const SCAN_CACHE_MS = 5;
 
 export class Instance {
   /**
@@ -28,22 +28,22 @@ export class Instance {
    * is a descriptor that keeps the inode from being reused.
    */
   readonly #directories = new Map<DirectoryKey, number | null>();
-  /** Processes once seen in the live tree, by pid: parentage is lost when the postmaster dies. */
+  /** The start times of processes seen in the postmaster's tree, by pid. Parentage is lost when the postmaster dies. */
   readonly #seen = new Map<number, number>();
   readonly #commands: ReadonlySet<string>;
   readonly #toolSessions: () => ReadonlySet<number>;
-  #glance: { readonly until: number; readonly everybody: readonly ProcessEntry[] } | null = null;
+  #lastScan: { readonly until: number; readonly all: readonly ProcessEntry[] } | null = null;
 
   /**
    * @param commands names of the server's executable
-   * @param toolSessions sessions of tools that we run now: pg_rewind starts a server of its own
+   * @param toolSessions sessions of running tools, which are excluded: pg_rewind starts a server of its own
    */
   constructor(commands: readonly string[], toolSessions: () => ReadonlySet<number>) {
     this.#commands = new Set(commands.map((name) => name.slice(0, 15)));
     this.#toolSessions = toolSessions;
   }
 
-  /** Learns which directory the data directory is. Touches the disk, so not called while stopping everything. */
+  /** Records the identity of the data directory. It reads the disk, so `freeze` and `kill` do not call it. */
   learnDirectory(path: string): void {
     const key = directoryLife(path);
     try {
@@ -58,7 +58,9 @@ export class Instance {
     }
   }
 
-  /** A server that somebody starts later in a directory that was moved aside, to rescue rows, is not this instance. */
+  /**
+   * A server that an operator later starts in a moved-aside directory, to rescue rows, is not part of this instance.
+   */
   #forgetUnused(current: DirectoryKey | null): void {
     const former = [...this.#directories].filter(([key]) => key !== current);
     if (former.length === 0) return;
@@ -79,26 +81,26 @@ export class Instance {
     return this.#commands.has(entry.command);
   }
 
-  /** All processes, the postmaster's tree and everything that lives in the data directory. */
+  /** Returns the postmaster's tree and all server processes whose working directory is the data directory. */
   processes(postmaster: ProcessIdentity | null): ProcessEntry[] {
-    this.#glance = null;
+    this.#lastScan = null;
     return this.#among(allProcesses(), postmaster);
   }
 
-  /** Those that no postmaster is known of. */
-  #leftAlone(): ProcessEntry[] {
-    // Before there has been a data directory none could be known as ours.
+  /** The instance's processes, found without knowing a postmaster. */
+  #withoutPostmaster(): ProcessEntry[] {
+    // No process can be identified before a data directory has existed.
     if (this.#directories.size === 0 && this.#seen.size === 0) return [];
-    if (this.#glance === null || performance.now() > this.#glance.until) {
-      const everybody = allProcesses();
-      this.#glance = { until: performance.now() + GLANCE_MS, everybody };
+    if (this.#lastScan === null || performance.now() > this.#lastScan.until) {
+      const all = allProcesses();
+      this.#lastScan = { until: performance.now() + SCAN_CACHE_MS, all };
     }
-    return this.#among(this.#glance.everybody, null);
+    return this.#among(this.#lastScan.all, null);
   }
 
-  #among(everybody: readonly ProcessEntry[], postmaster: ProcessIdentity | null): ProcessEntry[] {
+  #among(all: readonly ProcessEntry[], postmaster: ProcessIdentity | null): ProcessEntry[] {
     const childrenOf = new Map<number, ProcessEntry[]>();
-    for (const entry of everybody) {
+    for (const entry of all) {
       const siblings = childrenOf.get(entry.parent);
       if (siblings === undefined) childrenOf.set(entry.parent, [entry]);
       else siblings.push(entry);
@@ -110,7 +112,7 @@ export class Instance {
       members.set(entry.pid, entry);
       for (const child of childrenOf.get(entry.pid) ?? []) add(child);
     };
-    for (const entry of everybody) {
+    for (const entry of all) {
       if (tools.has(entry.session)) continue;
       const isPostmaster =
         entry.pid === postmaster?.pid && entry.startTicks === postmaster.startTicks;
@@ -126,12 +128,12 @@ export class Instance {
 
   /** Processes that have no living postmaster. */
   orphans(postmaster: ProcessIdentity | null): ProcessEntry[] {
-    return postmaster === null ? this.#leftAlone() : [];
+    return postmaster === null ? this.#withoutPostmaster() : [];
   }
 
-  /** A server here that has server children: only a postmaster forks servers. Null: none. */
+  /** Finds the server process that has server children, since only a postmaster forks them. */
   findPostmaster(): ProcessIdentity | null {
-    const servers = this.#leftAlone().filter((entry) => this.isServerCommand(entry));
+    const servers = this.#withoutPostmaster().filter((entry) => this.isServerCommand(entry));
     const parents = new Set(servers.map((entry) => entry.parent));
     const found = servers.find(
       (entry) => parents.has(entry.pid) && !servers.some((other) => other.pid === entry.parent),
@@ -147,7 +149,7 @@ export class Instance {
     );
   }
 
-  /** What recovery has started and waits for: a `restore_command`, most often. Null: nothing. */
+  /** Returns the command that the startup process is running, usually `restore_command`, or null. */
   recoveryCommand(postmaster: ProcessIdentity): ProcessEntry | null {
     const members = this.processes(postmaster);
     const startup = members.find(
@@ -158,12 +160,12 @@ export class Instance {
     return members.find((entry) => entry.parent === startup?.pid) ?? null;
   }
 
-  /** SIGSTOP to all, the postmaster first, so that it forks no more. Returns how many got it. */
+  /** Sends SIGSTOP to all processes, the postmaster first so that it cannot fork. Returns how many were signalled. */
   freeze(postmaster: ProcessIdentity | null): number {
     let signalled = 0;
     if (postmaster !== null && signalProcess(postmaster, 'SIGSTOP')) {
       signalled++;
-      for (let look = 0; look < STOP_LOOKS; look++) {
+      for (let attempt = 0; attempt < STOP_CHECKS; attempt++) {
         const state = readProcess(postmaster.pid)?.state;
         if (state === undefined || state === 'T' || state === 't') break;
       }
@@ -175,7 +177,7 @@ export class Instance {
     return signalled;
   }
 
-  /** SIGKILL pending on all: none of them runs user code again. Returns how many got it. */
+  /** Sends SIGKILL to all processes, after which none runs user code again. Returns how many were signalled. */
   kill(postmaster: ProcessIdentity | null): number {
     this.freeze(postmaster);
     let signalled = 0;

@@ -1,6 +1,6 @@
 /**
- * The postmaster: found, started, adopted, known again. Its identity is its pid with its start
- * time, never the pid alone: in a container a stale postmaster.pid soon names another process.
+ * Finds, starts and adopts the postmaster. It is identified by pid and start time, because in a container the pid in a
+ * stale postmaster.pid soon belongs to another process.
  */
 import { readFileSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
@@ -26,7 +26,7 @@ export interface Started {
   readonly exited: Promise<Exit>;
 }
 
-/** First line of postmaster.pid; null for anything that is no pid. */
+/** Parses the first line of postmaster.pid. Returns null if it is not a pid. */
 export function pidOf(text: string): number | null {
   // In single-user mode the server writes its pid negated.
   const pid = Math.abs(Number.parseInt(text, 10));
@@ -39,10 +39,10 @@ export class Postmaster {
   readonly #onExit: (why: string) => void;
   readonly #onFound: (pid: number) => void;
   #known: { readonly identity: ProcessIdentity; readonly adopted: boolean } | null = null;
-  /** Of the adopted one, as its postmaster.pid says. */
+  /** The adopted postmaster's port, from postmaster.pid. */
   #port: number | null = null;
 
-  /** @param onFound is told of each postmaster that somebody else, or an earlier agent, has started */
+  /** @param onFound called for each postmaster that this run of the daemon did not start */
   constructor(
     places: Places,
     instance: Instance,
@@ -55,7 +55,7 @@ export class Postmaster {
     this.#onFound = onFound;
   }
 
-  /** Looks for it: the one that we know, the one that postmaster.pid names, or one in the data directory. */
+  /** Returns the known postmaster, else the one in postmaster.pid, else one that runs in the data directory. */
   async look(): Promise<PostmasterProcess> {
     const known = this.#alive();
     if (known !== null) return known;
@@ -70,18 +70,20 @@ export class Postmaster {
     return this.#alive() ?? { kind: 'none' };
   }
 
-  /** The living one that we know of, without touching a disk. */
+  /** Returns the known postmaster if it is alive. Does not touch the disk. */
   current(): ProcessIdentity | null {
     const alive = this.#alive();
     return alive?.kind === 'alive' ? { pid: alive.pid, startTicks: alive.startTicks } : null;
   }
 
-  /** Where an adopted one listens: the configuration may say something else since. Null: as it is configured. */
+  /**
+   * The port of an adopted postmaster, which may differ from the configured one. If null, the configured port applies.
+   */
   get port(): number | null {
     return this.#known?.adopted ? this.#port : null;
   }
 
-  /** As {@link look}, now: for when there is no time to wait. */
+  /** A synchronous {@link find}, for callers that cannot wait. */
   lookNow(): ProcessIdentity | null {
     const known = this.current();
     if (known !== null) return known;
@@ -90,15 +92,15 @@ export class Postmaster {
     try {
       text = readFileSync(this.#places.postmasterPid, 'utf8');
     } catch {
-      // Then it is looked for among the processes.
+      // Without the file, the postmaster is searched for among the processes.
     }
     this.#adopt(text);
     return this.current();
   }
 
   /**
-   * Starts a postmaster that outlives this process, with our own output as its output: in a
-   * container the server's log is the container's (recipe A).
+   * Starts a postmaster that outlives the daemon. It inherits the daemon's output, so that in a container the server's
+   * log is the container's log.
    * @throws PostgresError it could not be executed
    */
   start(file: string, args: readonly string[]): Started {
@@ -121,7 +123,7 @@ export class Postmaster {
     if (child.pid === undefined) throw new PostgresError(`${file} could not be started`);
     showMemoryOf(child.pid);
     child.nodeChildProcess.unref();
-    // It may have ended already: an identity that no process has is as dead as it is.
+    // If the process has already exited, an identity that matches no process represents it correctly.
     const own = identity ?? { pid: child.pid, startTicks: -1 };
     this.#known = { identity: own, adopted: false };
     exited
@@ -141,14 +143,14 @@ export class Postmaster {
     const found = named ?? this.#instance.findPostmaster();
     if (found === null) return;
     this.#known = { identity: found, adopted: true };
-    // In single-user mode, as under initdb and pg_rewind, a port is named and nobody listens.
+    // In single-user mode, as under initdb and pg_rewind, the file names a port but nothing listens on it.
     const listens = named !== null && !pidFile.startsWith('-');
     const port = listens ? Number(pidFile.split('\n')[3]) : Number.NaN;
     this.#port = port > 0 ? port : null;
     this.#onFound(found.pid);
   }
 
-  /** The process is a server in this data directory, and not the child of one. */
+  /** Returns the process if it is a server in this data directory and not the child of one. */
   #postmasterAt(pid: number): ProcessIdentity | null {
     const entry = readProcess(pid);
     if (entry === null || !this.#instance.isServerCommand(entry)) return null;

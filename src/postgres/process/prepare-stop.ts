@@ -1,4 +1,4 @@
-/** Settles what would delay a fast shutdown, while clients are still served (rule F4). */
+/** Removes what would delay a fast shutdown, while clients are still served (rule F4). */
 
 import { messageOf } from '../../base/errors.ts';
 import { signalProcess } from '../../base/proc.ts';
@@ -15,7 +15,7 @@ import { waitUntilGone } from './wait-for-exit.ts';
 const PHYSICAL_STALL_MS = 2000;
 /** The same for a logical one, whose slot may not exist on the next primary, ms. */
 const LOGICAL_STALL_MS = 5000;
-/** For a running archive_command that writes nothing, ms. */
+/** How long a running archive_command may write nothing, ms. */
 export const COMMAND_STALL_MS = 10_000;
 const POLL_MS = 50;
 const QUERY_MS = 500;
@@ -30,14 +30,14 @@ const READERS = `SELECT pid::text, application_name AS name, datid IS NOT NULL A
   FROM ${SENDERS} JOIN ${ACTIVITY} a USING (pid) WHERE sent_lsn IS NOT NULL`;
 
 export interface Reader {
-  /** Of its walsender. */
+  /** The pid of the reader's walsender. */
   readonly pid: number;
   readonly name: string;
   readonly logical: boolean;
   readonly candidate: boolean;
   readonly sentLsn: number;
   readonly availableLsn: number;
-  /** As the reader last reported it. */
+  /** The write LSN that the reader last reported. */
   readonly written: string;
   /** Its logical walsender waits for WAL, and so is not sending a transaction. */
   readonly idle: boolean;
@@ -53,7 +53,7 @@ export async function prepareStop(parts: Parts, how: StopPreparation): Promise<v
   }
 }
 
-/** Who streams WAL from this server. @throws as Session.query */
+/** Lists the clients that stream WAL from this server. @throws as Session.query */
 export async function walReaders(
   { session }: Parts,
   candidates: readonly string[],
@@ -131,7 +131,7 @@ async function findStalled(
 ): Promise<readonly Reader[]> {
   const { clock } = parts;
   const catchUpUntil = clock.now() + catchUpMs;
-  // While a large transaction is decoded and sent, the positions stand still.
+  // The LSNs do not move while a large transaction is decoded and sent.
   const markOf = (reader: Reader): string =>
     `${reader.sentLsn} ${reader.written} ${reader.logical ? cpuSteps(reader.pid) : ''}`;
   const undecided = new Map<Reader, ProgressWatch>();

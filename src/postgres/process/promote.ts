@@ -1,4 +1,4 @@
-/** Promotion to a timeline that nobody else takes (S6), as fast as PostgreSQL can (F5). */
+/** Promotes to a timeline that no other member uses (S6), as fast as PostgreSQL allows (F5). */
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { TimeoutError, within } from '../../base/clock.ts';
@@ -23,25 +23,25 @@ import { historyName, writeStubs } from '../wal/history.ts';
 import { recoveryProgress } from './children.ts';
 import { explainExit, type LogSizes, noteLogs } from './early-exit.ts';
 
-/** From look to look, ms: while it is usual that it ends, and where there is much to replay. */
-const LOOK_MS = 5;
-const PATIENT_LOOK_MS = 50;
-/** Longer than a promotion takes that has nothing to replay, ms. */
+/** Polling intervals, ms: during the first `USUAL_MS`, and afterwards. */
+const POLL_MS = 5;
+const SLOW_POLL_MS = 50;
+/** A promotion with nothing to replay takes less than this, ms. */
 const USUAL_MS = 1000;
 /**
- * A promotion that is asked for just when the walreceiver ends is heard after wal_retrieve_retry_interval, 5 s by
- * default; one that is asked for again, at once (measured: 0.33 s against 0.05 s with 0.3 s). First after so long, then
- * after twice as long each time, ms.
+ * Delay before the promotion request is repeated, ms; it doubles each time. PostgreSQL notices a request that arrives
+ * just as the walreceiver exits only after wal_retrieve_retry_interval, 5 s by default, but a repeated one at once
+ * (measured with an interval of 0.3 s: 0.33 s against 0.05 s).
  */
-const AGAIN_MS = 20;
-/** No later, ms: the lease was proven for longer than that when it was first asked for (promotionMarginMs, rule S1). */
-const AGAIN_UNTIL_MS = 700;
-/** For one question, ms. */
-const ASK_MS = 2000;
-/** Replay that has stood still for so long during a promotion may be held up by queries, ms. */
+const REPEAT_MS = 20;
+/** No request is repeated after this time, ms. The lease was proven to last longer (promotionMarginMs, rule S1). */
+const REPEAT_UNTIL_MS = 700;
+/** Timeout for one query, ms. */
+const QUERY_MS = 2000;
+/** Replay that has stalled for this long during a promotion may be blocked by queries, ms. */
 const CONFLICT_MS = 1000;
 
-/** Paused replay is resumed: a promotion out of it takes a second more. */
+/** Resumes paused replay, because promoting a paused standby takes a second longer. */
 const PREPARE = `SELECT pg_is_in_recovery() AS recovery,
   CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn()::text END AS replayed,
   CASE WHEN pg_is_in_recovery() AND pg_is_wal_replay_paused()
@@ -52,81 +52,86 @@ const TIMELINE = `SELECT pg_last_wal_replay_lsn()::text AS replayed,
     ELSE substr(pg_walfile_name(pg_current_wal_lsn()), 1, 8) END AS timeline`;
 
 /**
- * Null where `claim` is no longer the next timeline: a daemon that stood still hears last that its standby was led on to
- * another one (simulator, z4-0-376). Asked again also where it was promoted meanwhile.
+ * The query returns null if the reserved timeline already exists: while the daemon was frozen, its standby may have
+ * followed another member onto it. A repeated request also returns null once the server has left recovery.
  */
-function promotion(claim: number | null, again = false): string {
+function promotion(reserved: number | null, again = false): string {
   const conditions = [
     ...(again ? ['pg_is_in_recovery()'] : []),
-    ...(claim === null
+    ...(reserved === null
       ? []
-      : [`(pg_stat_file('pg_wal/${historyName(claim)}', true)).size IS NULL`]),
+      : [`(pg_stat_file('pg_wal/${historyName(reserved)}', true)).size IS NULL`]),
   ];
   const when = ['true', ...conditions].join(' AND ');
   return `SELECT CASE WHEN ${when} THEN pg_promote(false) END AS signalled`;
 }
 
-/** Timeline of the standby that has replayed so far (bytes, null: not known); null when it is not known. */
+/** Returns the standby's timeline at the given replay LSN. Null means unknown for both. */
 type TimelineNow = (replayed: number | null) => Promise<number | null>;
 
-/** The server that was told to promote, and when that was permitted. */
-interface Asked {
+/** The server that was asked to promote, and when that was permitted. */
+interface PromotionRequest {
   readonly server: ProcessId;
   readonly at: number;
-  readonly claim: number | null;
+  readonly reserved: number | null;
 }
 
 /**
- * @param timeoutMs for which replay may stand still: what was received is replayed first, however much
- * @param permission the last word before PostgreSQL is told to
- * @param onWritable called once it takes writes
- * @returns the timeline that it is on afterwards
- * @throws PostgresError it refuses, or is not writable in time
+ * @param timeoutMs the longest time without replay progress; all received WAL is replayed first
+ * @param permission the final check before pg_promote()
+ * @param onWritable called once the server accepts writes
+ * @returns the new timeline
+ * @throws PostgresError the server refuses, or is not writable in time
  */
 export async function promoteServer(
   parts: Parts,
   timelineNow: TimelineNow,
-  claim: number | null,
+  reserved: number | null,
   timeoutMs: number,
   permission: Parameters<Postgres['promote']>[2],
   onWritable: (timeline: number) => void = () => undefined,
   { onProgress = () => undefined }: PromotionOptions = {},
 ): Promise<number> {
   const { session, postmaster } = parts;
-  // Asked for only when it fails: nothing waits for it.
+  // Only a failure needs the result, so it is not awaited here.
   const logs = noteLogs(parts.places).catch(() => new Map<string, number>());
   const promote = async (): Promise<number> => {
-    const [before] = await session.query(PREPARE, Math.min(ASK_MS, timeoutMs));
-    let told: Asked | null = null;
+    const [before] = await session.query(PREPARE, Math.min(QUERY_MS, timeoutMs));
+    let requested: PromotionRequest | null = null;
     if (before?.recovery === 't') {
       const replayed = before.replayed ? parseLsn(before.replayed) : null;
-      if (claim !== null) await reserve(parts, claim, replayed, await timelineNow(replayed));
-      // Restarted by somebody since this was decided, it is another one: that is who is asked.
+      if (reserved !== null) await reserve(parts, reserved, replayed, await timelineNow(replayed));
+      // The server may have been restarted since the decision. The permission must name the current postmaster.
       await postmaster.look();
       const asked = postmaster.current();
-      // Whom nobody can name, nobody could end.
+      // An unidentified postmaster could not be fenced later.
       if (asked === null) throw new PostgresError('cannot promote: no postmaster was found');
       await permission(asked);
-      told = { server: asked, at: parts.clock.now(), claim };
+      requested = { server: asked, at: parts.clock.now(), reserved };
       if (postmaster.current()?.startTicks !== asked.startTicks)
         throw new PostgresError('PostgreSQL exited or was restarted before it could be promoted');
-      const [answer] = await session.query(promotion(claim), ASK_MS);
+      const [answer] = await session.query(promotion(reserved), QUERY_MS);
       if (answer?.signalled === null)
         throw new PostgresError(
-          `cannot promote: another member has already used timeline ${claim}`,
+          `cannot promote: another member has already used timeline ${reserved}`,
         );
       if (answer?.signalled !== 't') throw new PostgresError('PostgreSQL refused to be promoted');
     }
     const stalled = stallWatch(parts, timeoutMs, onProgress);
-    const writable = untilWritable(parts, timeoutMs, stalled, logs, told).then(async (timeline) => {
-      if (parts.configuration.settings.copiedSlots) await skipLostWal(parts);
-      onWritable(timeline);
-      forgetRequest(parts);
-      return timeline;
-    });
+    const writable = untilWritable(parts, timeoutMs, stalled, logs, requested).then(
+      async (timeline) => {
+        if (parts.configuration.settings.copiedSlots) await skipLostWal(parts);
+        onWritable(timeline);
+        forgetRequest(parts);
+        return timeline;
+      },
+    );
     const [timeline] = await Promise.all([writable, writeConfiguration(parts)]);
-    if (claim !== null && told !== null && timeline !== claim) {
-      parts.log('warning', `promoted to timeline ${timeline}, but timeline ${claim} was reserved`);
+    if (reserved !== null && requested !== null && timeline !== reserved) {
+      parts.log(
+        'warning',
+        `promoted to timeline ${timeline}, but timeline ${reserved} was reserved`,
+      );
     }
     return timeline;
   };
@@ -134,14 +139,14 @@ export async function promoteServer(
 }
 
 /**
- * Nothing in it matters to a primary, and it is read by nobody before the next reload; it must not say
- * that this is a standby. Written while PostgreSQL has its own work to do. On a disk that hangs it is written
- * in its turn: the node leads meanwhile, and names and slots are set as soon as that is possible.
+ * Removes the standby settings from the configuration while PostgreSQL promotes. A primary ignores them, so the write
+ * is not urgent. If the disk hangs, the write stays queued and the node leads meanwhile, so that it can set synchronous
+ * standbys and slots as early as possible.
  */
 async function writeConfiguration({ configuration, clock, postmaster, log }: Parts): Promise<void> {
   configuration.required = null;
   let late = false;
-  // PostgreSQL runs, and clients wait: nobody looks through the settings now.
+  // The settings are not validated now, because PostgreSQL is running and clients are waiting.
   const written = configuration.write({ role: 'primary' }, { look: false }).then(
     () => {
       const running = late ? postmaster.current() : null;
@@ -160,16 +165,16 @@ async function writeConfiguration({ configuration, clock, postmaster, log }: Par
 
 async function reserve(
   { places, log }: Parts,
-  claim: number,
+  reserved: number,
   replayed: number | null,
   timeline: number | null,
 ): Promise<void> {
   if (timeline === null || replayed === null) {
     throw new PostgresError(
-      `cannot reserve timeline ${claim}: this standby's timeline or replay LSN is unknown`,
+      `cannot reserve timeline ${reserved}: this standby's timeline or replay LSN is unknown`,
     );
   }
-  const written = await writeStubs(places, timeline, replayed, claim);
+  const written = await writeStubs(places, timeline, replayed, reserved);
   if (written.length > 0)
     log(
       'info',
@@ -182,26 +187,26 @@ async function untilWritable(
   timeoutMs: number,
   stalled: StallWatch,
   logs: Promise<LogSizes>,
-  told: Asked | null,
+  requested: PromotionRequest | null,
 ): Promise<number> {
   const { session, clock, postmaster } = parts;
   let replayed: string | null = null;
   const begunAt = clock.now();
-  let helpAt = begunAt + CONFLICT_MS;
-  let againMs = AGAIN_MS;
+  let endConflictsAt = begunAt + CONFLICT_MS;
+  let againMs = REPEAT_MS;
   for (;;) {
     try {
-      const [row] = await session.query(TIMELINE, ASK_MS);
+      const [row] = await session.query(TIMELINE, QUERY_MS);
       if (row?.timeline) return Number.parseInt(row.timeline, 16);
-      if (told !== null && mayAskAgain(parts, told, againMs)) {
+      if (requested !== null && mayAskAgain(parts, requested, againMs)) {
         againMs *= 2;
-        await session.query(promotion(told.claim, true), ASK_MS);
+        await session.query(promotion(requested.reserved, true), QUERY_MS);
       }
       if (row?.replayed && row.replayed !== replayed) {
         replayed = row.replayed;
-        helpAt = clock.now() + CONFLICT_MS;
-      } else if (clock.now() >= helpAt) {
-        helpAt = clock.now() + CONFLICT_MS;
+        endConflictsAt = clock.now() + CONFLICT_MS;
+      } else if (clock.now() >= endConflictsAt) {
+        endConflictsAt = clock.now() + CONFLICT_MS;
         await endConflicts(parts, 'during promotion');
       }
     } catch (error) {
@@ -211,8 +216,8 @@ async function untilWritable(
         !(error instanceof TimeoutError) &&
         postmaster.current() === null
       ) {
-        const said = await explainExit(parts, await toolFor(parts, 'postgres'), await logs);
-        throw new PostgresError(`PostgreSQL exited during promotion${said}`);
+        const output = await explainExit(parts, await toolFor(parts, 'postgres'), await logs);
+        throw new PostgresError(`PostgreSQL exited during promotion${output}`);
       }
     }
     if (stalled(replayed)) {
@@ -222,13 +227,13 @@ async function untilWritable(
         `promotion made no progress for ${Math.round(timeoutMs)} ms${where}${why}`,
       );
     }
-    await clock.wait(clock.now() - begunAt < USUAL_MS ? LOOK_MS : PATIENT_LOOK_MS);
+    await clock.wait(clock.now() - begunAt < USUAL_MS ? POLL_MS : SLOW_POLL_MS);
   }
 }
 
 type StallWatch = (replayed: string | null) => boolean;
 
-/** The replay LSN also stands still during one large record, a slow restore, and the syncs at the end of recovery. */
+/** The replay LSN alone is not enough: it stays put during a large record, a slow restore, and the final syncs. */
 function stallWatch(parts: Parts, stallMs: number, onProgress: () => void): StallWatch {
   const { clock, instance, postmaster } = parts;
   const watch = new ProgressWatch(clock, { stallMs });
@@ -247,21 +252,21 @@ function stallWatch(parts: Parts, stallMs: number, onProgress: () => void): Stal
   };
 }
 
-/** One that somebody has restarted meanwhile is another server: nobody has permitted that it is promoted (rule S1). */
+/** A server that was restarted meanwhile has no permission to be promoted (rule S1). */
 function mayAskAgain(
   { clock, postmaster }: Parts,
-  { server, at }: Asked,
+  { server, at }: PromotionRequest,
   afterMs: number,
 ): boolean {
   const passed = clock.now() - at;
-  if (passed < afterMs || passed >= AGAIN_UNTIL_MS) return false;
+  if (passed < afterMs || passed >= REPEAT_UNTIL_MS) return false;
   const running = postmaster.current();
   return running?.pid === server.pid && running.startTicks === server.startTicks;
 }
 
 /**
- * Asked again while it was about to be done, PostgreSQL leaves the request lying until its next start. Should a backend
- * crash before that, and standby.signal be there by then (S8), the same postmaster would promote that standby.
+ * A repeated request that arrives late leaves the `promote` file behind until the next start. If a backend crashed
+ * after standby.signal was written again (S8), the same postmaster would promote that standby.
  */
 function forgetRequest({ places }: Parts): void {
   rm(join(places.dataDir, 'promote'), { force: true }).catch(() => undefined);

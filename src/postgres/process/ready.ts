@@ -14,7 +14,7 @@ import { type LoginWait, sqlState } from '../sql/session.ts';
 import { recoveryProgress } from './children.ts';
 import type { Exit, Started } from './postmaster.ts';
 
-/** From try to try, ms: first and last. */
+/** The first and the longest interval between connection attempts, ms. */
 const FIRST_TRY_MS = 10;
 const LAST_TRY_MS = 100;
 /** Between two measurements of recovery, which scan /proc, ms. */
@@ -22,7 +22,7 @@ const MEASURE_MS = 1000;
 
 export interface ReadyRequest {
   readonly as: 'primary' | 'standby';
-  /** Nobody but the daemon's own accounts and standbys is let in (client-gate.ts); default false. */
+  /** Starts behind the client gate, which admits only the daemon's users and standbys (client-gate.ts). */
   readonly door?: boolean;
   readonly upstream: Upstream | null;
   readonly timeoutMs: number;
@@ -34,16 +34,16 @@ export interface ReadyRequest {
   readonly signal: AbortSignal;
 }
 
-function late({ timeoutMs }: ReadyRequest, turnedAway: boolean, answer: string): PostgresError {
+function late({ timeoutMs }: ReadyRequest, loginRejected: boolean, answer: string): PostgresError {
   const after = `after ${Math.round(timeoutMs)} ms`;
-  return turnedAway
+  return loginRejected
     ? new PostgresError(`PostgreSQL still rejects the daemon's login ${after}: ${answer}`)
     : new StillStarting(
         `PostgreSQL does not accept connections ${after} and is still starting: ${answer}`,
       );
 }
 
-/** Returns a function that reports the progress of recovery to the job, and tells the deadline now in force. */
+/** Returns a function that reports the progress of recovery to the job and returns the current deadline. */
 function watchRecovery(
   parts: Parts,
   { identity }: Started,
@@ -70,8 +70,8 @@ function watchRecovery(
 }
 
 /**
- * As {@link untilSaysReady}. A slow login that began earlier will only be told "starting up": waiting
- * for that would double the delay, and could cost the most advanced standby the leader race.
+ * Like {@link waitForReadyStatus}, but also restarts a login that began earlier. That login can only fail with
+ * "starting up". Waiting for it would double the delay, and could cost the most advanced standby the leader race.
  */
 async function readyForLogin(parts: Parts, ms: number, signal: AbortSignal): Promise<boolean> {
   const { loggingIn } = parts.session;
@@ -88,26 +88,26 @@ export async function untilReady(
   request: ReadyRequest,
 ): Promise<'ready' | 'cancelled' | Exit> {
   const { clock, session } = parts;
-  const cut = new AbortController();
+  const interrupt = new AbortController();
   let exit: Exit | null = null;
   const exited = started.exited.then((how) => {
     exit = how;
-    cut.abort();
+    interrupt.abort();
   });
-  const cancel = (): void => cut.abort();
+  const cancel = (): void => interrupt.abort();
   request.signal.addEventListener('abort', cancel, { once: true });
   let pause = FIRST_TRY_MS;
   let last = '';
-  let wait: LoginWait = { signal: cut.signal, patienceMs: LAST_TRY_MS };
-  let saysReady = false;
-  let shut = request.door === true;
-  let turnedAway = false;
+  let wait: LoginWait = { signal: interrupt.signal, patienceMs: LAST_TRY_MS };
+  let reportedReady = false;
+  let gateClosed = request.door === true;
+  let loginRejected = false;
   const archiveHangs = archiveWatch(parts, started.identity, request.upstream, request.stallMs);
   const currentDeadline = watchRecovery(parts, started, firstDeadline, request);
   let starting = false;
   const refused = (error: unknown): string => {
     starting = sqlState(error) === '57P03';
-    turnedAway = sqlState(error)?.startsWith('28') === true;
+    loginRejected = sqlState(error)?.startsWith('28') === true;
     return messageOf(error);
   };
   try {
@@ -128,20 +128,20 @@ export async function untilReady(
       const deadline = currentDeadline();
       // "Starting up" describes the moment of connecting, however much later a slow login says so.
       if ((starting ? triedAt : clock.now()) >= deadline)
-        throw late(request, turnedAway, answer ?? last);
-      if (turnedAway && shut) {
-        shut = false;
+        throw late(request, loginRejected, answer ?? last);
+      if (loginRejected && gateClosed) {
+        gateClosed = false;
         parts.log('error', await abandonGate(parts, answer ?? ''));
       }
       if (answer !== undefined && answer !== last) request.progress(`waiting: ${answer}`);
       last = answer ?? last;
       const left = deadline - clock.now();
-      if (saysReady) {
-        await clock.wait(Math.min(pause, left), cut.signal);
+      if (reportedReady) {
+        await clock.wait(Math.min(pause, left), interrupt.signal);
         pause = Math.min(LAST_TRY_MS, pause * 1.5);
-      } else if (await readyForLogin(parts, Math.min(LAST_TRY_MS, left), cut.signal)) {
-        saysReady = true;
-        wait = { signal: cut.signal };
+      } else if (await readyForLogin(parts, Math.min(LAST_TRY_MS, left), interrupt.signal)) {
+        reportedReady = true;
+        wait = { signal: interrupt.signal };
       }
     }
   } finally {
@@ -149,17 +149,17 @@ export async function untilReady(
   }
 }
 
-/** From look to look, ms: clients may be waiting, and the file is in memory. */
-const LOOK_MS = 5;
+/** Polling interval, ms. It is short because clients may be waiting and the file is cached. */
+const POLL_MS = 5;
 
-/** For the disk, ms: each look at one that hangs would keep a thread for ever. */
+/** Timeout for one read, ms. Polling ends after it, because each read of a hung disk blocks a thread. */
 const DISK_MS = 1000;
 
 const STATUS_LINE = 7;
 
 /**
- * Waits until it says that it takes connections, and no longer than `ms`: then false, and when `signal` aborts.
- * True as well where the disk does not answer: there is nothing to wait for in that file any more.
+ * Waits until postmaster.pid reports that the server accepts connections. Returns false after `ms` or when `signal`
+ * aborts. Returns true if the disk does not answer, since further polling is useless.
  */
 export async function untilSaysReady(
   { clock, places }: Pick<Parts, 'clock' | 'places'>,
@@ -168,7 +168,7 @@ export async function untilSaysReady(
 ): Promise<boolean> {
   const until = clock.now() + ms;
   while (!signal.aborted && clock.now() < until) {
-    await clock.wait(Math.min(LOOK_MS, until - clock.now()), signal);
+    await clock.wait(Math.min(POLL_MS, until - clock.now()), signal);
     const reading = readFile(places.postmasterPid, 'latin1');
     const text = await within(clock, DISK_MS, 'postmaster.pid', reading).catch((error: unknown) =>
       error instanceof TimeoutError ? null : '',

@@ -1,13 +1,13 @@
 /**
- * Debian's own service (`postgresql@15-main`) beside us: it starts the PostgreSQL that this daemon looks
- * after, or another one on the same port. Both are said by name, as either looks like a riddle otherwise.
+ * Detects conflicts with Debian's service (`postgresql@15-main`), which may start this daemon's PostgreSQL or another
+ * one on the same port. The messages name the service, because the symptoms are otherwise hard to explain.
  */
 import { readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { allProcesses, processArguments } from '../../base/proc.ts';
 import type { Instance } from './instance.ts';
 
-/** Debian's service that a process belongs to, by /proc/<pid>/cgroup; null: none. */
+/** Returns the Debian service named in the contents of /proc/<pid>/cgroup, or null. */
 export function debianService(cgroups: string): string | null {
   return /\/(postgresql@[^/\s]+)\.service/.exec(cgroups)?.[1]?.replaceAll('\\x2d', '-') ?? null;
 }
@@ -20,22 +20,19 @@ function serviceOf(pid: number): string | null {
   }
 }
 
-/** What to do about a service, as a sentence's end. */
+/** Returns the remedy, worded to end a message. */
 function advice(service: string): string {
   const folder = service.replace('postgresql@', '').replace('-', '/');
   return `disable the service: run systemctl disable --now ${service}, and set "manual" in /etc/postgresql/${folder}/start.conf`;
 }
 
-/** Of a PostgreSQL that was found running; null: Debian's service has not started it. */
+/** Returns a warning if Debian's service started this postmaster, else null. */
 export function startedByService(pid: number, service = serviceOf(pid)): string | null {
   if (service === null) return null;
   return `PostgreSQL, process ${pid}, was started by the service ${service}, which may stop it or start it at any time; ${advice(service)}`;
 }
 
-/**
- * Who has the port that a server could not listen on: a PostgreSQL of this user in another directory.
- * '' when none is found, else `; …`.
- */
+/** Looks for another PostgreSQL of this OS user on the port. Returns `; …` to append to a message, or ''. */
 export function otherOnPort(instance: Instance, ownDataDir: string, port: number): string {
   for (const entry of allProcesses()) {
     if (!instance.isServerCommand(entry)) continue;
@@ -49,13 +46,13 @@ export function otherOnPort(instance: Instance, ownDataDir: string, port: number
   return '';
 }
 
-/** `-D folder`, of a postmaster's arguments; its children have another text there. */
+/** Returns the argument of `-D`. Only a postmaster has one, because its children overwrite their arguments. */
 function dataDirOf(args: readonly string[]): string | null {
   const at = args.indexOf('-D');
   return at < 0 ? null : (args[at + 1] ?? null);
 }
 
-/** The fourth line of its postmaster.pid. */
+/** Reads the port from the fourth line of postmaster.pid. */
 function portOf(folder: string): number | null {
   try {
     const line = readFileSync(join(folder, 'postmaster.pid'), 'utf8').split('\n')[3];
@@ -65,7 +62,7 @@ function portOf(folder: string): number | null {
   }
 }
 
-/** What to know of a server that this daemon has not started itself: one sentence for each thing. */
+/** Returns the warnings about a server that this daemon did not start. */
 export function aboutAdopted(
   pid: number,
   port: number | null,

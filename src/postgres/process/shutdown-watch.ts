@@ -1,4 +1,4 @@
-/** Whether a fast shutdown advances, and what it waits for (rule S11). */
+/** Tracks whether a fast shutdown makes progress, and what it waits for (rule S11). */
 import type { Clock } from '../../base/clock.ts';
 import { ProgressWatch } from '../../base/progress.ts';
 import { type Postgres, PostgresError } from '../postgres.ts';
@@ -47,7 +47,7 @@ export class ShutdownWatch {
     return Math.min(this.#request.timeoutMs, this.deadline - this.#clock.now());
   }
 
-  /** The shutdown is in a step that has a limit of its own. */
+  /** Resets the stall timer, for a step that has a limit of its own. */
   excuse(): void {
     this.#watch.note(this.#clock.now());
   }

@@ -1,4 +1,4 @@
-/** What pg_control says of a shutdown, and where the last record of it ends (rule F4). */
+/** Reads the shutdown state from pg_control and computes the shutdown LSN (rule F4). */
 import { within } from '../../base/clock.ts';
 import { messageOf } from '../../base/errors.ts';
 import { exists } from '../../base/files.ts';
@@ -9,27 +9,28 @@ import { PostgresError } from '../postgres.ts';
 import { type ControlGlance, glanceAtControl } from '../wal/controlfile.ts';
 import { shutdownCheckpointEnd } from '../wal/wal-math.ts';
 
-/** For one look at pg_control, ms. */
-const GLANCE_MS = 500;
-/** The least time for reading all of it, ms. */
+/** Timeout for reading the state from pg_control, ms. */
+const STATE_READ_MS = 500;
+/** Minimum timeout for reading all of pg_control, ms. */
 const CONTROL_MS = 2000;
 
-/** By data directory. One at a time: on a disk that hangs each holds a thread for ever. */
-const looking = new Map<string, Promise<ControlGlance>>();
+/** Reads in progress, by data directory. Callers share one, because each read of a hung disk blocks a thread. */
+const pendingReads = new Map<string, Promise<ControlGlance>>();
 
-/** Null: no answer from the disk, which must not keep the deadline from coming. */
+/** Returns null if the disk does not answer, so that the caller can still meet its deadline. */
 export async function lookAtControl({ clock, places }: Parts): Promise<ControlGlance | null> {
   const { dataDir } = places;
   const glance =
-    looking.get(dataDir) ?? glanceAtControl(dataDir).finally(() => looking.delete(dataDir));
-  looking.set(dataDir, glance);
-  return await within(clock, GLANCE_MS, 'pg_control', glance).catch(() => null);
+    pendingReads.get(dataDir) ??
+    glanceAtControl(dataDir).finally(() => pendingReads.delete(dataDir));
+  pendingReads.set(dataDir, glance);
+  return await within(clock, STATE_READ_MS, 'pg_control', glance).catch(() => null);
 }
 
-/** By pg_control and standby.signal. False: no, or no answer from the disk. */
+/** Whether pg_control and standby.signal show a standby. Returns false if the disk does not answer. */
 export async function saysStandby(parts: Parts): Promise<boolean> {
   const { clock, places } = parts;
-  const signal = within(clock, GLANCE_MS, 'standby.signal', exists(places.standbySignal));
+  const signal = within(clock, STATE_READ_MS, 'standby.signal', exists(places.standbySignal));
   const [standbySignal, glance] = await Promise.all([
     signal.catch(() => false),
     lookAtControl(parts),
@@ -40,7 +41,7 @@ export async function saysStandby(parts: Parts): Promise<boolean> {
 /** Returns whether the shutdown LSN could be read. */
 export type Tell = (glance: ControlGlance, timeoutMs: number) => Promise<boolean>;
 
-/** Tells where the shutdown checkpoint ends: once, when a glance has seen that there is one. Never rejects. */
+/** Returns a function that reports the shutdown LSN. Call it once pg_control says "shut down". It never rejects. */
 export function teller(parts: Parts, onShutDown: (end: WalPoint) => void): Tell {
   return async (glance, timeoutMs) => {
     try {

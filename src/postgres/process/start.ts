@@ -1,4 +1,4 @@
-/** Starting the server and waiting until it accepts connections (C-6.8). */
+/** Starts the server and waits until it accepts connections. */
 
 import { readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -29,24 +29,24 @@ import { type ReadyRequest, untilReady } from './ready.ts';
 import { otherOnPort } from './services.ts';
 import { endOrphans, waitUntilGone } from './wait-for-exit.ts';
 
-/** For creating our slot on the upstream, ms: without it the start is only slower. */
+/** Timeout for creating this member's slot on the upstream, ms. A failure only slows the start. */
 const SLOT_TIMEOUT_MS = 1000;
-/** For asking the upstream for its history, ms. */
-const ASK_MS = 1000;
+/** Timeout for querying the upstream's timeline history, ms. */
+const HISTORY_MS = 1000;
 
-/** For folders that the server needs, ms: it says itself which one is missing. */
+/** Timeout for creating the server's directories, ms. If one is missing, PostgreSQL reports it. */
 const FOLDERS_MS = 1000;
 
 const WRITING = 'writing its configuration';
 
 export interface StartRequest extends ReadyRequest {
-  /** Instead of what a start as that role writes to disk. */
+  /** Replaces the default preparation of files for the role. */
   readonly prepare?: (write: Write) => Promise<void>;
 }
 
 type Write = Configuration['write'];
 
-/** @throws PostgresError it ended at once, or is not up in time (then it goes on starting) */
+/** @throws PostgresError the server exited, or is not ready in time (it then continues to start) */
 export async function startServer(parts: Parts, request: StartRequest): Promise<void> {
   const deadline = parts.clock.now() + request.timeoutMs;
   await refuseRunning(parts);
@@ -57,7 +57,7 @@ export async function startServer(parts: Parts, request: StartRequest): Promise<
   await namingFullDisk(parts, () => start(parts, request, deadline));
 }
 
-/** @throws NotBegun somebody else has started it; PostgresError that cannot be told */
+/** @throws NotBegun the server is already running; PostgresError its state is unknown */
 async function refuseRunning({ postmaster }: Parts): Promise<void> {
   const found = await postmaster.look();
   if (found.kind === 'alive') throw alreadyRuns(found.pid);
@@ -82,7 +82,7 @@ async function start(parts: Parts, request: StartRequest, deadline: number): Pro
     () => undefined,
   );
   const logs = await noteLogs(places);
-  // Nothing is waited for between this and the start: a lease may be given away at any other moment (S1).
+  // No await may come between this check and the start, because the lease can be released during any await (S1).
   if (request.signal.aborted) throw new PostgresError('the start was cancelled');
   request.progress('starting');
   const started = postmaster.start(file, parts.configuration.postmasterArguments());
@@ -94,18 +94,18 @@ async function start(parts: Parts, request: StartRequest, deadline: number): Pro
     await waitUntilGone(clock, [started.identity], ctlTimeout(parts.options));
     throw new PostgresError('the start was cancelled');
   }
-  // Ours gives way to one that an operator started at the same moment, and that one may be in its recovery.
+  // Our postmaster exits if an operator started another at the same moment, and that one may still be in recovery.
   const found = await postmaster.look();
   if (found.kind === 'alive') throw alreadyRuns(found.pid);
   parts.configuration.doubt();
   const taken = otherOnPort(parts.instance, places.dataDir, parts.listen.port);
-  const said = (await explainExit(parts, file, logs)) + taken;
-  throw new PostgresError(`PostgreSQL exited during startup${describeExit(ending)}${said}`);
+  const output = (await explainExit(parts, file, logs)) + taken;
+  throw new PostgresError(`PostgreSQL exited during startup${describeExit(ending)}${output}`);
 }
 
 /**
- * A start waits for an earlier write on a disk that hangs no longer than it may last, or is wanted: a job
- * that never ends keeps the node from everything else. What would follow is not done then.
+ * Limits the wait for earlier writes to a hung disk by the start's deadline and signal, because a job that never ends
+ * blocks all others. A write that is still queued by then is skipped.
  */
 function writeInTime(
   { configuration, clock }: Parts,
@@ -133,18 +133,19 @@ function writeInTime(
 }
 
 /**
- * A server that answers for this data directory runs, whatever processes are to be seen: it may be
- * in another container. Beside it neither a pid file may be removed nor a server started. One that starts
- * or stops cannot be asked for its directory.
+ * Refuses to go on if a server answers for this data directory although its processes are not visible, as in another
+ * container. Removing its pid file or starting a second server would be unsafe. A server that is starting or stopping
+ * cannot be asked for its directory, so it counts too.
  */
 export async function refuseUnseen({ session, instance, places, listen }: Parts): Promise<void> {
   session.reset();
   const found = await session.connect().then(
     () => 'a server',
     (error: unknown) => {
-      const inBetween = sqlState(error)?.startsWith('57P') === true;
-      const others = inBetween && otherOnPort(instance, places.dataDir, listen.port) !== '';
-      return inBetween && !others ? 'a server that is starting or stopping' : null;
+      const startingOrStopping = sqlState(error)?.startsWith('57P') === true;
+      const others =
+        startingOrStopping && otherOnPort(instance, places.dataDir, listen.port) !== '';
+      return startingOrStopping && !others ? 'a server that is starting or stopping' : null;
     },
   );
   session.reset();
@@ -165,7 +166,7 @@ async function prepareStandby(
     throw new PostgresError(
       `not starting as a standby: the data directory is a backup to be recovered to ${target}, and a standby would replay past that target; let PostgreSQL finish the recovery first (docs/guide/operations.md, "Major upgrade or point-in-time restore"), or remove recovery.signal`,
     );
-  // A program to run and a server to ask, at the same time: clients may be waiting for this node.
+  // These run concurrently because clients may be waiting for this node.
   const [control, leader] = await Promise.all([
     readControl(parts, places.dataDir, ctlTimeout(options)),
     upstream?.host ? askLeader(parts, upstream) : null,
@@ -186,12 +187,12 @@ async function prepareStandby(
   await removeGate(parts);
 }
 
-/** Null: nothing to compare histories with. */
+/** Returns null if there is no history to compare with. */
 async function askLeader(parts: Parts, upstream: Upstream): Promise<UpstreamFacts | null> {
-  // First, and over the same connection.
+  // The slot is created first, over the same connection.
   await ensureOwnSlot(parts, upstream);
   try {
-    const facts = await parts.upstreams.ask(upstream, ASK_MS, { keepMs: BRIEFLY_MS });
+    const facts = await parts.upstreams.ask(upstream, HISTORY_MS, { keepMs: BRIEFLY_MS });
     const settled = !facts.inRecovery || parts.configuration.settings.standbyLeader !== undefined;
     return settled ? facts : null;
   } catch (error) {
@@ -204,8 +205,8 @@ async function askLeader(parts: Parts, upstream: Upstream): Promise<UpstreamFact
 }
 
 /**
- * The history of a promotion that nobody continued makes recovery head for a timeline that has no
- * WAL, and the standby never streams (field D51).
+ * The history file of an abandoned promotion makes recovery aim for a timeline without WAL, and the standby then never
+ * streams (field D51).
  */
 async function dropForeignHistories(
   { places, log }: Parts,
@@ -225,8 +226,8 @@ async function dropForeignHistories(
 }
 
 /**
- * With nobody to compare with. Where a timeline left ours before these data had come to their end it is no future of theirs,
- * and PostgreSQL does not start while it knows of it (simulator, b5-3-461).
+ * Used when there is no leader to compare with. This standby cannot follow a timeline that branched off before the
+ * position its data has reached, and PostgreSQL refuses to start while that history file exists.
  */
 async function dropPassedHistories(
   { places, log }: Parts,
@@ -273,7 +274,7 @@ async function dropPartialRecord(
         `cleared unused WAL bytes after the point where ${name} left timeline ${timeline}; this is harmless, as they held no complete record`,
       );
   } catch (error) {
-    // Then it may ask the leader for the rest of that record, which the loop sees (follow.lost-way).
+    // The standby may now ask the leader for the rest of that record, which the rule follow.lost-way detects.
     log(
       'warning',
       `could not clear unused WAL bytes after the end of timeline ${timeline}: ${messageOf(error)}`,
@@ -289,11 +290,11 @@ async function preparePrimary(parts: Parts, door: boolean, write: Write): Promis
     await write({ role: 'primary', door: null });
     await removeGate(parts);
   }
-  // Last: with the signal still there the directory starts as a standby, which does no harm.
+  // This comes last, because until then the directory would start as a standby, which is safe.
   await removeSignals(parts.places);
 }
 
-/** Its rules are made of the user's, which are written first. */
+/** The gate's rules are derived from the operator's pg_hba rules, so those are written first. */
 async function prepareGate(parts: Parts, write: Write): Promise<void> {
   const { configuration, log } = parts;
   await write({ role: 'primary' });
@@ -320,10 +321,9 @@ export async function ensureOwnSlot(parts: Parts, upstream: Upstream): Promise<v
 }
 
 /**
- * A postmaster.pid that names another living process keeps PostgreSQL from starting: in a container
- * pids repeat. Called when nothing of this data directory runs, so it may go, and with it the lock of
- * its socket if that names the same process. A server that an operator restarts may have begun since the
- * first look, and without this file PostgreSQL ends itself within a minute.
+ * Removes a stale postmaster.pid, and the socket lock file if it names the same process. Pids repeat in containers, and
+ * PostgreSQL refuses to start if the file names a living process. The check for a running server is repeated: an
+ * operator may have just started one, which would shut down within a minute of losing this file.
  */
 export async function removeStalePid(parts: Parts): Promise<void> {
   const { places, log } = parts;
@@ -346,6 +346,6 @@ export async function removeStalePid(parts: Parts): Promise<void> {
     if (pid !== null && pidOf(holder) === pid && holder.split('\n')[1] === lines[1])
       await rm(lock, { force: true }).catch(() => undefined);
   }
-  // Back after a power cut, it is removed again.
+  // No fsync is needed: if the file reappears after a power loss, it is removed again.
   await rm(places.postmasterPid, { force: true });
 }

@@ -1,4 +1,4 @@
-/** Stopping the server until nothing of it is left (C-5.13, rules S8, F4). */
+/** Stops the server and waits until all its processes are gone (rules S8, F4). */
 import { join } from 'node:path';
 import { TimeoutError, within } from '../../base/clock.ts';
 import { messageOf } from '../../base/errors.ts';
@@ -25,44 +25,44 @@ import { ShutdownWatch } from './shutdown-watch.ts';
 import { StuckSenders, sendersTo } from './stuck-walsenders.ts';
 import { endOrphans, waitUntilGone } from './wait-for-exit.ts';
 
-/** From look to look at pg_control and the postmaster, ms. */
-const LOOK_MS = 10;
+/** Interval between checks of pg_control and the postmaster, ms. */
+const POLL_MS = 10;
 /** Between two measurements of progress, ms: each goes through all processes. */
 const MEASURE_MS = 300;
-/** After "shut down", for walsenders to send the last record and have it confirmed, ms. */
+/** Time after "shut down" for walsenders to send the last record and get it confirmed, ms. */
 const SENDER_GRACE_MS = 300;
 /** After SIGTERM, before SIGQUIT, ms. */
 const SENDER_TERM_MS = 100;
-/** After that, for whatever else a shut-down postmaster waits for, before SIGQUIT, ms. */
+/** Further time for a shut-down postmaster to exit before it gets SIGQUIT, ms. */
 const POSTMASTER_GRACE_MS = 3000;
-/** Of the time for a stop, for a server to end by SIGQUIT, ms. */
-const LAST_MS = 2000;
-/** For what a dead server leaves behind, ms. */
+/** The part of the stop's time limit that is reserved for an exit by SIGQUIT, ms. */
+const SIGQUIT_RESERVE_MS = 2000;
+/** Time for the processes of a dead server to exit, ms. */
 const LEFTOVERS_MS = 5000;
-/** For the disk to say where the postmaster is, ms: a known one needs no disk. */
+/** Timeout for finding the postmaster on disk, ms. A known postmaster needs no disk access. */
 const FIND_MS = 1000;
-/** For what has SIGKILL pending to be gone, ms. */
+/** Time for processes to exit after SIGKILL, ms. */
 const GONE_MS = 1000;
-/** For standby.signal, ms. */
+/** Timeout for writing standby.signal, ms. */
 const SIGNAL_FILE_MS = 2000;
 
 export type StopRequest = Parameters<Postgres['stop']>[1] & { readonly mode: 'fast' | 'immediate' };
 
-/** @throws PostgresError something of it is still there in the end */
+/** @throws PostgresError some processes remain */
 export async function stopServer(parts: Parts, request: StopRequest): Promise<void> {
   if (request.mode === 'fast') await stopFast(parts, request);
   else await stopImmediately(parts, request);
   parts.session.reset();
-  await endRest(parts);
-  // A promotion that was under way may have removed the signal meanwhile. Not under a server that
-  // was started since: the fence stops beside the jobs.
+  await killRemaining(parts);
+  // A promotion in progress may have removed standby.signal. It is not rewritten if a server has started since, which
+  // is possible because fencing runs concurrently with jobs.
   if (request.becomeStandby && parts.postmaster.current() === null) await leaveStandby(parts);
 }
 
-/** What was killed is a standby's, with no promotion pending. Bounded; never rejects. */
+/** Marks a killed server as a standby and removes a pending promotion request. Takes bounded time; never rejects. */
 export async function leaveStandby(parts: Parts): Promise<void> {
   const { clock, instance, places, log } = parts;
-  // One in the middle of removing a file still does that.
+  // A killed process still completes an unlink that it has begun.
   await waitUntilGone(clock, instance.processes(null), GONE_MS);
   try {
     await markStandby(parts);
@@ -76,9 +76,9 @@ export async function leaveStandby(parts: Parts): Promise<void> {
 }
 
 /**
- * For whoever starts the data directory next. A Patroni knows nothing of timelines that were reserved for promotions
- * which did not come about: PostgreSQL would take the last of them for the newest one, and not start. A server that
- * runs may still be promoted, and needs them (S6). Bounded; never rejects.
+ * Removes the placeholder history files of promotions that did not happen. Patroni does not know about them, so if it
+ * started this directory next, PostgreSQL would aim for the last one and fail. A running server may still be promoted
+ * and keeps them (S6). Takes bounded time; never rejects.
  */
 export async function leaveNoStubs({ clock, places, postmaster, log }: Parts): Promise<void> {
   const remove = async (): Promise<readonly number[]> => {
@@ -96,7 +96,7 @@ async function stopFast(parts: Parts, request: StopRequest): Promise<void> {
   const watch = new ShutdownWatch(parts.clock, request);
   // On a busy disk this fsync queues behind everything else.
   const signalFileMs = Math.max(SIGNAL_FILE_MS, Math.min(timeoutMs, limitMs));
-  // A server that could not be kept from coming back as a primary is not stopped for it (S8).
+  // If standby.signal cannot be written, the server is not stopped: it could come back as a primary (S8).
   if (request.becomeStandby) await markStandby(parts, signalFileMs);
   const found = await find(parts);
   if (found.kind === 'unknown')
@@ -104,22 +104,22 @@ async function stopFast(parts: Parts, request: StopRequest): Promise<void> {
   if (found.kind === 'none') return;
   parts.instance.processes(found);
   const senders = await sendersTo(request.heirs ?? [], parts);
-  const holdUp = new HoldUp(parts, found, request, watch.deadline);
-  holdUp.reviewArchiver();
+  const blockers = new ExitBlockers(parts, found, request, watch.deadline);
+  blockers.reviewArchiver();
   signalProcess(found, 'SIGINT');
   watch.excuse();
-  const tell = request.onShutDown === undefined ? null : teller(parts, request.onShutDown);
-  await watchEnd(parts, found, {
+  const reportLsn = request.onShutDown === undefined ? null : teller(parts, request.onShutDown);
+  await watchShutdown(parts, found, {
     watch,
-    holdUp,
-    tell,
+    blockers,
+    reportLsn,
     stuck: new StuckSenders(parts, found, senders),
   });
 }
 
 /**
- * Carried through whatever happens: it is asked for when going on is worse than any end. So nothing
- * that may fail or hang comes before the signal, least of all the disk.
+ * An immediate stop is requested when running on is worse than any kind of stop. So nothing that can fail or hang,
+ * above all a disk write, comes before the signal.
  */
 async function stopImmediately(parts: Parts, request: StopRequest): Promise<void> {
   const { clock, instance, log } = parts;
@@ -138,12 +138,12 @@ async function stopImmediately(parts: Parts, request: StopRequest): Promise<void
     ? markStandby(parts).catch((error: unknown) => log('error', messageOf(error)))
     : null;
   if (found.kind === 'alive' && !(await waitUntilGone(clock, [found], request.timeoutMs))) {
-    await insist(parts, found);
+    await killPostmaster(parts, found);
   }
   await marked;
 }
 
-/** @throws NotBegun it is not on disk, for all that is known */
+/** @throws NotBegun the file is not known to be on disk */
 async function markStandby({ clock, places }: Parts, ms: number = SIGNAL_FILE_MS): Promise<void> {
   try {
     await within(clock, ms, 'the disk', writeStandbySignal(places));
@@ -161,10 +161,10 @@ async function find({ clock, postmaster }: Parts): Promise<PostmasterProcess> {
 }
 
 /**
- * Orphans are looked for with the disk's help, as a directory that was swapped out has some too.
- * Where it does not answer, those that are known have to do.
+ * The search for orphans reads the disk, because a replaced data directory can have them too. If the disk does not
+ * answer, only the known processes are killed.
  */
-async function endRest(parts: Parts): Promise<void> {
+async function killRemaining(parts: Parts): Promise<void> {
   const { clock, instance } = parts;
   const limit = FIND_MS + LEFTOVERS_MS;
   try {
@@ -182,8 +182,11 @@ async function endRest(parts: Parts): Promise<void> {
   }
 }
 
-/** @throws PostgresError it has SIGKILL pending, and waits for a disk */
-async function insist({ clock, instance, log }: Parts, postmaster: ProcessIdentity): Promise<void> {
+/** @throws PostgresError the postmaster survives SIGKILL, as when it waits for a disk */
+async function killPostmaster(
+  { clock, instance, log }: Parts,
+  postmaster: ProcessIdentity,
+): Promise<void> {
   instance.kill(postmaster);
   log('warning', 'killed PostgreSQL: it did not exit after an immediate shutdown request');
   // Freeing a large shared_buffers takes its time, even after SIGKILL.
@@ -198,15 +201,15 @@ async function insist({ clock, instance, log }: Parts, postmaster: ProcessIdenti
 interface Shutdown {
   readonly watch: ShutdownWatch;
   readonly stuck: StuckSenders;
-  readonly holdUp: HoldUp;
-  readonly tell: Tell | null;
+  readonly blockers: ExitBlockers;
+  readonly reportLsn: Tell | null;
 }
 
 /** Watches a fast shutdown until the postmaster is gone. @throws PostgresError it stalled or reached its limit */
-async function watchEnd(
+async function watchShutdown(
   parts: Parts,
   postmaster: ProcessIdentity,
-  { watch, stuck, holdUp, tell }: Shutdown,
+  { watch, stuck, blockers, reportLsn }: Shutdown,
 ): Promise<void> {
   const { clock } = parts;
   let glance: ControlGlance | null = null;
@@ -218,26 +221,26 @@ async function watchEnd(
     watch.note(glance, children);
     stuck.end(glance, children);
   };
-  let told = false;
-  const look = async (): Promise<void> => {
+  let lsnReported = false;
+  const readState = async (): Promise<void> => {
     glance = await lookAtControl(parts);
     if (glance?.state !== 'shut down') return;
-    told = (await tell?.(glance, watch.patienceMs)) ?? true;
+    lsnReported = (await reportLsn?.(glance, watch.patienceMs)) ?? true;
     watch.excuse();
   };
   while (isAlive(postmaster)) {
     if (!isShutDown(glance)) {
-      await look();
-      holdUp.watchArchive(glance, told);
+      await readState();
+      blockers.watchArchive(glance, lsnReported);
     }
-    if (isShutDown(glance) && (await holdUp.end())) watch.excuse();
+    if (isShutDown(glance) && (await blockers.end())) watch.excuse();
     else if (clock.now() >= measureAt) measure();
     watch.check();
-    await clock.wait(LOOK_MS);
+    await clock.wait(POLL_MS);
   }
-  // The postmaster may have exited between two looks, or pg_control could not be read.
-  if (!told) await look();
-  await holdUp.archiving?.sayWhatIsLeft();
+  // The postmaster may have exited between two checks, or pg_control could not be read.
+  if (!lsnReported) await readState();
+  await blockers.archiving?.sayWhatIsLeft();
 }
 
 function isShutDown(glance: ControlGlance | null): boolean {
@@ -245,13 +248,13 @@ function isShutDown(glance: ControlGlance | null): boolean {
 }
 
 /**
- * Ends what keeps a shut-down server from ending. First walsenders: a frozen standby holds its own
- * until wal_sender_timeout, 60 s (F4). SIGTERM first, as SIGQUIT counts as a crash in the log. They
- * deliver the end of the shutdown too, so not before the caller says that it has arrived. Then the
- * postmaster, which may be waiting for anything, as for an archive_command that gets nowhere.
+ * Terminates whatever keeps a shut-down server from exiting. Walsenders come first, because a frozen standby holds its
+ * walsender until wal_sender_timeout, 60 s (F4). They get SIGTERM before SIGQUIT, which is logged as a crash, and only
+ * after the caller confirms that the shutdown checkpoint was delivered. The postmaster comes last; it may be waiting
+ * for a stuck archive_command, for example.
  */
-class HoldUp {
-  /** Null: nothing that is worth waiting for. */
+class ExitBlockers {
+  /** Null if there is no archiving to wait for. */
   archiving: Archiving | null = null;
   readonly #parts: Parts;
   readonly #postmaster: ProcessIdentity;
@@ -261,10 +264,10 @@ class HoldUp {
   #measureAt = Number.NEGATIVE_INFINITY;
   #archiverStoppedAt: number | null = null;
   #releasedAt: number | null = null;
-  #told: readonly ProcessEntry[] | null = null;
-  #writes = false;
-  #quit = false;
-  #over = false;
+  #terminatedSenders: readonly ProcessEntry[] | null = null;
+  #commandWrote = false;
+  #sendersQuit = false;
+  #postmasterQuit = false;
 
   constructor(parts: Parts, postmaster: ProcessIdentity, request: StopRequest, deadline: number) {
     this.#parts = parts;
@@ -286,12 +289,12 @@ class HoldUp {
     stopArchiver(Children.of(this.#parts, this.#postmaster));
   }
 
-  /** @param told the caller has the shutdown LSN; without it the leader key stays held, and clients wait */
-  watchArchive(glance: ControlGlance | null, told: boolean): void {
+  /** @param lsnReported the caller has the shutdown LSN; without it the leader key stays held, and clients wait */
+  watchArchive(glance: ControlGlance | null, lsnReported: boolean): void {
     if (glance?.state !== 'shut down') return;
-    if (!told) this.#stopArchiver();
+    if (!lsnReported) this.#stopArchiver();
     if (this.#archiverStoppedAt === null)
-      this.archiving = new Archiving(this.#parts, this.#deadline - LAST_MS);
+      this.archiving = new Archiving(this.#parts, this.#deadline - SIGQUIT_RESERVE_MS);
   }
 
   /** Takes the next step when it is due. Returns whether it is waiting on purpose, under a limit of its own. */
@@ -305,7 +308,7 @@ class HoldUp {
     const quitAt = this.#releasedAt + SENDER_GRACE_MS + SENDER_TERM_MS;
     if (now >= this.#releasedAt + SENDER_GRACE_MS) this.#terminateSenders();
     if (now >= quitAt) this.#quitSenders();
-    if (this.#over) return false;
+    if (this.#postmasterQuit) return false;
     if (now < Math.max(quitAt, this.#archiverStoppedAt ?? quitAt) + POSTMASTER_GRACE_MS)
       return true;
     if (this.#archiverStoppedAt === null && (await this.archiving?.goesOn())) return true;
@@ -316,38 +319,38 @@ class HoldUp {
 
   /** SIGQUIT would leave half a file in the archive. */
   #commandAdvances(now: number): boolean {
-    if (now >= this.#deadline - LAST_MS) return false;
+    if (now >= this.#deadline - SIGQUIT_RESERVE_MS) return false;
     if (now >= this.#measureAt) {
       this.#measureAt = now + MEASURE_MS;
       const mark = archiveCommandProgress(Children.of(this.#parts, this.#postmaster));
-      this.#writes ||= mark !== null;
+      this.#commandWrote ||= mark !== null;
       this.#command.note(mark);
     }
-    return this.#writes && this.#command.expired() === null;
+    return this.#commandWrote && this.#command.expired() === null;
   }
 
   #terminateSenders(): void {
-    if (this.#told !== null) return;
-    this.#told = this.#parts.instance.walSenders(this.#postmaster);
-    for (const sender of this.#told) signalProcess(sender, 'SIGTERM');
-    if (this.#told.length > 0) {
+    if (this.#terminatedSenders !== null) return;
+    this.#terminatedSenders = this.#parts.instance.walSenders(this.#postmaster);
+    for (const sender of this.#terminatedSenders) signalProcess(sender, 'SIGTERM');
+    if (this.#terminatedSenders.length > 0) {
       this.#parts.log(
         'info',
-        `terminating ${this.#told.length} walsenders that delay the shutdown`,
+        `terminating ${this.#terminatedSenders.length} walsenders that delay the shutdown`,
       );
     }
   }
 
   #quitSenders(): void {
-    if (this.#quit) return;
-    this.#quit = true;
-    for (const sender of this.#told ?? []) signalProcess(sender, 'SIGQUIT');
+    if (this.#sendersQuit) return;
+    this.#sendersQuit = true;
+    for (const sender of this.#terminatedSenders ?? []) signalProcess(sender, 'SIGQUIT');
   }
 
-  /** Nothing is lost by it: the shutdown checkpoint is in pg_control, asked once more. */
+  /** This loses nothing, because pg_control is read again to confirm the shutdown checkpoint. */
   async #quitPostmaster(): Promise<void> {
     if (!isShutDown(await lookAtControl(this.#parts))) return;
-    this.#over = true;
+    this.#postmasterQuit = true;
     this.#parts.log(
       'warning',
       'sending SIGQUIT: PostgreSQL has shut down, but the postmaster has not exited',

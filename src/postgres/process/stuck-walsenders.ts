@@ -13,10 +13,10 @@ import { ioOf, wakeupsOf } from './activity.ts';
 import type { Children } from './children.ts';
 import { type Reader, walReaders } from './prepare-stop.ts';
 
-/** For a subscriber to get the rest: its slot may not exist on the next primary, ms. */
-const LAST_WORDS_MS = 5000;
-/** For candidates that read nothing: without the shutdown checkpoint nobody can take over, ms. */
-const HEIRS_MS = 10_000;
+/** Time for a subscriber to read the remaining WAL, ms. Its slot may not exist on the next primary. */
+const SUBSCRIBER_GRACE_MS = 5000;
+/** Time for candidates that read nothing, ms. No member can take over without the shutdown checkpoint. */
+const CANDIDATE_GRACE_MS = 10_000;
 /** Clients do not wait for a candidate that is this far behind the best one, bytes. */
 const FAR_BEHIND = 1024 * 1024;
 
@@ -30,22 +30,22 @@ const CAUGHT_UP = 16 * 1024;
 
 /** Pids of walsenders. */
 export interface Senders {
-  /** Those of the best candidates. Null: any may be one. */
-  readonly heirs: ReadonlySet<number> | null;
-  /** Those of logical readers without a backlog. */
+  /** The walsenders of the best candidates. If null, any walsender may serve a candidate. */
+  readonly candidates: ReadonlySet<number> | null;
+  /** The walsenders of logical readers without a backlog. */
   readonly caughtUp: ReadonlySet<number>;
 }
 
-/** Known only while the server serves. Without candidates no client waits for the shutdown. */
-export async function sendersTo(heirs: readonly string[], parts: Parts): Promise<Senders> {
+/** Must be called before the shutdown, while queries work. Without candidates, no client waits for the shutdown. */
+export async function sendersTo(candidates: readonly string[], parts: Parts): Promise<Senders> {
   const pids = (readers: readonly Reader[]): Set<number> => new Set(readers.map(({ pid }) => pid));
-  if (heirs.length === 0) return { heirs: new Set(), caughtUp: new Set() };
+  if (candidates.length === 0) return { candidates: new Set(), caughtUp: new Set() };
   try {
-    const readers = await walReaders(parts, heirs);
+    const readers = await walReaders(parts, candidates);
     const found = readers.filter(({ candidate }) => candidate);
     const best = Math.max(...found.map(({ sentLsn }) => sentLsn));
     return {
-      heirs: pids(found.filter(({ sentLsn }) => best - sentLsn < FAR_BEHIND)),
+      candidates: pids(found.filter(({ sentLsn }) => best - sentLsn < FAR_BEHIND)),
       caughtUp: pids(
         readers.filter(
           (one) => one.logical && one.idle && one.availableLsn - one.sentLsn < CAUGHT_UP,
@@ -54,30 +54,30 @@ export async function sendersTo(heirs: readonly string[], parts: Parts): Promise
     };
   } catch (error) {
     parts.log('info', `could not list the WAL readers before the stop: ${messageOf(error)}`);
-    return { heirs: null, caughtUp: new Set() };
+    return { candidates: null, caughtUp: new Set() };
   }
 }
 
 export class StuckSenders {
   readonly #parts: Parts;
   readonly #postmaster: ProcessIdentity;
-  readonly #heirs: Senders['heirs'];
+  readonly #candidates: Senders['candidates'];
   readonly #caughtUp: Senders['caughtUp'];
   /** When the shutdown last waited for anything but walsenders. */
   #since: number;
-  #heirsReadAt: number;
-  #heirsIo: ProgressMark = null;
+  #candidatesReadAt: number;
+  #candidatesIo: ProgressMark = null;
   #wakeups = new Map<number, number>();
   #checkpointer: { readonly io: ProgressMark; readonly wakeups: number } | null = null;
   readonly #reported = new Set<number>();
 
-  constructor(parts: Parts, postmaster: ProcessIdentity, { heirs, caughtUp }: Senders) {
+  constructor(parts: Parts, postmaster: ProcessIdentity, { candidates, caughtUp }: Senders) {
     this.#parts = parts;
     this.#postmaster = postmaster;
-    this.#heirs = heirs;
+    this.#candidates = candidates;
     this.#caughtUp = caughtUp;
     this.#since = parts.clock.now();
-    this.#heirsReadAt = this.#since;
+    this.#candidatesReadAt = this.#since;
   }
 
   /**
@@ -87,18 +87,21 @@ export class StuckSenders {
   end(glance: ControlGlance | null, children: Children): void {
     const { clock, instance, log } = this.#parts;
     const now = clock.now();
-    const isHeir = ({ pid }: ProcessIdentity): boolean => this.#heirs?.has(pid) !== false;
-    const heirsIo = ioOf(children.ofKind('walsender').filter(isHeir));
-    if (this.#heirs !== null && heirsIo !== this.#heirsIo) this.#heirsReadAt = now;
-    this.#heirsIo = heirsIo;
+    const isCandidate = ({ pid }: ProcessIdentity): boolean => this.#candidates?.has(pid) !== false;
+    const candidatesIo = ioOf(children.ofKind('walsender').filter(isCandidate));
+    if (this.#candidates !== null && candidatesIo !== this.#candidatesIo)
+      this.#candidatesReadAt = now;
+    this.#candidatesIo = candidatesIo;
     if (!this.#waitsForSenders(glance, children)) this.#since = now;
     const unanswered = this.#idleCaughtUp(children);
     if (now - this.#since < REPLY_MS) return;
-    const overdue = now - this.#since >= LAST_WORDS_MS;
-    const heirsToo = now - Math.max(this.#since, this.#heirsReadAt) >= HEIRS_MS;
+    const overdue = now - this.#since >= SUBSCRIBER_GRACE_MS;
+    const candidatesToo = now - Math.max(this.#since, this.#candidatesReadAt) >= CANDIDATE_GRACE_MS;
     const senders = instance
       .walSenders(this.#postmaster)
-      .filter((one) => (overdue ? heirsToo || !isHeir(one) : unanswered.includes(one.pid)));
+      .filter((one) =>
+        overdue ? candidatesToo || !isCandidate(one) : unanswered.includes(one.pid),
+      );
     for (const sender of senders) signalProcess(sender, 'SIGTERM');
     if (senders.every(({ pid }) => this.#reported.has(pid))) return;
     for (const { pid } of senders) this.#reported.add(pid);
@@ -108,7 +111,10 @@ export class StuckSenders {
     );
   }
 
-  /** Those that were not woken since the last call. One that sends waits for its socket; one that awaits the last reply spins. */
+  /**
+   * Returns the caught-up walsenders that were not woken since the last call. A walsender that is sending sleeps on its
+   * socket, while one that awaits the last reply spins.
+   */
   #idleCaughtUp(children: Children): readonly number[] {
     const before = this.#wakeups;
     const senders = children.ofKind('walsender').filter(({ pid }) => this.#caughtUp.has(pid));
@@ -116,7 +122,7 @@ export class StuckSenders {
     return [...this.#wakeups].filter(([pid, mark]) => before.get(pid) === mark).map(([pid]) => pid);
   }
 
-  /** The checkpointer polls for them. One that writes, or is blocked, is itself the delay. */
+  /** The checkpointer polls while it waits for walsenders. If it writes or is blocked, it is itself the delay. */
   #waitsForSenders(glance: ControlGlance | null, children: Children): boolean {
     if (glance?.state !== 'in production' && glance?.state !== 'in archive recovery') return false;
     if (children.ofKind('backend', 'startup').length > 0) return false;

@@ -1,4 +1,4 @@
-/** Waiting until processes are gone, and ending those that have no postmaster. */
+/** Waits for processes to exit, and kills those that have no postmaster. */
 import type { Clock } from '../../base/clock.ts';
 import {
   allProcesses,
@@ -12,10 +12,10 @@ import { toolSessions } from '../exec/run.ts';
 import type { Parts } from '../parts.ts';
 import { PostgresError } from '../postgres.ts';
 
-/** From look to look, ms: a process that is no child gives no event. */
-const LOOK_MS = 10;
+/** Polling interval, ms. Only the daemon's own children produce an exit event. */
+const POLL_MS = 10;
 
-/** True when it is gone, false when it still lives after `timeoutMs`. */
+/** Returns false if any of the processes is still alive after `timeoutMs`. */
 export async function waitUntilGone(
   clock: Clock,
   processes: readonly ProcessIdentity[],
@@ -25,19 +25,19 @@ export async function waitUntilGone(
   let left = processes.filter(isAlive);
   while (left.length > 0) {
     if (clock.now() >= deadline) return false;
-    await clock.wait(LOOK_MS);
+    await clock.wait(POLL_MS);
     left = left.filter(isAlive);
   }
   return true;
 }
 
-/** Tools that write in a data directory and outlive the agent that started them (field D62). */
+/** Tools that write to a data directory and outlive the daemon that started them (field D62). */
 const WRITERS = ['initdb', 'pg_basebackup', 'pg_rewind'] as const;
 
 /**
- * Ends tools that a former agent left at work on this data directory: beside them no other work
- * can begin. Their descendants go too: pg_rewind starts a server of its own. The whole session goes only
- * if it was started for this directory; it may be an operator's login.
+ * Kills tools that a previous run of the daemon left working on this data directory, and their descendants, such as
+ * pg_rewind's server. A tool's whole session is killed only if it was started for this directory, because it could be
+ * an operator's login.
  * @throws PostgresError some are still there after `timeoutMs`
  */
 export async function endStrayTools(parts: Parts, timeoutMs: number): Promise<number> {
@@ -48,28 +48,27 @@ export async function endStrayTools(parts: Parts, timeoutMs: number): Promise<nu
     const folders = [places.dataDir, places.stateDir];
     return path === places.dataDir || folders.some((folder) => path.startsWith(`${folder}/`));
   };
-  const everybody = allProcesses().filter(({ session }) => !toolSessions().has(session));
+  const processes = allProcesses().filter(({ session }) => !toolSessions().has(session));
   // In another container the same path is another directory.
   const worksHere = (pid: number): boolean =>
     processArguments(pid).some(isOurs) &&
     directoryKey(`/proc/${pid}/root${places.stateDir}`) === directoryKey(places.stateDir);
   const found = new Set(
-    everybody.filter(({ command, pid }) => names.has(command) && worksHere(pid)),
+    processes.filter(({ command, pid }) => names.has(command) && worksHere(pid)),
   );
   const sessions = new Set([...found].map(({ session }) => session).filter(worksHere));
   for (const { pid } of found)
-    for (const other of everybody)
+    for (const other of processes)
       if (other.parent === pid || sessions.has(other.session)) found.add(other);
-  const stray = [...found];
-  for (const process of stray) signalProcess(process, 'SIGKILL');
-  if (await waitUntilGone(clock, stray, timeoutMs)) return stray.length;
+  const leftovers = [...found];
+  for (const process of leftovers) signalProcess(process, 'SIGKILL');
+  if (await waitUntilGone(clock, leftovers, timeoutMs)) return leftovers.length;
   throw new PostgresError('programs started by the previous daemon have not exited after SIGKILL');
 }
 
 /**
- * SIGKILL to the processes of this data directory that have no living postmaster; waits until they
- * are gone. A new postmaster refuses to start beside them, and they go on acknowledging (protocol
- * 0.5). Returns how many there were.
+ * Kills this data directory's processes that have no living postmaster, waits for them and returns their number. They
+ * would keep acknowledging commits, and a new postmaster refuses to start while they exist.
  * @throws PostgresError some are still there after `timeoutMs`
  */
 export async function endOrphans(parts: Parts, timeoutMs: number): Promise<number> {

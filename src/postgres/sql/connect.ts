@@ -1,4 +1,4 @@
-/** Where and as whom to connect: the local server and others, as configurations of pg. */
+/** Builds the `pg` client configurations for the local server and for other servers. */
 import { readFile, realpath } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import type { Client } from 'pg';
@@ -9,8 +9,8 @@ import { tlsNamesOf, waysOf } from './encryption.ts';
 import type { Destination, Row } from './session.ts';
 
 /**
- * For every session, whatever is set for all, for the database or for the user: a standby refuses any question in a
- * serializable transaction, and would seem to have no position.
+ * Overrides the server, database and user defaults in every session. A standby refuses all queries in a serializable
+ * transaction, and would seem to have no LSN.
  */
 export const ANY_SESSION = '-c default_transaction_isolation=read\\ committed';
 const SESSION_SETTINGS = `${ANY_SESSION} -c statement_timeout=2000 -c search_path=pg_catalog -c synchronous_commit=local`;
@@ -21,9 +21,8 @@ export interface LocalTarget {
 }
 
 /**
- * How to reach our own server: by TCP, or through its socket folder when asked to and when there is one, or
- * when it listens on no address.
- * @param configured unix_socket_directories, when it is set
+ * Returns the local server's TCP address, or its socket directory if that is requested or it has no TCP address.
+ * @param configured unix_socket_directories, if it is set
  */
 export async function localTarget(
   places: Places,
@@ -33,19 +32,17 @@ export async function localTarget(
 ): Promise<LocalTarget> {
   const address = localAddress(listen);
   if (!useUnixSocket && address !== null) return { host: address, port: listen.port };
-  // The running server says itself where its first socket is.
-  const said = (await readIfThere(places.postmasterPid))?.split('\n')[4]?.trim();
-  const folders = (said || (configured ?? '/tmp')).split(',').map((folder) => folder.trim());
-  // An abstract socket (`@…`) is no folder.
+  // A running server records its first socket directory in postmaster.pid.
+  const reported = (await readIfThere(places.postmasterPid))?.split('\n')[4]?.trim();
+  const folders = (reported || (configured ?? '/tmp')).split(',').map((folder) => folder.trim());
+  // An abstract socket (`@…`) is not a directory.
   const folder = folders.find((one) => one !== '' && !one.startsWith('@'));
   if (folder === undefined && address !== null) return { host: address, port: listen.port };
-  // The server stands in its data directory: `..` is the folder above it.
+  // The server resolves a relative path against its data directory.
   return { host: resolve(places.dataDir, folder ?? '/tmp'), port: listen.port };
 }
 
-/**
- * @param own our own server: found by other names too, and asked without TLS first unless told otherwise
- */
+/** @param own set for the local server, whose certificate may carry other names and whose default sslmode is allow */
 export function clientConfig(
   target: LocalTarget,
   user: Credentials,
@@ -70,15 +67,15 @@ export function clientConfig(
     ...(otherwise === undefined ? {} : { otherwise }),
     tlsNames: tlsNamesOf(user),
     bound: user.channel_binding === 'require',
-    // Said, or the environment would be asked.
+    // Always set, because pg would otherwise read it from the environment.
     sslnegotiation: user.sslnegotiation === 'direct' && ssl !== false ? 'direct' : 'postgres',
     ...(user.password === undefined ? {} : { password: user.password }),
   };
 }
 
 /**
- * First question on a connection to our own server: another one may have our port. Also keeps
- * timeouts that users set from ending the session. Bounded as part of the login.
+ * The first query on a local connection. It checks that no other server has taken the port, and disables timeouts that
+ * would end the session. The login's time limit covers it.
  * @throws PostgresError the server has another data directory
  */
 export async function welcomeLocal(client: Client, places: Places): Promise<void> {

@@ -1,6 +1,6 @@
 /**
- * How standbys and tools are told where to connect: libpq's `key=value` strings and its password
- * file (C-6.5). Written by us, as no library reads or writes them right.
+ * Reads and writes libpq's `key=value` connection strings, and writes its password file, for standbys and tools. No
+ * library handles these formats correctly.
  */
 import { dirname } from 'node:path';
 import { makePrivateFolder, readIfThere, replaceForNow } from '../../base/files.ts';
@@ -9,8 +9,8 @@ import { applicationName } from '../../core/model/names.ts';
 import type { Credentials } from '../options.ts';
 import { PostgresError } from '../postgres.ts';
 
-/** Order of the words that come from the user's section for a role. */
-const SSL_WORDS = [
+/** The TLS keywords from a user's `authentication` section, in output order. */
+const SSL_KEYWORDS = [
   'sslcert',
   'sslkey',
   'sslpassword',
@@ -29,7 +29,7 @@ export function formatConninfo(pairs: readonly (readonly [string, string])[]): s
   return pairs.map(([key, value]) => `${key}=${quoteConninfo(value)}`).join(' ');
 }
 
-/** @throws PostgresError it is no conninfo string */
+/** @throws PostgresError the connection string is invalid */
 export function parseConninfo(text: string): Map<string, string> {
   const found = new Map<string, string>();
   const pattern =
@@ -46,7 +46,7 @@ export function parseConninfo(text: string): Map<string, string> {
   return found;
 }
 
-/** `primary_conninfo` of a standby that follows `upstream` (C-6.5, order as in the fixture). */
+/** The `primary_conninfo` of a standby that follows `upstream`, with the keywords in Patroni's order. */
 export function primaryConninfo(
   name: string,
   upstream: Upstream,
@@ -61,7 +61,7 @@ export function primaryConninfo(
     ['host', upstream.host],
     ['port', String(upstream.port)],
     ['sslmode', user.sslmode ?? 'prefer'],
-    ...sslWords(user),
+    ...sslKeywords(user),
     ['application_name', applicationName(name)],
     ['gssencmode', user.gssencmode ?? 'prefer'],
     ['channel_binding', user.channel_binding ?? 'prefer'],
@@ -83,26 +83,26 @@ function environmentOverrides(user: Credentials): (readonly [string, string])[] 
   return words;
 }
 
-function sslWords(user: Credentials): (readonly [string, string])[] {
-  return SSL_WORDS.flatMap((word) => {
+function sslKeywords(user: Credentials): (readonly [string, string])[] {
+  return SSL_KEYWORDS.flatMap((word) => {
     const value = user[word];
     return value === undefined ? [] : [[word, value] as const];
   });
 }
 
-/** What a program of PostgreSQL is given to connect with: a DSN for its command line, which everybody sees. */
+/** Connection details for a PostgreSQL tool. The DSN has no secrets, because command lines are public. */
 export interface ToolLogin {
   readonly dsn: string;
-  /** Says where its secrets are. */
+  /** The variables that name the files with the secrets. */
   readonly env: Readonly<Record<string, string>>;
 }
 
-/** In the file beside the password file; the only one that libpq reads a key's password from. */
+/** The entry in the service file next to the password file. libpq reads sslpassword from no other file. */
 const SERVICE = 'tenure';
 
 /**
  * Writes the files that hold the secrets.
- * @throws PostgresError a secret cannot be said in such a file
+ * @throws PostgresError a secret cannot be represented in such a file
  */
 export async function toolLogin(
   pgpassPath: string,
@@ -127,7 +127,7 @@ export async function toolLogin(
   return { dsn: `${dsn} service=${SERVICE}`, env: { ...env, PGSERVICEFILE: file } };
 }
 
-/** Without any secret. */
+/** Returns a connection string without secrets. */
 export function toolConninfo(
   database: string,
   user: Credentials,
@@ -144,7 +144,7 @@ export function toolConninfo(
     ['host', upstream.host],
     ['port', String(upstream.port)],
     ...given('sslmode'),
-    ...sslWords(user).filter(([word]) => word !== 'sslpassword'),
+    ...sslKeywords(user).filter(([word]) => word !== 'sslpassword'),
     ...given('gssencmode'),
     ...given('channel_binding'),
     ...given('sslnegotiation'),
@@ -153,7 +153,7 @@ export function toolConninfo(
   ]);
 }
 
-/** One entry without a newline, as the fixture has it; a socket folder is `localhost` to libpq. */
+/** One entry without a newline, as Patroni writes it. libpq matches a socket directory as `localhost`. */
 export function pgpassEntry(host: string, port: number, user: Credentials): string {
   const escaped = (text: string): string => text.replace(/[\\:]/g, '\\$&');
   const address = host.startsWith('/') ? 'localhost' : host;
@@ -163,8 +163,8 @@ export function pgpassEntry(host: string, port: number, user: Credentials): stri
 }
 
 /**
- * Writes the password file for the next use; nothing when the user has no password.
- * @throws PostgresError the password cannot be said in such a file
+ * Writes the password file for the next connection, unless the user has no password.
+ * @throws PostgresError the password cannot be represented in such a file
  */
 export async function writePgpass(
   path: string,
@@ -177,9 +177,9 @@ export async function writePgpass(
     throw new PostgresError(`the password of ${user.username} contains a line break`);
   }
   const entry = pgpassEntry(host, port, user);
-  // Looked at before each use, so it need not survive a power cut; clients may be waiting.
+  // The file is checked before each use, so it needs no fsync, which would delay waiting clients.
   if ((await readIfThere(path)) === entry) return;
-  // Below /tmp or /run it is gone after the machine's next start.
+  // A directory below /tmp or /run disappears at a reboot.
   await makePrivateFolder(dirname(path));
   await replaceForNow(path, entry, 0o600);
 }

@@ -1,6 +1,6 @@
 /**
- * TLS of our own sessions with PostgreSQL, by libpq's words and rules (C-6.2). Files are read when the
- * configuration is, and kept: one that cannot be read later does not cost a session with the server.
+ * TLS for the daemon's sessions, following libpq's parameters and rules. Files are read with the configuration and
+ * cached, so that a file that later becomes unreadable does not prevent a connection.
  */
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { homedir } from 'node:os';
@@ -20,15 +20,15 @@ export type Users = Pick<LocalPostgresOptions, 'superuser' | 'replication' | 're
 
 type Material = Pick<ConnectionOptions, 'ca' | 'cert' | 'key' | 'passphrase' | 'crl'>;
 
-/** libpq's own value: the authorities that the system trusts. */
+/** libpq's value for the certificate authorities that the system trusts. */
 const SYSTEM = 'system';
 const known = new WeakMap<Credentials, Material>();
 
-const atHome = (name: string): string => join(homedir(), '.postgresql', name);
+const defaultPath = (name: string): string => join(homedir(), '.postgresql', name);
 
-/** The file that is named, else libpq's default where there is one. */
+/** Returns the configured file, else libpq's default file if it exists. */
 function fileOf(named: string | undefined, byDefault: string): string | undefined {
-  return named ?? (existsSync(atHome(byDefault)) ? atHome(byDefault) : undefined);
+  return named ?? (existsSync(defaultPath(byDefault)) ? defaultPath(byDefault) : undefined);
 }
 
 function verifies({ sslmode }: Credentials): boolean {
@@ -36,7 +36,7 @@ function verifies({ sslmode }: Credentials): boolean {
 }
 
 /**
- * Reads what `user` names, for every connection from now on.
+ * Reads and caches the user's TLS files for all later connections.
  * @param section where the user is configured, for messages
  * @throws PostgresError a file cannot be used
  */
@@ -52,31 +52,31 @@ export function readEncryption(section: string, user: Credentials): void {
 function read(section: string, user: Credentials): Material {
   const ca = fileOf(user.sslrootcert, 'root.crt');
   if (verifies(user) && ca === undefined) {
-    const what = `is not set, and ${atHome('root.crt')} does not exist; sslmode ${user.sslmode} needs a root certificate`;
+    const what = `is not set, and ${defaultPath('root.crt')} does not exist; sslmode ${user.sslmode} needs a root certificate`;
     throw new CertificateError(`${section}.sslrootcert`, what);
   }
   const authority = ca !== undefined && ca !== SYSTEM && needed(user, ca) ? ca : undefined;
   const cert = fileOf(user.sslcert, 'postgresql.crt');
   return {
     ...(authority === undefined ? {} : { ca: readAuthority(`${section}.sslrootcert`, authority) }),
-    ...(cert === undefined || !needed(user, cert) ? {} : ownOf(section, user, cert)),
-    ...revoked(section, user),
+    ...(cert === undefined || !needed(user, cert) ? {} : clientCertificate(section, user, cert)),
+    ...revocationLists(section, user),
   };
 }
 
-/** Where TLS is not insisted upon, libpq does without a file that is not there. */
+/** libpq ignores a missing file unless TLS is required. */
 function needed({ sslmode }: Credentials, file: string): boolean {
   return ['require', 'verify-ca', 'verify-full'].includes(sslmode ?? '') || existsSync(file);
 }
 
-function ownOf(section: string, user: Credentials, certificate: string): Material {
-  const key = user.sslkey ?? atHome('postgresql.key');
+function clientCertificate(section: string, user: Credentials, certificate: string): Material {
+  const key = user.sslkey ?? defaultPath('postgresql.key');
   const { passphrase, ...own } = readOwnCertificate(
     { section, certificate: 'sslcert', key: 'sslkey', password: 'sslpassword' },
     { certificate, key, password: user.sslpassword },
   );
   const { mode, uid } = statSync(key);
-  // libpq refuses such a key; better to hear it now than when a standby has to stream.
+  // libpq refuses such a key. Report that now, and not when a standby needs to stream.
   if ((mode & (uid === 0 ? 0o037 : 0o077)) !== 0) {
     const what = `${key} has group or world access (mode ${(mode & 0o777).toString(8)}), which libpq refuses; run chmod 600 on it`;
     throw new CertificateError(`${section}.sslkey`, what);
@@ -84,8 +84,8 @@ function ownOf(section: string, user: Credentials, certificate: string): Materia
   return { ...own, ...(passphrase === undefined ? {} : { passphrase }) };
 }
 
-/** Lists of revoked certificates: a file, or a folder of them. */
-function revoked(section: string, { sslcrl, sslcrldir }: Credentials): Material {
+/** Reads the certificate revocation lists from a file or a directory. */
+function revocationLists(section: string, { sslcrl, sslcrldir }: Credentials): Material {
   const folder = sslcrldir;
   try {
     const files = folder === undefined ? [] : readdirSync(folder).map((name) => join(folder, name));
@@ -97,7 +97,7 @@ function revoked(section: string, { sslcrl, sslcrldir }: Credentials): Material 
   }
 }
 
-/** For messages about connections. */
+/** Names the user's TLS files for connection error messages. */
 export function tlsNamesOf(user: Credentials): TlsNames {
   return {
     authority: tlsName('sslrootcert', fileOf(user.sslrootcert, 'root.crt')),
@@ -106,9 +106,9 @@ export function tlsNamesOf(user: Credentials): TlsNames {
 }
 
 /**
- * What to try, in this order: TLS with these options, or none (false).
- * @param names of the server: its certificate has to be good for one of them (verify-full)
- * @param byDefault without sslmode
+ * Returns the connection attempts in order: TLS options, or false for no TLS.
+ * @param names the server's names; with verify-full its certificate must match one
+ * @param byDefault the mode to use if sslmode is not set
  */
 export function waysOf(
   user: Credentials,
@@ -121,7 +121,7 @@ export function waysOf(
   const material = known.get(user) ?? {};
   const tls: ConnectionOptions = {
     ...material,
-    // With an authority that is known libpq verifies in every mode.
+    // If a root certificate is available, libpq verifies in every mode.
     rejectUnauthorized: verifies(user) || material.ca !== undefined,
     checkServerIdentity: (_host, shown) => {
       if (mode !== 'verify-full') return undefined;
@@ -133,7 +133,7 @@ export function waysOf(
   return mode === 'allow' ? [false, tls] : [tls];
 }
 
-/** Reads the certificates that are named. @throws PostgresError one of them cannot be used */
+/** Reads the TLS files of all users. @throws PostgresError one of them cannot be used */
 export function readUsers({ superuser, replication, rewind }: Users): void {
   const section = 'postgresql.authentication';
   readEncryption(`${section}.superuser`, superuser);

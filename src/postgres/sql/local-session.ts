@@ -1,4 +1,4 @@
-/** Connections to the local server: the kept one, and others for work that would block or change it. */
+/** Connections to the local server: the persistent session, and separate ones for work that would block or alter it. */
 
 import type { LocalPostgresOptions } from '../options.ts';
 import { databaseOf, type Parts, timeoutsOf } from '../parts.ts';
@@ -12,15 +12,15 @@ import {
 } from './connect.ts';
 import { isTurnedAway, Session } from './session.ts';
 
-/** The HA loop uses the kept session, so its queries wait only this long for a login, ms. */
-const KEPT_PATIENCE_MS = 1000;
+/** The HA loop uses the persistent session, so its queries wait only this long for a login, ms. */
+const LOGIN_WAIT_MS = 1000;
 
 type Needed = Pick<Parts, 'options' | 'places' | 'listen' | 'clock' | 'configuration'> & {
   readonly postmaster: Pick<Parts['postmaster'], 'port'> &
     Partial<Pick<Parts['postmaster'], 'current'>>;
 };
 
-/** Where our server can be reached now. */
+/** Returns the local server's current address. */
 export async function presentTarget(parts: Omit<Needed, 'clock'>): Promise<LocalTarget> {
   const { options, places, listen, configuration, postmaster } = parts;
   const configured = configuration.settings.parameters.unix_socket_directories;
@@ -31,10 +31,10 @@ export async function presentTarget(parts: Omit<Needed, 'clock'>): Promise<Local
 export type Changeable = { -readonly [K in keyof LocalPostgresOptions]: LocalPostgresOptions[K] };
 
 /**
- * A password is changed in two places, the file and the server. Whichever comes first, the daemon has both, and the
- * other one has its turn. False: there is no other one.
+ * Switches to the fallback credentials, or returns false if there are none. A password changes both in the
+ * configuration and in the server, in either order, so the daemon keeps the old and the new one.
  */
-function takeTurns(options: Changeable): boolean {
+function swapSuperusers(options: Changeable): boolean {
   const { superuser, otherSuperuser } = options;
   if (otherSuperuser === undefined) return false;
   options.superuser = otherSuperuser;
@@ -43,8 +43,8 @@ function takeTurns(options: Changeable): boolean {
 }
 
 /**
- * Not yet connected.
- * @param settings libpq `options`; the kept session's when absent
+ * Creates a session that connects on first use.
+ * @param settings libpq `options`; default: those of the persistent session
  */
 export function localSession(
   parts: Needed,
@@ -57,7 +57,7 @@ export function localSession(
   return new Session({
     clock,
     loginMs: () => timeoutsOf(parts).stallMs,
-    patienceMs: settings === undefined ? KEPT_PATIENCE_MS : undefined,
+    patienceMs: settings === undefined ? LOGIN_WAIT_MS : undefined,
     frozen: () => isFrozen(parts.postmaster.current?.() ?? null),
     target: async () => {
       const target = await presentTarget(parts);
@@ -67,13 +67,13 @@ export function localSession(
     },
     welcome: async (client) => await welcomeLocal(client, places),
     onEnd,
-    // Another session may have been turned away at the same time: that was the other one's turn already.
+    // Another session may have been rejected at the same time, and have swapped the credentials already.
     otherwise: (error) =>
-      isTurnedAway(error) && (tried !== options.superuser || takeTurns(options)),
+      isTurnedAway(error) && (tried !== options.superuser || swapSuperusers(options)),
   });
 }
 
-/** For replication commands. Not yet connected. */
+/** Creates a session for replication commands that connects on first use. */
 export function localReplicationSession(parts: Needed): Session {
   const { options, clock } = parts;
   return new Session({

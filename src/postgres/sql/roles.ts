@@ -1,9 +1,9 @@
-/** The database users that the cluster needs (C-5.7.5, recipe A). */
+/** Creates the database users that the cluster needs. */
 import { escapeIdentifier, escapeLiteral } from 'pg';
 import type { Credentials, LocalPostgresOptions } from '../options.ts';
 import type { Session } from './session.ts';
 
-/** For one statement, ms: it may hash a password with many iterations, or wait for a busy disk. */
+/** Timeout for one statement, ms. It may hash a password with many iterations, or wait for a busy disk. */
 const TIMEOUT_MS = 60_000;
 
 /** What pg_rewind calls on its source. */
@@ -15,10 +15,10 @@ export const REWIND_FUNCTIONS = [
 ] as const;
 
 /**
- * Keeps the passwords in the following statements out of logs and statistics. In messages of their
- * own: the statements of one message are logged before the first of them takes effect.
+ * These settings keep passwords out of logs and statistics. Each is sent separately, because all statements of one
+ * message are logged before the first takes effect.
  */
-const QUIET = [
+const NO_LOGGING = [
   'log_statement TO none',
   'log_min_duration_statement TO -1',
   'log_min_error_statement TO log',
@@ -26,7 +26,7 @@ const QUIET = [
   'pgaudit.log TO none',
 ] as const;
 
-/** Creates the role or alters the one that is there. */
+/** Creates the role, or alters it if it exists. */
 async function ensureRole(session: Session, user: Credentials, attributes: string): Promise<void> {
   const role = escapeIdentifier(user.username);
   const password = user.password === undefined ? '' : ` PASSWORD ${escapeLiteral(user.password)}`;
@@ -42,33 +42,33 @@ async function ensureRole(session: Session, user: Credentials, attributes: strin
 type Users = Pick<LocalPostgresOptions, 'superuser' | 'replication' | 'rewind'>;
 
 /**
- * For a cluster that initdb has not made: its password is another cluster's.
- * @param session one of its own: its settings are changed
+ * Sets the superuser's password in a cluster that initdb did not create, which has another cluster's password.
+ * @param session a dedicated session, because its settings are changed
  * @throws what pg throws
  */
 export async function setSuperuser(
   session: Session,
   { superuser }: Pick<Users, 'superuser'>,
 ): Promise<void> {
-  for (const setting of QUIET) await session.query(`SET ${setting}`, TIMEOUT_MS);
+  for (const setting of NO_LOGGING) await session.query(`SET ${setting}`, TIMEOUT_MS);
   if (superuser.password !== undefined) await ensureRole(session, superuser, 'SUPERUSER');
 }
 
 /**
- * Those that members need, beside the superuser.
- * @param session one of its own: its settings are changed
+ * Creates the replication and rewind users.
+ * @param session a dedicated session, because its settings are changed
  * @throws what pg throws
  */
 export async function createRoles(
   session: Session,
   { superuser, replication, rewind }: Users,
 ): Promise<void> {
-  for (const setting of QUIET) await session.query(`SET ${setting}`, TIMEOUT_MS);
+  for (const setting of NO_LOGGING) await session.query(`SET ${setting}`, TIMEOUT_MS);
   if (replication.username !== superuser.username) {
     await ensureRole(session, replication, 'REPLICATION');
   }
   if (rewind === undefined || rewind.username === superuser.username) return;
-  // One name for both would otherwise lose its right to replicate.
+  // A user that serves both purposes must keep the REPLICATION attribute.
   await ensureRole(session, rewind, rewind.username === replication.username ? 'REPLICATION' : '');
   const role = escapeIdentifier(rewind.username);
   for (const name of REWIND_FUNCTIONS) {

@@ -8,11 +8,11 @@ import { type Row, type Session, sqlState } from './session.ts';
 
 export type Query = (command: string) => Promise<Row[]>;
 
-/** A login that took this long is not repeated for each question, ms. */
+/** A login that took this long is not repeated for each query, ms. */
 const SLOW_LOGIN_MS = 1000;
-/** The least time for which its session waits for the next question, ms. */
+/** The minimum idle time before a session with a slow login is closed, ms. */
 const IDLE_MS = 5000;
-/** For how long, beyond a few logins, that applies: a standby may need the walsender to stream, ms. */
+/** Such a session is reused for this long plus a few login times, ms. A standby may need its walsender. */
 const REUSE_MS = 30_000;
 
 interface Entry {

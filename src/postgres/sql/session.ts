@@ -1,6 +1,6 @@
 /**
- * A connection to a server that is opened on demand and then kept: a new one may be slow, or refused
- * when it is needed most (53300), and its end is the only event when an adopted postmaster dies.
+ * A connection that is opened on demand and then kept open. A new one may be slow, or be refused when it is needed most
+ * (53300). Its end is also the only event when an adopted postmaster dies.
  */
 import { isIP, Socket } from 'node:net';
 import { Client, type ClientConfig } from 'pg';
@@ -14,22 +14,19 @@ import { connectedWithoutTls } from './ssl-request.ts';
 
 export type Row = Readonly<Record<string, string | null>>;
 
-/** Values stay text: positions, identifiers and times do not fit JavaScript's types. */
+/** Values stay text, because LSNs, identifiers and timestamps do not fit JavaScript's types. */
 const AS_TEXT = { getTypeParser: () => (value: string) => value };
 
-/** SQLSTATE of an answer of the server; null when it was no answer of the server. */
+/** Returns the SQLSTATE of an error, or null if the error did not come from the server. */
 export function sqlState(error: unknown): string | null {
   const code = (error as { code?: unknown } | null)?.code;
   return typeof code === 'string' && /^[0-9A-Z]{5}$/.test(code) ? code : null;
 }
 
-/** Catalogue or files are damaged or cannot be read, no room on the disk, no memory: nobody is served. */
+/** SQLSTATEs of a server that can serve no client: corruption, I/O errors, a full disk, or no memory. */
 const BROKEN = /^(XX|58|53100|53200)/;
 
-/**
- * Any answer of the server is a sign of life, even "too many clients" (protocol 5.9); but one that is too
- * broken to answer anything else is as good as none.
- */
+/** Any error from the server, even "too many clients", is a sign of life, unless it shows that the server is broken. */
 export function readiness(error: unknown): PostgresFacts['ready'] {
   const state = sqlState(error);
   if (state === null || error instanceof TimeoutError || error instanceof PostgresError)
@@ -38,27 +35,27 @@ export function readiness(error: unknown): PostgresFacts['ready'] {
   return state.startsWith('57P') ? 'rejecting' : 'accepting';
 }
 
-/** Nothing was heard in time, or nobody listens: unlike any answer, and unlike a fault of our own. */
+/** Whether the error is a timeout or a refused connection, as opposed to a server error or a fault in the daemon. */
 export function isSilence(error: unknown): boolean {
   if (error instanceof TimeoutError) return true;
   const { code, message } = (error ?? {}) as { code?: unknown; message?: unknown };
-  // The second is pg's own word for it.
+  // 'timeout expired' is pg's message for a connection timeout.
   return code === 'ECONNREFUSED' || message === 'timeout expired';
 }
 
-/** It is about who asks: a server that is full, silent or only starting has said nothing about that. */
+/** Whether the credentials may be at fault. A server that is full, unresponsive or starting has not judged them. */
 export function isTurnedAway(error: unknown): boolean {
   const state = sqlState(error);
   return !isSilence(error) && (state === null || state.startsWith('28'));
 }
 
-/** Where and how to connect: what pg is told, and what is ours to decide. */
+/** A `pg` client configuration, plus the options that this module implements itself. */
 export interface Destination extends ClientConfig {
-  /** TLS, or none, of the second try where the first fails for that reason; absent: one try. */
+  /** The TLS setting for a second attempt, if the first fails because of its own. If absent, there is one attempt. */
   readonly otherwise?: ClientConfig['ssl'];
-  /** For messages. */
+  /** The names of the TLS files, for messages. */
   readonly tlsNames?: TlsNames;
-  /** The password is sent only where it is bound to the TLS connection (channel_binding=require). */
+  /** The password is sent only with TLS channel binding (channel_binding=require). */
   readonly bound?: boolean;
   /** pg knows this option, its types do not. */
   readonly replication?: 'true' | 'database';
@@ -71,52 +68,52 @@ const KEEPALIVE_MS = 2000;
 /** libpq has no such limit either. pg's types lack the option. */
 const ANY_SCRAM_ITERATIONS = { scramMaxIterations: 0 };
 
-/** Who let us in with TLS alone: tried so first from then on, or every session would leave a refusal in the log. */
-const insistent = new Set<string>();
+/** Users and servers that were admitted only with TLS. They try TLS first, or each login would log a refusal. */
+const tlsRequired = new Set<string>();
 
-/** Who has TLS: need not be asked first. */
-const encrypted = new Set<string>();
+/** Servers that are known to support TLS, and need no separate SSLRequest. */
+const tlsAvailable = new Set<string>();
 
-/** A try to connect that can be given up at any moment. */
+/** A connection attempt that can be abandoned at any moment. */
 export class Dial {
   readonly #make: (config: ClientConfig) => Client;
   #last: Client | null = null;
   #socket: Socket | null = null;
-  #givenUp = false;
+  #abandoned = false;
 
-  /** @param make a client of this configuration, not yet connected */
+  /** @param make creates an unconnected client */
   constructor(make: (config: ClientConfig) => Client) {
     this.#make = make;
   }
 
-  /** @throws Error why there is no connection; nothing of it is left */
+  /** @throws Error the connection failed; its socket is closed */
   async connect(config: Destination): Promise<Client> {
     const { otherwise, ...first } = config;
     if (otherwise === undefined) return await this.#try(first);
     const second = { ...first, ssl: otherwise, sslnegotiation: 'postgres' as const };
     const plain = otherwise === false ? await this.#withoutTls(first) : null;
     if (plain !== null) return await this.#try({ ...second, stream: () => plain });
-    if (this.#givenUp) throw new Error('the connection attempt was cancelled');
+    if (this.#abandoned) throw new Error('the connection attempt was cancelled');
     const key = `${config.user} ${config.host}:${config.port}`;
     const [one, other] =
-      first.ssl === false && insistent.has(key) ? [second, first] : [first, second];
+      first.ssl === false && tlsRequired.has(key) ? [second, first] : [first, second];
     try {
       return await this.#try(one);
     } catch (error) {
-      insistent.delete(key);
-      if (hasNoTls(error)) encrypted.delete(`${config.host}:${config.port}`);
-      if (this.#givenUp || !worthAnotherTry(error, one)) throw error;
+      tlsRequired.delete(key);
+      if (hasNoTls(error)) tlsAvailable.delete(`${config.host}:${config.port}`);
+      if (this.#abandoned || !worthAnotherTry(error, one)) throw error;
       const client = await this.#try(other).catch((second: unknown) => {
-        // The server's own refusal says more than that there is no other way.
+        // The server's original refusal is more informative than its lack of TLS.
         throw hasNoTls(second) ? error : second;
       });
-      if (other.ssl !== false) insistent.add(key);
+      if (other.ssl !== false) tlsRequired.add(key);
       return client;
     }
   }
 
   abandon(): void {
-    this.#givenUp = true;
+    this.#abandoned = true;
     this.#socket?.destroy();
     // Not end(): pg would leave its connect() unsettled, and wait for a server that may hang.
     this.#last?.connection.stream.destroy();
@@ -128,21 +125,21 @@ export class Dial {
     return socket instanceof Socket && socket.connecting;
   }
 
-  /** The connection over which the server said that it has no TLS; null: it has, or that is not known. */
+  /** Returns the open socket if the server has no TLS. Returns null if it has, or if that is unknown. */
   async #withoutTls({ host = '', port = 0, sslnegotiation }: Destination): Promise<Socket | null> {
     const key = `${host}:${port}`;
-    if (sslnegotiation === 'direct' || encrypted.has(key)) return null;
+    if (sslnegotiation === 'direct' || tlsAvailable.has(key)) return null;
     const socket = await connectedWithoutTls({ host, port }, (opened) => {
       this.#socket = opened.setKeepAlive(true, KEEPALIVE_MS);
     });
-    if (socket === null) encrypted.add(key);
+    if (socket === null) tlsAvailable.add(key);
     return socket;
   }
 
   async #try({ tlsNames: _names, bound = false, ...config }: Destination): Promise<Client> {
     const client = this.#make({ ...config, enableChannelBinding: bound });
     this.#last = client;
-    const isBound = bound ? insistOnBinding(client) : null;
+    const isBound = bound ? requireChannelBinding(client) : null;
     try {
       await connectClient(client);
       if (isBound?.() === false) throw new Error(NOT_BOUND);
@@ -154,7 +151,7 @@ export class Dial {
   }
 }
 
-/** libpq goes on without TLS (prefer), or with it (allow), after what says that the other would do. */
+/** Whether libpq would retry after this error, without TLS (prefer) or with it (allow). */
 function worthAnotherTry(error: unknown, { tlsNames }: Destination): boolean {
   if (sqlState(error) === '28000') return true;
   return hasNoTls(error) || tlsProblem(error, tlsNames ?? { authority: '', own: '' }) !== null;
@@ -164,7 +161,7 @@ function hasNoTls(error: unknown): boolean {
   return error instanceof Error && /does not support SSL/.test(error.message);
 }
 
-/** Why there is no connection, in words that name the file that matters. */
+/** Describes a connection failure, and names the TLS file at fault if there is one. */
 export function refusalOf(config: Destination, error: unknown): string {
   const { host, port, tlsNames } = config;
   const why = tlsNames === undefined ? messageOf(error) : connectionProblem(error, tlsNames);
@@ -174,10 +171,11 @@ export function refusalOf(config: Destination, error: unknown): string {
 const NOT_BOUND = 'channel_binding is require, but the server did not offer TLS channel binding';
 
 /**
- * pg binds where the server offers it; that it does is for us to see to, before it hears the password.
- * @returns whether it has
+ * pg uses channel binding if the server offers it, but does not require it. This closes the connection before the
+ * password is sent otherwise.
+ * @returns a function that tells whether the server offered it
  */
-function insistOnBinding(client: Client): () => boolean {
+function requireChannelBinding(client: Client): () => boolean {
   const { connection } = client as unknown as {
     readonly connection: NodeJS.EventEmitter & { readonly stream: { destroy(error: Error): void } };
   };
@@ -202,7 +200,7 @@ function insistOnBinding(client: Client): () => boolean {
   return () => bound;
 }
 
-/** A client that never throws outside of a call and whose connect has a deadline (0: none). Not yet connected. */
+/** Creates an unconnected client that throws only from calls. A `connectTimeoutMs` of 0 means no timeout. */
 export function newClient(
   config: ClientConfig,
   connectTimeoutMs: number,
@@ -215,7 +213,7 @@ export function newClient(
     types: AS_TEXT as unknown as NonNullable<ClientConfig['types']>,
     connectionTimeoutMillis: connectTimeoutMs,
   });
-  // Without a listener an administrator's kill would end this process.
+  // Without a listener, pg_terminate_backend() would crash the daemon.
   client.on('error', onEnd);
   client.on('end', onEnd);
   return client;
@@ -234,14 +232,13 @@ export async function connectClient(client: Client): Promise<void> {
   }
 }
 
-/** Gives a client up without waiting for the server, which may be hung. */
+/** Closes a client without waiting for the server, which may be hung. */
 export function abandon(client: Client): void {
   client.end().catch(() => undefined);
 }
 
 /**
- * One query with a deadline. After a timeout the client is of no use: the answer would come to the
- * next question.
+ * Runs one query with a timeout. After a timeout the client is unusable, because the result is still outstanding.
  * @throws TimeoutError, or what pg throws
  */
 export async function ask(
@@ -271,19 +268,19 @@ const FROZEN_CHECK_MS = 1000;
 
 export interface SessionOptions {
   readonly clock: Clock;
-  /** Where to connect to; asked at each connect. */
+  /** Returns the destination. It is called for each login. */
   readonly target: () => Promise<Destination>;
-  /** The first question on a new connection; throws when it is not the server that was meant. */
+  /** Runs first on a new connection, and throws if this is the wrong server. */
   readonly welcome?: (client: Client) => Promise<void>;
-  /** The connection ended, and not because of us. */
+  /** Called when the connection ends unexpectedly. */
   readonly onEnd?: () => void;
   /** Limit for one login, ms. */
   readonly loginMs: () => number;
   /** Default of {@link LoginWait.patienceMs} for queries. */
   readonly patienceMs?: number | undefined;
-  /** The server cannot complete a login now, so nobody should wait for one. */
+  /** Returns true if the server cannot complete a login now, so that callers stop waiting. */
   readonly frozen?: () => boolean;
-  /** There is no connection, and why. True: {@link target} is another one now, to be tried at once. */
+  /** Called when a login fails. Returns true if {@link target} has changed and should be tried at once. */
   readonly otherwise?: (error: unknown) => boolean;
 }
 
@@ -299,14 +296,14 @@ export class Session {
   #client: Client | null = null;
   /** Resolves when {@link #client} is free for the next query. */
   #free: Promise<unknown> = Promise.resolve();
-  /** Owes the answer to a query that timed out. Used again if that comes before a new login does. */
+  /** The client whose query timed out. It is reused if its result arrives before a new login completes. */
   #overdue: Client | null = null;
   #lateAnswerAt = Number.NEGATIVE_INFINITY;
   #login: Login | null = null;
   #dial: Dial | null = null;
   #redial = false;
   #lastLoginMs = 0;
-  /** Why the last login failed; null: it did not. */
+  /** The error of the last login, or null if it succeeded. */
   #failure: unknown = null;
   #closed = false;
 
@@ -384,7 +381,7 @@ export class Session {
     this.#dial?.abandon();
   }
 
-  /** Ends the connection; the next question opens a new one. */
+  /** Closes the connection. The next query opens a new one. */
   reset(): void {
     for (const client of [this.#client, this.#overdue]) if (client !== null) this.#forget(client);
     this.#failure = null;
@@ -399,7 +396,7 @@ export class Session {
   #whyNotYet(patienceMs: number): unknown {
     if (this.#overdue !== null)
       return new TimeoutError('PostgreSQL: no answer to an earlier query');
-    // A caller with so little patience would otherwise never hear of a slow rejection.
+    // A caller that waits less than a login takes would otherwise never see a slow rejection.
     if (this.#failure !== null && this.#lastLoginMs >= patienceMs) return this.#failure;
     return new LoginPending();
   }
@@ -462,7 +459,7 @@ export class Session {
     }
   }
 
-  /** Of a new login and a late answer, the first to arrive provides the connection. */
+  /** A new login and a late result can both provide a connection. The first one is kept. */
   #adopt(client: Client): Client {
     if (this.#client === null) {
       this.#client = client;

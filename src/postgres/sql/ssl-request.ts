@@ -1,17 +1,17 @@
 /**
- * The question whether a server has TLS, and the connection that it was asked over: where there is none, libpq goes
- * on with that one (`sslmode` prefer). pg begins anew, and each connection costs the server a process.
+ * Asks a server whether it supports TLS. If it does not, the same connection is used, as libpq does for `sslmode`
+ * prefer. pg would reconnect, and each connection costs the server a process.
  */
 import { createConnection, type Socket } from 'node:net';
 
-/** Protocol: length 8, code 80877103. */
+/** An SSLRequest: length 8, code 80877103. */
 const TLS_REQUEST = Buffer.from([0, 0, 0, 8, 4, 210, 22, 47]);
 
 /**
- * Has no deadline: whoever asks destroys the socket.
- * @param opened told of the socket at once
- * @returns connected, as pg takes a `stream`; null: the server has TLS, or said something else
- * @throws Error there is no connection, or it ended without an answer
+ * Has no timeout; the caller destroys the socket to cancel.
+ * @param opened receives the socket at once
+ * @returns a connected socket for pg's `stream` option; null if the server gave any reply but "no TLS"
+ * @throws Error the connection failed, or ended without a reply
  */
 export function connectedWithoutTls(
   { host, port }: { readonly host: string; readonly port: number },
@@ -20,7 +20,7 @@ export function connectedWithoutTls(
   return new Promise((resolve, reject) => {
     const socket = createConnection({ host, port }, () => socket.write(TLS_REQUEST));
     opened(socket);
-    // Stays: pg adds its own only when it connects.
+    // This listener stays, because pg adds its own only when it connects.
     socket.on('error', reject);
     socket.once('close', () => reject(new Error('Connection terminated unexpectedly')));
     socket.once('data', (answer) => {
@@ -31,7 +31,7 @@ export function connectedWithoutTls(
   });
 }
 
-/** pg connects whatever it is given, and begins when that has happened. */
+/** pg always calls connect() on its stream and waits for the event, so this simulates both. */
 function connected(socket: Socket): Socket {
   socket.connect = () => {
     queueMicrotask(() => socket.emit('connect'));

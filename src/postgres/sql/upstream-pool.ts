@@ -1,7 +1,6 @@
 /**
- * Connections to other servers that are kept for a moment: a leader that hands over asks its
- * candidates again and again in the time that counts most, and connecting takes longer than the
- * question (F3, F4).
+ * Keeps connections to other servers open briefly. During a switchover the leader polls its candidates while clients
+ * wait, and connecting takes longer than the query (F3, F4).
  */
 import type { Upstream, UpstreamFacts } from '../../core/model/model.ts';
 import { type Asking, BRIEFLY_MS } from '../postgres.ts';
@@ -19,7 +18,7 @@ import {
 
 const SESSIONS = { replication: replicationSession, sql: sqlSession };
 
-/** Every `timeoutMs` here limits one query, so that a distant server is not taken for a silent one. */
+/** Every `timeoutMs` here limits one query, so that a distant server is not mistaken for an unresponsive one. */
 export class Upstreams {
   readonly #asker: Asker;
   readonly #pool: SessionPool;
@@ -30,15 +29,15 @@ export class Upstreams {
   }
 
   /**
-   * As {@link askUpstream}. `walAt` asks a primary for the WAL from there on as well.
-   * @throws PostgresError no answer in `timeoutMs`, or one that makes no sense
+   * Like {@link askUpstream}. With `walAt`, it also checks whether a primary has the WAL from there on.
+   * @throws PostgresError no valid answer in `timeoutMs`
    */
   async ask(
     upstream: Upstream,
     timeoutMs: number,
     how: Asking = { waitForLogin: true },
   ): Promise<UpstreamFacts> {
-    const facts = await this.#converse('replication', upstream, timeoutMs, how, (query) =>
+    const facts = await this.#withSession('replication', upstream, timeoutMs, how, (query) =>
       askUpstream(query, upstream),
     );
     if (how.walAt === undefined || facts.inRecovery) return facts;
@@ -58,7 +57,7 @@ export class Upstreams {
     timeoutMs: number,
     how: Asking,
   ): Promise<string | null> {
-    const [row] = await this.#converse('sql', upstream, timeoutMs, how, (query) => query(sql));
+    const [row] = await this.#withSession('sql', upstream, timeoutMs, how, (query) => query(sql));
     return row?.answer ?? null;
   }
 
@@ -72,12 +71,12 @@ export class Upstreams {
   }
 
   /**
-   * Creates our own slot on another server, so that a standby that starts next finds it: one that
-   * does not waits for its next try (F5). One that is there already is as good.
+   * Creates this member's slot on another server, unless it exists. A standby that starts without its slot has to wait
+   * for its next connection attempt (F5).
    * @throws PostgresError
    */
   async createSlot(upstream: Upstream, slot: string, timeoutMs: number): Promise<void> {
-    await this.#converse(
+    await this.#withSession(
       'replication',
       upstream,
       timeoutMs,
@@ -97,7 +96,7 @@ export class Upstreams {
     this.#pool.close();
   }
 
-  async #converse<T>(
+  async #withSession<T>(
     kind: keyof typeof SESSIONS,
     upstream: Upstream,
     timeoutMs: number,
@@ -114,7 +113,7 @@ export class Upstreams {
   }
 }
 
-/** Asked first, as who creates it again leaves an ERROR in that server's log. Before PostgreSQL 15 nobody can ask. */
+/** Creating an existing slot would log an ERROR on that server. This check needs PostgreSQL 15 or later. */
 async function hasSlot(query: Query, slot: string): Promise<boolean> {
   const [version] = await query('SHOW server_version_num');
   if (Number(version?.server_version_num ?? 0) < 150_000) return false;

@@ -1,4 +1,4 @@
-/** Questions to another server over the replication protocol: who it is, what it has (C-5.14). */
+/** Queries another server for its identity, timeline history and available WAL. */
 import { isAbsolute } from 'node:path';
 import type { Clock } from '../../base/clock.ts';
 import { messageOf } from '../../base/errors.ts';
@@ -14,18 +14,18 @@ import type { Query } from './session-pool.ts';
 export interface Identified {
   readonly systemIdentifier: string;
   readonly timeline: number;
-  /** Primary: flushed. Standby: replayed. Bytes. */
+  /** The flush LSN of a primary, or the replay LSN of a standby. */
   readonly lsn: number;
 }
 
-/** @throws PostgresError the answer is not IDENTIFY_SYSTEM's */
+/** @throws PostgresError the row is not a result of IDENTIFY_SYSTEM */
 export function parseIdentity(row: Row | undefined): Identified {
   const { systemid, timeline, xlogpos } = row ?? {};
   if (!systemid || !timeline || !xlogpos) throw new PostgresError('IDENTIFY_SYSTEM: empty answer');
   return { systemIdentifier: systemid, timeline: Number(timeline), lsn: parseLsn(xlogpos) };
 }
 
-/** Who asks, and as whom. */
+/** The credentials and settings for connections to other servers. */
 export interface Asker {
   readonly clock: Clock;
   readonly replication: Credentials;
@@ -36,7 +36,7 @@ export interface Asker {
   readonly loginMs?: number;
 }
 
-/** Not yet connected. */
+/** Creates a session that connects on first use. */
 export function replicationSession(asker: Asker, upstream: Upstream): Session {
   return new Session({
     clock: asker.clock,
@@ -51,8 +51,8 @@ export function replicationSession(asker: Asker, upstream: Upstream): Session {
 }
 
 /**
- * Not yet connected. Logs in as the rewind user, since pg_hba need not admit the superuser from other
- * nodes; as the superuser where there is no rewind user or it is rejected.
+ * Creates a session that logs in as the rewind user, since pg_hba need not admit the superuser from other nodes. It
+ * falls back to the superuser if there is no rewind user or that user is rejected.
  */
 export function sqlSession(asker: Asker, upstream: Upstream): Session {
   let rejected = false;
@@ -76,8 +76,8 @@ export function sqlSession(asker: Asker, upstream: Upstream): Session {
  * @param query on a {@link replicationSession}
  */
 export async function askUpstream(query: Query, { name }: Upstream): Promise<UpstreamFacts> {
-  // First: of a promotion that ends between the questions the new timeline is seen too, never the old one alone.
-  // Not in_hot_standby, which PostgreSQL 13 lacks.
+  // This comes first, so that a promotion between the queries never yields a primary on the old timeline. PostgreSQL 13
+  // lacks in_hot_standby.
   const [mode] = await query('SHOW transaction_read_only');
   const inRecovery = mode?.transaction_read_only !== 'off';
   const identity = parseIdentity((await query('IDENTIFY_SYSTEM'))[0]);
@@ -88,8 +88,8 @@ export async function askUpstream(query: Query, { name }: Upstream): Promise<Ups
 }
 
 /**
- * Whether a primary still has the segment with the byte at `lsn`, on whichever timeline. Where nothing has been
- * written after that it has: between two segments there may be no file for the next one yet.
+ * Builds a query for whether a primary still has the segment that contains `lsn`, on any timeline. It is also true if
+ * nothing was written after `lsn`, because at a segment boundary the next file may not exist yet.
  */
 export function hasWalQuestion(lsn: number): string {
   // A position at the beginning of a segment would name the one before it.
@@ -100,7 +100,7 @@ export function hasWalQuestion(lsn: number): string {
 }
 
 /**
- * Folders outside of its data directory that a copy of the server fills as well, unless it is told others.
+ * Returns the tablespace directories, which a clone also fills unless they are remapped.
  * @throws PostgresError also when neither the rewind user nor the superuser may connect from here
  */
 export async function askForTablespaces(
@@ -124,7 +124,7 @@ export async function askForTablespaces(
 }
 
 /**
- * One question over SQL, whose answer is a column `answer`, on a connection of its own.
+ * Runs one query on a new connection and returns its column `answer`.
  * @param timeoutMs for the login, and again for the query
  * @throws PostgresError
  */

@@ -1,4 +1,4 @@
-/** Other passwords, certificates or names of users while the server runs. */
+/** Changes user names, passwords and certificates while the server runs. */
 
 import { messageOf } from '../../base/errors.ts';
 import type { Parts } from '../parts.ts';
@@ -8,11 +8,11 @@ import { type Changeable, withOwnSession } from './local-session.ts';
 import { isTurnedAway } from './session.ts';
 
 /**
- * From the next connection on. What a standby is told is written when its settings are next. `readUsers` comes
- * first. A superuser whom the running server turns away does not take the place of one who works, until that one
- * is turned away too.
- * @param options what every part looks at
- * @throws PostgresError it is turned away, and why; the others are changed
+ * The new credentials apply from the next connection on, and reach primary_conninfo when the configuration is next
+ * written. Call `readUsers` first. If the running server rejects the new superuser, the old one stays in use until it
+ * is rejected too.
+ * @param options the object that all parts share
+ * @throws PostgresError the new superuser is rejected; the other users are still changed
  */
 export async function changeUsers(
   parts: Parts,
@@ -28,7 +28,7 @@ export async function changeUsers(
     options.otherSuperuser = before;
     return;
   }
-  // Who is asked for here is the new one alone.
+  // The test login must not fall back to the old credentials.
   delete options.otherSuperuser;
   try {
     await withOwnSession(parts, '', async (session) => await session.query('SELECT 1', 1000));
