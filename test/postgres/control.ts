@@ -1,4 +1,4 @@
-/** What pg_controldata says of a server that was shut down. */
+/** The output of pg_controldata for a server that was shut down. */
 export const CONTROL = `Database cluster state: shut down
 Database system identifier: 7
 Latest checkpoint's TimeLineID: 1

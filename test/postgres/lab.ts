@@ -1,4 +1,4 @@
-/** Real servers for the tests of this folder: their folders, ports and certain end. */
+/** Real servers for the tests in this folder, with their directories, ports and guaranteed cleanup. */
 import { mkdtempSync, readdirSync, readlinkSync, realpathSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -22,7 +22,7 @@ const HBA = [
   'host replication all 127.0.0.1/32 trust',
 ];
 
-/** Nobody else's as long as this process lives, also while its server is stopped. */
+/** The port stays reserved while this process lives, even when its server is stopped. */
 export async function freePort(): Promise<number> {
   return (await reservePort()).port;
 }
@@ -78,7 +78,7 @@ export class Lab {
     return this.agent(options, port, said);
   }
 
-  /** A new agent's object on the same server. */
+  /** Simulates a restarted daemon: a new object for the same server. */
   restarted(node: Node): Node {
     return this.agent(node.options, node.port, node.said);
   }
@@ -90,7 +90,7 @@ export class Lab {
       user: 'postgres',
       password: 'super secret',
       database: 'postgres',
-      // Whatever a test has set for the user: it has to be taken back.
+      // Overrides what a test has set for the user, so that the test can undo it.
       options: '-c statement_timeout=0',
     });
     client.on('error', () => undefined);

@@ -48,7 +48,7 @@ test('bootstrap, clone, stream, promote, rewind, follow', async () => {
     },
   });
 
-  // Planned hand-over: what onShutDown says is where the candidate has to be.
+  // In a switchover, onShutDown reports the LSN that the candidate must reach.
   await a.postgres.checkpoint(5000);
   const ends: { timeline: number; lsn: number }[] = [];
   await a.postgres.stop('fast', {
@@ -89,11 +89,11 @@ test('bootstrap, clone, stream, promote, rewind, follow', async () => {
   await caughtUp(b, a);
   expect(await lab.ask(b, 'SELECT x FROM t ORDER BY x')).toEqual([{ x: 1 }, { x: 2 }, { x: 3 }]);
 
-  // A third one is followed after a change of primary, by reload alone.
+  // A third member follows the new primary by a reload alone.
   const c = await standby(lab, 'c', a);
   const { upstream } = c;
   expect(await b.postgres.follow(upstream)).toBe(true);
-  // The former receiver ends when the new settings have come to it.
+  // The old walreceiver exits when it gets the new settings.
   await until('b streams from c', async () => {
     const { sql } = await b.postgres.observe({ searchWalEnd: false });
     return sql.known && sql.value.walReceiver?.port === upstream.port;
@@ -102,7 +102,7 @@ test('bootstrap, clone, stream, promote, rewind, follow', async () => {
   expect(await b.postgres.follow(upstream)).toBe(false);
 });
 
-test('D49: a rewind gets WAL that it needs and that is gone from the archive', async () => {
+test('D49: a rewind fetches missing WAL from the archive', async () => {
   const archive = join(lab.folder, 'archive');
   mkdirSync(archive);
   const old = await primary(lab, 'd');
@@ -157,7 +157,7 @@ test('a standby that starts again leaves no error in the log of its primary', as
   expect(log.join('')).not.toContain('ERROR');
 });
 
-test('a standby that is started again says what it holds, also while it has not replayed it yet (S5)', async () => {
+test('a restarted standby reports the WAL it holds, even before replaying it (S5)', async () => {
   const a = await primary(lab, 'confirmed');
   const b = await standby(lab, 'replaying', a);
   await lab.ask(a, 'CREATE TABLE t AS SELECT 1 AS x');

@@ -1,4 +1,4 @@
-/** Callbacks run one at a time, beside everything else, and the next one ends the one before (C-5.18). */
+/** Callbacks run in the background, one at a time, and a new one kills the previous one. */
 import { execFileSync } from 'node:child_process';
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
@@ -32,10 +32,10 @@ const until = (text: RegExp): Promise<unknown> =>
     seen(said.join('; '));
     return said.some((line) => text.test(line));
   });
-/** Notes its last three words, then stays. */
+/** A callback that records its last three arguments and keeps running. */
 const hangs = (name: string): string => `sh -c 'echo "$@" > ${at(name)}; sleep 60' x`;
 
-it('are told action, role and cluster', async () => {
+it('receive the action, role and cluster name', async () => {
   callbacks({ on_role_change: `sh -c 'echo "$@" > ${at('told')}' x --vip` }).tell({
     action: 'on_role_change',
     role: 'primary',

@@ -51,7 +51,7 @@ describe('run', () => {
     }
   });
 
-  test('an operator’s own program: the names of its options are told, and no value', async () => {
+  test('an operator’s program is reported with its option names but no values', async () => {
     const heard: string[] = [];
     const args = [
       '-c',
@@ -101,7 +101,7 @@ describe('run', () => {
     expect(await shell('true', { signal: control.signal })).toMatchObject({ cancelled: true });
   });
 
-  test('it has a group and session of its own, so that ours does not take it along (D62)', async () => {
+  test('a tool has its own process group and session, so signals to the daemon miss it (D62)', async () => {
     const result = await shell('cat /proc/$$/stat');
     const tool = parseStat(result.stdout);
     const own = parseStat(readFileSync('/proc/self/stat', 'utf8'));
@@ -176,7 +176,7 @@ describe('processes', () => {
 describe('options of tools', () => {
   const forbidden = new Set(['pgdata', 'pwfile']);
 
-  test('lists and maps (C-6.7)', () => {
+  test('lists and maps', () => {
     const list = [{ encoding: 'UTF8' }, 'data-checksums', 'auth=trust', '--locale=C'];
     const args = ['--encoding=UTF8', '--data-checksums', '--auth=trust', '--locale=C'];
     expect(toolArguments('initdb', list, forbidden)).toEqual(args);
@@ -199,7 +199,7 @@ describe('options of tools', () => {
     },
   );
 
-  test('what is no option is refused', () => {
+  test('an invalid option is refused', () => {
     expect(() => toolArguments('x', ['; rm -rf'], forbidden)).toThrow('is not a valid option');
     expect(() => toolArguments('x', [{ a: [1] }], forbidden)).toThrow('must be a string');
   });

@@ -1,4 +1,4 @@
-/** The operator's own programs: run without a shell, heard when they say no (C-5.10, C-5.13). */
+/** The operator's scripts run without a shell, and pre_promote can refuse a promotion. */
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -27,7 +27,7 @@ function scripts(commands: Partial<ScriptCommands>, clock = new RealClock()) {
   };
 }
 
-it('allow a promotion with exit code 0, and where there is none', async () => {
+it('allow a promotion on exit code 0, or if none is configured', async () => {
   await scripts({}).prePromote();
   await scripts({ prePromote: 'true' }).prePromote();
 });
@@ -53,7 +53,7 @@ it('refuse a promotion by not ending in time', async () => {
     .finally(() => {
       over = true;
     });
-  // Its group is killed when the agent's clock says so, and not before.
+  // The script's process group is killed by the daemon's clock, and not earlier.
   while (!over) {
     clock.advance(10_000);
     await new Promise((resolve) => setImmediate(resolve));
@@ -61,7 +61,7 @@ it('refuse a promotion by not ending in time', async () => {
   expect(String(await settled)).toMatch(/timed out after 60000 ms/);
 });
 
-it('get their words as they are configured: no shell reads them', async () => {
+it('get their arguments as configured, without a shell', async () => {
   const file = join(folder, 'told');
   const program = 'require("fs").writeFileSync(process.argv[1], process.argv.slice(2).join("|"))';
   const command = `${process.execPath} -e '${program}' ${file} '$HOME; touch x' "a b"`;

@@ -1,4 +1,4 @@
-/** The probe of the data disk: one at a time, whatever becomes of it (field D67). */
+/** Only one probe of the data disk runs at a time, whatever its outcome (field D67). */
 import { mkdirSync, mkdtempSync, rmSync, statSync, utimesSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -48,7 +48,7 @@ it.each([
   expect(begun).toBe(2);
 });
 
-it('writes no more than the times of two things that are there', async () => {
+it('writes only the timestamps of two existing paths', async () => {
   const dataDir = mkdtempSync(join(tmpdir(), 'tenure-disk.'));
   const wal = join(dataDir, 'pg_wal');
   const version = join(dataDir, 'PG_VERSION');

@@ -1,4 +1,4 @@
-/** What PostgreSQL's answer says, where that is not what it means. */
+/** Results of the status query that need interpretation. */
 import { expect, it } from 'vitest';
 import { parseFacts } from '../../../src/postgres/probe/facts.ts';
 
@@ -12,7 +12,7 @@ const STANDBY = {
   ...{ waiting: [], restart: [] },
 };
 
-it('a standby whose walreceiver has just begun, where its segment does, has what it has replayed', () => {
+it('a standby whose new walreceiver reports the segment start has received at least what it replayed', () => {
   const { sql } = parseFacts(JSON.stringify(STANDBY));
   expect(sql).toMatchObject({ receiveLsn: 0x3027908, replayLsn: 0x3027908 });
 });

@@ -1,4 +1,4 @@
-/** Which disk a failure is put down to. */
+/** Which disk is named as the cause of a failure. */
 import { expect, it } from 'vitest';
 import { fullDisk } from '../../../src/postgres/probe/full-disk.ts';
 
@@ -19,7 +19,7 @@ it.each([
   ['no room for a WAL segment', [data(2 * MB), wal(15 * MB)], 'not promoted', WAL(15 * MB)],
   ['no room at all', [data(4096), wal(20 * MB)], 'not promoted', DATA(4096)],
   ['the fullest of several', [data(4096), wal(0)], 'not promoted', WAL(0)],
-  // What was written only in part is removed before anybody looks.
+  // A partly written file is removed before the free space is read.
   [
     'room now, but PostgreSQL had none',
     [data(90 * MB), wal(60 * MB)],

@@ -1,4 +1,4 @@
-/** A data disk that has not answered in time is not one that cannot be read (S4). */
+/** A data disk that answers late is distinguished from one that cannot be read (S4). */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -6,7 +6,7 @@ import { expect, it, onTestFinished } from 'vitest';
 import { RealClock } from '../../../src/base/clock.ts';
 import { LocalPostgres } from '../../../src/postgres/local.ts';
 
-/** By it every deadline is over before anything can answer, as after a second without a processor. */
+/** A clock on which every deadline passes before any answer, as after a second without CPU time. */
 class Starved extends RealClock {
   override after(_ms: number, call: () => void): () => void {
     call();
@@ -14,7 +14,7 @@ class Starved extends RealClock {
   }
 }
 
-it('says which of the two it is', async () => {
+it('distinguishes a late disk from an unreadable one', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'late-'));
   onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
   const postgres = new LocalPostgres({

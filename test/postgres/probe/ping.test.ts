@@ -1,4 +1,4 @@
-/** A server that takes connections, one that does not, and what says nothing about it. */
+/** The three results of a ping: answered, not answered and unknown. */
 import { once } from 'node:events';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
@@ -50,7 +50,7 @@ it('is answered through the socket folder', async () => {
   try {
     await listening(join(folder, '.s.PGSQL.5432'), (socket) => socket.write('S'));
     expect(await ping({ host: folder, port: 5432 }, clock, LONG_MS)).toBe('answered');
-    // Somebody tidied /tmp up: the server still serves whoever comes by TCP.
+    // The socket was removed from /tmp, but the server still serves TCP clients.
     expect(await ping({ host: folder, port: 5433 }, clock, LONG_MS)).toBe('unknown');
   } finally {
     await rm(folder, { recursive: true });
@@ -62,13 +62,13 @@ it('is not answered by a server whose kernel takes the connection and that says 
   expect(await local(port, 50)).toBe('silent');
 });
 
-it('is not answered where nobody listens', async () => {
+it('is not answered when nothing listens', async () => {
   const port = await listening(0, () => undefined);
   await new Promise((closed) => servers.pop()?.close(closed));
   expect(await local(port)).toBe('silent');
 });
 
-it('says nothing when it was closed without a word, or would need a name resolved', async () => {
+it('is unknown if the connection closes without a reply, or a name would need resolving', async () => {
   const port = await listening(0, (socket) => socket.end());
   expect(await local(port)).toBe('unknown');
   expect(await ping({ host: 'localhost', port }, clock, LONG_MS)).toBe('unknown');

@@ -1,4 +1,4 @@
-/** Queries on a standby that may hold up replay for ever do not keep the cluster from having a primary. */
+/** Standby queries that could block replay for ever must not prevent a promotion. */
 import { afterAll, expect, test } from 'vitest';
 import { caughtUp, granted, Lab, primary, settings, standby, until } from '../lab.ts';
 

@@ -1,4 +1,4 @@
-/** Whose processes are ours: what they are signalled by, up to SIGKILL. */
+/** Which processes belong to the instance, and so receive its signals, including SIGKILL. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import {
@@ -55,7 +55,7 @@ test('a server of another cluster whose data directory got the inode of our dele
   rmSync(ours, { recursive: true });
   renameSync(join(folder, 'clone'), ours);
   instance.learnDirectory(ours);
-  // ext4 gives it to the very next one. Where none gets it there is nothing to confuse.
+  // ext4 reuses the inode for the next directory. On a file system that does not, nothing can be confused.
   let other = '';
   for (let made = 0; made < 20 && (other === '' || statSync(other).ino !== ino); made++) {
     other = join(folder, `other${made}`);
@@ -80,7 +80,7 @@ test('what runs in a data directory that was replaced and deleted is still ours'
   expect(found()).toEqual([left]);
 });
 
-test('processes that cannot be looked at are not taken for dead: the leader key is kept (S4)', () => {
+test('processes that cannot be listed are not assumed dead, so the leader key is kept (S4)', () => {
   const user = { username: 'u' };
   const postgres = new LocalPostgres({
     name: 'a',

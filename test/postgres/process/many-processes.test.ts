@@ -1,4 +1,4 @@
-/** With thousands of connections a look through all processes takes long, and holds up everything else. */
+/** With thousands of connections a process scan is slow, and blocks the event loop. */
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
@@ -17,7 +17,7 @@ class Shifted extends RealClock {
 it.each([
   [200, 3],
   [0, 30],
-])('one that takes %i ms is taken %i times in half a minute', async (takes, times) => {
+])('a scan that takes %i ms runs %i times in half a minute', async (takes, times) => {
   const clock = new Shifted();
   vi.spyOn(Postmaster.prototype, 'current').mockReturnValue({ pid: 1, startTicks: -1 });
   const listing = vi.spyOn(Instance.prototype, 'processes').mockImplementation((postmaster) => {

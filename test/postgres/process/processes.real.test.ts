@@ -54,13 +54,13 @@ async function busyBackend(): Promise<number> {
   return pid;
 }
 
-test('kill -9 of the postmaster: the orphan is seen and ended, and a start works (protocol E)', async () => {
+test('after kill -9 of the postmaster the orphan is found and killed, and a start works', async () => {
   const backend = await busyBackend();
   const before = await look(node);
   expect(before.orphans).toBe(0);
   process.kill(postmasterPid(), 'SIGKILL');
   await until('the death is hinted', () => node.hints.some((why) => why.startsWith('postmaster')));
-  // The last word of the session's own backend may still come first.
+  // The session's own backend may still answer first.
   await until('nobody answers', async () => (await look(node)).ready === 'no answer');
   const after = await look(node);
   expect(after).toMatchObject({
@@ -75,7 +75,7 @@ test('kill -9 of the postmaster: the orphan is seen and ended, and a start works
   expect((await look(node)).ready).toBe('accepting');
 });
 
-test('killOrphans ends them and says how many; a living postmaster has none', async () => {
+test('killOrphans kills and counts orphans; a living postmaster has none', async () => {
   expect(await node.postgres.killOrphans(5000)).toBe(0);
   const backend = await busyBackend();
   process.kill(postmasterPid(), 'SIGKILL');
@@ -103,7 +103,7 @@ test('freezeEverything stops every process, killEverything ends every process (S
   await start(node);
 });
 
-test('killEverything of an agent that has just begun finds a server and its orphans', async () => {
+test('killEverything in a newly started daemon finds a server and its orphans', async () => {
   const backend = await busyBackend();
   process.kill(postmasterPid(), 'SIGKILL');
   const fresh = lab.restarted(node);
@@ -118,7 +118,7 @@ test('killEverything of an agent that has just begun finds a server and its orph
   await start(node);
 });
 
-test('a promotion that a frozen server was told of ends with it, and what is left is a standby (S1, S8)', async () => {
+test('killing a frozen server cancels its pending promotion and leaves a standby (S1, S8)', async () => {
   const follower = await standby(lab, 'frozen', node);
   await streaming(follower);
   await look(follower);
@@ -129,7 +129,7 @@ test('a promotion that a frozen server was told of ends with it, and what is lef
     'promotion made no progress',
   );
   expect(existsSync(asked as string)).toBe(true);
-  // As by a promotion that had got further.
+  // Simulates a promotion that had got further.
   rmSync(signal as string);
   follower.postgres.killEverything();
   await follower.postgres.markStandby();
@@ -139,7 +139,7 @@ test('a promotion that a frozen server was told of ends with it, and what is lef
   await streaming(follower);
 });
 
-test('a new agent adopts the running server, and its death is a hint without any look', async () => {
+test('a new daemon adopts the running server, and gets a hint of its death without polling', async () => {
   const fresh = lab.restarted(node);
   const facts = await look(fresh);
   expect(facts.postmaster).toMatchObject({ kind: 'alive', pid: postmasterPid(), adopted: true });
@@ -215,7 +215,7 @@ test('another server on our port is not taken for ours', async () => {
   await other.postgres.stop('immediate', { becomeStandby: false, timeoutMs: 10_000 });
 });
 
-test('a server that ends at once fails the start at once, with what it said (D61)', async () => {
+test('a server that exits at once fails the start at once, with its error message (D61)', async () => {
   // As under systemd, where the daemon cannot read its own output back.
   const previous = readlinkSync('/proc/self/fd/2');
   redirectStderr('/dev/null');
@@ -249,7 +249,7 @@ test('a cancelled start leaves nothing running', async () => {
   expect(await look(node)).toMatchObject({ postmaster: { kind: 'none' }, orphans: 0 });
 });
 
-test('the server outlives its agent, in a session of its own', async () => {
+test('the server outlives the daemon, in a session of its own', async () => {
   if ((await look(node)).postmaster.kind === 'none') await start(node);
   const pid = postmasterPid();
   expect(readProcess(pid)).toMatchObject({ session: pid });
@@ -286,7 +286,7 @@ test('too many clients is a sign of life; a session that is kept still gets answ
   await node.postgres.configure(settings());
 });
 
-test('applications cannot take the last connections: an agent that has just begun gets in', async () => {
+test('applications cannot take the last connections: a newly started daemon can log in', async () => {
   await node.postgres.stop('fast', { becomeStandby: false, timeoutMs: 20_000 });
   await node.postgres.configure(settings({ parameters: { max_connections: '25' } }));
   await start(node);
@@ -314,7 +314,7 @@ test('applications cannot take the last connections: an agent that has just begu
   await node.postgres.configure(settings());
 });
 
-test('D65: a statement_timeout of the superuser does not reach our questions', async () => {
+test('D65: the superuser’s statement_timeout does not apply to the daemon’s queries', async () => {
   await lab.ask(node, "ALTER ROLE postgres SET statement_timeout = '1ms'");
   try {
     expect((await look(lab.restarted(node))).sql.known).toBe(true);

@@ -1,17 +1,17 @@
-/** A promotion lasts as long as what was received takes to be replayed, and no longer than it gets on. */
+/** A promotion waits for all received WAL to be replayed, as long as replay makes progress. */
 import { expect, it } from 'vitest';
 import type { Parts } from '../../../src/postgres/parts.ts';
 import { promoteServer } from '../../../src/postgres/process/promote.ts';
 
-/** How far replay is after so many ms; null: the server takes writes. */
+/** The replay LSN after the given time in ms; null once the server accepts writes. */
 type Replay = (ms: number) => string | null;
 
 /** SELECT pg_promote() was sent. */
 let told: boolean;
-/** How often. */
+/** How often it was sent. */
 let asked = 0;
 
-/** Time passes only while somebody waits. */
+/** A clock that advances only during waits. */
 async function promote(
   replay: Replay,
   server: object | null | (() => object) = { pid: 100, startTicks: 1 },
@@ -22,7 +22,7 @@ async function promote(
   told = false;
   asked = 0;
   const wait = async (pause: number): Promise<void> => {
-    // A look takes its time as well.
+    // A query takes time too.
     ms += pause + lookMs;
   };
   const after = (_ms: number, call: () => void): (() => void) => {
@@ -69,7 +69,7 @@ it('waits for an hour of replay', async () => {
   expect(ms).toBeGreaterThanOrEqual(3_600_000);
 });
 
-it('fails when replay stands still', async () => {
+it('fails when replay stalls', async () => {
   const replay: Replay = (ms) =>
     ms < 100_000 ? `1/${Math.floor(ms / 30_000).toString(16)}` : '1/FF';
   await expect(promote(replay)).rejects.toThrow(
@@ -77,7 +77,7 @@ it('fails when replay stands still', async () => {
   );
 });
 
-it('asks nobody whose postmaster is not to be seen: it could not be ended later', async () => {
+it('does not promote without a visible postmaster, which could not be fenced later', async () => {
   await expect(promote(() => null, null)).rejects.toThrow('no postmaster');
   expect(told).toBe(false);
 });
@@ -91,7 +91,7 @@ it('ends although the configuration cannot be written: the node leads meanwhile'
   expect(timeline).toBe(2);
 });
 
-it('asks again when it was not heard, ever less often, and only for a second (F5)', async () => {
+it('repeats an unnoticed request at growing intervals, for at most a second (F5)', async () => {
   const heard: Replay = () => (asked < 2 ? '0/1000' : null);
   const { ms } = await promote(heard, undefined, undefined, 1);
   expect(ms).toBeLessThan(50);
@@ -99,11 +99,11 @@ it('asks again when it was not heard, ever less often, and only for a second (F5
   expect(asked).toBe(7);
 });
 
-it('asks nobody again who was restarted since, nor after a time for which the lease was not proven (S1)', async () => {
+it('does not repeat the request after a restart, or beyond the proven lease (S1)', async () => {
   const deaf: Replay = (ms) => (ms < 10_000 ? '0/1000' : null);
   await promote(deaf, () => ({ pid: 100, startTicks: asked + 1 }), undefined, 1);
   expect(asked).toBe(1);
-  // The whole daemon stood still.
+  // The whole daemon was frozen.
   await promote(deaf, undefined, undefined, 1000);
   expect(asked).toBe(1);
 });

@@ -81,7 +81,7 @@ test('the end of the shutdown checkpoint is where the next record begins, wherev
     const header = end.lsn % PAGE === 0 ? (end.lsn % (16 * 1024 * 1024) === 0 ? 40 : 24) : 0;
     expect(await nextRecord(node, end.timeline, checkpointLsn)).toBe(end.lsn + header);
   }
-  // Or the test would say nothing of the headers.
+  // Otherwise the test would not cover page headers.
   expect([...crossings].sort()).toEqual(['120', '144', '160']);
 });
 
@@ -112,7 +112,7 @@ async function fillPage(node: Node, left: number, segment: boolean): Promise<voi
   await client.end();
 }
 
-test('a frozen standby does not hold up the stop; it comes to rest after "shut down" (F4)', async () => {
+test('a frozen standby does not delay the stop: its walsender is terminated after "shut down" (F4)', async () => {
   const a = await primary(lab, 'b');
   const b = await standby(lab, 'c', a);
   const receiver = await walReceiver(b);
@@ -139,13 +139,13 @@ test('a frozen standby does not hold up the stop; it comes to rest after "shut d
   await a.postgres.stop('immediate', { becomeStandby: false, timeoutMs: 10_000 });
 });
 
-test('nor does one that has stopped reading in the middle: the checkpoint comes, and the heir has it', async () => {
+test('a standby that stops reading does not delay the checkpoint, and the candidate receives it', async () => {
   const a = await primary(lab, 'j');
   const heir = await standby(lab, 'k', a);
   const receiver = await walReceiver(await standby(lab, 'l', a));
   process.kill(receiver, 'SIGSTOP');
   try {
-    // More than the buffers on the way take.
+    // More WAL than the socket buffers hold.
     const emit = `pg_logical_emit_message(false, 'x', repeat('x', 1000))`;
     await lab.ask(a, `SELECT count(${emit}) FROM generate_series(1, 30000)`);
     const ends: WalPoint[] = [];
@@ -161,15 +161,15 @@ test('nor does one that has stopped reading in the middle: the checkpoint comes,
   }
 });
 
-test('a walsender that is held delivers the end to a slow standby', async () => {
+test('a held walsender delivers the shutdown checkpoint to a slow standby', async () => {
   const a = await primary(lab, 'g');
   const b = await standby(lab, 'h', a);
   const receiver = await walReceiver(b);
   const ends: WalPoint[] = [];
   let held = true;
   process.kill(receiver, 'SIGSTOP');
-  // More than waits on the standby's side: the rest goes down with a walsender that is ended. Not so
-  // much that the walsender is stuck, which would hold up the shutdown checkpoint.
+  // More than the standby's socket buffers, so that terminating the walsender would lose the rest. Not so much that the
+  // walsender blocks, which would delay the shutdown checkpoint.
   const emit = `pg_logical_emit_message(false, 'x', repeat('x', 1000))`;
   await lab.ask(a, `SELECT count(${emit}) FROM generate_series(1, 300)`);
   const stopping = a.postgres.stop('fast', {
@@ -180,7 +180,7 @@ test('a walsender that is held delivers the end to a slow standby', async () => 
   });
   try {
     await until('it is shut down', () => ends.length > 0);
-    // Far longer than a walsender gets that nobody needs.
+    // Far longer than the grace period of a walsender that is not held.
     await clock.wait(1500);
   } finally {
     process.kill(receiver, 'SIGCONT');
@@ -242,7 +242,7 @@ test('standby.signal is on disk before the signal is sent (S8)', async () => {
   const node = await primary(lab, 'd');
   const facts = await node.postgres.observe({ searchWalEnd: false });
   if (facts.postmaster.kind !== 'alive') throw new Error('not running');
-  // A postmaster that stands still: the stop cannot get further than the signal.
+  // The postmaster is frozen, so the stop cannot get further than the signal.
   process.kill(facts.postmaster.pid, 'SIGSTOP');
   const stop = node.postgres.stop('fast', { becomeStandby: true, timeoutMs: 300 });
   await expect(stop).rejects.toThrow('did not stop');
@@ -257,7 +257,7 @@ test('standby.signal is on disk before the signal is sent (S8)', async () => {
   });
 });
 
-test('a standby that is stopped says nothing of a shutdown checkpoint', async () => {
+test('stopping a standby reports no shutdown LSN', async () => {
   const a = await primary(lab, 'e');
   const b = await standby(lab, 'f', a);
   const ends: WalPoint[] = [];

@@ -1,4 +1,4 @@
-/** How a stop goes on when something is in its way. Real processes play the server, time runs faster. */
+/** How a stop handles obstacles. Real processes stand in for the server, and the clock runs faster. */
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import {
   closeSync,
@@ -70,7 +70,7 @@ async function stubborn(ignored: string): Promise<ProcessIdentity> {
   return identify(pid) as ProcessIdentity;
 }
 
-/** pg_control as a server leaves it that has shut down, or with another of its states. */
+/** Writes pg_control in the state "shut down", or in another given state. */
 function shutDown(state = 1): void {
   const bytes = Buffer.alloc(52);
   bytes.writeUInt32LE(state, 16);
@@ -81,7 +81,7 @@ function shutDown(state = 1): void {
 interface Server {
   readonly look: () => Promise<PostmasterProcess>;
   readonly senders?: readonly ProcessIdentity[];
-  /** What pg_stat_replication says. */
+  /** The rows of pg_stat_replication. */
   readonly rows?: readonly { readonly pid: string; readonly name: string }[];
   readonly processes?: readonly (ProcessIdentity & { readonly parent: number })[];
   readonly killed: string[];
@@ -112,7 +112,7 @@ async function stop(server: Server, request: Partial<StopRequest>): Promise<void
   await stopServer(parts, { mode: 'fast', becomeStandby: false, timeoutMs: 20_000, ...request });
 }
 
-test('a disk that hangs during a stop keeps one look waiting, and leaves threads for everything else', async () => {
+test('a disk that hangs during a stop blocks one read, and leaves the other threads free', async () => {
   shutDown();
   const control = join(dataDir, 'global', 'pg_control');
   rmSync(control);
@@ -127,7 +127,7 @@ test('a disk that hangs during a stop keeps one look waiting, and leaves threads
     const other = readFile(join(dataDir, 'of-another-disk'), 'utf8').catch(() => 'gone');
     expect(await Promise.race([other, real.wait(5000)])).toBe('gone');
   } finally {
-    // Whoever waits for it reads to its end.
+    // Lets the blocked read reach the end of the file.
     const writer = openSync(control, 'r+');
     rmSync(control);
     closeSync(writer);
@@ -149,7 +149,7 @@ test('walsenders are left alone while they are held, and ended then', async () =
   await stopping;
 });
 
-test('before the shutdown checkpoint walsenders have seconds, those of heirs a few more (F4)', async () => {
+test('before the shutdown checkpoint walsenders get a few seconds, and those of candidates more (F4)', async () => {
   shutDown(6);
   const postmaster = await stubborn('INT');
   const [heir, other] = [await stubborn(''), await stubborn('')];
@@ -168,7 +168,7 @@ test('before the shutdown checkpoint walsenders have seconds, those of heirs a f
   expect([postmaster, heir].map(isAlive)).toEqual([true, false]);
 });
 
-test('held walsenders do not keep the time-out from coming', async () => {
+test('held walsenders do not prevent the timeout', async () => {
   shutDown();
   const postmaster = await stubborn('INT');
   const stopping = stop({ look: alive(postmaster), killed: [] }, { holdSenders: () => true });
@@ -185,14 +185,14 @@ test('a postmaster that is shut down and waits for something else gets SIGQUIT',
   expect(clock.now() - begun).toBeGreaterThan(3000);
 });
 
-test('without a shutdown checkpoint it gets none', async () => {
+test('a postmaster without a shutdown checkpoint gets no SIGQUIT', async () => {
   const postmaster = await stubborn('INT');
   const stopping = stop({ look: alive(postmaster), killed: [] }, { timeoutMs: 6000 });
   await expect(stopping).rejects.toThrow('did not stop');
   expect(isAlive(postmaster)).toBe(true);
 });
 
-test('nor when a first look at pg_control was wrong', async () => {
+test('a postmaster gets no SIGQUIT if the first read of pg_control was wrong', async () => {
   shutDown();
   const postmaster = await stubborn('INT');
   const stopping = stop({ look: alive(postmaster), killed: [] }, { timeoutMs: 6000 });
@@ -220,7 +220,7 @@ test.each([
 test.each([
   ['hangs', hanging],
   ['is read-only', readOnly],
-])('immediate: a disk that %s keeps nothing', async (_what, write) => {
+])('immediate: a disk that %s does not prevent the stop', async (_what, write) => {
   disk.write = write;
   const postmaster = await stubborn('INT');
   await stop({ look: alive(postmaster), killed: [] }, { mode: 'immediate', becomeStandby: true });
@@ -252,7 +252,7 @@ test.each([
   },
 );
 
-test('immediate: what does not even end by SIGKILL is an error, after it was sent', async () => {
+test('immediate: a process that survives SIGKILL is an error', async () => {
   const postmaster = await stubborn('QUIT');
   const killed: string[] = [];
   const stopping = stop({ look: alive(postmaster), killed }, { mode: 'immediate', timeoutMs: 500 });

@@ -27,20 +27,20 @@ afterAll(() => rmSync(folder, { recursive: true, force: true }));
 const UPSTREAM = { name: 'n1', host: '127.0.0.1', port: 5601 };
 const USER = { username: 'replicator', password: 'secret' };
 
-test('primary_conninfo is the fixture’s', () => {
+test('primary_conninfo matches the fixture', () => {
   expect(primaryConninfo('n2', UPSTREAM, USER, '/srv/tenure/n2.pgpass', 15)).toBe(
     'dbname=postgres user=replicator passfile=/srv/tenure/n2.pgpass host=127.0.0.1 port=5601 sslmode=prefer application_name=n2 gssencmode=prefer channel_binding=prefer',
   );
 });
 
-test('primary_conninfo: version and user words', () => {
+test('primary_conninfo depends on the version and the user’s keywords', () => {
   const user = { username: 'r', sslmode: 'verify-full', sslrootcert: '/a b/ca' };
   expect(primaryConninfo('n2', UPSTREAM, user, '/p', 17)).toBe(
     "dbname=postgres user=r host=127.0.0.1 port=5601 sslmode=verify-full sslrootcert='/a b/ca' application_name=n2 gssencmode=prefer channel_binding=prefer sslnegotiation=postgres",
   );
 });
 
-test('tools get the recipe’s DSN', () => {
+test('tools get the expected DSN', () => {
   expect(toolConninfo('postgres', { username: 'rep' }, { host: 'h', port: 1 })).toBe(
     'dbname=postgres user=rep host=h port=1',
   );
@@ -76,7 +76,7 @@ test('tools get no secret on their command line', async () => {
   );
 });
 
-test('any values come back from a connection string', () => {
+test('any values survive a round trip through a connection string', () => {
   const value = fc.string({ unit: 'binary-ascii' }).filter((text) => !text.includes('\0'));
   fc.assert(
     fc.property(value, value, value, (user, host, name) => {
@@ -103,7 +103,7 @@ function readPgpass(entry: string): string[] {
   return fields;
 }
 
-test('any user and password come back from the password file', () => {
+test('any user and password survive a round trip through the password file', () => {
   const value = fc.string({ unit: 'binary-ascii' });
   fc.assert(
     fc.property(value, value, fc.constantFrom('h', '::1', 'a.b'), (username, password, host) => {
@@ -175,6 +175,6 @@ test.each([
   ['a b', 'au0032b'],
   ['ü', 'u0252'],
   ['x'.repeat(70), 'x'.repeat(63)],
-])('slot of member %s is %s (C-2.8)', (member, slot) => {
+])('slot of member %s is %s', (member, slot) => {
   expect(slotName(member)).toBe(slot);
 });

@@ -1,4 +1,4 @@
-/** Connecting: when the other way is tried, and where the password must not be sent. */
+/** When a connection is retried with or without TLS, and when the password must not be sent. */
 import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { afterEach, describe, expect, test } from 'vitest';
 import { clientConfig } from '../../../src/postgres/sql/connect.ts';
@@ -35,7 +35,7 @@ interface Server {
   /** Connections so far: each costs a real server a process. */
   connections: number;
   readonly config: Destination;
-  /** What was asked for: `TLS`, or `plain` with what it was told, in order. */
+  /** The requests in order: `TLS`, or `plain` with what the client sent. */
   readonly heard: string[];
 }
 
@@ -95,7 +95,7 @@ describe('a server without TLS', () => {
     expect(server.connections).toBe(1);
   });
 
-  test('that does not say whether it has TLS is let go by who gives up', async () => {
+  test('is disconnected when the caller gives up waiting for its reply to the SSLRequest', async () => {
     const { promise, resolve } = Promise.withResolvers<Socket>();
     const server = createServer((socket) => resolve(socket.resume()));
     await new Promise<void>((listens) => server.listen(0, '127.0.0.1', listens));
@@ -110,7 +110,7 @@ describe('a server without TLS', () => {
     await Promise.all([ended, closed]);
   });
 
-  test('has not said that it has TLS when it ends a connection, as one that crashes does', async () => {
+  test('is not assumed to have TLS when it closes the connection, as in a crash', async () => {
     let connections = 0;
     const server = createServer((socket) => {
       const first = connections === 0;
@@ -131,7 +131,7 @@ describe('a server without TLS', () => {
     expect(connections).toBe(2);
   });
 
-  test('is asked for TLS too where it refuses what comes without (allow), and nowhere else', async () => {
+  test('is tried with TLS after refusing a plain connection only in mode allow', async () => {
     const refusing = (code: string) => (socket: Socket) => void socket.end(refusal(code));
     const asked = async (code: string): Promise<readonly string[]> => {
       const { config, heard } = await serving(refusing(code), { sslmode: 'allow' });
@@ -152,13 +152,13 @@ describe('channel_binding: require', () => {
     ['a password in clear text', message('R', 3)],
     ['no password at all', WELCOME],
     ['SCRAM without binding', message('R', 10, 'SCRAM-SHA-256', '')],
-  ])('refuses a server that wants %s, and tells it nothing', async (_what, answer) => {
+  ])('refuses a server that wants %s, and sends it no password', async (_what, answer) => {
     const { config, heard } = await serving((socket) => void socket.write(answer), words);
     expect(await dialling(config)).toBe(text);
     expect(heard).toEqual(['plain']);
   });
 
-  test('is what keeps the password here', async () => {
+  test('is the setting that withholds the password', async () => {
     const asks = message('R', 3);
     const { config, heard } = await serving((socket) => void socket.write(asks), {
       sslmode: 'disable',

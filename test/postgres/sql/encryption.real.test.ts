@@ -52,7 +52,7 @@ const USERS = {
     sslpassword: KEY_PASSWORD,
     ...shows(replicator),
   },
-  // As people have it who have said nothing: libpq then prefers TLS.
+  // The default configuration, in which libpq prefers TLS.
   rewind: { username: 'rewinder', password: 'rewind secret' },
 } satisfies Partial<LocalPostgresOptions>;
 
@@ -85,7 +85,7 @@ beforeAll(async () => {
 });
 afterAll(async () => await lab.close());
 
-/** A query over the session that the agent itself would have. */
+/** Runs a query on a session configured like the daemon's. */
 async function own(node: Node, sql: string, superuser: Credentials = node.options.superuser) {
   const options = { ...node.options, superuser };
   const places = placesOf(options);
@@ -108,14 +108,14 @@ describe('sessions of the daemon', () => {
     [{ sslmode: 'allow' }, 'true'],
     [{ sslmode: 'prefer' }, 'true'],
     [{ sslmode: 'require', channel_binding: 'require' }, 'true'],
-  ])('with %j find the way that the server leaves', async (words, ssl) => {
+  ])('with %j connect in the way that the server allows', async (words, ssl) => {
     const user = { username: 'postgres', password: 'super secret', ...words };
     expect(await own(a, OWN_TLS, user)).toMatchObject([{ ssl }]);
   });
 });
 
 describe('standbys', () => {
-  test('stream over TLS with their own certificate, whose password nobody can read', async () => {
+  test('stream over TLS with their own certificate, without exposing its password', async () => {
     const rows = await own(
       a,
       `SELECT usename, client_dn, ssl::text FROM pg_stat_ssl JOIN pg_stat_activity USING (pid)
@@ -151,8 +151,8 @@ describe('standbys', () => {
   });
 });
 
-describe('what does not fit', () => {
-  /** What a member with this user says about the primary. */
+describe('invalid TLS setups', () => {
+  /** The result of querying the primary as this user. */
   async function asking(words: Partial<Credentials>): Promise<string> {
     const node = await lab.node('stranger', {
       ...USERS,
@@ -184,7 +184,7 @@ describe('what does not fit', () => {
       .poll(() => asking({ sslmode: 'verify-full' }))
       .toMatch(/IP: 127\.0\.0\.1 is not in/);
     expect(await asking({}), 'verify-ca asks for no name').toBe('');
-    // The daemon of that server still reaches it: nobody is hurt by a wrong certificate.
+    // The server's own daemon still reaches it, so a wrong certificate causes no outage.
     await b.postgres.configure(SECURE);
     expect(await asking({ sslmode: 'verify-full' })).toBe('');
   });
@@ -197,7 +197,7 @@ describe('what does not fit', () => {
     expect(await asking(shows(admin))).toMatch(/certificate authentication failed/);
   });
 
-  test('a file that cannot be used is said before anybody depends on it', () => {
+  test('an unusable file is reported before a connection needs it', () => {
     const fault = (words: Partial<Credentials>): string => {
       try {
         readUsers({ ...USERS, replication: { ...USERS.replication, ...words } });

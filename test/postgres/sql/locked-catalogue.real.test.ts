@@ -1,4 +1,4 @@
-/** Whoever locks what all databases share, as VACUUM FULL does, does not keep members from knowing each other. */
+/** A lock on a shared catalog, as from VACUUM FULL, must not keep members from reporting their state. */
 import { afterAll, expect, test } from 'vitest';
 import { Lab, type Node, primary, standby, until } from '../lab.ts';
 
@@ -14,7 +14,7 @@ test.each(['pg_authid', 'pg_database'])(
       (await postgres.observe({ searchWalEnd: false })).sql;
     expect([(await look(a)).known, (await look(b)).known]).toEqual([true, true]);
 
-    // Nobody new gets in while pg_authid is locked.
+    // No new login succeeds while pg_authid is locked.
     const [client, watcher] = [await lab.sql(a), await lab.sql(b)];
     await watcher.query('SELECT FROM pg_locks');
     await client.query(`BEGIN; LOCK TABLE ${table} IN ACCESS EXCLUSIVE MODE`);

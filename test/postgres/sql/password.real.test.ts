@@ -1,4 +1,4 @@
-/** The superuser's password is changed in two places: whichever comes first, the daemon gets in. */
+/** The daemon can log in whether the superuser's password changes first in the configuration or in the server. */
 import { afterAll, expect, test } from 'vitest';
 import { takeInventory } from '../../../src/postgres/probe/inventory.ts';
 import { guarantee } from '../../support/lab/failures.ts';
@@ -30,7 +30,7 @@ test('a new password that comes into the file first is used once the server know
   await start();
   expect(await look()).toMatchObject({ known: true });
 
-  // Read while there was nobody to ask, and not known to the server yet.
+  // The password was read while the server could not be asked, and the server does not know it yet.
   await stop();
   await postgres.changeUsers({ superuser: FORMER, replication });
   await start();

@@ -1,4 +1,4 @@
-/** What nobody may read of the statements that make the cluster's roles. */
+/** The statements that create roles must not leak passwords into logs. */
 import { expect, test } from 'vitest';
 import { createRoles, setSuperuser } from '../../../src/postgres/sql/roles.ts';
 import type { Session } from '../../../src/postgres/sql/session.ts';

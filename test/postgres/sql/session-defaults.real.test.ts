@@ -1,11 +1,11 @@
-/** What a DBA sets for all sessions, or for those of a database, is not meant for the daemon's own. */
+/** Defaults that a DBA sets for all sessions or for a database must not affect the daemon's sessions. */
 import { afterAll, expect, test } from 'vitest';
 import { caughtUp, granted, Lab, never, noProgress, primary, standby } from '../lab.ts';
 
 const lab = new Lab();
 afterAll(async () => await lab.close());
 
-test('a standby can be asked, and a leader rewound to, whatever transactions begin with', async () => {
+test('queries to a standby and rewinds work whatever the transaction defaults are', async () => {
   const a = await primary(lab, 'a');
   const b = await standby(lab, 'b', a);
   await lab.ask(a, "ALTER DATABASE postgres SET default_transaction_isolation = 'serializable'");

@@ -1,4 +1,4 @@
-/** Connections that are kept for the next question, and the last word before a promotion (rules F4, S1). */
+/** Pooled connections to other servers, and the final check before a promotion (rules F4, S1). */
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
@@ -20,7 +20,7 @@ async function asking(node: Node): Promise<unknown[]> {
   return rows.map(({ pid }) => pid);
 }
 
-test('a connection is kept for so long as was asked, and replaced when it has ended', async () => {
+test('a connection stays open as long as requested, and is replaced when it has ended', async () => {
   const a = await primary(lab, 'a');
   const b = await standby(lab, 'b', a);
 
@@ -47,7 +47,7 @@ test('a connection is kept for so long as was asked, and replaced when it has en
     PostgresError,
   );
 
-  // Not promoted where the last word is no, although all was prepared.
+  // The server is not promoted if permission is denied, although everything was prepared.
   const refusal = new Error('the lease is not proven any more');
   const refused = b.postgres.promote(2, 10_000, () => Promise.reject(refusal));
   await guarantee('two writers', async () => {
@@ -59,7 +59,7 @@ test('a connection is kept for so long as was asked, and replaced when it has en
   });
 });
 
-test('a primary says whether it has the WAL that a standby goes on with', async () => {
+test('a primary reports whether it has the WAL that a standby needs next', async () => {
   const a = await primary(lab, 'c');
   const b = await standby(lab, 'd', a);
   await lab.ask(a, 'ALTER SYSTEM SET wal_keep_size = 0');
@@ -69,7 +69,7 @@ test('a primary says whether it has the WAL that a standby goes on with', async 
   const has = async (walAt: number): Promise<boolean | undefined> =>
     (await b.postgres.askUpstream(a.upstream, 5000, { walAt })).hasWal;
   expect(await has(old)).toBe(true);
-  // Nothing keeps it: without a slot a checkpoint removes what is behind it.
+  // Without a slot, a checkpoint removes the older WAL.
   await b.postgres.stop('fast', { becomeStandby: true, timeoutMs: 20_000 });
   await until('the slot to be let go', async () => {
     const active = await lab.ask(a, 'SELECT 1 FROM pg_replication_slots WHERE active');

@@ -1,4 +1,4 @@
-/** Connections that are kept for the next question, beside a server that stands still. */
+/** Pooled connections to a frozen server. */
 import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { expect, it, onTestFinished } from 'vitest';
 import { RealClock } from '../../../src/base/clock.ts';
@@ -8,7 +8,7 @@ const READY = Buffer.from('Z\0\0\0\x05I', 'latin1');
 const WELCOME = Buffer.concat([Buffer.from('R\0\0\0\x08\0\0\0\0', 'latin1'), READY]);
 const DONE = Buffer.concat([Buffer.from('C\0\0\0\x06X\0', 'latin1'), READY]);
 
-it('a question lasts no longer than it may, whatever was kept', async () => {
+it('a query on a pooled connection keeps to its timeout', async () => {
   const sockets: Socket[] = [];
   let silent = false;
   const server = createServer((socket) => {
@@ -36,6 +36,6 @@ it('a question lasts no longer than it may, whatever was kept', async () => {
   await upstreams.createSlot(upstream, 'n2', 5000);
   silent = true;
   await expect(upstreams.createSlot(upstream, 'n2', 50)).rejects.toThrow('no answer in');
-  // Not asked once more over another one, for as long again.
+  // The query is not retried on a new connection, which would double the wait.
   expect(sockets).toHaveLength(1);
 });
