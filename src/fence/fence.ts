@@ -1,8 +1,8 @@
 /**
- * The fence: whatever stops PostgreSQL before the lease can expire. This process does it in stages,
- * the guard beside it at the last moment and without being asked; both know one deadline (rule S1).
- * A hardware watchdog, where there is one, resets the machine when neither does; an outage of the
- * store alone must not come to that, so PostgreSQL is stopped before it.
+ * Coordinates the three ways of stopping a primary before its lease can expire (rule S1). The daemon stops
+ * PostgreSQL in stages (`SelfFence`). The guard process has the same deadline, and kills PostgreSQL if the
+ * daemon cannot. An optional hardware watchdog resets the machine if both fail. An etcd outage alone must
+ * not cause a reset, so PostgreSQL is stopped before the watchdog expires.
  */
 import type { GuardFacts, LeaseFacts, WatchdogFacts } from '../core/model/model.ts';
 import { fenceStages } from '../core/model/timing.ts';
@@ -13,45 +13,45 @@ import { noWatchdog, type Watchdog } from './watchdog.ts';
 
 export interface FenceOptions extends Omit<SelfFenceOptions, 'onStage'> {
   readonly guard: Guard;
-  /** Absent: none. */
+  /** Absent if there is no hardware watchdog. */
   readonly watchdog?: Watchdog;
-  /** One look at PostgreSQL, after which `mayTakeWrites` knows. Bounded; never rejects. */
+  /** Observes PostgreSQL once, which updates `mayTakeWrites`. Has a timeout and never rejects. */
   readonly look?: () => Promise<void>;
 }
 
 /** How long the lease allows writes. */
 interface Term {
-  /** Monotonic ms. */
+  /** The lease's deadline, in monotonic ms. */
   readonly until: number;
   readonly ttlMs: number;
 }
 
-/** For the guard to confirm what it was told, ms. It takes one; more when it has to be replaced. */
+/** Timeout for the guard's confirmation. It usually takes 1 ms, or longer if the guard must be replaced. */
 const READY_MS = 1000;
-/** From look to look for the end of a PostgreSQL that was stopped, ms: the watchdog is counting. */
-const LOOK_MS = 100;
+/** Interval between checks that PostgreSQL has stopped. It is short because the watchdog is running. */
+const STOP_POLL_MS = 100;
 
 export class Fence {
   readonly #options: FenceOptions;
   readonly #guard: Guard;
   readonly #watchdog: Watchdog;
-  readonly #self: SelfFence;
+  readonly #selfFence: SelfFence;
   #turningOff = false;
-  /** Null: the fence is down. */
+  /** Null while the fence is disarmed. */
   #term: Term | null = null;
-  /** What the last stage has found; null: none has come since the deadline was set. */
+  /** What the latest fencing stage found. Null if no stage has run since the deadline was set. */
   #found: 'nothing' | 'a primary' | null = null;
 
   constructor(options: FenceOptions) {
     this.#options = options;
     this.#guard = options.guard;
     this.#watchdog = options.watchdog ?? noWatchdog;
-    this.#self = new SelfFence({ ...options, onStage: (may) => this.#stage(may) });
+    this.#selfFence = new SelfFence({ ...options, onStage: (may) => this.#onStage(may) });
   }
 
-  /** Instant before which PostgreSQL may take writes, monotonic ms; null when the fence is down. */
+  /** PostgreSQL may accept writes until this time, in monotonic ms. Null while the fence is disarmed. */
   get deadline(): number | null {
-    return this.#self.deadline;
+    return this.#selfFence.deadline;
   }
 
   get guard(): GuardFacts {
@@ -62,41 +62,42 @@ export class Fence {
     return this.#watchdog.facts();
   }
 
-  /** `lease` with the earlier deadline that a watchdog asks for: nothing is to be begun that this fence would end. */
+  /**
+   * Shortens the deadline of `lease` to the watchdog's, so that no rule starts work that fencing would
+   * abort.
+   */
   limit(lease: LeaseFacts): LeaseFacts {
-    const { deadline } = this.#self;
+    const { deadline } = this.#selfFence;
     if (deadline === null || deadline === this.#term?.until) return lease;
     return deadline < (lease.deadline ?? 0) ? { ...lease, deadline } : lease;
   }
 
-  /**
-   * Leadership was proven until `proven`, monotonic ms. `ttlMs` as in {@link arm}.
-   */
+  /** Moves the deadline to `proven` (monotonic ms) after a confirmed renewal, and pings the watchdog. */
   extend(proven: number, ttlMs: number): void {
     this.#watchdog.proven(proven, ttlMs);
     this.#armFor({ until: proven, ttlMs });
     void this.#watchdog.changing?.then(() => this.#followWatchdog());
   }
 
-  /** Sets or moves the deadline, monotonic ms. `ttlMs` decides how early a fast stop is worth beginning. */
+  /** Sets or moves the deadline (monotonic ms). `ttlMs` determines how early the fast shutdown begins. */
   arm(deadline: number, ttlMs: number): void {
-    // The leader key moves to a shorter lease, and no proof may follow: the watchdog must not outlast that either.
+    // The leader key moves to a shorter lease, and no renewal may follow. The watchdog must not outlast it.
     if (deadline < (this.#term?.until ?? 0) && this.#mayReset) this.extend(deadline, ttlMs);
     else this.#armFor({ until: deadline, ttlMs });
   }
 
-  /** Only when the caller has proof that PostgreSQL is stopped or in recovery, or in pause. */
+  /** Call this only if PostgreSQL is known to be stopped or in recovery, or the cluster is paused. */
   disarm(): void {
     this.#term = null;
     this.#found = null;
-    this.#self.disarm();
+    this.#selfFence.disarm();
     this.#guard.disarm();
     this.#watchdog.release();
   }
 
   /**
-   * Awaited before anything of PostgreSQL is started or promoted: a guard that has fired kills also
-   * what comes afterwards, so it must have heard of what happened since (protocol: S9).
+   * Must be awaited before PostgreSQL is started or promoted. A guard that has fired also kills new
+   * processes, so it must first confirm the latest command (rule S9).
    * @throws GuardError
    */
   async ready(): Promise<void> {
@@ -104,22 +105,22 @@ export class Fence {
   }
 
   /**
-   * The same before a start as primary or a promotion: the watchdog is active as well, if there is one.
+   * Like {@link ready}, but also activates the watchdog. Precedes a promotion or a start as primary.
    * @throws GuardError, WatchdogError
    */
   async readyToLead(): Promise<void> {
-    const { deadline } = this.#self;
-    // A stage may have disarmed the guard while the lease still allows a start (S1; simulator, wd-1656).
+    const { deadline } = this.#selfFence;
+    // A stage may have disarmed the guard while the lease still allows a start (rule S1).
     if (deadline !== null && this.#found === 'nothing' && this.#stagesLeft) {
       this.#found = null;
       this.#guard.arm(deadline);
     }
-    // One after the other: a device is not started for a primary that does not come.
+    // The guard comes first, so that the watchdog is not activated for a start that the guard prevents.
     await this.ready();
-    // In pause there is no deadline, and no watchdog.
+    // A paused cluster has no deadline and no watchdog.
     if (this.#term === null) return;
     try {
-      // After the stages nothing would turn it off again.
+      // After the last stages nothing would turn the watchdog off again, so it must not be activated.
       await this.#watchdog.ready(this.#stagesLeft ? this.#term.until : this.#options.clock.now());
     } finally {
       this.#followWatchdog();
@@ -127,32 +128,36 @@ export class Fence {
   }
 
   /**
-   * Does what may make a running primary the leader, with the guard armed meanwhile: should this
-   * process be stopped before it sees the answer, nobody else would arm it.
-   * @throws GuardError, WatchdogError, and what `work` throws: then PostgreSQL is guarded as little as before
+   * Arms the guard while `work` runs, which may make a running primary the leader. If the daemon froze
+   * before it saw etcd's reply, nothing else would arm the guard. Afterwards the previous deadline is
+   * restored.
+   * @throws GuardError, WatchdogError, or the error of `work`
    */
   async during<T>(deadline: number, work: () => Promise<T>): Promise<T> {
-    const before = this.#self.deadline;
+    const before = this.#selfFence.deadline;
     this.#guard.arm(deadline);
     try {
       await this.ready();
       await this.#watchdog.ready();
       return await work();
     } finally {
-      // A renewal that was proven meanwhile has armed both.
-      if (this.#self.deadline === before) this.#restore(before);
+      // If a renewal was confirmed meanwhile, its deadline stays.
+      if (this.#selfFence.deadline === before) this.#restore(before);
     }
   }
 
-  /** Finds or starts the guard. Returns the deadline it was left armed with, monotonic ms. @throws GuardError */
+  /**
+   * Adopts or starts the guard. Returns the deadline that a previous run left it with, in monotonic ms.
+   * @throws GuardError
+   */
   async open(): Promise<number | null> {
     return await this.#guard.open();
   }
 
-  /** `stopped`: PostgreSQL is proven not to run, or the cluster is paused. */
+  /** @param stopped PostgreSQL is known to be stopped, or the cluster is paused */
   close(stopped: boolean): void {
     this.#term = null;
-    this.#self.disarm();
+    this.#selfFence.disarm();
     this.#guard.close(stopped);
     this.#watchdog.close(stopped);
   }
@@ -167,18 +172,18 @@ export class Fence {
     this.#term = term;
     this.#found = null;
     this.#guard.arm(deadline);
-    this.#self.arm(deadline, term.ttlMs);
+    this.#selfFence.arm(deadline, term.ttlMs);
   }
 
-  /** It was opened, has another timeout, or was given up. Only a proof revives a deadline that is over. */
+  /** Adjusts the deadline after a change of the watchdog. Only a renewal may extend one that has passed. */
   #followWatchdog(): void {
     const term = this.#term;
     if (term === null || this.#found === 'nothing' || !this.#stagesLeft) return;
-    if (this.#deadlineOf(term) !== this.#self.deadline) this.#armFor(term);
+    if (this.#deadlineOf(term) !== this.#selfFence.deadline) this.#armFor(term);
   }
 
   get #stagesLeft(): boolean {
-    return this.#options.clock.now() < (this.#self.deadline ?? 0) - fenceStages.immediateMs;
+    return this.#options.clock.now() < (this.#selfFence.deadline ?? 0) - fenceStages.immediateMs;
   }
 
   get #mayReset(): boolean {
@@ -194,9 +199,9 @@ export class Fence {
     this.#watchdog.release();
   }
 
-  /** The guard cannot tell a standby from a primary. It is armed again before anything could change that. */
-  #stage(mayTakeWrites: boolean): void {
-    const { deadline } = this.#self;
+  /** The guard would kill a standby too, so it is disarmed for one. It is armed again before a promotion. */
+  #onStage(mayTakeWrites: boolean): void {
+    const { deadline } = this.#selfFence;
     this.#found = mayTakeWrites ? 'a primary' : 'nothing';
     if (!mayTakeWrites) {
       this.#guard.disarm();
@@ -207,7 +212,7 @@ export class Fence {
     if (this.#mayReset) this.#turnOffOnceStopped();
   }
 
-  /** The loop may be waiting for the store, whose silence is why PostgreSQL is being stopped. */
+  /** Polls PostgreSQL itself, because the HA loop may be waiting for the unreachable etcd. */
   #turnOffOnceStopped(): void {
     const { clock, look, mayTakeWrites } = this.#options;
     const stopping = (): boolean => this.#found === 'a primary';
@@ -215,7 +220,7 @@ export class Fence {
     this.#turningOff = true;
     const untilStopped = async (): Promise<void> => {
       while (stopping() && this.#mayReset) {
-        await clock.wait(LOOK_MS);
+        await clock.wait(STOP_POLL_MS);
         await look();
         if (stopping() && !mayTakeWrites()) return this.#watchdog.release();
       }

@@ -1,6 +1,6 @@
 /**
- * Keeps one guard process: tells it the deadline, has it confirm, notices when it is killed, stopped
- * or silent, and then puts another in its place with the same deadline (rule S1).
+ * Supervises the guard process: sends it the deadline, collects its confirmations, and replaces it with the
+ * same deadline if it is killed, stopped or unresponsive (rule S1).
  */
 
 import { rm, stat } from 'node:fs/promises';
@@ -18,26 +18,26 @@ import { type Guard, GuardError } from './guard.ts';
 import { type Answer, GuardLink, type GuardState } from './guard-link.ts';
 import { findGuards, lockFile, startGuard, type Ward } from './guard-start.ts';
 
-/** From look to look at it, ms. */
-const LOOK_MS = 250;
-/** Silent for longer, ms: it is replaced. */
-const SILENT_MS = 1000;
-/** For the guard of an earlier life to answer, ms: with it goes what it knows of the deadline. */
+/** Interval between checks of the guard process. */
+const CHECK_INTERVAL_MS = 250;
+/** A guard that does not answer for this long is replaced. */
+const UNRESPONSIVE_MS = 1000;
+/** Timeout for the guard of a previous run. It is long because killing that guard loses its deadline. */
 const ADOPT_MS = 3000;
-/** From look to look for a confirmation, ms: it comes within one. */
-const CONFIRM_LOOK_MS = 2;
-/** After it could not be replaced, ms. */
+/** Interval between polls for a confirmation, which usually arrives within 1 ms. */
+const CONFIRM_POLL_MS = 2;
+/** Delay after a failed attempt to replace the guard. */
 const RETRY_MS = 1000;
-/** For one that was sent SIGKILL to let go of its lock, ms. */
-const GONE_MS = 1000;
-/** For the disk to say what the data directory's inode is, ms. */
+/** How long a killed guard may take to exit and release its lock. */
+const EXIT_MS = 1000;
+/** Timeout for reading the inode of the data directory. */
 const DIRECTORY_MS = 500;
 
 export interface GuardKeeperOptions {
   readonly clock: Clock;
   readonly ward: Ward;
   readonly log: Log;
-  /** It has killed processes of PostgreSQL: a hint to look. */
+  /** Called after the guard has killed PostgreSQL, to wake the HA loop. */
   readonly onShot: (why: string) => void;
 }
 
@@ -45,23 +45,23 @@ export class GuardKeeper implements Guard {
   readonly #options: GuardKeeperOptions;
   readonly #stop = new AbortController();
   #link: GuardLink | null = null;
-  /** Monotonic ms; null: disarmed. */
+  /** The fencing deadline in monotonic ms, or null while disarmed. */
   #deadline: number | null = null;
-  /** The data directory as the guard is to know it: device and inode. */
+  /** The data directory as `device:inode`, or `-` while it is unknown. */
   #directory = '-';
   #sent = 0;
-  /** Of the last order that says what it is to do. */
-  #ordered = '';
-  #confirmed = '';
+  /** The id of the latest `arm` or `disarm` command. */
+  #lastCommandId = '';
+  #confirmedId = '';
   #state: GuardState = 'disarmed';
-  /** Since when an order has been without any answer, monotonic ms. */
-  #silentSince: number | null = null;
-  #shotTold = 0;
+  /** When the oldest unanswered command was sent, in monotonic ms. */
+  #unansweredSince: number | null = null;
+  #loggedKillAt = 0;
   #replacing: Promise<void> | null = null;
   readonly #failures = new WarnOnce((error, why: string) =>
     this.#options.log('error', `the guard ${why} and could not be replaced: ${error}`),
   );
-  /** The adopted guard is of the first release: it knows the data directory only by its inode number. */
+  /** True if the adopted guard is from the first release, which does not hold the data directory open. */
   #outdated = false;
 
   constructor(options: GuardKeeperOptions) {
@@ -73,12 +73,12 @@ export class GuardKeeper implements Guard {
     try {
       await makePrivateFolder(ward.stateDir);
     } catch (error) {
-      const cure = `as root: install -d -m 700 -o USER ${ward.stateDir}, with the user of this daemon; or set tenure.state_dir`;
-      throw new GuardError(`cannot create the state directory: ${messageOf(error)} (${cure})`, {
+      const remedy = `as root: install -d -m 700 -o USER ${ward.stateDir}, with the user of this daemon; or set tenure.state_dir`;
+      throw new GuardError(`cannot create the state directory: ${messageOf(error)} (${remedy})`, {
         cause: error,
       });
     }
-    await this.#learnDirectory();
+    await this.#readDirectoryId();
     const found = await this.#adopt();
     if (found === null) await this.#start();
     else log('info', `took over the guard process ${this.#link?.identity.pid} (${found.state})`);
@@ -94,30 +94,30 @@ export class GuardKeeper implements Guard {
 
   arm(deadline: number): void {
     this.#deadline = deadline;
-    this.#order();
+    this.#sendDeadline();
   }
 
   disarm(): void {
     if (this.#deadline === null) return;
     this.#deadline = null;
-    this.#order();
+    this.#sendDeadline();
   }
 
   async ready(timeoutMs: number): Promise<void> {
     const { clock } = this.#options;
     const until = clock.now() + timeoutMs;
     const before = this.#directory;
-    await this.#learnDirectory();
-    if (this.#directory !== before) this.#order();
-    this.#listen();
-    if (this.#trouble() !== null)
+    await this.#readDirectoryId();
+    if (this.#directory !== before) this.#sendDeadline();
+    this.#readAnswers();
+    if (this.#problem() !== null)
       await within(clock, timeoutMs, 'guard', this.#replace()).catch((cause: unknown) => {
         throw new GuardError('timed out replacing the guard process', { cause });
       });
     for (;;) {
-      this.#listen();
+      this.#readAnswers();
       const wanted = this.#deadline === null ? 'disarmed' : 'armed';
-      const confirmed = this.#link !== null && this.#confirmed === this.#ordered;
+      const confirmed = this.#link !== null && this.#confirmedId === this.#lastCommandId;
       if (confirmed && this.#state === wanted) return;
       if (confirmed && this.#state === 'fired')
         throw new GuardError(
@@ -126,7 +126,7 @@ export class GuardKeeper implements Guard {
       if (confirmed) throw new GuardError(`the guard is ${this.#state}, not ${wanted}`);
       if (clock.now() >= until)
         throw new GuardError(`the guard has not confirmed that it is ${wanted}`);
-      await clock.wait(CONFIRM_LOOK_MS);
+      await clock.wait(CONFIRM_POLL_MS);
     }
   }
 
@@ -135,54 +135,56 @@ export class GuardKeeper implements Guard {
     return { state: this.#state, pid: this.#link.identity.pid };
   }
 
-  close(end: boolean): void {
+  close(stopGuard: boolean): void {
     this.#stop.abort();
-    if (end) this.#link?.send(`${this.#next()} end`);
+    if (stopGuard) this.#link?.send(`${this.#nextId()} end`);
     this.#link?.close();
     this.#link = null;
   }
 
-  #next(): string {
+  #nextId(): string {
     this.#sent += 1;
     return `${process.pid}.${this.#sent}`;
   }
 
-  /** Tells it what it is to do. */
-  #order(): void {
-    this.#ordered = this.#next();
+  /** Sends the current deadline to the guard, or disarms it. */
+  #sendDeadline(): void {
+    this.#lastCommandId = this.#nextId();
     const { clock } = this.#options;
-    let line = `${this.#ordered} disarm`;
+    let line = `${this.#lastCommandId} disarm`;
     if (this.#deadline !== null) {
-      // Uptime first: should this process be stopped in between, the instant is too early, not too late.
+      // Uptime is read first, so that a freeze between the two readings makes the guard fire early, not
+      // late.
       const boot = uptime() * 1000;
       const fireAt = boot + (this.#deadline - clock.now()) - fenceStages.killMs;
-      line = `${this.#ordered} arm ${Math.max(0, Math.floor(fireAt))} ${this.#directory}`;
+      line = `${this.#lastCommandId} arm ${Math.max(0, Math.floor(fireAt))} ${this.#directory}`;
     }
-    this.#say(line);
+    this.#send(line);
   }
 
-  #say(line: string): void {
+  #send(line: string): void {
     if (this.#link === null) return;
     const now = this.#options.clock.now();
-    // A pipe that takes nothing more has been silent for long.
-    if (!this.#link.send(line)) this.#silentSince = Number.NEGATIVE_INFINITY;
-    this.#silentSince ??= now;
+    // A full pipe means that the guard has not been reading for a long time.
+    if (!this.#link.send(line)) this.#unansweredSince = Number.NEGATIVE_INFINITY;
+    this.#unansweredSince ??= now;
   }
 
-  #listen(): readonly Answer[] {
+  #readAnswers(): readonly Answer[] {
     const answers = this.#link?.answers() ?? [];
     const last = answers.at(-1);
     if (last === undefined) return answers;
-    this.#silentSince = null;
+    this.#unansweredSince = null;
     this.#state = last.state;
-    this.#confirmed = answers.findLast(({ id }) => id === this.#ordered)?.id ?? this.#confirmed;
-    for (const answer of answers) this.#tellShot(answer);
+    this.#confirmedId =
+      answers.findLast(({ id }) => id === this.#lastCommandId)?.id ?? this.#confirmedId;
+    for (const answer of answers) this.#logKill(answer);
     return answers;
   }
 
-  #tellShot({ shotAt, killed }: Answer): void {
-    if (killed === 0 || shotAt === this.#shotTold) return;
-    this.#shotTold = shotAt;
+  #logKill({ shotAt, killed }: Answer): void {
+    if (killed === 0 || shotAt === this.#loggedKillAt) return;
+    this.#loggedKillAt = shotAt;
     const agoMs = Math.max(0, uptime() * 1000 - shotAt);
     const at = new Date(this.#options.clock.wall().getTime() - agoMs).toISOString();
     this.#options.log(
@@ -193,29 +195,29 @@ export class GuardKeeper implements Guard {
     this.#options.onShot('the guard killed PostgreSQL');
   }
 
-  /** Why the guard cannot be relied on; null when it can. */
-  #trouble(): string | null {
+  /** Returns why the guard must be replaced, or null if it is healthy. */
+  #problem(): string | null {
     const { clock } = this.#options;
     if (this.#link === null) return 'is not running';
     const { identity } = this.#link;
     if (!isAlive(identity)) return 'was killed';
     if (isStopped(identity)) return 'was stopped';
-    const silentMs = this.#silentSince === null ? 0 : clock.now() - this.#silentSince;
-    return silentMs > SILENT_MS ? 'does not answer' : null;
+    const unansweredMs = this.#unansweredSince === null ? 0 : clock.now() - this.#unansweredSince;
+    return unansweredMs > UNRESPONSIVE_MS ? 'does not answer' : null;
   }
 
   async #watch(): Promise<void> {
     const { clock } = this.#options;
     const { signal } = this.#stop;
     while (!signal.aborted) {
-      this.#listen();
-      if (this.#trouble() === null) this.#say(`${this.#next()} ask`);
+      this.#readAnswers();
+      if (this.#problem() === null) this.#send(`${this.#nextId()} ask`);
       else if (!(await this.#replace())) await clock.wait(RETRY_MS, signal);
-      await clock.wait(LOOK_MS, signal);
+      await clock.wait(CHECK_INTERVAL_MS, signal);
     }
   }
 
-  /** False: there is none now. One at a time. */
+  /** Concurrent callers share one replacement. Returns whether a guard is running afterwards. */
   async #replace(): Promise<boolean> {
     this.#replacing ??= this.#repair().finally(() => {
       this.#replacing = null;
@@ -226,11 +228,11 @@ export class GuardKeeper implements Guard {
 
   async #repair(): Promise<void> {
     const { log, ward } = this.#options;
-    const why = this.#trouble();
+    const why = this.#problem();
     if (why === null || this.#stop.signal.aborted) return;
     const former = this.#link?.identity ?? null;
     try {
-      // Every one: what could not be ended keeps the lock, and shoots when its last deadline is over.
+      // Kill every guard: a survivor would keep the lock, and kill PostgreSQL at its outdated deadline.
       for (const identity of findGuards(ward)) await this.#kill(identity);
       this.#link?.close();
       this.#link = null;
@@ -244,7 +246,7 @@ export class GuardKeeper implements Guard {
     }
   }
 
-  /** The outdated guard keeps getting orders until its successor has the deadline: PostgreSQL is never unguarded. */
+  /** Replaces an outdated guard. It gets commands until its successor is armed, so fencing has no gap. */
   async #upgrade(): Promise<void> {
     const { ward, log } = this.#options;
     const former = this.#link;
@@ -255,7 +257,7 @@ export class GuardKeeper implements Guard {
       await rm(lockFile(ward), { force: true });
       await this.#start();
       if (this.#stop.signal.aborted) return;
-      former.send(`${this.#next()} end`);
+      former.send(`${this.#nextId()} end`);
       former.close();
       await this.#kill(former.identity);
       log('info', `replaced ${what}`);
@@ -266,31 +268,35 @@ export class GuardKeeper implements Guard {
 
   async #kill(identity: ProcessIdentity): Promise<void> {
     signalProcess(identity, 'SIGKILL');
-    if (!(await waitUntilGone(this.#options.clock, [identity], GONE_MS)))
+    if (!(await waitUntilGone(this.#options.clock, [identity], EXIT_MS)))
       throw new GuardError(`the guard process ${identity.pid} did not exit after SIGKILL`);
   }
 
-  /** The guard of an earlier life that answers; others are ended. Null: there is none. */
+  /**
+   * Adopts the first guard of a previous run that answers, and kills all others. Returns its answer, if
+   * any.
+   */
   async #adopt(): Promise<Answer | null> {
     const { ward, clock, log } = this.#options;
     let adopted: Answer | null = null;
     for (const identity of findGuards(ward)) {
-      const answer: Answer | null = adopted === null ? await this.#asked(identity) : null;
+      const answer: Answer | null = adopted === null ? await this.#tryAdopt(identity) : null;
       adopted ??= answer;
       if (answer !== null) continue;
       log('warning', `killing the guard process ${identity.pid}, which does not answer`);
       await this.#kill(identity).catch((error: unknown) => log('error', messageOf(error)));
     }
     if (adopted !== null && adopted.state !== 'disarmed') {
-      // Our clock first: should this process be stopped in between, the instant is too early.
+      // The clock is read first, so that a freeze between the two readings makes the deadline early, not
+      // late.
       const now = clock.now();
       this.#deadline = now + (adopted.fireAt + fenceStages.killMs - uptime() * 1000);
     }
     return adopted;
   }
 
-  /** What it says, when it says anything: then it is the guard from now on. */
-  async #asked(identity: ProcessIdentity): Promise<Answer | null> {
+  /** Asks a guard for its state and adopts it if it answers. Returns null otherwise. */
+  async #tryAdopt(identity: ProcessIdentity): Promise<Answer | null> {
     const { clock } = this.#options;
     let link: GuardLink;
     try {
@@ -298,7 +304,7 @@ export class GuardKeeper implements Guard {
     } catch {
       return null;
     }
-    const id = this.#next();
+    const id = this.#nextId();
     link.send(`${id}h holds`);
     link.send(`${id} ask`);
     let holds = false;
@@ -310,13 +316,13 @@ export class GuardKeeper implements Guard {
       if (answer !== undefined) {
         this.#outdated = !holds;
         this.#link = link;
-        this.#ordered = id;
-        this.#confirmed = id;
+        this.#lastCommandId = id;
+        this.#confirmedId = id;
         this.#state = answer.state;
-        this.#tellShot(answer);
+        this.#logKill(answer);
         return answer;
       }
-      await clock.wait(CONFIRM_LOOK_MS);
+      await clock.wait(CONFIRM_POLL_MS);
     }
     link.close();
     return null;
@@ -326,29 +332,29 @@ export class GuardKeeper implements Guard {
     const { ward, clock } = this.#options;
     const link = new GuardLink(await startGuard(ward, clock));
     if (this.#stop.signal.aborted) {
-      link.send(`${this.#next()} end`);
+      link.send(`${this.#nextId()} end`);
       link.close();
       return;
     }
     this.#link = link;
-    this.#silentSince = null;
-    this.#order();
+    this.#unansweredSince = null;
+    this.#sendDeadline();
   }
 
-  /** A clone or an initdb puts another directory in its place. What cannot be told now stays as it was. */
-  async #learnDirectory(): Promise<void> {
+  /** Rereads the inode, because a clone or initdb replaces the directory. On failure the old value stays. */
+  async #readDirectoryId(): Promise<void> {
     const { clock, ward } = this.#options;
-    const looking = stat(ward.dataDir, { bigint: true });
+    const reading = stat(ward.dataDir, { bigint: true });
     try {
-      const { dev, ino } = await within(clock, DIRECTORY_MS, 'data directory', looking);
+      const { dev, ino } = await within(clock, DIRECTORY_MS, 'data directory', reading);
       this.#directory = `${dev}:${ino}`;
     } catch {
-      // There is none yet, or the disk hangs.
+      // The directory does not exist yet, or the disk hangs.
     }
   }
 }
 
-/** By SIGSTOP or a debugger. */
+/** Whether the process is stopped by SIGSTOP or a debugger. */
 function isStopped({ pid }: ProcessIdentity): boolean {
   const state = readProcess(pid)?.state;
   return state === 'T' || state === 't';

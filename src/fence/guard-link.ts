@@ -1,7 +1,6 @@
 /**
- * Talking to one guard process (bin/tenure-guard) through its own pipes, opened by way of /proc: there
- * is no file between us that a disk could hold up, and any later daemon finds them again. Everything
- * here is synchronous and never waits.
+ * The connection to one guard process (bin/tenure-guard). It opens the guard's own pipes through /proc, so
+ * a hung disk cannot block it and a restarted daemon can reconnect. No call blocks.
  */
 import { closeSync, constants, openSync, readSync, writeSync } from 'node:fs';
 import { messageOf } from '../base/errors.ts';
@@ -11,31 +10,31 @@ import { GuardError } from './guard.ts';
 
 export type GuardState = Extract<GuardFacts['state'], 'disarmed' | 'armed' | 'fired'>;
 
-/** What the guard says of itself. Instants are ms of /proc/uptime. */
+/** The guard's reply to a command. Times are in ms of /proc/uptime. */
 export interface Answer {
-  /** Of the order that is answered. */
+  /** The id of the command that this reply answers. */
   readonly id: string;
   readonly state: GuardState;
   readonly fireAt: number;
-  /** When it last killed something since it was armed or disarmed before this; 0: not at all. */
+  /** When the guard last killed a process since the previous `arm` or `disarm`, or 0 if it has not. */
   readonly shotAt: number;
-  /** How many processes that was. */
+  /** How many processes the guard has killed in that period. */
   readonly killed: number;
 }
 
 const ANSWER = /^(\S+) (disarmed|armed|fired) (\d+) (\d+) (\d+)$/;
-/** A line is far shorter: more than this without an end is nothing that the guard has said. */
+/** Limits the buffer for an incomplete line. The guard's replies are far shorter. */
 const LONGEST_LINE = 4096;
 
 export class GuardLink {
   readonly identity: ProcessIdentity;
-  readonly #orders: number;
-  readonly #answers: number;
+  readonly #commandFd: number;
+  readonly #answerFd: number;
   readonly #buffer = Buffer.alloc(65_536);
-  #rest = '';
+  #unparsed = '';
   #open = true;
 
-  /** @throws GuardError it is gone, or another user's */
+  /** @throws GuardError if the process has exited or belongs to another user */
   constructor(identity: ProcessIdentity) {
     const { pid } = identity;
     const { O_WRONLY, O_RDONLY, O_NONBLOCK } = constants;
@@ -50,27 +49,27 @@ export class GuardLink {
       throw new GuardError(`cannot talk to the guard process ${pid}: ${why}`, { cause: error });
     }
     this.identity = identity;
-    [this.#orders, this.#answers] = opened as [number, number];
-    // What it said to an earlier daemon.
+    [this.#commandFd, this.#answerFd] = opened as [number, number];
+    // Discard replies to a previous daemon.
     this.answers();
   }
 
-  /** False: the pipe is full or gone, so the guard is as good as dead. */
+  /** Returns false if the pipe is full or closed, which means that the guard is unusable. */
   send(line: string): boolean {
     if (!this.#open) return false;
     try {
-      // Shorter than PIPE_BUF: all of it or nothing.
-      return writeSync(this.#orders, `${line}\n`) > 0;
+      // A write shorter than PIPE_BUF is atomic.
+      return writeSync(this.#commandFd, `${line}\n`) > 0;
     } catch {
       return false;
     }
   }
 
-  /** What it has said since this was last called. */
+  /** Returns the replies that have arrived since the last call. */
   answers(): Answer[] {
     this.#drain();
-    const lines = this.#rest.split('\n');
-    this.#rest = (lines.pop() ?? '').slice(-LONGEST_LINE);
+    const lines = this.#unparsed.split('\n');
+    this.#unparsed = (lines.pop() ?? '').slice(-LONGEST_LINE);
     return lines.flatMap((line) => {
       const [, id, state, fireAt, shotAt, killed] = ANSWER.exec(line) ?? [];
       if (id === undefined) return [];
@@ -82,17 +81,17 @@ export class GuardLink {
   close(): void {
     if (!this.#open) return;
     this.#open = false;
-    closeSync(this.#orders);
-    closeSync(this.#answers);
+    closeSync(this.#commandFd);
+    closeSync(this.#answerFd);
   }
 
   #drain(): void {
     if (!this.#open) return;
     try {
-      const read = readSync(this.#answers, this.#buffer);
-      this.#rest += this.#buffer.toString('latin1', 0, read);
+      const read = readSync(this.#answerFd, this.#buffer);
+      this.#unparsed += this.#buffer.toString('latin1', 0, read);
     } catch {
-      // Nothing has been said.
+      // The pipe is empty.
     }
   }
 }

@@ -1,4 +1,4 @@
-/** The guard as a process: finding the one of an earlier life, starting one. */
+/** Starts a guard process, or finds those that a previous run of the daemon left. */
 import { readlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { execa } from 'execa';
@@ -16,15 +16,15 @@ import {
 import { GuardError } from './guard.ts';
 
 const PROGRAM = 'tenure-guard';
-/** For perl to start and to get the lock of one that was killed, ms. On a machine with much else to do it takes seconds. */
+/** Timeout for perl to start and take the lock from a killed guard. A busy machine needs seconds. */
 const START_MS = 15_000;
-/** Kept of what it complains about, characters. */
-const COMPLAINT = 500;
+/** How many characters of the guard's standard error are kept. */
+const MAX_ERROR_LENGTH = 500;
 
-/** Whom a guard guards. */
+/** The PostgreSQL instance that a guard fences. */
 export interface Ward {
   readonly dataDir: string;
-  /** Exists; the guard works here and has its lock here. Never inside `dataDir`. */
+  /** The guard's working directory, which holds its lock file. It must exist, outside `dataDir`. */
   readonly stateDir: string;
   /** Names of the server's executable. */
   readonly commands: readonly string[];
@@ -41,8 +41,8 @@ function program(): string {
   return file;
 }
 
-/** Null: it is gone, or another user's. */
-function mountsOf(process: string): string | null {
+/** Returns the mount namespace of a process, or null if it has exited or belongs to another user. */
+function mountNamespaceOf(process: string): string | null {
   try {
     return readlinkSync(`/proc/${process}/ns/mnt`);
   } catch {
@@ -51,9 +51,9 @@ function mountsOf(process: string): string | null {
 }
 
 /**
- * Living guards of this data directory, whoever started them. Another container's may have been
- * started with the same paths: it is ours only where paths mean the same, or when it works in our
- * own state directory (a service may get mounts of its own at each start).
+ * Finds the running guards of this data directory. Another container may use the same paths, so a guard
+ * must share this mount namespace or run in this state directory. The second test is needed because a
+ * service may get a new mount namespace at each start.
  */
 export function findGuards({ dataDir, stateDir }: Ward): ProcessIdentity[] {
   const here = directoryKey(stateDir);
@@ -63,18 +63,21 @@ export function findGuards({ dataDir, stateDir }: Ward): ProcessIdentity[] {
       const [, program, , guarded] = processArguments(pid);
       return program?.endsWith(`/${PROGRAM}`) === true && guarded === dataDir;
     })
-    .filter(({ pid }) => workingDirectory(pid) === here || mountsOf(`${pid}`) === mountsOf('self'))
+    .filter(
+      ({ pid }) =>
+        workingDirectory(pid) === here || mountNamespaceOf(`${pid}`) === mountNamespaceOf('self'),
+    )
     .map(({ pid, startTicks }) => ({ pid, startTicks }));
 }
 
 /**
- * Starts a guard that outlives this process; returns when it listens.
- * @throws GuardError it does not
+ * Starts a guard that outlives the daemon, and waits until it accepts commands.
+ * @throws GuardError
  */
 export async function startGuard(ward: Ward, clock: Clock): Promise<ProcessIdentity> {
   const lock = lockFile(ward);
   const child = execa('perl', [program(), lock, ward.dataDir, ...ward.commands], {
-    // A session of its own: a signal to the daemon's group or terminal does not reach it.
+    // In its own session, the guard gets no signals meant for the daemon's process group or terminal.
     detached: true,
     cleanup: false,
     stdin: 'ignore',
@@ -87,9 +90,9 @@ export async function startGuard(ward: Ward, clock: Clock): Promise<ProcessIdent
     cwd: ward.stateDir,
   });
   const { pid, nodeChildProcess: events } = child;
-  let complaint = '';
+  let errorText = '';
   child.stderr.on('data', (chunk: Buffer) => {
-    complaint = `${complaint}${chunk.toString()}`.slice(0, COMPLAINT);
+    errorText = `${errorText}${chunk.toString()}`.slice(0, MAX_ERROR_LENGTH);
   });
   const listening = new Promise<boolean>((resolve) => {
     child.stdout.once('data', () => resolve(true));
@@ -98,11 +101,11 @@ export async function startGuard(ward: Ward, clock: Clock): Promise<ProcessIdent
       () => resolve(false),
     );
     events.once('error', (error) => {
-      complaint = error.message;
+      errorText = error.message;
     });
   });
   const ready = await within(clock, START_MS, PROGRAM, listening).catch((error: unknown) => {
-    complaint = messageOf(error);
+    errorText = messageOf(error);
     return false;
   });
   child.stdout.destroy();
@@ -111,7 +114,7 @@ export async function startGuard(ward: Ward, clock: Clock): Promise<ProcessIdent
   const identity = ready && pid !== undefined ? identify(pid) : null;
   if (identity !== null) return identity;
   if (pid !== undefined) events.kill('SIGKILL');
-  const why = complaint.trim() || 'the process exited immediately';
+  const why = errorText.trim() || 'the process exited immediately';
   throw new GuardError(
     `the guard cannot be started: ${why}. It needs perl (Debian: perl-base); to run without this fencing process, set tenure.guard: off`,
   );

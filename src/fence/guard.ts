@@ -1,44 +1,42 @@
 /**
- * The seam to the guard: a process of its own that kills PostgreSQL at the deadline when this one
- * cannot, because it is dead, stopped or stuck (rule S1). Owned by the fence; the simulator may give
- * its own side.
+ * The interface to the guard, a separate process that kills PostgreSQL at the deadline if the daemon is
+ * dead, frozen or blocked (rule S1). `Fence` owns it. The simulator has its own implementation.
  */
 import type { GuardFacts } from '../core/model/model.ts';
 
 export interface Guard {
   /**
-   * Finds the guard of this node's earlier life, or starts one; from then on it is watched and
-   * replaced when it is killed, stopped or silent. The first thing that a daemon does beside a
-   * database. Returns the deadline that the guard found is armed with (monotonic ms; perhaps over),
-   * null when it is not.
-   * @throws GuardError there is none and none can be started
+   * Adopts the guard of a previous run or starts one, and supervises it from then on. The daemon calls this
+   * before it touches PostgreSQL. Returns the adopted guard's deadline in monotonic ms, which may have
+   * passed, or null if the guard is not armed.
+   * @throws GuardError if no guard can be started
    */
   open(): Promise<number | null>;
 
-  /** From `deadline` on (monotonic ms) everything of PostgreSQL is dead, unless told otherwise. Never waits, never throws. */
+  /** Has all PostgreSQL processes killed by `deadline` (monotonic ms). Never blocks or throws. */
   arm(deadline: number): void;
 
-  /** Only on proof that PostgreSQL is stopped or in recovery, or in pause. Never waits, never throws. */
+  /** Only for a paused cluster, or a server known to be stopped or in recovery. Never blocks or throws. */
   disarm(): void;
 
   /**
-   * The guard itself has confirmed what it was last told; an armed one that there is time left.
-   * @throws GuardError it has not, after `timeoutMs`
+   * Waits until the guard has confirmed the latest command and, if it is armed, has not fired.
+   * @throws GuardError if that does not happen within `timeoutMs`
    */
   ready(timeoutMs: number): Promise<void>;
 
   facts(): GuardFacts;
 
-  /** Stops looking after it. `end`: it is not needed any more, as PostgreSQL is proven to be stopped. */
-  close(end: boolean): void;
+  /** Ends supervision. With `stopGuard` the guard exits too, because there is nothing left to fence. */
+  close(stopGuard: boolean): void;
 }
 
-/** There is no guard to rely on; the message says why and what can be done. */
+/** No working guard is available. The message gives the cause and the remedy. */
 export class GuardError extends Error {
   override readonly name = 'GuardError';
 }
 
-/** Nothing stops PostgreSQL while the daemon cannot (`tenure.guard: off`). */
+/** For `tenure.guard: off`: nothing stops PostgreSQL while the daemon is dead or frozen. */
 export const noGuard: Guard = {
   open: async () => null,
   arm: () => undefined,

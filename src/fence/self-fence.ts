@@ -1,9 +1,9 @@
 /**
- * Stops PostgreSQL before the lease can expire, when leadership cannot be proven in time (rule S1).
+ * Stops PostgreSQL before the lease can expire, if no renewal is confirmed in time (rule S1).
  *
- * It knows one instant, the deadline, and works backwards from it: a fast stop while there is time,
- * SIGQUIT at 250 ms, SIGSTOP and SIGKILL to every process at 100 ms. It asks nobody and waits for
- * nothing; being armed again with a later deadline is the only thing that calls it off.
+ * The stages count back from the deadline: a fast shutdown while there is time, SIGQUIT 250 ms before it,
+ * and SIGSTOP and SIGKILL for every process 100 ms before it. No stage waits for etcd or for an earlier
+ * stage. Only a new deadline or `disarm` cancels them.
  */
 import type { Clock } from '../base/clock.ts';
 import type { Log } from '../base/log/log.ts';
@@ -13,82 +13,83 @@ import type { Postgres } from '../postgres/postgres.ts';
 export interface FenceOptions {
   readonly clock: Clock;
   readonly postgres: Pick<Postgres, 'stop' | 'signalStop' | 'freezeEverything' | 'killEverything'>;
-  /** False only when PostgreSQL is proven stopped or in recovery and nothing is about to change that. */
+  /**
+   * Returns false only if PostgreSQL is known to be stopped or in recovery, with no start or promotion
+   * pending.
+   */
   readonly mayTakeWrites: () => boolean;
   readonly log: Log;
-  /** Told when a stage was carried out: a hint to look. */
+  /** Called after a stage has acted, to wake the HA loop. */
   readonly onShot: (stage: string) => void;
-  /** Told at every stage whether there was anything to stop, before it is stopped. */
+  /** Called before each stage acts, with whether there is anything to stop. */
   readonly onStage?: (mayTakeWrites: boolean) => void;
 }
 
-/** Until a stage that could not be carried out is tried again, ms. */
-const AGAIN_MS = 10;
+/** Delay before a failed last stage is retried. */
+const RETRY_MS = 10;
 
 interface Stage {
-  /** Monotonic ms. */
+  /** When the stage runs, in monotonic ms. */
   readonly at: number;
-  readonly shoot: () => void;
+  readonly run: () => void;
 }
 
 export class SelfFence {
   readonly #options: FenceOptions;
   #deadline: number | null = null;
   #cancel: () => void = () => undefined;
-  /** Why the last try failed: said once, not a hundred times a second. */
+  /** The latest error, remembered so that the retries do not log it again. */
   #failure: string | null = null;
 
   constructor(options: FenceOptions) {
     this.#options = options;
   }
 
-  /** Instant before which PostgreSQL may take writes, monotonic ms; null when the fence is down. */
+  /** PostgreSQL may accept writes until this time, in monotonic ms. Null while the fence is disarmed. */
   get deadline(): number | null {
     return this.#deadline;
   }
 
-  /**
-   * Sets or moves the deadline. `ttlMs` decides how early a fast stop is worth beginning.
-   */
+  /** Sets or moves the deadline. `ttlMs` determines how early the fast shutdown begins. */
   arm(deadline: number, ttlMs: number): void {
     this.disarm();
     this.#deadline = deadline;
     this.#failure = null;
-    // Half of what is left is for proving, however short it is: a primary found at start has no more
-    // than retry_timeout, and must not be stopped before anybody was asked.
+    // Leave at least half of the remaining time for a renewal. A primary found at startup has only
+    // retry_timeout, and must not be stopped before etcd has been asked.
     const left = Math.max(0, deadline - this.#options.clock.now());
     const gracefulMs = Math.min(gracefulStopMs(ttlMs), left / 2);
-    this.#next([
-      { at: deadline - gracefulMs, shoot: () => this.#stopFast() },
-      { at: deadline - fenceStages.immediateMs, shoot: () => this.#stopImmediately() },
-      { at: deadline - fenceStages.killMs, shoot: () => this.#kill() },
+    this.#schedule([
+      { at: deadline - gracefulMs, run: () => this.#stopFast() },
+      { at: deadline - fenceStages.immediateMs, run: () => this.#stopImmediately() },
+      { at: deadline - fenceStages.killMs, run: () => this.#kill() },
     ]);
   }
 
-  /** Only when the caller has proof that PostgreSQL is stopped or in recovery, or in pause. */
+  /** Call this only if PostgreSQL is known to be stopped or in recovery, or the cluster is paused. */
   disarm(): void {
     this.#cancel();
     this.#cancel = () => undefined;
     this.#deadline = null;
   }
 
-  /** One timer at a time: that of the stage which comes next. */
-  #next([stage, ...later]: readonly Stage[]): void {
+  /** Sets the timer for the first of the stages. Only one timer exists at a time. */
+  #schedule([stage, ...later]: readonly Stage[]): void {
     if (stage === undefined) return;
     this.#cancel = this.#options.clock.at(stage.at, () => {
       const mayTakeWrites = this.#options.mayTakeWrites();
       this.#options.onStage?.(mayTakeWrites);
-      const done = !mayTakeWrites || this.#shoot(stage);
-      // A stage that comes next does more than this one; after the last there is only trying again.
-      const again = { ...stage, at: this.#options.clock.now() + AGAIN_MS };
-      this.#next(done || later.length > 0 ? later : [again]);
+      const done = !mayTakeWrites || this.#runStage(stage);
+      // Only the last stage is retried, because a later stage supersedes a failed one.
+      const again = { ...stage, at: this.#options.clock.now() + RETRY_MS };
+      this.#schedule(done || later.length > 0 ? later : [again]);
     });
   }
 
-  /** False: it could not be done, as when no more files can be opened. */
-  #shoot(stage: Stage): boolean {
+  /** Returns false if the stage failed, for example for lack of file descriptors. */
+  #runStage(stage: Stage): boolean {
     try {
-      stage.shoot();
+      stage.run();
       return true;
     } catch (error) {
       const failure = String(error);
@@ -108,7 +109,7 @@ export class SelfFence {
       { event: 'fence.stopping' },
     );
     const timeoutMs = Math.max(0, (this.#deadline ?? 0) - this.#options.clock.now());
-    // Whether it succeeds is seen by the stages after it, not by this promise.
+    // The later stages check the result, so the shutdown is not awaited.
     this.#options.postgres
       .stop('fast', { becomeStandby: true, timeoutMs, limitMs: timeoutMs })
       .catch((error: unknown) =>

@@ -1,6 +1,6 @@
 /**
- * One watchdog device, open in this process: whoever ends it leaves the device counting. What only an
- * ioctl can do is done by a helper that inherits the descriptor (bin/tenure-watchdog).
+ * Drivers for watchdog devices. The daemon holds the device open, so the timer keeps running if the daemon
+ * is killed. A helper that inherits the descriptor (bin/tenure-watchdog) makes the ioctl calls.
  */
 import {
   accessSync,
@@ -18,40 +18,48 @@ import { failureOf, run } from '../postgres/exec/run.ts';
 import { TimeoutRefused, WatchdogError } from './watchdog.ts';
 
 export interface WatchdogDevice {
-  /** What it has taken, ms. */
+  /** The timeout that the device has accepted. */
   readonly timeoutMs: number;
-  /** Its own name. */
+  /** The name that the device reports. */
   readonly identity: string;
-  /** `V` before closing turns it off. False: a daemon that is killed has turned it off as well. */
+  /**
+   * True if the device turns off only when `V` is written before closing. Otherwise any close turns it off.
+   */
   readonly magicClose: boolean;
-  /** Nothing turns it off any more (nowayout). */
+  /** True if the device cannot be turned off once it is open. */
   readonly endless: boolean;
-  /** @throws WatchdogError it does not take it, or something else than it was asked for that is longer */
+  /**
+   * Changes the timeout.
+   * @throws WatchdogError if that fails, or the device chooses a longer timeout
+   */
   retime(seconds: number): Promise<void>;
   /** @throws WatchdogError */
   keepAlive(): void;
-  /** `off`: turned off before it is closed. Never throws. */
+  /** Closes the device, after turning it off if `off` is set. Never throws. */
   close(off: boolean): void;
 }
 
 /** Opens devices of one kind. */
 export interface WatchdogDriver {
-  /** Why the device cannot be opened by this process; null: nothing is known against it. Never waits. */
+  /** Returns why this process cannot open the device, or null if no reason is known. Never blocks. */
   obstacle(): string | null;
-  /** Nothing would turn it off (nowayout); false when the machine does not tell. */
+  /** Whether the device could not be turned off again. False if that is unknown. */
   endless(): boolean;
-  /** Opens it, which starts it, and sets its timeout. @throws WatchdogError */
+  /**
+   * Opens the device, which starts its timer, and sets the timeout.
+   * @throws WatchdogError
+   */
   open(seconds: number): Promise<WatchdogDevice>;
 }
 
-/** For the helper to set a timeout, ms. It takes twenty. */
+/** Timeout for the helper, which usually takes 20 ms. */
 const HELPER_MS = 2000;
 /** <linux/watchdog.h> */
 const MAGIC_CLOSE = 0x0100;
 /** <linux/miscdevice.h>: /dev/watchdog stands for the first of /dev/watchdog0, 1, … */
 const MISCELLANEOUS = 10;
 
-function complaint(device: string, error: unknown): WatchdogError {
+function deviceError(device: string, error: unknown): WatchdogError {
   return new WatchdogError(`${device}: ${messageOf(error)}`, { cause: error });
 }
 
@@ -64,10 +72,10 @@ class OpenDevice {
   constructor(device: string) {
     this.#device = device;
     try {
-      // Without O_NONBLOCK a FIFO that nobody reads would hold up the daemon.
+      // Without O_NONBLOCK, a FIFO that has no reader would block the daemon.
       this.#file = openSync(device, constants.O_WRONLY | constants.O_NONBLOCK);
     } catch (error) {
-      throw complaint(device, error);
+      throw deviceError(device, error);
     }
   }
 
@@ -81,7 +89,7 @@ class OpenDevice {
     try {
       writeSync(this.#file, text);
     } catch (error) {
-      throw complaint(this.#device, error);
+      throw deviceError(this.#device, error);
     }
   }
 
@@ -90,7 +98,7 @@ class OpenDevice {
     try {
       if (off) this.write('V');
     } catch {
-      // It goes on counting: what a device that cannot be written to does in any case.
+      // The device cannot be written to, so its timer keeps running.
     }
     this.#open = false;
     closeSync(this.#file);
@@ -106,14 +114,14 @@ function obstacle(device: string): string | null {
   }
 }
 
-/** The kernel's devices. `helper`: another program in the place of bin/tenure-watchdog. */
+/** The driver for Linux watchdog devices. Tests pass a `helper` in place of bin/tenure-watchdog. */
 export function linuxWatchdog(
   device: string,
   clock: Clock,
   helper = ownFile('bin/tenure-watchdog') ?? 'bin/tenure-watchdog',
 ): WatchdogDriver {
-  /** OPTIONS TIMEOUT IDENTITY of the open device, after it was asked for `seconds`. */
-  const ask = async (file: number, seconds: number) => {
+  /** Requests a timeout. The helper prints the device's `OPTIONS TIMEOUT IDENTITY`. */
+  const requestTimeout = async (file: number, seconds: number) => {
     const request = { file: 'perl', args: [helper, `${seconds}`], clock, timeoutMs: HELPER_MS };
     const result = await run({ ...request, stdin: file });
     const [, options, timeout, identity] = /^(\d+) (\d+) (.*)$/m.exec(result.stdout) ?? [];
@@ -136,17 +144,17 @@ export function linuxWatchdog(
     open: async (seconds) => {
       const open = new OpenDevice(device);
       try {
-        let told = await ask(open.file, seconds);
-        const magicClose = (told.options & MAGIC_CLOSE) !== 0;
+        let reported = await requestTimeout(open.file, seconds);
+        const magicClose = (reported.options & MAGIC_CLOSE) !== 0;
         return {
           get timeoutMs() {
-            return told.timeoutMs;
+            return reported.timeoutMs;
           },
-          identity: told.identity,
+          identity: reported.identity,
           magicClose,
           endless: endless(),
           retime: async (next) => {
-            told = await ask(open.file, next);
+            reported = await requestTimeout(open.file, next);
           },
           keepAlive: () => open.write('1'),
           close: (off) => open.close(off),
@@ -159,7 +167,7 @@ export function linuxWatchdog(
   };
 }
 
-/** As the machine shows it in /sys. */
+/** Reads the device's nowayout flag from /sys. */
 function cannotBeTurnedOff(device: string): boolean {
   try {
     const { rdev } = statSync(device);
@@ -172,7 +180,7 @@ function cannotBeTurnedOff(device: string): boolean {
   }
 }
 
-/** `watchdog.driver: testing` (contract 5.18): a FIFO, which is told the timeout as a line. */
+/** Patroni's `watchdog.driver: testing`: the device is a FIFO, and the timeout is written to it as a line. */
 export function testingWatchdog(device: string): WatchdogDriver {
   return {
     obstacle: () => obstacle(device),

@@ -1,6 +1,6 @@
 /**
- * Keeps the hardware watchdog: active while this node leads, kept alive by proven renewals and by
- * nothing else, turned off on proof that nothing is left to reset the machine for (contract 5.18).
+ * Manages the hardware watchdog. It is active while this node leads, and only confirmed lease renewals ping
+ * it. It is turned off once PostgreSQL is known not to accept writes.
  */
 
 import type { Clock } from '../base/clock.ts';
@@ -18,54 +18,54 @@ import {
 import { TimeoutRefused, type Watchdog, WatchdogError } from './watchdog.ts';
 import type { WatchdogDevice, WatchdogDriver } from './watchdog-device.ts';
 
-/** After it could not be used, ms: meanwhile others lead, where it is required. */
+/** How long a failed device is not retried. With `mode: required`, other members lead meanwhile. */
 const RETRY_MS = 60_000;
-/** For a look at a device that is not open, ms. */
-const CHECKED_MS = 1000;
-/** One that hears nothing and has not reset the machine by so much after its time does not work, ms. */
+/** How long the result of checking a closed device is cached. */
+const CHECK_CACHE_MS = 1000;
+/** A device that has not reset the machine this long after its timeout is considered broken. */
 const OVERDUE_MS = 2000;
 
 export interface WatchdogKeeperOptions {
   readonly clock: Clock;
   readonly policy: WatchdogPolicy;
   readonly driver: WatchdogDriver;
-  /** As the log names it. */
+  /** The device's path, for log messages. */
   readonly device: string;
-  /** The ttl in force. */
+  /** The current `ttl` setting. */
   readonly ttlMs: () => number;
   readonly log: Log;
-  /** Whether it can be used has changed. */
+  /** Called when the watchdog becomes usable or unusable. */
   readonly onChange: (why: string) => void;
 }
 
 export class WatchdogKeeper implements Watchdog {
   readonly #options: WatchdogKeeperOptions;
   #device: WatchdogDevice | null = null;
-  /** What it was last asked for, and has taken; or that this has failed. */
+  /** The timeout that was last requested successfully, or 'failed' if the last request failed. */
   #seconds: number | 'failed' = 0;
-  /** Monotonic ms. */
+  /** When the device resets the machine unless it is pinged, in monotonic ms. */
   #resetAt: number | null = null;
-  /** Of the lease that was last proven, ms. */
+  /** The ttl of the lease whose renewal was last confirmed. */
   #leaseTtlMs = Number.POSITIVE_INFINITY;
-  /** Opening it, or changing its timeout. */
+  /** The pending operation that opens the device or changes its timeout. */
   #changing: Promise<void> | null = null;
-  /** By when it must reset the machine, monotonic ms; null: it is let go. */
+  /** The latest allowed time of a reset, in monotonic ms. Null while the watchdog is released. */
   #deadline: number | null = null;
-  /** While it was changing. */
+  /** True if the deadline changed, or a retry became due, during the pending operation. */
   #wantedAgain = false;
   #closed = false;
   #failure: { readonly why: string; readonly at: number } | null = null;
   #checked: { readonly at: number; readonly why: string | null } | null = null;
   readonly #problems = new WarnOnce((text) => this.#logProblem(text));
-  /** Ends the keep-alives of a device that nothing turns off; null: it is not fed so. */
-  #feeding: (() => void) | null = null;
+  /** Cancels the periodic pings of a released nowayout device. Null while none are scheduled. */
+  #cancelIdlePings: (() => void) | null = null;
 
   constructor(options: WatchdogKeeperOptions) {
     this.#options = options;
   }
 
   get resetAt(): number | null {
-    return this.#feeding === null ? this.#resetAt : null;
+    return this.#cancelIdlePings === null ? this.#resetAt : null;
   }
 
   get changing(): Promise<void> | null {
@@ -75,15 +75,16 @@ export class WatchdogKeeper implements Watchdog {
   proven(deadline: number, leaseTtlMs = Number.POSITIVE_INFINITY): void {
     this.#leaseTtlMs = leaseTtlMs;
     const { timeoutMs = 0 } = this.#device ?? {};
-    // A store that is slow for good would end a primary whose every renewal is proven.
-    this.#want(deadline, keepsTooLong(this.#options.clock.now(), timeoutMs, deadline));
-    // While it changes, nobody knows which timeout a keep-alive would begin.
+    // Shorten the timeout if a ping would outlast the lease. Otherwise a consistently slow etcd would get a
+    // primary fenced although all its renewals succeed.
+    this.#setDeadline(deadline, keepsTooLong(this.#options.clock.now(), timeoutMs, deadline));
+    // During a change it is unknown which timeout a ping would start.
     if (this.#device !== null && this.#changing === null) this.#keepAlive(this.#device, deadline);
   }
 
   async ready(deadline = this.#deadline ?? Number.POSITIVE_INFINITY): Promise<void> {
     const { clock, device, policy } = this.#options;
-    if (secondsBefore(deadline, clock.now()) > 0) this.#want(deadline);
+    if (secondsBefore(deadline, clock.now()) > 0) this.#setDeadline(deadline);
     await this.#changing;
     if (policy.mode !== 'required') return;
     const { failure } = this.facts();
@@ -95,27 +96,29 @@ export class WatchdogKeeper implements Watchdog {
     this.#leaseTtlMs = Number.POSITIVE_INFINITY;
     this.#deadline = null;
     const device = this.#device;
-    if (device === null || this.#feeding !== null) return;
+    if (device === null || this.#cancelIdlePings !== null) return;
     if (device.endless) {
-      this.#feed(device);
-      // With what was left of a lease, a daemon that is busy for a second would lose its machine.
-      if (this.#changing === null && this.#failedLately() === null) this.#prepare();
+      this.#startIdlePings(device);
+      // Restore the usual timeout. With a shortened one, a brief stall of the daemon would reset the
+      // machine.
+      if (this.#changing === null && this.#recentFailure() === null) this.#prepare();
       return;
     }
-    this.#letGo(true);
+    this.#closeDevice(true);
     this.#options.log('info', `the watchdog ${this.#options.device} is turned off`);
   }
 
   facts(): WatchdogFacts {
     const required = this.#options.policy.mode === 'required';
-    const why = required ? this.#whyLately() : this.#failedLately();
+    const why = required ? this.#cachedProblem() : this.#recentFailure();
     if (required && why !== null) return { state: 'failed', failure: why };
-    if (this.#device !== null && this.#feeding === null) return { state: 'active', failure: null };
+    if (this.#device !== null && this.#cancelIdlePings === null)
+      return { state: 'active', failure: null };
     return { state: why === null ? 'idle' : 'failed', failure: null };
   }
 
   close(stopped: boolean): void {
-    this.#starve();
+    this.#stopIdlePings();
     const { log, device } = this.#options;
     const { timeoutMs, endless } = this.#device ?? { timeoutMs: 0, endless: false };
     this.#closed = true;
@@ -124,31 +127,31 @@ export class WatchdogKeeper implements Watchdog {
         'critical',
         `${device} resets this machine in ${timeoutMs} ms: ${endless ? 'the watchdog cannot be turned off (nowayout)' : 'PostgreSQL may still be running'}`,
       );
-    this.#letGo(stopped);
+    this.#closeDevice(stopped);
   }
 
-  /** After ttl was raised the leader key may still be on the lease of before. */
+  /** After `ttl` is raised, the leader key may still be on the previous, shorter lease. */
   get #ttlMs(): number {
     return Math.min(this.#options.ttlMs(), this.#leaseTtlMs);
   }
 
-  #failedLately(): string | null {
+  #recentFailure(): string | null {
     const failed = this.#failure;
     return failed !== null && this.#options.clock.now() - failed.at < RETRY_MS ? failed.why : null;
   }
 
-  /** Health checks ask as well, and cost nothing (rule F6). */
-  #whyLately(): string | null {
+  /** Cached, because health checks call it and must stay cheap (rule F6). */
+  #cachedProblem(): string | null {
     const now = this.#options.clock.now();
-    if (this.#checked === null || now - this.#checked.at >= CHECKED_MS)
-      this.#checked = { at: now, why: this.#why() };
+    if (this.#checked === null || now - this.#checked.at >= CHECK_CACHE_MS)
+      this.#checked = { at: now, why: this.#findProblem() };
     return this.#checked.why;
   }
 
-  /** Why it cannot be used; null: nothing is known against it. */
-  #why(): string | null {
+  /** Returns why the device cannot be used, or null if no reason is known. */
+  #findProblem(): string | null {
     const { device, driver, policy } = this.#options;
-    const failed = this.#failedLately();
+    const failed = this.#recentFailure();
     if (failed !== null) return failed;
     if (this.#device !== null) return null;
     const obstacle = driver.obstacle();
@@ -160,10 +163,10 @@ export class WatchdogKeeper implements Watchdog {
     return unfit === null ? null : `the watchdog ${device} cannot be used: ${unfit}`;
   }
 
-  #want(deadline: number, shorten = false): void {
+  #setDeadline(deadline: number, shorten = false): void {
     this.#wantedAgain ||= deadline !== this.#deadline;
     this.#deadline = deadline;
-    this.#starve();
+    this.#stopIdlePings();
     if (this.#changing === null) this.#prepare(shorten);
   }
 
@@ -175,42 +178,45 @@ export class WatchdogKeeper implements Watchdog {
     return watchdogSeconds(this.#ttlMs, this.#options.policy);
   }
 
-  /** Opens it, or gives it another timeout. Either is a keep-alive, so it gets no more than the lease has left (field D5). */
+  /**
+   * Opens the device or changes its timeout. Both act as a ping, so the timeout is limited to the rest of
+   * the lease (field D5).
+   */
   #prepare(shorten = false): void {
     const device = this.#device;
     const deadline = this.#deadline ?? Number.POSITIVE_INFINITY;
     const usual = this.#usualSeconds;
     const seconds = Math.min(usual, secondsBefore(deadline, this.#options.clock.now()));
     if (device === null) {
-      const why = this.#why();
-      if (why !== null && this.#failedLately() === null) this.#fail(why);
+      const why = this.#findProblem();
+      if (why !== null && this.#recentFailure() === null) this.#fail(why);
       if (why === null && seconds > 0 && !this.#closed) this.#change(this.#open(seconds));
       return;
     }
-    // One that is open counts, whatever has failed lately.
+    // An open device is running, so its timeout is adjusted even after a recent failure.
     if (this.#seconds === usual && this.#inTime && !(shorten && seconds > 0)) return;
     const least = Math.max(1, seconds);
     if (least !== this.#seconds) this.#change(this.#retime(device, least));
   }
 
-  /** What is wanted may be something else by its end. */
+  /** Tracks an operation on the device, and then applies any request that arrived meanwhile. */
   #change(work: Promise<void>): void {
     this.#wantedAgain = false;
     this.#changing = work
       .catch((error: unknown) => this.#fail(messageOf(error)))
       .then(async () => {
         this.#changing = null;
-        this.#starve();
+        this.#stopIdlePings();
         if (this.#deadline === null) this.release();
         else if (this.#wantedAgain) this.proven(this.#deadline, this.#leaseTtlMs);
         await this.#changing;
       });
   }
 
-  /** @throws WatchdogError what it has made of `seconds` will not do between two renewals */
+  /** @throws WatchdogError if the device's timeout is too short for the interval between renewals */
   #accept(device: WatchdogDevice, seconds: number): void {
-    const obeys = device.timeoutMs === seconds * 1000;
-    const unfit = watchdogUnfit(obeys ? this.#usualSeconds * 1000 : device.timeoutMs, this.#ttlMs);
+    const exact = device.timeoutMs === seconds * 1000;
+    const unfit = watchdogUnfit(exact ? this.#usualSeconds * 1000 : device.timeoutMs, this.#ttlMs);
     if (unfit !== null)
       throw new WatchdogError(`the watchdog ${this.#options.device} cannot be used: ${unfit}`);
     this.#seconds = seconds;
@@ -220,10 +226,10 @@ export class WatchdogKeeper implements Watchdog {
     return error instanceof TimeoutRefused && seconds < this.#usualSeconds;
   }
 
-  /** One that nothing turns off is kept, to be fed. */
+  /** Closes a failed device. A nowayout device stays open, because it must still be pinged. */
   #giveUp(device: WatchdogDevice): void {
     this.#seconds = 'failed';
-    if (this.#device === device && !device.endless) this.#letGo(true);
+    if (this.#device === device && !device.endless) this.#closeDevice(true);
   }
 
   async #open(seconds: number): Promise<void> {
@@ -233,7 +239,7 @@ export class WatchdogKeeper implements Watchdog {
     try {
       device = await driver.open(seconds);
     } catch (error) {
-      // Some have one timeout, which may do all the same.
+      // Some devices have a fixed timeout, which may still be short enough.
       if (!this.#onlyTooShort(error, seconds) || this.#closed) throw error;
       return this.#open(this.#usualSeconds);
     }
@@ -258,7 +264,7 @@ export class WatchdogKeeper implements Watchdog {
         'warning',
         `${name} does not support magic close: if the daemon is killed, the watchdog turns off and only the guard process can fence PostgreSQL`,
       );
-    // One that an earlier life left counting has heard nothing yet, unless it took the timeout.
+    // If a previous run left the device running, only a changed timeout has restarted its timer so far.
     if (this.#deadline !== null) this.#keepAlive(device, this.#deadline);
     onChange('the watchdog is active');
   }
@@ -269,15 +275,17 @@ export class WatchdogKeeper implements Watchdog {
     try {
       await device.retime(seconds);
       if (this.#device !== device) return;
-      // Linux takes a new timeout for a keep-alive (scripts/env/watchdog-kernel.sh); not one that the driver refuses.
+      // Linux treats a new timeout as a ping, unless the driver refuses it
+      // (scripts/env/watchdog-kernel.sh).
       if (device.timeoutMs !== formerMs) this.#resetAt = askedAt + device.timeoutMs;
       this.#accept(device, seconds);
     } catch (error) {
       const first = this.#seconds !== 'failed';
       this.#seconds = 'failed';
-      // It has missed one keep-alive by that.
+      // This has cost only one ping.
       if (this.#onlyTooShort(error, seconds) && this.#inTime) return;
-      // One failure of the helper, under the load that made a proof slow, is no reason for a failover.
+      // Retry once: the load that delayed a renewal may also fail the helper, and should not cause a
+      // failover.
       this.#wantedAgain ||= first;
       if (first) return;
       this.#giveUp(device);
@@ -295,9 +303,9 @@ export class WatchdogKeeper implements Watchdog {
       device.keepAlive();
       this.#resetAt = now + device.timeoutMs;
     } catch (error) {
-      // It goes on counting: PostgreSQL is stopped before it resets the machine, unless a later one is heard.
+      // The timer keeps running. Unless a later ping succeeds, PostgreSQL is stopped before the reset.
       this.#fail(messageOf(error));
-      if (this.#resetAt !== null && now > this.#resetAt + OVERDUE_MS) this.#letGo(false);
+      if (this.#resetAt !== null && now > this.#resetAt + OVERDUE_MS) this.#closeDevice(false);
     }
   }
 
@@ -311,20 +319,20 @@ export class WatchdogKeeper implements Watchdog {
 
   #logProblem(text: string): void {
     const { log, policy, driver } = this.#options;
-    // Most machines have none, and by default one is used only where there is one.
+    // Most machines have no watchdog, and the default mode uses one only if it exists.
     const missing = driver.obstacle()?.includes('ENOENT') === true;
     const level = policy.mode === 'required' ? 'error' : missing ? 'info' : 'warning';
     log(level, text);
   }
 
-  #letGo(off: boolean): void {
+  #closeDevice(off: boolean): void {
     this.#device?.close(off);
     this.#device = null;
     this.#resetAt = null;
   }
 
-  /** It would reset a machine on which there is nothing to fence. */
-  #feed(device: WatchdogDevice): void {
+  /** Keeps pinging a released nowayout device, which would otherwise reset a machine with nothing to fence. */
+  #startIdlePings(device: WatchdogDevice): void {
     const { clock, device: name, log } = this.#options;
     log(
       'warning',
@@ -337,13 +345,13 @@ export class WatchdogKeeper implements Watchdog {
       } catch (error) {
         this.#fail(messageOf(error));
       }
-      this.#feeding = clock.after(device.timeoutMs / 4, next);
+      this.#cancelIdlePings = clock.after(device.timeoutMs / 4, next);
     };
     next();
   }
 
-  #starve(): void {
-    this.#feeding?.();
-    this.#feeding = null;
+  #stopIdlePings(): void {
+    this.#cancelIdlePings?.();
+    this.#cancelIdlePings = null;
   }
 }

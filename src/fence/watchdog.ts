@@ -1,45 +1,52 @@
 /**
- * The seam to the hardware watchdog: a device that resets the machine when it hears nothing for its
- * timeout, whatever has become of the daemon, the guard and the kernel's scheduler (contract 5.18).
+ * The interface to the hardware watchdog, which resets the machine unless it is pinged within its timeout.
+ * It works even if the daemon, the guard and the kernel's scheduler have all failed.
  */
 import type { WatchdogFacts } from '../core/model/model.ts';
 
 export interface Watchdog {
-  /** When it resets the machine unless it hears of another proof, monotonic ms; null: it does not. */
+  /**
+   * When the machine is reset unless another renewal is confirmed, in monotonic ms. Null if no reset is
+   * due.
+   */
   readonly resetAt: number | null;
 
-  /** Until it is activated or has another timeout, or that has failed; null: nothing is changing. Never rejects. */
+  /** The pending activation or change of timeout, or null if there is none. Never rejects. */
   readonly changing: Promise<void> | null;
 
   /**
-   * Leadership was proven until `deadline` (monotonic ms): keeps the machine running for one timeout,
-   * if that ends before the lease, and begins to activate a device that is not active. Never waits, never throws.
-   * @param leaseTtlMs of the lease that was proven, which may be shorter than the ttl in force
+   * Reports a confirmed renewal that lasts until `deadline` (monotonic ms). Pings the device if its timeout
+   * ends before the lease does, and begins to activate an inactive device. Never blocks or throws.
+   * @param leaseTtlMs the ttl of the renewed lease, which may be shorter than the current setting
    */
   proven(deadline: number, leaseTtlMs?: number): void;
 
   /**
-   * Active, or not wanted; `automatic` goes on without. Awaited before PostgreSQL becomes a primary.
-   * @param deadline by when it must reset the machine, monotonic ms; absent: as the last proof has it, if any
-   * @throws WatchdogError it is required and cannot be activated, or not for so short a time
+   * Activates the watchdog before PostgreSQL becomes a primary. Mode `automatic` ignores a failure.
+   * @param deadline the latest allowed time of a reset, in monotonic ms; by default that of the last
+   * renewal
+   * @throws WatchdogError if the watchdog is required and cannot be activated with a short enough timeout
    */
   ready(deadline?: number): Promise<void>;
 
-  /** Turns it off. Only on proof that PostgreSQL is stopped or in recovery, or in pause. Never waits, never throws. */
+  /**
+   * Turns the watchdog off. Only for a paused cluster, or a server known to be stopped or in recovery.
+   * Never blocks or throws.
+   */
   release(): void;
 
   facts(): WatchdogFacts;
 
-  /** `stopped`: as `release`. Otherwise it goes on counting after the end of this process. */
+  /** Turns the watchdog off if `stopped`. Otherwise its timer keeps running after the daemon exits. */
   close(stopped: boolean): void;
 }
 
-/** The message says what cannot be used, and why. */
+/** The watchdog cannot be used. The message names the device and the cause. */
 export class WatchdogError extends Error {
   override readonly name = 'WatchdogError';
 }
 
-/** The device is as it was: it takes no timeout so short. */
+/** The device does not accept so short a timeout, and keeps its previous one. */
 export class TimeoutRefused extends WatchdogError {}
 
 /** `watchdog.mode: off` */

@@ -1,4 +1,4 @@
-/** The fence in this process and the guard beside it know one deadline (rule S1, S9). */
+/** The daemon's fence and the guard process share one deadline (rules S1, S9). */
 import { beforeEach, describe, expect, it } from 'vitest';
 import { Fence } from '../../src/fence/fence.ts';
 import { type Guard, GuardError, noGuard } from '../../src/fence/guard.ts';
@@ -12,7 +12,7 @@ let told: string[];
 let mayWrite: boolean;
 let confirms: boolean;
 let fence: Fence;
-/** When it resets the machine, monotonic ms; null: it is not active. */
+/** When the watchdog resets the machine, in monotonic ms. Null while it is inactive. */
 let resetAt: number | null;
 let watched: boolean;
 let changed: Promise<void> | null;
@@ -110,7 +110,7 @@ describe('the fence', () => {
     expect(told).toEqual(['arm 10000', 'disarm', 'arm 10000', 'confirmed', 'watched']);
   });
 
-  it('S1: allows nothing between the time of the watchdog and that of the lease, until the next proof', () => {
+  it('S1: allows nothing between the deadlines of the watchdog and the lease, until the next renewal', () => {
     const lease = { ...given.contender().lease, deadline: inMs(29_950) };
     resetAt = inMs(25_000);
     fence.extend(lease.deadline, TTL_MS);
@@ -121,7 +121,7 @@ describe('the fence', () => {
     expect(fence.limit(lease)).toEqual(lease);
   });
 
-  it('keeps to a watchdog that is opened for a start', async () => {
+  it('follows the deadline of a watchdog that is opened for a start', async () => {
     fence.arm(inMs(10_000), TTL_MS);
     resetAt = inMs(9000);
     await fence.readyToLead();
@@ -152,7 +152,7 @@ describe('the fence', () => {
     expect(told).toEqual(['arm 10000', 'disarm', 'arm 10000', 'arm 10000', 'kill']);
   });
 
-  it('does what makes a leader only with a guard that has confirmed', async () => {
+  it('acquires leadership only after the guard has confirmed', async () => {
     await fence.during(inMs(5000), async () => told.push('work'));
     expect(told).toEqual(['arm 5000', 'confirmed', 'watched', 'work', 'disarm']);
     told = [];
@@ -168,7 +168,7 @@ describe('the fence', () => {
     expect(told).toEqual(['arm 5000', 'confirmed', 'watched', 'arm 20000']);
   });
 
-  it('puts back the deadline that was in force when nothing came of it', async () => {
+  it('restores the previous deadline when the attempt fails', async () => {
     fence.arm(inMs(1000), TTL_MS);
     await fence.during(inMs(5000), async () => undefined);
     expect(told.at(-1)).toBe('arm 1000');
@@ -195,7 +195,7 @@ describe('with a watchdog, the fence', () => {
     expect(told).toEqual(['arm 29950', 'arm 29950']);
   });
 
-  it('has it active before anything becomes a primary, after the guard', async () => {
+  it('activates it after the guard and before any server becomes a primary', async () => {
     await fence.readyToLead();
     expect(told, 'in pause').toEqual(['confirmed']);
     fence.arm(inMs(20_000), TTL_MS);
@@ -221,11 +221,11 @@ describe('with a watchdog, the fence', () => {
       for (let step = 0; step < 5; step++) await Promise.resolve();
     }
     expect(told).toContain('V');
-    // The last stage lets it go as well, in another way.
+    // The last stage also releases the watchdog, by another path.
     expect(clock.now()).toBeLessThan(fence.deadline ?? 0);
   });
 
-  it('turns it off with itself', () => {
+  it('turns it off when the fence is disarmed', () => {
     resetAt = inMs(25_000);
     fence.disarm();
     expect(told).toContain('V');

@@ -1,4 +1,4 @@
-/** A machine without free descriptors or memory for a moment: nobody can be looked at in /proc. */
+/** /proc is briefly unreadable, because the machine has no free descriptors or memory. */
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { identify, isAlive, signalProcess } from '../../src/base/proc.ts';
 import { GuardKeeper } from '../../src/fence/guard-keeper.ts';
@@ -31,7 +31,7 @@ afterEach(() => {
   scene.close();
 });
 
-it('S4: who cannot be looked at is not taken for dead, nor sent a signal', () => {
+it('S4: a process that cannot be inspected is neither considered dead nor signalled', () => {
   const self = identify(process.pid);
   if (self === null) throw new Error('this process is not there');
   machine.short = true;
@@ -41,7 +41,7 @@ it('S4: who cannot be looked at is not taken for dead, nor sent a signal', () =>
   expect(isAlive({ ...self, startTicks: 1 })).toBe(false);
 });
 
-it('S1: a guard that could not be ended at once is ended later: it would shoot, and keeps its lock', async () => {
+it('S1: a guard that could not be killed is killed later, as it would fire and holds the lock', async () => {
   const keeper = new GuardKeeper({
     clock: scene.clock,
     ward: scene.ward,
@@ -64,7 +64,7 @@ it('S1: a guard that could not be ended at once is ended later: it would shoot, 
   keeper.close(true);
 }, 30_000);
 
-it('S1: the guard stays in touch, or it would kill PostgreSQL when its last deadline is over', async () => {
+it('S1: the guard keeps getting commands, or it would fire at its last deadline', async () => {
   const said: string[] = [];
   const log = (_level: string, text: string): void => void said.push(text);
   const keeper = new GuardKeeper({ clock: scene.clock, ward: scene.ward, log, onShot: () => {} });

@@ -1,4 +1,4 @@
-/** Whoever keeps the guard: it confirms, it is replaced when it is good for nothing, it is found again. */
+/** Supervision of the guard process: confirmation, replacement, and adoption after a restart. */
 import { mkdirSync, renameSync } from 'node:fs';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { isAlive, type ProcessIdentity, signalProcess } from '../../src/base/proc.ts';
@@ -59,8 +59,8 @@ async function replaced(former: ProcessIdentity): Promise<ProcessIdentity> {
   });
 }
 
-describe('the keeper of the guard', { timeout: 60_000 }, () => {
-  it('has what it told the guard confirmed', async () => {
+describe('the supervisor of the guard', { timeout: 60_000 }, () => {
+  it('waits for the guard to confirm a command', async () => {
     const keeper = await opened();
     await keeper.ready(DEADLINE_MS);
     expect(keeper.facts()).toEqual({ state: 'disarmed', pid: theGuard().pid });
@@ -97,7 +97,7 @@ describe('the keeper of the guard', { timeout: 60_000 }, () => {
     expect(Math.abs(((await newKeeper().open()) ?? 0) - deadline)).toBeLessThan(LATER_MS / 2);
   });
 
-  it('replaces a killed guard at once when somebody waits for it', async () => {
+  it('replaces a killed guard at once when a caller waits for it', async () => {
     const keeper = await opened();
     const former = theGuard();
     signalProcess(former, 'SIGKILL');
@@ -107,7 +107,7 @@ describe('the keeper of the guard', { timeout: 60_000 }, () => {
     expect(theGuard().pid).not.toBe(former.pid);
   });
 
-  it('finds the guard of an earlier life, with the deadline that it has', async () => {
+  it('adopts the guard of a previous run, with its deadline', async () => {
     const before = await opened();
     const deadline = inMs(LATER_MS);
     before.arm(deadline);
@@ -123,7 +123,7 @@ describe('the keeper of the guard', { timeout: 60_000 }, () => {
     await after.ready(DEADLINE_MS);
   });
 
-  it('ends a guard of an earlier life that does not answer, and starts one', async () => {
+  it('replaces an unresponsive guard of a previous run', async () => {
     const before = await opened();
     before.arm(inMs(LATER_MS));
     const former = theGuard();
@@ -134,7 +134,7 @@ describe('the keeper of the guard', { timeout: 60_000 }, () => {
     expect(theGuard().pid).not.toBe(former.pid);
   });
 
-  it('says what the guard did while nobody looked, and when', async () => {
+  it('logs what the guard killed while no daemon ran, and when', async () => {
     const before = await opened();
     const server = await scene.server();
     before.arm(inMs(0));
@@ -162,7 +162,7 @@ describe('the keeper of the guard', { timeout: 60_000 }, () => {
     await scene.gone([server]);
   });
 
-  it('ends it when it is not needed any more', async () => {
+  it('stops the guard when it is no longer needed', async () => {
     const keeper = await opened();
     const guard = theGuard();
     keeper.close(true);

@@ -1,4 +1,4 @@
-/** A guard process beside processes that look like a PostgreSQL: named postgres, at work in one folder. */
+/** A guard process and fake servers, which are named postgres and run in one folder. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { chmodSync, copyFileSync, mkdirSync, mkdtempSync, realpathSync, rmSync } from 'node:fs';
 import { tmpdir, uptime } from 'node:os';
@@ -36,7 +36,7 @@ export class GuardScene {
     mkdirSync(this.ward.stateDir);
   }
 
-  /** An order to shoot in `ms` from now. */
+  /** A command to fire in `ms` from now. */
   arming(ms: number): string {
     const at = Math.floor(uptime() * 1000 + ms);
     return `arm ${at} ${directoryKey(this.ward.dataDir) ?? '-'}`;
@@ -48,7 +48,7 @@ export class GuardScene {
     return link;
   }
 
-  /** What it answers to one order: its state, and how many it has killed. */
+  /** Sends one command, and returns the guard's state and its number of kills. */
   async told(link: GuardLink, order: string): Promise<string> {
     const id = String(Math.random());
     link.send(`${id} ${order}`);
@@ -58,7 +58,7 @@ export class GuardScene {
     return `${answer.state} ${answer.killed}`;
   }
 
-  /** A process that looks like a server at work in `folder`; `script` is what it does. */
+  /** Starts a fake server that runs `script` in `folder`. */
   async server(
     folder = this.ward.dataDir,
     script = 'while :; do sleep 600 & wait; done',
@@ -71,13 +71,13 @@ export class GuardScene {
     });
   }
 
-  /** One that may be gone before anybody has seen it; tells whether it is still there. */
+  /** Starts a fake server that may be killed at once. The result tells whether it still runs. */
   begun(): () => boolean {
     const { pid } = this.#spawn(this.ward.dataDir, 'sleep 600; :', 'postgres');
     return () => pid !== undefined && readProcess(pid) !== null;
   }
 
-  /** One that is started while the guard shoots, and may be gone before anybody has seen it. */
+  /** Starts a fake server after the guard has fired, so it may be killed at once. */
   async shot(): Promise<void> {
     const child = this.#spawn(this.ward.dataDir, 'sleep 600; :', 'postgres');
     await waitFor('a server to be shot', DEADLINE_MS, () => child.signalCode === 'SIGKILL');

@@ -1,4 +1,4 @@
-/** The guard process itself: at its time everything of the data directory dies, and nothing else (rule S1). */
+/** At the deadline the guard kills all processes of the data directory, and no others (rule S1). */
 import { mkdirSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
@@ -54,12 +54,12 @@ describe('the guard process', { timeout: 60_000 }, () => {
     await scene.gone([frozen, ...children]);
   });
 
-  it('remembers whom it was armed for: they are stopped before it looks for others', async () => {
+  it('stops the processes known since it was armed before it scans for others', async () => {
     const guard = await scene.guard();
     const server = await scene.server();
     const children = await scene.childrenOf(server, 1);
     await scene.told(guard, scene.arming(1000));
-    // It looks at them after its answer to that, and before the next.
+    // The guard lists the processes between this reply and the next.
     await scene.told(guard, 'ask');
     signalProcess(server, 'SIGKILL');
     await scene.gone([server, ...children]);
@@ -89,7 +89,7 @@ describe('the guard process', { timeout: 60_000 }, () => {
     await scene.gone([server]);
   });
 
-  it('stays after its shot: what appears later dies too, until it is told otherwise', async () => {
+  it('keeps killing new processes after it has fired, until the next command', async () => {
     const guard = await scene.guard();
     expect(await scene.told(guard, scene.arming(0))).toBe('fired 0');
     await scene.shot();
@@ -100,7 +100,7 @@ describe('the guard process', { timeout: 60_000 }, () => {
     expect(isAlive(legitimate)).toBe(true);
   });
 
-  it('is called off by a later time', async () => {
+  it('is postponed by a later deadline', async () => {
     const guard = await scene.guard();
     const server = await scene.server();
     await scene.told(guard, scene.arming(DEADLINE_MS));
@@ -108,7 +108,7 @@ describe('the guard process', { timeout: 60_000 }, () => {
     expect(isAlive(server)).toBe(true);
   });
 
-  it('is not ended by what ends a daemon, its terminal or its service', async () => {
+  it('ignores the signals that stop a daemon, its terminal or its service', async () => {
     const guard = await scene.guard();
     for (const signal of ['SIGTERM', 'SIGINT', 'SIGHUP', 'SIGQUIT'] as const)
       signalProcess(guard.identity, signal);
@@ -116,7 +116,7 @@ describe('the guard process', { timeout: 60_000 }, () => {
     expect(readProcess(guard.identity.pid)?.session).toBe(guard.identity.pid);
   });
 
-  it('outlives the daemon that talked to it, and keeps what it was told', async () => {
+  it('outlives the daemon and keeps its deadline', async () => {
     const guard = await scene.guard();
     await scene.told(guard, scene.arming(LATER_MS));
     guard.close();
@@ -145,14 +145,14 @@ describe('the guard process', { timeout: 60_000 }, () => {
     await scene.shot();
   });
 
-  it('takes no notice of what it does not understand', async () => {
+  it('ignores invalid commands', async () => {
     const guard = await scene.guard();
     guard.send('1 arm soon');
     guard.send('garbage');
     expect(await scene.told(guard, 'ask')).toBe('disarmed 0');
   });
 
-  it('ends when it is told to', async () => {
+  it('exits on command', async () => {
     const guard = await scene.guard();
     guard.send('1 end');
     await scene.gone([guard.identity]);

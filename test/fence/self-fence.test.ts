@@ -1,4 +1,4 @@
-/** Rule S1: done by the deadline, whatever PostgreSQL does; nothing when it is armed again in time. */
+/** Rule S1: PostgreSQL is stopped by the deadline, unless the deadline is extended in time. */
 import { beforeEach, describe, expect, it } from 'vitest';
 import { SelfFence } from '../../src/fence/self-fence.ts';
 import { ManualClock } from '../store/manual-clock.ts';
@@ -8,7 +8,7 @@ let clock: ManualClock;
 let done: string[];
 let primary: boolean;
 let fence: SelfFence;
-/** So many times it fails to look at the processes. */
+/** How many times listing the processes fails. */
 let cannotLook: number;
 let logged: string[];
 
@@ -61,7 +61,7 @@ describe('the fence', () => {
     expect(done).toEqual(['stop fast', 'signal immediate', 'freeze', 'kill']);
   });
 
-  it('is called off by a later deadline', () => {
+  it('is cancelled by a later deadline', () => {
     clock.advance(6000);
     fence.arm(clock.now() + 10_000, TTL_MS);
     clock.advance(6900);
@@ -91,7 +91,7 @@ describe('the fence', () => {
     expect(done).toEqual([]);
   });
 
-  it('shoots when the server becomes a primary between two stages', () => {
+  it('stops a server that becomes a primary between two stages', () => {
     primary = false;
     clock.advance(9000);
     primary = true;
@@ -105,7 +105,7 @@ describe('the fence', () => {
     expect(done).toContain('kill');
   });
 
-  it('stands down when told', () => {
+  it('does nothing after it is disarmed', () => {
     fence.disarm();
     clock.advance(20_000);
     expect(done).toEqual([]);

@@ -1,4 +1,4 @@
-/** Watchdog devices as far as a machine without one can show them (contract 5.18). */
+/** The watchdog drivers, as far as they can be tested without a device. */
 import { execFileSync } from 'node:child_process';
 import {
   closeSync,
@@ -25,7 +25,7 @@ beforeEach(() => {
 afterEach(() => rmSync(folder, { recursive: true }));
 
 describe('the testing driver', () => {
-  /** What the FIFO has been told. */
+  /** What was written to the FIFO. */
   let read: () => string;
   let reader: number;
 
@@ -37,7 +37,7 @@ describe('the testing driver', () => {
   });
   afterEach(() => closeSync(reader));
 
-  it('tells its FIFO the timeout as a line, each keep-alive, and the end', async () => {
+  it('writes the timeout, each ping and the magic close to its FIFO', async () => {
     const open = await testingWatchdog(device).open(25);
     expect(read()).toBe('Ctimeout=25\n');
     open.keepAlive();
@@ -48,7 +48,7 @@ describe('the testing driver', () => {
     expect(read()).toBe('');
   });
 
-  it('says nothing at an end that leaves it counting', async () => {
+  it('writes nothing when it is closed without being turned off', async () => {
     const open = await testingWatchdog(device).open(25);
     read();
     open.close(false);
@@ -64,7 +64,7 @@ describe('the testing driver', () => {
 });
 
 describe("the kernel's device", () => {
-  /** In the place of bin/tenure-watchdog: says `answer`, and how it was asked on the device. */
+  /** A stand-in for bin/tenure-watchdog that prints `answer` and writes its arguments to the device. */
   const helped = (answer: string) => {
     writeFileSync(device, '');
     const helper = join(folder, 'helper');
@@ -76,7 +76,7 @@ describe("the kernel's device", () => {
     return { driver: linuxWatchdog(device, new RealClock(), helper), asked };
   };
 
-  it('is asked by a helper that has it as its standard input', async () => {
+  it('is configured by a helper that has it as its standard input', async () => {
     const { driver, asked } = helped('33152 25 Software Watchdog');
     const open = await driver.open(25);
     expect(open).toMatchObject({
@@ -90,19 +90,19 @@ describe("the kernel's device", () => {
     expect(lines).toBe(`25 ${device}\n1V`);
   });
 
-  it('that cannot be told the timeout is turned off again', async () => {
+  it('is turned off again if its timeout cannot be set', async () => {
     const { driver } = helped('256 60 Fixed');
     await expect(driver.open(25)).rejects.toThrow('has a timeout of 60 s and does not accept 25 s');
     expect(execFileSync('cat', [device], { encoding: 'utf8' })).toBe('V');
   });
 
-  it('that may wait for less than it was asked for has its own time', async () => {
+  it('reports its own timeout if that is shorter than requested', async () => {
     const open = await helped('128 16 Short').driver.open(25);
     expect(open).toMatchObject({ timeoutMs: 16_000, magicClose: false });
     open.close(true);
   });
 
-  it('that is something else is refused by the helper itself', async () => {
+  it('is refused by the helper if it is not a watchdog', async () => {
     const driver = linuxWatchdog('/dev/null', new RealClock());
     expect(driver.obstacle()).toBeNull();
     expect(driver.endless()).toBe(false);
@@ -111,7 +111,7 @@ describe("the kernel's device", () => {
     );
   });
 
-  it('that is missing is an obstacle', () => {
+  it('is reported as unusable if it is missing', () => {
     expect(linuxWatchdog(device, new RealClock()).obstacle()).toContain('ENOENT');
   });
 });

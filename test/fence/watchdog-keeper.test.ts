@@ -1,4 +1,4 @@
-/** The hardware watchdog over a device of the test's own (contract 5.18; field D4, D5). */
+/** The hardware watchdog, with a fake device (field D4, D5). */
 import { beforeEach, describe, expect, it } from 'vitest';
 import type { WatchdogPolicy } from '../../src/core/model/watchdog.ts';
 import { TimeoutRefused, WatchdogError } from '../../src/fence/watchdog.ts';
@@ -11,7 +11,7 @@ let clock: ManualClock;
 let told: string[];
 let logged: string[];
 let ttlMs: number;
-/** The device's own idea of its timeout, seconds; null: as it is told. */
+/** The device's fixed timeout in seconds, or null if it accepts any. */
 let stubborn: number | null;
 let obstacle: string | null;
 let endless: boolean;
@@ -78,7 +78,7 @@ const watchdog = (change: Partial<WatchdogPolicy> = {}): WatchdogKeeper =>
 const settle = async (): Promise<void> => {
   for (let turn = 0; turn < 20; turn++) await Promise.resolve();
 };
-/** As a renewal that was sent now and answered at once. */
+/** Simulates a renewal that is sent now and confirmed at once. */
 const proven = (one: WatchdogKeeper, forMs = ttlMs - 50): number | null => {
   one.proven(clock.now() + forMs);
   return one.resetAt;
@@ -115,7 +115,7 @@ describe('the watchdog', () => {
     expect(told).toEqual([expected, '1']);
   });
 
-  it('D5: hears nothing of a proof that came so late that it would wait beyond the lease', async () => {
+  it('D5: is not pinged for a renewal so late that its timeout would outlast the lease', async () => {
     const one = await active();
     proven(one, 900);
     await one.changing;
@@ -140,7 +140,7 @@ describe('the watchdog', () => {
     expect([one.facts().state, one.resetAt]).toEqual(['active', clock.now() + 9000]);
   });
 
-  it('S1: that fails late in a lease is not opened for longer', async () => {
+  it('S1: is not opened for longer after a failure late in a lease', async () => {
     const one = watchdog({ mode: 'required' });
     broken = true;
     proven(one, 9500);
@@ -149,7 +149,7 @@ describe('the watchdog', () => {
     expect([one.facts().state, told]).toEqual(['failed', []]);
   });
 
-  it('that has one timeout is not given up for a slow proof', async () => {
+  it('is not given up after a slow renewal if its timeout is fixed', async () => {
     stubborn = 25;
     const one = watchdog({ mode: 'required' });
     await one.ready(clock.now() + 25_100);
@@ -162,7 +162,7 @@ describe('the watchdog', () => {
     expect(one.resetAt).toBe(clock.now() + 25_000);
   });
 
-  it('is opened again when it was let go and wanted while it got another timeout', async () => {
+  it('is opened again when it was released and requested during a change of timeout', async () => {
     const one = await active({ mode: 'required' });
     proven(one, 9500);
     one.release();
@@ -170,7 +170,7 @@ describe('the watchdog', () => {
     expect(one.resetAt).toBe(clock.now() + 9000);
   });
 
-  it('S1: that is opened late in a lease waits for what is left of it, until the next proof', async () => {
+  it('S1: gets only the rest of the lease when it is opened late, until the next renewal', async () => {
     const one = watchdog({ mode: 'required' });
     await one.ready(clock.now() + 4500);
     proven(one);
@@ -178,7 +178,7 @@ describe('the watchdog', () => {
     expect(told).toEqual(['open 4', '1', 'timeout 25']);
   });
 
-  it('is not opened for less than a second, which is not held against it', async () => {
+  it('is not opened for less than a second, which does not count as a failure', async () => {
     const one = watchdog({ mode: 'required' });
     await expect(one.ready(clock.now() + 900)).rejects.toThrow('in time');
     expect([told, one.facts().failure]).toEqual([[], null]);
@@ -192,7 +192,7 @@ describe('the watchdog', () => {
     expect(one.resetAt).toBe(clock.now() + 9000);
   });
 
-  it('is turned off when it is let go, once', async () => {
+  it('is turned off once when it is released', async () => {
     const one = await active();
     one.release();
     one.release();
@@ -203,7 +203,7 @@ describe('the watchdog', () => {
     expect(told).toEqual(['V', 'open 25', '1']);
   });
 
-  it('does not stay open when it was let go while it was being opened', async () => {
+  it('does not stay open when it was released while it was being opened', async () => {
     const one = watchdog();
     proven(one);
     one.release();
@@ -212,7 +212,7 @@ describe('the watchdog', () => {
     expect(one.facts().state).toBe('idle');
   });
 
-  it('D4: goes on counting when the daemon ends beside a PostgreSQL that may be running', async () => {
+  it('D4: keeps running when the daemon exits while PostgreSQL may be running', async () => {
     (await active()).close(false);
     expect(told).toEqual(['close']);
     expect(logged.at(-1)).toContain('critical: /dev/watchdog resets this machine in 25000 ms');
@@ -287,7 +287,7 @@ describe('the watchdog', () => {
     );
   });
 
-  it('that failed is tried again after a minute', async () => {
+  it('is tried again a minute after a failure', async () => {
     broken = true;
     const one = watchdog({ mode: 'required' });
     await expect(one.ready()).rejects.toThrow('EIO');
@@ -298,7 +298,7 @@ describe('the watchdog', () => {
     expect(one.facts()).toEqual({ state: 'active', failure: null });
   });
 
-  it('that can no longer be written to has its time, and is given up after it', async () => {
+  it('is given up only after its timeout when it can no longer be written to', async () => {
     const one = await active({ mode: 'required' });
     const resetAt = clock.now() + 25_000;
     broken = true;
@@ -311,7 +311,7 @@ describe('the watchdog', () => {
   });
 });
 
-describe('a watchdog that nothing turns off', () => {
+describe('a nowayout watchdog', () => {
   beforeEach(() => {
     endless = true;
   });
@@ -323,7 +323,7 @@ describe('a watchdog that nothing turns off', () => {
     expect(logged.at(-1)).toContain('nowayout');
   });
 
-  it('S1: is not fed below a primary that is started again', async () => {
+  it('S1: gets no idle pings once a primary is started again', async () => {
     const one = await active({ mode: 'required' });
     one.release();
     await one.ready(clock.now() + 10_000);
@@ -334,7 +334,7 @@ describe('a watchdog that nothing turns off', () => {
     expect(told).toContain('timeout 25');
   });
 
-  it('is fed when it was let go while it was being opened', async () => {
+  it('gets idle pings when it was released while it was being opened', async () => {
     const one = watchdog({ mode: 'required' });
     proven(one);
     one.release();
@@ -343,7 +343,7 @@ describe('a watchdog that nothing turns off', () => {
     expect(told).toEqual(['open 25', '1', '1']);
   });
 
-  it('is fed after it could not be given another timeout', async () => {
+  it('gets idle pings after a change of timeout has failed', async () => {
     const one = await active({ mode: 'required' });
     helperFails = true;
     ttlMs = 60_000;

@@ -1,4 +1,4 @@
-/** Breaks of failsafe mode (contract 5.4). */
+/** Mutants of failsafe mode. */
 import type { Variant } from './variant.ts';
 
 const modes = { failsafe: true };

@@ -10,9 +10,9 @@ export const guardVariants: readonly Variant[] = [
     kinds: ['pause at promotion', 'node crash', 'switchover', 'daemon crash'],
     edits: [
       {
-        find: '    this.#guard.arm(deadline);\n    this.#self.arm(deadline, term.ttlMs);',
+        find: '    this.#guard.arm(deadline);\n    this.#selfFence.arm(deadline, term.ttlMs);',
         replace:
-          '    if (this.#self.deadline !== null) this.#guard.arm(deadline);\n    this.#self.arm(deadline, term.ttlMs);',
+          '    if (this.#selfFence.deadline !== null) this.#guard.arm(deadline);\n    this.#selfFence.arm(deadline, term.ttlMs);',
       },
       {
         find: '    this.#guard.arm(deadline);\n    try {',

@@ -34,7 +34,7 @@ export const slotVariants: readonly Variant[] = [
   },
   {
     name: 'found-slots-not-retained',
-    what: 'a member whose data were rewound makes no slot for one that is away (x-62)',
+    what: 'a member whose data were rewound makes no slot for one that is away',
     within: 10_000,
     slow: true,
     kinds: ['node crash', 'isolate', 'cut from store'],
@@ -42,7 +42,7 @@ export const slotVariants: readonly Variant[] = [
   },
   {
     name: 'found-slots-of-a-copy',
-    what: 'slots on standbys follow those of a leader that was copied while their member was down (wal1-33)',
+    what: 'slots on standbys follow those of a leader that was copied while their member was down',
     within: 5000,
     slow: true,
     kinds: ['node crash', 'isolate', 'disk hangs', 'switchover'],

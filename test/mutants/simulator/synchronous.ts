@@ -1,4 +1,4 @@
-/** Breaks of synchronous replication (contract 5.15; rules S2, S5). */
+/** Mutants of synchronous replication (rules S2, S5). */
 import type { Variant } from './variant.ts';
 
 const on = { synchronous: 'on', failsafe: false } as const;
@@ -99,7 +99,7 @@ export const synchronousVariants: readonly Variant[] = [
   },
   {
     name: 'emptied-at-once',
-    what: '/sync is emptied although its standby was there a moment ago (contract 5.15)',
+    what: '/sync is emptied although its standby was there a moment ago',
     within: 500,
     kinds: ['kill postmaster', 'cut nodes', 'isolate', 'daemon crash'],
     modes: { ...on, strict: false },
