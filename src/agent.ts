@@ -1,4 +1,4 @@
-/** The daemon's entry point: `tenure CONFIG.yml`. Arguments, signals, exit codes; no more. */
+/** The daemon's entry point, `tenure CONFIG.yml`. It handles arguments, signals and exit codes. */
 import './base/interpreted-schemas.ts';
 import { parseArgs } from 'node:util';
 import { hideMemory } from './base/core-dumps.ts';
@@ -30,7 +30,7 @@ const USAGE = `usage: tenure CONFIG.yml                               run the da
        tenure --generate-config [--dsn DSN] [FILE]     write a configuration for a running PostgreSQL
        tenure --version`;
 
-/** Else it leaves files that the right user cannot read: the next start, and PostgreSQL's, would fail on them. */
+/** Root would create files that the PostgreSQL user cannot read, and later starts would fail on them. */
 const AS_ROOT =
   'tenure: cannot run as root: start the daemon as the user who owns the data directory (sudo -u postgres tenure …)';
 
@@ -46,13 +46,13 @@ const OPTIONS = {
 } as const;
 
 async function main(): Promise<number> {
-  // It would end the process until there is a daemon to reload, and systemd calls that a clean end.
+  // Until reloads are handled, SIGHUP would terminate the process, and systemd counts that as a clean exit.
   process.on('SIGHUP', () => undefined);
   hideMemory();
   const notifySocket = takeLauncherVariables();
-  const asked = readArguments();
-  if (typeof asked === 'number') return asked;
-  const { path, options } = asked;
+  const args = readArguments();
+  if (typeof args === 'number') return args;
+  const { path, options } = args;
   try {
     if (options['generate-sample-config']) return writeSample(path);
     if (options['generate-config']) return await writeConfigOf(path, options.dsn);
@@ -92,16 +92,16 @@ function readArguments():
   }
 }
 
-/** `mayBeOld`: where the file cannot be used, the last good one may stand in, with the reason as `problem`. */
+/** With `allowLastGood`, an unusable file is replaced by the last good one, and `problem` gives the reason. */
 function readConfig(
   path: string | undefined,
-  mayBeOld: boolean,
+  allowLastGood: boolean,
 ): (Loaded & { readonly problem?: string }) | null {
   try {
     return loadConfig(path, process.env);
   } catch (error) {
     if (!(error instanceof ConfigError)) throw error;
-    const old = mayBeOld ? lastGood(path, process.env) : null;
+    const old = allowLastGood ? lastGood(path, process.env) : null;
     if (old !== null) {
       const problem = `the configuration cannot be used; starting with the last good one, saved at ${old.savedAt}: ${error.message}`;
       return { ...old, problem };
@@ -117,42 +117,42 @@ async function serve(
   notifySocket: number | null,
 ): Promise<number> {
   const { config, warnings, problem } = loaded;
-  const log = logOptions(config.log);
+  const logging = logOptions(config.log);
   // The levels are applied by `filtered`, for each logger.
   const logger = openLog({
-    ...log.options,
+    ...logging.options,
     level: 'DEBUG',
     member: config.name,
     secrets: secretsToMask(config),
   });
   let levels = config.log;
-  const say = filtered(
+  const log = filtered(
     () => levels,
     (level, text, fields) => logger[level](text, fields),
   );
-  const configLog = named('config', say);
+  const configLog = named('config', log);
   if (problem !== undefined) configLog('error', problem);
-  for (const warning of [...warnings, ...log.warnings]) configLog('warning', warning);
-  say(
+  for (const warning of [...warnings, ...logging.warnings]) configLog('warning', warning);
+  log(
     'info',
     `Tenure ${TENURE_VERSION}: starting member ${config.name} of cluster ${config.scope}, process ${process.pid}`,
     { event: 'daemon.started' },
   );
-  const daemon = assemble(config, say, logger.mask);
+  const daemon = createDaemon(config, log, logger.mask);
   if (daemon === null) {
     await logger.close();
     return 1;
   }
-  const systemd = new SystemdNotifier(notifySocket, (text) => say('warning', text));
+  const systemd = new SystemdNotifier(notifySocket, (text) => log('warning', text));
   const stop = (): void => {
     systemd.stopping();
     daemon.stop();
   };
   process.on('SIGTERM', stop);
   process.on('SIGINT', stop);
-  const reloads = new Reloads((text) => say('error', text, { event: 'reload.failed' }));
+  const reloads = new Reloads((text) => log('error', text, { event: 'reload.failed' }));
   const reload = (): void => {
-    const reloaded = reloadConfig(path, say, (config) => {
+    const reloaded = reloadConfig(path, log, (config) => {
       logger.hide(secretsToMask(config));
       const apply = daemon.prepare(config);
       levels = config.log;
@@ -163,28 +163,28 @@ async function serve(
     reloads.add(reloaded.apply, () => keepLastGood(path, reloaded, new Date()));
   };
   process.on('SIGHUP', () => systemd.reloading(reload));
-  // A promise that nobody looked at is a bug, but no reason to leave a primary without its keeper.
+  // An unhandled rejection is a bug, but exiting would leave a primary unmanaged.
   process.on('unhandledRejection', (reason) =>
-    say('error', `unhandled rejection, please report it as a bug: ${String(reason)}`),
+    log('error', `unhandled rejection, please report it as a bug: ${String(reason)}`),
   );
   const onStarted = (): void => {
     systemd.ready();
     if (problem === undefined) void keepLastGood(path, loaded, new Date());
   };
   const exit = await daemon.run(onStarted);
-  say(exit.code === 0 ? 'info' : 'critical', exit.message, {
+  log(exit.code === 0 ? 'info' : 'critical', exit.message, {
     event: exit.code === 0 ? 'daemon.stopped' : 'daemon.failed',
   });
   await logger.close();
   return exit.code;
 }
 
-/** Everybody knows the scope and the name: masking one would reveal that it is also a password. */
+/** The scope and the name are public, so masking one would reveal that it is also a password. */
 function secretsToMask(config: Config): readonly string[] {
   return secretsOf(config).filter((secret) => secret !== config.scope && secret !== config.name);
 }
 
-/** A log that cannot be written, as on a disk that is read-only or gone, is no reason to leave PostgreSQL alone. */
+/** Falls back to standard output, because an unwritable log must not leave PostgreSQL unmanaged. */
 function openLog({ file, ...others }: LogOptions): RootLogger {
   if (file === undefined) return createLogger(others);
   try {
@@ -199,42 +199,42 @@ function openLog({ file, ...others }: LogOptions): RootLogger {
   }
 }
 
-/** What cannot work at all, such as a missing binary, is said once and ends the start. */
-function assemble(config: Config, say: Log, mask: (text: string) => string): Daemon | null {
+/** Logs a fatal configuration problem, such as a missing binary, and returns null. */
+function createDaemon(config: Config, log: Log, mask: (text: string) => string): Daemon | null {
   try {
-    return new Daemon(config, say, mask);
+    return new Daemon(config, log, mask);
   } catch (error) {
     if (!(error instanceof ConfigError || error instanceof PostgresError)) throw error;
-    say('critical', error.message, { event: 'daemon.failed' });
+    log('critical', error.message, { event: 'daemon.failed' });
     return null;
   }
 }
 
-/** A file that cannot be used leaves the configuration in force as it is. */
+/** Returns null if the file is unusable. The current configuration then stays. */
 function reloadConfig(
   path: string | undefined,
-  say: Log,
+  log: Log,
   prepare: (config: Config) => () => Promise<void>,
 ): (Loaded & { readonly apply: () => Promise<void> }) | null {
   try {
     const loaded = loadConfig(path, process.env);
     const apply = prepare(loaded.config);
-    say('info', 'reloading the local configuration', { event: 'reload.started' });
+    log('info', 'reloading the local configuration', { event: 'reload.started' });
     return { ...loaded, apply };
   } catch (error) {
-    say('error', `reload failed; keeping the current configuration: ${messageOf(error)}`, {
+    log('error', `reload failed; keeping the current configuration: ${messageOf(error)}`, {
       event: 'reload.failed',
     });
     return null;
   }
 }
 
-// Sockets that a silent peer keeps open must not keep a stopped daemon alive. No await out here: the built
-// file is a script.
+// Exit explicitly, as an unresponsive peer's socket could keep the process alive. The bundle is a script,
+// so top-level await is not available.
 void main().then(
   (code) => process.exit(code),
   (error: unknown) => {
-    // Without a loop this process would stay, deaf to SIGTERM, and look alive to whoever is to start it again.
+    // Otherwise the process would linger, ignore SIGTERM, and look healthy to the service manager.
     const text = error instanceof Error ? (error.stack ?? error.message) : String(error);
     process.stderr.write(`tenure: unexpected error, please report it as a bug: ${text}\n`);
     process.exit(1);

@@ -1,10 +1,10 @@
-/** What comes with this daemon and is no part of its code: the fence's own programs, the sample configuration. */
+/** Locates files that ship with Tenure, such as the guard script and the sample configuration. */
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 
 /**
- * In this package, whether this is run from src/ or from what was built of it. Null: it is not there.
- * @param path from the package's own folder
+ * Finds a file of this package, from src/ or from the bundle. Returns null if it is missing.
+ * @param path relative to the package root
  */
 export function ownFile(path: string, from: string = import.meta.dirname): string | null {
   for (let folder = from; ; folder = dirname(folder)) {

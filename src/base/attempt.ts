@@ -1,8 +1,8 @@
-/** Bounded work whose failure is reported as a value. */
+/** Runs work with a timeout, and returns a failure as a value. */
 import { type Clock, within } from './clock.ts';
 import { messageOf } from './errors.ts';
 
-/** Never rejects. After `ms` the work itself goes on. */
+/** Never rejects. A timeout does not cancel the work. */
 export async function attempt<T>(
   clock: Clock,
   ms: number,

@@ -1,10 +1,10 @@
 /**
- * Time. Inside the agent it is monotonic milliseconds that also count the machine's suspend
- * (rules S1, S10); wall time exists only in text for people.
+ * The daemon measures time in monotonic milliseconds that include system suspend (rules S1, S10).
+ * Wall-clock time is used only for output.
  */
 import { uptime } from 'node:os';
 
-/** A thing that can cut a wait short. */
+/** Wakes a loop before its wait is over. */
 export interface Waker {
   /** Ends the wait in progress, or the next one when none is. */
   hint(reason: string): void;
@@ -13,15 +13,15 @@ export interface Waker {
 export interface Clock {
   /** Monotonic ms, suspend included, unaffected by clock steps. */
   now(): number;
-  /** For people and for wire formats that ask for it. */
+  /** Wall-clock time, for messages and for formats that require it. */
   wall(): Date;
   /** Resolves after `ms`, at most 24 days, or at once when `signal` aborts; never rejects. */
   wait(ms: number, signal?: AbortSignal): Promise<void>;
   /** Calls back once after `ms`, at most 24 days; the returned function cancels it. */
   after(ms: number, call: () => void): () => void;
   /**
-   * Calls back once when `now()` has reached `instant`, also when that happens while the machine is
-   * suspended: then within 100 ms of its waking. The returned function cancels it.
+   * Calls back once when `now()` reaches `instant`. If the machine is suspended then, the call comes within
+   * 100 ms of the resume. The returned function cancels it.
    */
   at(instant: number, call: () => void): () => void;
 }
@@ -29,13 +29,13 @@ export interface Clock {
 /** Differences up to this size are the 10 ms steps of the boot clock, not a suspend. */
 const BOOT_CLOCK_STEP_MS = 25;
 
-/** The boot clock costs a system call or two: it is read again after this time at the earliest. */
-const LOOK_EVERY_MS = 5;
+/** Minimum interval between readings of the boot clock, each of which costs a system call or two. */
+const BOOT_CLOCK_INTERVAL_MS = 5;
 
-/** Timers do not run while the machine is suspended: longer ones look at the clock this often. */
+/** Timers do not run during a suspend, so long waits check the clock at this interval. */
 const LONGEST_TIMER_MS = 100;
 
-/** What Node's timers can count, ms (24.8 days): a longer one would end after 1 ms. */
+/** The longest delay of a Node.js timer (24.8 days). A longer one would fire after 1 ms. */
 const TIMER_LIMIT_MS = 2 ** 31 - 1;
 
 function timerMs(ms: number): number {
@@ -45,29 +45,30 @@ function timerMs(ms: number): number {
 export class RealClock implements Clock {
   readonly #onLate: ((ms: number) => void) | undefined;
   #suspendedMs = 0;
-  #lookedAt = Number.NEGATIVE_INFINITY;
+  #bootClockReadAt = Number.NEGATIVE_INFINITY;
   readonly #origin = uptime() * 1000 - performance.now();
 
-  /** @param onLate told of every wait that ran its full time: by how many ms it ended late */
+  /** @param onLate is called after each completed wait, with how many ms late it ended */
   constructor(onLate?: (ms: number) => void) {
     this.#onLate = onLate;
   }
 
   now(): number {
     const fine = performance.now();
-    if (fine - this.#lookedAt >= LOOK_EVERY_MS) this.#look(fine);
+    if (fine - this.#bootClockReadAt >= BOOT_CLOCK_INTERVAL_MS) this.#detectSuspend(fine);
     return fine + this.#origin + this.#suspendedMs;
   }
 
   /**
-   * Where /proc/uptime cannot be read (no descriptor is left, a container's lxcfs has died) Node gives the
-   * machine's own time in whole seconds. In a container that may be ahead by months, and no lease would be good any
-   * more. One reading in a hundred looks like that by chance: the next one tells.
+   * Detects a suspend by comparing with the boot clock. If /proc/uptime is unreadable (no free descriptor,
+   * or a container's lxcfs has died), Node.js returns the host's uptime in whole seconds. In a container
+   * that can be months ahead and would expire every lease, so whole numbers are ignored. This also skips
+   * one valid reading in a hundred, which the next call makes up for.
    */
-  #look(fine: number): void {
+  #detectSuspend(fine: number): void {
     const seconds = uptime();
     if (Number.isInteger(seconds)) return;
-    this.#lookedAt = fine;
+    this.#bootClockReadAt = fine;
     // Not `fine`: this process may have been preempted since that reading.
     const behind = seconds * 1000 - performance.now() - this.#origin - this.#suspendedMs;
     if (behind > BOOT_CLOCK_STEP_MS) this.#suspendedMs += behind;
@@ -101,23 +102,23 @@ export class RealClock implements Clock {
 
   at(instant: number, call: () => void): () => void {
     let timer: NodeJS.Timeout;
-    const look = (): void => {
+    const check = (): void => {
       const left = instant - this.now();
-      if (left > 0) timer = setTimeout(look, Math.min(left, LONGEST_TIMER_MS));
+      if (left > 0) timer = setTimeout(check, Math.min(left, LONGEST_TIMER_MS));
       else call();
     };
-    timer = setTimeout(look, Math.max(0, Math.min(instant - this.now(), LONGEST_TIMER_MS)));
+    timer = setTimeout(check, Math.max(0, Math.min(instant - this.now(), LONGEST_TIMER_MS)));
     return () => clearTimeout(timer);
   }
 }
 
-/** Rejects with `TimeoutError` when `work` has not settled after `ms`; the work itself goes on. */
+/** Work did not finish in time. It may still be running. */
 export class TimeoutError extends Error {
   override readonly name = 'TimeoutError';
 }
 
 /**
- * Bounds a promise. The only way in this code base to put a deadline on work that has none.
+ * Adds a timeout to a promise. The work itself is not cancelled.
  * @throws TimeoutError after `ms`
  */
 export function within<T>(clock: Clock, ms: number, what: string, work: Promise<T>): Promise<T> {

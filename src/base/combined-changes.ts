@@ -1,22 +1,22 @@
 import { SingleFlight } from './single-flight.ts';
 
 /**
- * Changes of one record that is written as a whole: one write after the other, each change made to what the one before
- * has left. Changes that come while one is under way, or in one turn, share the next.
+ * Serializes changes to a record that is written as a whole. Each change applies to the result of the
+ * previous one. Changes that arrive during a write, or in the same event loop turn, share the next write.
  */
 export class CombinedChanges<T> {
   readonly #writes: SingleFlight<void>;
-  /** Those that the next write has in it, all of them together. */
+  /** The changes that the next write will include. */
   readonly #changes: ((record: T) => T)[] = [];
 
-  /** @param read the record as the last write that succeeded has left it */
+  /** @param read returns the record as of the last successful write */
   constructor(read: () => T, write: (record: T) => Promise<void>) {
     this.#writes = new SingleFlight(() =>
       write(this.#changes.splice(0).reduce((record, each) => each(record), read())),
     );
   }
 
-  /** Resolves when the change is written; rejects as the write does, and later changes are tried all the same. */
+  /** Resolves when the change is written. A failed write rejects, but does not stop later changes. */
   make(change: (record: T) => T): Promise<void> {
     this.#changes.push(change);
     return this.#writes.run();

@@ -1,4 +1,4 @@
-/** Files that are there completely or not at all, also after a power cut (S8). */
+/** File helpers, including atomic writes that survive a power failure (rule S8). */
 import {
   type FileHandle,
   lstat,
@@ -33,8 +33,8 @@ export async function writeAtomically(path: string, text: string, mode: number):
 }
 
 /**
- * An empty file, durable with one fsync: of the folder, as there is nothing in the file. Nothing happens to one
- * that is there. `mode` is exact, whatever the umask.
+ * Creates an empty file durably, which needs only an fsync of the folder. An existing file keeps its
+ * content. `mode` is exact, whatever the umask.
  */
 export async function createEmpty(path: string, mode: number): Promise<void> {
   const handle = await open(path, 'a', mode);
@@ -51,7 +51,9 @@ export async function replaceFile(path: string, text: string, mode: number): Pro
   await replace(path, text, mode, true);
 }
 
-/** Complete or not at all for whoever reads it now; after a power cut it may be empty, or the one before. */
+/**
+ * Replaces a file atomically, without fsync. After a power failure it may be empty or have its old content.
+ */
 export async function replaceForNow(path: string, text: string, mode: number): Promise<void> {
   await replace(path, text, mode, false);
 }
@@ -77,8 +79,8 @@ async function replace(path: string, text: string, mode: number, durable: boolea
 let counter = 0;
 
 /**
- * Writes only what differs. Returns whether it wrote.
- * @param write how; default: durably
+ * Writes the file only if its content differs, and returns whether it did.
+ * @param write the way to write; durable by default
  */
 export async function writeIfChanged(
   path: string,
@@ -91,7 +93,7 @@ export async function writeIfChanged(
   return true;
 }
 
-/** Makes a file durable that {@link replaceForNow} has written, and its name. */
+/** Makes a file that {@link replaceWithoutSync} has written durable, with its directory entry. */
 export async function syncFile(path: string): Promise<void> {
   await sync(path);
   await syncFolder(dirname(path));
@@ -134,7 +136,7 @@ export function isMissing(error: unknown): boolean {
   return code === 'ENOENT' || code === 'ENOTDIR';
 }
 
-/** 0640 where the data directory is readable by the group, else 0600 (C-6.5). */
+/** Returns 0640 if the group can read the data directory, otherwise 0600, as PostgreSQL does. */
 export async function fileMode(dataDir: string): Promise<number> {
   try {
     return ((await stat(dataDir)).mode & 0o050) === 0o050 ? 0o640 : 0o600;
@@ -153,7 +155,7 @@ export async function modeIfThere(path: string): Promise<number | null> {
   }
 }
 
-/** The folder and its parents, only for us. */
+/** Creates a folder and its parents with mode 0700. */
 export async function makePrivateFolder(path: string): Promise<void> {
   await mkdir(path, { recursive: true, mode: 0o700 });
 }

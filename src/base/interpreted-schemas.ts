@@ -1,6 +1,6 @@
 /**
- * Imported before any schema is made. zod would write and compile a parser for each, which takes longer than the few
- * times that a daemon uses it, and a start is waited for.
+ * Must be imported before any schema is defined. Compiling zod's parsers would slow the start by more than
+ * it saves, as the daemon uses each only a few times.
  */
 import * as z from 'zod';
 

@@ -1,18 +1,18 @@
 /**
- * What is counted and timed on the way, for `GET /metrics`. Plain numbers: no timer, no library, no
- * request, so that it costs a few additions whether or not anybody ever asks (rule F6).
+ * Counters and histograms for `GET /metrics`. Recording costs only a few additions, without timers or I/O
+ * (rule F6).
  */
 
-/** Upper bounds, ms, of things that should take a few ms and may take seconds. */
+/** Bucket bounds in ms for operations that usually take a few ms. */
 const QUICK = [1, 2.5, 5, 10, 25, 50, 100, 250, 500, 1000, 2500, 5000, 10_000];
-/** Upper bounds, ms, of what a failover is made of. */
+/** Bucket bounds in ms for the phases of a failover. */
 const SLOW = [25, 50, 100, 250, 500, 1000, 2500, 5000, 10_000, 30_000, 60_000, 300_000];
 
-/** Times by upper bound. */
+/** A histogram of durations. */
 export class Histogram {
-  /** Upper bounds, ms, ascending. */
+  /** The upper bound of each bucket, in ascending order. */
   readonly boundsMs: readonly number[];
-  /** Times up to each bound and above the one before; the last: above all. */
+  /** The count of each bucket, not cumulative. The last entry counts values above all bounds. */
   readonly counts: number[];
   sumMs = 0;
   count = 0;
@@ -22,7 +22,7 @@ export class Histogram {
     this.counts = new Array<number>(boundsMs.length + 1).fill(0);
   }
 
-  /** @param ms what is not a time (negative, not finite) is left out */
+  /** @param ms is ignored if it is negative or not finite */
   observe(ms: number): void {
     if (!(ms >= 0 && ms < Number.POSITIVE_INFINITY)) return;
     const found = this.boundsMs.findIndex((bound) => ms <= bound);
@@ -34,26 +34,26 @@ export class Histogram {
 }
 
 /**
- * What a failover is made of, each on the node that does it: `elect` from the leader key seen free to
- * its being ours, `promote` PostgreSQL's promotion, `takeover` both with what is between; on a node
- * that gives leadership away `checkpoint` while it still serves, and `release` from the stop, when
- * clients lose it, to the release of the key.
+ * The phases of a leader change. On the new leader, `elect` lasts from seeing the leader key vacant to
+ * acquiring it, `promote` is PostgreSQL's promotion, and `takeover` spans both. On the old leader of a
+ * switchover, `checkpoint` precedes the shutdown, and `release` lasts from the shutdown to the release of
+ * the key.
  */
 export const PHASES = ['elect', 'promote', 'takeover', 'checkpoint', 'release'] as const;
 export type Phase = (typeof PHASES)[number];
 
-/** What became of a request to etcd: one attempt or several, at one endpoint or another. */
+/** The final result of a request to etcd, after any retries. */
 export const OUTCOMES = ['answered', 'refused', 'failed'] as const;
 export type Outcome = (typeof OUTCOMES)[number];
 
 export const REQUEST_KINDS = ['read', 'write', 'harmless'] as const;
 export type RequestKind = (typeof REQUEST_KINDS)[number];
 
-/** A piece of work on PostgreSQL that has ended; times are monotonic ms. */
+/** A finished job. Times are in monotonic ms. */
 export interface EndedWork {
   readonly kind: string;
   readonly startedAt: number;
-  /** When PostgreSQL began to be stopped by it; absent: it was not. */
+  /** When the job began to stop PostgreSQL, if it did. */
   readonly stoppingSince?: number;
   readonly outcome: { readonly ok: boolean; readonly endedAt: number } | null;
 }
@@ -73,13 +73,13 @@ const each = <K extends string, T>(keys: readonly K[], make: () => T): Record<K,
   Object.fromEntries(keys.map((key) => [key, make()])) as Record<K, T>;
 
 export class Measures {
-  /** Tools and scripts; the server and the guard are none of them. */
+  /** Counts tools and scripts, but not PostgreSQL or the guard. */
   readonly children: () => ChildProcesses;
-  /** Null: not known. */
+  /** Returns null if the backlog is unknown. */
   readonly archive: () => ArchiveBacklog | null;
   readonly ticks = new Histogram();
   readonly decisions = new Histogram();
-  /** Renewals of a leader that were proven, from sending to proof. */
+  /** The time from sending a lease renewal to its confirmation. */
   readonly renewals = new Histogram();
   renewalsMissed = 0;
   /** By how much timers of this process were late. */
@@ -87,7 +87,7 @@ export class Measures {
   readonly phases = each(PHASES, () => new Histogram(SLOW));
   readonly requestTimes = each(REQUEST_KINDS, () => new Histogram());
   readonly requests = each(REQUEST_KINDS, () => each(OUTCOMES, () => 0));
-  /** Jobs that have ended: kind, then how many succeeded and failed. */
+  /** The numbers of successful and failed jobs, by kind. */
   readonly jobs = new Map<string, { ok: number; failed: number }>();
   #freeSince: number | null = null;
 
@@ -104,7 +104,10 @@ export class Measures {
     this.requestTimes[kind].observe(ms);
   }
 
-  /** The leader key, free since `freeSince` (null: not known), is ours now. Monotonic ms. */
+  /**
+   * Records acquiring the leader key, vacant since `freeSince` (null if unknown). Times are in monotonic
+   * ms.
+   */
   elected(freeSince: number | null, now: number): void {
     this.#freeSince = freeSince;
     if (freeSince !== null) this.phases.elect.observe(now - freeSince);

@@ -1,6 +1,6 @@
 /**
- * Processes by (pid, start time): a pid alone names nobody, as the kernel gives it to the next
- * process (S1). Everything here is synchronous and reads only /proc, never a disk.
+ * Identifies processes by pid and start time, because the kernel reuses pids (rule S1). All calls are
+ * synchronous, and process data come from /proc, which a hung disk does not block.
  */
 import { closeSync, openSync, readdirSync, readFileSync, readSync, statSync } from 'node:fs';
 
@@ -15,26 +15,26 @@ export interface ProcessEntry extends ProcessIdentity {
   readonly command: string;
   readonly parent: number;
   readonly session: number;
-  /** T and t are stopped; Z is ending: a thread of it still waits for a disk. */
+  /** T and t mean stopped. Z means that the process is exiting, but a thread still waits for a disk. */
   readonly state: string;
 }
 
-/** Null when there is no such process, or when it is only a zombie: kill(pid, 0) finds those (field D60). */
+/** Returns null for a missing process or a zombie, which kill(pid, 0) would report as alive (field D60). */
 export function readProcess(pid: number): ProcessEntry | null {
   try {
-    return lookAtProcess(pid);
+    return readProcessOrThrow(pid);
   } catch {
     return null;
   }
 }
 
-/** Gone, or somebody else's and hidden from us. */
+/** Errors which mean that the process has exited, or belongs to another user and is hidden. */
 const NOT_OURS: readonly (string | undefined)[] = ['ENOENT', 'ESRCH', 'EACCES', 'EPERM'];
 
-/** More than a line of /proc/<pid>/stat: 52 numbers and a name. */
+/** Large enough for /proc/<pid>/stat, which has 52 numbers and a name. */
 const line = Buffer.allocUnsafeSlow(2048);
 
-/** In one read, which is all that procfs needs: with hundreds of processes that halves the time. */
+/** Uses a single read, which suffices for procfs and halves the time for hundreds of processes. */
 function readLine(path: string): string {
   const file = openSync(path, 'r');
   try {
@@ -44,8 +44,11 @@ function readLine(path: string): string {
   }
 }
 
-/** As {@link readProcess}. @throws Error it cannot be told, as when no more files can be opened (S4) */
-function lookAtProcess(pid: number): ProcessEntry | null {
+/**
+ * Like {@link readProcess}, but throws if the answer is unknown, as without a free descriptor (rule S4).
+ * @throws Error it cannot be told, as when no more files can be opened (S4)
+ */
+function readProcessOrThrow(pid: number): ProcessEntry | null {
   let text: string;
   try {
     text = readLine(`/proc/${pid}/stat`);
@@ -65,7 +68,7 @@ export function parseStat(text: string): ProcessEntry | null {
   const [state, parent, , session] = rest;
   const [threads, , started] = rest.slice(17);
   if (open < 0 || state === undefined || started === undefined) return null;
-  // The first thread is gone before the others: until the last one is, ports and locks stay taken.
+  // The main thread exits first, but ports and locks stay taken until the last thread has exited.
   if (state === 'Z' && !(Number(threads) > 1)) return null;
   if (state === 'X' || state === 'x') return null;
   return {
@@ -78,10 +81,10 @@ export function parseStat(text: string): ProcessEntry | null {
   };
 }
 
-/** The very process, and not a zombie. True as well where it cannot be told, as without a free descriptor (S4). */
+/** Whether this exact process runs. Also true if that is unknown, as without a free descriptor (rule S4). */
 export function isAlive(identity: ProcessIdentity): boolean {
   try {
-    return lookAtProcess(identity.pid)?.startTicks === identity.startTicks;
+    return readProcessOrThrow(identity.pid)?.startTicks === identity.startTicks;
   } catch {
     return true;
   }
@@ -103,7 +106,7 @@ export function identify(pid: number): ProcessIdentity | null {
   return entry === null ? null : { pid: entry.pid, startTicks: entry.startTicks };
 }
 
-/** Sends a signal to the very process; false when it is gone, or cannot be told from another one. */
+/** Signals this exact process. Returns false if it has exited or its identity cannot be verified. */
 export function signalProcess(identity: ProcessIdentity, signal: NodeJS.Signals): boolean {
   if (readProcess(identity.pid)?.startTicks !== identity.startTicks) return false;
   try {
@@ -114,19 +117,24 @@ export function signalProcess(identity: ProcessIdentity, signal: NodeJS.Signals)
   }
 }
 
-/** Every process of the machine except zombies. @throws Error they cannot be looked at */
+/**
+ * Lists all processes except zombies.
+ * @throws Error if /proc cannot be read
+ */
 export function allProcesses(): ProcessEntry[] {
   const found: ProcessEntry[] = [];
   for (const name of readdirSync('/proc')) {
     const first = name.charCodeAt(0);
     if (first < 48 || first > 57) continue;
-    const entry = lookAtProcess(Number(name));
+    const entry = readProcessOrThrow(Number(name));
     if (entry !== null) found.push(entry);
   }
   return found;
 }
 
-/** Identity of a directory that survives renames and deletion: what /proc/<pid>/cwd can be matched with. */
+/**
+ * `device:inode` of a directory. It survives a rename or deletion, and can be matched with /proc/<pid>/cwd.
+ */
 export type DirectoryKey = string;
 
 export function directoryKey(path: string): DirectoryKey | null {
@@ -138,12 +146,12 @@ export function directoryKey(path: string): DirectoryKey | null {
   }
 }
 
-/** Where statx is forbidden, libuv has the last change for a birth; procfs, which has no births, tells. */
+/** Without statx, libuv reports ctime as the birth time. procfs has no birth times, which reveals that. */
 const BIRTHS_KNOWN = statSync('/proc', { bigint: true, throwIfNoEntry: false })?.birthtimeNs === 0n;
 
 /**
- * As {@link directoryKey}, and of no other directory ever: a file system gives the inode of one that
- * was deleted to the next one that is made, which may be another cluster's.
+ * Like {@link directoryKey}, plus the birth time. A file system reuses the inode of a deleted directory,
+ * possibly for another cluster's.
  */
 export function directoryLife(path: string): DirectoryKey | null {
   try {
@@ -154,12 +162,12 @@ export function directoryLife(path: string): DirectoryKey | null {
   }
 }
 
-/** False: this result of {@link directoryLife} is only an inode number. */
+/** Returns false if this result of {@link uniqueDirectoryKey} has only a device and an inode. */
 export function hasBirthTime(life: DirectoryKey): boolean {
   return !life.endsWith(':0');
 }
 
-/** Working directory of a process; null when it is gone or belongs to somebody else. */
+/** The working directory of a process, or null if it has exited or belongs to another user. */
 export function workingDirectory(pid: number): DirectoryKey | null {
   return directoryKey(`/proc/${pid}/cwd`);
 }

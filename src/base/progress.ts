@@ -1,6 +1,6 @@
 /**
- * Slow is not dead (rule S11): work that can advance is awaited while it advances. The wait ends when
- * progress stops, when the operator's limit is reached, or when the operator cancels it.
+ * Waits for slow work as long as it advances (rule S11). The wait ends when progress stops, when the
+ * operator's limit is reached, or when the operator cancels it.
  */
 import { type Clock, TimeoutError } from './clock.ts';
 
@@ -44,7 +44,7 @@ export class ProgressWatch {
     return true;
   }
 
-  /** Why the wait has to end, to follow the name of the work in a message; null: keep waiting. */
+  /** Returns why the wait must end, as text to follow the name of the work, or null to keep waiting. */
   expired(): string | null {
     const { stallMs, limitMs } = this.#limits;
     const now = this.#clock.now();

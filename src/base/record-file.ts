@@ -1,9 +1,9 @@
 /**
- * One small record on disk, replaced durably by one write in place. Writing a new file and renaming it
- * takes four journal commits of the file system, and clients wait for the record of a promotion (F4).
+ * A small record that is replaced durably by one write in place. Writing and renaming a new file takes four
+ * file system journal commits, and clients wait for the record of a promotion (rule F4).
  *
- * Two slots of a fixed size, written in turn: a write that a power cut has torn leaves the other one.
- * Each is a line of text, `SEQUENCE DIGEST RECORD`, filled up with blanks.
+ * The file has two fixed-size slots that are written alternately, so a torn write leaves one intact. Each
+ * slot is a line `SEQUENCE DIGEST RECORD`, padded with spaces.
  */
 import { createHash } from 'node:crypto';
 import { constants } from 'node:fs';
@@ -11,13 +11,13 @@ import { type FileHandle, open, readFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { isMissing, makePrivateFolder, syncFolder } from './files.ts';
 
-/** Of a slot, bytes: what every file system writes in one go. */
+/** The size of a slot in bytes, which is one file system block. */
 const SLOT = 4096;
 
-/** Of a record, bytes: beside it a line has its sequence, its digest, blanks and its end. */
+/** The largest record in bytes: a slot minus the sequence number, the digest and the separators. */
 export const RECORD_ROOM = SLOT - 1 - '999999999999999 0123456789abcdef '.length;
 
-/** What is on disk is no record of ours. */
+/** The file holds no valid record. */
 export class RecordDamaged extends Error {}
 
 interface Slot {
@@ -34,8 +34,8 @@ export class RecordFile {
   }
 
   /**
-   * The record that was written last and completely; null when there is none.
-   * @throws RecordDamaged neither slot is readable @throws any other error of the disk (S4)
+   * Returns the last completely written record, or null if there is none.
+   * @throws RecordDamaged if both slots are corrupt, or any I/O error (rule S4)
    */
   async read(): Promise<string | null> {
     let bytes: Buffer;
@@ -45,7 +45,7 @@ export class RecordFile {
       if (isMissing(error)) return null;
       throw error;
     }
-    // Created, and the power was cut before the first write.
+    // The power failed between the file's creation and the first write.
     if (bytes.length === 0) return null;
     const slots = [decode(bytes.subarray(0, SLOT)), decode(bytes.subarray(SLOT, 2 * SLOT))];
     const newest = slots
@@ -56,7 +56,10 @@ export class RecordFile {
     return newest.text;
   }
 
-  /** On disk when it resolves. One at a time. @throws RangeError too long @throws the disk's error */
+  /**
+   * Writes durably. Calls must not overlap.
+   * @throws RangeError if the text is too long, or any I/O error
+   */
   async write(text: string): Promise<void> {
     const sequence = this.#sequence + 1;
     const slot = encode({ sequence, text });
@@ -76,7 +79,7 @@ export class RecordFile {
     this.#sequence = sequence;
   }
 
-  /** Each write through it is on disk when it returns. */
+  /** Opens the file with O_DSYNC, so that each write is durable when it returns. */
   async #open(): Promise<FileHandle> {
     const flags = constants.O_RDWR | constants.O_CREAT | constants.O_DSYNC;
     try {
@@ -104,7 +107,7 @@ function encode({ sequence, text }: Slot): Buffer {
   return Buffer.concat([line, Buffer.alloc(SLOT - 1 - line.length, ' '), Buffer.from('\n')]);
 }
 
-/** Null: never written, or torn. */
+/** Returns null for a slot that is unwritten or torn. */
 function decode(bytes: Buffer): Slot | null {
   const [, sequence, found, text] =
     /^(\d{1,15}) ([0-9a-f]{16}) (.*?) *\n$/s.exec(bytes.toString()) ?? [];

@@ -12,7 +12,7 @@ import type { KeyValueStore } from '../store/keyvalue.ts';
 const FIRST_WRITE_MS = 5000;
 
 export interface BackupsOptions {
-  /** As at the start of the daemon. */
+  /** The configuration at the daemon's start. */
   readonly config: Config;
   readonly clock: Clock;
   readonly etcd: KeyValueStore;

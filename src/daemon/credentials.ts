@@ -1,4 +1,4 @@
-/** The certificates and passwords in force, and how others take their place: by a reload, or renewed on disk. */
+/** Holds the current certificates and passwords, and replaces them on a reload or when their files change. */
 import { isDeepStrictEqual } from 'node:util';
 import type { Clock } from '../base/clock.ts';
 import { messageOf } from '../base/errors.ts';
@@ -17,20 +17,20 @@ import { watchCertificateExpiry } from './cert-expiry.ts';
 import { type Access, accessOf, memberFiles } from './member-access.ts';
 import { RenewedFiles } from './renewed-files.ts';
 
-/** For an answer of our own, ms. */
+/** Timeout for the request to this daemon's own REST API. */
 const SELF_CHECK_MS = 2000;
 
 type Users = ReturnType<typeof postgresOptions>;
 
 export interface CredentialsOptions {
   readonly clock: Clock;
-  readonly say: Log;
-  /** The local file in force. */
+  readonly log: Log;
+  /** The current local configuration. */
   readonly local: () => Config;
   readonly renewRest: (rest: NonNullable<TlsInForce['rest']>) => void;
-  /** Rejects, and keeps the former ones, where etcd does not take them. */
+  /** Rejects and keeps the previous credentials if etcd refuses the new ones. */
   readonly renewStore: (store: TlsInForce['store']) => Promise<void>;
-  /** The same for PostgreSQL. */
+  /** Rejects and keeps the previous credentials if PostgreSQL refuses the new ones. */
   readonly renewUsers: (users: Users) => Promise<void>;
 }
 
@@ -70,21 +70,21 @@ export class Credentials {
     return this.#access;
   }
 
-  /** etcd has not answered: perhaps there are newer files. Returns at once. */
+  /** Checks in the background for renewed files, after a request to etcd has failed. */
   suspectStore(): void {
     this.#storeFiles.suspect();
   }
 
   /**
-   * Warns of certificates that end soon, and looks for renewed ones.
-   * @returns what ends that
+   * Warns about certificates that expire soon, and checks for renewed ones.
+   * @returns a function that stops the checks
    */
   watch(): () => void {
-    const { clock, local, say } = this.#options;
+    const { clock, local, log } = this.#options;
     return watchCertificateExpiry(
       clock,
       () => expiring(local(), this.#tls),
-      say,
+      log,
       () => {
         this.#memberFiles.suspect();
         this.#storeFiles.suspect();
@@ -92,22 +92,25 @@ export class Credentials {
     );
   }
 
-  /** What a local file that has been read again names. Waits for etcd and PostgreSQL to take or refuse it. */
+  /**
+   * Applies the credentials of a reloaded configuration. Waits until etcd and PostgreSQL accept or refuse
+   * them.
+   */
   async reload(tls: TlsInForce, users: Users): Promise<void> {
     this.#renewRest(tls);
     await this.#renewStore(tls);
     await this.#options
       .renewUsers(users)
-      .catch((error: unknown) => this.#kept('postgresql.authentication.superuser', error));
+      .catch((error: unknown) => this.#logRejected('postgresql.authentication.superuser', error));
   }
 
   /**
-   * As another member with the same configuration would: Patroni's members do not verify each other, so
-   * certificates may have been wrong for years. Never rejects.
+   * Connects to this daemon's REST API as another member would. Patroni's members do not verify each other,
+   * so wrong certificates may have gone unnoticed. Never rejects.
    */
   async checkOwnTls(): Promise<void> {
     if (this.#tls.rest === null) return;
-    const { local, say } = this.#options;
+    const { local, log } = this.#options;
     try {
       const question = {
         url: new URL(apiUrl(local())),
@@ -117,19 +120,19 @@ export class Credentials {
       await exchange(question, SELF_CHECK_MS, async () => undefined);
     } catch (error) {
       if (error instanceof TlsError)
-        say(
+        log(
           'warning',
           `TLS self-check failed: members with the same configuration cannot reach this REST API: ${error.message}`,
         );
     }
   }
 
-  /** The certificates of the REST API and what other members are shown, from the next connection on. */
+  /** Replaces the REST API's server and client certificates for new connections. */
   #renewRest({ rest, peers }: TlsInForce): void {
     const before = this.#tls.rest;
     if (before !== null && rest !== null && !isDeepStrictEqual(before, rest)) {
       this.#options.renewRest(rest);
-      this.#options.say('info', 'reloaded the certificates of the REST API');
+      this.#options.log('info', 'reloaded the certificates of the REST API');
     }
     this.#tls = { ...this.#tls, peers, rest };
     this.#access = accessOf(this.#options.local(), this.#tls);
@@ -142,7 +145,7 @@ export class Credentials {
     if (!same) this.#renewRest(tls);
   }
 
-  /** Certificates and password towards etcd. Never rejects. */
+  /** Replaces the certificates and the password for etcd. Never rejects. */
   async #renewStore({ store }: TlsInForce): Promise<void> {
     const identity = ({ tls, username, password }: TlsInForce['store']) => [
       tls,
@@ -153,16 +156,15 @@ export class Credentials {
     try {
       await this.#options.renewStore(store);
       this.#tls = { ...this.#tls, store };
-      this.#options.say('info', 'reloaded the certificates and password for etcd');
+      this.#options.log('info', 'reloaded the certificates and password for etcd');
     } catch (error) {
-      this.#kept('etcd3', error);
+      this.#logRejected('etcd3', error);
     }
   }
 
-  /** Says that what worked goes on, because what is new does not. */
-  #kept(section: string, error: unknown): void {
+  #logRejected(section: string, error: unknown): void {
     const why = messageOf(error);
     const text = `${section}: keeping the previous certificates and password: ${why}`;
-    this.#options.say('error', text);
+    this.#options.log('error', text);
   }
 }

@@ -1,4 +1,4 @@
-/** The composition root: the configuration, and from it the real store, server and REST around the agent. */
+/** The composition root: builds the etcd client, PostgreSQL, the HA runtime and the REST API. */
 
 import { join } from 'node:path';
 import { ApiListenError } from '../api/errors.ts';
@@ -58,12 +58,12 @@ import { PoolerLoader } from './poolers.ts';
 import { recordDaemon, replacePreviousDaemon } from './previous-daemon.ts';
 import { RestListener } from './rest-listener.ts';
 
-/** For the copy of `/config` to be written, ms. */
+/** Timeout for writing the cached copy of `/config`. */
 const CACHE_MS = 1000;
 
 export class Daemon {
   readonly #config: Config;
-  readonly #say: Log;
+  readonly #log: Log;
   readonly #policy: Policy;
   readonly #postgres: LocalPostgres;
   readonly #etcd: EtcdKeyValueStore;
@@ -76,43 +76,43 @@ export class Daemon {
   readonly #poolerLoader: PoolerLoader;
   readonly #measures: Measures = new Measures(toolCounts, () => this.#postgres.archive.backlog());
   readonly #clock: Clock = new RealClock((ms) => this.#measures.lateness.observe(ms));
-  readonly #heard = new HeardAddresses(this.#clock);
+  readonly #addresses = new HeardAddresses(this.#clock);
   readonly #credentials: Credentials;
   readonly #peers = new HttpPeers(() => this.#credentials.access.peers);
-  /** The local file in force; {@link #config} is that of the start. */
+  /** The current local configuration. {@link #config} is the one that the daemon started with. */
   #local: Config;
   /** A reload during startup waits for this, so that the socket and the access rules always match. */
   readonly #listening = Promise.withResolvers<void>();
   #api: RestListener | null = null;
 
   /** @throws ConfigError, PostgresError a certificate or key cannot be used */
-  constructor(config: Config, log: Log, mask?: (text: string) => string) {
-    const say = this.#withPosition(log);
+  constructor(config: Config, baseLog: Log, mask?: (text: string) => string) {
+    const log = this.#withPosition(baseLog);
     const clock = this.#clock;
     this.#config = config;
     this.#local = config;
     this.#credentials = new Credentials({
       clock,
-      say: named('config', say),
+      log: named('config', log),
       local: () => this.#local,
       renewRest: (rest) => this.#api?.renew(rest),
       renewStore: (store) => this.#etcd.renew(store),
       renewUsers: (users) => this.#postgres.changeUsers(users),
     });
-    this.#say = say;
-    for (const warning of this.#credentials.tls.warnings) named('config', say)('warning', warning);
-    this.#policy = new Policy(config, named('config', say));
+    this.#log = log;
+    for (const warning of this.#credentials.tls.warnings) named('config', log)('warning', warning);
+    this.#policy = new Policy(config, named('config', log));
     this.#postgres = new LocalPostgres({
       ...postgresOptions(config),
       clock,
-      log: named('postgres', say),
+      log: named('postgres', log),
     });
     const onCall: EtcdOptions['onCall'] = (kind, outcome, ms) => {
       this.#measures.request(kind, outcome, ms);
       if (outcome !== 'answered') this.#credentials.suspectStore();
     };
     const { state_dir: state } = config.tenure;
-    this.#nodeState = new NodeStateFile(state, (text) => say('warning', text), clock, config.name);
+    this.#nodeState = new NodeStateFile(state, (text) => log('warning', text), clock, config.name);
     const members = new EtcdMembersFile(join(state, 'etcd.json'));
     this.#etcdMembers = members;
     this.#etcd = new EtcdKeyValueStore({ ...this.#credentials.tls.store, onCall, members }, clock);
@@ -128,7 +128,7 @@ export class Daemon {
       commands: () => this.#policy.scripts.callbacks,
       scope: config.scope,
       clock,
-      log: named('callbacks', say),
+      log: named('callbacks', log),
     });
     this.#runtime = new Runtime({
       identity: identityOf(() => this.#local),
@@ -137,7 +137,7 @@ export class Daemon {
       postgres: this.#postgres,
       peers: this.#peers,
       nodeState: this.#nodeState,
-      decisions: new DecisionLogFile(config.tenure.state_dir, (text) => this.#say('warning', text)),
+      decisions: new DecisionLogFile(config.tenure.state_dir, (text) => this.#log('warning', text)),
       failovers: { key: this.#store.failovers, file: new FailoversFile(state) },
       mask,
       policy: this.#policy,
@@ -147,16 +147,16 @@ export class Daemon {
       scripts: localScripts(
         () => this.#policy.scripts,
         clock,
-        named('postgres', say),
+        named('postgres', log),
         () => this.#policy.server.timeouts,
       ),
-      log: named('ha', say),
+      log: named('ha', log),
       measures: this.#measures,
       poolers: () => this.#poolerLoader.poolers,
-      onSeen: () => this.#onSeen(),
+      onSeen: () => this.#onObserved(),
     });
     const { status } = this.#runtime;
-    this.#backups = new Backups({ config, clock, etcd: this.#etcd, status, log: say });
+    this.#backups = new Backups({ config, clock, etcd: this.#etcd, status, log });
     this.#poolerLoader = this.#newPoolerLoader();
   }
 
@@ -164,7 +164,7 @@ export class Daemon {
     return new PoolerLoader(
       {
         clock: this.#clock,
-        log: named('ha', this.#say),
+        log: named('ha', this.#log),
         status: this.#runtime.status,
         peerTls: () => this.#credentials.access.peers.tls,
         backends: () => this.#postgres.diagnostics.backends(),
@@ -182,18 +182,18 @@ export class Daemon {
     };
   }
 
-  #onSeen(): Promise<void> {
+  #onObserved(): Promise<void> {
     const { postgres, cluster } = this.#runtime.status.snapshot();
     this.#postgres.archive.hear(cluster?.members ?? []);
     const saving = this.#policy.saveCache(postgres?.incarnation);
-    // The loop does not wait for a data disk that hangs.
+    // A hung data disk must not block the HA loop.
     return within(this.#clock, CACHE_MS, 'the copy of /config', saving).catch(() => undefined);
   }
 
   #guard(): Guard {
     const { postgresql, tenure } = this.#config;
     if (tenure.guard === 'off') {
-      this.#say(
+      this.#log(
         'warning',
         'tenure.guard is off: nothing stops PostgreSQL while the daemon is dead or stopped',
       );
@@ -206,7 +206,7 @@ export class Daemon {
         stateDir: tenure.state_dir,
         commands: this.#postgres.commands,
       },
-      log: named('watchdog', this.#say),
+      log: named('watchdog', this.#log),
       onShot: (why) => this.#runtime.guardShot(why),
     });
   }
@@ -220,17 +220,17 @@ export class Daemon {
       device,
       driver: testing ? testingWatchdog(device) : linuxWatchdog(device, this.#clock),
       ttlMs: () => this.#policy.settings.ttlMs,
-      log: named('watchdog', this.#say),
+      log: named('watchdog', this.#log),
       onChange: (why) => this.#runtime.hint(why),
     });
   }
 
   /**
-   * Runs until told to stop or until going on would be wrong. Never rejects for a known cause.
-   * @param onStarted called once nothing of the configuration keeps it from running
+   * Runs until the daemon is stopped or cannot safely continue. Known failures are returned, not thrown.
+   * @param onStarted is called once the configuration can no longer make the start fail
    */
   async run(onStarted: () => void = () => undefined): Promise<Exit> {
-    // At the same time: clients may be waiting for this node.
+    // These run in parallel, because clients may be waiting for this node.
     const [previous, missing, unreadable] = await Promise.all([
       replacePreviousDaemon(this.#config.tenure.state_dir, this.#clock, this.#peers),
       this.#policy
@@ -243,15 +243,15 @@ export class Daemon {
     ]);
     if (unreadable !== null) return { code: 1, message: unreadable };
     if (previous.kind === 'healthy') return { code: 1, message: previous.why };
-    if (previous.kind === 'ended') this.#say('warning', previous.why);
+    if (previous.kind === 'ended') this.#log('warning', previous.why);
     if (missing.length > 0) return { code: 1, message: missing.join('; ') };
     // The first release kept no list of slots; the cached /config names those that it created.
     if (this.#policy.seenConfig !== null)
       this.#nodeState.slots.add(this.#policy.settings.permanentSlots);
-    // A second daemon on this address must find that out before it touches anything.
+    // Bind the REST port first, so that a second daemon fails before it changes anything.
     const { host, port } = restOptions(this.#config).listen;
     const monitor = this.#monitor();
-    const apiLog = named('api', this.#say);
+    const apiLog = named('api', this.#log);
     const api = new RestListener({
       status: this.#runtime.status,
       host,
@@ -269,7 +269,7 @@ export class Daemon {
       await api.open();
       this.#api = api;
       this.#listening.resolve();
-      this.#hearOfMembers();
+      this.#resolveAllowlist();
       void this.#credentials.checkOwnTls();
     } catch (error) {
       if (!(error instanceof ApiListenError)) throw error;
@@ -288,7 +288,7 @@ export class Daemon {
       return exit;
     } catch (error) {
       if (error instanceof GuardError) return { code: 1, message: error.message };
-      // Without a loop this process would stay, and look alive to whoever is to start it again.
+      // Otherwise the process would linger without an HA loop, and look healthy to the service manager.
       return { code: 1, message: `unexpected error, please report it as a bug: ${String(error)}` };
     } finally {
       await this.#poolerLoader.poolers?.close();
@@ -314,11 +314,11 @@ export class Daemon {
       backup: () => this.#backups.status(),
       leaseRemaining: (leaseId) => this.#store.leaseRemaining(leaseId),
       tls: () => this.#credentials.access.peers.tls,
-      onError: (error) => this.#say('error', `monitoring error: ${String(error)}`),
+      onError: (error) => this.#log('error', `monitoring error: ${String(error)}`),
     });
   }
 
-  /** What requests over REST may do. */
+  /** The operations that the REST API can invoke. */
   #operator(): Operator {
     return {
       clock: this.#clock,
@@ -352,30 +352,29 @@ export class Daemon {
       reload: () => process.kill(process.pid, 'SIGHUP'),
       access: () => ({
         ...this.#credentials.access.rest,
-        addressesOf: (host) => this.#heard.of(host),
+        addressesOf: (host) => this.#addresses.of(host),
       }),
     };
   }
 
-  /** Allowed host names are resolved before the first request from them, which would be refused. */
-  #hearOfMembers(): void {
+  /** Resolves the allowlist's host names in advance, or the first request from each would be refused. */
+  #resolveAllowlist(): void {
     const { status } = this.#runtime;
     const { access } = this.#operator();
     allowedNetworks(access(), null);
     status.onChange(() => allowedNetworks(access(), status.snapshot().cluster));
   }
 
-  /** SIGTERM, SIGINT. */
+  /** Handles SIGTERM and SIGINT. */
   stop(): void {
     this.#runtime.stop();
     this.#backups.close();
   }
 
   /**
-   * A local file that has been read again (SIGHUP): everything that it names is looked at before any
-   * of it is applied.
-   * @returns what applies it
-   * @throws ConfigError, PostgresError it is for another node, or a certificate or key cannot be used: all stays as it was
+   * Validates a reloaded configuration (SIGHUP) completely, without changing anything.
+   * @returns a function that applies it
+   * @throws ConfigError, PostgresError if it is for another node, or a certificate or key is unusable
    */
   prepare(config: Config): () => Promise<void> {
     refuseAnotherNode(this.#config, config);
@@ -383,7 +382,7 @@ export class Daemon {
     const tls = readTls(config);
     const users = postgresOptions(config);
     readUsers(users);
-    const configLog = named('config', this.#say);
+    const configLog = named('config', this.#log);
     return async () => {
       await this.#listening.promise;
       const url = apiUrl(config);
@@ -391,7 +390,7 @@ export class Daemon {
       const { listen } = restOptions(config);
       if (await this.#api?.move({ ...listen, tls: tls.rest })) {
         const where = `${addressText({ ...listen, host: listen.host || '*' })} (${tls.rest === null ? 'HTTP' : 'HTTPS'})`;
-        named('api', this.#say)('info', `the REST API now listens on ${where}`);
+        named('api', this.#log)('info', `the REST API now listens on ${where}`);
       }
       if (url !== apiUrl(this.#local)) {
         this.#store.apiUrl = url;
@@ -437,7 +436,7 @@ function identityOf(local: () => Config): Identity {
   };
 }
 
-/** Everything that may have to be run later. A failover is no time to find out that it is not there. */
+/** The tools that may be needed later. They are checked at startup, so that a failover does not miss one. */
 function neededTools(settings: Settings): readonly ToolName[] {
   return [
     'postgres',

@@ -1,4 +1,4 @@
-/** What requests between members need, as the configuration and the certificates in force have it. */
+/** Derives the authentication and TLS settings for REST requests from the configuration. */
 import {
   type Config,
   peerCredentials,
@@ -8,7 +8,7 @@ import {
 } from '../config/index.ts';
 import type { PeerAccess } from '../peers/peers.ts';
 
-/** What requests to this member and from it to others need; another one after a reload. */
+/** The settings for incoming and outgoing REST requests. A reload replaces the whole object. */
 export interface Access {
   readonly rest: ReturnType<typeof restAccess> & { readonly clientCertificates: boolean };
   readonly headers: Readonly<Record<string, string>>;
@@ -24,7 +24,7 @@ export function accessOf(config: Config, tls: TlsInForce): Access {
   };
 }
 
-/** Files of the certificates that members show each other, and know each other by. */
+/** The certificate, key and CA files that members use to authenticate each other. */
 export function memberFiles({ restapi, ctl }: Config): readonly string[] {
   const { certfile, keyfile, cafile } = restapi;
   const files = [certfile, keyfile, cafile, ctl.certfile, ctl.keyfile, ctl.cacert];

@@ -1,6 +1,6 @@
 /**
- * The configuration in force: the local file, `/config`, and what follows from who is in the
- * cluster. Applied to the parts that depend on it whenever one of them changes.
+ * Computes the effective configuration from the local file, `/config` and the cluster's members, and
+ * recomputes it when one of them changes.
  */
 
 import { readFile, rename, writeFile } from 'node:fs/promises';
@@ -64,30 +64,30 @@ export class Policy implements PolicySource {
     return this.#server;
   }
 
-  /** The operator's own programs. */
+  /** The callbacks and other scripts that the operator has configured. */
   get scripts(): Effective['scripts'] {
     return this.#scripts;
   }
 
-  /** For a new cluster: the bootstrap section. */
+  /** The `/config` of a new cluster, from the bootstrap section. */
   get initialConfig(): Tree {
     return initialDynamicConfiguration(this.#config);
   }
 
-  /** What `/config` said when it was last seen; null: it never was. */
+  /** The last known `/config`, or null if it was never read. */
   get seenConfig(): Tree | null {
     return this.#dynamic;
   }
 
   /**
-   * For a store that has lost `/config`: what it said last, as in Patroni. The bootstrap section may be years
-   * old, and would end a pause or synchronous mode.
+   * The value to write if etcd has lost `/config`: the last known one, as in Patroni. The bootstrap section
+   * may be years old, and could end a pause or synchronous mode.
    */
   get lastConfig(): Tree {
     return this.#dynamic ?? this.initialConfig;
   }
 
-  /** The copy of `/config` that an earlier life left: better than the bootstrap section until etcd answers. */
+  /** Loads the `/config` cached by the previous run. It overrides the bootstrap section until etcd answers. */
   async loadCache(): Promise<void> {
     try {
       const standby = await this.#standby.load();
@@ -114,7 +114,7 @@ export class Policy implements PolicySource {
     return this.#standby.save(this.#settings.standbyCluster ? JSON.stringify(this.#usable) : null);
   }
 
-  /** What would be in force with this `/config`; changes nothing. */
+  /** Returns the configuration that this `/config` would produce, without applying it. */
   by(dynamic: Tree | null): Effective {
     return effectiveSettings(this.#config, dynamic, {
       allMembersRunTenure: this.#allMembersRunTenure,
@@ -122,15 +122,15 @@ export class Policy implements PolicySource {
     });
   }
 
-  /** A new local file (SIGHUP). */
+  /** Applies a reloaded local configuration (SIGHUP). */
   reload(config: Config): void {
     this.#config = config;
     this.#apply();
   }
 
-  /** True when something in force has changed. */
+  /** Applies a new read of etcd. Returns whether the effective configuration has changed. */
   see(cluster: ClusterView): boolean {
-    // A member key without a lease was put by hand: no daemon stands behind it, Patroni's included.
+    // A member key without a lease was written by hand, and does not indicate a Patroni member.
     const tenure = cluster.members.every(
       (member) =>
         member.tenure !== null || member.leaseId === null || member.name === this.#config.name,
@@ -147,9 +147,9 @@ export class Policy implements PolicySource {
   }
 
   /**
-   * Keeps the copy in the data directory up to date; a failure is not worth a line at every tick. One write
-   * at a time: on a disk that hangs each may hold a thread for ever.
-   * @param incarnation of the data directory: one that was restored from a backup has the copy of that day
+   * Updates the cached `/config` in the data directory, and ignores failures. Only one write runs at a
+   * time, because each could block a thread forever on a hung disk.
+   * @param incarnation identifies the data directory; one restored from a backup holds an outdated copy
    */
   saveCache(incarnation: string | null = null): Promise<void> {
     this.#saving ??= this.#save(incarnation).finally(() => {
@@ -168,7 +168,7 @@ export class Policy implements PolicySource {
       await rename(`${path}.tenure`, path);
       this.#saved = state;
     } catch {
-      // No data directory yet, or a full disk: the store has the original.
+      // The data directory is missing or the disk is full. etcd still has the original.
     }
   }
 

@@ -14,10 +14,10 @@ import { waitUntilGone } from '../postgres/process/wait-for-exit.ts';
 const FILE = 'daemon.json';
 /** The boot in which {@link FILE} was written. */
 const BOOT_FILE = 'daemon.boot';
-/** For it to answer, ms. */
+/** How long the previous daemon may take to answer. */
 const ANSWER_MS = 3000;
-/** For it to be gone after SIGKILL, ms. */
-const END_MS = 5000;
+/** How long the previous daemon may take to exit after SIGKILL. */
+const EXIT_MS = 5000;
 
 const recordSchema = z.object({
   pid: z.number().int().positive(),
@@ -28,31 +28,31 @@ const recordSchema = z.object({
 export type PreviousDaemon =
   | { readonly kind: 'none' }
   | { readonly kind: 'ended'; readonly why: string }
-  /** This daemon must not go on. */
+  /** The previous daemon is still there, so this one must not start. */
   | { readonly kind: 'healthy'; readonly why: string };
 
-/** Looks for it, and ends it when it is good for nothing. Never rejects. */
+/** Finds the previous daemon, and kills it if it is frozen, exiting or unresponsive. Never rejects. */
 export async function replacePreviousDaemon(
   stateDir: string,
   clock: Clock,
   peers: Pick<Peers, 'liveness'>,
 ): Promise<PreviousDaemon> {
-  const record = await recorded(join(stateDir, FILE));
+  const record = await readRecord(join(stateDir, FILE));
   const found = record === null ? null : readProcess(record.pid);
   if (record === null || found === null || found.pid === process.pid) return { kind: 'none' };
-  // The pid may have gone to another process, and in another container it names another.
+  // The pid may have been reused, or belong to another container's namespace.
   if (found.startTicks !== record.startTicks) return { kind: 'none' };
   if (!(await isOfThisBoot(stateDir, clock))) return { kind: 'none' };
-  const ending = found.state === 'Z';
+  const exiting = found.state === 'Z';
   const stopped = found.state === 'T' || found.state === 't';
-  if (!stopped && !ending && (await peers.liveness(record.apiUrl, ANSWER_MS)))
+  if (!stopped && !exiting && (await peers.liveness(record.apiUrl, ANSWER_MS)))
     return {
       kind: 'healthy',
       why: `Can't start; process ${found.pid} already manages this node`,
     };
   signalProcess(found, 'SIGKILL');
-  const state = ending ? 'was exiting' : stopped ? 'was stopped' : 'did not answer';
-  if (await waitUntilGone(clock, [found], END_MS))
+  const state = exiting ? 'was exiting' : stopped ? 'was stopped' : 'did not answer';
+  if (await waitUntilGone(clock, [found], EXIT_MS))
     return {
       kind: 'ended',
       why: `killed the previous daemon (process ${found.pid}): it ${state}`,
@@ -63,26 +63,29 @@ export async function replacePreviousDaemon(
   };
 }
 
-/** For the next one. Best effort: without it a stopped daemon keeps its port. */
+/** Records this process for the next run, which otherwise could not free the port of a frozen daemon. */
 export async function recordDaemon(stateDir: string, apiUrl: string): Promise<void> {
   const own = identify(process.pid);
   if (own === null) return;
   try {
     await makePrivateFolder(stateDir);
     await writeAtomically(join(stateDir, FILE), `${JSON.stringify({ ...own, apiUrl })}\n`, 0o600);
-    // Second, so that a crash in between never dates an old record to this boot.
+    // Written second, so that a crash in between never dates an old record to this boot.
     await writeAtomically(join(stateDir, BOOT_FILE), bootId() ?? '', 0o600);
   } catch {
-    // Whatever else needs the folder will say so.
+    // Other users of the state directory report the problem.
   }
 }
 
-/** After a reboot another service can have the same pid and start time. False when it cannot be told. */
+/**
+ * After a reboot another service can have the same pid and start time. Returns false if the boot is
+ * unknown.
+ */
 async function isOfThisBoot(stateDir: string, clock: Clock): Promise<boolean> {
   try {
     const boot = await readIfThere(join(stateDir, BOOT_FILE));
     if (boot) return boot === bootId();
-    // The first release recorded no boot.
+    // The first release readRecord no boot.
     const { mtimeMs } = await stat(join(stateDir, FILE));
     return clock.wall().getTime() - mtimeMs < uptime() * 1000;
   } catch {
@@ -90,7 +93,7 @@ async function isOfThisBoot(stateDir: string, clock: Clock): Promise<boolean> {
   }
 }
 
-async function recorded(path: string): Promise<z.infer<typeof recordSchema> | null> {
+async function readRecord(path: string): Promise<z.infer<typeof recordSchema> | null> {
   try {
     const text = await readIfThere(path);
     return text === null ? null : recordSchema.parse(JSON.parse(text));

@@ -1,23 +1,23 @@
-/** Reloads, one after the other: the file that was read last is in force at the end. */
+/** Applies reloads in order, so that the file that was read last takes effect last. */
 export class Reloads {
-  readonly #complain: (text: string) => void;
+  readonly #logError: (text: string) => void;
   #applied: Promise<void> = Promise.resolve();
-  #kept: Promise<unknown> = Promise.resolve();
+  #saved: Promise<unknown> = Promise.resolve();
 
-  constructor(complain: (text: string) => void) {
-    this.#complain = complain;
+  constructor(logError: (text: string) => void) {
+    this.#logError = logError;
   }
 
   /**
-   * @param apply is bounded
-   * @param keep follows when it was applied, also one after the other. No reload waits for it: on a disk that
-   *   hangs it may never end
+   * @param apply must have its own timeout
+   * @param save runs after a successful `apply`, also in order. No reload waits for it, as the disk may
+   * hang.
    */
-  add(apply: () => Promise<void>, keep: () => Promise<unknown>): void {
+  add(apply: () => Promise<void>, save: () => Promise<unknown>): void {
     const applying = this.#applied.then(apply);
     this.#applied = applying.catch((error: unknown) =>
-      this.#complain(`reload failed: ${String(error)}`),
+      this.#logError(`reload failed: ${String(error)}`),
     );
-    this.#kept = Promise.all([applying, this.#kept]).then(keep, () => undefined);
+    this.#saved = Promise.all([applying, this.#saved]).then(save, () => undefined);
   }
 }

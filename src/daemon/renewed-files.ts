@@ -1,49 +1,49 @@
 /**
- * Certificates that were renewed on disk without a reload. Their end is no event: open connections go on, and
- * when the next one has to be made, perhaps months later, no member of the cluster gets in any more. And a
- * password that was read before the other side knew it.
+ * Picks up certificates that were renewed on disk without a reload. Open connections survive an expiry, so
+ * it could go unnoticed for months, until no member can reconnect. Also retries a password that was
+ * reloaded before the server knew it.
  */
 import { stat } from 'node:fs/promises';
 import { type Clock, within } from '../base/clock.ts';
 
-/** From look to look, ms. */
-const EVERY_MS = 10_000;
-/** For the disk to say that the files are there, ms. */
+/** Minimum interval between checks. */
+const CHECK_INTERVAL_MS = 10_000;
+/** Timeout for checking that the files exist. */
 const DISK_MS = 2000;
 
 export interface RenewedFilesOptions {
   readonly clock: Clock;
   readonly files: () => readonly string[];
-  /** Reads them, at once, and uses them if they are others than before. Rejects or throws where they cannot be used. */
+  /** Reads the files synchronously and applies them if they have changed. Fails if they are unusable. */
   readonly renew: () => Promise<void>;
 }
 
 export class RenewedFiles {
   readonly #options: RenewedFilesOptions;
-  #lookedAt = Number.NEGATIVE_INFINITY;
-  #looking = false;
+  #checkedAt = Number.NEGATIVE_INFINITY;
+  #checking = false;
 
   constructor(options: RenewedFilesOptions) {
     this.#options = options;
   }
 
-  /** The other side does not answer, or does not let us in. Returns at once. */
+  /** Starts a check in the background, for example after a connection has failed or was refused. */
   suspect(): void {
     const now = this.#options.clock.now();
-    if (this.#looking || now - this.#lookedAt < EVERY_MS) return;
-    this.#lookedAt = now;
-    this.#looking = true;
-    this.#look()
-      // Half written, or not there for a moment: the next look finds them.
+    if (this.#checking || now - this.#checkedAt < CHECK_INTERVAL_MS) return;
+    this.#checkedAt = now;
+    this.#checking = true;
+    this.#check()
+      // A file may be half written or briefly missing. The next check tries again.
       .catch(() => undefined)
       .finally(() => {
-        this.#looking = false;
+        this.#checking = false;
       });
   }
 
-  async #look(): Promise<void> {
+  async #check(): Promise<void> {
     const { clock, files, renew } = this.#options;
-    // They are read without waiting, which a disk that hangs must not hold up.
+    // `renew` reads synchronously, so first make sure that the disk does not hang.
     await within(clock, DISK_MS, 'certificates', Promise.all(files().map((path) => stat(path))));
     await renew();
   }

@@ -31,7 +31,7 @@ export class RestListener {
     const same = to.host === host && to.port === port && (to.tls === null) === (tls === null);
     if (this.#closed || (same && server !== null)) return false;
     this.#server = null;
-    // First, because the two addresses may overlap.
+    // Close the old socket first, because the two addresses may overlap.
     await server?.close();
     try {
       await this.open({ ...this.#options, ...to });

@@ -18,7 +18,7 @@ export class StandbyRecord {
     this.#failures = new WarnOnce(warn);
   }
 
-  /** Null: there is no such file. */
+  /** Returns null if the file does not exist. */
   async load(): Promise<string | null> {
     this.#saved = await readIfThere(this.#path);
     return this.#saved;

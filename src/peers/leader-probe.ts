@@ -9,10 +9,10 @@ export type Reach = 'answered' | 'refused' | 'silent' | 'unknown';
 
 export interface ProbeTarget {
   readonly apiUrl: string;
-  /** Of PostgreSQL. */
+  /** PostgreSQL's host and port. */
   readonly host: string;
   readonly port: number;
-  /** The slot name of the probing member, which tells the leader who still reaches it. */
+  /** The slot name of the probing member, from which the leader learns which standbys still reach it. */
   readonly standby?: string;
 }
 
@@ -37,7 +37,7 @@ export class SocketProbe implements LeaderProbe {
   readonly #sockets = new Set<Socket>();
   /** The connection to the daemon, between two probes. */
   #idle: Socket | null = null;
-  /** The last one that answered twice. A proxy may close each connection after one answer. */
+  /** The latest connection that answered twice. A proxy may close each connection after one answer. */
   #established: Socket | null = null;
 
   /** @param onClosed the daemon's connection has ended, as it does when the daemon dies */
@@ -93,7 +93,7 @@ export class SocketProbe implements LeaderProbe {
     return connectTls({ ...address, ...material, rejectUnauthorized: false });
   }
 
-  /** Null: the address or the TLS files are unusable. */
+  /** Returns null if the address or the TLS files are unusable. */
   #open(connect: () => Socket): Socket | null {
     try {
       const socket = connect().setNoDelay().resume();

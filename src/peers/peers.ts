@@ -1,6 +1,6 @@
 /**
- * Asks the other agents for their state over REST: in parallel, bounded in time and size, never
- * twice. What cannot be understood is an unknown fact, never a position of zero (rule S4).
+ * Queries the other members over REST, in parallel and with limits on time and size. A status request is
+ * not retried. An invalid response counts as unknown, never as an LSN of zero (rule S4).
  */
 
 import type { IncomingMessage } from 'node:http';
@@ -24,25 +24,23 @@ export type { PeerTls } from '../base/net/http.ts';
 
 export interface PeerAddress {
   readonly name: string;
-  /** `http(s)://host:port/patroni` as the member published it; null when it published none. */
+  /** The member's published `http(s)://host:port/patroni`, or null if it has none. */
   readonly apiUrl: string | null;
 }
 
 export interface Peers {
-  /**
-   * One answer for each member, in the same order. Takes at most `timeoutMs` in all; never rejects.
-   */
+  /** Gets each member's status, in the order given. Takes at most `timeoutMs` in total and never rejects. */
   ask(members: readonly PeerAddress[], timeoutMs: number): Promise<PeerFacts[]>;
   /**
-   * Asks each of them to let this node go on without the store (contract 5.4): one answer for each, in
-   * the same order. Takes at most `timeoutMs` in all; never rejects.
+   * Sends `POST /failsafe` to each member, asking to remain primary while etcd is unreachable. Returns the
+   * replies in the order given. Takes at most `timeoutMs` in total and never rejects.
    */
   failsafe(
     members: readonly PeerAddress[],
     body: Readonly<Record<string, unknown>>,
     timeoutMs: number,
   ): Promise<FailsafeAnswer[]>;
-  /** True when anything at that address answers in HTTP, whatever it says, in `timeoutMs`. */
+  /** Whether that address gives any HTTP response, or completes a TLS handshake, within `timeoutMs`. */
   liveness(apiUrl: string, timeoutMs: number): Promise<boolean>;
   /** @param onClosed a hint that the leader's daemon may have died */
   probe(target: ProbeTarget, onClosed: () => void): LeaderProbe;
@@ -51,9 +49,9 @@ export interface Peers {
 export interface FailsafeAnswer {
   readonly name: string;
   readonly accepted: boolean;
-  /** Why not; '' when it was accepted. */
+  /** The reason for a refusal, or '' if the request was accepted. */
   readonly why: string;
-  /** Where the member's WAL ends, bytes; null when it did not say. */
+  /** The member's LSN in bytes, or null if it reported none. */
   readonly position: number | null;
 }
 
@@ -64,7 +62,7 @@ export interface PeerAccess {
   readonly tls: PeerTls;
 }
 
-const NOTHING_SET: PeerAccess = {
+const DEFAULT_ACCESS: PeerAccess = {
   credentials: null,
   tls: {
     insecure: false,
@@ -78,8 +76,8 @@ const NOTHING_SET: PeerAccess = {
 export class HttpPeers implements Peers {
   readonly #access: () => PeerAccess;
 
-  /** @param access asked for each request */
-  constructor(access: () => PeerAccess = () => NOTHING_SET) {
+  /** @param access is called for each request, so that a reload takes effect */
+  constructor(access: () => PeerAccess = () => DEFAULT_ACCESS) {
     this.#access = access;
   }
 
@@ -97,7 +95,7 @@ export class HttpPeers implements Peers {
   ): Promise<FailsafeAnswer[]> {
     const { tls, credentials } = this.#access();
     const post = { method: 'POST', body: JSON.stringify(body), credentials };
-    return Promise.all(members.map((member) => askToGoOn(member, post, timeoutMs, tls)));
+    return Promise.all(members.map((member) => requestFailsafe(member, post, timeoutMs, tls)));
   }
 
   probe(target: ProbeTarget, onClosed: () => void): LeaderProbe {
@@ -105,7 +103,7 @@ export class HttpPeers implements Peers {
   }
 
   async liveness(apiUrl: string, timeoutMs: number): Promise<boolean> {
-    // Whoever it is and whomever it lets in: that somebody is there is all that is asked.
+    // Only the presence of a server matters, so certificate errors on either side are ignored.
     const tls = { ...this.#access().tls, insecure: true };
     let secured = false;
     const onSecured = (): void => {
@@ -136,8 +134,8 @@ async function askOne(
   }
 }
 
-/** One try and, where there was no answer at all, a second one in the time that is left (C-3.8). */
-async function askToGoOn(
+/** Retries once in the remaining time if there was no response at all. */
+async function requestFailsafe(
   { name, apiUrl }: PeerAddress,
   sent: Sent,
   timeoutMs: number,
@@ -170,8 +168,8 @@ async function readAcceptance(name: string, response: IncomingMessage): Promise<
   const lsn = response.headers.lsn;
   const position = typeof lsn === 'string' && /^\d{1,16}$/.test(lsn) ? Number(lsn) : null;
   const accepted = response.statusCode === 200 && text === 'Accepted';
-  const said = text.replace(/\s+/g, ' ').slice(0, 200);
-  return { name, accepted, why: accepted ? '' : `${response.statusCode} ${said}`, position };
+  const excerpt = text.replace(/\s+/g, ' ').slice(0, 200);
+  return { name, accepted, why: accepted ? '' : `${response.statusCode} ${excerpt}`, position };
 }
 
 async function readBody(response: IncomingMessage): Promise<string> {
@@ -188,8 +186,8 @@ const Xlog = z.object({
   paused: z.boolean().nullish().catch(null),
 });
 
-/** What is used of `GET /patroni` (C-3.3); everything else is left alone. */
-const Body = z.object({
+/** The fields of `GET /patroni` that Tenure reads. Others are ignored. */
+const StatusBody = z.object({
   role: z.string().optional(),
   xlog: Xlog.nullish(),
   /** The name of `xlog` in some versions. */
@@ -207,7 +205,7 @@ const Body = z.object({
     .optional(),
 });
 
-const Told = z.object({
+const PeerReportBody = z.object({
   patroni: z.object({ name: z.string() }),
   tenure: z.object({
     lease: z
@@ -230,7 +228,7 @@ const Told = z.object({
   }),
 });
 
-/** All that an answer to `GET /patroni` says. Never throws. */
+/** Parses a response to `GET /patroni`. The field `told` is Tenure's peer report. Never throws. */
 export function peerFacts(name: string, text: string): PeerFacts {
   let json: unknown;
   try {
@@ -240,7 +238,7 @@ export function peerFacts(name: string, text: string): PeerFacts {
   }
   const answer = answerOf(name, json);
   try {
-    const { patroni, tenure } = Told.parse(json);
+    const { patroni, tenure } = PeerReportBody.parse(json);
     const {
       lease,
       new_store: newStore,
@@ -261,20 +259,20 @@ export function peerFacts(name: string, text: string): PeerFacts {
     };
     if (patroni.name === name) return { name, answer, told };
   } catch {
-    // Patroni says nothing of this.
+    // A Patroni member sends no peer report.
   }
   return { name, answer };
 }
 
-/** Reads an answer of a Tenure or Patroni agent that was asked as `name`. Never throws. */
+/** Parses the status of the Tenure or Patroni member that is expected to be `name`. Never throws. */
 function answerOf(name: string, json: unknown): Answer {
-  const parsed = Body.safeParse(json);
+  const parsed = StatusBody.safeParse(json);
   if (!parsed.success) {
     const issue = parsed.error.issues[0];
     return unknown(`the response has a bad ${issue?.path.join('.') || 'shape'}: ${issue?.message}`);
   }
   const { role, timeline, tags, watchdog_failed, replication_state, patroni, tenure } = parsed.data;
-  // A reused address must not lend one member's position to another.
+  // After an address is reused, one member's LSN must not be attributed to another.
   if (patroni?.name !== undefined && patroni.name !== name) {
     return unknown(`the answer is from ${patroni.name}`);
   }
@@ -283,7 +281,7 @@ function answerOf(name: string, json: unknown): Answer {
   const inRecovery = !(xlog.location || role === 'master' || role === 'primary');
   const position = inRecovery
     ? furthest(xlog.received_location, xlog.replayed_location)
-    : (xlog.location ?? 0); // That it is a primary matters more than where it stands (C-3.3).
+    : (xlog.location ?? 0); // A primary must be recognized even without an LSN.
   if (position === null) return unknown('the response has no position in the WAL');
   const replay = inRecovery ? replayOf(position, xlog, tenure?.replay) : undefined;
   return {
@@ -291,7 +289,7 @@ function answerOf(name: string, json: unknown): Answer {
     value: {
       inRecovery,
       position,
-      // 0 is how some versions say that they do not know it.
+      // Some versions report an unknown timeline as 0.
       timeline: timeline || null,
       tags: parseTags(tags ?? {}),
       watchdogFailed: watchdog_failed === true,

@@ -23,7 +23,7 @@ export class EtcdMembersFile implements KeptMembers {
     this.#path = path;
   }
 
-  /** Never rejects: without it those that are named have to do. */
+  /** Never rejects: without the file, the configured endpoints are used. */
   async load(): Promise<void> {
     const read = async (): Promise<Known | null> => {
       const text = await readIfThere(this.#path);
@@ -32,7 +32,7 @@ export class EtcdMembersFile implements KeptMembers {
     this.#last = await read().catch(() => null);
   }
 
-  /** With other addresses in the configuration it may be another etcd. */
+  /** Returns null if the configured endpoints (`named`) have changed, as they may belong to another etcd. */
   beside(named: readonly string[]): Kept | null {
     if (this.#last?.named.join() !== named.join()) return null;
     const { clusterId, urls } = this.#last;

@@ -20,7 +20,7 @@ const NODE_FILE = 'node.record';
 const SYNC_FILE = 'sync.record';
 const SLOTS_FILE = 'slots.json';
 const PROMOTIONS_KEPT = 100;
-/** For a change to be on the disk, ms: a loop that waits for a disk which hangs decides nothing. */
+/** Timeout for a write, so that a hung disk does not block the HA loop. */
 const WRITE_MS = 5000;
 
 const electedSchema = z
@@ -67,7 +67,7 @@ export class NodeStateFile implements NodeState {
   readonly sync: SyncRecordFile;
   readonly slots: SlotsFile;
   readonly #directory: string;
-  readonly #complain: (text: string) => void;
+  readonly #warn: (text: string) => void;
   readonly #clock: Clock;
   readonly #name: string;
   #node: NodeRecord = { promotedHere: [], promotionAsked: null, leaseId: null, promise: null };
@@ -78,15 +78,18 @@ export class NodeStateFile implements NodeState {
     (node) => this.#save(node),
   );
 
-  /** @param name of this member: its claims in the store have the one that it had then */
-  constructor(directory: string, complain: (text: string) => void, clock: Clock, name: string) {
+  /**
+   * @param name this member's name. It is stored with each promotion, as timeline reservations in etcd
+   * carry it.
+   */
+  constructor(directory: string, warn: (text: string) => void, clock: Clock, name: string) {
     this.#directory = directory;
     this.#name = name;
     this.#clock = clock;
     this.#record = new RecordFile(join(directory, NODE_FILE));
-    this.#complain = complain;
-    this.slots = new SlotsFile(join(directory, SLOTS_FILE), complain);
-    this.sync = new SyncRecordFile(join(directory, SYNC_FILE), clock, complain);
+    this.#warn = warn;
+    this.slots = new SlotsFile(join(directory, SLOTS_FILE), warn);
+    this.sync = new SyncRecordFile(join(directory, SYNC_FILE), clock, warn);
   }
 
   get node(): NodeRecord {
@@ -97,7 +100,7 @@ export class NodeStateFile implements NodeState {
     return this.#boot;
   }
 
-  /** Reads what an earlier life left. A damaged file is set aside and said, never trusted. */
+  /** Reads the state of the previous run. A corrupt file is renamed with a warning, and not used. */
   async load(): Promise<NodeRecord> {
     const path = join(this.#directory, NODE_FILE);
     // Without a boot id, every start of the daemon counts as a reboot.
@@ -105,20 +108,22 @@ export class NodeStateFile implements NodeState {
     await Promise.all([this.sync.load(), this.slots.load()]);
     try {
       const text = await this.#record.read();
-      if (text !== null) this.#node = this.#named(parseRecord(text));
+      if (text !== null) this.#node = this.#withMemberNames(parseRecord(text));
     } catch (error) {
       const { code } = error as NodeJS.ErrnoException;
-      // What only could not be read may be whole, and a promise may stand in it (S4): no start without it.
+      // After an I/O error the file may be intact and hold a failsafe promise, so the start must fail (rule
+      // S4).
       if (code !== undefined) throw error;
-      this.#complain(
-        `${path} cannot be read (${String(error)}); renaming it to ${NODE_FILE}.broken`,
-      );
+      this.#warn(`${path} cannot be read (${String(error)}); renaming it to ${NODE_FILE}.broken`);
       await rename(path, `${path}.broken`).catch(() => undefined);
     }
     return this.#node;
   }
 
-  /** On disk before a promotion is begun (rules S1, S6). @throws when it cannot be written */
+  /**
+   * Must complete before a promotion begins (rules S1, S6).
+   * @throws if the record cannot be written
+   */
   async promoting(
     timeline: number,
     postmaster?: NodeRecord['promotionAsked'],
@@ -132,12 +137,12 @@ export class NodeStateFile implements NodeState {
       const others = promotedHere.filter((known) => known !== timeline);
       const kept = [...others, timeline].slice(-PROMOTIONS_KEPT);
       const { [timeline]: _former, ...promotedAs } = node.promotedAs ?? {};
-      return this.#named({ ...node, promotedHere: kept, promotedAs, promotionAsked });
+      return this.#withMemberNames({ ...node, promotedHere: kept, promotedAs, promotionAsked });
     }, limitMs);
   }
 
-  /** With the name of today for promotions that have none yet. */
-  #named(node: NodeRecord): NodeRecord {
+  /** Fills in the current member name for promotions that were recorded without one. */
+  #withMemberNames(node: NodeRecord): NodeRecord {
     const names = node.promotedHere.map((timeline) => [
       timeline,
       node.promotedAs?.[timeline] ?? this.#name,
@@ -161,7 +166,7 @@ export class NodeStateFile implements NodeState {
     });
   }
 
-  /** The lease behind this node's leader key, so that its next life knows the key as its own. */
+  /** Records the lease of this node's leader key, so that the next run recognizes the key as its own. */
   async leading(leaseId: string | null): Promise<void> {
     const leaseBoot = this.#boot;
     await this.#change((node) =>
@@ -174,8 +179,7 @@ export class NodeStateFile implements NodeState {
   moving(from: string | null, to: string): void {
     const leaseBoot = this.#boot;
     this.#change((node) => ({ ...node, leaseId: from, nextLeaseId: to, leaseBoot })).catch(
-      (error: unknown) =>
-        this.#complain(`could not record the lease in node.record: ${String(error)}`),
+      (error: unknown) => this.#warn(`could not record the lease in node.record: ${String(error)}`),
     );
   }
 
@@ -202,7 +206,7 @@ export class NodeStateFile implements NodeState {
   }
 
   /**
-   * One that is late goes on, before all that follow it.
+   * Applies and writes a change. After a timeout the write continues, and later changes follow it.
    * @throws TimeoutError
    */
   #change(change: (node: NodeRecord) => NodeRecord, limitMs: number = WRITE_MS): Promise<void> {
@@ -217,7 +221,7 @@ export class NodeStateFile implements NodeState {
 
   async #save(node: NodeRecord): Promise<void> {
     if (node === this.#node) return;
-    const kept = fitting(node);
+    const kept = trimToFit(node);
     await this.#record.write(recordText(kept));
     this.#node = kept;
   }
@@ -239,13 +243,13 @@ function parseRecord(text: string): NodeRecord {
 }
 
 /**
- * Members may have long names, and each promotion has one: the oldest make room. A record that does not fit would be
- * the last one, and this node never be promoted again.
+ * Drops the oldest promotions until the record fits, as each stores a member name that may be long. A
+ * record that is too large could not be written, and this node could never be promoted again.
  */
-function fitting(node: NodeRecord): NodeRecord {
+function trimToFit(node: NodeRecord): NodeRecord {
   const { promotedHere, promotedAs } = node;
   const [oldest, ...others] = promotedHere;
   if (others.length === 0 || Buffer.byteLength(recordText(node)) <= RECORD_ROOM) return node;
   const { [oldest as number]: _name, ...names } = promotedAs ?? {};
-  return fitting({ ...node, promotedHere: others, promotedAs: names });
+  return trimToFit({ ...node, promotedHere: others, promotedAs: names });
 }

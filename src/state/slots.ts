@@ -11,14 +11,14 @@ const schema = z.array(z.string());
 
 export class SlotsFile implements ConfiguredSlots {
   readonly #path: string;
-  readonly #complaints: WarnOnce;
+  readonly #warnings: WarnOnce;
   #names: readonly string[] = [];
   #saved = '[]';
   #saving = false;
 
   constructor(path: string, warn: (text: string) => void) {
     this.#path = path;
-    this.#complaints = new WarnOnce(warn);
+    this.#warnings = new WarnOnce(warn);
   }
 
   /** Never rejects: without the file, slots are only kept for too long. */
@@ -63,7 +63,7 @@ export class SlotsFile implements ConfiguredSlots {
         await makePrivateFolder(dirname(this.#path));
         await writeAtomically(this.#path, `${text}\n`, 0o600);
         this.#saved = text;
-        this.#complaints.see();
+        this.#warnings.see();
       }
     } catch (error) {
       this.#warn('write', error);
@@ -75,7 +75,7 @@ export class SlotsFile implements ConfiguredSlots {
   #warn(action: 'read' | 'write', error: unknown): void {
     // The message of a failed write names a temporary file that differs each time.
     const cause = (error as NodeJS.ErrnoException).code ?? messageOf(error);
-    this.#complaints.see(
+    this.#warnings.see(
       `cannot ${action} ${this.#path}: ${cause}; a slot that is removed from the configuration while this daemon is down may have to be dropped by hand`,
     );
   }

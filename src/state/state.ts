@@ -6,48 +6,57 @@ import type { NodeRecord, PromiseRecord } from '../core/model/node-record.ts';
 
 /** The replication slots of this server that are, or were, permanent slots of the configuration. */
 export interface ConfiguredSlots {
-  /** Updates and returns their names; waits for nothing. */
+  /** Updates and returns the slot names, without waiting for the disk. */
   track(
     seen: Pick<Observation, 'cluster' | 'postgres'>,
     configured: readonly string[],
   ): readonly string[];
-  /** A slot that somebody creates later under one of these names is that person's own. */
+  /** Stops tracking dropped slots, so that a slot created by hand under the same name is left alone. */
   forget(dropped: readonly string[]): void;
 }
 
 /** The node's safety record and its transitions. */
 export interface NodeState {
   readonly node: NodeRecord;
-  /** Absent: slots that are removed from the configuration stay. */
+  /** If this is absent, slots that are removed from the configuration are not dropped. */
   readonly slots?: ConfiguredSlots;
-  /** Which start of the machine this is. */
+  /** The id of the machine's current boot. */
   readonly boot: string;
   /**
-   * On disk before a promotion is begun; `postmaster` is whom it is asked of, absent: as before.
-   * @param limitMs for a job, which can wait longer for the disk than the HA loop
-   * @throws when it cannot be written
+   * Records a promotion durably before it begins.
+   * @param postmaster the process that will be asked to promote; if absent, the recorded one stays
+   * @param limitMs a longer timeout for a job, which can wait longer than the HA loop
+   * @throws if the record cannot be written
    */
   promoting(
     timeline: number,
     postmaster?: Memory['promotionAsked'],
     limitMs?: number,
   ): Promise<void>;
-  /** The promotion to `timeline` was not asked for after all: it cannot come, nor has it used the number up. */
+  /** Records that the promotion was never requested, so it is not pending and `timeline` is still unused. */
   notAsked(timeline: number): Promise<void>;
-  /** The promotion that `postmaster` was asked for has come about: nothing of it is pending any more. */
+  /** Records that the promotion of `postmaster` has completed and is no longer pending. */
   promoted(postmaster: NonNullable<Memory['promotionAsked']>): Promise<void>;
   leading(leaseId: string | null): Promise<void>;
   /**
-   * The leader key is about to be moved from one lease to the other: the next life may find it on either. Waits for
-   * nothing: a disk that is slow must not keep the lease from being proven.
+   * Records both leases before the leader key moves, as the next run may find it on either. The write is
+   * not awaited, because a slow disk must not delay the renewal.
    */
   moving(from: string | null, to: string): void;
   forgetPromotions(): Promise<void>;
-  /** Who was elected for the timeline that the data here are on, and who last; whether they part from a leader's. */
+  /**
+   * Records the member elected for the local timeline (`owner`), the latest timeline reservation (`claim`),
+   * and whether the local data have diverged from the leader's (`parted`).
+   */
   follows(elected: Pick<Memory, 'owner' | 'claim' | 'parted'>): Promise<void>;
-  /** Another member has taken the place of the primary whose data are here; null: they have been in use since. */
+  /**
+   * Records the member that replaced this node as primary. Null once the local data have been in use again.
+   */
   succeeded(by: Memory['succeeded']): Promise<void>;
-  /** On disk before a leader is told that it may go on (contract 5.4). @throws when it cannot be written */
+  /**
+   * Records a failsafe promise durably, before the leader gets the reply.
+   * @throws if it cannot be written
+   */
   promised(promise: PromiseRecord): Promise<void>;
 }
 

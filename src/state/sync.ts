@@ -5,7 +5,7 @@ import type { Clock } from '../base/clock.ts';
 import { RecordFile } from '../base/record-file.ts';
 import type { KeptSync, WrittenSync } from '../store/reset/restored.ts';
 
-/** An election writes `/sync`, and its promotion waits for the same disk, ms. */
+/** Delay before saving. An election writes `/sync`, and the promotion that follows needs the same disk. */
 export const KEPT_AFTER_MS = 200;
 
 const schema = z.object({
@@ -22,27 +22,27 @@ const schema = z.object({
 export class SyncRecordFile implements KeptSync {
   readonly #file: RecordFile;
   readonly #clock: Pick<Clock, 'after'>;
-  readonly #complain: (text: string) => void;
+  readonly #warn: (text: string) => void;
   #last: WrittenSync | null = null;
   #saved: WrittenSync | null = null;
   #isSaving = false;
-  /** Puts the next write off for good; null: none is to come. */
+  /** Cancels the scheduled write. Null if none is scheduled. */
   #cancel: (() => void) | null = null;
 
-  constructor(path: string, clock: Pick<Clock, 'after'>, complain: (text: string) => void) {
+  constructor(path: string, clock: Pick<Clock, 'after'>, warn: (text: string) => void) {
     this.#file = new RecordFile(path);
     this.#clock = clock;
-    this.#complain = complain;
+    this.#warn = warn;
   }
 
-  /** Never rejects: without it the node knows what it would know after the loss of its disk. */
+  /** Never rejects: an unreadable file is treated as if the disk had been lost. */
   async load(): Promise<void> {
     try {
       const text = await this.#file.read();
       this.#last = text === null ? null : schema.nullable().parse(JSON.parse(text));
       this.#saved = this.#last;
     } catch (error) {
-      this.#complain(`ignoring sync.record, which cannot be read: ${String(error)}`);
+      this.#warn(`ignoring sync.record, which cannot be read: ${String(error)}`);
     }
   }
 
@@ -65,7 +65,7 @@ export class SyncRecordFile implements KeptSync {
     try {
       await this.#file.write(JSON.stringify(written));
     } catch (error) {
-      this.#complain(`could not write sync.record: ${String(error)}`);
+      this.#warn(`could not write sync.record: ${String(error)}`);
     }
     this.#saved = written;
     this.#isSaving = false;

@@ -1,6 +1,6 @@
 /**
- * The latest observation, decision and outcome. Everything that is shown (REST, member key, log)
- * is a view of it; nothing here asks anybody anything (rule F6).
+ * Holds the latest observation, decision and outcome. The REST API, the member key and the log are derived
+ * from it, and reading it causes no I/O (rule F6).
  */
 
 import type { Clock } from '../base/clock.ts';
@@ -43,63 +43,63 @@ import { knownElections } from '../core/timeline/timeline-owner.ts';
 import type { DecisionSummary, JobProgress } from '../protocol/cluster-status.ts';
 
 export interface Snapshot {
-  /** Monotonic ms of now, from the agent's clock: deadlines below are compared with it. */
+  /** The time of this snapshot in monotonic ms, for comparison with the deadlines below. */
   readonly now: number;
   readonly scope: string;
   readonly name: string;
   readonly settings: Settings;
-  /** Last view of the store that could be read, null before the first. */
+  /** The last successful read of etcd, or null before the first. */
   readonly cluster: ClusterView | null;
-  /** Monotonic ms of the read behind `cluster`. */
+  /** When `cluster` was read, in monotonic ms. */
   readonly clusterReadAt: number | null;
-  /** Epoch seconds of the same, for `dcs_last_seen`. */
+  /** When `cluster` was read, in epoch seconds, for `dcs_last_seen`. */
   readonly storeLastSeen: number | null;
   /** Null before the first observation. */
   readonly postgres: PostgresFacts | null;
-  /** What PostgreSQL said last, while it is late with one answer; for health checks alone. Null: it is not. */
+  /** PostgreSQL's previous answer while a single answer is late, otherwise null. Only health checks use it. */
   readonly lastHeard: PostgresFacts | null;
   /** Why this standby will not stream soon. */
   readonly streamObstacle?: StreamObstacle | null;
   readonly state: MemberState;
   readonly role: MemberRole;
   readonly paused: boolean;
-  /** Rule S1 deadline while this agent holds the leader key; null otherwise. */
+  /** The fencing deadline (rule S1) while this node holds the leader key, otherwise null. */
   readonly leaderDeadline: number | null;
   /** Despite that deadline, a takeover has replaced this leader or may have. */
   readonly deposed?: boolean;
-  /** Monotonic ms since when this synchronous standby has found the leader unreachable. */
+  /** Since when this synchronous standby has found the leader unreachable, in monotonic ms. */
   readonly unreachableSince?: number | undefined;
-  /** False only on proof: the server is stopped or a standby, or has been killed at its deadline (rule S1). */
+  /** False only if the server is known to be stopped, a standby, or past its fencing deadline (rule S1). */
   readonly mayTakeWrites: boolean;
-  /** Monotonic ms since when nobody holds the leader key, as far as is known; null: somebody does. */
+  /** Since when the leader key has been seen vacant, in monotonic ms. Null while a member holds it. */
   readonly leaderlessSince: number | null;
   readonly decision: Pick<Decision, 'rule' | 'why'> | null;
   readonly job: JobState | null;
-  /** Monotonic ms when the next tick is due at the latest. */
+  /** When the next HA cycle is due at the latest, in monotonic ms. */
   readonly nextTickDue: number;
   readonly pendingRestart: readonly PendingSetting[];
   readonly scheduledRestart: ScheduledRestart | null;
-  /** Timelines that somebody was elected for, as this node remembers by itself. */
+  /** The timelines for which this node remembers an election, independently of etcd. */
   readonly elections: readonly number[];
-  /** Since when this node has seen another store in the place of the one before, and who led there. */
+  /** When this node noticed that etcd was reset or restored, and who was the leader. */
   readonly newStore: Pick<StoreMemory, 'since' | 'leader'>;
-  /** A leader goes on without the store: this node, or one that it has agreed to (contract 5.4). */
+  /** True while this node leads in failsafe mode, or has accepted such a leader's request. */
   readonly failsafeActive: boolean;
-  /** To whom this node has promised that it may go on without the store; null: to nobody. */
+  /** The leader that holds this node's failsafe promise, or null. */
   readonly promisedTo: string | null;
   readonly systemIdentifier: string | null;
   readonly guard: GuardFacts;
   readonly watchdog: WatchdogFacts;
-  /** Counts and times since this agent began; they go on changing. */
+  /** The live counters and histograms since the daemon started. They are not a copy. */
   readonly measures: Measures;
 }
 
 export interface StatusSource {
-  /** The latest; never waits. */
+  /** Returns the current state without blocking. */
   snapshot(): Snapshot;
 }
 
-/** What only readers of the member key itself care about. */
+/** Fields of the member key that only external readers use. */
 interface Published {
   readonly extra?: Readonly<Record<string, unknown>>;
 }
@@ -123,7 +123,7 @@ export interface Identity {
   readonly name: string;
   readonly connUrl: string;
   readonly apiUrl: string;
-  /** A pool or proxy in front of PostgreSQL, for clients; absent: none. */
+  /** The URL of a pooler or proxy in front of PostgreSQL, if there is one. */
   readonly proxyUrl?: string;
 }
 
@@ -156,14 +156,14 @@ export class Status implements StatusSource {
   #elections: readonly number[] = [];
   #nextTickDue: number;
   #lastHeard: LastHeard | null = null;
-  #gone: string | null = null;
+  #goneReason: string | null = null;
   #withdrawing = false;
   #fenced = false;
   #goneAt: number | null = null;
-  #seenSince = Number.NEGATIVE_INFINITY;
+  #observedSince = Number.NEGATIVE_INFINITY;
   /**
-   * A pause has ended, and what this node's server writes is not bounded by a lease again. Its record says
-   * `pause` for as long: nobody may take its place on its word that it has heard (rule S1).
+   * True after a pause until a lease limits this server's writes again. The member key keeps `pause` set
+   * meanwhile, so that no other member assumes that this node would be fenced (rule S1).
    */
   writesUnbounded: () => boolean = () => false;
 
@@ -202,12 +202,12 @@ export class Status implements StatusSource {
     this.#settings = settings;
   }
 
-  /** This member asks not to be a synchronous standby, whatever its tags say (contract 5.12). */
+  /** While set, this member publishes `nosync` regardless of its tags, as Patroni does. */
   set withdrawing(withdrawing: boolean) {
     this.#withdrawing = withdrawing;
   }
 
-  /** Calls `listener` whenever there may be something new to see; the returned function ends that. */
+  /** Calls `listener` whenever the status may have changed. Returns a function that unsubscribes. */
   onChange(listener: () => void): () => void {
     this.#listeners.add(listener);
     return () => this.#listeners.delete(listener);
@@ -217,7 +217,7 @@ export class Status implements StatusSource {
     for (const listener of [...this.#listeners]) listener();
   }
 
-  /** A tick has looked. */
+  /** Records what an HA cycle has read from etcd. */
   looked(cluster: Known<ClusterView>, memory: Memory): void {
     if (cluster.known) {
       this.#cluster = cluster.value;
@@ -230,30 +230,30 @@ export class Status implements StatusSource {
     this.changed();
   }
 
-  /** Facts about the local server, from a look that began at `since` (monotonic ms). */
+  /** Records an observation of PostgreSQL that began at `since` (monotonic ms). */
   sawPostgres(postgres: PostgresFacts, since: number): void {
-    // A look that began before the server went may bring back what is over.
+    // An observation that began before the server exited may still show it as running.
     if (this.#goneAt !== null && since < this.#goneAt) return;
-    if (since < this.#seenSince) return;
+    if (since < this.#observedSince) return;
     this.#postgres = postgres;
     this.#lastHeard = rememberHeard(this.#lastHeard, this.#clock.now(), postgres, since);
-    this.#seenSince = since;
-    this.#gone = null;
+    this.#observedSince = since;
+    this.#goneReason = null;
     if (postgres.sql.known) this.#fenced = false;
     this.#goneAt = null;
   }
 
   /**
-   * PostgreSQL has just said that it takes writes, on this timeline. Balancers wait to hear it, and a look asks for
-   * much more; what else is known of the server stays as it was until the next one (F4).
-   * @returns false: nothing is known of it, and only a look can tell
+   * Publishes a completed promotion at once, because load balancers wait for it and a full observation
+   * takes longer. The other facts stay unchanged until the next observation (rule F4).
+   * @returns false if there are no facts to update, so that an observation is needed
    */
   promoted(timeline: number): boolean {
     const seen = this.#postgres;
-    if (seen?.sql.known !== true || this.#gone !== null) return false;
+    if (seen?.sql.known !== true || this.#goneReason !== null) return false;
     const { replayLsn, ...was } = seen.sql.value;
     const value = { ...was, inRecovery: false, timeline, currentLsn: replayLsn, replayLsn };
-    // A look that began before says the past.
+    // The current time makes observations that are still in progress count as outdated.
     this.sawPostgres(
       { ...seen, sql: { known: true, value: { ...value, walReceiver: null } } },
       this.#clock.now(),
@@ -271,9 +271,9 @@ export class Status implements StatusSource {
     return this.#identity.apiUrl;
   }
 
-  /** When the look began that the present facts about the local server come from, monotonic ms. */
+  /** When the current observation of PostgreSQL began, in monotonic ms. */
   get seenSince(): number {
-    return this.#seenSince;
+    return this.#observedSince;
   }
 
   decided(decision: Pick<Decision, 'rule' | 'why' | 'awaited'>, nextTickDue: number): void {
@@ -283,7 +283,7 @@ export class Status implements StatusSource {
     this.changed();
   }
 
-  /** The decision differs from the previous one in more than its measurements. */
+  /** Records a decision that differs from the previous one in more than its measurements. */
   decisionChanged(
     { rule, why }: Pick<Decision, 'rule' | 'why'>,
     level: DecisionSummary['level'],
@@ -297,7 +297,7 @@ export class Status implements StatusSource {
     return this.#decisions.map((decision) => ({ ...decision, why: this.#mask(decision.why) }));
   }
 
-  /** Null: no job is running. */
+  /** Returns null if no job is running. */
   jobProgress(): JobProgress | null {
     const job = this.#job();
     if (job === null || job.outcome !== null) return null;
@@ -310,16 +310,16 @@ export class Status implements StatusSource {
     };
   }
 
-  /** What was seen of the server is over; until it is looked at again nothing is known of it (field D7). */
+  /** Marks the server's state as unknown until the next observation (field D7). */
   serverGone(why: string, cause?: 'fenced'): void {
     if (cause === 'fenced') this.#fenced = true;
     this.#lastHeard = null;
-    this.#gone = why;
+    this.#goneReason = why;
     this.#goneAt = this.#clock.now();
     this.changed();
   }
 
-  /** What has not changed is the same object as before: by that answers are known to be still true. */
+  /** Unchanged parts keep their object identity, which the REST API uses to reuse cached responses. */
   snapshot(): Snapshot {
     const { postgres } = this;
     const lease = this.#lease.facts();
@@ -373,7 +373,10 @@ export class Status implements StatusSource {
     );
   }
 
-  /** Beside a disk that hangs nothing proves a server to be gone, and others would wait for its word (simulator, hand-2). */
+  /**
+   * Returns false after the fencing deadline. With a hung disk no observation can show that the server is
+   * gone, and the other members would keep waiting for this report.
+   */
   #mayTakeWrites(postgres: PostgresFacts | null, now: number): boolean {
     const { deadline } = this.#lease.facts();
     if (!this.#settings.paused && (deadline === null || now >= deadline)) return false;
@@ -381,12 +384,12 @@ export class Status implements StatusSource {
     return mayTakeWrites({
       postgres,
       job: this.#job(),
-      seenSince: this.#seenSince,
+      seenSince: this.#observedSince,
       promotionAsked,
     });
   }
 
-  /** What `members/<name>` should say (contract 2.5). */
+  /** Returns the value for the key `members/<name>`. */
   record(checkpointDone: boolean): MemberRecord & Published {
     const now = this.snapshot();
     const sql = now.postgres?.sql.known === true ? now.postgres.sql.value : null;
@@ -432,9 +435,9 @@ export class Status implements StatusSource {
     };
   }
 
-  /** What is known of the local server: of a {@link snapshot}, this alone. */
+  /** The `postgres` field of {@link snapshot}, without the cost of the others. */
   get postgres(): PostgresFacts | null {
-    const why = this.#gone ?? (isEnding(this.#job()) ? 'PostgreSQL is being stopped' : null);
+    const why = this.#goneReason ?? (isEnding(this.#job()) ? 'PostgreSQL is being stopped' : null);
     if (this.#postgres === null || why === null) return this.#postgres;
     return { ...this.#postgres, ready: 'no answer', sql: { known: false, why } };
   }
@@ -444,7 +447,7 @@ export class Status implements StatusSource {
       postgres,
       job: this.#job(),
       memory: this.#memory,
-      gone: this.#gone !== null,
+      gone: this.#goneReason !== null,
       fenced: this.#fenced,
       paused: this.#settings.paused,
       standbyCluster: this.#settings.standbyCluster,
@@ -453,7 +456,7 @@ export class Status implements StatusSource {
   }
 }
 
-/** As Patroni publishes it while a synchronous standby shuts down or restarts (contract 5.12). */
+/** The tags that Patroni publishes while a synchronous standby shuts down or restarts. */
 function withdrawn(tags: Settings['tags']): Settings['tags'] {
   const raw = { ...tags.raw, nosync: true, sync_priority: 0 };
   return { ...tags, nosync: true, syncPriority: 0, raw };

@@ -1,4 +1,4 @@
-/** Time that counts suspend, while the machine cannot say it. */
+/** The monotonic clock while /proc/uptime is unreadable. */
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { RealClock } from '../../src/base/clock.ts';
 

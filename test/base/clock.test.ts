@@ -11,7 +11,7 @@ afterEach(() => {
   vi.useRealTimers();
 });
 
-it('a time of 30 days, as in primary_start_timeout: 30d, is no time of 1 ms', async () => {
+it('a delay of 30 days, as in primary_start_timeout: 30d, does not fire after 1 ms', async () => {
   const clock = new RealClock();
   const ended: string[] = [];
   clock.after(30 * DAY_MS, () => ended.push('after'));

@@ -1,4 +1,4 @@
-/** `log.dir`: files that are exchanged when they are full; and the fields of JSON lines. */
+/** Rotation of the files in `log.dir`, and the fields of JSON lines. */
 import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
@@ -24,7 +24,7 @@ it('goes into patroni.log with the mode that is asked for, after what is there',
   expect(statSync(dir).mode & 0o777).toBe(0o700);
 });
 
-it('begins another file when one is full, and keeps so many', async () => {
+it('rotates a full file, and keeps the configured number', async () => {
   const dir = folder();
   const log = openIn(dir, { file_size: 1024, file_num: 2 });
   for (let number = 0; number < 12; number++) {

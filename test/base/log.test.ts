@@ -180,7 +180,7 @@ process.stderr.write(JSON.stringify({ longest, flushed, closing: performance.now
 process.exit(7);
 `;
 
-/** Whoever waits for a reader waits for longer than this, ms; a busy machine does not. */
+/** A process that blocks on its reader takes longer than this many ms, while a merely slow one does not. */
 const WAITED_MS = 10_000;
 
 interface Fared {
@@ -252,7 +252,7 @@ describe('a reader', () => {
     expect(output.match(/ line \d+$/gm)?.length).toBe(8000 - Number(told?.[1]));
   });
 
-  it('that went away is done without', async () => {
+  it('that went away is ignored', async () => {
     const { fared, code } = await pipedInto('true', 8000, 0);
     expect(code).toBe(7);
     expect(fared.longest).toBeLessThan(WAITED_MS);

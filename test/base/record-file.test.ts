@@ -40,7 +40,7 @@ const journal = (clock: Clock = new RealClock(), name = 'n1'): NodeStateFile =>
   new NodeStateFile(join(folder, 'state'), (text) => complaints.push(text), clock, name);
 
 describe('a record', () => {
-  it('is what was written last, in the next life too, and only its owner can read it', async () => {
+  it('returns the last write, also after a restart, and only its owner can read it', async () => {
     expect(await new RecordFile(path).read()).toBeNull();
     await written('one');
     await written('two', 'three');
@@ -77,7 +77,7 @@ describe('a record', () => {
     expect(after).toContain('three');
   });
 
-  it('is damaged, not absent, where nothing of it can be believed', async () => {
+  it('is damaged, not absent, if both slots are corrupt', async () => {
     await written('one');
     writeFileSync(path, 'x'.repeat(2 * SLOT));
     await expect(new RecordFile(path).read()).rejects.toThrow(RecordDamaged);
@@ -94,7 +94,7 @@ describe('a record', () => {
   });
 });
 
-describe('the journal', () => {
+describe('the node state', () => {
   it('writes what comes together once, and each change after the one before', async () => {
     const first = journal();
     await first.load();
@@ -123,7 +123,7 @@ describe('the journal', () => {
     expect(newMemory(0, await journal().load()).formerLeaseIds).toEqual(['8']);
   });
 
-  it('knows in its next life whom it had told to promote, unless it had not after all', async () => {
+  it('remembers a requested promotion after a restart, unless it was withdrawn', async () => {
     const asked = { pid: 7, startTicks: 70 };
     const first = journal();
     await first.promoting(2, asked);
@@ -135,7 +135,7 @@ describe('the journal', () => {
     expect(await journal().load()).toMatchObject({ promotedHere: [2], promotionAsked: null });
   });
 
-  it('knows as whom this node was promoted, also when it has another name by now', async () => {
+  it('remembers the member name of a promotion after the node is renamed', async () => {
     const first = journal();
     await first.promoting(2);
     await first.promoting(3);
@@ -168,7 +168,7 @@ describe('the journal', () => {
     expect(Object.keys(promotedAs ?? {}).map(Number)).toEqual(promotedHere);
   });
 
-  it('knows of a promotion by hand in the next life', async () => {
+  it('remembers a manual promotion after a restart', async () => {
     const parted = { timeline: 2, why: 'by hand', stray: true } as const;
     await journal().follows({ owner: null, claim: null, parted });
     expect((await journal().load()).parted).toEqual(parted);
@@ -184,7 +184,7 @@ describe('the journal', () => {
     expect(await journal().load()).toMatchObject({ promotedHere: [2], promotionAsked: null });
   });
 
-  it('keeps nobody waiting for a disk that hangs; what is late comes before what follows it', async () => {
+  it('times out on a hung disk, and keeps late writes in order', async () => {
     const clock = new ManualClock();
     const first = journal(clock);
     const late = first.promoting(2, { pid: 7, startTicks: 70 });
@@ -202,7 +202,7 @@ describe('the journal', () => {
     expect(await journal().load()).toMatchObject({ promotedHere: [2] });
   });
 
-  it('does not start without a record that it only cannot read', async () => {
+  it('refuses to start after an I/O error on the record', async () => {
     mkdirSync(path, { recursive: true });
     await expect(journal().load()).rejects.toThrow('EISDIR');
     expect(statSync(path).isDirectory()).toBe(true);
@@ -229,7 +229,7 @@ describe('what was last written to /sync', () => {
     returned: ['2:5:n3'],
   });
 
-  it('is there in the next life, without anybody who waits for the disk', async () => {
+  it('survives a restart, without any caller waiting for the disk', async () => {
     const clock = new ManualClock();
     const first = journal(clock);
     await first.load();
@@ -245,7 +245,7 @@ describe('what was last written to /sync', () => {
     expect(complaints).toEqual([]);
   });
 
-  it('is written down at once where what stands there is of a store before (simulator, b7-1-805)', async () => {
+  it('is saved at once if the file dates from before a reset of etcd', async () => {
     const clock = new ManualClock();
     const first = journal(clock);
     await first.load();
@@ -260,7 +260,7 @@ describe('what was last written to /sync', () => {
     });
   });
 
-  it('is nothing where the file is damaged, and that is said', async () => {
+  it('is ignored with a warning if the file is damaged', async () => {
     mkdirSync(join(folder, 'state'));
     writeFileSync(join(folder, 'state', 'sync.record'), 'x'.repeat(2 * SLOT));
     const next = journal();

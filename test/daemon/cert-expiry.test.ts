@@ -5,7 +5,7 @@ import { ManualClock } from '../store/manual-clock.ts';
 
 const DAY_MS = 86_400_000;
 
-it('says once a day which certificates are about to end, until the daemon does', () => {
+it('warns once a day about expiring certificates, until it is stopped', () => {
   const clock = new ManualClock();
   const said: string[] = [];
   let found: readonly string[] = [];
@@ -26,7 +26,7 @@ it('says once a day which certificates are about to end, until the daemon does',
   expect(said).toHaveLength(2);
 });
 
-it('looks every hour for a new file where one is about to end, and says nothing when that was there', () => {
+it('checks hourly for a renewed file, and does not warn if there was one', () => {
   const clock = new ManualClock();
   const said: string[] = [];
   let found: readonly string[] = [];

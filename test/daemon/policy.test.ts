@@ -1,4 +1,4 @@
-/** The configuration in force while etcd is away, and when it has garbage (C-6.1). */
+/** The effective configuration while etcd is unreachable or holds an invalid `/config`. */
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
@@ -22,7 +22,7 @@ function node() {
   return { open, said, cache: join(dir, 'data', 'patroni.dynamic.json') };
 }
 
-it('begins with the bootstrap section, then with what etcd had in an earlier life', async () => {
+it('begins with the bootstrap section, then with the /config of the previous run', async () => {
   const { open, said, cache } = node();
   const first = open();
   await first.loadCache();
@@ -36,14 +36,14 @@ it('begins with the bootstrap section, then with what etcd had in an earlier lif
   expect(said).toEqual([]);
 });
 
-it('tells what a configuration would mean, without putting it in force', () => {
+it('computes the effect of a configuration without applying it', () => {
   const policy = node().open();
   const values = { pause: true, synchronous_mode: true, standby_cluster: { host: null } };
   expect(policy.by(values).settings).toMatchObject({ paused: true, synchronousMode: 'on' });
   expect(policy.settings).toMatchObject({ paused: false, synchronousMode: 'off' });
 });
 
-it('says so when the copy cannot be read, and does without it', async () => {
+it('warns about an unreadable cache file and continues', async () => {
   const { open, said, cache } = node();
   for (const garbage of ['{"ttl": 4', '[40]']) {
     writeFileSync(cache, garbage);
@@ -72,7 +72,7 @@ it('keeps the last good one when /config is garbage or gone', async () => {
   }
 });
 
-it('a data directory that came out of a backup does not keep the copy of that day: it may say pause', async () => {
+it('replaces the outdated cache file of a restored data directory, which may say pause', async () => {
   const { open, cache } = node();
   const policy = open();
   policy.see(config({ ttl: 40 }));
@@ -82,7 +82,7 @@ it('a data directory that came out of a backup does not keep the copy of that da
   expect(JSON.parse(readFileSync(cache, 'utf8'))).toEqual({ ttl: 40 });
 });
 
-it('writes what was in force where /config is gone, of a new cluster the bootstrap section', async () => {
+it('restores a lost /config from the last known one, or from the bootstrap section in a new cluster', async () => {
   const { open } = node();
   const policy = open();
   expect(policy.lastConfig).toMatchObject({ ttl: 50 });

@@ -1,4 +1,4 @@
-/** Two daemons of one node end in one (field D3): a healthy one keeps its place, any other is ended. */
+/** Only one daemon runs per node (field D3): a healthy previous one stays, and any other is killed. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -34,20 +34,20 @@ const look = async (answers: boolean): Promise<string> =>
   (await replacePreviousDaemon(folder, clock, { liveness: async (url) => answers && url === API }))
     .kind;
 
-describe('the daemon before this one', () => {
+describe('the previous daemon', () => {
   it('keeps its place while it answers', async () => {
     recordOf();
     expect(await look(true)).toBe('healthy');
     expect(isAlive(daemon)).toBe(true);
   });
 
-  it('is ended when it gives no answer', async () => {
+  it('is killed when it does not answer', async () => {
     recordOf();
     expect(await look(false)).toBe('ended');
     expect(isAlive(daemon)).toBe(false);
   });
 
-  it('is ended when it is stopped, though its port takes connections', async () => {
+  it('is killed when it is frozen, although its port accepts connections', async () => {
     recordOf();
     other.kill('SIGSTOP');
     await waitFor('it to be stopped', 5000, () => readProcess(daemon.pid)?.state === 'T');
@@ -61,12 +61,12 @@ describe('the daemon before this one', () => {
     expect(isAlive(daemon)).toBe(true);
   });
 
-  it.each(['', '{}', '{"pid":0}', 'null'])('is nobody when the record says %j', async (text) => {
+  it.each(['', '{}', '{"pid":0}', 'null'])('is not found when the record is %j', async (text) => {
     record(text);
     expect(await look(false)).toBe('none');
   });
 
-  it('is nobody when there is no record, and never this process', async () => {
+  it('is not found without a record, and is never this process', async () => {
     expect(await look(false)).toBe('none');
     await recordDaemon(folder, API);
     expect(JSON.parse(readFileSync(join(folder, 'daemon.json'), 'utf8'))).toEqual({

@@ -1,4 +1,4 @@
-/** SIGHUP after SIGHUP. */
+/** Consecutive reloads. */
 import { setImmediate as turn } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import { Reloads } from '../../src/daemon/reloads.ts';

@@ -1,4 +1,4 @@
-/** A certificate for etcd that was renewed on disk, and nobody has sent a SIGHUP. */
+/** A certificate for etcd is renewed on disk without a reload. */
 import { statSync } from 'node:fs';
 import { setImmediate as turn } from 'node:timers/promises';
 import { expect, it, vi } from 'vitest';
@@ -29,7 +29,7 @@ function scene(paths: readonly string[]) {
   return { failing, reads: () => reads };
 }
 
-it('is looked for while the store cannot be reached, now and then', async () => {
+it('checks the files periodically while etcd is unreachable', async () => {
   const { failing, reads } = scene([import.meta.filename]);
   await failing(1000);
   expect(reads()).toBe(1);
@@ -37,13 +37,13 @@ it('is looked for while the store cannot be reached, now and then', async () => 
   expect(reads()).toBe(4);
 });
 
-it('is not read while it is not there', async () => {
+it('does not read a missing file', async () => {
   const { failing, reads } = scene(['/nowhere/client.crt']);
   await failing(12_000);
   expect(reads()).toBe(0);
 });
 
-it('is not all that there is: without one, a password may be new', async () => {
+it('renews without any files too, because the password may be new', async () => {
   const { failing, reads } = scene([]);
   await failing(1000);
   expect(reads()).toBe(1);

@@ -1,4 +1,4 @@
-/** A start that fails for no known cause, as on a machine without memory: it has to end. */
+/** The daemon must exit if its start fails unexpectedly, for example for lack of memory. */
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
@@ -18,7 +18,7 @@ async function freePort(): Promise<number> {
   return port;
 }
 
-it('ends the daemon with a code that has it started again', async () => {
+it('exits with a code that makes the service manager restart it', async () => {
   const text = MINIMAL.replace('8008', `${await freePort()}`).replace('/srv/n1', folder());
   const configuration = `${text}tenure: {guard: off, state_dir: ${join(folder(), 'state')}}\n`;
   const { config } = loadConfig(undefined, { PATRONI_CONFIGURATION: configuration });

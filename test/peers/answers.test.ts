@@ -41,7 +41,7 @@ describe('reading an answer (C-3.3)', () => {
     expect(receiving(parsePeer('n2', JSON.stringify(cut)))).toBe(false);
   });
 
-  test('of our own', () => {
+  test('of Tenure', () => {
     expect(parsePeer('n1', JSON.stringify(patroniBody(primary())))).toMatchObject({
       known: true,
       value: PRIMARY,
@@ -123,7 +123,7 @@ describe('reading an answer (C-3.3)', () => {
     });
   });
 
-  test('what it has seen in the store counts though its PostgreSQL is stopped', () => {
+  test('the peer report counts although PostgreSQL is stopped', () => {
     const sync = { revision: 5, leader: 'n1', standbys: ['n2'], quorum: 0 };
     const newStore = { ms: 300, leader: 'n3' };
     const text = (name: string): string =>

@@ -29,7 +29,7 @@ async function listening(server: Server, scheme = 'http'): Promise<string> {
 
 const http = (listener: RequestListener): Promise<string> => listening(createServer(listener));
 
-/** A server that speaks no HTTP of its own accord. */
+/** A raw TCP server. */
 const tcp = (onConnection: (socket: Socket) => void): Promise<string> =>
   listening(
     createTcpServer((socket) => onConnection(socket.resume().on('error', () => undefined))),
@@ -50,7 +50,7 @@ async function timed<T>(work: () => Promise<T>): Promise<[T, number]> {
 }
 
 describe('asking', () => {
-  test('says how long it waits', async () => {
+  test('sends its timeout in a header', async () => {
     const heard: unknown[] = [];
     const apiUrl = await http((request, response) => {
       heard.push(request.headers['tenure-patience-ms']);
@@ -60,10 +60,10 @@ describe('asking', () => {
     expect(heard).toEqual(['20000']);
   });
 
-  test('all at once, in the order asked, each for itself', async () => {
+  test('queries all members in parallel and returns the answers in order', async () => {
     const asked: string[] = [];
     const waiting: ServerResponse[] = [];
-    // Nobody gets an answer before all have asked.
+    // No request is answered until all have arrived.
     const slow = await http((request, response) => {
       asked.push(`${request.method} ${request.url}`);
       if (waiting.push(response) < 3) return;
@@ -88,7 +88,7 @@ describe('asking', () => {
     expect(await peers.ask([], 10)).toEqual([]);
   });
 
-  test('nobody there, no address, not an address', async () => {
+  test('a closed port, a missing address, an invalid address', async () => {
     const gone = createTcpServer();
     const url = await listening(gone);
     await new Promise((resolve) => gone.close(resolve));
@@ -163,7 +163,7 @@ describe('asking', () => {
 });
 
 describe('liveness', () => {
-  test('any HTTP answer is life', async () => {
+  test('any HTTP response counts as alive', async () => {
     let asked = '';
     const url = await http((request, response) => {
       asked = request.url ?? '';
@@ -173,7 +173,7 @@ describe('liveness', () => {
     expect(asked).toBe('/liveness');
   });
 
-  test('silence, refusal, another protocol and nonsense are not', async () => {
+  test('a timeout, a refusal, another protocol and garbage do not', async () => {
     expect(await peers.liveness(await tcp(() => undefined), 150)).toBe(false);
     expect(await peers.liveness(await tcp((socket) => socket.end('SSH-2.0-hello\r\n')), 500)).toBe(
       false,
@@ -183,7 +183,7 @@ describe('liveness', () => {
   });
 });
 
-describe('asking to go on without the store (contract 5.4)', () => {
+describe('a failsafe request', () => {
   const accepts: RequestListener = (_request, response) =>
     response.writeHead(200, { lsn: '4711' }).end('Accepted');
   const ask = async (apiUrl: string | null, timeoutMs = 2_000): Promise<FailsafeAnswer> => {

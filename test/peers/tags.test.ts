@@ -28,7 +28,7 @@ it.each([
   expect(answer).toMatchObject({ value: { tags: decodeTags(tags) } });
 });
 
-it('nobody waits for a Patroni member that takes its own "false" for true', () => {
+it('no member waits for a Patroni member that reads its own "false" as true', () => {
   expect(mayLead({ tags: decodeTags({ nofailover: 'false' }) } as Member)).toBe(false);
   expect(mayLead({ tags: decodeTags({ nofailover: false }) } as Member)).toBe(true);
 });

@@ -1,4 +1,4 @@
-/** Asking members over https: whose certificate is believed, and which one is shown (C-3.8). */
+/** Requests to members over HTTPS: which certificate is trusted, and which one is presented. */
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { createServer } from 'node:https';
 import { type AddressInfo, createServer as createTcpServer, type Server } from 'node:net';
@@ -48,7 +48,7 @@ function member(certificate: Certificate, clients?: Authority): Promise<string> 
   );
 }
 
-/** '' when there was an answer, else why not. */
+/** Returns '' if the member answered, otherwise the error. */
 async function asking(apiUrl: string, tls: Partial<PeerTls>): Promise<string> {
   const access = { credentials: null, tls: { insecure: false, names: NAMES, ...tls } };
   const peers = new HttpPeers(() => access);
@@ -80,12 +80,12 @@ describe('the certificate of the other side', () => {
     expect(await asking(url, { ...trusting(ours), insecure: true })).toBe('');
   });
 
-  test('is not looked at with ctl.insecure', async () => {
+  test('is not verified with ctl.insecure', async () => {
     const url = await member(theirs.issue('n2'));
     expect(await asking(url, { insecure: true })).toBe('');
   });
 
-  test('is missed where plain text is spoken', async () => {
+  test('is reported as missing if the server does not use TLS', async () => {
     const plain = createTcpServer((socket) => {
       socket.on('error', () => undefined);
       socket.once('data', () => socket.end('HTTP/1.1 400 Bad Request\r\n\r\n'));
@@ -97,7 +97,7 @@ describe('the certificate of the other side', () => {
 });
 
 describe('our own certificate', () => {
-  test('is shown, and one that is not accepted is named', async () => {
+  test('is presented, and named if it is rejected', async () => {
     const url = await member(ours.issue('n2'), ours);
     const trust = trusting(ours);
     expect(await asking(url, { ...trust, ...pem(client) })).toBe('');

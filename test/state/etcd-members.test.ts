@@ -1,4 +1,4 @@
-/** The members of etcd that the file does not name, for the next start of the daemon. */
+/** Discovered etcd members are saved for the next start of the daemon. */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -17,7 +17,7 @@ async function next(path: string): Promise<EtcdMembersFile> {
   return kept;
 }
 
-test('are known again, beside the same addresses alone', async () => {
+test('saved members are used only with the same configured endpoints', async () => {
   const path = join(folder, 'state', 'etcd.json');
   const first = await next(path);
   expect(first.beside(['http://a:1'])).toBeNull();
@@ -30,7 +30,7 @@ test('are known again, beside the same addresses alone', async () => {
   });
 });
 
-test('are none where the disk has something else', async () => {
+test('an invalid file yields no members', async () => {
   const path = join(folder, 'etcd.json');
   writeFileSync(path, '{"named": 1}');
   expect((await next(path)).beside(['http://a:1'])).toBeNull();

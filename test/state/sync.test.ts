@@ -1,4 +1,4 @@
-/** What a leader wrote to `/sync` outlives its daemon: etcd may be restored from a backup while that is down. */
+/** The last known `/sync` survives a restart of the daemon, during which etcd may be restored. */
 import { beforeEach, describe, expect, it } from 'vitest';
 import type { ClusterStore } from '../../src/store/cluster.ts';
 import type { KeptSync, WrittenSync } from '../../src/store/reset/restored.ts';
@@ -14,7 +14,7 @@ beforeEach(() => {
 
 const syncOf = (...standbys: readonly string[]) => ({ leader: 'n1', standbys, quorum: 0 });
 
-/** In memory, from life to life. */
+/** An in-memory record that survives restarts. */
 function disk(): KeptSync {
   let last: WrittenSync | null = null;
   return {
@@ -27,8 +27,8 @@ function disk(): KeptSync {
   };
 }
 
-describe('what a leader wrote to /sync before its daemon ended', () => {
-  /** Led, with n2 and then n3 synchronous; the backup is from between. */
+describe('the /sync that a leader saved in its previous run', () => {
+  /** The leader had n2 and then n3 as its synchronous standby. The backup was taken in between. */
   async function led(): Promise<{ kept: KeptSync; backup: ReturnType<MemoryStore['save']> }> {
     const kept = disk();
     const store = faulty.over(faulty.client, kept);
@@ -43,7 +43,7 @@ describe('what a leader wrote to /sync before its daemon ended', () => {
   }
   const next = (kept: KeptSync): ClusterStore => faulty.over(faulty.memory.client(), kept);
 
-  it('counts where the store was restored meanwhile (simulator, foc-synchronouson-610)', async () => {
+  it('applies if etcd was restored meanwhile', async () => {
     const { kept, backup } = await led();
     faulty.memory.replace();
     faulty.memory.restore(backup, BUMP);
@@ -54,7 +54,7 @@ describe('what a leader wrote to /sync before its daemon ended', () => {
     expect((await store.read()).sync).toEqual(view.sync);
   });
 
-  it('is replaced at once by the first word in a store that was restored (simulator, b7-1-805)', async () => {
+  it('is replaced at once by the first write to a restored etcd', async () => {
     const { kept, backup } = await led();
     const noted: [string | undefined, boolean | undefined][] = [];
     const keep: KeptSync['keep'] = (written, atOnce) => {
@@ -90,7 +90,7 @@ describe('what a leader wrote to /sync before its daemon ended', () => {
     leadershipOf(await store.campaign(name, await faulty.lease(), timeline, seen, write));
   }
 
-  it('also by a backup of before in place of one that was emptied, whose revisions are higher (simulator, fc1-1566)', async () => {
+  it('is superseded correctly when an older backup with higher revisions replaces an emptied etcd', async () => {
     const { memory } = faulty;
     const store = faulty.over(faulty.client, disk());
     for (let index = 0; index < 50; index += 1) memory.transact([], [{ put: '/x', value: '' }], []);
@@ -108,10 +108,10 @@ describe('what a leader wrote to /sync before its daemon ended', () => {
     memory.restore(backup);
     const { sync } = await store.read();
     expect(sync).toMatchObject({ leader: 'n2', standbys: ['n3'], timeline: 3 });
-    // Deleted by hand it says no more than before (simulator, fe1-348).
+    // Deleting the key by hand changes nothing.
     memory.transact([], [{ delete: '/service/demo/sync' }], []);
     expect((await store.read()).sync).toMatchObject({ leader: 'n2', timeline: 3 });
-    // Nor does a backup count whose restore nobody notices, as little stood in the store (simulator, fd2-185).
+    // A backup does not count either if etcd held too little for the restore to be noticed.
     memory.replace();
     expect((await store.read()).sync).toMatchObject({ leader: 'n2', timeline: 3 });
     const value = JSON.stringify({ leader: 'n1', sync_standby: 'n2', quorum: 0 });
@@ -119,7 +119,7 @@ describe('what a leader wrote to /sync before its daemon ended', () => {
     expect((await store.read()).sync).toMatchObject({ leader: 'n2', timeline: 3 });
   });
 
-  it('also where the same leader was elected before and after, and its claims are there again (simulator, rh0-13882)', async () => {
+  it('is handled when the same leader was elected before and after, and its reservations are back', async () => {
     const { memory } = faulty;
     const store = faulty.over(faulty.client, disk());
     for (let index = 0; index < 50; index += 1) memory.transact([], [{ put: '/x', value: '' }], []);
@@ -138,7 +138,7 @@ describe('what a leader wrote to /sync before its daemon ended', () => {
     expect((await store.read()).sync).toMatchObject({ standbys: ['n3'], timeline: 2 });
   });
 
-  it('is no sign of a restore where the timeline that came with it was given back', async () => {
+  it('does not indicate a restore if its timeline reservation was released', async () => {
     const kept = disk();
     const store = faulty.over(faulty.client, kept);
     const { timelines } = await store.read();
@@ -157,14 +157,14 @@ describe('what a leader wrote to /sync before its daemon ended', () => {
     expect(view.timelines?.claims).toEqual([[2, 'n2', 'n1', ['3:4:n1']]]);
   });
 
-  it('is no sign of a restore either where it was taken away just before the power went (simulator, pi1-2310)', async () => {
+  it('does not indicate a restore if it was removed just before a power failure', async () => {
     const { kept } = await led();
     faulty.memory.transact([], [{ delete: '/service/demo/sync' }], []);
     const view = await next(kept).read();
     expect([view.replaced, view.sync]).toEqual([undefined, null]);
   });
 
-  it('is nothing to another cluster that was set up under the same name', async () => {
+  it('does not apply to another cluster of the same name', async () => {
     const cluster = (put: string) =>
       faulty.memory.transact([], [{ put: '/service/demo/initialize', value: put }], []);
     cluster('7000000000000000001');
@@ -185,13 +185,13 @@ describe('what a leader wrote to /sync before its daemon ended', () => {
     expect(kept.last).toMatchObject({ leader: 'n4', system: '7000000000000000002' });
   });
 
-  it('and where it came back empty', async () => {
+  it('applies if etcd came back empty', async () => {
     const { kept } = await led();
     faulty.memory.replace();
     expect(await next(kept).read()).toMatchObject({ replaced: 1, sync: syncOf('n3') });
   });
 
-  it('also where it was elected once more since, which left /sync as it was', async () => {
+  it('applies after another election that left /sync unchanged', async () => {
     const { kept, backup } = await led();
     const store = next(kept);
     faulty.memory.transact([], [{ delete: '/service/demo/leader' }], []);
@@ -205,7 +205,7 @@ describe('what a leader wrote to /sync before its daemon ended', () => {
     expect((await next(kept).read()).sync).toMatchObject(syncOf('n3'));
   });
 
-  it('also where only /history says which timeline it leads, as all keys were deleted (simulator, fb1-577)', async () => {
+  it('applies if all keys were deleted and only /history names the timeline', async () => {
     const { kept } = await led();
     const store = next(kept);
     await store.read();
@@ -224,7 +224,7 @@ describe('what a leader wrote to /sync before its daemon ended', () => {
     expect((await next(kept).read()).sync).toMatchObject(syncOf('n4'));
   });
 
-  it('says in the same store that nobody has a later word of this leader (simulator, pb0-3313)', async () => {
+  it('shows in an unchanged etcd that this leader wrote nothing later', async () => {
     const { kept } = await led();
     const view = await next(kept).read();
     expect(view.replaced).toBeUndefined();
@@ -247,7 +247,7 @@ describe('what a leader wrote to /sync before its daemon ended', () => {
   });
 });
 
-describe('what a member saw in /sync before its daemon ended (simulator, d-1-2-61)', () => {
+describe('the /sync that a member saw in its previous run', () => {
   const restart = (kept: KeptSync): ClusterStore => faulty.over(faulty.memory.client(), kept);
 
   /** n1 leads with n2 synchronous, then with n3: the backup is from between, and n3 has seen both. */
@@ -269,7 +269,7 @@ describe('what a member saw in /sync before its daemon ended (simulator, d-1-2-6
     return { kept, backup };
   }
 
-  it('counts where the store was restored, or emptied, after a power cut', async () => {
+  it('applies if etcd was restored or emptied after a power failure', async () => {
     for (const isRestored of [true, false]) {
       faulty = new Faulty();
       const { kept, backup } = await followed();
@@ -279,7 +279,7 @@ describe('what a member saw in /sync before its daemon ended (simulator, d-1-2-6
     }
   });
 
-  it('says nothing of a restore in the same store, whatever was changed meanwhile', async () => {
+  it('does not indicate a restore in the same etcd, whatever changed meanwhile', async () => {
     const { kept } = await followed();
     const key = '/service/demo/sync';
     const value = JSON.stringify({ leader: 'n1', sync_standby: 'n4', quorum: 0 });

@@ -1,4 +1,4 @@
-/** What balancers hear of a primary that is late with an answer. */
+/** What load balancers see when a primary answers late. */
 import { beforeEach, expect, test } from 'vitest';
 import { check } from '../../src/api/health.ts';
 import { RealClock } from '../../src/base/clock.ts';
@@ -90,7 +90,7 @@ test.each<[string, () => void]>([
   expect(ask(), 'nor later').toBe(503);
 });
 
-test('nor does one late answer right after a promotion, when all clients come at once', () => {
+test('one late answer right after a promotion changes nothing for clients', () => {
   const promotion = {
     kind: 'promote',
     startedAt: now,

@@ -1,4 +1,4 @@
-/** What a member says of itself beside the facts: that it leaves `/sync`, and that a pause is not over for it. */
+/** What a member publishes in its key and its status, such as `nosync` and `pause`. */
 import { expect, it } from 'vitest';
 import { takesWrites } from '../../src/api/facts.ts';
 import { AnswerCache } from '../../src/api/http/answer-cache.ts';
@@ -10,7 +10,7 @@ import type { Settings } from '../../src/core/model/settings.ts';
 import { Status } from '../../src/status/status.ts';
 import * as given from '../core/observations.ts';
 
-/** One: two of them may be some milliseconds apart. */
+/** A single observation, because two could be some milliseconds apart. */
 const clock = new RealClock();
 const plain = { ...given.plainTags, syncPriority: 4, raw: { sync_priority: 4, zone: 'a' } };
 
@@ -33,7 +33,7 @@ function made(facts: LeaseFacts = given.ownLease('n2'), change: Partial<Settings
   });
 }
 
-// Whatever its tags are (contract 5.12).
+// As in Patroni, this overrides the member's tags.
 it('publishes nosync while it asks, and its own tags again afterwards', () => {
   const tags = plain;
   const status = made();
@@ -48,14 +48,14 @@ it('publishes nosync while it asks, and its own tags again afterwards', () => {
   expect(status.record(true).tags).toEqual(tags);
 });
 
-it('says pause after its end as well, as long as no lease bounds what its server writes (simulator, test-8800)', () => {
+it('publishes pause after a resume until a lease limits its writes', () => {
   const status = made();
   expect(status.record(true).pause).toBe(false);
   status.writesUnbounded = () => true;
   expect(status.record(true).pause).toBe(true);
 });
 
-it('does not say that a server runs which nobody has seen yet: its disk is late (S4)', () => {
+it('does not report a server as running before it has been observed (S4)', () => {
   const status = made();
   const late = { kind: 'unreadable', why: 'no answer in 1500 ms', late: true } as const;
   const postmaster = { kind: 'unknown', why: late.why } as const;
@@ -66,7 +66,7 @@ it('does not say that a server runs which nobody has seen yet: its disk is late 
   expect(status.record(true).state).toBe('running');
 });
 
-it('takes writes as soon as PostgreSQL says so, whatever a look that began before will say (F4)', () => {
+it('reports a promotion at once, and ignores observations that began earlier (F4)', () => {
   const status = made();
   const standby = given.running(given.standbySql());
   const began = clock.now();
@@ -78,14 +78,14 @@ it('takes writes as soon as PostgreSQL says so, whatever a look that began befor
   expect(takesWrites(status.snapshot())).toBe(true);
   expect(status.record(true)).toMatchObject({ role: 'primary', timeline: 7, state: 'running' });
 
-  // One that ended meanwhile takes none.
+  // A server that has exited meanwhile accepts no writes.
   status.sawPostgres(standby, clock.now());
   status.serverGone('killed');
   status.promoted(8);
   expect(takesWrites(status.snapshot())).toBe(false);
 });
 
-it('may take writes until its deadline, whatever a disk that hangs keeps secret (simulator, hand-2)', () => {
+it('may take writes only until its deadline, even if the disk hangs', () => {
   const unknown = { kind: 'unknown', why: 'no answer in 1500 ms' } as const;
   const mayWrite = (deadline: number | null, paused = false): boolean => {
     const status = made(given.leaderLease({ deadline }), { paused });
@@ -97,7 +97,7 @@ it('may take writes until its deadline, whatever a disk that hangs keeps secret 
   expect(mayWrite(null, true)).toBe(true);
 });
 
-it('shows nothing as changed that has not, so that an answer is written out once (F6)', () => {
+it('keeps the identity of unchanged parts, so that a response is serialized once (F6)', () => {
   const status = made();
   const { cluster, memory } = given.leader();
   status.looked(cluster, memory);

@@ -60,7 +60,7 @@ const LEVEL_NUMBER: Readonly<Record<string, number>> = {
 
 type Attribute = (line: Line, dateformat: string | undefined) => string;
 
-/** What `%(name)s` may name. */
+/** The attributes that `%(name)s` can refer to. */
 const ATTRIBUTES: Readonly<Record<string, Attribute>> = {
   asctime: ({ time }, dateformat) =>
     dateformat === undefined
@@ -86,19 +86,19 @@ const ATTRIBUTES: Readonly<Record<string, Attribute>> = {
   taskName: () => '-',
 };
 
-const PLACE = /%\((\w+)\)(-?)(0?)(\d*)(?:\.\d+)?[sdifr]|%%/g;
+const PLACEHOLDER = /%\((\w+)\)(-?)(0?)(\d*)(?:\.\d+)?[sdifr]|%%/g;
 
-/** Names in `format` that nothing stands for. */
+/** Returns the names in `format` that are not known attributes. */
 export function unknownAttributes(format: string): string[] {
-  return [...format.matchAll(PLACE)].flatMap(([, name]) =>
+  return [...format.matchAll(PLACEHOLDER)].flatMap(([, name]) =>
     name === undefined || name in ATTRIBUTES ? [] : [name],
   );
 }
 
-/** Lines of text after the first are indented: nothing in a message can pass for a line of its own. */
+/** Formats a plain line. Continuation lines are indented, so that a message cannot forge a log entry. */
 export function layOut(line: Line, format: string, dateformat: string | undefined): string {
   const text = format.replace(
-    PLACE,
+    PLACEHOLDER,
     (all, name?: string, left?: string, zero?: string, width?: string) => {
       if (name === undefined) return '%';
       const value = ATTRIBUTES[name]?.(line, dateformat);
@@ -113,10 +113,12 @@ export function layOut(line: Line, format: string, dateformat: string | undefine
 /** Attribute and key of each field of a JSON line, as `log.format` lists them. */
 export type JsonLayout = readonly (readonly [attribute: string, key: string])[];
 
-/** `[message, {levelname: level}]`, or the names in a text of the plain kind; null: neither. */
+/** Parses a list such as `[message, {levelname: level}]`, or a plain format string. Otherwise returns null. */
 export function jsonLayout(format: unknown): JsonLayout | null {
   if (typeof format === 'string')
-    return [...format.matchAll(PLACE)].flatMap(([, name]) => (name ? [[name, name] as const] : []));
+    return [...format.matchAll(PLACEHOLDER)].flatMap(([, name]) =>
+      name ? [[name, name] as const] : [],
+    );
   if (!Array.isArray(format)) return null;
   return format.flatMap((entry: unknown): JsonLayout => {
     if (typeof entry === 'string') return [[entry, entry]];
@@ -125,7 +127,7 @@ export function jsonLayout(format: unknown): JsonLayout | null {
   });
 }
 
-/** A field that nobody knows is left out; {@link unknownFields} has named it. */
+/** Unknown fields are omitted; {@link unknownFields} lists them for a warning. */
 export function layOutJson(
   line: Line,
   layout: JsonLayout,

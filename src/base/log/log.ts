@@ -1,6 +1,4 @@
-/**
- * The log. Lines like Patroni's, or JSON; written without ever blocking the daemon; without secrets.
- */
+/** The logger. It writes Patroni's plain format or JSON, masks secrets, and never blocks the daemon. */
 
 import pino from 'pino';
 import type { LogEvent } from './events.ts';
@@ -18,7 +16,7 @@ import { Redactor } from './redact.ts';
 import type { LogFile } from './rotating.ts';
 import { openFileSink, openSink } from './sink.ts';
 
-/** Written in the json log only: what a plain line has to say is in its text. */
+/** Fields appear only in the JSON log, so the message text must be complete without them. */
 export interface Fields {
   readonly event?: LogEvent;
   readonly [name: string]: unknown;
@@ -35,15 +33,15 @@ export interface Logger {
 /** A logger as one function, for the parts that only write. */
 export type Log = (level: keyof Logger, text: string, fields?: Fields) => void;
 
-/** The logger of the process: made once, closed once. */
+/** The single logger of the process. */
 export interface RootLogger extends Logger {
   /** True when `level` would be written. */
   writes(level: Level): boolean;
-  /** Values that are replaced by *** from now on. */
+  /** Adds values that are replaced by *** from now on. */
   hide(secrets: readonly string[]): void;
   /** `text` without secrets, as the log would show it. */
   mask(text: string): string;
-  /** Lets waiting lines out, at most `ms` (default 200); false: some were left behind. */
+  /** Flushes buffered lines for at most `ms` (default 200). Returns false if some were not written. */
   close(ms?: number): Promise<boolean>;
 }
 
@@ -53,11 +51,11 @@ export interface LogOptions {
   readonly type: 'plain' | 'json';
   /** Lowest level that is written; Patroni's names, WARN and FATAL included. */
   readonly level: Level | 'WARN' | 'FATAL';
-  /** Of plain lines: `%(asctime)s %(levelname)s: %(message)s`. */
+  /** The format of plain lines, such as `%(asctime)s %(levelname)s: %(message)s`. */
   readonly format?: string;
-  /** Of JSON lines: their fields. */
+  /** The fields of JSON lines. */
   readonly fields?: JsonLayout;
-  /** Instead of the descriptor. */
+  /** A log file to use instead of the descriptor. */
   readonly file?: LogFile;
   /** strftime layout of asctime. */
   readonly dateformat?: string;
@@ -83,8 +81,8 @@ const PINO_LEVEL = {
   FATAL: 'fatal',
 } as const;
 
-/** Patroni's word for each of pino's levels. */
-const WORD: Readonly<Record<string, Level>> = {
+/** Patroni's name for each of pino's levels. */
+const LEVEL_NAME: Readonly<Record<string, Level>> = {
   debug: 'DEBUG',
   info: 'INFO',
   warn: 'WARNING',
@@ -152,7 +150,7 @@ function pinoOptions(options: LogOptions, redactor: Redactor): pino.LoggerOption
     base: redactor.fields(options.staticFields ?? {}) as Record<string, unknown>,
     messageKey: 'message',
     timestamp: () => `,"time":"${new Date().toISOString()}"`,
-    formatters: { level: (label) => ({ level: WORD[label] ?? label }) },
+    formatters: { level: (label) => ({ level: LEVEL_NAME[label] ?? label }) },
   };
 }
 
@@ -170,7 +168,7 @@ function writeAs(options: LogOptions, write: (line: string) => void): (line: str
   return (text) => write(`${layOut(lineOf(text).line, format, dateformat)}\n`);
 }
 
-/** A line of pino's in our words, and what else it says. */
+/** Splits a line from pino into the standard fields and the rest. */
 function lineOf(text: string): { readonly line: Line; readonly rest: Fields } {
   const { time, level, message, ...rest } = JSON.parse(text) as {
     readonly time: string;
@@ -184,7 +182,7 @@ const FILE_MODE = 0o600;
 const FILE_SIZE = 25_000_000;
 const FILES_KEPT = 4;
 
-/** The `log` section of the configuration, with what of it cannot be followed. */
+/** Converts the `log` section to options, with warnings about settings that cannot be applied. */
 export function logOptions(section: {
   readonly type: 'plain' | 'json';
   readonly level: Level | 'WARN' | 'FATAL';

@@ -2,10 +2,10 @@
 
 const HIDDEN = '***';
 const SECRET_FIELD = /pass(word|wd|file|phrase)|secret|token|authorization|cookie|credential/i;
-/** Deeper structures are cut: nothing worth logging lies there, and cycles end. */
+/** Deeper structures are truncated, which also ends cycles. */
 const DEEPEST = 6;
 
-/** What `--name=value` and `--name value` hand over, where the name is that of a secret. */
+/** Returns the values of `--name=value` and `--name value` options whose name suggests a secret. */
 export function secretsAmong(words: readonly string[]): readonly string[] {
   return words.flatMap((word, index) => {
     const [, name, own] = /^--([\w-]+)(?:=(.+))?$/s.exec(word) ?? [];
@@ -30,7 +30,7 @@ export class Redactor {
     return this.#pattern === null ? text : text.replace(this.#pattern, HIDDEN);
   }
 
-  /** A copy fit for the log: plain data, errors spelled out. */
+  /** Returns a masked copy as plain data, with errors expanded. */
   fields(value: unknown, depth = 0): unknown {
     if (typeof value === 'string') return this.text(value);
     if (typeof value === 'bigint') return value.toString();
@@ -55,7 +55,7 @@ function spelledOut(error: Error): Record<string, unknown> {
   return { ...error, name, message, stack, ...(cause === undefined ? {} : { cause }) };
 }
 
-/** A short secret made of letters may be part of other words (postgres in postgresql): only as a word of its own. */
+/** A short alphabetic secret matches only whole words, so that `postgres` does not mask `postgresql`. */
 function patternOf(secret: string): string {
   const escaped = secret.replace(/[.*+?^${}()|[\]\\/-]/g, '\\$&');
   const wordLike = /^\w+$/.test(secret) && secret.length < 12;

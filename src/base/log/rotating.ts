@@ -1,19 +1,19 @@
-/** The file of `log.dir`: `patroni.log`, and when it is full `.1`, `.2`, … beside it (C-6.2). */
+/** The file `patroni.log` in `log.dir`, which is rotated to `.1`, `.2`, … as Patroni does. */
 import { closeSync, fchmodSync, fstatSync, mkdirSync, openSync } from 'node:fs';
 import { rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Target } from './writer.ts';
 
-/** Whoever collects Patroni's log finds ours. */
+/** Patroni's file name, so that existing log collectors keep working. */
 const NAME = 'patroni.log';
 
 export interface LogFile {
   readonly dir: string;
-  /** Bytes from which on the next file is begun. */
+  /** The size in bytes at which the file is rotated. */
   readonly maximumSize: number;
-  /** Full files that are kept; 0: one file that grows for ever. */
+  /** How many rotated files are kept. With 0 the file is never rotated. */
   readonly kept: number;
-  /** Of the file, whatever the umask is. */
+  /** The file's mode, regardless of the umask. */
   readonly mode: number;
 }
 
@@ -45,9 +45,9 @@ export class RotatingFile implements Target {
     return kept > 0 && this.#size > 0 && this.#size + bytes > maximumSize;
   }
 
-  /** Where renaming fails, lines go on into the file that there is. */
+  /** Rotates the files. If renaming fails, logging continues in the current file. */
   async turn(): Promise<void> {
-    // Also where it fails: tried again after as much, or each try would move the older files on.
+    // Reset even on failure, or every write would retry and shift the older files again.
     this.#size = 0;
     for (let number = this.#options.kept; number > 0; number--) {
       const from = number === 1 ? this.#path : `${this.#path}.${number - 1}`;

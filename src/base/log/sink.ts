@@ -1,5 +1,5 @@
 /**
- * Where lines go. The daemon never waits for a reader: at most `maximum` characters are kept for a
+ * Log destinations. The daemon never waits for a reader: at most `maximum` characters are kept for a
  * slow one, the rest is dropped and counted.
  *
  * A write(2) that blocks on a full pipe, even in a thread of the pool, keeps the process from ever

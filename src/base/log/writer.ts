@@ -1,30 +1,30 @@
-/** Writes lines to a descriptor one piece at a time, in order, and forgets what there is no room for. */
+/** Writes lines to a descriptor in order, one chunk at a time, and drops lines when its buffer is full. */
 import { write, writeSync } from 'node:fs';
 
 const RETRY_MS = 50;
-/** Characters handed over in one write. */
+/** The approximate size of one write, in characters. */
 const PIECE = 16 * 1024;
 
 export interface Sink {
   /** Never blocks, never throws. */
   write(line: string): void;
-  /** Resolves when everything is written or `ms` are over; false: something was left behind. */
+  /** Resolves to true when everything is written, or to false on a timeout or a closed pipe. */
   close(ms: number): Promise<boolean>;
 }
 
 /** Called when lines flow again, with the number of lines that were dropped. */
 export type OnRecovered = (dropped: number) => void;
 
-/** What the lines go to: one descriptor for ever, or one after the other. */
+/** The destination: a fixed descriptor, or a file that is rotated. */
 export interface Target {
   readonly fd: number;
-  /** Another one is due before `bytes` more are written. */
+  /** Whether the file must be rotated before `bytes` more are written. */
   isFull(bytes: number): boolean;
   turn(): Promise<void>;
   wrote(bytes: number): void;
 }
 
-/** One that is nobody's to exchange. */
+/** A destination that is never rotated. */
 export function fixedTarget(fd: number): Target {
   return { fd, isFull: () => false, turn: async () => undefined, wrote: () => undefined };
 }
@@ -36,12 +36,12 @@ export class FileWriter implements Sink {
   #lines: string[] = [];
   /** Characters in `#lines`. */
   #waiting = 0;
-  /** What is left of the piece in hand, null when there is none. */
+  /** The unwritten part of the current chunk, or null if there is none. */
   #piece: Buffer | null = null;
   #inFlight = false;
   #dropped = 0;
   #gone = false;
-  /** The last piece was written: a word about dropped lines would get through. */
+  /** True if the last write succeeded, so that a warning about dropped lines would get through. */
   #flows = true;
   #onIdle: (() => void)[] = [];
 
@@ -126,14 +126,14 @@ export class FileWriter implements Sink {
   }
 
   #idle(): void {
-    for (const tell of this.#onIdle.splice(0)) tell();
+    for (const notify of this.#onIdle.splice(0)) notify();
     const dropped = this.#dropped;
     if (dropped === 0 || this.#gone || !this.#flows) return;
     this.#dropped = 0;
     this.#onRecovered(dropped);
   }
 
-  /** At exit, what can be written without waiting. */
+  /** At exit, writes as much as possible without blocking. */
   #writeRest(): void {
     if (this.#gone) return;
     const rest = this.#inFlight ? [] : [this.#piece ?? Buffer.alloc(0)];

@@ -1,4 +1,4 @@
-/** Certificates and keys in files: read, and looked at before anybody depends on them. */
+/** Reads certificate and key files, and validates them before use. */
 import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { createSecureContext, type SecureContextOptions, TLSSocket } from 'node:tls';
@@ -19,19 +19,19 @@ export class CertificateError extends Error {
   }
 }
 
-/** A certificate of our own with its key. PEM. */
+/** This node's certificate and private key, in PEM. */
 export interface OwnCertificate {
   readonly cert: Buffer;
   readonly key: Buffer;
   readonly passphrase?: string;
 }
 
-/** Names of the keys of a section, for messages. */
+/** The names of a configuration section's keys, for messages. */
 export interface OwnKeys {
   readonly section: string;
   readonly certificate: string;
   readonly key: string;
-  /** Absent: keys that are encrypted cannot be used. */
+  /** Absent if the section does not support encrypted keys. */
   readonly password?: string;
 }
 
@@ -70,7 +70,10 @@ function certificatesOf(name: string, file: string, pem: Buffer): X509Certificat
   }
 }
 
-/** The authorities in a file. @throws CertificateError */
+/**
+ * Reads a file of CA certificates.
+ * @throws CertificateError
+ */
 export function readAuthority(name: string, file: string): Buffer {
   const pem = read(name, file);
   certificatesOf(name, file, pem);
@@ -125,7 +128,10 @@ function readKey(
   }
 }
 
-/** Tries what cannot be judged file by file, such as a list of ciphers. @throws CertificateError */
+/**
+ * Validates options that only a complete TLS context can check, such as the cipher list.
+ * @throws CertificateError
+ */
 export function checkContext(name: string, options: SecureContextOptions): void {
   try {
     createSecureContext(options);
@@ -137,7 +143,7 @@ export function checkContext(name: string, options: SecureContextOptions): void 
   }
 }
 
-/** That a certificate is not valid today, or will not be soon; null when all is well. */
+/** Returns a warning if a certificate is not valid now or expires soon, otherwise null. */
 export function validity(name: string, file: string, pem: Buffer, now: Date): string | null {
   const [first] = certificatesOf(name, file, pem) as [X509Certificate];
   const [from, to] = [first.validFromDate, first.validToDate];
@@ -156,7 +162,8 @@ function datesOf({ validFromDate, validToDate }: X509Certificate): Dates {
 }
 
 /**
- * The dates of a file's first certificate. Of authorities, those of the last to expire: a bundle may keep retired ones.
+ * Returns the dates of a file's first certificate. For a CA bundle, which may keep retired certificates, it
+ * uses the last to expire.
  * @throws CertificateError
  */
 export function certificateDates(

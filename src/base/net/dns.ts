@@ -1,27 +1,30 @@
 /**
- * Addresses of names, with one question under way for each name at a time. Node asks for them in a few
- * threads, and an answer can take twenty seconds (a container that is gone is asked for outside of
- * Docker): a node that is asked for every second would leave no thread for etcd's names.
+ * DNS lookups, with at most one in progress for each name. Node.js resolves names in a few threads, and a
+ * lookup can take 20 s (for example for a removed Docker container). Polling such a member every second
+ * would otherwise leave no thread to resolve etcd's names.
  */
 import { type LookupAddress, type LookupAllOptions, lookup } from 'node:dns';
 import type { LookupFunction } from 'node:net';
 import type { Clock } from '../clock.ts';
 
-/** An answer is good for this long, ms. */
-const ASK_AGAIN_MS = 10_000;
+/** How long a resolved address is cached. */
+const CACHE_MS = 10_000;
 
-type Asked = (error: NodeJS.ErrnoException | null, addresses: readonly LookupAddress[]) => void;
-type Ask = (
+type LookupCallback = (
+  error: NodeJS.ErrnoException | null,
+  addresses: readonly LookupAddress[],
+) => void;
+type Resolver = (
   hostname: string,
   options: LookupAllOptions,
   callback: (error: NodeJS.ErrnoException | null, addresses: LookupAddress[]) => void,
 ) => void;
 
-/** A `lookup` for sockets. `ask` is the system's, but for tests. */
-export function sharedLookup(ask: Ask = lookup): LookupFunction {
-  const underWay = new Map<string, Asked[]>();
+/** Returns a `lookup` function for sockets. Tests replace `ask`, the system's resolver. */
+export function sharedLookup(ask: Resolver = lookup): LookupFunction {
+  const inProgress = new Map<string, LookupCallback[]>();
   return (hostname, options, callback) => {
-    const answer: Asked = (error, addresses) => {
+    const answer: LookupCallback = (error, addresses) => {
       const [first] = addresses;
       if (error !== null || first === undefined) callback(error ?? notFound(hostname), '', 0);
       else if (options.all === true) callback(null, [...addresses]);
@@ -29,15 +32,15 @@ export function sharedLookup(ask: Ask = lookup): LookupFunction {
     };
     const family = options.family ?? 0;
     const key = `${family} ${hostname}`;
-    const waiting = underWay.get(key);
+    const waiting = inProgress.get(key);
     if (waiting) {
       waiting.push(answer);
       return;
     }
     const all = [answer];
-    underWay.set(key, all);
+    inProgress.set(key, all);
     ask(hostname, { family, all: true }, (error, addresses) => {
-      underWay.delete(key);
+      inProgress.delete(key);
       for (const one of all) one(error, addresses ?? []);
     });
   };
@@ -47,28 +50,28 @@ function notFound(hostname: string): NodeJS.ErrnoException {
   return Object.assign(new Error(`no address is known for ${hostname}`), { code: 'ENOTFOUND' });
 }
 
-/** Addresses of names as they were last heard, for whoever cannot wait for an answer. */
+/** Caches resolved addresses for callers that cannot wait for a lookup. */
 export class HeardAddresses {
   readonly #clock: Clock;
   readonly #lookup: LookupFunction;
   readonly #names = new Map<string, { addresses: readonly string[]; readonly askedAt: number }>();
 
-  constructor(clock: Clock, ask: Ask = lookup) {
+  constructor(clock: Clock, ask: Resolver = lookup) {
     this.#clock = clock;
     this.#lookup = sharedLookup(ask);
   }
 
-  /** Returns at once, and asks beside that when the last question is old. No answer changes nothing. */
+  /** Returns the cached addresses, and refreshes old ones in the background. A failed lookup keeps them. */
   of(name: string): readonly string[] {
     const before = this.#names.get(name);
     const now = this.#clock.now();
-    if (before !== undefined && now - before.askedAt < ASK_AGAIN_MS) return before.addresses;
-    const heard = { addresses: before?.addresses ?? [], askedAt: now };
-    this.#names.set(name, heard);
+    if (before !== undefined && now - before.askedAt < CACHE_MS) return before.addresses;
+    const entry = { addresses: before?.addresses ?? [], askedAt: now };
+    this.#names.set(name, entry);
     this.#lookup(name, { all: true }, (error, found) => {
       if (error === null && Array.isArray(found))
-        heard.addresses = found.map(({ address }) => address);
+        entry.addresses = found.map(({ address }) => address);
     });
-    return heard.addresses;
+    return entry.addresses;
   }
 }

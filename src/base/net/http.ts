@@ -1,7 +1,4 @@
-/**
- * One request to the REST API of a member, on a connection of its own: bounded in time and size, with
- * what went wrong in words.
- */
+/** The HTTP client for members' REST APIs, with limits on time and size, and readable errors. */
 import { request as httpRequest, type IncomingMessage } from 'node:http';
 import { request as httpsRequest } from 'node:https';
 import { sharedLookup } from './dns.ts';
@@ -12,22 +9,22 @@ const lookup = sharedLookup();
 /** Largest answer that is read, bytes. A cluster of hundreds of members stays far below. */
 const MAX_ANSWER_BYTES = 1024 * 1024;
 
-/** For the Basic header of requests that change something; null: none. */
+/** Basic authentication for requests that change something, or null for none. */
 export type Credentials = { readonly username: string; readonly password: string } | null;
 
-/** With what other members are asked (C-3.8); PEM. */
+/** The TLS settings for requests to other members. Certificates and keys are in PEM. */
 export interface PeerTls {
   readonly cert?: Buffer;
   readonly key?: Buffer;
   readonly passphrase?: string;
   /** Absent: the authorities that Node.js trusts. */
   readonly ca?: Buffer;
-  /** Their certificates are not verified. */
+  /** If true, the server's certificate is not verified. */
   readonly insecure: boolean;
   readonly names: TlsNames;
 }
 
-/** Of a request that changes something. */
+/** The method, body and credentials of a request that changes something. */
 export interface Sent {
   readonly method: string;
   readonly body: string;
@@ -38,19 +35,19 @@ export interface Sent {
 export interface Question {
   readonly url: URL;
   readonly tls: PeerTls;
-  /** So long the answer is waited for, ms: the other side says by then what it knows. */
+  /** How long the caller waits. The server replies within that time with what it knows. */
   readonly patienceMs?: number;
   /** Absent: GET. */
   readonly sent?: Sent;
   readonly signal?: AbortSignal;
-  /** The other side has answered the TLS handshake. */
+  /** Called when the TLS handshake has completed. */
   readonly onSecured?: () => void;
 }
 
 /**
- * One request on a connection of its own. Each ask is far from the next, and a kept connection that
- * the other side has just closed would need the second try that there is no time for.
- * @throws Error what went wrong, in words; the connection is gone in any case
+ * Sends one request on a new connection, and always closes it. Requests are rare, and a reused connection
+ * that the server has just closed would need a retry for which there is no time.
+ * @throws Error with a readable cause
  */
 export function exchange<T>(
   question: Question,
@@ -60,7 +57,7 @@ export function exchange<T>(
   const { tls, sent, onSecured } = question;
   return new Promise((resolve, reject) => {
     const request = open(question);
-    // One timer over name look-up, connection and body: a drip of bytes does not extend it.
+    // One timer covers the DNS lookup, the connection and the body, so a slow response cannot extend it.
     const timer = setTimeout(
       () => fail(new Error(`no answer in ${Math.round(timeoutMs)} ms`)),
       timeoutMs,
@@ -82,7 +79,7 @@ export function exchange<T>(
       });
     });
     request.on('error', (error) => fail(explained(error, tls, secured && !answered)));
-    // A connection can end with neither an answer nor an error: after a 101, for one.
+    // A connection can close without a response or an error, for example after status 101.
     request.on('close', () => {
       if (!answered) fail(new Error('the connection ended without an answer'));
     });
@@ -94,7 +91,7 @@ export function exchange<T>(
   });
 }
 
-/** Node.js turns clients without a good certificate away by hanging up, without a word. */
+/** A Node.js server rejects a client certificate by closing the connection, without a TLS alert. */
 function explained(error: Error, { names }: PeerTls, hungUp: boolean): Error {
   const { code } = error as NodeJS.ErrnoException;
   if (hungUp && (code === 'ECONNRESET' || code === 'EPIPE')) {
@@ -105,7 +102,7 @@ function explained(error: Error, { names }: PeerTls, hungUp: boolean): Error {
   return new Failure(connectionProblem(error, names), { cause: error });
 }
 
-/** Says how long the other side may take, ms. */
+/** Tells the server how long the client waits, in ms. */
 export const PATIENCE_HEADER = 'tenure-patience-ms';
 
 function open({ url, tls, sent, patienceMs, signal }: Question): ReturnType<typeof httpRequest> {

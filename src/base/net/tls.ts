@@ -1,7 +1,7 @@
-/** What went wrong with a TLS connection, in words that name what to look at. */
+/** Turns TLS errors into messages that name the setting to check. */
 import { messageOf } from '../errors.ts';
 
-/** What the asking side has been configured with: the key, and the file where there is one. */
+/** The client's TLS settings as they appear in messages: the key, and its file if it is set. */
 export interface TlsNames {
   /** Such as `etcd3.cacert (/etc/ca.pem)`. */
   readonly authority: string;
@@ -12,7 +12,7 @@ export interface TlsNames {
 /** A connection failed because of certificates or the TLS handshake. */
 export class TlsError extends Error {}
 
-/** The key with its file, or that it is not set. */
+/** Formats a configuration key with its file, or with "not set". */
 export function tlsName(key: string, file: string | undefined): string {
   return file === undefined ? `${key} (not set)` : `${key} (${file})`;
 }
@@ -28,7 +28,7 @@ const UNKNOWN_AUTHORITY = new Set([
   'CERT_UNTRUSTED',
 ]);
 
-/** Faults of a certificate whose own message says enough, but not whose certificate it is. */
+/** Certificate errors whose message is clear, but does not say whose certificate is meant. */
 const BAD_CERTIFICATE = new Set([
   'CERT_HAS_EXPIRED',
   'CERT_NOT_YET_VALID',
@@ -41,30 +41,30 @@ const BAD_CERTIFICATE = new Set([
   'ERR_TLS_CERT_ALTNAME_INVALID',
 ]);
 
-/** Words of OpenSSL with which the other side turns our certificate, or the lack of one, away. */
-const TURNED_AWAY =
+/** OpenSSL alerts with which a server rejects a client certificate, or the lack of one. */
+const CLIENT_REJECTED =
   /alert (?:unknown ca|bad certificate|certificate required|certificate unknown|certificate expired|certificate revoked|unsupported certificate|access denied|handshake failure)/i;
-/** What was received is no TLS at all. */
+/** OpenSSL errors which mean that the server does not use TLS. */
 const NO_TLS = /wrong version number|packet length too long|unexpected message/i;
 
-/** Null: nothing to do with certificates. */
+/** Returns null if the error is not a recognized TLS problem. */
 export function tlsProblem(error: unknown, names: TlsNames): string | null {
   const code = codeOf(error);
   const message = messageOf(error);
   if (UNKNOWN_AUTHORITY.has(code)) {
-    // Node.js adds advice for people who write programs.
+    // Remove the advice for programmers that Node.js appends.
     const [reason = message] = message.split(';');
     return `its certificate is not signed by an authority of ${names.authority}: ${reason}`;
   }
   if (BAD_CERTIFICATE.has(code)) return `its certificate cannot be accepted: ${message}`;
   if (code !== 'EPROTO' && !code.startsWith('ERR_SSL_')) return null;
-  const alert = TURNED_AWAY.exec(message)?.[0];
+  const alert = CLIENT_REJECTED.exec(message)?.[0];
   if (alert !== undefined)
     return `it does not accept ${names.own} as a client certificate: ${alert}`;
   return NO_TLS.test(message) ? 'it does not speak TLS' : null;
 }
 
-/** As {@link tlsProblem}, or what the error says itself. */
+/** Like {@link tlsProblem}, but falls back to the error's own message. */
 export function connectionProblem(error: unknown, names: TlsNames): string {
   const message = messageOf(error);
   return tlsProblem(error, names) ?? message;
