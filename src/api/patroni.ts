@@ -130,8 +130,9 @@ function tenureFields(snapshot: Snapshot): Fields {
 }
 
 /**
- * Where etcd is restored from a backup, others hear from here which timelines are taken (S6). Who was elected last may
- * have seen nothing of the store since, or be a daemon that has just begun: its disk knows (simulator, n1-1-2766).
+ * After etcd is restored from a backup, other members learn from this field which timelines are reserved
+ * (rule S6). It includes the elections in the node state, because the last winner may not have read etcd
+ * since, or may have just restarted.
  */
 function claimedField({ cluster, elections }: Snapshot): Fields {
   const claimed = Math.max(cluster?.timelines?.claims.at(-1)?.[0] ?? 0, ...elections);

@@ -134,5 +134,5 @@ function withoutFaulty(
   return parsed;
 }
 
-/** Patroni's name for its copy of `/config` in the data directory (contract 6.1): both read it. */
+/** Patroni's name for the copy of `/config` in the data directory. Both programs read it. */
 export const CACHE_FILE = 'patroni.dynamic.json';

@@ -1,4 +1,4 @@
-/** Permanent slots and slots to be left alone, as `/config` has them (contract 5.16, 6.3). */
+/** Parses the permanent and ignored replication slots of `/config`. */
 
 import * as z from 'zod';
 import { isObject } from '../base/objects.ts';

@@ -210,7 +210,7 @@ export const MIXED: ReadonlySet<FaultKind> = new Set<FaultKind>([
 
 /**
  * What docs/guide/known-limits.md warns of: a standby takes writes beside its leader, on the same timeline. Only where it is asked
- * for: if the leader falls before both were compared, nobody can tell (br1-75).
+ * for: if the leader falls before both were compared, nobody can tell.
  */
 const AS_PRIMARY: Weighted = { kind: 'started as a primary', weight: 5, lasts: [0.5, 3] };
 

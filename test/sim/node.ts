@@ -67,7 +67,10 @@ export class Node implements Machine {
   wallOffset = 0;
   suspendedMs = 0;
   #frozenAt = 0;
-  /** When a suspend of the machine last ended, also by a crash (test-595463). */
+  /**
+   * When the machine's last suspend ended, by a resume or a crash. See
+   * test/sim/found/crash-during-a-suspend.json.
+   */
   thawedAt = Number.NEGATIVE_INFINITY;
   guard: GuardProcess | null = null;
   readonly watchdog: SimWatchdog | null;
@@ -82,7 +85,7 @@ export class Node implements Machine {
   supervised = true;
   /** The local configuration file as it stands. */
   #config: Config;
-  /** It has been a primary beside its leader, started by hand: whoever followed it there is lost without a word (h1-250). */
+  /** The server was started by hand as a second primary. Standbys that followed it have silently diverged. */
   besideLeader = false;
   /** The generation of the server that an operator has told to promote. */
   promotedByHand: number | null = null;

@@ -208,7 +208,7 @@ export function generate(
     writers: chance.whole(1, 3),
     timing: { ttl, loop_wait, retry_timeout },
     // Who is too far behind never leads while the leader's disk is lost, or the leader itself must not lead again: that
-    // is what was asked for (n5-1-2611).
+    // is what was asked for.
     maximumLag:
       chance.chance(0.2) && !LOSING.some(happens) && !barsAnybody({}, faults) ? 4096 : 1_048_576,
     usePgRewind: chance.chance(0.8),

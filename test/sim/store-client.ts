@@ -58,7 +58,7 @@ export class StoreClient extends MemoryCalls {
   readonly #histories: Histories;
   /** This daemon's own writes, from when it knew of each. */
   readonly #written: Written[] = [];
-  /** Patroni's are not: it puts `/status` without a condition, also when its key has gone meanwhile (contract 2.3). */
+  /** Patroni is exempt: it writes `/status` unconditionally, even after losing the leader key. */
   readonly #writesAreChecked: boolean;
 
   constructor(

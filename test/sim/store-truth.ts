@@ -54,7 +54,10 @@ export class StoreTruth {
   /** Leases that ever backed the leader key of each node, newest last. */
   readonly #leases = new Map<string, string[]>();
   readonly #tenures: Tenures;
-  /** `/failsafe` of each store before: whoever goes on without a store goes by the list that it last saw (test-1063370). */
+  /**
+   * `/failsafe` of each earlier etcd. A leader in failsafe mode uses the list that it last read. See
+   * test/sim/found/failsafe-through-two-restores.json.
+   */
   readonly formerFailsafes: (readonly string[])[] = [];
   #initialized = false;
   /** Timelines whose claims were deleted by hand, and whose those were. */
@@ -273,7 +276,7 @@ export class StoreTruth {
 
   #vacant(by: string): void {
     const marker = this.#store.peek(this.keys.handover);
-    // A Patroni leaves the marker of an earlier vacancy where it is, also one with its own name (test-163197).
+    // Patroni does not remove the marker of an earlier vacancy, even one with its own name.
     const stands = marker !== null && marker.modRevision > this.#leaderRevision;
     const fields = JSON.parse(stands ? marker.value : '{}') as {
       readonly leader?: string;
@@ -285,7 +288,7 @@ export class StoreTruth {
     const candidate = fields.leader === by ? (fields.candidate ?? null) : null;
     const floor = planned ? { record } : null;
     const end = fields.leader === by ? this.#endOf(by) : null;
-    // In a pause it names itself: the others wait for it as long as it lives (m-4-1237).
+    // In a paused cluster the member names itself, and the others wait for it as long as it is alive.
     if (end !== null && candidate === by) end.unshared = false;
     const released = fields.leader === by;
     if (released) this.#tenures.released(by);
@@ -302,18 +305,18 @@ export class StoreTruth {
     const { disk, server, watchdog } = this.#world.machine(name) ?? {};
     const record = disk?.wal.head ?? null;
     if (record === null || disk?.control.state !== 'shut down') return null;
-    // A start that came to nothing since is no hand-over any more, but a crash (fin-784).
+    // After a failed start, this counts as a crash and no longer as a switchover.
     if (server?.shutDown !== true) return null;
-    // Nor is it one when the disk hangs since: nobody can say where it ended, or how long that lasts (x-259).
+    // It is no switchover either if the disk hangs, because the shutdown LSN may stay unknown indefinitely.
     if (disk.hangs !== null) return null;
     // Nor where the operator's settings forbid it to serve again.
     if (watchdog?.bars) return null;
     const others = this.#world.machines.filter((one) => one.name !== name);
     for (const { server } of others) server.replication.advance();
     const holders = others.filter((other) => other.disk.wal.holds(record));
-    // Who was not there when it was told to stop is no candidate (simulator, z8-1-1905).
+    // A member that was absent when the shutdown was requested is not a candidate.
     const before = this.#scheduler.now - HANDOVER_MS;
-    // An operator may switch the mode off before the next election, and lets others lead by that (rk2-430).
+    // An operator may turn the mode off before the next election, which lets other members lead.
     const barred = (this.config.synchronous_mode ?? 'off') !== 'off' && this.sync?.leader === name;
     const heirs = others.filter(
       ({ name: other }) =>

@@ -1,5 +1,5 @@
 /**
- * Tags of members (contract 5.12): which a schedule gives them, and changes while they run. The first two
+ * Tags of members: which a schedule gives them, and changes while they run. The first two
  * members may always lead, and disks are kept where others may not: with nobody left but members that never lead
  * there is no leader, and that is right.
  */

@@ -1,4 +1,4 @@
-/** Requests that change something: statuses and words of contract 3.6 and 3.7. */
+/** Requests that change something get Patroni's status codes and texts. */
 import { beforeEach, describe, expect, test } from 'vitest';
 import { fixture } from '../fixtures.ts';
 import { type Ask, configured, FUTURE, listen, Scene, said } from '../operating.ts';

@@ -1,4 +1,4 @@
-/** Switchover and failover: validation, statuses and words of contract 3.7, and what is ours beside them. */
+/** Switchover and failover: Patroni's validation, status codes and texts, and Tenure's additions. */
 import { beforeEach, describe, expect, test } from 'vitest';
 import { awaitLeader } from '../../../src/api/write/await-leader.ts';
 import * as given from '../../core/observations.ts';

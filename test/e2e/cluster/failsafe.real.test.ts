@@ -1,4 +1,4 @@
-/** Failsafe mode on a real cluster of three whose etcd goes away (contract 5.4; field D16, D22). */
+/** Failsafe mode on a real cluster of three whose etcd goes away (field D16, D22). */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import {
   Cluster,

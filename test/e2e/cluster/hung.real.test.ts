@@ -1,6 +1,6 @@
 /**
  * A primary that runs and serves nobody, in synchronous mode: another leads, nothing that was
- * acknowledged is lost, and the old one comes back (rule F2; contract section 9, issue 10).
+ * acknowledged is lost, and the old one comes back (rule F2).
  */
 import { execFileSync } from 'node:child_process';
 import {

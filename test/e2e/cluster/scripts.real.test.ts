@@ -1,4 +1,4 @@
-/** pre_promote, before_stop and a callback of a real pair of nodes (contract 5.10, 5.13, 5.18). */
+/** pre_promote, before_stop and a callback of a real pair of nodes. */
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';

@@ -1,4 +1,4 @@
-/** Synchronous replication on three real nodes (contract 5.15; rule S5; field D36, D37, D39, D40). */
+/** Synchronous replication on three real nodes (rule S5; field D36, D37, D39, D40). */
 
 import { createConnection } from 'node:net';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';

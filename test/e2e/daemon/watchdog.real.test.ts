@@ -1,4 +1,4 @@
-/** The watchdog of a daemon that leads: opened, kept alive and turned off (contract 5.18; field D4). */
+/** The watchdog of a daemon that leads: opened, kept alive and turned off (field D4). */
 import { execFileSync } from 'node:child_process';
 import { closeSync, constants, openSync, readSync } from 'node:fs';
 import { join } from 'node:path';

@@ -18,7 +18,7 @@ export class CancelledWaits {
   readonly #options: Watched;
   readonly #records: { readonly by: string; readonly record: WalRecord }[] = [];
 
-  /** Commits that were confirmed unseen, and counted: that is published again in the leader's next life (s6-0-142). */
+  /** Counted commits whose confirmation was not observed. The leader's next run publishes them again. */
   #unseen = 0;
   /** Faults of other kinds that last, and when one last began or ended. */
   #lasting = 0;
@@ -73,8 +73,8 @@ export class CancelledWaits {
   }
 
   /**
-   * A standby that came, confirmed and went between two looks was seen by nobody (sim-d-622). What is counted then may be
-   * published when the store is back, a lease later (n1-3-2520), or in a pause still later (b3-6-863).
+   * A standby that came, confirmed and went between two looks was seen by nobody. What is counted then may be
+   * published when the store is back, a lease later, or in a pause still later.
    */
   #visited(leader: string | undefined): boolean {
     const { world, nodes, truth } = this.#options;
@@ -112,7 +112,7 @@ export class CancelledWaits {
   /** Looks that take long see less: at the store, and at the others when a switchover is asked for. */
   #steady({ name, daemon, up, frozen, server }: Node): boolean {
     const { world, truth } = this.#options;
-    // Each look waits for a server that lets nobody in any more (a-2-3-316).
+    // Each HA cycle waits for a server that no longer accepts connections.
     if (
       !up ||
       frozen ||
@@ -124,7 +124,7 @@ export class CancelledWaits {
       return false;
     const { startedAt, resumedAt } = daemon.process;
     const disturbedAt = Math.max(startedAt, resumedAt, truth.since, this.#disturbedAt);
-    // A request to etcd that was lost just before holds its leader up for a whole retry_timeout (mb3-869).
+    // A request to etcd that was lost just before delays the leader by a whole retry_timeout.
     const steadyMs = STEADY_MS + 1000 * Number(truth.config.retry_timeout ?? 10);
     return this.#lasting === 0 && world.scheduler.now - disturbedAt > steadyMs;
   }

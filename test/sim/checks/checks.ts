@@ -78,7 +78,7 @@ export class Checks implements Witness {
    * somebody had deleted.
    */
   readonly #unkept = new Set<number>();
-  /** A Patroni took them a second time: nothing in the store tells the two apart (x25-6557). */
+  /** Timelines that Patroni used a second time. Nothing in etcd distinguishes the two uses. */
   readonly #retakenByPatroni = new Set<number>();
   /** Led by a lease that the store revoked, and could not say so when another was elected; virtual ms. */
   readonly #unheardUntil = new Map<string, number>();
@@ -122,7 +122,7 @@ export class Checks implements Witness {
     this.losses.elected(name);
     this.takeovers.elected(name);
     const leader = this.#nodes.find((node) => node.name === name);
-    // A primary that has run all the time, without its daemon, begins with the key (test-566732).
+    // A primary that kept running without its daemon counts from when it gets the leader key.
     if (leader?.server.serves === true && !this.#showsLater(leader)) this.losses.begun(leader);
     for (const node of this.#nodes) {
       const revoked = this.#truth.revoked(node.name);
@@ -375,7 +375,7 @@ export class Checks implements Witness {
   #hadItsChance({ name, disk }: Machine): void {
     const leader = this.#nodes.find((one) => one.name === this.#truth.leader);
     const { network, scheduler } = this.#world;
-    // It could not even be told to follow when it looked, whoever restarted its server meanwhile (t5-1-3454, test-280919).
+    // The daemon could not make it follow at the time, regardless of who restarted the server meanwhile.
     const hung = disk.hangs !== null || scheduler.now - disk.hungUntil < LONGEST_LOOK_MS;
     if (leader === undefined || hung) return;
     const serves = scheduler.now - leader.server.since;

@@ -39,10 +39,16 @@ export class Losses {
    */
   #endsKnown: Ends = new Map();
   #askedAt = Number.POSITIVE_INFINITY;
-  /** When each member last sent for the key, virtual ms: the request may arrive seconds later (test-285968). */
+  /**
+   * When each member last requested the leader key, in virtual ms. The request may arrive seconds later.
+   * See test/sim/found/campaign-that-arrives-late.json.
+   */
   readonly #campaigns = new Map<string, number>();
   #campaignedAt = Number.POSITIVE_INFINITY;
-  /** The one that the last election ended: the winner's own key may be gone again before it is promoted (test-725870). */
+  /**
+   * The vacancy that the last election ended. The winner may lose its key again before it is promoted. See
+   * test/sim/found/unpromoted-heir-tries-again.json.
+   */
   #filled: Vacancy | null = null;
   readonly #end: AwaitedEnd;
   /** The timeline that each member was promoted to by hand. */
@@ -108,14 +114,14 @@ export class Losses {
     return (memberSince.get(name) ?? 0) > this.#askedAt && own <= since - COMING_BACK_MS;
   }
 
-  /** A store that loses requests may have shown the winner only keys of seconds before (test-3946). */
+  /** If etcd loses requests, the winner's view of the keys may be seconds old. */
   #isUnread(name: string, winner: string): boolean {
     const { memberSince, since } = this.#truth;
     const own = memberSince.get(winner) ?? Number.POSITIVE_INFINITY;
     return (memberSince.get(name) ?? 0) > since - STEADY_MS && own <= since - STEADY_MS;
   }
 
-  /** When the winner read it: a late answer lacks the keys that came meanwhile (test-401962). */
+  /** When the winner read etcd. A late response lacks the keys that were written meanwhile. */
   #storeWasBad(): boolean {
     const { lossRate, slowMs, badUntil } = this.#world.weather;
     return lossRate + slowMs > 0 || badUntil > this.#truth.since - STEADY_MS;
@@ -123,7 +129,8 @@ export class Losses {
 
   #ends(): Ends {
     for (const { server } of this.#nodes) server.replication.advance();
-    // Whoever may not lead then is no candidate, whatever its tags become before the promotion (s4-1-595).
+    // A member that may not lead at that time is no candidate, even if its tags change before the
+    // promotion.
     return new Map(
       this.#nodes.map((node) => [
         node.name,
@@ -138,7 +145,7 @@ export class Losses {
 
   promoted(machine: Machine, before: WalRecord | null): void {
     this.#end.promoted();
-    // It stood still since its own election, and somebody else leads: nothing is lost with it (rf0-28539).
+    // The member has been frozen since its election and another one leads, so it loses nothing.
     const { leader = null } = this.#truth;
     if (leader !== null && leader !== machine.name) return;
     const { wal } = machine.disk;
@@ -231,7 +238,10 @@ export class Losses {
       );
   }
 
-  /** F4 holds beyond a winner that could not be promoted (test-725870). */
+  /**
+   * Rule F4 still applies after a winner could not be promoted. See
+   * test/sim/found/unpromoted-heir-tries-again.json.
+   */
   #unwaited({ name, disk }: Machine, lost: readonly WalRecord[]): void {
     if (lost.length === 0 || isWanted(this.#truth, name) || !this.#end.isMissingIn(disk.wal))
       return;
@@ -253,7 +263,7 @@ export class Losses {
     const stray = this.#strays.get(machine.name) === before.timeline;
     const better = this.#nodes.find((node) => {
       const { wal } = node.disk;
-      // Whom `/failsafe` leaves out may not race (contract 5.9a).
+      // As in Patroni, a member that is not listed in `/failsafe` may not run for leader.
       if (failsafe.length > 0 && !failsafe.includes(node.name)) return false;
       // Whoever gives the key back without a floor has said that it cannot lead, as with a full disk.
       if ([this.#filled, vacancy].some((one) => one?.by === node.name && one.floor === null))
@@ -326,7 +336,10 @@ export function canTell(world: World, { name, up, daemon }: Node, asking: Machin
   );
 }
 
-/** By an operator; a request for another that comes between its election and its promotion does not undo that (test-717935). */
+/**
+ * Whether an operator chose the member. A request for another between election and promotion does not undo
+ * that. See test/sim/found/second-request-during-a-promotion.json.
+ */
 export function isWanted(truth: StoreTruth, name: string): boolean {
   const { requests, chosen, leader, since, replaced } = truth;
   // A backup of the store may bring back a request of any age.

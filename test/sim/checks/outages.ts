@@ -54,9 +54,10 @@ export class Outages {
     const steady =
       !served && pause !== true && storeIsWell(this.#options) && !states.includes('changes');
     // With a new leader of the store every lease begins anew.
-    // And who is back for less than a look has had the time to renew its own (v1-1-18319).
+    // And who is back for less than a look has had the time to renew its own.
     const links = nodes.map(({ name }) => world.network.changedAt(name, STORE));
-    // A copy into an empty directory may begin and end between two looks (s39b2-317).
+    // A clone into an empty directory may begin and end between two observations. See
+    // test/sim/found/copy-between-two-looks.json.
     for (const node of nodes)
       if (node.disk.marker?.kind === 'clone' || node.disk.kind === 'empty')
         this.#copiedAt.set(node, now);
@@ -98,7 +99,7 @@ export class Outages {
 
   /**
    * A leader whose requests arrive and get no answer renews once more: after a sixth of a ttl at the most, and it repeats
-   * that request for a quarter (test-727223).
+   * that request for a quarter.
    */
   #heldMs(leader: string): number {
     const { network } = this.#options.world;
@@ -106,7 +107,7 @@ export class Outages {
     return this.#ttlMs + Math.max(RESTART_MS, unanswered ? this.#ttlMs / 2 : 0);
   }
 
-  /** Whoever answers and has more is waited for, though it may be cut off from the store (out2-223). */
+  /** The election waits for a member that answers and has more WAL, even if it cannot reach etcd. */
   #mayLead(
     { name, disk, server, promotedByHand, watchdog, prePromote }: Node,
     least: number,
@@ -116,10 +117,11 @@ export class Outages {
     if (watchdog?.bars === true || server.failingStep !== null) return false;
     const { world, nodes } = this.#options;
     const { end, timeline } = disk.wal;
-    // The newer timeline counts for more (b1-1141).
+    // The newer timeline takes precedence.
     const isAhead = ({ disk: { wal } }: Node): boolean =>
       wal.timeline === timeline ? wal.end > end : wal.timeline > timeline;
-    // Whoever could not be promoted leaves it to others for a while (t1-0-619), also with a short ttl (test-1006857).
+    // A member whose promotion failed yields to the others for a while, even with a short ttl. See
+    // test/sim/found/only-heir-could-not-be-promoted.json.
     if (world.scheduler.now - Math.max(disk.roomSince, prePromote.endsAt) <= UNPROMOTED_MS)
       return false;
     const first = nodes.every(
@@ -128,7 +130,7 @@ export class Outages {
     return first && disk.kind === 'cluster' && disk.broken === null && end >= least;
   }
 
-  /** It may have taken the key unheard, and go on renewing its lease (w2-0-17958). */
+  /** The member may have acquired the key without getting the reply, and keep renewing its lease. */
   #isKnownToLead(): boolean {
     const { nodes, truth } = this.#options;
     const leader = nodes.find(({ name }) => name === truth.leader);

@@ -77,7 +77,7 @@ export class Wellness {
       : [`of ${standbys.join(', ') || 'nobody'} in /sync ${quorum} may lack a commit`];
   }
 
-  /** In strict mode with nobody there who could confirm; a door stays shut then (b3-2-1350). */
+  /** Strict mode without a standby that could confirm commits. The client gate then stays closed. */
   #waitsByDesign(leader: Node): boolean {
     const { nodes, truth } = this.#options;
     const { synchronous_mode: mode = 'off', synchronous_mode_strict: strict } = truth.config;

@@ -1,4 +1,7 @@
-/** The end of a planned hand-over whose first winner was not promoted: who lacks it has a ttl to wait (rule F4; test-725870). */
+/**
+ * If a switchover's first winner is not promoted, a standby that lacks the shutdown LSN waits one ttl (rule
+ * F4). See test/sim/found/unpromoted-heir-tries-again.json.
+ */
 import type { Node } from '../node.ts';
 import type { Wal, WalRecord } from '../postgres/wal.ts';
 import type { StoreTruth } from '../store-truth.ts';

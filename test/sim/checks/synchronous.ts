@@ -75,7 +75,7 @@ export class SynchronousPromises {
     const { synchronous_mode: mode = 'off', synchronous_mode_strict: strict } = this.#truth.config;
     const synchronous = mode as Modes['synchronous'];
     const before = this.#mode;
-    // The mode of a backup says nothing of what was acknowledged without it, nor does its `/sync` (md1-1681).
+    // The mode and `/sync` of an etcd backup say nothing about commits that were acknowledged without them.
     if (restored && before.synchronous === 'off') {
       this.#loose = [];
       this.#unheardUntil = this.#now() + HEARD_MS;
@@ -127,7 +127,10 @@ export class SynchronousPromises {
       this.#violate('strict', `write ${record.write} is acknowledged by ${machine.name} alone`);
   }
 
-  /** Its `/sync` was deleted, and one leads whom that did not name: its standbys go on confirming what it writes (test-913209). */
+  /**
+   * `/sync` was deleted and a member that it did not name leads, while the standbys still acknowledge the
+   * former leader. See test/sim/found/sync-deleted-beside-a-former-leader.json.
+   */
   #isBypassed({ name }: Machine): boolean {
     const deleted = this.#deleted;
     return deleted?.leader === name && !deleted.standbys.includes(this.#truth.sync?.leader ?? '');
@@ -154,7 +157,7 @@ export class SynchronousPromises {
 
   promoted(machine: Machine, timeline: number): void {
     if (!this.on) return;
-    // Who stood still between its election and its promotion is no later leader than the one elected meanwhile (p-1-3-470).
+    // A member that was frozen between election and promotion does not succeed the one elected meanwhile.
     const { leader } = this.#truth;
     if (leader !== null && leader !== machine.name) return;
     this.begun(machine);
@@ -190,12 +193,12 @@ export class SynchronousPromises {
   #emptied(before: SyncTruth): void {
     const { sync, config } = this.#truth;
     if (sync === null || sync.leader !== before.leader || sync.standbys.length > 0) return;
-    // Another mode may ask for more than those who were named have confirmed (b5-4-695).
+    // Another mode may ask for more than those who were named have confirmed.
     if (this.#now() - this.#changedAt < HEARD_MS) return;
     const soonMs = Number(config.ttl) * SOON_PER_TTL;
     const recently = this.#now() - (this.#modes.timeouts ? Math.min(soonMs, SOON_MS) : soonMs);
     const leader = this.#nodes.find(({ name }) => name === sync.leader);
-    // A request to the store that is lost holds a look up for a whole retry_timeout (rvd-896).
+    // A lost request to etcd delays an HA cycle by a whole retry_timeout.
     const { lossRate, slowMs, badUntil } = this.#world.weather;
     const goodMs = lossRate + slowMs > 0 ? 0 : this.#now() - badUntil;
     const lossy = goodMs < HEARD_MS + 1000 * Number(config.retry_timeout);
@@ -215,9 +218,10 @@ export class SynchronousPromises {
         before.standbys.includes(name) &&
         this.#truth.isMember(name) &&
         !this.#truth.withdraws(name) &&
-        // The leader went by the key that it read, and its write may arrive seconds later (vd-1-1-941).
+        // The leader went by the key that it read, and its write may arrive seconds later.
         !this.#truth.withdrewAfter(name, this.#now() - seenMs) &&
-        // The one before it had asked to be left out for its stop, as the leader may have read last (c3-2-766).
+        // The previous standby had published nosync for its shutdown, which may be what the leader last
+        // read.
         (daemon?.process.startedAt ?? 0) < recently &&
         !frozen &&
         thawedAt < recently &&
@@ -232,9 +236,9 @@ export class SynchronousPromises {
         replication.source === null &&
         replication.ended?.source === leader.server &&
         replication.ended.at > recently &&
-        // It came and went while the leader's daemon stood still (a1s-4033).
+        // The standby came and went while the leader's daemon was frozen.
         !(stoppedAt < replication.ended.since && resumedAt > replication.ended.at) &&
-        // Between two looks of the leader it may have come and gone, or come to itself and gone (d-1-1-1097).
+        // The standby may have appeared or recovered, and left again, between two HA cycles of the leader.
         replication.ended.at - Math.max(replication.ended.since, thawedAt, wentOnAt) > seenMs,
     );
     if (back !== undefined)

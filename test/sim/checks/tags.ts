@@ -25,7 +25,7 @@ export class Tagged {
     const { nodes, truth, violate } = this.#options;
     const node = nodes.find((one) => one.name === name);
     if (node === undefined || !neverLeads(node)) return;
-    // Who led last goes on with its own key, whoever deleted it or brought it back (pb0-3795, t7-0-7627).
+    // The last leader continues with its own key, even if the key was deleted or restored.
     if (truth.vacancy?.by === name) return;
     if (truth.since - node.taggedAt > HEARD_MS)
       violate('nofailover', `${name} was promoted, tagged ${JSON.stringify(node.tags)}`);
@@ -39,11 +39,11 @@ export class Tagged {
     if (truth.replaced) return;
     const known = before === null ? [truth.backupSync, truth.formerSync] : [before];
     for (const name of sync?.standbys ?? []) {
-      // A former leader is in the promise that the next one inherits (contract 5.15).
+      // As in Patroni, the synchronous guarantee that a new leader inherits includes the former leader.
       if (known.some((one) => one?.standbys.includes(name) || one?.leader === name)) continue;
       const node = nodes.find((one) => one.name === name);
       if (node?.tags.nosync !== true && node?.tags.nostream !== true) continue;
-      // Who is cut off cannot say so (rve-475).
+      // A member that is cut off cannot publish its tags.
       if (!world.network.connectedFor(name, STORE, HEARD_MS)) continue;
       if (world.scheduler.now - node.taggedAt > HEARD_MS)
         violate('nosync', `/sync names ${name}, tagged ${JSON.stringify(node.tags)}`);

@@ -149,7 +149,10 @@ export class Hangs {
     return kind !== 'disk' || this.#another(node);
   }
 
-  /** One that was started beside a server that hangs cannot know that it ever answered; nor one that has stood still since the server began (test-732271). */
+  /**
+   * A daemon cannot know that a hung server ever answered if it started later, or was frozen all along. See
+   * test/sim/found/hang-beside-a-stopped-daemon.json.
+   */
   #hasHeard({ daemon, server, thawedAt }: Node): boolean {
     if (daemon === null) return false;
     const { world, timing } = this.#options;

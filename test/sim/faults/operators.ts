@@ -89,7 +89,7 @@ export function startByHand({ world, leader }: FaultTarget, node: Node, { kind }
     if (node.supervised || looks <= 0) return;
     if (node.up && !node.frozen && node.daemon === null && !server.alive) {
       if (disk.kind !== 'cluster' || disk.broken !== null || disk.hangs !== null) return;
-      // Beside another cluster's data the daemon has ended by itself, and made no standby of them (s39d6-381).
+      // The daemon has exited on finding another cluster's data, without making them a standby.
       if (node.kills > kills || disk.ofAnotherCluster) return;
       const beside = kind === 'started as a primary' && ![null, node].includes(leader());
       if (beside) disk.standbySignal = false;
@@ -103,8 +103,8 @@ export function startByHand({ world, leader }: FaultTarget, node: Node, { kind }
     } else scheduler.after(DOWN_MS, look);
   };
   node.supervised = false;
-  // A daemon that was killed has left the data as they were, perhaps as a primary's (h-3-1-317); also one that is
-  // killed while it stops (test-417192).
+  // A daemon that was killed has left the data as they were, perhaps as a primary's; also one that is
+  // killed while it stops.
   const wasThere = node.daemon !== null;
   node.terminateDaemon();
   if (wasThere) look();

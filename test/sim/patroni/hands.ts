@@ -1,5 +1,5 @@
 /**
- * What Patroni does to its PostgreSQL (contract 5.8, 5.13, 5.14, 6.8). Unlike Tenure it has no mark of unfinished work,
+ * What Patroni does to its PostgreSQL. Unlike Tenure it has no mark of unfinished work,
  * makes no slot of its own on the leader, and leaves histories in pg_wal as they are.
  */
 import type { Clock } from '../../../src/base/clock.ts';
@@ -96,9 +96,7 @@ export class PatroniHands {
     server.whenItHears(() => server.replication.reload());
   }
 
-  /**
-   * Whether it has to be rewound before it can follow (contract 5.14); null: the leader does not say.
-   */
+  /** Whether the server must be rewound before it can follow. Null if the leader does not answer. */
   async needsRewind(leader: string): Promise<boolean | null> {
     const facts = await this.ask(leader);
     if (facts === null || facts.inRecovery) return null;
@@ -148,7 +146,7 @@ export class PatroniHands {
     );
   }
 
-  /** One for every member that is there or may come back; moved along as the leader's (contract 5.16). */
+  /** Keeps a slot for every member that is present or may return, and advances it with the leader's. */
   slots({ members, slots, retainSlots }: View, paused: boolean): void {
     const { machine } = this.#tools;
     if (machine.server.state !== 'standby' && !machine.server.serves) return;

@@ -1,4 +1,4 @@
-/** Patroni's lease and what it writes (contract 2.2, 2.4). */
+/** Patroni's lease and its writes to etcd. */
 
 import { type Keys, memberKey } from '../../../src/store/codec/keys.ts';
 import type { CallOptions, KeyValueStore } from '../../../src/store/keyvalue.ts';

@@ -28,7 +28,7 @@ export interface PatroniOptions {
 }
 
 const PEERS_MS = 2000;
-/** After it has given the leader key away (contract 5.13), ms. */
+/** How long Patroni waits after releasing the leader key, in ms. */
 const RELEASED_MS = 2000;
 const SHUT_DOWN_MS = 1000;
 
@@ -132,7 +132,6 @@ export class Patroni {
     return view;
   }
 
-  /** Contract 5.4. */
   async #withoutStore(): Promise<string> {
     const { server } = this.#options.machine;
     if (this.paused || !server.serves || this.#job !== null) return 'the store is away';
@@ -167,7 +166,6 @@ export class Patroni {
     return said;
   }
 
-  /** Contract 5.5. */
   async #during(view: View, owner: boolean): Promise<string> {
     const { server } = this.#options.machine;
     if (owner && (await this.#keys.update(view))) return `leads during ${this.#job}`;
@@ -187,7 +185,6 @@ export class Patroni {
     return `copies ${leader}`;
   }
 
-  /** Contract 5.8. */
   async #recover(view: View, owner: boolean): Promise<string> {
     const { disk } = this.#options.machine;
     if (this.paused) {
@@ -209,7 +206,7 @@ export class Patroni {
     return 'starts as a standby';
   }
 
-  /** Contract 5.14: as it is, rewound or copied. Of a running server only what is needed is done. */
+  /** Follows the leader, after a rewind or clone if necessary. A running server is changed only as needed. */
   async #rejoin(leader: string | null): Promise<void> {
     const { disk, server } = this.#options.machine;
     const done = this.#view?.members.find(({ name }) => name === leader)?.checkpointDone === true;
@@ -225,7 +222,6 @@ export class Patroni {
     if (!server.alive && disk.broken === null) await this.#hands.start('standby', leader);
   }
 
-  /** Contract 5.9. */
   async #race(view: View): Promise<string> {
     const { machine } = this.#options;
     const { server } = machine;
@@ -247,7 +243,6 @@ export class Patroni {
     return 'has not won the key';
   }
 
-  /** Contract 5.10.1 and 5.10.2. */
   async #lead(view: View): Promise<string> {
     const { machine, clock } = this.#options;
     const { server } = machine;
@@ -280,7 +275,6 @@ export class Patroni {
     return 'is promoted';
   }
 
-  /** Contract 5.11. */
   async #handOver(view: View, request: FailoverRequest): Promise<boolean> {
     const { machine, clock } = this.#options;
     const ask = (members: readonly MemberRecord[]): ReturnType<Peers['ask']> => this.#ask(members);
@@ -291,7 +285,7 @@ export class Patroni {
     return answer === 'steps down';
   }
 
-  /** Graceful: checkpoint, fast stop, and the key given away as soon as somebody has the end of it (contract 5.13). */
+  /** A graceful demotion: checkpoint, fast shutdown, and release of the key once a standby has all WAL. */
   async #stepDown(): Promise<void> {
     const { clock, machine } = this.#options;
     await this.#hands.checkpoint();
@@ -331,7 +325,6 @@ export class Patroni {
     });
   }
 
-  /** Contract 5.10.3. */
   async #follow(view: View): Promise<string> {
     const { machine } = this.#options;
     const { server } = machine;
@@ -366,7 +359,6 @@ export class Patroni {
     return await peers.ask(others, PEERS_MS);
   }
 
-  /** Contract 5.13, the last row of its list. */
   async #leave(): Promise<void> {
     const { clock, machine } = this.#options;
     while (this.#job !== null) await clock.wait(100);

@@ -1,4 +1,4 @@
-/** Whether this member of Patroni may take the free leader key (contract 5.9a to 5.9c). */
+/** Decides whether this Patroni member may take the vacant leader key. */
 import type { PeerFacts } from '../../../src/core/model/model.ts';
 import type { Machine } from '../world.ts';
 import type { MemberRecord, View } from './view.ts';
@@ -25,7 +25,7 @@ export async function healthiest(race: Race): Promise<boolean> {
   return !paused && (await furthest(race));
 }
 
-/** Contract 5.9c; null: the usual rules apply. */
+/** Returns null if the usual rules apply. */
 async function byRequest({ machine, view, ask }: Race): Promise<boolean | null> {
   const { candidate = null, leader = null } = view.failover ?? {};
   if (candidate === machine.name) return true;

@@ -1,4 +1,4 @@
-/** What a leading Patroni makes of the failover key (contract 5.11). */
+/** How a Patroni leader handles the failover key. */
 import type { Clock } from '../../../src/base/clock.ts';
 import type { PeerFacts } from '../../../src/core/model/model.ts';
 import type { Machine } from '../world.ts';

@@ -1,4 +1,4 @@
-/** What Patroni says of its member: in its key, and to whoever asks (contract 2.5, 3.3). */
+/** What a Patroni member publishes in its member key and over REST. */
 import { slotName } from '../../../src/core/model/names.ts';
 import type { Machine } from '../world.ts';
 import type { View } from './view.ts';

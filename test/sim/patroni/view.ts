@@ -1,4 +1,4 @@
-/** The cluster's keys as Patroni reads them (contract 2.3, 2.8). */
+/** The cluster's keys as Patroni reads them. */
 
 import { type Keys, memberName } from '../../../src/store/codec/keys.ts';
 import type { KeyValue } from '../../../src/store/keyvalue.ts';

@@ -55,7 +55,7 @@ export class Disk {
   incarnation: string | null = null;
   /** Where the WAL begins that has not been recycled, bytes. Whatever the simulator needs of older records stays in `wal`. */
   walFrom = 0;
-  /** The same when this data directory was made, and at its first slot: a daemon that stands still makes none (b2-2908). */
+  /** The same at this data directory's creation and at its first slot. A frozen daemon creates no slots. */
   firstWal = 0;
   /** No slot has been made here yet. */
   slotless = true;
@@ -76,7 +76,7 @@ export class Disk {
     leaseId: null,
     promise: null,
   };
-  /** The one on the disk before this one: it is gone, but those who have promised the same tell of it (simulator, z6-0-1048). */
+  /** The previous value on disk. It is overwritten, but members that made the same promise still report it. */
   lostPromise: NodeRecord['promise'] = null;
   /** In the state directory: what was written to `/sync` last from here. */
   sync: WrittenSync | null = null;

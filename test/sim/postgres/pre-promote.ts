@@ -1,4 +1,4 @@
-/** An operator's program before a promotion (contract 5.10). */
+/** The operator's `pre_promote` script. */
 import type { Clock } from '../../../src/base/clock.ts';
 import { noScripts, PromotionRefused, type Scripts } from '../../../src/postgres/exec/scripts.ts';
 import type { Scheduler } from '../scheduler.ts';

@@ -194,14 +194,14 @@ export class Replication {
     const { network, random } = this.#world;
     const from = disk.upstream === null ? null : this.#world.machine(disk.upstream);
     if (from === null || own.frozen || this.#own.hung) return false;
-    // PostgreSQL shows where it begins to ask, whatever comes of it (test-546947).
+    // PostgreSQL reports the LSN at which it requests WAL, whether or not streaming succeeds.
     this.received ??= disk.wal.end;
     if (from === own || !from.server.accepts) return false;
     if (!network.connected(own.name, from.name)) return false;
     if (from.disk.systemIdentifier !== disk.systemIdentifier) return false;
     if (from.server.inRecovery) from.server.replication.advance();
     if (!this.#agree(from)) {
-      // A start would lead it back to its leader's timeline, and to WAL that was never there (c-1-1-1118).
+      // A start would lead it back to its leader's timeline, and to WAL that was never there.
       if (disk.wal.end < from.disk.firstWal) this.#world.witness.lacksWal(own, from);
       return false;
     }

@@ -231,9 +231,10 @@ export async function rewindDirectory(
   Object.assign(disk, { journal, config, incarnation });
   disk.histories = new Map(theirs.histories);
   disk.slots = new Map();
-  // It recovers from the last checkpoint that both have had; no new slot can keep older WAL (wal2-1368).
+  // Recovery starts at the last common checkpoint, so no new slot can retain older WAL.
   disk.redo = { lsn: Math.min(redo, shared ?? 0), at: world.scheduler.now };
-  // Nor has it any that its source lacks (dec28-5555).
+  // The target also has no WAL that its source lacks. See
+  // test/sim/found/rewound-to-a-leader-that-was-copied.json.
   disk.firstWal = Math.max(disk.walFrom, disk.redo.lsn);
   disk.control.state = 'in archive recovery';
   disk.control.minRecoveryEndLsn = disk.wal.end;

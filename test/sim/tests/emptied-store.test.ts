@@ -1,4 +1,4 @@
-/** The daemon of a former primary comes back just when etcd was emptied and the leader is cut off (ug-128). */
+/** A former primary's daemon returns just when etcd has been emptied and the leader is cut off. */
 import { expect, it } from 'vitest';
 import { simulate } from '../batch.ts';
 import type { FaultKind } from '../fault-kinds.ts';
