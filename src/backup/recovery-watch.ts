@@ -5,7 +5,7 @@ import type { Clock } from '../base/clock.ts';
 import { messageOf } from '../base/errors.ts';
 import type { Log } from '../base/log/log.ts';
 import type { Config } from '../config/config.ts';
-import { glanceAtControl } from '../postgres/wal/controlfile.ts';
+import { readControlHeader } from '../postgres/wal/controlfile.ts';
 import type { BackupStatus, RecoveryFault, RecoveryStatus } from '../protocol/backup-status.ts';
 import type { Snapshot } from '../status/status.ts';
 import { directoryOf, listSegments, type Segments } from './archive-listing.ts';
@@ -121,7 +121,7 @@ export class RecoveryWatch {
       if (!this.#options.status()?.last) return { windows: [], restorable: false, faults: [] };
       return only({ kind: 'unreadable', text: `the repository has no stanza ${tool.stanza}` });
     }
-    const { systemIdentifier } = await glanceAtControl(config.postgresql.data_dir);
+    const { systemIdentifier } = await readControlHeader(config.postgresql.data_dir);
     if (catalog.systemIdentifier !== Number(systemIdentifier))
       return only({
         kind: 'mismatch',

@@ -9,7 +9,7 @@ import type { Tree } from '../config/merge.ts';
 import { formatLsn } from '../core/model/lsn.ts';
 import { restoreCopies } from '../postgres/conf/files.ts';
 import { createRoles, setSuperuser } from '../postgres/sql/roles.ts';
-import { glanceAtControl } from '../postgres/wal/controlfile.ts';
+import { readControlHeader } from '../postgres/wal/controlfile.ts';
 import { describeDamage, readCatalog } from './catalog.ts';
 import { type Detached, detachFiles } from './detach.ts';
 import { detachDatabases } from './detach-databases.ts';
@@ -106,7 +106,7 @@ export async function restoreCluster(outer: Task, request: RestoreRequest): Prom
   await restoreCopies(localPlaces(task, config));
   report.say(`This report and the source's configuration files are in ${reportFolder}.`);
   try {
-    await request.register((await glanceAtControl(dataDir)).systemIdentifier, detached.dynamic);
+    await request.register((await readControlHeader(dataDir)).systemIdentifier, detached.dynamic);
     await tool.run(task, ['stanza-create', '--no-online'], { 'pg1-path': dataDir });
   } catch (error) {
     report.say(`Registering the new cluster is left to the daemon: ${messageOf(error)}`);

@@ -8,7 +8,7 @@ import * as z from 'zod';
 import { readIfThere, writeIfChanged } from '../base/files.ts';
 import { backupFolder, repositoryPath, stanzaOf } from '../config/backup.ts';
 import type { Config } from '../config/config.ts';
-import { glanceAtControl } from '../postgres/wal/controlfile.ts';
+import { readControlHeader } from '../postgres/wal/controlfile.ts';
 import { type Catalog, readCatalog } from './catalog.ts';
 import { optionOf, type PgBackRest, sectionOf } from './pgbackrest.ts';
 import { type StanzaRecord, type State, stanzaRecord } from './state.ts';
@@ -34,7 +34,7 @@ export async function openStanza(
   state: State | null,
 ): Promise<OpenedStanza> {
   const { data_dir: dataDir } = config.postgresql;
-  const { systemIdentifier } = await glanceAtControl(dataDir);
+  const { systemIdentifier } = await readControlHeader(dataDir);
   const catalog = await readCatalog(task, tool);
   if (catalog !== null && catalog.systemIdentifier !== Number(systemIdentifier))
     throw new Error(
@@ -83,7 +83,7 @@ function inheritedRecord(
 async function stanzaId(config: Config): Promise<string> {
   const section = sectionOf(config);
   const identity = [
-    String((await glanceAtControl(config.postgresql.data_dir)).systemIdentifier),
+    String((await readControlHeader(config.postgresql.data_dir)).systemIdentifier),
     ...STORES.map((name) => optionOf(section, `repo1-${name}`)),
     repositoryPath(section),
     stanzaOf(config),

@@ -6,7 +6,7 @@ import { dirname, join } from 'node:path';
  * Finds a file of this package, from src/ or from the bundle. Returns null if it is missing.
  * @param path relative to the package root
  */
-export function ownFile(path: string, from: string = import.meta.dirname): string | null {
+export function packageFile(path: string, from: string = import.meta.dirname): string | null {
   for (let folder = from; ; folder = dirname(folder)) {
     const file = join(folder, path);
     if (existsSync(file)) return file;

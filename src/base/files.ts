@@ -54,7 +54,7 @@ export async function replaceFile(path: string, text: string, mode: number): Pro
 /**
  * Replaces a file atomically, without fsync. After a power failure it may be empty or have its old content.
  */
-export async function replaceForNow(path: string, text: string, mode: number): Promise<void> {
+export async function replaceWithoutSync(path: string, text: string, mode: number): Promise<void> {
   await replace(path, text, mode, false);
 }
 

@@ -50,7 +50,7 @@ export const REQUEST_KINDS = ['read', 'write', 'harmless'] as const;
 export type RequestKind = (typeof REQUEST_KINDS)[number];
 
 /** A finished job. Times are in monotonic ms. */
-export interface EndedWork {
+export interface FinishedJob {
   readonly kind: string;
   readonly startedAt: number;
   /** When the job began to stop PostgreSQL, if it did. */
@@ -113,7 +113,7 @@ export class Measures {
     if (freeSince !== null) this.phases.elect.observe(now - freeSince);
   }
 
-  worked({ kind, startedAt, stoppingSince, outcome }: EndedWork): void {
+  jobFinished({ kind, startedAt, stoppingSince, outcome }: FinishedJob): void {
     if (outcome === null) return;
     const { ok, endedAt } = outcome;
     const known = this.jobs.get(kind) ?? { ok: 0, failed: 0 };

@@ -153,7 +153,7 @@ const BIRTHS_KNOWN = statSync('/proc', { bigint: true, throwIfNoEntry: false })?
  * Like {@link directoryKey}, plus the birth time. A file system reuses the inode of a deleted directory,
  * possibly for another cluster's.
  */
-export function directoryLife(path: string): DirectoryKey | null {
+export function uniqueDirectoryKey(path: string): DirectoryKey | null {
   try {
     const { dev, ino, birthtimeNs } = statSync(path, { bigint: true });
     return `${dev}:${ino}:${BIRTHS_KNOWN ? birthtimeNs : 0}`;

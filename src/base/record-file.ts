@@ -15,7 +15,7 @@ import { isMissing, makePrivateFolder, syncFolder } from './files.ts';
 const SLOT = 4096;
 
 /** The largest record in bytes: a slot minus the sequence number, the digest and the separators. */
-export const RECORD_ROOM = SLOT - 1 - '999999999999999 0123456789abcdef '.length;
+export const MAX_RECORD_BYTES = SLOT - 1 - '999999999999999 0123456789abcdef '.length;
 
 /** The file holds no valid record. */
 export class RecordDamaged extends Error {}

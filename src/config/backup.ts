@@ -1,6 +1,6 @@
 /** What `tenure.backup` means for PostgreSQL's settings and for replica creation. */
 import { join, normalize } from 'node:path';
-import type { OwnMethod } from '../postgres/options.ts';
+import type { CustomMethod } from '../postgres/options.ts';
 import type { Config } from './config.ts';
 import { type BackupSection, FETCH_TIMEOUT_MS } from './schema/backup.ts';
 
@@ -77,7 +77,7 @@ export function archiveDefaults(
   };
 }
 
-export function repositoryMethod(config: Config): OwnMethod {
+export function repositoryMethod(config: Config): CustomMethod {
   return {
     name: 'pgbackrest',
     command: shellLine([...pgbackrest(config), 'restore']),

@@ -1,7 +1,7 @@
 /** Custom bootstrap and replica creation methods, each configured in a section of its name. */
 
 import { isObject } from '../base/objects.ts';
-import type { OwnMethod } from '../postgres/options.ts';
+import type { CustomMethod } from '../postgres/options.ts';
 import type { Tree } from './merge.ts';
 import { parseBoolean } from './schema/values.ts';
 
@@ -17,7 +17,7 @@ const OWN_WORDS = new Set([
 ]);
 
 /** The method called `name`, out of its section. Without a command the name is the command. */
-export function methodOf(name: string, section: unknown): OwnMethod {
+export function methodOf(name: string, section: unknown): CustomMethod {
   const words: Tree = isObject(section) ? section : {};
   const flag = (key: string): boolean => parseBoolean(words[key]) ?? false;
   const command = words.command;

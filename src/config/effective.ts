@@ -84,13 +84,13 @@ function dropsUnknownSlots({ tenure }: Config, { raw, values }: Dynamic): boolea
   return tenure.drop_unknown_slots === true && !malformed;
 }
 
-function hasNoLeaderMethod({ making }: ServerSettings): boolean {
+function hasNoLeaderMethod({ replicaCreation: making }: ServerSettings): boolean {
   return (making?.replicaMethods ?? []).some(
     (method) => method !== 'basebackup' && method.noLeader,
   );
 }
 
-function startsWithRepository({ making }: ServerSettings): boolean {
+function startsWithRepository({ replicaCreation: making }: ServerSettings): boolean {
   const [first = 'basebackup'] = making?.replicaMethods ?? [];
   return first !== 'basebackup' && first.fromRepository === true;
 }

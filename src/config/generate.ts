@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { hostname, networkInterfaces } from 'node:os';
 import { stringify } from 'yaml';
-import { ownFile } from '../base/assets.ts';
+import { packageFile } from '../base/assets.ts';
 import { controlledProblem, isControlled } from '../postgres/conf/commandline.ts';
 import type { Inventory } from '../postgres/probe/inventory.ts';
 import { REWIND_FUNCTIONS } from '../postgres/sql/roles.ts';
@@ -31,7 +31,7 @@ function ownName(): string {
 
 /** config.example.yaml with name and address of this machine. */
 export function sampleConfig(): string {
-  return readFileSync(ownFile(EXAMPLE) ?? EXAMPLE, 'utf8')
+  return readFileSync(packageFile(EXAMPLE) ?? EXAMPLE, 'utf8')
     .replace(/^name: .*$/m, `name: ${JSON.stringify(ownName())}`)
     .replaceAll('10.0.0.11', ownAddress())
     .replaceAll('10.0.0.0/24', 'samenet');

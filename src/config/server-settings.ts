@@ -2,8 +2,12 @@
 
 import { asksForStandbyCluster } from '../core/model/settings.ts';
 import { BASEBACKUP_OWN, REWIND_OWN } from '../postgres/exec/tool-options.ts';
-import type { OwnMethod } from '../postgres/options.ts';
-import type { MakingSettings, RoleSettings, ServerSettings } from '../postgres/postgres.ts';
+import type { CustomMethod } from '../postgres/options.ts';
+import type {
+  ReplicaCreationSettings,
+  RoleSettings,
+  ServerSettings,
+} from '../postgres/postgres.ts';
 import { archiveDefaults, repositoryMethod } from './backup.ts';
 import type { Config } from './config.ts';
 import { methodOf } from './custom-methods.ts';
@@ -50,7 +54,7 @@ export function serverSettings(
       primary: roleSettings([local, dynamic], 'primary', warnings),
       replica: roleSettings([local, dynamic], 'replica', warnings),
     },
-    making: makingSettings(
+    replicaCreation: makingSettings(
       [local, dynamic],
       standby?.create_replica_methods ?? [],
       preferred,
@@ -102,15 +106,15 @@ function roleSettings(
 function makingSettings(
   [local, dynamic]: Layers,
   ofStandbyCluster: readonly string[],
-  preferred: readonly OwnMethod[],
+  preferred: readonly CustomMethod[],
   warnings: string[],
-): MakingSettings {
+): ReplicaCreationSettings {
   const names =
     ofStandbyCluster.length > 0
       ? ofStandbyCluster
       : (local.create_replica_methods ?? dynamic.create_replica_methods);
   const sections: Readonly<Record<string, unknown>> = { ...dynamic, ...local };
-  const methods = names?.map((name): 'basebackup' | OwnMethod =>
+  const methods = names?.map((name): 'basebackup' | CustomMethod =>
     name === 'basebackup' ? name : methodOf(name, sections[name]),
   );
   const options = (key: 'basebackup' | 'rewind', own: ReadonlySet<string>) =>

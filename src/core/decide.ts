@@ -3,36 +3,36 @@
  * always gives the same decision, which names its rule and its reason.
  */
 
-import { campaigning } from './election/race.ts';
-import { crashing, leavesAfterCrashes } from './leader/crashes.ts';
-import { leading } from './leader/leading.ts';
-import { promoting } from './leader/pending-promotion.ts';
+import { leaderRaceRules } from './election/race.ts';
+import { crashLoopRules, leavesAfterCrashes } from './leader/crashes.ts';
+import { leaderRules } from './leader/leading.ts';
+import { pendingPromotionRules } from './leader/pending-promotion.ts';
 import { withAbandonedSenders } from './leader/stale-walsenders.ts';
-import { unfit, withoutDisk } from './leader/unhealthy.ts';
-import { lastProbeInMs, SILENT_LOOK_MS } from './memory/unresponsive.ts';
+import { failedDiskRules, unhealthyLeaderRules } from './leader/unhealthy.ts';
+import { lastProbeInMs, UNRESPONSIVE_PROBE_MS } from './memory/unresponsive.ts';
 import type { Decision, Observation } from './model/model.ts';
 import { due } from './model/schedule.ts';
 import { inProgress } from './operations/job-progress.ts';
-import { paused } from './operations/paused.ts';
-import { raising } from './operations/restart-order.ts';
-import { requesting } from './operations/restart-reinit.ts';
-import { busy } from './operations/running-job.ts';
-import { leaveBlind, leaving } from './operations/shutdown.ts';
-import { handing } from './operations/switchover.ts';
-import { foreignDirectory, joining, unreadableDirectory } from './replica/bootstrap.ts';
-import { following } from './replica/following.ts';
+import { pausedRules } from './operations/paused.ts';
+import { restartOrderRules } from './operations/restart-order.ts';
+import { restartAndReinitRules } from './operations/restart-reinit.ts';
+import { runningJobRules } from './operations/running-job.ts';
+import { shutDownWithoutEtcd, shutdownRules } from './operations/shutdown.ts';
+import { switchoverRules } from './operations/switchover.ts';
+import { foreignDirectory, joinRules, unreadableDirectory } from './replica/bootstrap.ts';
+import { followerRules } from './replica/following.ts';
 import { decision, type Rule, runningJob, type Situation, situation } from './situation.ts';
-import { copyingSlots } from './slots/copy-restart.ts';
-import { cascadeSlots, promisedSlots } from './slots/slots.ts';
+import { slotCopyRules } from './slots/copy-restart.ts';
+import { cascadeSlots, failsafeSlots } from './slots/slots.ts';
 import { standbyBootstrap } from './standby-cluster/bootstrap.ts';
-import { demoting } from './standby-cluster/demotion.ts';
-import { followWithoutEtcd, standbyLeading } from './standby-cluster/leader.ts';
+import { clusterDemotionRules } from './standby-cluster/demotion.ts';
+import { followWithoutEtcd, standbyLeaderRules } from './standby-cluster/leader.ts';
 import { unknownConfig, withPendingSync } from './standby-cluster/promotion.ts';
 import { catchUp } from './standby-cluster/rejoin.ts';
-import { opening } from './sync/client-gate.ts';
-import { synchronizing, whileServing, withAwaited } from './sync/synchronous.ts';
+import { openGateSteps } from './sync/client-gate.ts';
+import { syncDuringCheckpoint, synchronousRules, withAwaited } from './sync/synchronous.ts';
 import { stopDeposed } from './takeover/deposed.ts';
-import { firstStandbyMs, takingOver } from './takeover/rules.ts';
+import { firstStandbyMs, takeoverRules } from './takeover/rules.ts';
 
 /** Restricts `rules` to the situations in which `condition` holds. */
 function only(condition: (current: Situation) => boolean, rules: readonly Rule[]): readonly Rule[] {
@@ -44,29 +44,29 @@ const inStandbyCluster = ({ observation }: Situation): boolean =>
 
 /** Every rule, in the order in which they are tried. */
 const rules: readonly Rule[] = [
-  ...promoting,
-  ...withoutDisk,
+  ...pendingPromotionRules,
+  ...failedDiskRules,
   stopDeposed,
-  ...leaving,
-  ...unfit,
-  ...takingOver,
-  ...requesting,
+  ...shutdownRules,
+  ...unhealthyLeaderRules,
+  ...takeoverRules,
+  ...restartAndReinitRules,
   ...only(inStandbyCluster, [catchUp]),
-  ...busy,
+  ...runningJobRules,
   ...only(inStandbyCluster, standbyBootstrap),
-  ...joining,
-  ...only(inStandbyCluster, demoting),
-  ...handing,
-  ...only(inStandbyCluster, standbyLeading),
+  ...joinRules,
+  ...only(inStandbyCluster, clusterDemotionRules),
+  ...switchoverRules,
+  ...only(inStandbyCluster, standbyLeaderRules),
   unknownConfig,
-  ...synchronizing,
-  ...paused,
-  ...crashing,
-  ...leading,
-  ...raising,
-  ...copyingSlots,
-  ...only(({ otherLeader }) => otherLeader !== null, following),
-  ...only(({ cluster }) => cluster.leader === null, campaigning),
+  ...synchronousRules,
+  ...pausedRules,
+  ...crashLoopRules,
+  ...leaderRules,
+  ...restartOrderRules,
+  ...slotCopyRules,
+  ...only(({ otherLeader }) => otherLeader !== null, followerRules),
+  ...only(({ cluster }) => cluster.leader === null, leaderRaceRules),
 ];
 
 /** Returns a decision for every possible observation (field D66). */
@@ -79,7 +79,7 @@ export function decide(observation: Observation): Decision {
     // A primary that is not demoted yet keeps its synchronous standbys, although the mode counts as off.
     const served = inStandbyCluster(view)
       ? decided
-      : withAwaited(whileServing(decided, view), view);
+      : withAwaited(syncDuringCheckpoint(decided, view), view);
     return withWakeTime(withAbandonedSenders(served, view), view);
   }
   return decision(
@@ -103,7 +103,8 @@ function withWakeTime(decided: Decision, current: Situation): Decision {
   });
   const { silence, diskSilence } = observation.memory;
   const responsive = silence.since === null && diskSilence.since === null;
-  const probeMs = responsive && !leavesAfterCrashes(current) ? decided.wakeInMs : SILENT_LOOK_MS;
+  const probeMs =
+    responsive && !leavesAfterCrashes(current) ? decided.wakeInMs : UNRESPONSIVE_PROBE_MS;
   const wakeInMs = Math.min(decided.wakeInMs, probeMs, firstStandbyMs(observation), ...times);
   const idleLeader = current.ours && decided.steps.length === 0;
   const lastMs = idleLeader
@@ -117,7 +118,7 @@ function withWakeTime(decided: Decision, current: Situation): Decision {
  * standby keeps running indefinitely (rules S1, S4).
  */
 function decideWithoutEtcd(observation: Observation, why: string): Decision {
-  if (observation.stopping) return leaveBlind(observation);
+  if (observation.stopping) return shutDownWithoutEtcd(observation);
   if (observation.request !== null) {
     const reply = { status: 503, text: `${observation.request.do} failed`, why };
     const step = { do: 'answer', request: observation.request.id, ...reply } as const;
@@ -144,7 +145,7 @@ function decideWithoutEtcd(observation: Observation, why: string): Decision {
   const { deadline } = observation.lease;
   const primary = observation.postgres.sql.known && !observation.postgres.sql.value.inRecovery;
   if (!primary || observation.settings.paused) {
-    const slots = promisedSlots(observation);
+    const slots = failsafeSlots(observation);
     return decision(
       observation,
       'blind.wait',
@@ -157,8 +158,11 @@ function decideWithoutEtcd(observation: Observation, why: string): Decision {
     return decision(
       observation,
       'blind.primary',
-      `etcd is unreachable; this primary stops accepting writes within ${Math.ceil((deadline - observation.now) / 1000)} current unless its leadership is confirmed`,
-      [...opening(observation, null), ...cascadeSlots(observation, observation.cascadePositions)],
+      `etcd is unreachable; this primary stops accepting writes within ${Math.ceil((deadline - observation.now) / 1000)} s unless its leadership is confirmed`,
+      [
+        ...openGateSteps(observation, null),
+        ...cascadeSlots(observation, observation.cascadePositions),
+      ],
       500,
     );
   }

@@ -6,7 +6,7 @@ import { promotionPending } from './leader/pending-promotion.ts';
 import type { Memory } from './model/memory.ts';
 import type { JobState, LeaseFacts, PostgresFacts } from './model/model.ts';
 import type { Settings } from './model/settings.ts';
-import { perhapsPrimary, standsBy } from './replica/identity.ts';
+import { hasStandbyData, perhapsPrimary } from './replica/identity.ts';
 
 export interface FencingState {
   /** A member of a standby cluster accepts no writes, so the end of its lease must not stop it. */
@@ -128,7 +128,7 @@ function afterFirstObservation(
     return [{ do: 'startRenewals', graceUntil: deadline }];
   const start: FencingAction = { do: 'startRenewals', graceUntil: null };
   // Later observations disarm only once a standby answers queries, which can be after the deadline.
-  return !guardArmed && standsBy(postgres) ? [DISARM, start] : [start];
+  return !guardArmed && hasStandbyData(postgres) ? [DISARM, start] : [start];
 }
 
 function afterDeadlineMoved(

@@ -150,7 +150,7 @@ export function stopHangs({ job, postgres, memory }: Observation): boolean {
 }
 
 /** PostgreSQL is down after a failed switchover or restart. */
-export function afterFailedPlan({ job, postgres, memory }: Observation): boolean {
+export function isDownAfterFailedJob({ job, postgres, memory }: Observation): boolean {
   const planned = job?.kind === 'handover' || job?.kind === 'restart';
   const failed = planned && job.outcome?.ok === false && !memory.answeredSince;
   return failed && postgres.postmaster.kind === 'none';
@@ -164,7 +164,7 @@ const TURN_MS = 3000;
  * election restarts the other members' wait, so with a short `ttl` the period must cover that wait too
  * (test/sim/found/refused-again-before-the-others-turn.json).
  */
-export function refusalMs({ memory, settings, now }: Observation): number | null {
+export function prePromoteBackoffMs({ memory, settings, now }: Observation): number | null {
   if (memory.promotionRefused === null) return null;
   const forMs = Math.max(settings.ttlMs, awaitOthersMs(settings.ttlMs) + TURN_MS);
   const left = memory.promotionRefused + forMs - now;

@@ -71,8 +71,8 @@ export class Credentials {
   }
 
   /** Checks in the background for renewed files, after a request to etcd has failed. */
-  suspectStore(): void {
-    this.#storeFiles.suspect();
+  checkEtcdFiles(): void {
+    this.#storeFiles.checkSoon();
   }
 
   /**
@@ -86,8 +86,8 @@ export class Credentials {
       () => expiring(local(), this.#tls),
       log,
       () => {
-        this.#memberFiles.suspect();
-        this.#storeFiles.suspect();
+        this.#memberFiles.checkSoon();
+        this.#storeFiles.checkSoon();
       },
     );
   }

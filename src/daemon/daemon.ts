@@ -8,7 +8,7 @@ import { patroniBody } from '../api/patroni.ts';
 import { type Clock, RealClock, within } from '../base/clock.ts';
 import type { Log } from '../base/log/log.ts';
 import { Measures } from '../base/measures.ts';
-import { HeardAddresses } from '../base/net/dns.ts';
+import { AddressCache } from '../base/net/dns.ts';
 import {
   apiUrl,
   type Config,
@@ -27,7 +27,7 @@ import { addressText } from '../config/schema/address.ts';
 import type { Settings } from '../core/model/settings.ts';
 import { demotionFaults } from '../core/standby-cluster/section.ts';
 import { type Guard, GuardError, noGuard } from '../fence/guard.ts';
-import { GuardKeeper } from '../fence/guard-keeper.ts';
+import { GuardSupervisor } from '../fence/guard-supervisor.ts';
 import { noWatchdog, type Watchdog } from '../fence/watchdog.ts';
 import { linuxWatchdog, testingWatchdog } from '../fence/watchdog-device.ts';
 import { WatchdogKeeper } from '../fence/watchdog-keeper.ts';
@@ -76,7 +76,7 @@ export class Daemon {
   readonly #poolerLoader: PoolerLoader;
   readonly #measures: Measures = new Measures(toolCounts, () => this.#postgres.archive.backlog());
   readonly #clock: Clock = new RealClock((ms) => this.#measures.lateness.observe(ms));
-  readonly #addresses = new HeardAddresses(this.#clock);
+  readonly #addresses = new AddressCache(this.#clock);
   readonly #credentials: Credentials;
   readonly #peers = new HttpPeers(() => this.#credentials.access.peers);
   /** The current local configuration. {@link #config} is the one that the daemon started with. */
@@ -109,7 +109,7 @@ export class Daemon {
     });
     const onCall: EtcdOptions['onCall'] = (kind, outcome, ms) => {
       this.#measures.request(kind, outcome, ms);
-      if (outcome !== 'answered') this.#credentials.suspectStore();
+      if (outcome !== 'answered') this.#credentials.checkEtcdFiles();
     };
     const { state_dir: state } = config.tenure;
     this.#nodeState = new NodeStateFile(state, (text) => log('warning', text), clock, config.name);
@@ -143,7 +143,7 @@ export class Daemon {
       policy: this.#policy,
       guard: this.#guard(),
       watchdog: this.#watchdog(),
-      tell: (event) => this.#callbacks.tell(event),
+      onCallbackEvent: (event) => this.#callbacks.enqueue(event),
       scripts: localScripts(
         () => this.#policy.scripts,
         clock,
@@ -184,7 +184,7 @@ export class Daemon {
 
   #onObserved(): Promise<void> {
     const { postgres, cluster } = this.#runtime.status.snapshot();
-    this.#postgres.archive.hear(cluster?.members ?? []);
+    this.#postgres.archive.receiveReports(cluster?.members ?? []);
     const saving = this.#policy.saveCache(postgres?.incarnation);
     // A hung data disk must not block the HA loop.
     return within(this.#clock, CACHE_MS, 'the copy of /config', saving).catch(() => undefined);
@@ -199,15 +199,15 @@ export class Daemon {
       );
       return noGuard;
     }
-    return new GuardKeeper({
+    return new GuardSupervisor({
       clock: this.#clock,
-      ward: {
+      target: {
         dataDir: postgresql.data_dir,
         stateDir: tenure.state_dir,
         commands: this.#postgres.commands,
       },
       log: named('watchdog', this.#log),
-      onShot: (why) => this.#runtime.guardShot(why),
+      onKill: (why) => this.#runtime.guardKilledPostgres(why),
     });
   }
 
@@ -278,7 +278,7 @@ export class Daemon {
     const unwatch = this.#credentials.watch();
     monitor.start();
     try {
-      await Promise.all([this.#runtime.lookFirst(), this.#backups.start()]);
+      await Promise.all([this.#runtime.observeAtStartup(), this.#backups.start()]);
       await this.#poolerLoader.configure(this.#local);
       onStarted();
       const [exit] = await Promise.all([
@@ -335,7 +335,7 @@ export class Daemon {
         return [...dynamicFaults(before, after, names), ...demotionFaults(before, after, members)];
       },
       configWarnings: dynamicWarnings,
-      settingsBy: (config) => this.#policy.by(config).settings,
+      settingsBy: (config) => this.#policy.effectiveWith(config).settings,
       plainConfig: plainly,
       lastConfig: () => this.#policy.seenConfig,
       agree: (request) => this.#runtime.failsafe.agree(request),

@@ -6,7 +6,7 @@ import { readDynamic } from '../config/dynamic.ts';
 import { type Config, postgresOptions, type TlsInForce, watchdogOptions } from '../config/index.ts';
 import { effectiveTiming, wantedTiming } from '../config/timing.ts';
 import { slotName } from '../core/model/names.ts';
-import { watchdogSeconds, watchdogUnfit } from '../core/model/watchdog.ts';
+import { watchdogSeconds, watchdogTimeoutProblem } from '../core/model/watchdog.ts';
 import { upstreamOf } from '../core/situation.ts';
 import { isControlled } from '../postgres/conf/commandline.ts';
 import type { DiagnosticsReader } from '../postgres/diagnostics/reader.ts';
@@ -103,7 +103,7 @@ function policyOf(config: Config, { settings, cluster }: Snapshot, policy: Polic
     timingAdjustments: effectiveTiming(wanted, policy.allMembersRunTenure).warnings,
     watchdogConflict:
       watchdog.mode === 'required'
-        ? watchdogUnfit(1000 * watchdogSeconds(ttlMs, watchdog), ttlMs)
+        ? watchdogTimeoutProblem(1000 * watchdogSeconds(ttlMs, watchdog), ttlMs)
         : null,
   };
 }

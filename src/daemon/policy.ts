@@ -115,7 +115,7 @@ export class Policy implements PolicySource {
   }
 
   /** Returns the configuration that this `/config` would produce, without applying it. */
-  by(dynamic: Tree | null): Effective {
+  effectiveWith(dynamic: Tree | null): Effective {
     return effectiveSettings(this.#config, dynamic, {
       allMembersRunTenure: this.#allMembersRunTenure,
       hasCascade: this.#hasCascade,
@@ -178,7 +178,7 @@ export class Policy implements PolicySource {
     this.#usable =
       this.#dynamic &&
       keepUsable(this.#usable, keepStandbySection(this.#usable, this.#dynamic, kept), kept);
-    const effective = this.by(this.#usable);
+    const effective = this.effectiveWith(this.#usable);
     for (const warning of [...kept, ...effective.warnings]) this.#warnings.warn(warning);
     this.#settings = effective.settings;
     this.#server = effective.server;

@@ -28,7 +28,7 @@ export class RenewedFiles {
   }
 
   /** Starts a check in the background, for example after a connection has failed or was refused. */
-  suspect(): void {
+  checkSoon(): void {
     const now = this.#options.clock.now();
     if (this.#checking || now - this.#checkedAt < CHECK_INTERVAL_MS) return;
     this.#checkedAt = now;

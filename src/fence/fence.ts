@@ -16,7 +16,7 @@ export interface FenceOptions extends Omit<SelfFenceOptions, 'onStage'> {
   /** Absent if there is no hardware watchdog. */
   readonly watchdog?: Watchdog;
   /** Observes PostgreSQL once, which updates `mayTakeWrites`. Has a timeout and never rejects. */
-  readonly look?: () => Promise<void>;
+  readonly observePostgres?: () => Promise<void>;
 }
 
 /** How long the lease allows writes. */
@@ -133,7 +133,7 @@ export class Fence {
    * restored.
    * @throws GuardError, WatchdogError, or the error of `work`
    */
-  async during<T>(deadline: number, work: () => Promise<T>): Promise<T> {
+  async guardDuring<T>(deadline: number, work: () => Promise<T>): Promise<T> {
     const before = this.#selfFence.deadline;
     this.#guard.arm(deadline);
     try {
@@ -214,14 +214,14 @@ export class Fence {
 
   /** Polls PostgreSQL itself, because the HA loop may be waiting for the unreachable etcd. */
   #turnOffOnceStopped(): void {
-    const { clock, look, mayTakeWrites } = this.#options;
+    const { clock, observePostgres, mayTakeWrites } = this.#options;
     const stopping = (): boolean => this.#found === 'a primary';
-    if (this.#turningOff || look === undefined) return;
+    if (this.#turningOff || observePostgres === undefined) return;
     this.#turningOff = true;
     const untilStopped = async (): Promise<void> => {
       while (stopping() && this.#mayReset) {
         await clock.wait(STOP_POLL_MS);
-        await look();
+        await observePostgres();
         if (stopping() && !mayTakeWrites()) return this.#watchdog.release();
       }
     };

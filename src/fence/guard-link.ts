@@ -11,13 +11,13 @@ import { GuardError } from './guard.ts';
 export type GuardState = Extract<GuardFacts['state'], 'disarmed' | 'armed' | 'fired'>;
 
 /** The guard's reply to a command. Times are in ms of /proc/uptime. */
-export interface Answer {
+export interface GuardReply {
   /** The id of the command that this reply answers. */
   readonly id: string;
   readonly state: GuardState;
   readonly fireAt: number;
   /** When the guard last killed a process since the previous `arm` or `disarm`, or 0 if it has not. */
-  readonly shotAt: number;
+  readonly killedAt: number;
   /** How many processes the guard has killed in that period. */
   readonly killed: number;
 }
@@ -66,14 +66,18 @@ export class GuardLink {
   }
 
   /** Returns the replies that have arrived since the last call. */
-  answers(): Answer[] {
+  answers(): GuardReply[] {
     this.#drain();
     const lines = this.#unparsed.split('\n');
     this.#unparsed = (lines.pop() ?? '').slice(-LONGEST_LINE);
     return lines.flatMap((line) => {
-      const [, id, state, fireAt, shotAt, killed] = ANSWER.exec(line) ?? [];
+      const [, id, state, fireAt, killedAt, killed] = ANSWER.exec(line) ?? [];
       if (id === undefined) return [];
-      const numbers = { fireAt: Number(fireAt), shotAt: Number(shotAt), killed: Number(killed) };
+      const numbers = {
+        fireAt: Number(fireAt),
+        killedAt: Number(killedAt),
+        killed: Number(killed),
+      };
       return [{ id, state: state as GuardState, ...numbers }];
     });
   }

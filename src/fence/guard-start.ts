@@ -2,7 +2,7 @@
 import { readlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { execa } from 'execa';
-import { ownFile } from '../base/assets.ts';
+import { packageFile } from '../base/assets.ts';
 import { type Clock, within } from '../base/clock.ts';
 import { messageOf } from '../base/errors.ts';
 import {
@@ -22,7 +22,7 @@ const START_MS = 15_000;
 const MAX_ERROR_LENGTH = 500;
 
 /** The PostgreSQL instance that a guard fences. */
-export interface Ward {
+export interface GuardTarget {
   readonly dataDir: string;
   /** The guard's working directory, which holds its lock file. It must exist, outside `dataDir`. */
   readonly stateDir: string;
@@ -30,13 +30,13 @@ export interface Ward {
   readonly commands: readonly string[];
 }
 
-export function lockFile({ stateDir }: Ward): string {
+export function lockFile({ stateDir }: GuardTarget): string {
   return join(stateDir, 'guard.lock');
 }
 
 /** @throws GuardError */
 function program(): string {
-  const file = ownFile(`bin/${PROGRAM}`);
+  const file = packageFile(`bin/${PROGRAM}`);
   if (file === null) throw new GuardError(`bin/${PROGRAM} is missing; reinstall Tenure`);
   return file;
 }
@@ -55,7 +55,7 @@ function mountNamespaceOf(process: string): string | null {
  * must share this mount namespace or run in this state directory. The second test is needed because a
  * service may get a new mount namespace at each start.
  */
-export function findGuards({ dataDir, stateDir }: Ward): ProcessIdentity[] {
+export function findGuards({ dataDir, stateDir }: GuardTarget): ProcessIdentity[] {
   const here = directoryKey(stateDir);
   return allProcesses()
     .filter(({ command }) => command === 'perl')
@@ -74,9 +74,9 @@ export function findGuards({ dataDir, stateDir }: Ward): ProcessIdentity[] {
  * Starts a guard that outlives the daemon, and waits until it accepts commands.
  * @throws GuardError
  */
-export async function startGuard(ward: Ward, clock: Clock): Promise<ProcessIdentity> {
-  const lock = lockFile(ward);
-  const child = execa('perl', [program(), lock, ward.dataDir, ...ward.commands], {
+export async function startGuard(target: GuardTarget, clock: Clock): Promise<ProcessIdentity> {
+  const lock = lockFile(target);
+  const child = execa('perl', [program(), lock, target.dataDir, ...target.commands], {
     // In its own session, the guard gets no signals meant for the daemon's process group or terminal.
     detached: true,
     cleanup: false,
@@ -87,7 +87,7 @@ export async function startGuard(ward: Ward, clock: Clock): Promise<ProcessIdent
     reject: false,
     extendEnv: false,
     env: { PATH: process.env.PATH ?? '/usr/bin:/bin', LC_ALL: 'C' },
-    cwd: ward.stateDir,
+    cwd: target.stateDir,
   });
   const { pid, nodeChildProcess: events } = child;
   let errorText = '';

@@ -20,7 +20,7 @@ export interface FenceOptions {
   readonly mayTakeWrites: () => boolean;
   readonly log: Log;
   /** Called after a stage has acted, to wake the HA loop. */
-  readonly onShot: (stage: string) => void;
+  readonly onFenced: (stage: string) => void;
   /** Called before each stage acts, with whether there is anything to stop. */
   readonly onStage?: (mayTakeWrites: boolean) => void;
 }
@@ -115,12 +115,12 @@ export class SelfFence {
       .catch((error: unknown) =>
         this.#options.log('warning', `the fast shutdown for fencing failed: ${String(error)}`),
       );
-    this.#options.onShot('fast stop');
+    this.#options.onFenced('fast stop');
   }
 
   #stopImmediately(): void {
     this.#options.postgres.signalStop('immediate');
-    this.#options.onShot('immediate stop');
+    this.#options.onFenced('immediate stop');
   }
 
   #kill(): void {
@@ -132,6 +132,6 @@ export class SelfFence {
         `killed ${signalled} processes of PostgreSQL because the lease is expiring`,
         { event: 'fence.killed' },
       );
-    this.#options.onShot('kill');
+    this.#options.onFenced('kill');
   }
 }

@@ -11,7 +11,7 @@ import {
   statSync,
   writeSync,
 } from 'node:fs';
-import { ownFile } from '../base/assets.ts';
+import { packageFile } from '../base/assets.ts';
 import type { Clock } from '../base/clock.ts';
 import { messageOf } from '../base/errors.ts';
 import { failureOf, run } from '../postgres/exec/run.ts';
@@ -27,12 +27,12 @@ export interface WatchdogDevice {
    */
   readonly magicClose: boolean;
   /** True if the device cannot be turned off once it is open. */
-  readonly endless: boolean;
+  readonly nowayout: boolean;
   /**
    * Changes the timeout.
    * @throws WatchdogError if that fails, or the device chooses a longer timeout
    */
-  retime(seconds: number): Promise<void>;
+  changeTimeout(seconds: number): Promise<void>;
   /** @throws WatchdogError */
   keepAlive(): void;
   /** Closes the device, after turning it off if `off` is set. Never throws. */
@@ -44,7 +44,7 @@ export interface WatchdogDriver {
   /** Returns why this process cannot open the device, or null if no reason is known. Never blocks. */
   obstacle(): string | null;
   /** Whether the device could not be turned off again. False if that is unknown. */
-  endless(): boolean;
+  nowayout(): boolean;
   /**
    * Opens the device, which starts its timer, and sets the timeout.
    * @throws WatchdogError
@@ -118,7 +118,7 @@ function obstacle(device: string): string | null {
 export function linuxWatchdog(
   device: string,
   clock: Clock,
-  helper = ownFile('bin/tenure-watchdog') ?? 'bin/tenure-watchdog',
+  helper = packageFile('bin/tenure-watchdog') ?? 'bin/tenure-watchdog',
 ): WatchdogDriver {
   /** Requests a timeout. The helper prints the device's `OPTIONS TIMEOUT IDENTITY`. */
   const requestTimeout = async (file: number, seconds: number) => {
@@ -137,10 +137,10 @@ export function linuxWatchdog(
       identity: identity ?? '',
     };
   };
-  const endless = (): boolean => cannotBeTurnedOff(device);
+  const nowayout = (): boolean => cannotBeTurnedOff(device);
   return {
     obstacle: () => obstacle(device),
-    endless,
+    nowayout,
     open: async (seconds) => {
       const open = new OpenDevice(device);
       try {
@@ -152,8 +152,8 @@ export function linuxWatchdog(
           },
           identity: reported.identity,
           magicClose,
-          endless: endless(),
-          retime: async (next) => {
+          nowayout: nowayout(),
+          changeTimeout: async (next) => {
             reported = await requestTimeout(open.file, next);
           },
           keepAlive: () => open.write('1'),
@@ -184,7 +184,7 @@ function cannotBeTurnedOff(device: string): boolean {
 export function testingWatchdog(device: string): WatchdogDriver {
   return {
     obstacle: () => obstacle(device),
-    endless: () => false,
+    nowayout: () => false,
     open: async (seconds) => {
       const open = new OpenDevice(device);
       let timeoutMs = 0;
@@ -199,8 +199,8 @@ export function testingWatchdog(device: string): WatchdogDriver {
         },
         identity: 'testing',
         magicClose: true,
-        endless: false,
-        retime: async (next) => set(next),
+        nowayout: false,
+        changeTimeout: async (next) => set(next),
         keepAlive: () => open.write('1'),
         close: (off) => open.close(off),
       };

@@ -13,7 +13,7 @@ import {
   secondsBefore,
   type WatchdogPolicy,
   watchdogSeconds,
-  watchdogUnfit,
+  watchdogTimeoutProblem,
 } from '../core/model/watchdog.ts';
 import { TimeoutRefused, type Watchdog, WatchdogError } from './watchdog.ts';
 import type { WatchdogDevice, WatchdogDriver } from './watchdog-device.ts';
@@ -97,7 +97,7 @@ export class WatchdogKeeper implements Watchdog {
     this.#deadline = null;
     const device = this.#device;
     if (device === null || this.#cancelIdlePings !== null) return;
-    if (device.endless) {
+    if (device.nowayout) {
       this.#startIdlePings(device);
       // Restore the usual timeout. With a shortened one, a brief stall of the daemon would reset the
       // machine.
@@ -120,7 +120,7 @@ export class WatchdogKeeper implements Watchdog {
   close(stopped: boolean): void {
     this.#stopIdlePings();
     const { log, device } = this.#options;
-    const { timeoutMs, endless } = this.#device ?? { timeoutMs: 0, endless: false };
+    const { timeoutMs, nowayout: endless } = this.#device ?? { timeoutMs: 0, nowayout: false };
     this.#closed = true;
     if (this.#device !== null && (endless || !stopped))
       log(
@@ -156,10 +156,10 @@ export class WatchdogKeeper implements Watchdog {
     if (this.#device !== null) return null;
     const obstacle = driver.obstacle();
     if (obstacle !== null) return `the watchdog ${device} cannot be used: ${obstacle}`;
-    if (policy.mode === 'automatic' && driver.endless())
+    if (policy.mode === 'automatic' && driver.nowayout())
       return `the watchdog ${device} is not used: it cannot be turned off (nowayout), so stopping the daemon would reset the machine; set watchdog.mode: required to use it anyway`;
     const seconds = watchdogSeconds(this.#ttlMs, policy);
-    const unfit = watchdogUnfit(seconds * 1000, this.#ttlMs);
+    const unfit = watchdogTimeoutProblem(seconds * 1000, this.#ttlMs);
     return unfit === null ? null : `the watchdog ${device} cannot be used: ${unfit}`;
   }
 
@@ -216,7 +216,10 @@ export class WatchdogKeeper implements Watchdog {
   /** @throws WatchdogError if the device's timeout is too short for the interval between renewals */
   #accept(device: WatchdogDevice, seconds: number): void {
     const exact = device.timeoutMs === seconds * 1000;
-    const unfit = watchdogUnfit(exact ? this.#usualSeconds * 1000 : device.timeoutMs, this.#ttlMs);
+    const unfit = watchdogTimeoutProblem(
+      exact ? this.#usualSeconds * 1000 : device.timeoutMs,
+      this.#ttlMs,
+    );
     if (unfit !== null)
       throw new WatchdogError(`the watchdog ${this.#options.device} cannot be used: ${unfit}`);
     this.#seconds = seconds;
@@ -229,7 +232,7 @@ export class WatchdogKeeper implements Watchdog {
   /** Closes a failed device. A nowayout device stays open, because it must still be pinged. */
   #giveUp(device: WatchdogDevice): void {
     this.#seconds = 'failed';
-    if (this.#device === device && !device.endless) this.#closeDevice(true);
+    if (this.#device === device && !device.nowayout) this.#closeDevice(true);
   }
 
   async #open(seconds: number): Promise<void> {
@@ -273,7 +276,7 @@ export class WatchdogKeeper implements Watchdog {
     const { clock, device: name, log } = this.#options;
     const [askedAt, formerMs] = [clock.now(), device.timeoutMs];
     try {
-      await device.retime(seconds);
+      await device.changeTimeout(seconds);
       if (this.#device !== device) return;
       // Linux treats a new timeout as a ping, unless the driver refuses it
       // (scripts/env/watchdog-kernel.sh).

@@ -4,7 +4,7 @@ import { messageOf } from '../base/errors.ts';
 import type { Log } from '../base/log/log.ts';
 import { WarnOnce } from '../base/warn-once.ts';
 import type { ClusterView, PostgresFacts } from '../core/model/model.ts';
-import { followsStranger, mayBeOurs, perhapsPrimary } from '../core/replica/identity.ts';
+import { followsUnknownPrimary, mayBeOurs, perhapsPrimary } from '../core/replica/identity.ts';
 import type { Postgres } from '../postgres/postgres.ts';
 import type { NodeState } from '../state/state.ts';
 import type { Status } from '../status/status.ts';
@@ -59,7 +59,7 @@ export class ConfigurationApplier {
       await within(clock, PERSIST_MS, 'state_dir', saving).catch(() => undefined);
     // A running server of another cluster must get neither this cluster's settings nor its deadline.
     const ours = mayBeOurs(postgres, cluster);
-    this.#adopted ||= ours && !followsStranger({ name, postgres, job: jobs.state }, cluster);
+    this.#adopted ||= ours && !followsUnknownPrimary({ name, postgres, job: jobs.state }, cluster);
     const unreadable = postgres.dataDirectory.kind === 'unreadable';
     if (!this.#applied && (ours || unreadable)) this.#applyToDaemon();
     if (!this.#applied && ours && this.#adopted) {
@@ -67,7 +67,7 @@ export class ConfigurationApplier {
       this.#applied = true;
       const waitMs = (await this.apply()) ? RELOAD_MS : RETRY_MS;
       clock.after(waitMs, () => hint('checking the new settings'));
-    } else if (server.unjudged && ours)
+    } else if (server.needsValidation && ours)
       await server.configure(policy.server).catch(() => {
         this.#applied = false;
       });
@@ -84,7 +84,7 @@ export class ConfigurationApplier {
       await postgres.configure(policy.server);
       // A new ttl moves the leader key to a new lease, which the daemon must recognize after a restart.
       const { holdsLeaderKey, leaseId } = lease.facts();
-      if (holdsLeaderKey) await nodeState.leading(leaseId);
+      if (holdsLeaderKey) await nodeState.recordLease(leaseId);
       onApplied();
       this.#failure.see();
       return true;

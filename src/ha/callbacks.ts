@@ -2,17 +2,17 @@
 
 import {
   type CallbackEvent,
-  TOLD_NOTHING,
-  type Told,
-  tell,
-  tellDemotion,
+  type CallbackState,
+  demotionCallback,
+  INITIAL_CALLBACK_STATE,
+  nextCallback,
 } from '../core/model/events.ts';
 import type { MemberFacts } from '../core/model/member-state.ts';
 import type { Decision, JobState, Observation, PostgresFacts } from '../core/model/model.ts';
 
 export class CallbackTracker {
   readonly #emit: (event: CallbackEvent) => void;
-  #reported: Told = TOLD_NOTHING;
+  #reported: CallbackState = INITIAL_CALLBACK_STATE;
 
   /** @param emit must not block */
   constructor(emit: (event: CallbackEvent) => void) {
@@ -27,13 +27,18 @@ export class CallbackTracker {
     // A standby leader that is being promoted does not become a replica in between.
     const leads =
       member?.holdsLeaderKey && (member.standbyCluster || this.#reported.role === 'standby_leader');
-    const { told, event } = tell(this.#reported, facts, job, leads ? 'standby_leader' : 'replica');
+    const { callbackState: told, event } = nextCallback(
+      this.#reported,
+      facts,
+      job,
+      leads ? 'standby_leader' : 'replica',
+    );
     this.#reported = told;
     if (event !== null) this.#emit(event);
   }
 
   decided(observation: Observation, decision: Decision): void {
-    const { told, event } = tellDemotion(this.#reported, decision, observation);
+    const { callbackState: told, event } = demotionCallback(this.#reported, decision, observation);
     this.#reported = told;
     if (event !== null) this.#emit(event);
   }

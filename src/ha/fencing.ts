@@ -59,9 +59,9 @@ export class Fencing {
     const { settings } = policy;
     const deadline = startupDeadline(guardDeadline, now, settings.retryTimeoutMs);
     if (mayStillServe(nodeState.node.leaseId, deadline, now, settings.paused))
-      this.handle({ kind: 'former-leader', deadline, isStandby: await postgres.standsBy() });
+      this.handle({ kind: 'former-leader', deadline, isStandby: await postgres.isStandbyOnDisk() });
     const facts = await postgres.observe({ searchWalEnd: false });
-    status.sawPostgres(facts, now);
+    status.observedPostgres(facts, now);
     const guardArmed = guardDeadline !== null;
     this.handle({ kind: 'first-observation', postgres: facts, deadline, guardArmed });
   }
@@ -99,13 +99,13 @@ export class Fencing {
         fence.close(action.safe);
         break;
       case 'startRenewals':
-        lease.begin(ttlMs, retryTimeoutMs, action.graceUntil);
+        lease.startRenewals(ttlMs, retryTimeoutMs, action.graceUntil);
         break;
       case 'allowUntil':
         lease.allow(action.deadline);
         break;
       case 'renewNow':
-        lease.hurry();
+        lease.renewNow();
         break;
       case 'clearDeadline':
         lease.clearDeadline();

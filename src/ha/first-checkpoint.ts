@@ -27,7 +27,7 @@ export class FirstCheckpoint {
   }
 
   /** Starts the checkpoint if it is due, without waiting for it. */
-  look({ streaming }: Memory): void {
+  startIfDue({ streaming }: Memory): void {
     const { status, sources, settings, log } = this.#options;
     if (this.#running || checkpointDone(status)) return;
     if (commitsComeFirst(streaming, settings().synchronousMode, sources.clock.now())) return;

@@ -42,7 +42,7 @@ import type { DecisionLog, NodeState } from '../state/state.ts';
 import type { Status } from '../status/status.ts';
 import { StoreRefused } from '../store/keyvalue.ts';
 import { type Act, StepRefused } from './act/act.ts';
-import { isHurried, type Jobs } from './act/jobs.ts';
+import { isTimeCritical, type Jobs } from './act/jobs.ts';
 import { watchPrimary } from './between-cycles.ts';
 import type { Failsafe } from './failsafe/failsafe.ts';
 import type { Fencing } from './fencing.ts';
@@ -50,7 +50,7 @@ import { FirstCheckpoint } from './first-checkpoint.ts';
 import { type HintCode, Incidents } from './incidents.ts';
 import type { LeaseKeeper } from './lease/renewal.ts';
 import { decisionFields } from './log-fields.ts';
-import { complete, look, type Sources } from './observe/observe.ts';
+import { beginObservation, completeObservation, type Sources } from './observe/observe.ts';
 import type { PartialObservation } from './observe/partial-observation.ts';
 import { recordElected, recordPromotion, recordSuccessor } from './promotion-record.ts';
 import { checkpointDone, type Publisher } from './publish.ts';
@@ -158,7 +158,7 @@ export class Loop {
    */
   #defersHints(): boolean {
     const { jobs, lease, clock } = this.#options;
-    if (!isHurried(jobs.state, clock.now())) return false;
+    if (!isTimeCritical(jobs.state, clock.now())) return false;
     return jobs.state?.kind !== 'promote' || lease.leadership !== null;
   }
 
@@ -216,7 +216,7 @@ export class Loop {
       lease: () => fence.limit(lease.facts()),
       onActivity: ({ memory, postgres }: Observation, since: number): void => {
         this.#memory = memory;
-        status.sawPostgres(postgres, since);
+        status.observedPostgres(postgres, since);
         status.decided(decision, clock.now() + decision.wakeInMs);
       },
     };
@@ -243,14 +243,15 @@ export class Loop {
     // Read the job first, because the observation may not include what the job does in the meantime.
     const job = jobs.state;
     const ended = jobs.takeEnded();
-    let partial = await look(sources, this.#options.settings());
+    let partial = await beginObservation(sources, this.#options.settings());
     const fatalReason = await this.#options.onSeen(partial);
     if (fatalReason !== null) {
       const decision = { rule: 'start.refused', why: fatalReason } as const;
       return { exit: { code: 1, message: fatalReason }, waitMs: 0, decision };
     }
     // The leadership changed during the read, so the view may predate this member's own write (S3).
-    if (lease.leadership !== leadership) partial = await look(sources, this.#options.settings());
+    if (lease.leadership !== leadership)
+      partial = await beginObservation(sources, this.#options.settings());
     const settings = this.#options.settings();
     const memory = remember(this.#memory, {
       ...partial,
@@ -265,8 +266,8 @@ export class Loop {
     });
     const { node, slots } = this.#options.nodeState;
     this.#memory = rememberPersisted(memory, node, slots?.track(partial, settings.permanentSlots));
-    status.sawPostgres(partial.postgres, partial.since);
-    status.looked(partial.cluster, this.#memory);
+    status.observedPostgres(partial.postgres, partial.since);
+    status.observedCluster(partial.cluster, this.#memory);
     const { postgres, since } = partial;
     this.#options.fencing.handle({ kind: 'observation', postgres, since });
     this.#options.beforeDecision?.(partial, settings);
@@ -292,7 +293,7 @@ export class Loop {
       memory: this.#memory,
     };
     const announced = this.#options.publisher.announce(partial, frame.lease.leaseId);
-    const observation = await complete(sources, partial, frame, this.#wake.signal);
+    const observation = await completeObservation(sources, partial, frame, this.#wake.signal);
     this.#memory = rememberAnswer(this.#memory, observation);
     const decision = this.#decide(observation);
     this.#memory = rememberFastForward(this.#memory, decision, observation.now);
@@ -316,7 +317,7 @@ export class Loop {
     await announced;
     // Publishing waits until the promotion has finished, so that etcd's write does not compete for the disk.
     const published = !startsJob(decision, 'promote') && (await this.#publish(observation, exit));
-    this.#checkpoint.look(this.#memory);
+    this.#checkpoint.startIfDue(this.#memory);
     this.#options.observer?.cycleEnded();
     const finished = done && published && checkpointDone(status);
     return {
@@ -344,7 +345,7 @@ export class Loop {
     // Otherwise the next run would mistake its own key for another primary's.
     if (formerLeases(nodeState.node).includes(cluster.value.leader?.leaseId ?? '')) return;
     await nodeState
-      .leading(leaseId)
+      .recordLease(leaseId)
       .catch((error: unknown) =>
         log('warning', `could not record the lease in node.record: ${String(error)}`),
       );
@@ -437,7 +438,7 @@ export class Loop {
     for (const step of steps) {
       if (step.do !== 'startJob' || step.job.kind !== 'promote') continue;
       await this.#options.nodeState
-        .notAsked(step.job.claim)
+        .promotionNotRequested(step.job.claim)
         .catch((error: unknown) => this.#options.log('warning', String(error)));
     }
   }

@@ -5,7 +5,10 @@ import type { PostgresFacts } from '../core/model/model.ts';
 import type { NodeState } from '../state/state.ts';
 
 interface RecordOptions {
-  readonly nodeState: Pick<NodeState, 'node' | 'promoted' | 'succeeded' | 'follows'>;
+  readonly nodeState: Pick<
+    NodeState,
+    'node' | 'promoted' | 'recordSuccessor' | 'recordTimelineOwner'
+  >;
   readonly log: (level: 'warning', text: string) => void;
 }
 
@@ -39,7 +42,7 @@ export function recordElected(
   const { owner: known = null, claim: last = null, parted: former = null } = nodeState.node;
   if (owner === known && claim === last && parted === former) return;
   if (isDeepStrictEqual([owner, claim, parted], [known, last, former])) return;
-  nodeState.follows({ owner, claim, parted }).catch((error: unknown) => {
+  nodeState.recordTimelineOwner({ owner, claim, parted }).catch((error: unknown) => {
     log('warning', `could not record the timeline's leader in node.record: ${String(error)}`);
   });
 }
@@ -52,7 +55,7 @@ export async function recordSuccessor(
   const { succeeded: recorded = null } = nodeState.node;
   if (succeeded?.name === recorded?.name && succeeded?.checkpointLsn === recorded?.checkpointLsn)
     return;
-  await nodeState.succeeded(succeeded).catch((error: unknown) => {
+  await nodeState.recordSuccessor(succeeded).catch((error: unknown) => {
     log('warning', `could not record the new leader in node.record: ${String(error)}`);
   });
 }

@@ -40,7 +40,7 @@ export class Publisher {
   async publish(observation: Observation): Promise<void> {
     await this.member(observation.settings.loopWaitMs);
     const claims = observation.cluster.known ? observation.cluster.value.timelines : null;
-    if (claims?.forgotten) await this.#options.store.recordClaims(claims);
+    if (claims?.forgotten) await this.#options.store.restoreReservations(claims);
     await this.#publishFailsafeList(observation);
     await this.#publishUnconfirmed(observation);
     await this.#publishStatus(observation);
@@ -61,7 +61,7 @@ export class Publisher {
     } catch (error) {
       // Get a new lease now. Otherwise this member has no key until its next renewal, and an election would ignore
       // it.
-      if (error instanceof LeaseGone) lease.hurry();
+      if (error instanceof LeaseGone) lease.renewNow();
       throw error;
     }
     this.#written = { leaseId, record, at: clock.now() };

@@ -12,7 +12,7 @@ import { parseScheduled } from '../core/model/published.ts';
 
 type Without<T> = T extends unknown ? Omit<T, 'id'> : never;
 /** A request before it has an id. */
-export type Ask = Without<LocalRequest>;
+export type NewLocalRequest = Without<LocalRequest>;
 
 export class Requests {
   readonly #onChange: (why: string) => void;
@@ -39,7 +39,7 @@ export class Requests {
    * Resolves with the outcome. A request is refused while another one waits. `signal` withdraws a request whose
    * work has not begun.
    */
-  submit(ask: Ask, signal: AbortSignal): Promise<RequestAnswer> {
+  submit(ask: NewLocalRequest, signal: AbortSignal): Promise<RequestAnswer> {
     if (this.#closed !== null)
       return Promise.resolve({ status: 503, text: `${ask.do} failed`, why: this.#closed });
     if (this.#waiting !== null) {

@@ -11,7 +11,7 @@ import { newMemory } from '../core/memory/memory.ts';
 import type { CallbackEvent } from '../core/model/events.ts';
 import type { JobState } from '../core/model/model.ts';
 import type { Settings } from '../core/model/settings.ts';
-import { longestTickMs } from '../core/model/timing.ts';
+import { longestCycleMs } from '../core/model/timing.ts';
 import { loggedOutcome } from '../core/patroni-phrases.ts';
 import { isOurs } from '../core/replica/identity.ts';
 import { jobName } from '../core/situation.ts';
@@ -65,7 +65,7 @@ export interface RuntimeOptions {
   /** Paused around a planned stop of the primary; undefined: none. */
   readonly poolers?: () => PoolerControl | undefined;
   /** Receives the events for the operator's callbacks. Must not block. */
-  readonly tell?: (event: CallbackEvent) => void;
+  readonly onCallbackEvent?: (event: CallbackEvent) => void;
   readonly log: Log;
   /** Removes secrets from texts that are shown outside the log. */
   readonly mask?: ((text: string) => string) | undefined;
@@ -101,7 +101,7 @@ export class Runtime {
   constructor(options: RuntimeOptions) {
     this.#options = options;
     const { clock, store, policy, identity, log } = options;
-    this.#callbacks = new CallbackTracker((event) => options.tell?.(event));
+    this.#callbacks = new CallbackTracker((event) => options.onCallbackEvent?.(event));
     this.#measures = options.measures ?? new Measures();
     this.requests = new Requests((why) => this.hint(why));
     const onEnd = (job: JobState): void => this.#jobEnded(job);
@@ -123,7 +123,7 @@ export class Runtime {
         this.failsafe.missed();
       },
       onSettled: () => this.failsafe.settled(),
-      onMove: (from, to) => options.nodeState.moving(from, to),
+      onMove: (from, to) => options.nodeState.recordLeaseMove(from, to),
       measures: this.#measures,
     });
     this.failsafe = new Failsafe({
@@ -169,7 +169,7 @@ export class Runtime {
    * Observes PostgreSQL and sets up fencing, before the daemon acts or answers requests.
    * @throws GuardError no guard runs, and none can be started
    */
-  lookFirst(): Promise<void> {
+  observeAtStartup(): Promise<void> {
     // These include the saved copy of /config: etcd may be unreachable while the cluster is paused.
     this.status.settings = this.#options.policy.settings;
     this.failsafe.load();
@@ -197,7 +197,7 @@ export class Runtime {
       watch.stop();
       this.#watches.stop();
       await this.failsafe.end();
-      await this.#lease.end();
+      await this.#lease.stopRenewals();
       this.#fencing.handle({ kind: 'daemon-exits', paused: this.status.snapshot().paused });
     }
   }
@@ -213,7 +213,7 @@ export class Runtime {
   }
 
   /** The guard has killed PostgreSQL, which must no longer be shown as running. */
-  guardShot(why: string): void {
+  guardKilledPostgres(why: string): void {
     this.status.serverGone(why, 'fenced');
     this.#jobs.fenced();
     this.hint(why);
@@ -243,7 +243,7 @@ export class Runtime {
 
   #jobEnded(job: JobState): void {
     const ok = job.outcome?.ok !== false;
-    this.#measures.worked(job);
+    this.#measures.jobFinished(job);
     this.#options.log(
       ok ? 'info' : 'warning',
       `${jobName(job)}: ${loggedOutcome(job)}`,
@@ -259,10 +259,10 @@ export class Runtime {
       postgres,
       guard,
       ...(watchdog && { watchdog }),
-      look: () => this.freshen(),
+      observePostgres: () => this.freshen(),
       mayTakeWrites: () => this.#fencing.mayTakeWrites(),
       log,
-      onShot: (stage) => {
+      onFenced: (stage) => {
         this.status.serverGone(`PostgreSQL was fenced: ${stage}`, 'fenced');
         this.#jobs.fenced();
         // If this process was frozen, a pending start as primary would run after the fencing.
@@ -391,18 +391,18 @@ export class Runtime {
     postgres.noteTakeover?.(Math.max(...takeovers.map(({ timeline }) => timeline)));
     // The lease keeper learns only from a renewal that the key is lost.
     if (this.#lease.leadership !== null && wasDeposed(identity.name, cluster.value))
-      this.#lease.hurry();
+      this.#lease.renewNow();
   }
 
   /** A member whose HA loop is stuck must not keep the leader lease (rule F2). */
   #healthy(): boolean {
     const now = this.#options.clock.now();
-    return now - (this.#loop?.lastTick ?? now) < longestTickMs(this.#options.policy.settings);
+    return now - (this.#loop?.lastTick ?? now) < longestCycleMs(this.#options.policy.settings);
   }
 
   async #probePostgres(): Promise<void> {
     const since = this.#options.clock.now();
     const facts = await this.#options.postgres.observe({ searchWalEnd: false });
-    this.status.sawPostgres(facts, since);
+    this.status.observedPostgres(facts, since);
   }
 }

@@ -7,7 +7,13 @@ import type { IncomingMessage } from 'node:http';
 import { handleWhen, retry } from 'cockatiel';
 import { z } from 'zod';
 import { messageOf } from '../base/errors.ts';
-import { bodyOf, type Credentials, exchange, type PeerTls, type Sent } from '../base/net/http.ts';
+import {
+  bodyOf,
+  type Credentials,
+  exchange,
+  type PeerTls,
+  type RequestPayload,
+} from '../base/net/http.ts';
 import { tlsName } from '../base/net/tls.ts';
 import { cutToDepth } from '../core/model/input-limits.ts';
 import type { PeerFacts } from '../core/model/model.ts';
@@ -137,7 +143,7 @@ async function askOne(
 /** Retries once in the remaining time if there was no response at all. */
 async function requestFailsafe(
   { name, apiUrl }: PeerAddress,
-  sent: Sent,
+  sent: RequestPayload,
   timeoutMs: number,
   tls: PeerTls,
 ): Promise<FailsafeAnswer> {

@@ -21,13 +21,13 @@ import { type LocalPostgresOptions, parseListen, placesOf } from './options.ts';
 import { databaseOf, type Parts, timeoutsOf, wrongVersion } from './parts.ts';
 import type { ArchiverFacts, HintListener } from './postgres.ts';
 import {
-  type Asking,
   type BootstrapOutcome,
   type Postgres,
   PostgresError,
   type Progress,
   type ServerSettings,
   type StopPreparation,
+  type UpstreamQueryOptions,
 } from './postgres.ts';
 import { ServerProbe } from './probe/probe.ts';
 import { StatisticsReader } from './probe/statistics.ts';
@@ -36,18 +36,18 @@ import { Instance } from './process/instance.ts';
 import { Postmaster } from './process/postmaster.ts';
 import { prepareStop } from './process/prepare-stop.ts';
 import { promoteServer } from './process/promote.ts';
-import { aboutAdopted } from './process/services.ts';
-import { saysStandby } from './process/shutdown.ts';
+import { adoptionWarnings } from './process/services.ts';
+import { filesShowStandby } from './process/shutdown.ts';
 import { startServer } from './process/start.ts';
-import { leaveNoStubs, leaveStandby, type StopRequest, stopServer } from './process/stop.ts';
-import { endOrphans, endStrayTools } from './process/wait-for-exit.ts';
+import { leaveStandby, removeUnusedStubs, type StopRequest, stopServer } from './process/stop.ts';
+import { killLeftoverTools, killOrphanedProcesses } from './process/wait-for-exit.ts';
 import { configuredWalDir } from './provision/basebackup.ts';
-import { bootstrapServer, isAnother } from './provision/bootstrap.ts';
+import { bootstrapServer, isReplacedCluster } from './provision/bootstrap.ts';
 import { cloneServer } from './provision/clone.ts';
 import { Markers, type WorkMarker } from './provision/markers.ts';
 import { finishSwap, lostMarker, removeLeftovers } from './provision/swap.ts';
 import { emptyUnused } from './provision/tablespaces.ts';
-import { endConflicts } from './replication/conflicts.ts';
+import { terminateConflicts } from './replication/conflicts.ts';
 import { disconnectStandby } from './replication/disconnect.ts';
 import { LogicalSlotsWorker } from './replication/logical-worker.ts';
 import { resumeReplay } from './replication/resume-replay.ts';
@@ -105,7 +105,7 @@ export class LocalPostgres implements Postgres {
     };
     const onExit = (why: string): void => hint(why, 'postmaster-exit');
     const postmaster = new Postmaster(places, instance, onExit, (pid) => {
-      for (const warning of aboutAdopted(pid, postmaster.port, listen.port))
+      for (const warning of adoptionWarnings(pid, postmaster.port, listen.port))
         log('warning', warning);
     });
     const configuration = new Configuration(options, places, listen, tools);
@@ -164,7 +164,7 @@ export class LocalPostgres implements Postgres {
 
   async observe(ask: { readonly searchWalEnd: boolean }): Promise<PostgresFacts> {
     await this.#cleanUpOnce();
-    const facts = await this.#probe.look(ask.searchWalEnd);
+    const facts = await this.#probe.observe(ask.searchWalEnd);
     const archive = this.archive.observe(facts, this.#working);
     const receiver = facts.sql.known ? facts.sql.value.walReceiver : null;
     if (receiver?.status === 'streaming') this.#whileStreaming(receiver.timeline);
@@ -193,7 +193,11 @@ export class LocalPostgres implements Postgres {
     return wrong === null ? [] : [wrong];
   }
 
-  async askUpstream(upstream: Upstream, timeoutMs: number, how?: Asking): Promise<UpstreamFacts> {
+  async askUpstream(
+    upstream: Upstream,
+    timeoutMs: number,
+    how?: UpstreamQueryOptions,
+  ): Promise<UpstreamFacts> {
     const facts = await askAndCompare(this.#parts, upstream, timeoutMs, how);
     if (upstream.remote === undefined && facts.hasWal !== false) this.#bypass.upstreamAnswers();
     return facts;
@@ -203,8 +207,8 @@ export class LocalPostgres implements Postgres {
     this.#listeners.push(listener);
   }
 
-  get unjudged(): boolean {
-    return this.#parts.configuration.unjudged;
+  get needsValidation(): boolean {
+    return this.#parts.configuration.needsValidation;
   }
 
   /**
@@ -212,7 +216,7 @@ export class LocalPostgres implements Postgres {
    * edited a file that Tenure does not write, or installed a missing locale.
    */
   requestReload(): void {
-    this.#parts.configuration.askAgain();
+    this.#parts.configuration.forgetValidation();
     this.#parts.configuration.reloadRequested = true;
   }
 
@@ -232,7 +236,7 @@ export class LocalPostgres implements Postgres {
     timeoutMs: number,
     progress: Progress,
     signal: AbortSignal,
-    door = false,
+    behindGate = false,
     whileAdvancing = false,
   ): Promise<void> {
     await this.#refuseUnfinished();
@@ -243,11 +247,11 @@ export class LocalPostgres implements Postgres {
     const fromBackup = await exists(join(this.#parts.places.dataDir, 'backup_label'));
     if (as === 'standby' && !fromBackup) this.#bypass.whileConnecting();
     else await this.#bypass.end();
-    const request = { as, upstream, timeoutMs, progress, signal, door, whileAdvancing };
+    const request = { as, upstream, timeoutMs, progress, signal, behindGate, whileAdvancing };
     await startServer(this.#parts, request);
   }
 
-  async openDoor(): Promise<void> {
+  async openClientGate(): Promise<void> {
     await openGate(this.#parts);
   }
 
@@ -298,8 +302,8 @@ export class LocalPostgres implements Postgres {
     await resumeReplay(this.#parts);
   }
 
-  async endConflicts(when: string): Promise<void> {
-    await endConflicts(this.#parts, when);
+  async terminateConflicts(when: string): Promise<void> {
+    await terminateConflicts(this.#parts, when);
   }
 
   noteTakeover(timeline: number): void {
@@ -342,7 +346,7 @@ export class LocalPostgres implements Postgres {
     return await setSynchronousNames(this.#parts, names, timeoutMs);
   }
 
-  async endSender(pid: number, startedAt: string): Promise<void> {
+  async terminateWalSender(pid: number, startedAt: string): Promise<void> {
     await endSender(this.#parts, pid, startedAt);
   }
 
@@ -368,17 +372,17 @@ export class LocalPostgres implements Postgres {
     return leaveStandby(this.#parts);
   }
 
-  standsBy(): Promise<boolean> {
-    return saysStandby(this.#parts);
+  isStandbyOnDisk(): Promise<boolean> {
+    return filesShowStandby(this.#parts);
   }
 
   signalStop(mode: 'fast' | 'immediate'): void {
-    const running = this.#parts.postmaster.lookNow();
+    const running = this.#parts.postmaster.findSync();
     if (running !== null) signalProcess(running, mode === 'fast' ? 'SIGINT' : 'SIGQUIT');
   }
 
   async killOrphans(timeoutMs: number): Promise<number> {
-    return await endOrphans(this.#parts, timeoutMs);
+    return await killOrphanedProcesses(this.#parts, timeoutMs);
   }
 
   async close(): Promise<void> {
@@ -389,7 +393,7 @@ export class LocalPostgres implements Postgres {
     this.#parts.session.close();
     this.#parts.upstreams.close();
     this.#probe.close();
-    await leaveNoStubs(this.#parts);
+    await removeUnusedStubs(this.#parts);
   }
 
   /** Prepares for a promotion ahead of time, while no client is waiting. */
@@ -409,11 +413,11 @@ export class LocalPostgres implements Postgres {
     resetStandbyNames(this.#parts).then(done, done);
   }
 
-  #signalAll(send: (postmaster: ReturnType<Postmaster['lookNow']>) => number): {
+  #signalAll(send: (postmaster: ReturnType<Postmaster['findSync']>) => number): {
     readonly signalled: number;
   } {
     try {
-      return { signalled: send(this.#parts.postmaster.lookNow()) };
+      return { signalled: send(this.#parts.postmaster.findSync()) };
     } catch (error) {
       // The caller may release the leader key next, so it must not assume that the processes are dead.
       throw new PostgresError(`cannot signal the processes of PostgreSQL: ${messageOf(error)}`);
@@ -475,10 +479,10 @@ export class LocalPostgres implements Postgres {
     const { markers, places, log, postmaster } = this.#parts;
     const marker = (await markers.read()) ?? (await this.#lostMarker());
     if (marker !== null) {
-      const ended = await endStrayTools(this.#parts, LEFTOVER_TOOLS_MS);
+      const ended = await killLeftoverTools(this.#parts, LEFTOVER_TOOLS_MS);
       if (ended > 0) log('info', `killed ${ended} processes of an unfinished ${marker.kind}`);
     }
-    if (marker !== null && (await isAnother(this.#parts, marker))) {
+    if (marker !== null && (await isReplacedCluster(this.#parts, marker))) {
       log(
         'warning',
         `keeping ${places.dataDir}: it holds a different cluster from the one created by the unfinished bootstrap of ${marker.startedAt}`,
@@ -489,7 +493,7 @@ export class LocalPostgres implements Postgres {
     if (marker?.kind === 'clone' && marker.folder !== null) {
       if (marker.swapping) {
         // An operator may have started the old directory, which must not be moved while a server uses it.
-        const found = await postmaster.look();
+        const found = await postmaster.find();
         if (found.kind !== 'none') {
           const why =
             found.kind === 'alive' ? `PostgreSQL is running (pid ${found.pid})` : found.why;

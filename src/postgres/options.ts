@@ -26,7 +26,7 @@ export type ToolOptions =
   | Readonly<Record<string, unknown>>;
 
 /** A custom bootstrap or replica creation method. */
-export interface OwnMethod {
+export interface CustomMethod {
   readonly name: string;
   /** The command line. It is split into words and run without a shell. */
   readonly command: string;
@@ -43,7 +43,7 @@ export interface OwnMethod {
 }
 
 export interface BootstrapMethod {
-  readonly program: OwnMethod;
+  readonly program: CustomMethod;
   /** Recovery settings, including targets, for the restored data. If null, the server starts directly as a primary. */
   readonly recoveryConf: Readonly<Record<string, string>> | null;
   /** Keeps the recovery.signal and recovery settings that the program wrote. */

@@ -14,7 +14,7 @@ import type {
   WalPoint,
 } from '../core/model/model.ts';
 import type { LogicalSlot } from '../core/model/settings.ts';
-import type { OwnMethod, ToolOptions } from './options.ts';
+import type { CustomMethod, ToolOptions } from './options.ts';
 
 /** The server's effective configuration, merged from the dynamic and the local configuration. */
 export interface ServerSettings {
@@ -43,7 +43,7 @@ export interface ServerSettings {
     readonly applyDelay: string | null;
   };
   /** How replicas are created; default: with pg_basebackup. */
-  readonly making?: MakingSettings;
+  readonly replicaCreation?: ReplicaCreationSettings;
   readonly timeouts?: Timeouts;
 }
 
@@ -72,16 +72,16 @@ export interface RoleSettings {
   readonly pgIdent: readonly string[] | null;
 }
 
-export interface MakingSettings {
+export interface ReplicaCreationSettings {
   /** In the order in which they are tried. */
-  readonly replicaMethods: readonly ('basebackup' | OwnMethod)[];
+  readonly replicaMethods: readonly ('basebackup' | CustomMethod)[];
   readonly basebackup: ToolOptions;
   /** Options for pg_rewind. */
   readonly rewind: ToolOptions;
 }
 
 /** Options of {@link Postgres.askUpstream}. */
-export interface Asking {
+export interface UpstreamQueryOptions {
   /** How long the connection stays open for the next query (F4), ms. */
   readonly keepMs?: number;
   /** Also checks whether a primary still has the WAL from this LSN on. */
@@ -103,7 +103,7 @@ export interface Asking {
  * The `keepMs` for a server that this standby is about to stream from. It covers a few consecutive queries, and then
  * frees the walsender, which may be the last one available.
  */
-export const BRIEFLY_MS = 100;
+export const BRIEF_KEEP_MS = 100;
 
 /** Reports a job's progress. `phase` and `percent` are for display; rules read `stage`, which defaults to `other`. */
 export type Progress = (phase: string, percent?: number, stage?: JobStage) => void;
@@ -152,7 +152,11 @@ export interface Postgres {
    * Queries another server with IDENTIFY_SYSTEM and TIMELINE_HISTORY.
    * @throws PostgresError
    */
-  askUpstream(upstream: Upstream, timeoutMs: number, how?: Asking): Promise<UpstreamFacts>;
+  askUpstream(
+    upstream: Upstream,
+    timeoutMs: number,
+    how?: UpstreamQueryOptions,
+  ): Promise<UpstreamFacts>;
 
   /**
    * Registers a listener for events such as the postmaster's exit or the end of the persistent session. An event is a
@@ -164,7 +168,7 @@ export interface Postgres {
    * True if PostgreSQL has not yet validated the current settings and an attempt is due. Calling `configure` with the
    * same settings makes that attempt.
    */
-  readonly unjudged?: boolean;
+  readonly needsValidation?: boolean;
 
   /**
    * Writes the configuration files, and reloads a running server if they changed. Like the other methods that write
@@ -189,7 +193,7 @@ export interface Postgres {
     timeoutMs: number,
     progress: Progress,
     signal: AbortSignal,
-    door?: boolean,
+    behindGate?: boolean,
     /** `timeoutMs` counts from the last progress of recovery. */
     whileAdvancing?: boolean,
   ): Promise<void>;
@@ -197,7 +201,7 @@ export interface Postgres {
   /**
    * Opens the client gate, so that the operator's pg_hba rules apply. Does nothing if it is open. @throws PostgresError
    */
-  openDoor(): Promise<void>;
+  openClientGate(): Promise<void>;
 
   /**
    * Stops the server and waits until all its processes are gone.
@@ -228,7 +232,7 @@ export interface Postgres {
        * Fast stop: the failover candidates, which need the shutdown checkpoint. Walsenders of other readers may delay
        * the stop by only a few seconds.
        */
-      readonly heirs?: readonly string[];
+      readonly failoverCandidates?: readonly string[];
     },
   ): Promise<void>;
 
@@ -250,7 +254,7 @@ export interface Postgres {
    * called as soon as the server accepts writes; the remaining work affects no client.
    */
   promote(
-    claim: number | null,
+    reservedTimeline: number | null,
     timeoutMs: number,
     permission: (asked: ProcessId) => Promise<void>,
     onWritable?: (timeline: number) => void,
@@ -270,7 +274,7 @@ export interface Postgres {
   resumeReplay?(): Promise<void>;
 
   /** Terminates the queries that block replay, if any do. `when` ends the log message. @throws PostgresError */
-  endConflicts?(when: string): Promise<void>;
+  terminateConflicts?(when: string): Promise<void>;
 
   /** This timeline began with a takeover, so the old primary may still be archiving (rule S12). */
   noteTakeover?(timeline: number): void;
@@ -315,7 +319,7 @@ export interface Postgres {
   ): Promise<{ readonly names: string; readonly flushedLsn: number | null }>;
 
   /** Terminates a walsender, if the pid still belongs to the one that started at `startedAt`. @throws PostgresError */
-  endSender(pid: number, startedAt: string): Promise<void>;
+  terminateWalSender(pid: number, startedAt: string): Promise<void>;
 
   /** Content of `<timeline>.history`, parsed; [] for timeline 1. */
   history(timeline: number): Promise<{
@@ -339,7 +343,7 @@ export interface Postgres {
    * Whether the files alone prove that the server is a standby, which accepts no writes even while it is unresponsive.
    * Returns false if they cannot be read within half a second. Never rejects.
    */
-  standsBy(): Promise<boolean>;
+  isStandbyOnDisk(): Promise<boolean>;
   /** SIGINT (fast) or SIGQUIT (immediate) to the postmaster, without waiting. */
   signalStop(mode: 'fast' | 'immediate'): void;
   /** SIGKILL to processes of this data directory that have no living postmaster; waits until they are gone. */

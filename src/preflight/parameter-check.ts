@@ -12,7 +12,7 @@ import {
 } from '../config/unusable-parameters.ts';
 import { isControlled } from '../postgres/conf/commandline.ts';
 import { settingLine } from '../postgres/conf/conftext.ts';
-import { unfitSettings } from '../postgres/conf/invalid-settings.ts';
+import { findRejectedSettings } from '../postgres/conf/invalid-settings.ts';
 import { Tools } from '../postgres/exec/tools.ts';
 
 /**
@@ -60,7 +60,7 @@ async function findPostgres(section: unknown): Promise<string> {
 async function dryRun(postgres: string, parameters: readonly Parameter[]): Promise<string[]> {
   const dataDir = await mkdtemp(join(tmpdir(), 'tenure-check-'));
   try {
-    const rejected = await unfitSettings(
+    const rejected = await findRejectedSettings(
       { clock: new RealClock(), postgres, dataDir, path: join(dataDir, 'postgresql.conf') },
       (left) =>
         parameters

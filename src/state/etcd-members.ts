@@ -5,7 +5,7 @@
 import { dirname } from 'node:path';
 import { z } from 'zod';
 import { makePrivateFolder, readIfThere, writeAtomically } from '../base/files.ts';
-import type { Kept, KeptMembers } from '../store/etcd/members.ts';
+import type { SavedEtcdMembers, SavedMemberList } from '../store/etcd/members.ts';
 
 const schema = z.object({
   named: z.array(z.string()),
@@ -15,7 +15,7 @@ const schema = z.object({
 
 type Known = z.infer<typeof schema>;
 
-export class EtcdMembersFile implements KeptMembers {
+export class EtcdMembersFile implements SavedEtcdMembers {
   readonly #path: string;
   #last: Known | null = null;
 
@@ -33,13 +33,13 @@ export class EtcdMembersFile implements KeptMembers {
   }
 
   /** Returns null if the configured endpoints (`named`) have changed, as they may belong to another etcd. */
-  beside(named: readonly string[]): Kept | null {
+  savedFor(named: readonly string[]): SavedMemberList | null {
     if (this.#last?.named.join() !== named.join()) return null;
     const { clusterId, urls } = this.#last;
     return { clusterId, urls };
   }
 
-  keep(named: readonly string[], { clusterId, urls }: Kept): void {
+  keep(named: readonly string[], { clusterId, urls }: SavedMemberList): void {
     const known = { named: [...named], clusterId, urls: [...urls] };
     const text = JSON.stringify(known);
     if (text === JSON.stringify(this.#last)) return;

@@ -1,6 +1,6 @@
 /** `failovers.json`: a copy of the failover records, for a daemon that starts while etcd is unreachable. */
 import { join } from 'node:path';
-import { makePrivateFolder, readIfThere, replaceForNow } from '../base/files.ts';
+import { makePrivateFolder, readIfThere, replaceWithoutSync } from '../base/files.ts';
 
 const FILE = 'failovers.json';
 
@@ -18,6 +18,6 @@ export class FailoversFile {
   /** Without fsync, which would compete with a new primary's first commits. */
   async write(text: string): Promise<void> {
     await makePrivateFolder(this.#directory);
-    await replaceForNow(join(this.#directory, FILE), text, 0o600);
+    await replaceWithoutSync(join(this.#directory, FILE), text, 0o600);
   }
 }

@@ -10,7 +10,7 @@ import { z } from 'zod';
 import { type Clock, within } from '../base/clock.ts';
 import { CombinedChanges } from '../base/combined-changes.ts';
 import { BOOT_ID_FILE, bootId } from '../base/proc.ts';
-import { RECORD_ROOM, RecordFile } from '../base/record-file.ts';
+import { MAX_RECORD_BYTES, RecordFile } from '../base/record-file.ts';
 import type { NodeRecord, PromiseRecord } from '../core/model/node-record.ts';
 import { SlotsFile } from './slots.ts';
 import type { NodeState } from './state.ts';
@@ -150,7 +150,7 @@ export class NodeStateFile implements NodeState {
     return { ...node, promotedAs: Object.fromEntries(names) };
   }
 
-  async notAsked(timeline: number): Promise<void> {
+  async promotionNotRequested(timeline: number): Promise<void> {
     await this.#change((node) => ({
       ...node,
       promotedHere: node.promotedHere.filter((known) => known !== timeline),
@@ -167,7 +167,7 @@ export class NodeStateFile implements NodeState {
   }
 
   /** Records the lease of this node's leader key, so that the next run recognizes the key as its own. */
-  async leading(leaseId: string | null): Promise<void> {
+  async recordLease(leaseId: string | null): Promise<void> {
     const leaseBoot = this.#boot;
     await this.#change((node) =>
       node.leaseId === leaseId && !node.nextLeaseId
@@ -176,7 +176,7 @@ export class NodeStateFile implements NodeState {
     );
   }
 
-  moving(from: string | null, to: string): void {
+  recordLeaseMove(from: string | null, to: string): void {
     const leaseBoot = this.#boot;
     this.#change((node) => ({ ...node, leaseId: from, nextLeaseId: to, leaseBoot })).catch(
       (error: unknown) => this.#warn(`could not record the lease in node.record: ${String(error)}`),
@@ -191,17 +191,19 @@ export class NodeStateFile implements NodeState {
     );
   }
 
-  async succeeded(by: NonNullable<NodeRecord['succeeded']> | null): Promise<void> {
+  async recordSuccessor(by: NonNullable<NodeRecord['succeeded']> | null): Promise<void> {
     await this.#change((node) =>
       isDeepStrictEqual(node.succeeded ?? null, by) ? node : { ...node, succeeded: by },
     );
   }
 
-  async follows(elected: Parameters<NodeState['follows']>[0]): Promise<void> {
+  async recordTimelineOwner(
+    elected: Parameters<NodeState['recordTimelineOwner']>[0],
+  ): Promise<void> {
     await this.#change((node) => ({ ...node, ...elected }));
   }
 
-  async promised(promise: PromiseRecord): Promise<void> {
+  async recordFailsafePromise(promise: PromiseRecord): Promise<void> {
     await this.#change((node) => ({ ...node, promise }));
   }
 
@@ -249,7 +251,7 @@ function parseRecord(text: string): NodeRecord {
 function trimToFit(node: NodeRecord): NodeRecord {
   const { promotedHere, promotedAs } = node;
   const [oldest, ...others] = promotedHere;
-  if (others.length === 0 || Buffer.byteLength(recordText(node)) <= RECORD_ROOM) return node;
+  if (others.length === 0 || Buffer.byteLength(recordText(node)) <= MAX_RECORD_BYTES) return node;
   const { [oldest as number]: _name, ...names } = promotedAs ?? {};
   return trimToFit({ ...node, promotedHere: others, promotedAs: names });
 }

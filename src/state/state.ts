@@ -34,30 +34,30 @@ export interface NodeState {
     limitMs?: number,
   ): Promise<void>;
   /** Records that the promotion was never requested, so it is not pending and `timeline` is still unused. */
-  notAsked(timeline: number): Promise<void>;
+  promotionNotRequested(timeline: number): Promise<void>;
   /** Records that the promotion of `postmaster` has completed and is no longer pending. */
   promoted(postmaster: NonNullable<Memory['promotionAsked']>): Promise<void>;
-  leading(leaseId: string | null): Promise<void>;
+  recordLease(leaseId: string | null): Promise<void>;
   /**
    * Records both leases before the leader key moves, as the next run may find it on either. The write is
    * not awaited, because a slow disk must not delay the renewal.
    */
-  moving(from: string | null, to: string): void;
+  recordLeaseMove(from: string | null, to: string): void;
   forgetPromotions(): Promise<void>;
   /**
    * Records the member elected for the local timeline (`owner`), the latest timeline reservation (`claim`),
    * and whether the local data have diverged from the leader's (`parted`).
    */
-  follows(elected: Pick<Memory, 'owner' | 'claim' | 'parted'>): Promise<void>;
+  recordTimelineOwner(elected: Pick<Memory, 'owner' | 'claim' | 'parted'>): Promise<void>;
   /**
    * Records the member that replaced this node as primary. Null once the local data have been in use again.
    */
-  succeeded(by: Memory['succeeded']): Promise<void>;
+  recordSuccessor(by: Memory['succeeded']): Promise<void>;
   /**
    * Records a failsafe promise durably, before the leader gets the reply.
    * @throws if it cannot be written
    */
-  promised(promise: PromiseRecord): Promise<void>;
+  recordFailsafePromise(promise: PromiseRecord): Promise<void>;
 }
 
 export interface DecisionEntry {

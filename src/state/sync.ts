@@ -3,10 +3,10 @@ import { isDeepStrictEqual } from 'node:util';
 import { z } from 'zod';
 import type { Clock } from '../base/clock.ts';
 import { RecordFile } from '../base/record-file.ts';
-import type { KeptSync, WrittenSync } from '../store/reset/restored.ts';
+import type { SavedSync, WrittenSync } from '../store/reset/restored.ts';
 
 /** Delay before saving. An election writes `/sync`, and the promotion that follows needs the same disk. */
-export const KEPT_AFTER_MS = 200;
+export const SYNC_SAVE_DELAY_MS = 200;
 
 const schema = z.object({
   timeline: z.number().int().nonnegative(),
@@ -19,7 +19,7 @@ const schema = z.object({
   returned: z.array(z.string()).optional(),
 });
 
-export class SyncRecordFile implements KeptSync {
+export class SyncRecordFile implements SavedSync {
   readonly #file: RecordFile;
   readonly #clock: Pick<Clock, 'after'>;
   readonly #warn: (text: string) => void;
@@ -55,7 +55,7 @@ export class SyncRecordFile implements KeptSync {
     if (this.#isSaving || isDeepStrictEqual(written, this.#saved)) return;
     if (this.#cancel !== null && !atOnce) return;
     this.#cancel?.();
-    this.#cancel = this.#clock.after(atOnce ? 0 : KEPT_AFTER_MS, () => void this.#save());
+    this.#cancel = this.#clock.after(atOnce ? 0 : SYNC_SAVE_DELAY_MS, () => void this.#save());
   }
 
   async #save(): Promise<void> {

@@ -6,10 +6,14 @@
 import type { Clock } from '../base/clock.ts';
 import type { Measures } from '../base/measures.ts';
 import { PATRONI_PROTOCOL_VERSION, TENURE_VERSION } from '../base/version.ts';
-import { FIRST_STORE, type StoreMemory } from '../core/dcs-reset/detection.ts';
+import { type EtcdResetMemory, NO_ETCD_RESET } from '../core/dcs-reset/detection.ts';
 import { hadCrashLoop } from '../core/leader/crashes.ts';
 import { mayTakeWrites } from '../core/leader/pending-promotion.ts';
-import { type LastHeard, lateAnswer, rememberHeard } from '../core/memory/last-answer.ts';
+import {
+  type LastServerAnswer,
+  lateAnswer,
+  rememberServerAnswer,
+} from '../core/memory/last-answer.ts';
 import { isEnding, type MemberFacts, memberRole, memberState } from '../core/model/member-state.ts';
 import type { Memory } from '../core/model/memory.ts';
 import type {
@@ -82,7 +86,7 @@ export interface Snapshot {
   /** The timelines for which this node remembers an election, independently of etcd. */
   readonly elections: readonly number[];
   /** When this node noticed that etcd was reset or restored, and who was the leader. */
-  readonly newStore: Pick<StoreMemory, 'since' | 'leader'>;
+  readonly newStore: Pick<EtcdResetMemory, 'since' | 'leader'>;
   /** True while this node leads in failsafe mode, or has accepted such a leader's request. */
   readonly failsafeActive: boolean;
   /** The leader that holds this node's failsafe promise, or null. */
@@ -155,7 +159,7 @@ export class Status implements StatusSource {
   #memory: Memory | null = null;
   #elections: readonly number[] = [];
   #nextTickDue: number;
-  #lastHeard: LastHeard | null = null;
+  #lastHeard: LastServerAnswer | null = null;
   #goneReason: string | null = null;
   #withdrawing = false;
   #fenced = false;
@@ -218,7 +222,7 @@ export class Status implements StatusSource {
   }
 
   /** Records what an HA cycle has read from etcd. */
-  looked(cluster: Known<ClusterView>, memory: Memory): void {
+  observedCluster(cluster: Known<ClusterView>, memory: Memory): void {
     if (cluster.known) {
       this.#cluster = cluster.value;
       this.#clusterReadAt = this.#clock.now();
@@ -231,12 +235,12 @@ export class Status implements StatusSource {
   }
 
   /** Records an observation of PostgreSQL that began at `since` (monotonic ms). */
-  sawPostgres(postgres: PostgresFacts, since: number): void {
+  observedPostgres(postgres: PostgresFacts, since: number): void {
     // An observation that began before the server exited may still show it as running.
     if (this.#goneAt !== null && since < this.#goneAt) return;
     if (since < this.#observedSince) return;
     this.#postgres = postgres;
-    this.#lastHeard = rememberHeard(this.#lastHeard, this.#clock.now(), postgres, since);
+    this.#lastHeard = rememberServerAnswer(this.#lastHeard, this.#clock.now(), postgres, since);
     this.#observedSince = since;
     this.#goneReason = null;
     if (postgres.sql.known) this.#fenced = false;
@@ -254,7 +258,7 @@ export class Status implements StatusSource {
     const { replayLsn, ...was } = seen.sql.value;
     const value = { ...was, inRecovery: false, timeline, currentLsn: replayLsn, replayLsn };
     // The current time makes observations that are still in progress count as outdated.
-    this.sawPostgres(
+    this.observedPostgres(
       { ...seen, sql: { known: true, value: { ...value, walReceiver: null } } },
       this.#clock.now(),
     );
@@ -352,7 +356,7 @@ export class Status implements StatusSource {
       pendingRestart: sql?.pendingRestart ?? NOTHING_PENDING,
       scheduledRestart: this.#scheduledRestart(),
       elections: this.#elections,
-      newStore: this.#memory?.store ?? FIRST_STORE,
+      newStore: this.#memory?.store ?? NO_ETCD_RESET,
       failsafeActive: this.#failsafe.active,
       promisedTo: this.#failsafe.standing?.leader ?? null,
       systemIdentifier:

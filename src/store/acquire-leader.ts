@@ -5,14 +5,19 @@
  * is then lost. In that case this member reads the keys back to find out whether it has won.
  */
 
-import type { SyncWrite, TimelineClaims } from '../core/model/model.ts';
+import type { SyncWrite, TimelineReservations } from '../core/model/model.ts';
 import type { Takeover } from '../core/model/takeover.ts';
 import type { Budget, Calls, Transaction } from './calls.ts';
 import { encodeSync } from './codec/codecs.ts';
-import { type Claim, decodeClaims, encodeClaims, encodeElected } from './codec/tenure-keys.ts';
+import {
+  decodeReservations,
+  encodeElected,
+  encodeReservations,
+  type ReservationRow,
+} from './codec/tenure-keys.ts';
 import { type Compare, type KeyValue, type Operation, StoreUnavailable } from './keyvalue.ts';
-import { guard } from './lease-renewal.ts';
-import { settled } from './repeatable-txn.ts';
+import { leadershipCompares } from './lease-renewal.ts';
+import { repeatIfOutcomeUnknown } from './repeatable-txn.ts';
 import { withoutNewest } from './reset/returned-reservations.ts';
 import type { CampaignResult, Leadership } from './store.ts';
 import { takeoverTerms } from './takeover.ts';
@@ -41,7 +46,10 @@ export async function campaign(
   calls: Calls,
   contender: Contender,
   newTimeline: number | null,
-  seen: SeenClaims & { readonly sync: SyncWrite | null; readonly takeover?: Takeover | undefined },
+  seen: SeenReservations & {
+    readonly sync: SyncWrite | null;
+    readonly takeover?: Takeover | undefined;
+  },
   budget: Budget,
 ): Promise<CampaignResult> {
   const { leader, timeline, handover, sync } = calls.keys;
@@ -53,7 +61,7 @@ export async function campaign(
     seen.takeover && newTimeline !== null
       ? await takeoverTerms(calls, contender.name, newTimeline, seen.takeover)
       : null;
-  if (newTimeline !== null && calls.isUnread) return ETCD_WAS_RESET;
+  if (newTimeline !== null && calls.isUnreadSinceReset) return ETCD_WAS_RESET;
   const result = await acquire(calls, contender, budget, {
     compare: [
       ...(terms?.compare ?? [{ key: leader, createRevision: 0 }]),
@@ -71,7 +79,7 @@ export async function campaign(
     wasApplied: (_leader, witness) => witness?.value === value,
   });
   // The response itself may reveal that etcd was reset. The next HA cycle then finds the key and releases it.
-  return newTimeline !== null && result.won && calls.isUnread ? ETCD_WAS_RESET : result;
+  return newTimeline !== null && result.won && calls.isUnreadSinceReset ? ETCD_WAS_RESET : result;
 }
 
 /**
@@ -88,12 +96,12 @@ function replaceSync(key: string, content: SyncWrite['content']): Operation {
 }
 
 /** Reserves a timeline for a member that already leads. False if the leader key or the reservations have changed. */
-export async function claimTimeline(
+export async function reserveTimeline(
   calls: Calls,
   name: string,
   leadership: Leadership,
   newTimeline: number,
-  seen: SeenClaims,
+  seen: SeenReservations,
   budget: Budget,
 ): Promise<boolean> {
   const reserved = await prepareReservation(calls, name, newTimeline, seen, budget);
@@ -106,28 +114,31 @@ export async function claimTimeline(
  * Releases the newest reservation and records its owner, because the `/sync` that was written with it remains. False if
  * the leader key or the reservations have changed.
  */
-export async function unclaimTimeline(
+export async function releaseTimeline(
   calls: Calls,
   leadership: Leadership,
-  seen: SeenClaims,
+  seen: SeenReservations,
   budget: Budget,
 ): Promise<boolean> {
   const claims = await reservationsAt(calls, seen, budget);
   if (claims === null) return false;
   const left = withoutNewest({ claims, modRevision: seen.revision });
-  return replaceReservations(calls, leadership, encodeClaims(left), seen, budget);
+  return replaceReservations(calls, leadership, encodeReservations(left), seen, budget);
 }
 
 function replaceReservations(
   calls: Calls,
   leadership: Leadership,
   value: string,
-  seen: SeenClaims,
+  seen: SeenReservations,
   budget: Budget,
 ): Promise<boolean> {
   const { leader, timeline } = calls.keys;
-  const compare = [...guard(leader, leadership), { key: timeline, modRevision: seen.revision }];
-  return settled(budget, async (repeated) => {
+  const compare = [
+    ...leadershipCompares(leader, leadership),
+    { key: timeline, modRevision: seen.revision },
+  ];
+  return repeatIfOutcomeUnknown(budget, async (repeated) => {
     const get = [{ get: timeline }];
     const answer = await calls.transact(compare, [{ put: timeline, value }], get, budget);
     return answer.succeeded || (repeated && answer.reads[0]?.value === value);
@@ -175,7 +186,7 @@ export async function finishBootstrap(
       { put: keys.initialize, value: systemIdentifier },
       { put: keys.config, value: config },
       ...putLeader(calls, contender),
-      { put: keys.timeline, value: encodeClaims([[1, contender.name]]) },
+      { put: keys.timeline, value: encodeReservations([[1, contender.name]]) },
       { delete: keys.handover },
       { delete: keys.floor },
       { delete: keys.bootstrap },
@@ -193,11 +204,11 @@ function putLeader({ keys }: Calls, { name, leaseId, apiUrl, ttlSeconds }: Conte
 }
 
 /** The timeline reservations on which the caller based its decision. */
-export interface SeenClaims {
+export interface SeenReservations {
   /** The mod_revision of `tenure/timeline`, or 0 if the key was absent. */
   readonly revision: number;
   /** The reservations from the last read. They save a request if they have that revision. */
-  readonly remembered: TimelineClaims | null;
+  readonly remembered: TimelineReservations | null;
 }
 
 /** Computes the new value of `tenure/timeline`, or the reason why the reservation is impossible. Writes nothing. */
@@ -205,28 +216,28 @@ async function prepareReservation(
   calls: Calls,
   name: string,
   newTimeline: number | null,
-  seen: SeenClaims,
+  seen: SeenReservations,
   budget: Budget,
 ): Promise<{ readonly value: string } | { readonly why: string }> {
   const claims = await reservationsAt(calls, seen, budget);
   if (claims === null) return { why: 'the timeline reservations changed since the last read' };
-  if (newTimeline === null) return { value: encodeClaims(claims) };
+  if (newTimeline === null) return { value: encodeReservations(claims) };
   const highest = Math.max(0, ...claims.map(([claimed]) => claimed));
   if (newTimeline <= highest)
     return { why: `timeline ${newTimeline} is not above ${highest}, which is already reserved` };
-  return { value: encodeClaims([...claims, [newTimeline, name]]) };
+  return { value: encodeReservations([...claims, [newTimeline, name]]) };
 }
 
 /** The reservations at the revision that the caller saw. Null if they have changed since. */
 async function reservationsAt(
   calls: Calls,
-  { revision, remembered }: SeenClaims,
+  { revision, remembered }: SeenReservations,
   budget: Budget,
-): Promise<readonly Claim[] | null> {
+): Promise<readonly ReservationRow[] | null> {
   if (remembered?.modRevision === revision) return remembered.claims;
   if (revision === 0) return [];
   const found = (await calls.get([calls.keys.timeline], budget)).reads[0] ?? undefined;
-  const claims = decodeClaims(found, () => undefined);
+  const claims = decodeReservations(found, () => undefined);
   return claims?.modRevision === revision ? claims.claims : null;
 }
 

@@ -72,7 +72,7 @@ export class Calls {
   /** The last renewal of the leader's lease failed before etcd answered its proof. */
   proofFailed = false;
   /** A campaign was started and etcd has answered no read or transaction since, so this member may hold the key. */
-  electionUnheard = false;
+  campaignUnanswered = false;
   /** The number of etcd resets that this daemon has detected. */
   replaced = 0;
   /** The last write was refused because etcd is out of space. */
@@ -126,7 +126,7 @@ export class Calls {
   }
 
   /** Describes the latest reset for `forgetAfterMs` after its detection. Null at other times. */
-  get wentBack(): string | null {
+  get resetWarning(): string | null {
     const found = this.#lastReset;
     return found && this.#clock.now() - found.at < this.#forgetAfterMs ? found.why : null;
   }
@@ -158,7 +158,7 @@ export class Calls {
       if (error instanceof StoreRefused && error.code === 'RESOURCE_EXHAUSTED') this.full = true;
       throw error;
     });
-    this.saw(answer);
+    this.noteResponse(answer);
     const done = answer.succeeded ? then : otherwise;
     if (done.some((operation) => !('get' in operation))) {
       this.#lastWritten = newer(this.#lastWritten, answer);
@@ -189,9 +189,9 @@ export class Calls {
         requiredRevision(answer.clusterId, this.#lastWritten),
       );
       if (answer.revision >= needed) {
-        this.saw(answer);
+        this.noteResponse(answer);
         if (contradictsLastRead(this.#lastRange, answer) || this.#isBackupFromBeforeReset(answer))
-          this.isAnother('etcd returned older versions of the keys: it was restored from a backup');
+          this.noteReset('etcd returned older versions of the keys: it was restored from a backup');
         this.#lastRange = answer;
         return answer;
       }
@@ -203,19 +203,19 @@ export class Calls {
   }
 
   /** etcd has answered no read or transaction since the last campaign, or for longer than `forgetAfterMs`. */
-  get isBlind(): boolean {
-    return this.electionUnheard || this.#clock.now() - this.#answeredAt > this.#forgetAfterMs;
+  get needsReadBeforeKeepAlive(): boolean {
+    return this.campaignUnanswered || this.#clock.now() - this.#answeredAt > this.#forgetAfterMs;
   }
 
   /** etcd was reset and has not been read since, so pending decisions rest on the state before the reset. */
-  get isUnread(): boolean {
+  get isUnreadSinceReset(): boolean {
     return this.replaced > 0 && this.#lastRange === null;
   }
 
-  saw(header: Header): void {
+  noteResponse(header: Header): void {
     const silentSeconds = (this.#clock.now() - this.#answeredAt) / 1000;
     this.#answeredAt = this.#clock.now();
-    this.electionUnheard = false;
+    this.campaignUnanswered = false;
     const last = this.#lastSeen;
     this.#lastSeen = newer(last, header);
     if (last === null) return;
@@ -225,7 +225,7 @@ export class Calls {
         MAX_REVISION_JUMP,
       );
       if (header.revision - last.revision > maxWrites)
-        this.isAnother(
+        this.noteReset(
           `etcd jumped from revision ${last.revision} to ${header.revision}: it was restored`,
         );
       return;
@@ -234,12 +234,12 @@ export class Calls {
       header.revision < last.revision
         ? `etcd went back from revision ${last.revision} to ${header.revision}: it was restored or wiped`
         : `the identity of the etcd cluster changed after revision ${last.revision}: it was restored, wiped or replaced`;
-    this.isAnother(this.#formerClusters.has(header.clusterId) ? TWO_CLUSTERS : changed);
+    this.noteReset(this.#formerClusters.has(header.clusterId) ? TWO_CLUSTERS : changed);
     this.#formerClusters.add(last.clusterId);
   }
 
   /** Records a reset. Nothing that was read or written before it can be relied on. */
-  isAnother(why: string): void {
+  noteReset(why: string): void {
     this.replaced += 1;
     this.#lastReset = { why, at: this.#clock.now() };
     this.#formerRange = this.#lastRange ?? this.#formerRange;

@@ -7,7 +7,7 @@ import type {
   Handover,
   SyncContent,
   SyncWrite,
-  TimelineClaims,
+  TimelineReservations,
   Unconfirmed,
 } from '../core/model/model.ts';
 import type { Takeover } from '../core/model/takeover.ts';
@@ -18,17 +18,17 @@ import { compactJson } from './codec/json.ts';
 import { keysOf, memberKey } from './codec/keys.ts';
 import { encodeMember, type PublishedMember } from './codec/members.ts';
 import { encodeHandover, encodeUnconfirmed } from './codec/tenure-keys.ts';
-import { decodeView, KnownBefore } from './codec/view.ts';
+import { decodeView, ViewCache } from './codec/view.ts';
 import { FailoversKey } from './failovers-key.ts';
 import { Hints } from './hints.ts';
 import type { KeyValueStore } from './keyvalue.ts';
-import { guard, refresh, renew } from './lease-renewal.ts';
+import { leadershipCompares, refresh, renew } from './lease-renewal.ts';
 import { grantLease, leaseRemaining } from './leases.ts';
 import * as operators from './operators.ts';
-import { settled } from './repeatable-txn.ts';
-import { FormerReservations, recordClaims } from './reset/former-reservations.ts';
+import { repeatIfOutcomeUnknown } from './repeatable-txn.ts';
+import { FormerReservations, restoreReservations } from './reset/former-reservations.ts';
 import { LastElection } from './reset/last-election.ts';
-import { dropLeaderKey, FormerSync, type KeptSync } from './reset/restored.ts';
+import { dropLeaderKey, FormerSync, type SavedSync } from './reset/restored.ts';
 import type {
   CampaignResult,
   Leadership,
@@ -51,9 +51,9 @@ export interface ClusterStoreOptions {
   /** The member's REST API URL. It is written to `tenure/elected`, which outlives the member key. */
   readonly apiUrl?: string;
   /** Lets several clients of one etcd in one process share decoded values. */
-  readonly before?: KnownBefore;
+  readonly before?: ViewCache;
   /** Saves the last known `/sync` for the next run of the daemon. Without it, nothing is saved. */
-  readonly written?: KeptSync;
+  readonly written?: SavedSync;
 }
 
 /** A daemon uses two leases at most, while `ttl` changes; a few more may be granted and dropped. */
@@ -64,7 +64,7 @@ export class ClusterStore implements Store {
   readonly #store: KeyValueStore;
   readonly #calls: Calls;
   readonly #written = new WriteCache();
-  readonly #viewCache: KnownBefore;
+  readonly #viewCache: ViewCache;
   readonly #reservations = new FormerReservations();
   readonly #sync: FormerSync;
   readonly #lastElection: LastElection;
@@ -77,7 +77,7 @@ export class ClusterStore implements Store {
     this.failovers = new FailoversKey(store, keys, options.clock);
     this.#apiUrl = options.apiUrl ?? null;
     this.#lastElection = new LastElection(keys.elected);
-    this.#viewCache = options.before ?? new KnownBefore();
+    this.#viewCache = options.before ?? new ViewCache();
     this.#sync = new FormerSync(options.written);
     this.#calls = new Calls(store, keys, options.clock, options.retryTimeoutMs, () => {
       this.#written.forgetAll();
@@ -118,14 +118,14 @@ export class ClusterStore implements Store {
       this.#calls.keys,
       revision,
       found,
-      this.#calls.wentBack,
+      this.#calls.resetWarning,
       this.#viewCache,
     );
     if (this.#sync.recall(view))
-      this.#calls.isAnother(
+      this.#calls.noteReset(
         'etcd is missing data that this member wrote: it was restored or wiped',
       );
-    const { replaced, wentBack, full } = this.#calls;
+    const { replaced, resetWarning: wentBack, full } = this.#calls;
     const timelines = this.#reservations.of(view);
     const sync = this.#sync.of(view, wentBack === null, timelines);
     if (replaced === 0 && !full && sync === view.sync && timelines === view.timelines) return view;
@@ -143,7 +143,8 @@ export class ClusterStore implements Store {
     const budget = this.#calls.budget();
     // A campaign whose response was lost may have attached the leader key to this lease. A daemon that cannot read must
     // let the lease expire, or no other member could ever acquire the key.
-    if (this.#calls.isBlind) await this.#calls.get([this.#calls.keys.leader], budget);
+    if (this.#calls.needsReadBeforeKeepAlive)
+      await this.#calls.get([this.#calls.keys.leader], budget);
     const { ttlSeconds } = await this.#store.keepAlive(leaseId, this.#calls.options(budget));
     return { ttlSeconds };
   }
@@ -181,7 +182,7 @@ export class ClusterStore implements Store {
     const contender = this.#contender(name, leaseId);
     const budget = this.#calls.budget();
     const { revision } = this.#calls;
-    this.#calls.electionUnheard = true;
+    this.#calls.campaignUnanswered = true;
     const result = await winning.campaign(this.#calls, contender, claim, seen, budget);
     if (result.won) this.#reservations.won(name, claim);
     if (result.won && sync !== null) this.#sync.wrote(sync.content, revision, claim);
@@ -196,7 +197,7 @@ export class ClusterStore implements Store {
     return deleteVote(this.#calls, name);
   }
 
-  async claimTimeline(
+  async reserveTimeline(
     name: string,
     leadership: Leadership,
     claim: number,
@@ -204,15 +205,15 @@ export class ClusterStore implements Store {
   ): Promise<boolean> {
     const seen = { revision: seenTimelinesRevision, remembered: this.#reservations.last };
     const budget = this.#calls.budget();
-    const done = await winning.claimTimeline(this.#calls, name, leadership, claim, seen, budget);
+    const done = await winning.reserveTimeline(this.#calls, name, leadership, claim, seen, budget);
     if (done) this.#reservations.won(name, claim);
     return done;
   }
 
-  async unclaimTimeline(leadership: Leadership, seenTimelinesRevision: number): Promise<boolean> {
+  async releaseTimeline(leadership: Leadership, seenTimelinesRevision: number): Promise<boolean> {
     const seen = { revision: seenTimelinesRevision, remembered: this.#reservations.last };
-    const done = await winning.unclaimTimeline(this.#calls, leadership, seen, this.#calls.budget());
-    if (done) this.#sync.gaveBack();
+    const done = await winning.releaseTimeline(this.#calls, leadership, seen, this.#calls.budget());
+    if (done) this.#sync.onReservationReleased();
     return done;
   }
 
@@ -241,8 +242,8 @@ export class ClusterStore implements Store {
     return dropLeaderKey(this.#calls, found, this.#calls.budget());
   }
 
-  recordClaims(claims: TimelineClaims): Promise<boolean> {
-    return recordClaims(this.#calls, claims, this.#calls.budget());
+  restoreReservations(claims: TimelineReservations): Promise<boolean> {
+    return restoreReservations(this.#calls, claims, this.#calls.budget());
   }
 
   /**
@@ -264,9 +265,9 @@ export class ClusterStore implements Store {
     ];
     const budget = this.#calls.budget();
     this.#written.forget(statusKey);
-    return settled(budget, async (repeated) => {
+    return repeatIfOutcomeUnknown(budget, async (repeated) => {
       const otherwise = [{ get: handover }];
-      const guards = guard(leader, leadership);
+      const guards = leadershipCompares(leader, leadership);
       const answer = await this.#calls.transact(guards, then, otherwise, budget);
       return answer.succeeded || (repeated && answer.reads[0]?.value === value);
     });
@@ -275,7 +276,7 @@ export class ClusterStore implements Store {
   async raceInitialize(name: string): Promise<boolean> {
     const { initialize, bootstrap } = this.#calls.keys;
     const budget = this.#calls.budget();
-    return settled(budget, async (repeated) => {
+    return repeatIfOutcomeUnknown(budget, async (repeated) => {
       const answer = await this.#calls.transact(
         [{ key: initialize, createRevision: 0 }],
         [
@@ -305,7 +306,7 @@ export class ClusterStore implements Store {
     const { initialize, bootstrap } = this.#calls.keys;
     const ending = value === undefined ? { delete: initialize } : { put: initialize, value };
     const budget = this.#calls.budget();
-    return settled(budget, async (repeated) => {
+    return repeatIfOutcomeUnknown(budget, async (repeated) => {
       const answer = await this.#calls.transact(
         [
           { key: initialize, value: '' },
@@ -361,7 +362,7 @@ export class ClusterStore implements Store {
   async clearFailover(leadership: Leadership, modRevision: number): Promise<boolean> {
     const { failover, leader } = this.#calls.keys;
     const answer = await this.#calls.transact(
-      [...guard(leader, leadership), { key: failover, modRevision }],
+      [...leadershipCompares(leader, leadership), { key: failover, modRevision }],
       [{ put: failover, value: NO_FAILOVER }],
       [{ get: leader }],
       this.#calls.budget(),
@@ -410,8 +411,8 @@ export class ClusterStore implements Store {
     return this.#store.watch(
       keys.prefix,
       (changes) => {
-        this.#lastElection.hear(changes);
-        this.failovers.hear(changes);
+        this.#lastElection.onWatchEvents(changes);
+        this.failovers.onWatchEvents(changes);
         const why = hints.of(changes);
         if (why !== null) onHint(why);
       },
@@ -432,7 +433,7 @@ export class ClusterStore implements Store {
   }
 
   #writeAsLeader(leadership: Leadership, key: string, value: string): Promise<boolean> {
-    const guards = guard(this.#calls.keys.leader, leadership);
+    const guards = leadershipCompares(this.#calls.keys.leader, leadership);
     return writeOnce(this.#calls, this.#written, guards, { key, value, leaseId: null });
   }
 }

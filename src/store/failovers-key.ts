@@ -52,7 +52,7 @@ export class FailoversKey {
     };
   }
 
-  hear(changes: readonly Change[]): void {
+  onWatchEvents(changes: readonly Change[]): void {
     const { leader, status, failovers } = this.#keys;
     for (const change of changes) {
       const { key, value, modRevision: revision } = change;

@@ -14,7 +14,7 @@ import type { Leadership, Renewal } from './store.ts';
 const MAX_ROUNDS = 3;
 
 /** The conditions of every write by the leader: the leader key still has its lease and mod_revision (rule S2). */
-export function guard(leaderKey: string, leadership: Leadership): readonly Compare[] {
+export function leadershipCompares(leaderKey: string, leadership: Leadership): readonly Compare[] {
   return [
     { key: leaderKey, leaseId: leadership.leaseId },
     { key: leaderKey, modRevision: leadership.modRevision },
@@ -52,7 +52,7 @@ export async function renew(
       const why = 'the lease has expired, and etcd is about to delete the leader key';
       return { ttlSeconds: 0, proven: false, lost: false, why };
     }
-    if (sameTerm(alive, proof)) {
+    if (sameRaftTerm(alive, proof)) {
       return { ttlSeconds, proven: true, lost: false, why: 'proven in the same raft term' };
     }
     if (round === MAX_ROUNDS || budget.leftMs === 0) {
@@ -75,14 +75,14 @@ export async function refresh(
   for (let round = 1; ; round += 1) {
     const alive = await calls.store.keepAlive(leaseId, calls.options(budget));
     const read = await calls.get([calls.keys.leader], budget);
-    if (sameTerm(alive, read)) return { ttlSeconds: alive.ttlSeconds };
+    if (sameRaftTerm(alive, read)) return { ttlSeconds: alive.ttlSeconds };
     if (round === MAX_ROUNDS || budget.leftMs === 0)
       throw new StoreUnavailable('keep-alive: the etcd leader changed during the request', false);
   }
 }
 
 /** Whether both responses come from the same raft term of the same etcd cluster. */
-export function sameTerm(one: Header, other: Header): boolean {
+export function sameRaftTerm(one: Header, other: Header): boolean {
   return one.raftTerm === other.raftTerm && one.clusterId === other.clusterId;
 }
 
@@ -97,7 +97,7 @@ async function proveLeaderKey(
   budget: Budget,
 ): Promise<Header & { readonly holds: boolean } & Pick<Renewal, 'why' | 'movedTo'>> {
   const { leader } = calls.keys;
-  const compare = [...guard(leader, leadership), { key: leader, value: name }];
+  const compare = [...leadershipCompares(leader, leadership), { key: leader, value: name }];
   const get = [{ get: leader }];
   const answer = await calls.transact(compare, get, get, budget);
   const found = answer.reads[0];

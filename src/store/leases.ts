@@ -2,7 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import type { Calls } from './calls.ts';
 import { StoreUnavailable } from './keyvalue.ts';
-import { sameTerm } from './lease-renewal.ts';
+import { sameRaftTerm } from './lease-renewal.ts';
 import { retry, UNKNOWN_OUTCOME } from './retry.ts';
 import type { LeaseLife } from './store.ts';
 
@@ -48,7 +48,7 @@ export async function leaseRemaining(calls: Calls, leaseId: string): Promise<Lea
   if (remainingSeconds > 0)
     return { leftMs: remainingSeconds * 1000, ttlMs: grantedSeconds * 1000 };
   const read = await calls.get([calls.keys.leader], budget);
-  if (sameTerm(answer, read)) return { leftMs: 0, ttlMs: 0 };
+  if (sameRaftTerm(answer, read)) return { leftMs: 0, ttlMs: 0 };
   throw new StoreUnavailable(
     'lease time to live: the etcd leader changed during the request',
     false,

@@ -1,11 +1,11 @@
 /** The writes that operators request through any member: switchover requests and the dynamic configuration. */
 
-import { isOver } from '../core/election/requested-candidate.ts';
+import { isRequestFinished } from '../core/election/requested-candidate.ts';
 import type { FailoverRequest } from '../core/model/model.ts';
 import type { Budget, Calls } from './calls.ts';
 import { decodeFailover, encodeFailover, NO_FAILOVER } from './codec/codecs.ts';
 import { compactJson } from './codec/json.ts';
-import { settled } from './repeatable-txn.ts';
+import { repeatIfOutcomeUnknown } from './repeatable-txn.ts';
 
 /** etcd allows at most 128 operations in one transaction. */
 const KEYS_AT_ONCE = 100;
@@ -26,13 +26,13 @@ export async function writeFailover(
 ): Promise<boolean> {
   const { failover, leader } = calls.keys;
   const value = encodeFailover(request);
-  return settled(budget, async (repeated) => {
+  return repeatIfOutcomeUnknown(budget, async (repeated) => {
     const { reads } = await calls.get([failover, leader], budget);
     const found = reads[0] ?? null;
     if (repeated && found?.value === value) return true;
     const pending = decodeFailover(found ?? undefined, () => undefined);
     const leaderKey = reads[1] ?? null;
-    const open = pending !== null && leaderKey !== null && !isOver(pending, leaderKey);
+    const open = pending !== null && leaderKey !== null && !isRequestFinished(pending, leaderKey);
     if (open && pending.scheduledAt === null) return false;
     const unchanged = { key: failover, modRevision: found?.modRevision ?? 0 };
     return (await calls.transact([unchanged], [{ put: failover, value }], [], budget)).succeeded;
@@ -47,7 +47,7 @@ export async function deleteFailover(
 ): Promise<boolean> {
   const { failover } = calls.keys;
   const put = { put: failover, value: NO_FAILOVER };
-  return settled(budget, async (repeated) => {
+  return repeatIfOutcomeUnknown(budget, async (repeated) => {
     const compare = [{ key: failover, modRevision }];
     const answer = await calls.transact(compare, [put], [{ get: failover }], budget);
     return answer.succeeded || (repeated && answer.reads[0]?.value === NO_FAILOVER);
@@ -63,7 +63,7 @@ export async function replaceConfig(
 ): Promise<boolean> {
   const { config: key } = calls.keys;
   const value = compactJson(config);
-  return settled(budget, async (repeated) => {
+  return repeatIfOutcomeUnknown(budget, async (repeated) => {
     const compare = [{ key, modRevision }];
     const answer = await calls.transact(compare, [{ put: key, value }], [{ get: key }], budget);
     return answer.succeeded || (repeated && answer.reads[0]?.value === value);

@@ -7,7 +7,7 @@ import { retry, UNKNOWN_OUTCOME } from './retry.ts';
  * Runs `attempt`, and repeats it once within the budget if its outcome is unknown.
  * @param attempt receives true on the second run, and must then recognize the effect of the first as success
  */
-export function settled(
+export function repeatIfOutcomeUnknown(
   budget: Budget,
   attempt: (repeated: boolean) => Promise<boolean>,
 ): Promise<boolean> {

@@ -8,7 +8,7 @@ import type {
   Handover,
   SyncContent,
   SyncWrite,
-  TimelineClaims,
+  TimelineReservations,
   Unconfirmed,
 } from '../core/model/model.ts';
 import type { Takeover, Vote } from '../core/model/takeover.ts';
@@ -106,9 +106,9 @@ export interface Store {
   writeVote(vote: NewVote, modRevision: number | null): Promise<number | null>;
   deleteVote(name: string): Promise<void>;
   /** Releases the newest reservation, for which no promotion was requested. False if it or the leader key changed. */
-  unclaimTimeline(leadership: Leadership, seenTimelinesRevision: number): Promise<boolean>;
+  releaseTimeline(leadership: Leadership, seenTimelinesRevision: number): Promise<boolean>;
   /** Reserves a timeline while this member leads. False if the leader key or the reservations have changed. */
-  claimTimeline(
+  reserveTimeline(
     name: string,
     leadership: Leadership,
     claim: number,
@@ -123,7 +123,7 @@ export interface Store {
   /** Deletes a leader key that was restored from an etcd backup, but not its lease. False if the key has changed. */
   dropLeaderKey(found: Leadership): Promise<boolean>;
   /** Writes back the reservations that etcd lost, as {@link Store.read} returned them. False if the key has changed. */
-  recordClaims(claims: TimelineClaims): Promise<boolean>;
+  restoreReservations(claims: TimelineReservations): Promise<boolean>;
   /**
    * Deletes the leader key, writes the switchover marker, and publishes `status` if given. False if this member no
    * longer held the key.

@@ -2,8 +2,8 @@
 import type { SyncContent } from '../core/model/model.ts';
 import type { Budget, Calls } from './calls.ts';
 import { encodeSync } from './codec/codecs.ts';
-import { guard } from './lease-renewal.ts';
-import { settled } from './repeatable-txn.ts';
+import { leadershipCompares } from './lease-renewal.ts';
+import { repeatIfOutcomeUnknown } from './repeatable-txn.ts';
 import type { Leadership } from './store.ts';
 
 /**
@@ -19,9 +19,9 @@ export async function writeSync(
 ): Promise<boolean> {
   const { leader, sync } = calls.keys;
   const value = content === null ? null : encodeSync(content);
-  const guards = guard(leader, leadership);
+  const guards = leadershipCompares(leader, leadership);
   const then = value === null ? [{ delete: sync }] : [{ put: sync, value }];
-  return settled(budget, async (repeated) => {
+  return repeatIfOutcomeUnknown(budget, async (repeated) => {
     const compare = [...guards, { key: sync, modRevision }];
     const answer = await calls.transact(compare, then, [{ get: sync }, { get: leader }], budget);
     if (answer.succeeded || !repeated) return answer.succeeded;

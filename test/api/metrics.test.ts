@@ -124,13 +124,13 @@ describe('ours', () => {
     const measures = new Measures();
     measures.elected(1000, 1200);
     const promotion = { kind: 'promote', startedAt: 1250 };
-    measures.worked({ ...promotion, outcome: { ok: false, endedAt: 1300 } });
+    measures.jobFinished({ ...promotion, outcome: { ok: false, endedAt: 1300 } });
     const done = { ...promotion, outcome: { ok: true, endedAt: 1450 } };
-    measures.worked(done);
+    measures.jobFinished(done);
     // Without an election of its own there is nothing that it took over.
-    measures.worked(done);
+    measures.jobFinished(done);
     const outcome = { ok: true, endedAt: 300 };
-    measures.worked({ kind: 'handover', startedAt: 0, stoppingSince: 70, outcome });
+    measures.jobFinished({ kind: 'handover', startedAt: 0, stoppingSince: 70, outcome });
     const found = values(metricsText(primary({ measures })));
     const sum = (phase: string): string | undefined =>
       found.get(`tenure_failover_phase_seconds_sum{phase="${phase}"}`);

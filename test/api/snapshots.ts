@@ -1,7 +1,7 @@
 /** Snapshots of the cluster behind `fixtures/`: n1 leads, n2 and n3 stream, n3 is synchronous. */
 
 import { Measures } from '../../src/base/measures.ts';
-import { FIRST_STORE } from '../../src/core/dcs-reset/detection.ts';
+import { NO_ETCD_RESET } from '../../src/core/dcs-reset/detection.ts';
 import type {
   ClusterView,
   ControlFile,
@@ -220,7 +220,7 @@ export const primary = (change: Partial<Snapshot> = {}): Snapshot => ({
   elections: [],
   mayTakeWrites: false,
   promisedTo: null,
-  newStore: FIRST_STORE,
+  newStore: NO_ETCD_RESET,
   failsafeActive: false,
   systemIdentifier: SYSTEM_IDENTIFIER,
   guard: { state: 'armed', pid: 7 },

@@ -35,7 +35,7 @@ it('quotes paths for the shell and for PostgreSQL', () => {
 
 it('builds replicas from the repository, unless the operator lists the methods', () => {
   const methods = (postgresql: string) =>
-    server({ create_replicas: true }, { postgresql }).making?.replicaMethods;
+    server({ create_replicas: true }, { postgresql }).replicaCreation?.replicaMethods;
   expect(methods('')).toMatchObject([{ name: 'pgbackrest' }, 'basebackup']);
   expect(methods('  create_replica_methods: [basebackup]\n')).toEqual(['basebackup']);
 });

@@ -14,7 +14,7 @@ import { type Clock, RealClock } from '../../src/base/clock.ts';
 import { RecordDamaged, RecordFile } from '../../src/base/record-file.ts';
 import { newMemory } from '../../src/core/memory/memory.ts';
 import { NodeStateFile } from '../../src/state/node-state.ts';
-import { KEPT_AFTER_MS } from '../../src/state/sync.ts';
+import { SYNC_SAVE_DELAY_MS } from '../../src/state/sync.ts';
 import type { WrittenSync } from '../../src/store/reset/restored.ts';
 import { fc } from '../e2e/fuzz/draws.ts';
 import { ManualClock } from '../store/manual-clock.ts';
@@ -98,11 +98,11 @@ describe('the node state', () => {
   it('writes what comes together once, and each change after the one before', async () => {
     const first = journal();
     await first.load();
-    await Promise.all([first.leading('7'), first.promoting(2), first.promoting(3)]);
+    await Promise.all([first.recordLease('7'), first.promoting(2), first.promoting(3)]);
     const sequences = readFileSync(path, 'utf8').match(/^\d+/gm);
     expect(sequences).toEqual(['1', '1']);
     await first.promoting(3);
-    await first.leading('8');
+    await first.recordLease('8');
     expect(readFileSync(path, 'utf8').match(/^\d+/gm)).toEqual(['2', '1']);
     const next = journal();
     expect(await next.load()).toMatchObject({
@@ -115,11 +115,11 @@ describe('the node state', () => {
 
   it('knows both leases while the leader key is moved, and one when that is done', async () => {
     const first = journal();
-    await first.leading('7');
-    first.moving('7', '8');
+    await first.recordLease('7');
+    first.recordLeaseMove('7', '8');
     await vi.waitFor(async () => expect((await journal().load()).nextLeaseId).toBe('8'));
     expect(newMemory(0, await journal().load()).formerLeaseIds).toEqual(['7', '8']);
-    await first.leading('8');
+    await first.recordLease('8');
     expect(newMemory(0, await journal().load()).formerLeaseIds).toEqual(['8']);
   });
 
@@ -131,7 +131,7 @@ describe('the node state', () => {
     expect(await journal().load()).toMatchObject({ promotedHere: [2, 3], promotionAsked: asked });
     await first.promoting(3, { ...asked, startTicks: 71 });
     expect((await journal().load()).promotionAsked?.startTicks).toBe(71);
-    await first.notAsked(3);
+    await first.promotionNotRequested(3);
     expect(await journal().load()).toMatchObject({ promotedHere: [2], promotionAsked: null });
   });
 
@@ -154,8 +154,8 @@ describe('the node state', () => {
   it('has room for the next promotion, however long the name is', async () => {
     const name = 'postgresql-cluster-a-node-1.example.com';
     const first = journal(new RealClock(), name);
-    await first.leading('7587890123456789012');
-    await first.follows({
+    await first.recordLease('7587890123456789012');
+    await first.recordTimelineOwner({
       owner: { timeline: 1, leader: name },
       claim: { timeline: 2, leader: name },
       parted: null,
@@ -170,7 +170,7 @@ describe('the node state', () => {
 
   it('remembers a manual promotion after a restart', async () => {
     const parted = { timeline: 2, why: 'by hand', stray: true } as const;
-    await journal().follows({ owner: null, claim: null, parted });
+    await journal().recordTimelineOwner({ owner: null, claim: null, parted });
     expect((await journal().load()).parted).toEqual(parted);
   });
 
@@ -190,7 +190,7 @@ describe('the node state', () => {
     const late = first.promoting(2, { pid: 7, startTicks: 70 });
     clock.advance(5001);
     await expect(late).rejects.toThrow('no answer in 5000 ms');
-    await first.notAsked(2);
+    await first.promotionNotRequested(2);
     expect(await journal().load()).toMatchObject({ promotedHere: [], promotionAsked: null });
   });
 
@@ -210,7 +210,7 @@ describe('the node state', () => {
 
   it('sets a damaged record aside and says so', async () => {
     const first = journal();
-    await first.leading('7');
+    await first.recordLease('7');
     writeFileSync(path, 'nonsense');
     expect(await journal().load()).toMatchObject({ promotedHere: [], leaseId: null });
     expect(complaints.join()).toContain('node.record.broken');
@@ -236,7 +236,7 @@ describe('what was last written to /sync', () => {
     first.sync.keep(of('n2'));
     first.sync.keep(of('n3'));
     expect(first.sync.last).toEqual(of('n3'));
-    clock.advance(KEPT_AFTER_MS);
+    clock.advance(SYNC_SAVE_DELAY_MS);
     const next = journal();
     await vi.waitFor(async () => {
       await next.load();

@@ -33,14 +33,14 @@ it.each([
 test('create_replica_method, the former name, decides how a replica is made', () => {
   const { config } = loadConfig(join(FIELD, 'distribution.yml'), {});
   const { server } = effectiveSettings(config, {}, { allMembersRunTenure: true });
-  expect(server.making?.replicaMethods).toMatchObject([
+  expect(server.replicaCreation?.replicaMethods).toMatchObject([
     { name: 'pg_clonecluster', command: '/usr/share/patroni/pg_clonecluster_patroni' },
   ]);
   const stored = { postgresql: { create_replica_method: ['own'], own: { command: '/bin/own' } } };
   const defaults = loadConfig(join(FIELD, 'defaults.yml'), {});
   const shared = effectiveSettings(defaults.config, stored, { allMembersRunTenure: true });
   expect(shared.warnings).toEqual([]);
-  expect(shared.server.making?.replicaMethods).toMatchObject([{ command: '/bin/own' }]);
+  expect(shared.server.replicaCreation?.replicaMethods).toMatchObject([{ command: '/bin/own' }]);
 });
 
 test('auth, the former name, closes the REST API', () => {

@@ -85,7 +85,7 @@ describe('methods', () => {
 
   it('to make a replica come with their sections', () => {
     const { server, warnings } = effective(METHODS);
-    expect(server.making).toEqual({
+    expect(server.replicaCreation).toEqual({
       replicaMethods: [
         {
           name: 'pgbackrest',
@@ -108,8 +108,11 @@ describe('methods', () => {
   it('may come from /config', () => {
     const postgresql = parse(`p:\n${METHODS}`) as { p: Record<string, unknown> };
     const { server } = effective('', { postgresql: postgresql.p });
-    expect(server.making?.replicaMethods).toHaveLength(2);
-    expect(server.making?.replicaMethods[0]).toMatchObject({ name: 'pgbackrest', keepData: true });
+    expect(server.replicaCreation?.replicaMethods).toHaveLength(2);
+    expect(server.replicaCreation?.replicaMethods[0]).toMatchObject({
+      name: 'pgbackrest',
+      keepData: true,
+    });
   });
 
   it.each([

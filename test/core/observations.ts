@@ -1,8 +1,8 @@
 /** Observations for tests of the core: a healthy cluster of three, which each test changes in one respect. */
 
-import { FIRST_STORE } from '../../src/core/dcs-reset/detection.ts';
+import { NO_ETCD_RESET } from '../../src/core/dcs-reset/detection.ts';
 import { NO_MEMBERS } from '../../src/core/memory/former-members.ts';
-import { DISK_HEARD, HEARD } from '../../src/core/memory/unresponsive.ts';
+import { DISK_RESPONSIVE, SERVER_RESPONSIVE } from '../../src/core/memory/unresponsive.ts';
 import { type JobPurpose, purposeOf } from '../../src/core/model/job-texts.ts';
 import type { Inconclusive, Known } from '../../src/core/model/known.ts';
 import type { Memory } from '../../src/core/model/memory.ts';
@@ -263,13 +263,13 @@ export const memory = (change: Partial<Memory> = {}): Memory => ({
   stopRefusedSince: null,
   failedHandover: null,
   streaming: NO_STREAMING,
-  silence: HEARD,
-  diskSilence: DISK_HEARD,
+  silence: SERVER_RESPONSIVE,
+  diskSilence: DISK_RESPONSIVE,
   promotionRefused: null,
   answeredSince: false,
   withdrawingSince: null,
   memberSlots: {},
-  store: FIRST_STORE,
+  store: NO_ETCD_RESET,
   told: [],
   members: NO_MEMBERS,
   ...change,

@@ -1,6 +1,6 @@
 /** Generates observations from every cluster, server, lease and memory state that rules distinguish. */
 
-import { FIRST_STORE } from '../../src/core/dcs-reset/detection.ts';
+import { NO_ETCD_RESET } from '../../src/core/dcs-reset/detection.ts';
 import type { Memory } from '../../src/core/model/memory.ts';
 import type { ClusterView, Known, LeaseFacts, Observation } from '../../src/core/model/model.ts';
 import * as given from './observations.ts';
@@ -103,7 +103,7 @@ const memories: readonly Memory[] = [
     leaderlessSince: given.NOW - 10,
     failures: failures('rewind'),
     store: {
-      ...FIRST_STORE,
+      ...NO_ETCD_RESET,
       replaced: 1,
       since: given.NOW - 1000,
       leader: 'n1',

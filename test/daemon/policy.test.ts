@@ -39,7 +39,10 @@ it('begins with the bootstrap section, then with the /config of the previous run
 it('computes the effect of a configuration without applying it', () => {
   const policy = node().open();
   const values = { pause: true, synchronous_mode: true, standby_cluster: { host: null } };
-  expect(policy.by(values).settings).toMatchObject({ paused: true, synchronousMode: 'on' });
+  expect(policy.effectiveWith(values).settings).toMatchObject({
+    paused: true,
+    synchronousMode: 'on',
+  });
   expect(policy.settings).toMatchObject({ paused: false, synchronousMode: 'off' });
 });
 

@@ -21,7 +21,7 @@ function scene(paths: readonly string[]) {
   const files = new RenewedFiles({ clock, files: () => paths, renew });
   const failing = async (ms: number): Promise<void> => {
     for (let gone = 0; gone < ms; gone += 500) {
-      files.suspect();
+      files.checkSoon();
       clock.advance(500);
       await turn();
     }

@@ -57,7 +57,7 @@ beforeEach(() => {
   fence = new Fence({
     guard,
     watchdog,
-    look: async () => undefined,
+    observePostgres: async () => undefined,
     clock,
     postgres: {
       stop: async () => undefined,
@@ -70,7 +70,7 @@ beforeEach(() => {
     },
     mayTakeWrites: () => mayWrite,
     log: () => undefined,
-    onShot: () => undefined,
+    onFenced: () => undefined,
   });
 });
 
@@ -153,24 +153,24 @@ describe('the fence', () => {
   });
 
   it('acquires leadership only after the guard has confirmed', async () => {
-    await fence.during(inMs(5000), async () => told.push('work'));
+    await fence.guardDuring(inMs(5000), async () => told.push('work'));
     expect(told).toEqual(['arm 5000', 'confirmed', 'watched', 'work', 'disarm']);
     told = [];
     confirms = false;
-    await expect(fence.during(inMs(5000), async () => told.push('work'))).rejects.toThrow(
+    await expect(fence.guardDuring(inMs(5000), async () => told.push('work'))).rejects.toThrow(
       GuardError,
     );
     expect(told).toEqual(['arm 5000', 'disarm']);
   });
 
   it('leaves it armed with the deadline that was proven meanwhile', async () => {
-    await fence.during(inMs(5000), async () => fence.arm(inMs(20_000), TTL_MS));
+    await fence.guardDuring(inMs(5000), async () => fence.arm(inMs(20_000), TTL_MS));
     expect(told).toEqual(['arm 5000', 'confirmed', 'watched', 'arm 20000']);
   });
 
   it('restores the previous deadline when the attempt fails', async () => {
     fence.arm(inMs(1000), TTL_MS);
-    await fence.during(inMs(5000), async () => undefined);
+    await fence.guardDuring(inMs(5000), async () => undefined);
     expect(told.at(-1)).toBe('arm 1000');
   });
 

@@ -14,7 +14,7 @@ import {
   signalProcess,
 } from '../../src/base/proc.ts';
 import { GuardLink } from '../../src/fence/guard-link.ts';
-import { findGuards, startGuard, type Ward } from '../../src/fence/guard-start.ts';
+import { findGuards, type GuardTarget, startGuard } from '../../src/fence/guard-start.ts';
 import { waitFor } from '../support/lab/wait.ts';
 
 export const DEADLINE_MS = 10_000;
@@ -22,7 +22,7 @@ export const DEADLINE_MS = 10_000;
 export class GuardScene {
   readonly folder = realpathSync(mkdtempSync(join(tmpdir(), 'tenure-guard.')));
   readonly clock = new RealClock();
-  readonly ward: Ward;
+  readonly ward: GuardTarget;
   readonly #children: ChildProcess[] = [];
   readonly #links: GuardLink[] = [];
 

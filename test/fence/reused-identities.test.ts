@@ -24,12 +24,12 @@ import {
 } from '../../src/base/proc.ts';
 import { RecordFile } from '../../src/base/record-file.ts';
 import { replacePreviousDaemon } from '../../src/daemon/previous-daemon.ts';
-import { GuardKeeper } from '../../src/fence/guard-keeper.ts';
 import { GuardLink } from '../../src/fence/guard-link.ts';
 import { findGuards } from '../../src/fence/guard-start.ts';
+import { GuardSupervisor } from '../../src/fence/guard-supervisor.ts';
 import type { Parts } from '../../src/postgres/parts.ts';
 import { Instance } from '../../src/postgres/process/instance.ts';
-import { endStrayTools } from '../../src/postgres/process/wait-for-exit.ts';
+import { killLeftoverTools } from '../../src/postgres/process/wait-for-exit.ts';
 import { NodeStateFile } from '../../src/state/node-state.ts';
 import { waitFor } from '../support/lab/wait.ts';
 import { DEADLINE_MS, GuardScene } from './guard-scene.ts';
@@ -87,7 +87,7 @@ it('a guard of the first release is replaced, and its deadline stays', async () 
   const order = scene.arming(LATER_MS);
   await scene.told(old, order);
   old.close();
-  const keeper = new GuardKeeper({ clock, ward, log: ignore, onShot: ignore });
+  const keeper = new GuardSupervisor({ clock, target: ward, log: ignore, onKill: ignore });
   try {
     await keeper.open();
     await scene.gone([old.identity]);
@@ -150,6 +150,6 @@ it("a stray tool is killed without the operator's shell that started it", async 
   const [running] = await scene.childrenOf(shell, 1);
   await scene.childrenOf(running as ProcessIdentity, 1);
   const parts = { places: scene.ward, clock: scene.clock, tools: { nameOf: String } };
-  expect(await endStrayTools(parts as unknown as Parts, DEADLINE_MS)).toBe(2);
+  expect(await killLeftoverTools(parts as unknown as Parts, DEADLINE_MS)).toBe(2);
   expect(readProcess(shell.pid)?.command).toBe('bash');
 });

@@ -41,7 +41,7 @@ beforeEach(() => {
     },
     mayTakeWrites: () => primary,
     log: (_level, text) => logged.push(text),
-    onShot: () => undefined,
+    onFenced: () => undefined,
   });
   fence.arm(clock.now() + 10_000, TTL_MS);
 });

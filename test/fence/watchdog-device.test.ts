@@ -41,7 +41,7 @@ describe('the testing driver', () => {
     const open = await testingWatchdog(device).open(25);
     expect(read()).toBe('Ctimeout=25\n');
     open.keepAlive();
-    await open.retime(15);
+    await open.changeTimeout(15);
     expect(open.timeoutMs).toBe(15_000);
     open.close(true);
     expect(read()).toBe('1Ctimeout=15\nV');
@@ -105,7 +105,7 @@ describe("the kernel's device", () => {
   it('is refused by the helper if it is not a watchdog', async () => {
     const driver = linuxWatchdog('/dev/null', new RealClock());
     expect(driver.obstacle()).toBeNull();
-    expect(driver.endless()).toBe(false);
+    expect(driver.nowayout()).toBe(false);
     await expect(driver.open(25)).rejects.toThrow(
       /\/dev\/null: perl failed.*WDIOC_GETSUPPORT.*Inappropriate ioctl/,
     );

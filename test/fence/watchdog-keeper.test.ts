@@ -37,7 +37,7 @@ function taken(seconds: number): number {
 
 const driver: WatchdogDriver = {
   obstacle: () => obstacle,
-  endless: () => endless,
+  nowayout: () => endless,
   open: async (seconds) => {
     if (broken) throw new WatchdogError('EIO');
     let timeoutMs = taken(seconds);
@@ -48,8 +48,8 @@ const driver: WatchdogDriver = {
       },
       identity: 'a device',
       magicClose: true,
-      endless,
-      retime: async (next) => {
+      nowayout: endless,
+      changeTimeout: async (next) => {
         if (helperFails) throw new WatchdogError('EAGAIN');
         timeoutMs = taken(next);
         told.push(`timeout ${next}`);

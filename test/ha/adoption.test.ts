@@ -36,7 +36,7 @@ async function armed(
     guard,
     store: { grantLease: () => new Promise(() => undefined) },
     postgres: {
-      standsBy: async () => standsBy,
+      isStandbyOnDisk: async () => standsBy,
       observe: async () => {
         clock.advance(1);
         return facts === 'hangs' ? await new Promise(() => undefined) : facts;
@@ -46,12 +46,12 @@ async function armed(
     nodeState: {
       boot: '',
       node: { promise: null, promotionAsked, leaseId },
-      promised: async () => undefined,
+      recordFailsafePromise: async () => undefined,
     },
     policy: { settings: given.settings({ paused }) },
     log: () => undefined,
   };
-  const looked = new Runtime(options as unknown as RuntimeOptions).lookFirst();
+  const looked = new Runtime(options as unknown as RuntimeOptions).observeAtStartup();
   await (facts === 'hangs' ? new Promise((resolve) => setImmediate(resolve)) : looked);
   return told;
 }

@@ -27,7 +27,7 @@ async function scene(facts: PostgresFacts) {
   const policy = { settings: given.settings(), server: {}, initialConfig: {}, see: () => false };
   const runtime = runtimeOf({ clock, store, postgres, policy });
   await client.grant('7', 60, { timeoutMs: 100 });
-  await runtime.lookFirst();
+  await runtime.observeAtStartup();
   runtime.run().catch(() => undefined); // the test never stops it
   const pass = async (ms: number): Promise<void> => {
     for (let gone = 0; gone < ms; gone += 50) {

@@ -110,8 +110,8 @@ async function play(
       },
     },
     status: {
-      sawPostgres: nothing,
-      looked: nothing,
+      observedPostgres: nothing,
+      observedCluster: nothing,
       decided: nothing,
       decisionChanged: nothing,
       postgres,
@@ -126,9 +126,9 @@ async function play(
     decisions: { append: () => undefined },
     nodeState: {
       node: { promotedHere: [], promotionAsked, leaseId: recorded, promise: null },
-      notAsked: async (timeline: number) => taken.push(timeline),
-      leading: async (leaseId: string | null) => leases.push(leaseId),
-      follows: async () => undefined,
+      promotionNotRequested: async (timeline: number) => taken.push(timeline),
+      recordLease: async (leaseId: string | null) => leases.push(leaseId),
+      recordTimelineOwner: async () => undefined,
       promoted: async (postmaster: Memory['promotionAsked']) => promoted.push(postmaster),
     },
     memory: given.memory({
@@ -308,8 +308,8 @@ async function looksWhilePromoted(leadership: object | null): Promise<readonly n
     requests: { waiting: null, scheduled: null },
     failsafe: { standing: null },
     status: {
-      sawPostgres: nothing,
-      looked: nothing,
+      observedPostgres: nothing,
+      observedCluster: nothing,
       decided: nothing,
       decisionChanged: nothing,
       postgres,

@@ -86,7 +86,7 @@ it.each([
     let hurried = 0;
     const publisher = new Publisher({
       clock: { now: () => 0 },
-      lease: { facts: () => ({ leaseId: 'lease-n2' }), hurry: () => (hurried += 1) },
+      lease: { facts: () => ({ leaseId: 'lease-n2' }), renewNow: () => (hurried += 1) },
       status: { postgres: null, record: () => ({}) },
       store: { writeMember: () => Promise.reject(error) },
     } as unknown as PublishOptions);

@@ -2,10 +2,10 @@
 import { describe, expect, it } from 'vitest';
 import type { RestartFilter, ScheduledRestart } from '../../src/core/model/model.ts';
 import { parseScheduled, scheduledFields } from '../../src/core/model/published.ts';
-import { type Ask, Requests } from '../../src/ha/requests.ts';
+import { type NewLocalRequest, Requests } from '../../src/ha/requests.ts';
 
 const ANY: RestartFilter = { role: null, olderThan: null, pendingOnly: false };
-const RESTART: Ask = { do: 'restart', filter: ANY, timeoutMs: null };
+const RESTART: NewLocalRequest = { do: 'restart', filter: ANY, timeoutMs: null };
 const DONE = { status: 200, text: 'restarted successfully', why: null };
 const never = new AbortController().signal;
 

@@ -78,7 +78,7 @@ async function scene({ away = false, failures = 1, sql = given.primarySql() } = 
       for (let turn = 0; turn < 8; turn += 1) await new Promise((resolve) => setImmediate(resolve));
     }
   };
-  await runtime.lookFirst();
+  await runtime.observeAtStartup();
   runtime.run().catch(() => undefined); // the test never stops it
   const counts = { configured: () => configured, starting: () => starting };
   return { clock, client, runtime, policy, pass, stops, warnings, crash, ...counts };
@@ -178,7 +178,7 @@ it('a server with unknown state is probed when it is promoted, not when the job 
   const policy = { settings: given.settings(), server: {}, initialConfig: {}, see: () => false };
   const store = new ClusterStore(client, options);
   const runtime = runtimeOf({ clock, store, postgres, policy });
-  await runtime.lookFirst();
+  await runtime.observeAtStartup();
   runtime.run().catch(() => undefined); // the test never stops it
   const turns = async (): Promise<void> => {
     for (let turn = 0; turn < 8; turn += 1) await new Promise((resolve) => setImmediate(resolve));

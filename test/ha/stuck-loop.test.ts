@@ -7,7 +7,7 @@ import { MemoryStore } from '../store/memory.ts';
 import { runtimeOf } from '../support/runtimes.ts';
 
 const settings = given.settings({ ttlMs: 5000, loopWaitMs: 1000, retryTimeoutMs: 1000 });
-/** `longestTickMs` (loop_wait, twice retry_timeout, ttl and ten seconds), plus the rest of the lease. */
+/** `longestCycleMs` (loop_wait, twice retry_timeout, ttl and ten seconds), plus the rest of the lease. */
 const BOUND_MS = 1000 + 2 * 1000 + 5000 + 10_000 + 5000;
 
 it('a leader whose loop is stuck renews no more, and is fenced before its lease ends', async () => {
@@ -45,7 +45,7 @@ it('a leader whose loop is stuck renews no more, and is fenced before its lease 
       for (let turn = 0; turn < 8; turn += 1) await new Promise((resolve) => setImmediate(resolve));
     }
   };
-  await runtime.lookFirst();
+  await runtime.observeAtStartup();
   const running = runtime.run();
   running.catch(() => undefined); // it never ends: the loop is stuck
   const deadline = (): number => runtime.status.snapshot().leaderDeadline ?? 0;

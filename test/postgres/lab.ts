@@ -173,7 +173,7 @@ export function settings(more: Partial<ServerSettings> = {}): ServerSettings {
     useSlots: more.useSlots ?? true,
     synchronous: more.synchronous ?? false,
     ...(more.byRole && { byRole: more.byRole }),
-    ...(more.making && { making: more.making }),
+    ...(more.replicaCreation && { replicaCreation: more.replicaCreation }),
   };
 }
 

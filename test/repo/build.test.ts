@@ -23,7 +23,7 @@ beforeAll(async () => {
   await mkdir(join(checkout, 'src'));
   await cp(join(ROOT, 'src/base/assets.ts'), join(checkout, 'src/base/assets.ts'));
   await cp(join(ROOT, 'src/dashboard'), join(checkout, 'src/dashboard'), { recursive: true });
-  const own = `ownFile('config.example.yaml')`;
+  const own = `packageFile('config.example.yaml')`;
   await writeFile(
     join(checkout, 'src', 'agent.ts'),
     `import { ownFile } from './base/assets.ts';\nconsole.log(process.argv[2] === 'own' ? ${own} : process.argv[1]);\n`,

@@ -147,7 +147,7 @@ interface GuardOptions {
   readonly onShot: (why: string) => void;
 }
 
-/** One daemon's side of it, as `GuardKeeper` keeps it. */
+/** One daemon's side of it, as `GuardSupervisor` keeps it. */
 export class SimGuard implements Guard {
   readonly #options: GuardOptions;
   readonly #chance: Random;

@@ -7,7 +7,7 @@ import type { Clock } from '../../src/base/clock.ts';
 import { CombinedChanges } from '../../src/base/combined-changes.ts';
 import type { NodeRecord } from '../../src/core/model/node-record.ts';
 import type { NodeState } from '../../src/state/state.ts';
-import type { KeptSync } from '../../src/store/reset/restored.ts';
+import type { SavedSync } from '../../src/store/reset/restored.ts';
 import type { Disk } from './postgres/disk.ts';
 import type { Random } from './random.ts';
 
@@ -26,7 +26,7 @@ export interface JournalOptions {
   /** Which start of the machine this is. */
   readonly boot: string;
   /** What this node wrote to `/sync` last. */
-  readonly sync: Pick<KeptSync, 'keep'>;
+  readonly sync: Pick<SavedSync, 'keep'>;
 }
 
 export class SimNodeState implements NodeState {
@@ -61,7 +61,7 @@ export class SimNodeState implements NodeState {
     });
   }
 
-  notAsked(timeline: number): Promise<void> {
+  promotionNotRequested(timeline: number): Promise<void> {
     return this.#change((node) => ({
       ...node,
       promotedHere: node.promotedHere.filter((known) => known !== timeline),
@@ -77,7 +77,7 @@ export class SimNodeState implements NodeState {
     });
   }
 
-  leading(leaseId: string | null): Promise<void> {
+  recordLease(leaseId: string | null): Promise<void> {
     const leaseBoot = this.boot;
     return this.#change((node) =>
       node.leaseId === leaseId && !node.nextLeaseId
@@ -86,7 +86,7 @@ export class SimNodeState implements NodeState {
     );
   }
 
-  moving(from: string | null, to: string): void {
+  recordLeaseMove(from: string | null, to: string): void {
     const leaseBoot = this.boot;
     void this.#change((node) => ({ ...node, leaseId: from, nextLeaseId: to, leaseBoot }));
   }
@@ -98,17 +98,17 @@ export class SimNodeState implements NodeState {
     );
   }
 
-  follows(elected: Parameters<NodeState['follows']>[0]): Promise<void> {
+  recordTimelineOwner(elected: Parameters<NodeState['recordTimelineOwner']>[0]): Promise<void> {
     return this.#change((node) => ({ ...node, ...elected }));
   }
 
-  succeeded(succeeded: Parameters<NodeState['succeeded']>[0]): Promise<void> {
+  recordSuccessor(succeeded: Parameters<NodeState['recordSuccessor']>[0]): Promise<void> {
     return this.#change((node) =>
       isDeepStrictEqual(node.succeeded ?? null, succeeded) ? node : { ...node, succeeded },
     );
   }
 
-  promised(promise: NonNullable<Recorded['promise']>): Promise<void> {
+  recordFailsafePromise(promise: NonNullable<Recorded['promise']>): Promise<void> {
     return this.#change((node) => ({ ...node, promise }));
   }
 

@@ -1,5 +1,5 @@
 /** A world with nothing in it yet. */
-import { KnownBefore } from '../../src/store/codec/view.ts';
+import { ViewCache } from '../../src/store/codec/view.ts';
 import { MemoryStore } from '../store/memory.ts';
 import { Network } from './network.ts';
 import { Random } from './random.ts';
@@ -20,7 +20,7 @@ export interface Making {
 export class EmptyWorld implements World {
   readonly scheduler = new Scheduler();
   readonly store = new MemoryStore(storeClock(this.scheduler));
-  readonly known = new KnownBefore();
+  readonly known = new ViewCache();
   readonly weather = new StoreWeather();
   readonly network: Network;
   readonly machines: readonly Machine[];

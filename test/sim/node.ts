@@ -318,7 +318,7 @@ export class Node implements Machine {
 
   async #live({ runtime }: Daemon): Promise<Exit> {
     try {
-      await runtime.lookFirst();
+      await runtime.observeAtStartup();
       return await runtime.run();
     } catch (error) {
       const text = error instanceof Error ? (error.stack ?? error.message) : String(error);
@@ -387,7 +387,7 @@ export class Node implements Machine {
       scripts: this.prePromote.scripts(world.scheduler, clock),
       log: say,
     });
-    told = (why) => runtime.guardShot(why);
+    told = (why) => runtime.guardKilledPostgres(why);
     return { process, clock, runtime, policy, client, guard, postgres };
   }
 }

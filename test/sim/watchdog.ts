@@ -86,7 +86,7 @@ export class SimWatchdog {
       device: '/dev/watchdog',
       driver: {
         obstacle: () => null,
-        endless: () => this.#setup === 'nowayout',
+        nowayout: () => this.#setup === 'nowayout',
         open: (seconds) => this.#open(seconds, daemon.clock),
       },
     });
@@ -115,9 +115,9 @@ export class SimWatchdog {
       timeoutMs: 0,
       identity: 'simulated',
       magicClose: true,
-      endless: this.#setup === 'nowayout',
+      nowayout: this.#setup === 'nowayout',
       keepAlive: () => this.#count(),
-      retime: async (next: number) => {
+      changeTimeout: async (next: number) => {
         if (this.#setup !== 'fixed') this.#count(next * 1000);
         const refused = this.#timeoutMs > next * 1000;
         if (refused) this.#failedAt = this.#scheduler.now;
@@ -125,11 +125,11 @@ export class SimWatchdog {
         if (refused) throw new TimeoutRefused(`/dev/watchdog cannot be told to wait for ${next} s`);
         device.timeoutMs = this.#timeoutMs;
       },
-      close: (off: boolean) => (off && !device.endless ? this.turnOff() : this.abandon()),
+      close: (off: boolean) => (off && !device.nowayout ? this.turnOff() : this.abandon()),
     };
     if (this.#state === 'off' || this.fails) this.#count();
     this.#state = 'open';
-    await device.retime(seconds).catch((error: unknown) => {
+    await device.changeTimeout(seconds).catch((error: unknown) => {
       device.close(true);
       throw error;
     });

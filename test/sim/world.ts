@@ -1,6 +1,6 @@
 /** What every part of the simulated world shares. */
 import type { Decision, Observation } from '../../src/core/model/model.ts';
-import type { KnownBefore } from '../../src/store/codec/view.ts';
+import type { ViewCache } from '../../src/store/codec/view.ts';
 import type { MemoryStore } from '../store/memory.ts';
 import type { GuardProcess } from './guard.ts';
 import type { Network } from './network.ts';
@@ -77,7 +77,7 @@ export interface World {
   readonly network: Network;
   readonly store: MemoryStore;
   /** What stands there, decoded once for all nodes. */
-  readonly known: KnownBefore;
+  readonly known: ViewCache;
   readonly weather: StoreWeather;
   readonly witness: Witness;
   /** Tells whoever lies in wait for it, once. */

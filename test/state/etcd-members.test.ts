@@ -20,18 +20,18 @@ async function next(path: string): Promise<EtcdMembersFile> {
 test('saved members are used only with the same configured endpoints', async () => {
   const path = join(folder, 'state', 'etcd.json');
   const first = await next(path);
-  expect(first.beside(['http://a:1'])).toBeNull();
+  expect(first.savedFor(['http://a:1'])).toBeNull();
   const found = { clusterId: '7', urls: ['http://b:1', 'http://c:1'] };
   first.keep(['http://a:1'], found);
   await vi.waitFor(async () => {
     const second = await next(path);
-    expect(second.beside(['http://a:1'])).toEqual(found);
-    expect(second.beside(['http://d:1'])).toBeNull();
+    expect(second.savedFor(['http://a:1'])).toEqual(found);
+    expect(second.savedFor(['http://d:1'])).toBeNull();
   });
 });
 
 test('an invalid file yields no members', async () => {
   const path = join(folder, 'etcd.json');
   writeFileSync(path, '{"named": 1}');
-  expect((await next(path)).beside(['http://a:1'])).toBeNull();
+  expect((await next(path)).savedFor(['http://a:1'])).toBeNull();
 });

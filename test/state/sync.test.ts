@@ -1,7 +1,7 @@
 /** The last known `/sync` survives a restart of the daemon, during which etcd may be restored. */
 import { beforeEach, describe, expect, it } from 'vitest';
 import type { ClusterStore } from '../../src/store/cluster.ts';
-import type { KeptSync, WrittenSync } from '../../src/store/reset/restored.ts';
+import type { SavedSync, WrittenSync } from '../../src/store/reset/restored.ts';
 import { Faulty } from '../store/faulty.ts';
 import type { MemoryStore } from '../store/memory.ts';
 import { leadershipOf } from '../store/scene.ts';
@@ -15,7 +15,7 @@ beforeEach(() => {
 const syncOf = (...standbys: readonly string[]) => ({ leader: 'n1', standbys, quorum: 0 });
 
 /** An in-memory record that survives restarts. */
-function disk(): KeptSync {
+function disk(): SavedSync {
   let last: WrittenSync | null = null;
   return {
     get last() {
@@ -29,7 +29,7 @@ function disk(): KeptSync {
 
 describe('the /sync that a leader saved in its previous run', () => {
   /** The leader had n2 and then n3 as its synchronous standby. The backup was taken in between. */
-  async function led(): Promise<{ kept: KeptSync; backup: ReturnType<MemoryStore['save']> }> {
+  async function led(): Promise<{ kept: SavedSync; backup: ReturnType<MemoryStore['save']> }> {
     const kept = disk();
     const store = faulty.over(faulty.client, kept);
     await store.read();
@@ -41,7 +41,7 @@ describe('the /sync that a leader saved in its previous run', () => {
     await store.writeSync(leadership, syncOf('n3'), sync?.modRevision ?? 0);
     return { kept, backup };
   }
-  const next = (kept: KeptSync): ClusterStore => faulty.over(faulty.memory.client(), kept);
+  const next = (kept: SavedSync): ClusterStore => faulty.over(faulty.memory.client(), kept);
 
   it('applies if etcd was restored meanwhile', async () => {
     const { kept, backup } = await led();
@@ -57,7 +57,7 @@ describe('the /sync that a leader saved in its previous run', () => {
   it('is replaced at once by the first write to a restored etcd', async () => {
     const { kept, backup } = await led();
     const noted: [string | undefined, boolean | undefined][] = [];
-    const keep: KeptSync['keep'] = (written, atOnce) => {
+    const keep: SavedSync['keep'] = (written, atOnce) => {
       noted.push([written?.standbys[0], atOnce]);
       kept.keep(written);
     };
@@ -101,7 +101,7 @@ describe('the /sync that a leader saved in its previous run', () => {
     memory.replace();
     memory.transact([], [{ put: '/x', value: '' }], []);
     const { timelines } = await store.read();
-    if (timelines !== null) await store.recordClaims(timelines);
+    if (timelines !== null) await store.restoreReservations(timelines);
     await claim('n2', 3, 'n3');
     expect((await store.read()).sync?.modRevision).toBeLessThan(20);
     memory.replace();
@@ -134,7 +134,7 @@ describe('the /sync that a leader saved in its previous run', () => {
     memory.restore(backup);
     const { sync, timelines } = await store.read();
     expect(sync).toMatchObject({ standbys: ['n3'], timeline: 2 });
-    if (timelines !== null) await store.recordClaims(timelines);
+    if (timelines !== null) await store.restoreReservations(timelines);
     expect((await store.read()).sync).toMatchObject({ standbys: ['n3'], timeline: 2 });
   });
 
@@ -150,7 +150,7 @@ describe('the /sync that a leader saved in its previous run', () => {
       await store.campaign('n1', await faulty.lease(), 3, claimed, write),
     );
     const { timelines: won } = await store.read();
-    expect(await store.unclaimTimeline(leadership, won?.modRevision ?? 0)).toBe(true);
+    expect(await store.releaseTimeline(leadership, won?.modRevision ?? 0)).toBe(true);
     await store.read();
     const view = await next(kept).read();
     expect(view.replaced).toBeUndefined();
@@ -248,11 +248,11 @@ describe('the /sync that a leader saved in its previous run', () => {
 });
 
 describe('the /sync that a member saw in its previous run', () => {
-  const restart = (kept: KeptSync): ClusterStore => faulty.over(faulty.memory.client(), kept);
+  const restart = (kept: SavedSync): ClusterStore => faulty.over(faulty.memory.client(), kept);
 
   /** n1 leads with n2 synchronous, then with n3: the backup is from between, and n3 has seen both. */
   async function followed(): Promise<{
-    kept: KeptSync;
+    kept: SavedSync;
     backup: ReturnType<MemoryStore['save']>;
   }> {
     const leader = faulty.over(faulty.client, disk());
@@ -302,7 +302,7 @@ it.each([
   ['a member that began after the refusal', 'running'],
 ])('S5: a backup of a claim that was given back does not count for %s, %s', async (who, how) => {
   const [kept, ofWinner] = [disk(), disk()];
-  const start = (record: KeptSync): ClusterStore => faulty.over(faulty.memory.client(), record);
+  const start = (record: SavedSync): ClusterStore => faulty.over(faulty.memory.client(), record);
   const win = async (store: ClusterStore, leader: string, claim: number) => {
     const { timelines, sync } = await store.read();
     const write = { content: { ...syncOf('n4'), leader }, modRevision: sync?.modRevision ?? 0 };
@@ -314,7 +314,7 @@ it.each([
   await first.resign(await win(first, 'n1', 2), marker, null);
   const refused = await win(first, 'n1', 3);
   const backup = faulty.memory.save();
-  await first.unclaimTimeline(refused, refused.modRevision);
+  await first.releaseTimeline(refused, refused.modRevision);
   await first.resign(refused, marker, null);
   await win(start(ofWinner), 'n2', 3);
   const member = start(kept);

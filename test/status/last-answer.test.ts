@@ -48,7 +48,7 @@ beforeEach(() => {
 
 function see(facts: PostgresFacts): void {
   now += 1_000;
-  status.sawPostgres(facts, now);
+  status.observedPostgres(facts, now);
 }
 
 const ask = (path = '/primary') => check(path, new URLSearchParams(), status.snapshot());

@@ -60,9 +60,9 @@ it('does not report a server as running before it has been observed (S4)', () =>
   const late = { kind: 'unreadable', why: 'no answer in 1500 ms', late: true } as const;
   const postmaster = { kind: 'unknown', why: late.why } as const;
   const facts = given.stopped('shut down', { dataDirectory: late, postmaster });
-  status.sawPostgres(facts, 0);
+  status.observedPostgres(facts, 0);
   expect(status.record(true).state).toBe('starting');
-  status.sawPostgres({ ...given.running(given.standbySql()), postmaster }, 1);
+  status.observedPostgres({ ...given.running(given.standbySql()), postmaster }, 1);
   expect(status.record(true).state).toBe('running');
 });
 
@@ -70,16 +70,16 @@ it('reports a promotion at once, and ignores observations that began earlier (F4
   const status = made();
   const standby = given.running(given.standbySql());
   const began = clock.now();
-  status.sawPostgres(standby, began);
+  status.observedPostgres(standby, began);
   expect(takesWrites(status.snapshot())).toBe(false);
   status.promoted(7);
   expect(takesWrites(status.snapshot())).toBe(true);
-  status.sawPostgres(standby, began);
+  status.observedPostgres(standby, began);
   expect(takesWrites(status.snapshot())).toBe(true);
   expect(status.record(true)).toMatchObject({ role: 'primary', timeline: 7, state: 'running' });
 
   // A server that has exited meanwhile accepts no writes.
-  status.sawPostgres(standby, clock.now());
+  status.observedPostgres(standby, clock.now());
   status.serverGone('killed');
   status.promoted(8);
   expect(takesWrites(status.snapshot())).toBe(false);
@@ -89,7 +89,7 @@ it('may take writes only until its deadline, even if the disk hangs', () => {
   const unknown = { kind: 'unknown', why: 'no answer in 1500 ms' } as const;
   const mayWrite = (deadline: number | null, paused = false): boolean => {
     const status = made(given.leaderLease({ deadline }), { paused });
-    status.sawPostgres(given.stopped('in production', { postmaster: unknown }), clock.now());
+    status.observedPostgres(given.stopped('in production', { postmaster: unknown }), clock.now());
     return status.snapshot().mayTakeWrites;
   };
   const now = clock.now();
@@ -100,7 +100,7 @@ it('may take writes only until its deadline, even if the disk hangs', () => {
 it('keeps the identity of unchanged parts, so that a response is serialized once (F6)', () => {
   const status = made();
   const { cluster, memory } = given.leader();
-  status.looked(cluster, memory);
+  status.observedCluster(cluster, memory);
   const answers = new AnswerCache<object>();
   const answer = (): object => answers.get({ ...status.snapshot(), now: 0 }, '/', () => ({}));
   expect(answer()).toBe(answer());
@@ -109,12 +109,12 @@ it('keeps the identity of unchanged parts, so that a response is serialized once
 it('tells a fenced PostgreSQL from a later crash', () => {
   const status = made();
   const primary = given.running(given.primarySql());
-  status.sawPostgres(primary, clock.now());
+  status.observedPostgres(primary, clock.now());
   status.serverGone('fast stop', 'fenced');
   status.serverGone('the postmaster has exited');
   expect(status.snapshot().state).toBe('stopping');
   expect(status.record(true).state).toBe('crashed');
-  status.sawPostgres(primary, clock.now() + 1);
+  status.observedPostgres(primary, clock.now() + 1);
   status.serverGone('the postmaster has exited');
   expect(status.snapshot().state).toBe('crashed');
 });

@@ -1,7 +1,7 @@
 /** A ClusterStore in memory, with the handles that fault tests need. */
 import { ClusterStore } from '../../src/store/cluster.ts';
 import type { KeyValueStore } from '../../src/store/keyvalue.ts';
-import type { KeptSync } from '../../src/store/reset/restored.ts';
+import type { SavedSync } from '../../src/store/reset/restored.ts';
 import type { Leadership } from '../../src/store/store.ts';
 import { ManualClock } from './manual-clock.ts';
 import { MemoryStore } from './memory.ts';
@@ -15,7 +15,7 @@ export class Faulty {
   readonly store = this.over(this.client);
 
   /** Another daemon of the same cluster. */
-  over(keyValues: KeyValueStore, written?: KeptSync): ClusterStore {
+  over(keyValues: KeyValueStore, written?: SavedSync): ClusterStore {
     const options = {
       ...(written && { written }),
       namespace: 'service',

@@ -26,7 +26,7 @@ export function describeGuards(name: string, subject: () => Subject, clock: () =
       expect(await one.writeConfig(leadership, { ttl: 99 })).toBe(false);
       expect(await one.clearFailover(leadership, view.failover?.modRevision ?? 0)).toBe(false);
       const seen = view.timelines?.modRevision ?? 0;
-      expect(await one.claimTimeline('n1', leadership, 50, seen)).toBe(false);
+      expect(await one.reserveTimeline('n1', leadership, 50, seen)).toBe(false);
       const sync = { leader: 'n1', standbys: ['n2'], quorum: 0 };
       expect(await one.writeSync(leadership, sync, 0)).toBe(false);
       expect(await one.resign(leadership, MARKER, STATUS)).toBe(false);
@@ -132,9 +132,9 @@ export function describeGuards(name: string, subject: () => Subject, clock: () =
       expect(await one.writeConfig(leadership, { ttl: 99 })).toBe(true);
       expect(await one.clearFailover(leadership, failover?.modRevision ?? 0)).toBe(true);
       const seen = timelines?.modRevision ?? 0;
-      expect(await one.claimTimeline('n1', leadership, 1, seen)).toBe(false);
-      expect(await one.claimTimeline('n1', leadership, 2, seen)).toBe(true);
-      expect(await one.claimTimeline('n1', leadership, 3, seen)).toBe(false);
+      expect(await one.reserveTimeline('n1', leadership, 1, seen)).toBe(false);
+      expect(await one.reserveTimeline('n1', leadership, 2, seen)).toBe(true);
+      expect(await one.reserveTimeline('n1', leadership, 3, seen)).toBe(false);
       expect(await two.read()).toMatchObject({
         status: STATUS,
         history: [],
@@ -153,12 +153,12 @@ export function describeGuards(name: string, subject: () => Subject, clock: () =
     test('the leader can release the newest reservation once', async () => {
       const leadership = await current().lead();
       const before = (await one.read()).timelines;
-      expect(await one.claimTimeline('n1', leadership, 2, before?.modRevision ?? 0)).toBe(true);
+      expect(await one.reserveTimeline('n1', leadership, 2, before?.modRevision ?? 0)).toBe(true);
       const seen = (await one.read()).timelines?.modRevision ?? 0;
       const former = { ...leadership, modRevision: leadership.modRevision + 1 };
-      expect(await one.unclaimTimeline(former, seen)).toBe(false);
-      expect(await one.unclaimTimeline(leadership, seen)).toBe(true);
-      expect(await one.unclaimTimeline(leadership, seen)).toBe(false);
+      expect(await one.releaseTimeline(former, seen)).toBe(false);
+      expect(await one.releaseTimeline(leadership, seen)).toBe(true);
+      expect(await one.releaseTimeline(leadership, seen)).toBe(false);
       expect((await two.read()).timelines?.claims).toEqual([[1, 'n1', 'n1', [`2:${seen}:n1`]]]);
     });
 

@@ -105,10 +105,10 @@ describe('a write whose answer is lost', () => {
     const { timelines } = await store.read();
     client.failOnce('transact', 'lost answer');
     const seen = timelines?.modRevision ?? 0;
-    expect(await store.claimTimeline('n1', moved, 2, seen)).toBe(true);
+    expect(await store.reserveTimeline('n1', moved, 2, seen)).toBe(true);
     const claimed = (await store.read()).timelines?.modRevision ?? 0;
     client.failOnce('transact', 'lost answer');
-    expect(await store.unclaimTimeline(moved, claimed)).toBe(true);
+    expect(await store.releaseTimeline(moved, claimed)).toBe(true);
     client.failOnce('transact', 'lost answer');
     expect(await store.resign(moved, MARKER, STATUS)).toBe(true);
     expect(await store.read()).toMatchObject({ leader: null, handover: MARKER });

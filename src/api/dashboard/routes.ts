@@ -1,7 +1,7 @@
 /** Serves the dashboard's files, which `npm run build` writes to dist/dashboard. */
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { ownFile } from '../../base/assets.ts';
+import { packageFile } from '../../base/assets.ts';
 import { type Reply, reply } from '../operator.ts';
 import type { ReadRoute } from '../route.ts';
 
@@ -36,7 +36,7 @@ type ReadAsset = (file: string) => Promise<string>;
 
 /** Starts from the launcher: a search for dist/ itself could leave a checkout that is not built. */
 async function readBuilt(file: string): Promise<string> {
-  const launcher = ownFile('bin/tenure');
+  const launcher = packageFile('bin/tenure');
   if (launcher === null) throw new Error('bin/tenure is missing');
   return readFile(join(launcher, '../../dist/dashboard', file), 'utf8');
 }

@@ -5,9 +5,9 @@
 
 import { z } from 'zod';
 import { messageOf } from '../../base/errors.ts';
-import { whyLeftOut } from '../../core/election/failsafe-exclusion.ts';
+import { whyExcludedByFailsafe } from '../../core/election/failsafe-exclusion.ts';
 import { primaryWithoutDaemon } from '../../core/election/live-primary.ts';
-import { isOver } from '../../core/election/requested-candidate.ts';
+import { isRequestFinished } from '../../core/election/requested-candidate.ts';
 import type { ClusterView, FailoverRequest, Member, PeerFacts } from '../../core/model/model.ts';
 import type { Settings } from '../../core/model/settings.ts';
 import { candidateProblem } from '../../core/operations/switchover.ts';
@@ -100,7 +100,7 @@ async function changeLeader(
 
 /** While nobody leads nothing comes of it by itself: the operator may want another member, or none. */
 function isInProgress(pending: FailoverRequest, { leader }: ClusterView): boolean {
-  return leader !== null && pending.scheduledAt === null && !isOver(pending, leader);
+  return leader !== null && pending.scheduledAt === null && !isRequestFinished(pending, leader);
 }
 
 /** One hand-over at a time: a second request must not take the first one's place (field D71). */
@@ -165,7 +165,7 @@ async function refusedNow(
     if (!cluster.members.some(({ name }) => name === candidate))
       return reply(412, 'candidate does not exists');
     const vacant = cluster.leader === null && cluster.handover === null;
-    const leftOut = vacant ? whyLeftOut(candidate, settings, cluster) : null;
+    const leftOut = vacant ? whyExcludedByFailsafe(candidate, settings, cluster) : null;
     const alive = vacant && settings.paused ? livingPrimary(operator, cluster, candidate) : null;
     const why = leftOut ?? alive;
     if (why !== null) return reply(412, `${action} is not possible: ${why}`);

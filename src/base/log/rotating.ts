@@ -46,7 +46,7 @@ export class RotatingFile implements Target {
   }
 
   /** Rotates the files. If renaming fails, logging continues in the current file. */
-  async turn(): Promise<void> {
+  async rotate(): Promise<void> {
     // Reset even on failure, or every write would retry and shift the older files again.
     this.#size = 0;
     for (let number = this.#options.kept; number > 0; number--) {

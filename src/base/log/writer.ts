@@ -20,13 +20,13 @@ export interface Target {
   readonly fd: number;
   /** Whether the file must be rotated before `bytes` more are written. */
   isFull(bytes: number): boolean;
-  turn(): Promise<void>;
+  rotate(): Promise<void>;
   wrote(bytes: number): void;
 }
 
 /** A destination that is never rotated. */
 export function fixedTarget(fd: number): Target {
-  return { fd, isFull: () => false, turn: async () => undefined, wrote: () => undefined };
+  return { fd, isFull: () => false, rotate: async () => undefined, wrote: () => undefined };
 }
 
 export class FileWriter implements Sink {
@@ -86,7 +86,7 @@ export class FileWriter implements Sink {
     else if (!this.#target.isFull(piece.length)) this.#send(piece);
     else {
       const go = (): void => this.#send(piece);
-      this.#target.turn().then(go, go);
+      this.#target.rotate().then(go, go);
     }
   }
 

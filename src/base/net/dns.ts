@@ -51,7 +51,7 @@ function notFound(hostname: string): NodeJS.ErrnoException {
 }
 
 /** Caches resolved addresses for callers that cannot wait for a lookup. */
-export class HeardAddresses {
+export class AddressCache {
   readonly #clock: Clock;
   readonly #lookup: LookupFunction;
   readonly #names = new Map<string, { addresses: readonly string[]; readonly askedAt: number }>();

@@ -25,20 +25,20 @@ export interface PeerTls {
 }
 
 /** The method, body and credentials of a request that changes something. */
-export interface Sent {
+export interface RequestPayload {
   readonly method: string;
   readonly body: string;
   readonly credentials: Credentials;
   readonly headers?: Readonly<Record<string, string>>;
 }
 
-export interface Question {
+export interface MemberRequest {
   readonly url: URL;
   readonly tls: PeerTls;
   /** How long the caller waits. The server replies within that time with what it knows. */
   readonly patienceMs?: number;
   /** Absent: GET. */
-  readonly sent?: Sent;
+  readonly sent?: RequestPayload;
   readonly signal?: AbortSignal;
   /** Called when the TLS handshake has completed. */
   readonly onSecured?: () => void;
@@ -50,7 +50,7 @@ export interface Question {
  * @throws Error with a readable cause
  */
 export function exchange<T>(
-  question: Question,
+  question: MemberRequest,
   timeoutMs: number,
   read: (response: IncomingMessage) => Promise<T>,
 ): Promise<T> {
@@ -105,7 +105,13 @@ function explained(error: Error, { names }: PeerTls, hungUp: boolean): Error {
 /** Tells the server how long the client waits, in ms. */
 export const PATIENCE_HEADER = 'tenure-patience-ms';
 
-function open({ url, tls, sent, patienceMs, signal }: Question): ReturnType<typeof httpRequest> {
+function open({
+  url,
+  tls,
+  sent,
+  patienceMs,
+  signal,
+}: MemberRequest): ReturnType<typeof httpRequest> {
   const options = {
     agent: false,
     lookup,
@@ -124,7 +130,10 @@ function open({ url, tls, sent, patienceMs, signal }: Question): ReturnType<type
   return httpsRequest(url, { ...options, ...material, rejectUnauthorized: !insecure });
 }
 
-function headersOf({ body, credentials }: Sent): Readonly<Record<string, string | number>> {
+function headersOf({
+  body,
+  credentials,
+}: RequestPayload): Readonly<Record<string, string | number>> {
   const length = { 'content-length': Buffer.byteLength(body) };
   if (credentials === null) return length;
   const pair = Buffer.from(`${credentials.username}:${credentials.password}`).toString('base64');

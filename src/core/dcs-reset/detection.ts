@@ -8,7 +8,7 @@ export type SeenKey = Pick<LeaderKey, 'leaseId' | 'modRevision'>;
 const LEADER_KEYS_KEPT = 50;
 
 /** What this daemon has seen of etcd resets, that is, restores and replacements. */
-export interface StoreMemory {
+export interface EtcdResetMemory {
   /** The number of resets, from {@link ClusterView.replaced}. */
   readonly replaced: number;
   /** When the last reset was noticed; null if there was none. */
@@ -26,7 +26,7 @@ export interface StoreMemory {
   readonly highest: number;
 }
 
-export const FIRST_STORE: StoreMemory = {
+export const NO_ETCD_RESET: EtcdResetMemory = {
   replaced: 0,
   since: null,
   leader: null,
@@ -37,12 +37,12 @@ export const FIRST_STORE: StoreMemory = {
   highest: 0,
 };
 
-export function rememberStore(
-  store: StoreMemory,
+export function rememberEtcdReset(
+  store: EtcdResetMemory,
   lastLeader: string | null,
   now: number,
   cluster: Known<ClusterView>,
-): StoreMemory {
+): EtcdResetMemory {
   if (!cluster.known) return store;
   const { replaced = 0, leader, timelines } = cluster.value;
   const claimed = timelines?.claims.at(-1)?.[0] ?? 0;
@@ -72,12 +72,12 @@ export function rememberStore(
  * names a successor. That successor may still be leading, cut off from this etcd (rule S1).
  */
 export function rememberBackup(
-  store: StoreMemory,
+  store: EtcdResetMemory,
   name: string,
   successor: string | null,
   now: number,
   cluster: Known<Pick<ClusterView, 'leader'>>,
-): StoreMemory {
+): EtcdResetMemory {
   const leader = cluster.known ? cluster.value.leader : null;
   if (successor === null || store.since !== null || leader?.name !== name) return store;
   return { ...store, since: now, leader: successor, leaderKey: leader.modRevision };

@@ -3,7 +3,11 @@
 import { requestedFailover } from '../election/requested-candidate.ts';
 import { COMING_BACK_MS } from '../memory/former-members.ts';
 import type { Decision, Observation } from '../model/model.ts';
-import { followsStranger, STRANGE_STORE, successorOf } from '../replica/identity.ts';
+import {
+  followsUnknownPrimary,
+  successorOf,
+  UNKNOWN_PRIMARY_MESSAGE,
+} from '../replica/identity.ts';
 import {
   decision,
   leaderlessMs,
@@ -35,7 +39,7 @@ export function awaitMembers(situation: Situation): Decision | null {
   return decision(
     observation,
     'campaign.wait-for-members',
-    "etcd lost the cluster'situation keys while this daemon was down or disconnected; waiting briefly for members that may be on a later timeline",
+    "etcd lost the cluster's keys while this daemon was down or disconnected; waiting briefly for members that may be on a later timeline",
     [],
     left,
   );
@@ -61,7 +65,7 @@ function leftInPause(situation: Situation): number {
 }
 
 /** Only a primary restores `/initialize` in an emptied etcd at first, so a standby waits for it (field D20). */
-export function wipedStore(situation: Situation): Decision | null {
+export function awaitPrimaryInEmptiedEtcd(situation: Situation): Decision | null {
   const { observation, cluster } = situation;
   if (
     cluster.initialize.kind === 'initialized' ||
@@ -69,10 +73,16 @@ export function wipedStore(situation: Situation): Decision | null {
     observation.postgres.dataDirectory.kind !== 'cluster'
   )
     return null;
-  if (followsStranger(observation, cluster, observation.memory)) {
+  if (followsUnknownPrimary(observation, cluster, observation.memory)) {
     const successor = successorOf(observation.postgres, observation.memory.succeeded);
     const why = successor === null ? '' : `${successor} replaced this member as the leader; `;
-    return decision(observation, 'campaign.wiped-store', `${why}${STRANGE_STORE}`, [], 1000);
+    return decision(
+      observation,
+      'campaign.wiped-store',
+      `${why}${UNKNOWN_PRIMARY_MESSAGE}`,
+      [],
+      1000,
+    );
   }
   if (leaderlessMs(situation) >= primaryWaitMs(observation)) return null;
   return decision(
@@ -107,7 +117,7 @@ export function restoreInitialize(situation: Situation): Decision | null {
  * If all members restarted with an emptied etcd, no record of their LSNs is left. A live member whose PostgreSQL is not
  * up yet may have been the last leader, so it gets one `ttl` from the return of `/initialize` to report its LSN.
  */
-export function awaitUnheard(situation: Situation): Decision | null {
+export function awaitUnreportedLsn(situation: Situation): Decision | null {
   const { observation, cluster } = situation;
   const { status, history, members } = cluster;
   if (status.optime !== null || history !== null || !runsAsStandby(situation)) return null;
@@ -124,7 +134,7 @@ export function awaitUnheard(situation: Situation): Decision | null {
   return decision(
     observation,
     'campaign.unheard',
-    `delaying the leader race: etcd lost the cluster'situation keys, and ${unanswered.name} may be ahead but has not reported its LSN yet`,
+    `delaying the leader race: etcd lost the cluster's keys, and ${unanswered.name} may be ahead but has not reported its LSN yet`,
     [],
     SOON_MS,
   );

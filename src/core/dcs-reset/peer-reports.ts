@@ -4,7 +4,7 @@
  */
 
 import type { ClusterView } from '../model/cluster.ts';
-import type { PeerWord, Told } from '../model/dcs-records.ts';
+import type { PeerReport, RememberedPeerReport } from '../model/dcs-records.ts';
 import type { Known } from '../model/known.ts';
 import type { Memory } from '../model/memory.ts';
 import type { Observation, PeerFacts } from '../model/model.ts';
@@ -20,10 +20,10 @@ interface Answers {
 /** Peers reject a restored etcd for at most one `ttl`, and then need some time to return. */
 const TTLS_KEPT = 2;
 
-export function rememberTold(
-  before: readonly Told[],
+export function rememberPeerReports(
+  before: readonly RememberedPeerReport[],
   { now, cluster, peers, settings }: Answers,
-): readonly Told[] {
+): readonly RememberedPeerReport[] {
   if (!cluster.known) return before;
   const view = cluster.value;
   const received = peers.flatMap(({ name, told, toldAt }) =>
@@ -40,7 +40,7 @@ export function rememberTold(
 }
 
 /** A report is worth keeping only if it shows a recent reset, or a leader, reservation or `/sync` that etcd lacks. */
-function addsToEtcd(report: PeerWord, view: ClusterView, ttlMs: number): boolean {
+function addsToEtcd(report: PeerReport, view: ClusterView, ttlMs: number): boolean {
   const { claimed = 0, sync, leadsMs, newStore } = report;
   if (newStore !== undefined && newStore.ms < ttlMs) return true;
   if (leadsMs !== undefined && view.leader === null) return true;
@@ -52,7 +52,7 @@ function addsToEtcd(report: PeerWord, view: ClusterView, ttlMs: number): boolean
  * Adds the last reports of peers that did not answer, or were not queried because they have no member key. A peer that
  * led by a proven lease may accept writes until that lease ends, although etcd has no record of it (rule S1).
  */
-export function withTold(
+export function withRememberedReports(
   peers: readonly PeerFacts[],
   { told: remembered }: Pick<Memory, 'told'>,
   now: number,
@@ -80,7 +80,7 @@ export function withTold(
 /** Within this time, a member that still relies on the state before an etcd reset has read the new state. */
 export const NOTICED_MS = 5000;
 
-export interface FormerStore {
+export interface LeadershipBeforeReset {
   /** When the leadership from before the reset has certainly ended. */
   readonly until: number;
   /** The leader before the reset, if known. */
@@ -91,19 +91,19 @@ export interface FormerStore {
  * The leadership from before an etcd reset; null if there was no reset or its leases have expired. Peer reports count
  * too, because a daemon that has just started saw no reset, and the old leader may still accept writes (rule S1).
  */
-export function formerStore({
+export function leadershipBeforeReset({
   now,
   cluster,
   peers,
   settings: { ttlMs },
   memory,
-}: Observation): FormerStore | null {
+}: Observation): LeadershipBeforeReset | null {
   // A released timeline reservation is no sign of a reset.
   const { since, leader, highest } = memory.store;
   const recorded = cluster.known ? (recordedTimeline(cluster.value) ?? 0) : 0;
   const noticed = (memory.leaderlessSince ?? now) + Math.min(ttlMs, NOTICED_MS);
   const own = since === null ? [] : [{ until: since + ttlMs, leader }];
-  const stores = peers.flatMap(({ told }): readonly FormerStore[] => {
+  const stores = peers.flatMap(({ told }): readonly LeadershipBeforeReset[] => {
     const { newStore, claimed = 0, holder = null } = told ?? {};
     if (newStore !== undefined && newStore.ms < ttlMs)
       return [{ until: now - newStore.ms + ttlMs, leader: newStore.leader }];

@@ -13,7 +13,7 @@ import { newestSync } from '../sync/eligibility.ts';
 import { recordedTimeline } from '../timeline/reservations.ts';
 import { isAmong } from './detection.ts';
 import { mayBeOvertaken, READING_AGAIN } from './overtaken-read.ts';
-import { formerStore } from './peer-reports.ts';
+import { leadershipBeforeReset } from './peer-reports.ts';
 
 const SOON_MS = 200;
 
@@ -26,7 +26,7 @@ export function hasLapsed({ memory, lease }: Pick<Observation, 'memory' | 'lease
  * Handles a restored leader key that names this member. A primary within its deadline keeps the key. Any other member
  * may have lost it since the backup, so it deletes the key and joins the leader race.
  */
-export function returnBackupKey(situation: Situation): Decision | null {
+export function resolveOwnRestoredKey(situation: Situation): Decision | null {
   const { observation, cluster, ours } = situation;
   const { leader } = cluster;
   const { since, leaderKey } = observation.memory.store;
@@ -139,7 +139,7 @@ function laterElection({ observation, cluster, sql }: Situation): string | null 
 
 /** Delays the leader race until the leader from before the reset has certainly stopped, or reports that it has. */
 export function awaitFormerLeader({ observation }: Situation): Decision | null {
-  const former = formerStore(observation);
+  const former = leadershipBeforeReset(observation);
   if (former === null) return null;
   const { until, leader } = former;
   const { peers, name, now } = observation;
@@ -162,6 +162,10 @@ export function awaitFormerLeader({ observation }: Situation): Decision | null {
 }
 
 /** etcd was reset less than one `ttl` ago, so an election needs the responses of all members. */
-export function isNewStore({ store }: Pick<Memory, 'store'>, now: number, ttlMs: number): boolean {
+export function wasRecentlyReset(
+  { store }: Pick<Memory, 'store'>,
+  now: number,
+  ttlMs: number,
+): boolean {
   return store.since !== null && now < store.since + ttlMs;
 }

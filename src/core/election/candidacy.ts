@@ -6,8 +6,8 @@ import type { ClusterView, Handover, Member, PeerFacts } from '../model/model.ts
 import type { ReplayLag } from '../model/replay-obstacle.ts';
 import type { Settings } from '../model/settings.ts';
 import { staysOutOfRace } from '../model/tags.ts';
-import { activeSync, isBefore } from '../sync/eligibility.ts';
-import { claimedElsewhere, recordedTimeline } from '../timeline/reservations.ts';
+import { activeSync, syncPredates } from '../sync/eligibility.ts';
+import { newestPeerReservation, recordedTimeline } from '../timeline/reservations.ts';
 
 export interface Candidacy {
   readonly eligible: boolean;
@@ -36,11 +36,11 @@ export interface CandidateSituation {
   /** How long the leader key has been free, ms. */
   readonly leaderlessMs: number;
   /** Time since the first winner after the last switchover lost the key without being promoted; 0 if none did. */
-  readonly unmetFloorMs: number;
+  readonly unmetShutdownLsnMs: number;
   /** How long this member's own key has existed. It is short after an etcd outage. */
   readonly memberMs: number;
   /** This member could not reach etcd less than one ttl ago, so other members may be about to reconnect too. */
-  readonly wasBlind: boolean;
+  readonly hadRecentEtcdOutage: boolean;
   /** The timelines that this member was elected for, according to its state file. */
   readonly promotedHere: readonly number[];
   /** The last leader that this member saw. `timeline` is the one it published, and is set only for Patroni. */
@@ -73,7 +73,8 @@ export function neverLeads(
   const here = situation.cluster.members.some((member) => member.name === name);
   // After an outage of its own, this member allows two: it may have been frozen for almost a ttl and kept its key.
   const patienceMs =
-    (situation.wasBlind || refusesRestoredEtcd(name, situation) ? 2 : 1) * situation.settings.ttlMs;
+    (situation.hadRecentEtcdOutage || refusesRestoredEtcd(name, situation) ? 2 : 1) *
+    situation.settings.ttlMs;
   return !here && Math.min(situation.leaderlessMs, situation.memberMs) > patienceMs;
 }
 
@@ -83,7 +84,8 @@ export function neverLeads(
  */
 export function answerOf(name: string, situation: CandidateSituation): Answered | null {
   const { answer, told } = situation.peers.find((peer) => peer.name === name) ?? {};
-  const reads = situation.wasBlind || (told?.readMs ?? 0) <= longestReadGapMs(situation.settings);
+  const reads =
+    situation.hadRecentEtcdOutage || (told?.readMs ?? 0) <= longestReadGapMs(situation.settings);
   return answer?.known === true && reads ? answer.value : null;
 }
 
@@ -111,11 +113,12 @@ export function outgrewSync(situation: CandidateSituation): boolean {
   if (sync === null || sync.leader === null || !situation.promotedHere.includes(timeline))
     return false;
   const claimed = (situation.cluster.timelines?.claims ?? []).map(([number]) => number);
-  const later = [...claimed, claimedElsewhere(situation.peers)].filter(
+  const later = [...claimed, newestPeerReservation(situation.peers)].filter(
     (number) => number > timeline,
   );
   if (later.some((number) => !situation.promotedHere.includes(number))) return false;
   const former = answerOf(sync.leader, situation);
-  if (former?.timeline !== timeline || !isBefore(timeline, sync, situation.cluster)) return false;
+  if (former?.timeline !== timeline || !syncPredates(timeline, sync, situation.cluster))
+    return false;
   return former.inRecovery && !former.receiving && former.position < lsn;
 }

@@ -17,13 +17,13 @@ import {
   activeSync,
   ballot,
   electors,
-  holdsEnd,
-  isBefore,
+  hasShutdownLsn,
   isSynchronous,
-  vouched,
+  syncEligibility,
+  syncPredates,
 } from '../sync/eligibility.ts';
-import { startingHeir } from '../timeline/reservations.ts';
-import { counts, isAfterSync, unrecordedTimeline } from '../timeline/unrecorded.ts';
+import { startingPeerOnLaterTimeline } from '../timeline/reservations.ts';
+import { isAfterSync, isComparableTimeline, unrecordedTimeline } from '../timeline/unrecorded.ts';
 import {
   answerOf,
   type Candidacy,
@@ -35,12 +35,12 @@ import {
   wait,
   yes,
 } from './candidacy.ts';
-import { isLeftOut, whyLeftOut } from './failsafe-exclusion.ts';
+import { isExcludedByFailsafe, whyExcludedByFailsafe } from './failsafe-exclusion.ts';
 import { supportsFastForward, type WalSource } from './fast-forward.ts';
 import { livePrimary } from './live-primary.ts';
 import { awaitBetterCandidate, betterCandidate, furthestPeer } from './preferred.ts';
-import { successor } from './requested-candidate.ts';
-import { belowUnmetFloor } from './shutdown-lsn.ts';
+import { patroniSwitchoverCandidate } from './requested-candidate.ts';
+import { behindUnmetShutdownLsn } from './shutdown-lsn.ts';
 
 /** Whether this member may take the free leader key. The first check that returns a result decides. */
 export function candidacy(given: CandidateSituation): Candidacy {
@@ -51,7 +51,7 @@ export function candidacy(given: CandidateSituation): Candidacy {
     requestedMember(situation) ??
     unrecordedTimeline(situation) ??
     behindShutdownLsn(situation) ??
-    belowUnmetFloor(situation) ??
+    behindUnmetShutdownLsn(situation) ??
     namedCandidate(situation) ??
     tooFewVotes(situation) ??
     lagging(situation) ??
@@ -80,7 +80,7 @@ export function fastForwardSource(situation: CandidateSituation): WalSource | nu
 }
 
 /** Advice for an operator who knows that the missing members will not return. */
-export const OVERRIDE =
+export const MANUAL_FAILOVER_ADVICE =
   'if the members with more WAL are permanently lost, a manual failover to a named member overrides this';
 
 function barred(situation: CandidateSituation): Candidacy | null {
@@ -95,19 +95,19 @@ function barred(situation: CandidateSituation): Candidacy | null {
   // In failsafe mode the leader may still run without having asked this member. A manual failover may lose data but
   // must not create two primaries, so it overrides this check only after the leader has released the key.
   const leftOut =
-    requested !== name || handover === null ? whyLeftOut(name, settings, cluster) : null;
+    requested !== name || handover === null ? whyExcludedByFailsafe(name, settings, cluster) : null;
   if (leftOut !== null) return no(leftOut);
   // An operator who names this member accepts the loss of commits (field D37).
   const hasAllCommits =
-    vouched(name, situation) !== 'no' ||
-    holdsEnd(handover, situation.position) ||
+    syncEligibility(name, situation) !== 'no' ||
+    hasShutdownLsn(handover, situation.position) ||
     replacesSyncStandby(situation);
   if (requested !== name && !hasAllCommits && !outgrewSync(situation)) {
     // The reason lists the members of /sync, because their keys may be gone and the operator has to find them.
     const sync = activeSync(situation);
     const named = sync === null ? '' : electors(sync).join(', ');
     return no(
-      `this member may lack confirmed commits: synchronous mode allows ${named ? `only ${named}` : 'no member'} to be promoted (see /sync in etcd); ${OVERRIDE}`,
+      `this member may lack confirmed commits: synchronous mode allows ${named ? `only ${named}` : 'no member'} to be promoted (see /sync in etcd); ${MANUAL_FAILOVER_ADVICE}`,
     );
   }
   return null;
@@ -122,7 +122,7 @@ function replacesSyncStandby(situation: CandidateSituation): boolean {
   const sync = activeSync(situation);
   if (sync === null || sync.unreadable === true || !supportsFastForward(own, cluster)) return false;
   // An outdated /sync says nothing about the commits of a later leader.
-  if (sync.former !== undefined || isBefore(position.timeline, sync, cluster)) return false;
+  if (sync.former !== undefined || syncPredates(position.timeline, sync, cluster)) return false;
   const sameTimeline = peers.filter(
     ({ name, answer }) =>
       answer.known &&
@@ -159,7 +159,8 @@ function behindPrimary({ name, peers, handover }: CandidateSituation): Candidacy
 /** In a manual failover the operator accepts data loss, so neither lag nor a peer that is ahead stops the candidate. */
 function requestedMember(situation: CandidateSituation): Candidacy | null {
   const { requested, name, handover } = situation;
-  if (requested === null || (handover === null && isLeftOut(requested, situation))) return null;
+  if (requested === null || (handover === null && isExcludedByFailsafe(requested, situation)))
+    return null;
   if (requested === name) return yes('an operator asked for a failover to this member');
   // The candidate could not be promoted and has released the leader key.
   if (requested === handover?.leader && handover.floorLsn === null) return null;
@@ -184,7 +185,11 @@ function behindShutdownLsn(situation: CandidateSituation): Candidacy | null {
     activeSync(situation) === null;
   const holder = cluster.members.find((member) => {
     if (member.name === name || member.leaseId === null || !mayLead(member)) return false;
-    if (vouched(member.name, situation) === 'no' || isLeftOut(member.name, situation)) return false;
+    if (
+      syncEligibility(member.name, situation) === 'no' ||
+      isExcludedByFailsafe(member.name, situation)
+    )
+      return false;
     if (planned && [leader, candidate].includes(member.name)) return true;
     if (member.name === leader) return false;
     const answer = peers.find((peer) => peer.name === member.name)?.answer;
@@ -208,11 +213,11 @@ const NAMED_ALIVE_MS = 5000;
 
 /** The named candidate has not taken the key in time, and this member has the shutdown checkpoint too. */
 function candidateTimedOut({ leaderlessMs, handover, position }: CandidateSituation): boolean {
-  return leaderlessMs > NAMED_ALIVE_MS && holdsEnd(handover, position);
+  return leaderlessMs > NAMED_ALIVE_MS && hasShutdownLsn(handover, position);
 }
 
 /** Whether another member is the named candidate, has a live member key, and still has its head start. */
-export function awaitsNamed(
+export function awaitsNamedCandidate(
   handover: Handover | null,
   cluster: ClusterView,
   name: string,
@@ -235,8 +240,8 @@ function namedCandidate(situation: CandidateSituation): Candidacy | null {
   // The named candidate still needs votes unless it has the shutdown checkpoint.
   if (candidate === name && needsVotes(situation)) return null;
   if (candidate === name) return yes('the previous leader named this member as the candidate');
-  if (isLeftOut(candidate, situation)) return null;
-  if (awaitsNamed(handover, cluster, name, leaderlessMs))
+  if (isExcludedByFailsafe(candidate, situation)) return null;
+  if (awaitsNamedCandidate(handover, cluster, name, leaderlessMs))
     return wait(`${candidate} is the named candidate`);
   const answer = answerOf(candidate, situation);
   // The candidate may have been given the nofailover tag since it was named.
@@ -247,8 +252,8 @@ function namedCandidate(situation: CandidateSituation): Candidacy | null {
 
 /** A member with the shutdown checkpoint has every commit. Any other member may need the votes of `/sync`. */
 function needsVotes({ name, settings, cluster, handover, position }: CandidateSituation): boolean {
-  if (vouched(name, { settings, cluster }) !== 'by votes') return false;
-  return !holdsEnd(handover, position);
+  if (syncEligibility(name, { settings, cluster }) !== 'by votes') return false;
+  return !hasShutdownLsn(handover, position);
 }
 
 function tooFewVotes(situation: CandidateSituation): Candidacy | null {
@@ -265,7 +270,7 @@ function tooFewVotes(situation: CandidateSituation): Candidacy | null {
   const soon =
     answering.length >= needed && situation.leaderlessMs <= awaitOthersMs(situation.settings.ttlMs);
   return wait(
-    `only ${of} from members of /sync: ${[...missing, ...(soon ? [] : [OVERRIDE])].join('; ')}`,
+    `only ${of} from members of /sync: ${[...missing, ...(soon ? [] : [MANUAL_FAILOVER_ADVICE])].join('; ')}`,
   );
 }
 
@@ -292,7 +297,7 @@ function lagging({
   const lag = optime - position.lsn;
   if (lag <= settings.maximumLagOnFailover) return null;
   return wait(
-    `this member is ${lag} bytes behind the leader's last published LSN, more than maximum_lag_on_failover ${settings.maximumLagOnFailover}; ${OVERRIDE}`,
+    `this member is ${lag} bytes behind the leader's last published LSN, more than maximum_lag_on_failover ${settings.maximumLagOnFailover}; ${MANUAL_FAILOVER_ADVICE}`,
   );
 }
 
@@ -328,23 +333,23 @@ function isOnOlderTimeline(
 function behindPeer(situation: CandidateSituation): Candidacy | null {
   const { name, position, cluster, peers, settings, handover } = situation;
   const patientMs = Math.min(settings.ttlMs, NAMED_ALIVE_MS);
-  const first = situation.leaderlessMs <= patientMs ? successor(cluster) : null;
+  const first = situation.leaderlessMs <= patientMs ? patroniSwitchoverCandidate(cluster) : null;
   for (const peer of peers) {
     const answer = answerOf(peer.name, situation);
     if (answer === null || neverLeads(peer.name, answer, situation)) continue;
-    if (isLeftOut(peer.name, situation)) continue;
+    if (isExcludedByFailsafe(peer.name, situation)) continue;
     // A leader that released the key without a shutdown LSN cannot run a primary.
     if (peer.name === handover?.leader && handover.floorLsn === null) continue;
     // The old leader may be ahead only by WAL that was never acknowledged.
     const { tags, position: lsn, timeline } = answer;
     const theirs = { timeline: timeline ?? position.timeline, lsn };
     const sync = activeSync(situation);
-    const unnamed = vouched(peer.name, situation) === 'no' || peer.name === sync?.leader;
+    const unnamed = syncEligibility(peer.name, situation) === 'no' || peer.name === sync?.leader;
     if (unnamed && !isAfterSync(theirs.timeline, situation)) continue;
-    if (!counts(theirs.timeline, situation)) continue;
+    if (!isComparableTimeline(theirs.timeline, situation)) continue;
     // With quorum 0, this member votes only by disconnecting for a peer that is ahead. That peer cannot win a tie.
     const cannotWinTie =
-      vouched(peer.name, situation) === 'by votes' && activeSync(situation)?.quorum === 0;
+      syncEligibility(peer.name, situation) === 'by votes' && activeSync(situation)?.quorum === 0;
     if (isAhead(theirs, position)) {
       const why = `${peer.name} is ahead at ${at(theirs)}, this member is at ${at(position)}`;
       const moving = cannotWinTie || theirs.timeline === position.timeline;
@@ -374,20 +379,20 @@ function behindPeer(situation: CandidateSituation): Candidacy | null {
 function behindSilentPeer(situation: CandidateSituation): Candidacy | null {
   const { position, cluster, peers, name, leaderlessMs, settings, handover } = situation;
   if (leaderlessMs > awaitOthersMs(settings.ttlMs) || activeSync(situation) !== null) return null;
-  const starting = startingHeir(position, cluster, peers);
+  const starting = startingPeerOnLaterTimeline(position, cluster, peers);
   if (starting !== null)
     return wait(`${starting} may be on a later timeline, and its PostgreSQL is not up yet`);
   const silent = cluster.members.find((member) => {
     // The member that released the leader key is not waited for.
     if (member.name === name || member.name === handover?.leader) return false;
-    if (!mayLead(member) || isLeftOut(member.name, situation)) return false;
+    if (!mayLead(member) || isExcludedByFailsafe(member.name, situation)) return false;
     const answer = peers.find((peer) => peer.name === member.name)?.answer;
     if (answer === undefined || answerOf(member.name, situation) !== null) return false;
     if (answer.known && neverLeads(member.name, answer.value, situation)) return false;
     const { timeline, position: lsn } = answer.known ? answer.value : member;
     if (lsn === null) return false;
     const theirs = { timeline: timeline ?? position.timeline, lsn };
-    return counts(theirs.timeline, situation) && isAhead(theirs, position);
+    return isComparableTimeline(theirs.timeline, situation) && isAhead(theirs, position);
   });
   if (silent === undefined) return null;
   return peers.some((peer) => peer.name === silent.name && peer.answer.known)

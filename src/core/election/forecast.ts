@@ -8,7 +8,7 @@ import { awaitOthersMs } from '../model/timing.ts';
 import { memberNamed } from '../situation.ts';
 import { newestSync } from '../sync/eligibility.ts';
 import { answerOf, type Candidacy, type CandidateSituation, no, yes } from './candidacy.ts';
-import { candidacy, fastForwardSource, OVERRIDE } from './candidates.ts';
+import { candidacy, fastForwardSource, MANUAL_FAILOVER_ADVICE } from './candidates.ts';
 import { requestedFailover, requestedInPause } from './requested-candidate.ts';
 
 export interface Forecast {
@@ -68,7 +68,7 @@ export function forecastFailover(
     const alone = check(name, winner === null ? vacancy : withoutRivals(name, vacancy), lastMs);
     const { why } = alone.eligible ? check(name, vacancy, decidedMs) : alone;
     const reason = why
-      .replace(`; ${OVERRIDE}`, '')
+      .replace(`; ${MANUAL_FAILOVER_ADVICE}`, '')
       .replace(
         `${cluster.leader?.name} has no member key`,
         `${cluster.leader?.name} would be lost`,
@@ -100,9 +100,9 @@ function check(name: string, vacancy: Vacancy, leaderlessMs: number): Candidacy 
     handover: validHandover({ observation: { memory: { lastLeader }, peers }, cluster }),
     requested: settings.paused ? requestedInPause(cluster) : requestedFailover(cluster),
     leaderlessMs,
-    unmetFloorMs: leaderlessMs,
+    unmetShutdownLsnMs: leaderlessMs,
     memberMs: Number.POSITIVE_INFINITY,
-    wasBlind: false,
+    hadRecentEtcdOutage: false,
     promotedHere: [],
     lastLeader,
     watchdogFailure: watchdogFailed ? 'the watchdog cannot be used' : null,

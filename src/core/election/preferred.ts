@@ -1,17 +1,20 @@
 /** Applies the ranking of candidates and the choice of a fast-forward source to the leader race. */
 import { awaitOthersMs } from '../model/timing.ts';
 import { memberNamed, upstreamOf } from '../situation.ts';
-import { activeSync, electors, isSynchronous, vouched } from '../sync/eligibility.ts';
+import { activeSync, electors, isSynchronous, syncEligibility } from '../sync/eligibility.ts';
 import { includesName } from '../sync/quorum.ts';
 import { answerOf, type Candidacy, type CandidateSituation, neverLeads } from './candidacy.ts';
-import { isLeftOut } from './failsafe-exclusion.ts';
+import { isExcludedByFailsafe } from './failsafe-exclusion.ts';
 import { supportsFastForward, type WalSource } from './fast-forward.ts';
 import { bestContenders, type Contender, whyPreferred } from './ranking.ts';
-import { successor } from './requested-candidate.ts';
+import { patroniSwitchoverCandidate } from './requested-candidate.ts';
 
 /** Null: this member is among the best candidates. */
 export function betterCandidate(situation: CandidateSituation): string | null {
-  if (situation.settings.standbyCluster || successor(situation.cluster) === situation.name)
+  if (
+    situation.settings.standbyCluster ||
+    patroniSwitchoverCandidate(situation.cluster) === situation.name
+  )
     return null;
   const own: Contender = {
     name: situation.name,
@@ -47,12 +50,16 @@ function rival(name: string, situation: CandidateSituation): Contender[] {
   const { cluster, handover, position } = situation;
   const [answer, member] = [answerOf(name, situation), memberNamed(cluster, name)];
   if (answer === null || member === null || answer.timeline !== position.timeline) return [];
-  if (!answer.inRecovery || neverLeads(name, answer, situation) || isLeftOut(name, situation))
+  if (
+    !answer.inRecovery ||
+    neverLeads(name, answer, situation) ||
+    isExcludedByFailsafe(name, situation)
+  )
     return [];
   // The member that released the leader key, or last led, is not waited for.
   if (name === handover?.leader || name === activeSync(situation)?.leader) return [];
   const fastForwards = supportsFastForward(name, cluster);
-  if (vouched(name, situation) === 'no' && !fastForwards) return [];
+  if (syncEligibility(name, situation) === 'no' && !fastForwards) return [];
   const { position: lsn, replay, tags } = answer;
   const listed = activeSync(situation) === null || isSynchronous(name, cluster);
   return [{ name, lsn, replay, priority: tags.failoverPriority, listed, fastForwards }];

@@ -10,10 +10,15 @@
  * 5. A stopped PostgreSQL is started as a standby, so that it can take part.
  */
 
-import { awaitMembers, awaitUnheard, restoreInitialize, wipedStore } from '../dcs-reset/emptied.ts';
+import {
+  awaitMembers,
+  awaitPrimaryInEmptiedEtcd,
+  awaitUnreportedLsn,
+  restoreInitialize,
+} from '../dcs-reset/emptied.ts';
 import { READING_AGAIN, reportedHandover } from '../dcs-reset/overtaken-read.ts';
 import { awaitFormerLeader } from '../dcs-reset/restored.ts';
-import { wasBlind } from '../memory/former-members.ts';
+import { hadRecentEtcdOutage } from '../memory/former-members.ts';
 import { failedPromotion } from '../memory/job-results.ts';
 import { validHandover } from '../memory/last-leader.ts';
 import { clusterTimeline } from '../model/history.ts';
@@ -23,8 +28,8 @@ import { standbyLsn } from '../model/wal-position.ts';
 import {
   decision,
   leaderlessMs,
+  prePromoteBackoffMs,
   type Rule,
-  refusalMs,
   runsAsPrimary,
   runsAsStandby,
   type Situation,
@@ -32,17 +37,17 @@ import {
 import { firstSlots } from '../slots/slots.ts';
 import { firstFreeTimeline, withRemoteTimelines } from '../standby-cluster/promotion.ts';
 import { beforePromotion } from '../sync/after-promotion.ts';
-import { activeSync, electors, holdsEnd } from '../sync/eligibility.ts';
+import { activeSync, electors, hasShutdownLsn } from '../sync/eligibility.ts';
 import { includesName } from '../sync/quorum.ts';
 import { nextTimeline } from '../timeline/reservations.ts';
 import { mayHaveTakenNext } from '../timeline/unrecorded.ts';
 import { backOff, backoffMs } from './backoff.ts';
 import type { Candidacy, CandidateSituation } from './candidacy.ts';
-import { awaitsNamed, candidacy, fastForwardSource } from './candidates.ts';
+import { awaitsNamedCandidate, candidacy, fastForwardSource } from './candidates.ts';
 import { failedFastForward, fastForward } from './fast-forward.ts';
 import { primaryWithoutDaemon } from './live-primary.ts';
 import { requestedFailover, requestedInPause } from './requested-candidate.ts';
-import { endOrphans, startStandby } from './start-as-standby.ts';
+import { killOrphansBeforeStart, startStandby } from './start-as-standby.ts';
 
 const SOON_MS = 250;
 /** Two members that are still replaying may each find the other one better for a moment. */
@@ -50,7 +55,7 @@ const YIELD_MS = 50;
 /** How soon to check whether the walreceiver has stopped. */
 const DISCONNECT_MS = 20;
 
-export const campaigning: readonly Rule[] = [
+export const leaderRaceRules: readonly Rule[] = [
   (situation) => orStartStandby(situation, awaitOwnLease(situation)),
   stopStalePrimary,
   awaitMembers,
@@ -59,16 +64,16 @@ export const campaigning: readonly Rule[] = [
   (situation) => orStartStandby(situation, awaitFormerLeader(situation)),
   (situation) => orStartStandby(situation, awaitOldLease(situation)),
   (situation) => orStartStandby(situation, awaitPausedLeader(situation)),
-  wipedStore,
+  awaitPrimaryInEmptiedEtcd,
   restoreInitialize,
-  awaitUnheard,
+  awaitUnreportedLsn,
   backOff,
   fetchMissingWal,
   disconnectToVote,
   sitOutAfterPrePromote,
   disconnectIfBehind,
   acquireIfEligible,
-  endOrphans,
+  killOrphansBeforeStart,
   startStandby,
   waitForServer,
 ];
@@ -85,7 +90,7 @@ function awaitOwnLease({ observation }: Situation): Decision | null {
  */
 function orStartStandby(situation: Situation, waits: Decision | null): Decision | null {
   if (waits === null || situation.cluster.initialize.kind !== 'initialized') return waits;
-  return endOrphans(situation) ?? startStandby(situation) ?? waits;
+  return killOrphansBeforeStart(situation) ?? startStandby(situation) ?? waits;
 }
 
 /** Stops a primary if the cluster has moved to a later timeline or has another primary (field D13). */
@@ -95,7 +100,7 @@ function stopStalePrimary(situation: Situation): Decision | null {
   const alive = observation.peers.find(
     (peer) => peer.answer.known && !peer.answer.value.inRecovery,
   );
-  const why = leftBehind(situation) ?? (alive && `${alive.name} runs as a primary too`);
+  const why = whyPrimaryIsOutdated(situation) ?? (alive && `${alive.name} runs as a primary too`);
   if (why === undefined) return null;
   return decision(
     observation,
@@ -107,7 +112,7 @@ function stopStalePrimary(situation: Situation): Decision | null {
 }
 
 /** Why this primary is outdated; null if no later timeline is known. */
-export function leftBehind({ observation, cluster, sql }: Situation): string | null {
+export function whyPrimaryIsOutdated({ observation, cluster, sql }: Situation): string | null {
   const own = sql?.timeline ?? null;
   if (own === null) return null;
   const recorded = clusterTimeline(cluster.history) ?? 0;
@@ -252,12 +257,16 @@ function ownFacts(situation: Situation): CandidateSituation | null {
     requested: observation.settings.paused ? requestedInPause(cluster) : requestedFailover(cluster),
     // Waits for better candidates count from the start of the race.
     leaderlessMs: Math.max(0, leaderlessMs(situation) - backoffMs(situation)),
-    unmetFloorMs: observation.now - (observation.memory.unmetFloor?.since ?? observation.now),
+    unmetShutdownLsnMs: observation.now - (observation.memory.unmetFloor?.since ?? observation.now),
     memberMs:
       observation.memory.memberSince === null
         ? 0
         : observation.now - observation.memory.memberSince,
-    wasBlind: wasBlind(observation.memory.members, observation.now, observation.settings.ttlMs),
+    hadRecentEtcdOutage: hadRecentEtcdOutage(
+      observation.memory.members,
+      observation.now,
+      observation.settings.ttlMs,
+    ),
     promotedHere: observation.memory.promotedHere,
     lastLeader: observation.memory.lastLeader,
     watchdogFailure: observation.watchdogFailure,
@@ -268,7 +277,7 @@ function ownFacts(situation: Situation): CandidateSituation | null {
 
 /** A recent promotion was refused or kept failing. */
 function sitsOut(observation: Observation): boolean {
-  return refusalMs(observation) !== null || failedPromotion(observation.memory) !== null;
+  return prePromoteBackoffMs(observation) !== null || failedPromotion(observation.memory) !== null;
 }
 
 function fetchMissingWal(situation: Situation): Decision | null {
@@ -384,9 +393,9 @@ function isCleanSwitchover(situation: Situation): boolean {
   if (handover === null || handover.floorLsn === null) return false;
   const { name } = situation.observation;
   if (handover.candidate !== name)
-    return awaitsNamed(handover, situation.cluster, name, leaderlessMs(situation));
+    return awaitsNamedCandidate(handover, situation.cluster, name, leaderlessMs(situation));
   const facts = sitsOut(situation.observation) ? null : ownFacts(situation);
-  return facts !== null && holdsEnd(handover, facts.position) && candidacy(facts).eligible;
+  return facts !== null && hasShutdownLsn(handover, facts.position) && candidacy(facts).eligible;
 }
 
 /** With quorum 0 a member of `/sync` needs no vote, but a standby outside it needs this member's. */
@@ -423,7 +432,7 @@ function disconnectIfBehind(situation: Situation): Decision | null {
 
 /** After `pre_promote` refused a promotion, this member leaves the leader key to the others for at least one ttl. */
 function sitOutAfterPrePromote(situation: Situation): Decision | null {
-  const left = refusalMs(situation.observation);
+  const left = prePromoteBackoffMs(situation.observation);
   if (left === null || !runsAsStandby(situation)) return null;
   return decision(
     situation.observation,

@@ -13,7 +13,7 @@ export function requestedFailover({ failover }: Pick<ClusterView, 'failover'>): 
 }
 
 /** A request that was written before this leader took the key is finished, whichever member it named. */
-export function isOver(
+export function isRequestFinished(
   request: { readonly modRevision: number },
   leader: { readonly createRevision: number },
 ): boolean {
@@ -24,7 +24,7 @@ export function isOver(
  * The candidate of a switchover from a Patroni leader. Patroni leaves no marker when it releases the leader key, so
  * only the request shows which member goes first.
  */
-export function successor({ failover, members }: Requests): string | null {
+export function patroniSwitchoverCandidate({ failover, members }: Requests): string | null {
   const former = members.find(({ name }) => name === failover?.leader);
   return former?.tenure === null ? (failover?.candidate ?? null) : null;
 }
@@ -38,5 +38,5 @@ export function requestedInPause(cluster: Requests): string | null {
   const named = requestedFailover(cluster);
   if (named !== null || failover === null || failover.scheduledAt !== null) return named;
   const role = members.find(({ name }) => name === failover.leader)?.role ?? '';
-  return ['demoted', 'replica'].includes(role) ? successor(cluster) : null;
+  return ['demoted', 'replica'].includes(role) ? patroniSwitchoverCandidate(cluster) : null;
 }

@@ -16,7 +16,7 @@ import {
   neverLeads,
   wait,
 } from './candidacy.ts';
-import { isLeftOut } from './failsafe-exclusion.ts';
+import { isExcludedByFailsafe } from './failsafe-exclusion.ts';
 
 /** The last switchover, if its marker is no longer current and no promotion has been recorded since. */
 function unmetFloor({ floor, handover, history }: ClusterView): Handover | null {
@@ -28,7 +28,7 @@ function unmetFloor({ floor, handover, history }: ClusterView): Handover | null 
  * Remembers when the leader key was first free again, so that a winner's repeated attempts neither end nor extend the
  * wait. A pause restarts the wait, because the old leader's PostgreSQL is not started during a pause.
  */
-export function rememberUnmetFloor(
+export function rememberUnmetShutdownLsn(
   before: Memory['unmetFloor'],
   {
     now,
@@ -46,8 +46,8 @@ export function rememberUnmetFloor(
  * The old leader gets one ttl to return, as if it had kept its key. Synchronous mode needs no wait, because a member
  * that `/sync` allows has every acknowledged commit.
  */
-export function belowUnmetFloor(situation: CandidateSituation): Candidacy | null {
-  const { position, name, cluster, unmetFloorMs, settings } = situation;
+export function behindUnmetShutdownLsn(situation: CandidateSituation): Candidacy | null {
+  const { position, name, cluster, unmetShutdownLsnMs: unmetFloorMs, settings } = situation;
   const { leader = name, floorLsn = null, timeline = null } = unmetFloor(cluster) ?? {};
   if (leader === name || floorLsn === null || timeline === null) return null;
   const hasShutdownLsn = !isAhead({ timeline, lsn: floorLsn }, position);
@@ -61,7 +61,8 @@ export function belowUnmetFloor(situation: CandidateSituation): Candidacy | null
 
 function cannotLead(name: string, situation: CandidateSituation): boolean {
   const member = situation.cluster.members.find((one) => one.name === name);
-  if (isLeftOut(name, situation) || (member !== undefined && !mayLead(member))) return true;
+  if (isExcludedByFailsafe(name, situation) || (member !== undefined && !mayLead(member)))
+    return true;
   const answer = answerOf(name, situation);
   return answer !== null && neverLeads(name, answer, situation);
 }

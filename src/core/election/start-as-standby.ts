@@ -1,16 +1,16 @@
 /** Starts a stopped PostgreSQL as a standby so that it can join the leader race (field D13). */
-import { pauseAfterEarlyEnds } from '../memory/crash-loop.ts';
+import { backoffAfterEarlyExits } from '../memory/crash-loop.ts';
 import type { Decision } from '../model/model.ts';
-import { awaitsHeir, pauseAfterFailure } from '../replica/bootstrap.ts';
+import { awaitsSuccessor, pauseAfterFailure } from '../replica/bootstrap.ts';
 import { decision, type Situation } from '../situation.ts';
-import { isStrayNeeded } from '../timeline/manual-promotion.ts';
+import { mayRaceAfterManualPromotion } from '../timeline/manual-promotion.ts';
 import { requestedFailover } from './requested-candidate.ts';
 
 const SOON_MS = 250;
 /** The longest delay before restarting a standby that keeps crashing. It is short, as that standby may have to lead. */
 const LEADERLESS_PAUSE_MS = 5000;
 
-export function endOrphans({ observation }: Situation): Decision | null {
+export function killOrphansBeforeStart({ observation }: Situation): Decision | null {
   if (observation.postgres.postmaster.kind !== 'none' || observation.postgres.orphans === 0)
     return null;
   return decision(
@@ -40,7 +40,7 @@ export function startStandby(situation: Situation): Decision | null {
   if (
     parted !== null &&
     requestedFailover(situation.cluster) !== observation.name &&
-    !isStrayNeeded(situation)
+    !mayRaceAfterManualPromotion(situation)
   )
     return decision(
       observation,
@@ -58,10 +58,10 @@ export function startStandby(situation: Situation): Decision | null {
       [],
       Math.min(pause, 1000),
     );
-  const early = pauseAfterEarlyEnds(observation, LEADERLESS_PAUSE_MS);
+  const early = backoffAfterEarlyExits(observation, LEADERLESS_PAUSE_MS);
   if (early !== null)
     return decision(observation, 'campaign.start-standby', early.why, [], Math.min(early.ms, 1000));
-  if (awaitsHeir(situation))
+  if (awaitsSuccessor(situation))
     return decision(
       observation,
       'campaign.start-standby',

@@ -10,7 +10,7 @@ import { mayLead } from './candidacy.ts';
 type SyncSettings = Pick<Settings, 'synchronousMode'>;
 
 /** The running members that may be promoted and, in synchronous mode, are in `/sync`. The best one comes first. */
-export function handoverCandidates(
+export function rankedFailoverCandidates(
   cluster: ClusterView,
   leader: string,
   settings: SyncSettings,
@@ -36,18 +36,21 @@ export function failoverPossible(
   settings: SyncSettings,
 ): boolean {
   if (cluster.full) return false;
-  const candidates = handoverCandidates(cluster, leader, settings);
+  const candidates = rankedFailoverCandidates(cluster, leader, settings);
   const sync = activeSync({ settings, cluster });
   if (sync === null) return candidates.length > 0;
   // The winner needs quorum + 1 standbys of /sync, because the old leader may not be available.
   const voters = cluster.members.filter(
     ({ name, state }) => name !== leader && state === 'running' && isSynchronous(name, cluster),
   );
-  return voters.length > sync.quorum && candidates.length + standIns(cluster, leader).length > 0;
+  return (
+    voters.length > sync.quorum &&
+    candidates.length + candidatesOutsideSync(cluster, leader).length > 0
+  );
 }
 
 /** Standbys outside `/sync` that could lead with the votes and the WAL of those in it. */
-export function standIns(cluster: ClusterView, leader: string): readonly string[] {
+export function candidatesOutsideSync(cluster: ClusterView, leader: string): readonly string[] {
   const listed = cluster.members.filter(({ name }) => isSynchronous(name, cluster));
   return cluster.members
     .filter((member) => member.name !== leader && !listed.includes(member) && mayLead(member))
@@ -60,7 +63,7 @@ export function standIns(cluster: ClusterView, leader: string): readonly string[
  * The members that may lead once they run, as during a rolling restart. If the key were free, one of them would be
  * promoted without the WAL written meanwhile (rule F4). In synchronous mode `/sync` prevents that.
  */
-export function awaited(
+export function awaitedCandidates(
   cluster: ClusterView,
   leader: string,
   settings: SyncSettings,
@@ -79,7 +82,8 @@ export function othersMayLead(
   settings: SyncSettings,
 ): boolean {
   return (
-    failoverPossible(cluster, leader, settings) || awaited(cluster, leader, settings).length > 0
+    failoverPossible(cluster, leader, settings) ||
+    awaitedCandidates(cluster, leader, settings).length > 0
   );
 }
 
@@ -89,9 +93,10 @@ export function successors(
   leader: string,
   settings: SyncSettings,
 ): readonly string[] {
-  const able = handoverCandidates(cluster, leader, settings);
+  const able = rankedFailoverCandidates(cluster, leader, settings);
   if (able.length > 0) return able;
-  if (activeSync({ settings, cluster }) === null) return awaited(cluster, leader, settings);
+  if (activeSync({ settings, cluster }) === null)
+    return awaitedCandidates(cluster, leader, settings);
   // A member that is not in /sync yet may still be promoted, but only if it has the shutdown checkpoint.
-  return handoverCandidates(cluster, leader, { synchronousMode: 'off' });
+  return rankedFailoverCandidates(cluster, leader, { synchronousMode: 'off' });
 }

@@ -1,5 +1,5 @@
 /** Decides when another member should take over from a primary whose postmaster or backends keep crashing. */
-import { failoverPossible, handoverCandidates } from '../election/successors.ts';
+import { failoverPossible, rankedFailoverCandidates } from '../election/successors.ts';
 import type { Memory } from '../model/memory.ts';
 import type { Decision, Observation, PostgresFacts } from '../model/model.ts';
 import { nameKey } from '../model/names.ts';
@@ -12,7 +12,7 @@ export const CRASH_WINDOW_MS = 300_000;
 const PUBLISHED_MS = 2 * CRASH_WINDOW_MS;
 const SOON_MS = 200;
 
-export const crashing: readonly Rule[] = [switchOver];
+export const crashLoopRules: readonly Rule[] = [switchOver];
 
 /**
  * With restart_after_crash the postmaster survives the crash of a child and replaces all its
@@ -65,9 +65,11 @@ function switchOver(situation: Situation): Decision | null {
   const caughtUp = sql.walSenders
     .filter(({ state, flushLsn }) => state === 'streaming' && (flushLsn ?? 0) >= leastLsn)
     .map(({ applicationName }) => nameKey(applicationName));
-  const candidates = handoverCandidates(cluster, observation.name, observation.settings).filter(
-    (name) => caughtUp.includes(nameKey(name)),
-  );
+  const candidates = rankedFailoverCandidates(
+    cluster,
+    observation.name,
+    observation.settings,
+  ).filter((name) => caughtUp.includes(nameKey(name)));
   if (candidates.length === 0) return null;
   return decision(
     observation,

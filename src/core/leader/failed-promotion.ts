@@ -12,8 +12,8 @@ import {
   runsAsStandby,
   type Situation,
 } from '../situation.ts';
-import { activeSync, isSynchronous, vouched } from '../sync/eligibility.ts';
-import { endAndResign, resignAsStandby } from './pending-promotion.ts';
+import { activeSync, isSynchronous, syncEligibility } from '../sync/eligibility.ts';
+import { killAndResign, resignAsStandby } from './pending-promotion.ts';
 
 const RECHECK_MS = 1000;
 
@@ -26,7 +26,7 @@ export function anotherCanBePromoted({
   if (sync === null || cluster.full) return failoverPossible(cluster, name, settings);
   const others = cluster.members.filter((one) => one.name !== name && one.state === 'running');
   const mayWin = ({ name, tenure }: Member): boolean =>
-    vouched(name, { settings, cluster }) !== 'no' || tenure?.fastForward === true;
+    syncEligibility(name, { settings, cluster }) !== 'no' || tenure?.fastForward === true;
   const voters = others.filter((one) => isSynchronous(one.name, cluster));
   return voters.length >= sync.quorum && others.some((one) => mayLead(one) && mayWin(one));
 }
@@ -41,7 +41,7 @@ export function promoteFailed(situation: Situation): Decision | null {
       observation,
       'lead.promote-failed',
       `${failed.why}; releasing the leader key`,
-      runsAsStandby(situation) ? resignAsStandby(observation) : endAndResign(),
+      runsAsStandby(situation) ? resignAsStandby(observation) : killAndResign(),
       RECHECK_MS,
     );
   const pauseMs = failed.at + rejoinBackoffMs(failed.attempts) - observation.now;

@@ -1,17 +1,17 @@
 /** Rules for the member that the leader key names (rules S1, S2, F4; field D6, D69). */
 
-import { returnBackupKey } from '../dcs-reset/restored.ts';
-import { failoverPossible, handoverCandidates } from '../election/successors.ts';
+import { resolveOwnRestoredKey } from '../dcs-reset/restored.ts';
+import { failoverPossible, rankedFailoverCandidates } from '../election/successors.ts';
 import { formatLsn } from '../model/lsn.ts';
 import type { Memory } from '../model/memory.ts';
 import type { ClusterView, Decision, Observation, Step } from '../model/model.ts';
 import { rejoinBackoffMs } from '../model/timing.ts';
 import {
-  afterFailedPlan,
   decision,
+  isDownAfterFailedJob,
   memberNamed,
+  prePromoteBackoffMs,
   type Rule,
-  refusalMs,
   runsAsPrimary,
   runsAsStandby,
   type Situation,
@@ -20,8 +20,8 @@ import {
 import { firstSlots } from '../slots/slots.ts';
 import { firstFreeTimeline } from '../standby-cluster/promotion.ts';
 import { beforePromotion } from '../sync/after-promotion.ts';
-import { doorFor } from '../sync/client-gate.ts';
-import { activeSync, isOwn } from '../sync/eligibility.ts';
+import { clientGateFor } from '../sync/client-gate.ts';
+import { activeSync, isOwnSync } from '../sync/eligibility.ts';
 import { waitsFor, watchMs } from '../sync/synchronous.ts';
 import { fateOf } from '../sync/unconfirmed-commits.ts';
 import { nextTimeline } from '../timeline/reservations.ts';
@@ -29,13 +29,13 @@ import { CRASH_WINDOW_MS, leavesAfterCrashes, recentCrashes } from './crashes.ts
 import { promoteFailed } from './failed-promotion.ts';
 import { primaryWithoutLease } from './foreign-lease.ts';
 import { olderData } from './older-data.ts';
-import { endAndResign, resignAsStandby, resignation } from './pending-promotion.ts';
+import { killAndResign, resignAsStandby, resignation } from './pending-promotion.ts';
 import { historyIsBehind, upkeep } from './upkeep.ts';
 
 const SOON_MS = 200;
 
-export const leading: readonly Rule[] = [
-  returnBackupKey,
+export const leaderRules: readonly Rule[] = [
+  resolveOwnRestoredKey,
   moveLeaderKey,
   foreignLease,
   unproven,
@@ -171,7 +171,7 @@ function steady(situation: Situation): Decision | null {
 /** `pre_promote` refused the promotion, so the leader key is released for another member. */
 function promotionRefused(situation: Situation): Decision | null {
   const { observation, ours } = situation;
-  if (!ours || !runsAsStandby(situation) || refusalMs(observation) === null) return null;
+  if (!ours || !runsAsStandby(situation) || prePromoteBackoffMs(observation) === null) return null;
   return decision(
     observation,
     'lead.pre-promote',
@@ -237,7 +237,7 @@ export function giveUp(situation: Situation): Decision | null {
   const hasTime = observation.settings.primaryStartTimeoutMs > 0;
   if (failed === 0 && hasTime && (since === null || isShutDown(observation))) return null;
   // After a failed switchover or restart, starting again comes first because it loses nothing (rule F4).
-  if (failed === 0 && afterFailedPlan(observation)) return null;
+  if (failed === 0 && isDownAfterFailedJob(observation)) return null;
   const why =
     failed > 0
       ? `starting PostgreSQL failed: ${observation.memory.failures.at(-1)?.why ?? ''}`
@@ -247,7 +247,7 @@ export function giveUp(situation: Situation): Decision | null {
     'lead.give-up',
     `${why}; releasing the leader key`,
     observation.postgres.postmaster.kind === 'none'
-      ? endAndResign(resignation(observation))
+      ? killAndResign(resignation(observation))
       : [{ do: 'startJob', job: { kind: 'stop', mode: 'immediate', becomeStandby: true } }],
     SOON_MS,
   );
@@ -280,7 +280,7 @@ function crashLoop(situation: Situation): Decision | null {
     observation,
     'lead.crash-loop',
     `PostgreSQL crashed ${recent} times in ${CRASH_WINDOW_MS / 60_000} minutes; releasing the leader key instead of restarting it in place`,
-    endAndResign(resignation(observation)),
+    killAndResign(resignation(observation)),
     SOON_MS,
   );
 }
@@ -294,11 +294,11 @@ function failOverToSyncStandby(situation: Situation): Decision | null {
   const sync = activeSync({ settings: observation.settings, cluster });
   if (!ours || sync === null || observation.postgres.postmaster.kind !== 'none') return null;
   // If this daemon has not seen the primary run, /sync may come from a backup and list standbys that lack commits.
-  if (observation.memory.lastRole !== 'primary' || afterFailedPlan(observation)) return null;
+  if (observation.memory.lastRole !== 'primary' || isDownAfterFailedJob(observation)) return null;
   // The standbys would rely on the /sync in etcd, which an earlier leader wrote.
-  if (!isOwn(sync, observation.name)) return null;
+  if (!isOwnSync(sync, observation.name)) return null;
   if (!failoverPossible(cluster, observation.name, observation.settings)) return null;
-  const [best = null] = handoverCandidates(cluster, observation.name, observation.settings);
+  const [best = null] = rankedFailoverCandidates(cluster, observation.name, observation.settings);
   // If the best standby's replay is held up, no candidate is named and the race ranks the standbys.
   const replays = memberNamed(cluster, best ?? '')?.tenure?.replay === undefined;
   const candidate = sync.quorum === 0 && replays ? best : null;
@@ -306,7 +306,7 @@ function failOverToSyncStandby(situation: Situation): Decision | null {
     observation,
     'lead.sync-hand-over',
     `releasing the leader key: PostgreSQL is down, and ${candidate ?? 'the quorum in /sync'} has every acknowledged commit`,
-    endAndResign({ ...resignation(observation), candidate }),
+    killAndResign({ ...resignation(observation), candidate }),
     SOON_MS,
   );
 }
@@ -356,7 +356,7 @@ export function restartInPlace({ observation, ours, cluster }: Situation): Decis
   if (observation.memory.standbyCluster !== undefined) return null;
   // A fresh clone is "in production" too. standby.signal is ignored only if this daemon saw the server as a primary.
   if (standbySignal && observation.memory.lastRole !== 'primary') return null;
-  const door = doorFor(cluster);
+  const door = clientGateFor(cluster);
   return decision(
     observation,
     'lead.restart-in-place',

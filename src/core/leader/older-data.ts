@@ -1,9 +1,9 @@
 /** Releases the leader key when the leader's data directory was replaced by an older copy. */
-import { failoverPossible, handoverCandidates } from '../election/successors.ts';
-import { formatLsn, isLess } from '../model/lsn.ts';
+import { failoverPossible, rankedFailoverCandidates } from '../election/successors.ts';
+import { formatLsn, lacksRecordsUpTo } from '../model/lsn.ts';
 import type { Decision } from '../model/model.ts';
 import { decision, type Situation } from '../situation.ts';
-import { endAndResign } from './pending-promotion.ts';
+import { killAndResign } from './pending-promotion.ts';
 
 const SOON_MS = 200;
 
@@ -17,9 +17,9 @@ export function olderData({ observation, ours, cluster }: Situation): Decision |
   if (!ours || postmaster.kind !== 'none' || observation.memory.lastRole !== null || !walEnd.known)
     return null;
   const { timeline, lsn } = walEnd.value;
-  const candidates = handoverCandidates(cluster, observation.name, observation.settings);
+  const candidates = rankedFailoverCandidates(cluster, observation.name, observation.settings);
   const ahead = cluster.members.filter(
-    (member) => isLess(lsn, member.position ?? 0) && (member.timeline ?? 0) >= timeline,
+    (member) => lacksRecordsUpTo(lsn, member.position ?? 0) && (member.timeline ?? 0) >= timeline,
   );
   const candidate = candidates.find((name) => ahead.some((member) => member.name === name));
   if (candidate === undefined || !failoverPossible(cluster, observation.name, observation.settings))
@@ -28,7 +28,7 @@ export function olderData({ observation, ours, cluster }: Situation): Decision |
     observation,
     'lead.older-data',
     `the local WAL ends at ${formatLsn(lsn)} on timeline ${timeline}, and ${candidate} is ahead of that, so the local data directory is an older copy; releasing the leader key`,
-    endAndResign({ do: 'resign', floorLsn: null, timeline: null, candidate }),
+    killAndResign({ do: 'resign', floorLsn: null, timeline: null, candidate }),
     SOON_MS,
   );
 }

@@ -11,7 +11,7 @@ type Resign = Extract<Step, { do: 'resign' }>;
 
 const SOON_MS = 200;
 
-export const promoting: readonly Rule[] = [killPendingPromotion];
+export const pendingPromotionRules: readonly Rule[] = [killPendingPromotion];
 
 /** Whether the postmaster that was asked to promote may still be running, and is not known to have left recovery. */
 export function promotionPending(
@@ -25,7 +25,7 @@ export function promotionPending(
 }
 
 /** What is known about the local PostgreSQL and its job. */
-export interface ServerKnown {
+export interface LocalServerState {
   readonly postgres: PostgresFacts | null;
   readonly job: JobState | null;
   /** When the observation in `postgres` began, in monotonic ms. */
@@ -34,7 +34,12 @@ export interface ServerKnown {
 }
 
 /** False only if PostgreSQL is known to be stopped, or in recovery with nothing under way to change that (rule S1). */
-export function mayTakeWrites({ postgres, job, seenSince, promotionAsked }: ServerKnown): boolean {
+export function mayTakeWrites({
+  postgres,
+  job,
+  seenSince,
+  promotionAsked,
+}: LocalServerState): boolean {
   const running = job !== null && job.outcome === null;
   const stopped = postgres?.postmaster.kind === 'none' && postgres.orphans === 0;
   // An operator's script may outlast the watchdog timeout, and the fence is checked again after it
@@ -78,7 +83,7 @@ export function resignation({ postgres }: Observation): Resign {
  * Releases the leader key. First every PostgreSQL process is sent SIGKILL, including orphaned backends, and
  * standby.signal is written so that any later start gives a standby (rule S8).
  */
-export function endAndResign(
+export function killAndResign(
   resign: Resign = { do: 'resign', floorLsn: null, timeline: null, candidate: null },
 ): readonly Step[] {
   return [{ do: 'killEverything' }, { do: 'markStandby' }, resign];
@@ -86,12 +91,12 @@ export function endAndResign(
 
 /** Releases the leader key of a standby. The standby keeps running unless a promotion is pending. */
 export function resignAsStandby(observation: Observation, resign?: Resign): readonly Step[] {
-  const steps = endAndResign(resign);
+  const steps = killAndResign(resign);
   return mayStillPromote(observation) ? steps : [...unclaim(observation), ...steps.slice(-1)];
 }
 
 /** This member holds the key from its election, and has never asked PostgreSQL to promote to the reserved timeline. */
-export function wonUnasked(observation: Observation): boolean {
+export function wonButNeverPromoted(observation: Observation): boolean {
   return unclaim(observation).length > 0;
 }
 

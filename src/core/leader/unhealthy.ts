@@ -8,8 +8,8 @@ import { hungAfterMs, hungMs } from '../memory/unresponsive.ts';
 import type { Decision, JobKind } from '../model/model.ts';
 import type { RuleId } from '../model/rules.ts';
 import {
-  afterFailedPlan,
   decision,
+  isDownAfterFailedJob,
   type Rule,
   runningJob,
   runsAsPrimary,
@@ -17,7 +17,7 @@ import {
   type Situation,
 } from '../situation.ts';
 import { anotherCanBePromoted, whyPromotionHangs } from './failed-promotion.ts';
-import { endAndResign, mayStillPromote } from './pending-promotion.ts';
+import { killAndResign, mayStillPromote } from './pending-promotion.ts';
 
 /** A data directory that cannot be read for this long is given up. */
 const UNREADABLE_MS = 5000;
@@ -30,9 +30,9 @@ const PLANNED: readonly (JobKind | undefined)[] = ['handover', 'restart', 'start
 const SOON_MS = 250;
 
 /** These rules also apply during the daemon's shutdown: on such a disk a stop never finishes, and the key would stay. */
-export const withoutDisk: readonly Rule[] = [diskHangs, unreadable];
+export const failedDiskRules: readonly Rule[] = [diskHangs, unreadable];
 
-export const unfit: readonly Rule[] = [hung, promotionHangs, stuck, watchdogFailed];
+export const unhealthyLeaderRules: readonly Rule[] = [hung, promotionHangs, stuck, watchdogFailed];
 
 function downMs({ observation }: Situation): number {
   const { primaryDownSince } = observation.memory;
@@ -58,7 +58,7 @@ function killAndRelease(
     rule,
     `${why}; killing PostgreSQL and releasing the leader key`,
     disk === 'answers' || mayStillPromote(situation.observation)
-      ? endAndResign()
+      ? killAndResign()
       : [
           { do: 'killEverything' },
           { do: 'resign', floorLsn: null, timeline: null, candidate: null },
@@ -171,7 +171,7 @@ function stuck(situation: Situation): Decision | null {
   const { observation, ours, cluster } = situation;
   if (!ours || observation.settings.paused || runsAsPrimary(situation)) return null;
   const job = runningJob(observation);
-  const planned = PLANNED.includes(job?.kind) || afterFailedPlan(observation);
+  const planned = PLANNED.includes(job?.kind) || isDownAfterFailedJob(observation);
   const startMs = observation.settings.primaryStartTimeoutMs || (planned ? PLANNED_MS : 0);
   if (downMs(situation) < startMs + STUCK_MS) return null;
   // A promotion may take as long as replay does, and any other job as long as it advances.

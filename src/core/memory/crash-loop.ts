@@ -9,7 +9,7 @@ const EARLY_MS = 60_000;
 const REPAIRS: readonly JobKind[] = ['clone', 'reinitialize', 'rewind'];
 
 /** @param unplanned this cycle found an exit that the daemon did not cause */
-export function rememberEarlyEnds(
+export function rememberEarlyExits(
   before: Memory['earlyEnds'],
   now: number,
   job: JobState | null,
@@ -26,7 +26,7 @@ export function rememberEarlyEnds(
 }
 
 /** The remaining backoff; null if the next start is due. After the first exit, the standby is started at once. */
-export function pauseAfterEarlyEnds(
+export function backoffAfterEarlyExits(
   { memory: { earlyEnds }, now }: Observation,
   maxMs = Number.POSITIVE_INFINITY,
 ): { readonly ms: number; readonly why: string } | null {

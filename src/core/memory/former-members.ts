@@ -9,7 +9,7 @@ import type { Observation, PeerFacts } from '../model/model.ts';
 import { nameKey } from '../model/names.ts';
 import { lookedAt } from '../sync/streaming.ts';
 import { isEmptied } from '../timeline/reservations.ts';
-import { ledSince } from './last-leader.ts';
+import { patroniLedSince } from './last-leader.ts';
 
 export const NO_MEMBERS: FormerMembers = {
   urls: {},
@@ -87,7 +87,8 @@ export function withElected(
   const { elected } = cluster;
   if (elected?.apiUrl === undefined || elected.name === members.leader?.name) return members;
   const leaseMs = Math.max(ttlMs, elected.ttlMs ?? 0);
-  if (now - (leaderlessSince ?? now) >= leaseMs || ledSince(elected, cluster)) return members;
+  if (now - (leaderlessSince ?? now) >= leaseMs || patroniLedSince(elected, cluster))
+    return members;
   return { ...members, leader: { name: elected.name, apiUrl: elected.apiUrl } };
 }
 
@@ -97,7 +98,7 @@ function isUnread({ readAt }: FormerMembers, now: number, ttlMs: number): boolea
 }
 
 /** Within the last `ttl`, this daemon went long without reading etcd. That includes being frozen in this cycle. */
-export function wasBlind(members: FormerMembers, now: number, ttlMs: number): boolean {
+export function hadRecentEtcdOutage(members: FormerMembers, now: number, ttlMs: number): boolean {
   return now < members.keptUntil || isUnread(members, now, ttlMs);
 }
 
@@ -135,7 +136,7 @@ export function vanishedMembers(
  * Filters the response of a vanished member. That it runs as a primary always counts. Its LSN counts only briefly, and
  * the last leader's never, because the member may be cut off from etcd permanently.
  */
-export function withoutKey(
+export function answerOfVanishedMember(
   peer: PeerFacts,
   { members, leaderlessSince }: Memory,
   now: number,
@@ -152,7 +153,7 @@ export function withoutKey(
  * little later than that of a leader that kept running. A standby that streamed just now is also expected back, because
  * etcd may have revoked all leases by mistake (test/sim/found/all-leases-revoked-under-a-quorum.json).
  */
-export function keyless(
+export function syncStandbysExpectedBack(
   { memory, settings, now, name: own }: Observation,
   { members, sync }: ClusterView,
 ): readonly { readonly name: string }[] {

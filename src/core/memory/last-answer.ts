@@ -5,7 +5,7 @@ import type { PostgresFacts } from '../model/server.ts';
 /** The last answer is used for this long after the first cycle without one. Then the server may be hung (rule F2). */
 const LATE_MS = 10_000;
 
-export interface LastHeard {
+export interface LastServerAnswer {
   readonly facts: PostgresFacts;
   /** When the observation that got the answer began. */
   readonly at: number;
@@ -14,12 +14,12 @@ export interface LastHeard {
 }
 
 /** @param at when the observation of `facts` began */
-export function rememberHeard(
-  before: LastHeard | null,
+export function rememberServerAnswer(
+  before: LastServerAnswer | null,
   now: number,
   facts: PostgresFacts,
   at: number,
-): LastHeard | null {
+): LastServerAnswer | null {
   if (facts.sql.known) return { facts, at, lateSince: null };
   if (before === null || facts.ready === 'rejecting') return null;
   if (!isSameServer(facts, before.facts)) return null;
@@ -28,7 +28,7 @@ export function rememberHeard(
 
 /** The last answer while the next is late. Null if none is late, it is too late, or a job has run since. */
 export function lateAnswer(
-  last: LastHeard | null,
+  last: LastServerAnswer | null,
   now: number,
   job: JobState | null,
 ): PostgresFacts | null {

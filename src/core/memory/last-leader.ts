@@ -56,7 +56,7 @@ export function rememberLeader(
   }
   // A member acquired and lost the key between two cycles, so the key has only just become free.
   const newer = elected !== null && elected.modRevision > (last?.modRevision ?? 0);
-  if (newer && !ledSince(elected, cluster.value))
+  if (newer && !patroniLedSince(elected, cluster.value))
     return {
       lastLeader: {
         ...ledBy(elected, members, last),
@@ -75,7 +75,7 @@ export function rememberLeader(
  * Whether a Patroni member has led since the election in `tenure/elected`, whose winner then needs no waiting for.
  * Patroni does not write that key, but its promotion shows in `/history` as a timeline above every reservation.
  */
-export function ledSince({ name }: Elected, { history, timelines }: ClusterView): boolean {
+export function patroniLedSince({ name }: Elected, { history, timelines }: ClusterView): boolean {
   const leader = history?.at(-1)?.leader;
   const claimed = timelines?.claims.at(-1)?.[0] ?? 0;
   return leader !== undefined && leader !== name && (clusterTimeline(history) ?? 0) > claimed;

@@ -1,14 +1,14 @@
 /** Computes the Memory that one HA cycle passes to the next, so that any decision can be replayed from its observation. */
 
-import { FIRST_STORE, rememberBackup, rememberStore } from '../dcs-reset/detection.ts';
-import { rememberTold } from '../dcs-reset/peer-reports.ts';
-import { rememberUnmetFloor } from '../election/shutdown-lsn.ts';
+import { NO_ETCD_RESET, rememberBackup, rememberEtcdReset } from '../dcs-reset/detection.ts';
+import { rememberPeerReports } from '../dcs-reset/peer-reports.ts';
+import { rememberUnmetShutdownLsn } from '../election/shutdown-lsn.ts';
 import { rememberSenders } from '../leader/stale-walsenders.ts';
 import type { Memory } from '../model/memory.ts';
 import type { Member, Observation, SqlFacts } from '../model/model.ts';
 import { formerLeases, type NodeRecord } from '../model/node-record.ts';
 import { standbyLsn } from '../model/wal-position.ts';
-import { rememberParted } from '../replica/compare-wal.ts';
+import { rememberDivergence } from '../replica/compare-wal.ts';
 import { rememberSuccessor, successorOf } from '../replica/identity.ts';
 import { rememberStreamAttempts } from '../replica/standby-state.ts';
 import { memberNamed } from '../situation.ts';
@@ -16,7 +16,7 @@ import { rememberSlots } from '../slots/slots.ts';
 import { rememberRemote, remoteSource } from '../standby-cluster/remote.ts';
 import { NO_STREAMING, rememberStreaming } from '../sync/streaming.ts';
 import { isRewound } from '../timeline/manual-promotion.ts';
-import { isRemade, rememberClaim, rememberOwner } from '../timeline/timeline-owner.ts';
+import { isDataReplaced, rememberOwner, rememberReservation } from '../timeline/timeline-owner.ts';
 import type { CycleObservation } from './cycle.ts';
 import { rememberDetached } from './detached.ts';
 import { rememberElection } from './election.ts';
@@ -34,7 +34,12 @@ import { rememberLeaderAnswers } from './leader-answers.ts';
 import { rememberReceived } from './received.ts';
 import { hasMoreToReplay, type Replay, rememberReplay } from './replay.ts';
 import { primaryDownSince, serverFailures } from './server-failures.ts';
-import { DISK_HEARD, HEARD, rememberDisk, rememberSilence } from './unresponsive.ts';
+import {
+  DISK_RESPONSIVE,
+  rememberDisk,
+  rememberUnresponsiveness,
+  SERVER_RESPONSIVE,
+} from './unresponsive.ts';
 
 export function newMemory(
   startedAt: number,
@@ -73,13 +78,13 @@ export function newMemory(
     stopRefusedSince: null,
     failedHandover: null,
     streaming: NO_STREAMING,
-    silence: HEARD,
-    diskSilence: DISK_HEARD,
+    silence: SERVER_RESPONSIVE,
+    diskSilence: DISK_RESPONSIVE,
     promotionRefused: null,
     answeredSince: false,
     withdrawingSince: null,
     memberSlots: {},
-    store: FIRST_STORE,
+    store: NO_ETCD_RESET,
     told: [],
     members: NO_MEMBERS,
     lapsed: false,
@@ -91,9 +96,9 @@ export function remember(before: Memory, cycle: CycleObservation): Memory {
   const { now, postgres, cluster } = cycle;
   const sql = postgres.sql.known ? postgres.sql.value : null;
   const streaming = sql?.walReceiver?.status === 'streaming';
-  const found = rememberStore(before.store, before.lastLeader?.name ?? null, now, cycle.cluster);
+  const found = rememberEtcdReset(before.store, before.lastLeader?.name ?? null, now, cluster);
   const successor = cycle.lease.holdsLeaderKey ? null : successorOf(postgres, before.succeeded);
-  const store = rememberBackup(found, cycle.name, successor, now, cycle.cluster);
+  const store = rememberBackup(found, cycle.name, successor, now, cluster);
   const replaced = store.replaced !== before.store.replaced;
   const isWiped = cluster.known ? cluster.value.initialize.kind !== 'initialized' : before.held;
   const held = cycle.paused === true || isWiped === true;
@@ -103,8 +108,8 @@ export function remember(before: Memory, cycle: CycleObservation): Memory {
   const moved = lastLeader?.name !== before.lastLeader?.name;
   const known = moved ? { ...before, failures: underNextLeader(before.failures) } : before;
   const busy = cycle.job?.outcome === null;
-  const own = cycle.cluster.known ? memberNamed(cycle.cluster.value, cycle.name) : null;
-  const members = rememberMembers(before.members, cycle.cluster, now, cycle.ttlMs ?? 30_000);
+  const own = cluster.known ? memberNamed(cluster.value, cycle.name) : null;
+  const members = rememberMembers(before.members, cluster, now, cycle.ttlMs ?? 30_000);
   return {
     startedAt: before.startedAt,
     promotedHere: before.promotedHere,
@@ -118,14 +123,14 @@ export function remember(before: Memory, cycle: CycleObservation): Memory {
     members,
     withdrawingSince: before.withdrawingSince,
     lastLeader,
-    unmetFloor: rememberUnmetFloor(before.unmetFloor, cycle),
+    unmetFloor: rememberUnmetShutdownLsn(before.unmetFloor, cycle),
     leaderlessSince,
     ...rememberElection(before, cycle),
     held,
     memberSince: memberSince(before, now, own),
     memberLeaseId: own?.leaseId ?? null,
     owner: rememberOwner(before.owner, before.claim, cycle),
-    claim: rememberClaim(before.claim, cycle, replaced ? 0 : before.store.claimed),
+    claim: rememberReservation(before.claim, cycle, replaced ? 0 : before.store.claimed),
     parted: remainingDivergence(before.parted, cycle),
     succeeded: rememberSuccessor(before.succeeded, cycle, cycle.lease.holdsLeaderKey),
     primaryDownSince: primaryDownSince(before, cycle),
@@ -154,7 +159,7 @@ export function remember(before: Memory, cycle: CycleObservation): Memory {
     lapsed: cycle.remoteServers === undefined && lapsed(before, cycle),
     revivals: cycle.lease.revivals,
     memberSlots: rememberSlots(before.memberSlots, now, cycle.cluster),
-    silence: rememberSilence(before.silence, now, postgres, busy, cycle.since),
+    silence: rememberUnresponsiveness(before.silence, now, postgres, busy, cycle.since),
     diskSilence: rememberDisk(before.diskSilence, now, postgres, cycle.since),
   };
 }
@@ -172,7 +177,7 @@ function remainingDivergence(before: Memory['parted'], cycle: CycleObservation):
   const promoted = control.known && control.value.timeline > (before?.timeline ?? 0);
   const replaced = copied || promoted || isRewound(before, sql);
   // If this member leads despite the divergence, an operator has chosen it.
-  return isRemade(cycle) || replaced || cycle.lease.holdsLeaderKey ? null : before;
+  return isDataReplaced(cycle) || replaced || cycle.lease.holdsLeaderKey ? null : before;
 }
 
 function receiving(before: Memory, now: number, sql: SqlFacts | null): Memory['receiving'] {
@@ -185,8 +190,8 @@ function receiving(before: Memory, now: number, sql: SqlFacts | null): Memory['r
 /** Updates Memory with the responses of the upstream server and the peers. */
 export function rememberAnswer(earlier: Memory, observation: Observation): Memory {
   const { upstream, now } = observation;
-  const parted = rememberParted(observation);
-  const told = rememberTold(earlier.told, observation);
+  const parted = rememberDivergence(observation);
+  const told = rememberPeerReports(earlier.told, observation);
   const name = upstream.known && !upstream.value.inRecovery ? upstream.value.name : null;
   const leaderAnswers = rememberLeaderAnswers(earlier.leaderAnswers, name, now);
   const streamAttempts = rememberStreamAttempts(observation);

@@ -1,7 +1,7 @@
 /** Remembers crashes and unplanned stops of the local PostgreSQL. */
 import { childCrashed } from '../leader/crashes.ts';
 import type { Memory, UnplannedStop } from '../model/memory.ts';
-import { rememberEarlyEnds } from './crash-loop.ts';
+import { rememberEarlyExits } from './crash-loop.ts';
 import type { CycleObservation } from './cycle.ts';
 
 /** Jobs that stop PostgreSQL on purpose. */
@@ -34,7 +34,7 @@ function postmasterExits(
   const { now, postgres, job, ended } = cycle;
   const { postmaster, control } = postgres;
   const early = (unplanned: boolean): Memory['earlyEnds'] =>
-    rememberEarlyEnds(before.earlyEnds, now, ended ?? job, postmaster, unplanned);
+    rememberEarlyExits(before.earlyEnds, now, ended ?? job, postmaster, unplanned);
   if (postmaster.kind === 'alive') {
     const { pid, startTicks } = postmaster;
     return {

@@ -15,7 +15,7 @@ const MIN_FAILED_PROBES = 3;
 const MAX_PROBE_GAP_MS = 10_000;
 
 /** The interval between probes of an unresponsive server. */
-export const SILENT_LOOK_MS = 500;
+export const UNRESPONSIVE_PROBE_MS = 500;
 /** By how much one probe may be shorter than the last, ms. */
 const PROBE_JITTER_MS = 50;
 
@@ -24,7 +24,7 @@ interface Identity {
   readonly startTicks: number;
 }
 
-export interface Silence {
+export interface ServerUnresponsiveness {
   /** The postmaster that has answered this daemon. One that never did may be unreachable rather than hung. */
   readonly answeredBy: Identity | null;
   /** When the first of the consecutive unanswered probes began; null if the last probe was answered. */
@@ -37,21 +37,27 @@ export interface Silence {
   readonly probeMs?: number;
 }
 
-export const HEARD: Silence = { answeredBy: null, since: null, lastAt: null, looks: 0 };
+export const SERVER_RESPONSIVE: ServerUnresponsiveness = {
+  answeredBy: null,
+  since: null,
+  lastAt: null,
+  looks: 0,
+};
 
 /** @param jobRuns a job is running, which has its own timeouts and may be why PostgreSQL does not respond */
-export function rememberSilence(
-  before: Silence,
+export function rememberUnresponsiveness(
+  before: ServerUnresponsiveness,
   now: number,
   { postmaster, sql, silent }: PostgresFacts,
   jobRuns: boolean,
   probedAt: number = now,
-): Silence {
-  if (postmaster.kind !== 'alive') return HEARD;
+): ServerUnresponsiveness {
+  if (postmaster.kind !== 'alive') return SERVER_RESPONSIVE;
   const { pid, startTicks } = postmaster;
   const same = before.answeredBy?.pid === pid && before.answeredBy.startTicks === startTicks;
   const answeredBy = sql.known ? { pid, startTicks } : same ? before.answeredBy : null;
-  if (silent === undefined || jobRuns || answeredBy === null) return { ...HEARD, answeredBy };
+  if (silent === undefined || jobRuns || answeredBy === null)
+    return { ...SERVER_RESPONSIVE, answeredBy };
   const continues = same && before.lastAt !== null && now - before.lastAt < MAX_PROBE_GAP_MS;
   return {
     answeredBy,
@@ -69,7 +75,7 @@ export function hungAfterMs({ ttlMs, hangTimeoutMs }: Limits): number {
 
 /** How long the server or its disk has been hung; null if it is not, or that is not certain yet. */
 export function hungMs(
-  { since, looks }: Pick<Silence, 'since' | 'looks'>,
+  { since, looks }: Pick<ServerUnresponsiveness, 'since' | 'looks'>,
   now: number,
   limits: Limits,
 ): number | null {
@@ -83,20 +89,20 @@ export function hungMs(
  * a probe begun earlier would delay that; otherwise null.
  */
 export function lastProbeInMs(
-  silences: readonly Pick<Silence, 'since' | 'looks' | 'probeMs'>[],
+  silences: readonly Pick<ServerUnresponsiveness, 'since' | 'looks' | 'probeMs'>[],
   now: number,
   limits: Limits,
 ): number | null {
   const waits = silences.flatMap(({ since, looks, probeMs = 0 }) => {
     if (looks + 1 < MIN_FAILED_PROBES || since === null) return [];
     const leftMs = since + hungAfterMs(limits) - now;
-    if (leftMs <= 0 || leftMs >= 2 * probeMs + SILENT_LOOK_MS) return [];
+    if (leftMs <= 0 || leftMs >= 2 * probeMs + UNRESPONSIVE_PROBE_MS) return [];
     return [Math.max(0, leftMs - probeMs) + PROBE_JITTER_MS];
   });
   return waits.length === 0 ? null : Math.min(...waits);
 }
 
-export interface DiskSilence {
+export interface DiskUnresponsiveness {
   /** Since when no pending disk request has completed; null if none is pending. */
   readonly since: number | null;
   /** The time of the last probe. */
@@ -108,16 +114,21 @@ export interface DiskSilence {
   readonly probeMs?: number;
 }
 
-export const DISK_HEARD: DiskSilence = { since: null, lastAt: null, flushedLsn: null, looks: 0 };
+export const DISK_RESPONSIVE: DiskUnresponsiveness = {
+  since: null,
+  lastAt: null,
+  flushedLsn: null,
+  looks: 0,
+};
 
 /** An advancing flush LSN also counts as a response, so that a slow or busy disk is not taken for a hung one. */
 export function rememberDisk(
-  before: DiskSilence,
+  before: DiskUnresponsiveness,
   now: number,
   { postmaster, sql, diskPendingSince: pending }: PostgresFacts,
   probedAt: number = now,
-): DiskSilence {
-  if (postmaster.kind !== 'alive' || !sql.known || sql.value.inRecovery) return DISK_HEARD;
+): DiskUnresponsiveness {
+  if (postmaster.kind !== 'alive' || !sql.known || sql.value.inRecovery) return DISK_RESPONSIVE;
   const flushedLsn = sql.value.currentLsn;
   if (pending === undefined) return { since: null, lastAt: now, flushedLsn, looks: 0 };
   const watched = before.lastAt !== null && now - before.lastAt < MAX_PROBE_GAP_MS;

@@ -132,7 +132,7 @@ export interface StatusKey {
 }
 
 /** `tenure/timeline`: timeline numbers reserved by winners of the leader key (rule S6). */
-export interface TimelineClaims {
+export interface TimelineReservations {
   /**
    * The reservations, newest last. Each row is [timeline, member that reserved it]. If later winners released their
    * reservations, the row also has the last such winner and marks that identify those elections (see
@@ -251,7 +251,7 @@ export interface ClusterView {
   readonly sync: SyncKey | null;
   /** `/failsafe`: the `api_url` of each member that must agree to failsafe mode; null if there is no such list. */
   readonly failsafe: Readonly<Record<string, string>> | null;
-  readonly timelines: TimelineClaims | null;
+  readonly timelines: TimelineReservations | null;
   readonly elected: Elected | null;
   readonly handover: Handover | null;
   /** `tenure/floor`: the last release that had a shutdown LSN. It is kept across later elections. */

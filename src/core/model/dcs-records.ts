@@ -34,7 +34,7 @@ export interface FormerMembers {
 }
 
 /** A peer report: what another member's daemon says, over REST, about its leadership and its view of etcd. */
-export interface PeerWord {
+export interface PeerReport {
   /** How much longer the peer leads by a confirmed lease or in failsafe mode. Absent if it does not lead. */
   readonly leadsMs?: number | undefined;
   /** The peer's PostgreSQL accepts writes, or is not known to have stopped. */
@@ -54,18 +54,18 @@ export interface PeerWord {
 }
 
 /** A peer report that is kept after the peer stops answering. */
-export interface Told {
+export interface RememberedPeerReport {
   readonly name: string;
   /** When the peer last sent the report. */
   readonly at: number;
-  readonly told: PeerWord;
+  readonly told: PeerReport;
 }
 
 /**
  * The local WAL has diverged from a leader's under the same timeline number, or under a number that a leader may still
  * reserve. Timeline histories cannot show this, so the member must remember it.
  */
-export interface Parted {
+export interface TimelineDivergence {
   readonly timeline: number;
   /** How the divergence was detected. */
   readonly why: string;

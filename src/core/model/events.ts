@@ -10,17 +10,17 @@ export interface CallbackEvent {
 }
 
 /** The state of PostgreSQL as last reported to callbacks. */
-export interface Told {
+export interface CallbackState {
   /** Null if PostgreSQL was last reported as stopped, or never reported. */
   readonly running: { readonly pid: number; readonly startTicks: number } | null;
   /** The last reported role; null if no callback has run yet. */
   readonly role: CallbackEvent['role'] | null;
 }
 
-export const TOLD_NOTHING: Told = { running: null, role: null };
+export const INITIAL_CALLBACK_STATE: CallbackState = { running: null, role: null };
 
-export interface Telling {
-  readonly told: Told;
+export interface CallbackTransition {
+  readonly callbackState: CallbackState;
   /** Null if nothing has changed. */
   readonly event: CallbackEvent | null;
 }
@@ -30,30 +30,30 @@ export interface Telling {
  * the first.
  * @param job the running job, or else the last one
  */
-export function tell(
-  before: Told,
+export function nextCallback(
+  before: CallbackState,
   facts: PostgresFacts,
   job: JobState | null,
   inRecoveryAs: 'replica' | 'standby_leader' = 'replica',
-): Telling {
+): CallbackTransition {
   const { postmaster, sql } = facts;
   const bootstrapping = job?.kind === 'bootstrap' && job.outcome === null;
-  if (bootstrapping) return { told: before, event: null };
+  if (bootstrapping) return { callbackState: before, event: null };
   if (postmaster.kind === 'none') {
     const { running, role } = before;
     const event = running === null || role === null ? null : ({ action: 'on_stop', role } as const);
-    return { told: { ...before, running: null }, event };
+    return { callbackState: { ...before, running: null }, event };
   }
-  if (postmaster.kind !== 'alive' || !sql.known) return { told: before, event: null };
+  if (postmaster.kind !== 'alive' || !sql.known) return { callbackState: before, event: null };
   const { pid, startTicks } = postmaster;
   const role = sql.value.inRecovery ? inRecoveryAs : 'primary';
   const same = before.running?.pid === pid && before.running.startTicks === startTicks;
-  const told: Told = { running: { pid, startTicks }, role };
-  if (same && before.role === role) return { told: before, event: null };
+  const callbackState: CallbackState = { running: { pid, startTicks }, role };
+  if (same && before.role === role) return { callbackState: before, event: null };
   if (before.role !== null && before.role !== role)
-    return { told, event: { action: 'on_role_change', role } };
+    return { callbackState, event: { action: 'on_role_change', role } };
   const restarted = job?.kind === 'restart' && job.outcome?.ok !== false;
-  return { told, event: { action: restarted ? 'on_restart' : 'on_start', role } };
+  return { callbackState, event: { action: restarted ? 'on_restart' : 'on_start', role } };
 }
 
 export function releasesAfterFailedStart(
@@ -68,12 +68,16 @@ export function releasesAfterFailedStart(
  * A leader that cannot start may never run as a replica, so no other on_role_change would say that it
  * has lost its role. Every other callback has the role in which PostgreSQL runs or last ran.
  */
-export function tellDemotion(before: Told, decision: Decision, observation: Observation): Telling {
+export function demotionCallback(
+  before: CallbackState,
+  decision: Decision,
+  observation: Observation,
+): CallbackTransition {
   const led = before.role !== null && before.role !== 'replica' && before.role !== 'demoted';
   if (!led || !releasesAfterFailedStart(decision, observation))
-    return { told: before, event: null };
+    return { callbackState: before, event: null };
   return {
-    told: { running: null, role: 'demoted' },
+    callbackState: { running: null, role: 'demoted' },
     event: { action: 'on_role_change', role: 'demoted' },
   };
 }

@@ -32,7 +32,7 @@ const LONG_RECORD = 1_048_576;
  * record or page boundary, and a crash drops an incomplete record, so a page boundary gets some tolerance. A segment
  * boundary proves nothing, because `pg_switch_wal` leaves the rest of a segment empty.
  */
-export function isLess(lsn: number, known: number): boolean {
+export function lacksRecordsUpTo(lsn: number, known: number): boolean {
   if (known % SMALLEST_SEGMENT === 0) return false;
   return known - lsn > (known % PAGE === 0 ? LONG_RECORD : 0);
 }

@@ -1,12 +1,18 @@
 /** What one HA cycle passes to the next, by subject. Only core/memory produces a Memory. Times are monotonic ms. */
-import type { StoreMemory } from '../dcs-reset/detection.ts';
+import type { EtcdResetMemory } from '../dcs-reset/detection.ts';
 import type { Detached } from '../memory/detached.ts';
 import type { LeaderAnswers } from '../memory/leader-answers.ts';
 import type { Received } from '../memory/received.ts';
 import type { Replay } from '../memory/replay.ts';
-import type { DiskSilence, Silence } from '../memory/unresponsive.ts';
+import type { DiskUnresponsiveness, ServerUnresponsiveness } from '../memory/unresponsive.ts';
 import type { StreamingMemory } from '../sync/streaming.ts';
-import type { FormerMembers, LastLeader, Parted, TimelineOwner, Told } from './dcs-records.ts';
+import type {
+  FormerMembers,
+  LastLeader,
+  RememberedPeerReport,
+  TimelineDivergence,
+  TimelineOwner,
+} from './dcs-records.ts';
 import type { JobKind } from './job-kind.ts';
 import type { Successor } from './server.ts';
 import type { Upstream } from './upstream.ts';
@@ -82,15 +88,15 @@ export interface TimelineMemory {
   /** The newest timeline reservation that this member has seen in etcd. */
   readonly claim: TimelineOwner | null;
   /** The known divergence of the local WAL under a shared timeline number; null if there is none. */
-  readonly parted: Parted | null;
+  readonly parted: TimelineDivergence | null;
   /** The member that replaced this one as the primary; null if none did, or PostgreSQL has been started since. */
   readonly succeeded: Successor | null;
 }
 
 interface DcsMemory {
-  readonly store: StoreMemory;
+  readonly store: EtcdResetMemory;
   /** Recent peer reports that show something that etcd has lost. */
-  readonly told: readonly Told[];
+  readonly told: readonly RememberedPeerReport[];
   /** Timeline for which this leader has brought `/history` up to date. */
   readonly historyWrittenFor: number | null;
 }
@@ -113,9 +119,9 @@ interface HealthMemory {
   readonly checkpointer?: number | null;
   readonly unplannedStop?: UnplannedStop | null;
   /** Tracks how long the running PostgreSQL has been unresponsive. */
-  readonly silence: Silence;
+  readonly silence: ServerUnresponsiveness;
   /** Tracks how long the disk of a running primary has been unresponsive. */
-  readonly diskSilence: DiskSilence;
+  readonly diskSilence: DiskUnresponsiveness;
 }
 
 interface JobMemory {

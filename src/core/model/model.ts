@@ -19,7 +19,7 @@
 
 import type { Backup } from './backup.ts';
 import type { ClusterView, SyncWrite } from './cluster.ts';
-import type { PeerWord } from './dcs-records.ts';
+import type { PeerReport } from './dcs-records.ts';
 import type { HistoryEntry } from './history.ts';
 import type { JobKind } from './job-kind.ts';
 import type { Known } from './known.ts';
@@ -29,7 +29,7 @@ import type { LocalRequest, RequestAnswer, ScheduledRestart } from './requests.t
 import type { RuleId } from './rules.ts';
 import type { PostgresFacts, UpstreamFacts } from './server.ts';
 import type { Settings, Tags } from './settings.ts';
-import type { Silent, Takeover, Unreachable } from './takeover.ts';
+import type { Takeover, Unreachable, UnreachableTimes } from './takeover.ts';
 import type { Upstream } from './upstream.ts';
 
 export type * from './cluster.ts';
@@ -55,7 +55,7 @@ export interface PeerFacts {
     readonly replay?: ReplayLag | undefined;
   }>;
   /** The peer report, which does not depend on the peer's PostgreSQL. Absent for Patroni, or without a response. */
-  readonly told?: PeerWord;
+  readonly told?: PeerReport;
   /** Set if the peer sent no report in this cycle and `told` is a remembered one: when it was received. */
   readonly toldAt?: number;
 }
@@ -193,7 +193,7 @@ export interface Observation {
   /** Only with `tenure.takeover_after`. */
   readonly unreachable?: Unreachable | undefined;
   /** On the leader, by name: standbys whose daemon and PostgreSQL are both unreachable. */
-  readonly unreachableStandbys?: Readonly<Record<string, Silent>> | undefined;
+  readonly unreachableStandbys?: Readonly<Record<string, UnreachableTimes>> | undefined;
   /** The daemon is shutting down. */
   readonly stopping: boolean;
   /** Why a required watchdog cannot be used; null if it is usable or not required. */

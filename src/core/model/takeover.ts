@@ -41,7 +41,7 @@ export interface Takeover {
 }
 
 /** When an unreachable member last answered a probe, and when it was found to be unreachable. */
-export type Silent = Pick<Unreachable, 'heardAt' | 'detectedAt'>;
+export type UnreachableTimes = Pick<Unreachable, 'heardAt' | 'detectedAt'>;
 
 /** This standby reaches neither the leader's daemon nor its PostgreSQL. */
 export interface Unreachable {

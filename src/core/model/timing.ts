@@ -59,7 +59,7 @@ export function rejoinBackoffMs(failures: number): number {
 const STUCK_AFTER_MS = 10_000;
 
 /** The HA loop is stuck if a cycle takes longer than this (F2). */
-export function longestTickMs({
+export function longestCycleMs({
   ttlMs,
   loopWaitMs,
   retryTimeoutMs,

@@ -42,7 +42,7 @@ export function stopBefore(resetAt: number): number {
  * Why a watchdog with this timeout cannot be used; null if it can. The timeout must leave time to stop PostgreSQL after
  * a renewal is due, or the first failed renewal would reset the machine.
  */
-export function watchdogUnfit(timeoutMs: number, ttlMs: number): string | null {
+export function watchdogTimeoutProblem(timeoutMs: number, ttlMs: number): string | null {
   const neededMs = leaderRenewalMs(ttlMs) + gracefulStopMs(ttlMs) + DISARM_MS;
   if (timeoutMs >= neededMs) return null;
   return `the watchdog timeout would be ${timeoutMs} ms, but ttl ${ttlMs} ms requires at least ${Math.ceil(neededMs)} ms: use a longer ttl or a smaller watchdog.safety_margin`;

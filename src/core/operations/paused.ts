@@ -4,14 +4,14 @@
  */
 
 import { awaitMembers } from '../dcs-reset/emptied.ts';
-import { returnBackupKey } from '../dcs-reset/restored.ts';
-import { leftBehind, racePaused } from '../election/race.ts';
+import { resolveOwnRestoredKey } from '../dcs-reset/restored.ts';
+import { racePaused, whyPrimaryIsOutdated } from '../election/race.ts';
 import { moveLeaderKey, promote, restartInPlace } from '../leader/leading.ts';
 import {
   mayStillPromote,
   resignAsStandby,
   resignation,
-  wonUnasked,
+  wonButNeverPromoted,
 } from '../leader/pending-promotion.ts';
 import { upkeep } from '../leader/upkeep.ts';
 import { failedPromotion } from '../memory/job-results.ts';
@@ -19,10 +19,10 @@ import type { Decision, Observation, Step } from '../model/model.ts';
 import { followTarget, followUpstream } from '../replica/cascading.ts';
 import { whyNotStreaming } from '../replica/standby-state.ts';
 import {
-  afterFailedPlan,
   decision,
+  isDownAfterFailedJob,
+  prePromoteBackoffMs,
   type Rule,
-  refusalMs,
   runsAsPrimary,
   runsAsStandby,
   type Situation,
@@ -31,7 +31,7 @@ import {
 import { wantedSlots } from '../slots/slots.ts';
 import { watchMs } from '../sync/synchronous.ts';
 
-export const paused: readonly Rule[] = [
+export const pausedRules: readonly Rule[] = [
   (situation) => (situation.observation.settings.paused ? finish(situation) : null),
   (situation) => (situation.observation.settings.paused ? release(situation) : null),
   (situation) => (situation.observation.settings.paused ? keep(situation) : null),
@@ -68,7 +68,7 @@ function noLeaderAdvice({ memory, name }: Observation): string {
 function finish(situation: Situation): Decision | null {
   const { observation, ours, mayWrite } = situation;
   if (!ours) return null;
-  const decided = afterFailedPlan(observation)
+  const decided = isDownAfterFailedJob(observation)
     ? restartInPlace(situation)
     : promoteElected(situation);
   if (decided === null) return null;
@@ -80,9 +80,13 @@ function finish(situation: Situation): Decision | null {
 /** Promotes a winner whose HA cycle took the leader key but ended before it asked PostgreSQL to promote. */
 function promoteElected(situation: Situation): Decision | null {
   const { observation } = situation;
-  if (!runsAsStandby(situation) || !wonUnasked(observation) || mayStillPromote(observation))
+  if (
+    !runsAsStandby(situation) ||
+    !wonButNeverPromoted(observation) ||
+    mayStillPromote(observation)
+  )
     return null;
-  return failedPromotion(observation.memory) !== null || refusalMs(observation) !== null
+  return failedPromotion(observation.memory) !== null || prePromoteBackoffMs(observation) !== null
     ? null
     : promote(situation);
 }
@@ -99,7 +103,7 @@ function release(situation: Situation): Decision | null {
     !(observation.postgres.sql.known && observation.postgres.sql.value.inRecovery);
   if (running) return null;
   // The key comes from a backup, and others have led since. As the candidate, this member would not compare LSNs.
-  const returned = returnBackupKey(situation);
+  const returned = resolveOwnRestoredKey(situation);
   if (returned !== null) return { ...returned, rule: 'paused.release' };
   const ended = resignation(observation);
   const { floorLsn } = ended;
@@ -139,7 +143,7 @@ function keep(situation: Situation): Decision | null {
         ),
       )
     );
-  const behind = leftBehind(situation);
+  const behind = whyPrimaryIsOutdated(situation);
   if (behind !== null)
     return warning(
       decision(observation, 'paused.keep', `paused: not acquiring the leader key: ${behind}`),

@@ -8,10 +8,10 @@ import { withdraw } from '../sync/leave-sync.ts';
 
 const SOON_MS = 200;
 
-export const raising: readonly Rule[] = [raise];
+export const restartOrderRules: readonly Rule[] = [raise];
 
 /** The settings that pg_control records, and that must be at least as high on a standby as on its primary. */
-export const STANDBY_NEEDS: readonly string[] = [
+export const STANDBY_MINIMUM_SETTINGS: readonly string[] = [
   'max_connections',
   'max_prepared_transactions',
   'max_locks_per_transaction',
@@ -23,7 +23,10 @@ export const STANDBY_NEEDS: readonly string[] = [
  * pg_control does not record the added setting. From PostgreSQL 18 on, a standby exits when it replays more origins
  * than it has room for, and all standbys would do so at once.
  */
-const REPLICAS_FIRST: readonly string[] = [...STANDBY_NEEDS, 'max_active_replication_origins'];
+const REPLICAS_FIRST: readonly string[] = [
+  ...STANDBY_MINIMUM_SETTINGS,
+  'max_active_replication_origins',
+];
 
 function pendingIncreases({ sql }: Situation): readonly PendingSetting[] {
   return (sql?.pendingRestart ?? []).filter(
@@ -33,7 +36,7 @@ function pendingIncreases({ sql }: Situation): readonly PendingSetting[] {
 }
 
 /** Why the primary must not be restarted with a raised setting yet; null if it may be. */
-export function raisedTooEarly(situation: Situation): string | null {
+export function whyStandbysRestartFirst(situation: Situation): string | null {
   const { observation, cluster } = situation;
   for (const { name, newValue } of pendingIncreases(situation)) {
     const behind = cluster.members.filter(

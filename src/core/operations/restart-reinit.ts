@@ -11,7 +11,7 @@ import type { RuleId } from '../model/rules.ts';
 import { due } from '../model/schedule.ts';
 import { cloneSource, sourceText } from '../replica/bootstrap.ts';
 import { followUpstream } from '../replica/cascading.ts';
-import { AS_STANDBY, followsStranger, isOurs } from '../replica/identity.ts';
+import { AS_STANDBY, followsUnknownPrimary, isOurs } from '../replica/identity.ts';
 import {
   decision,
   type Rule,
@@ -22,13 +22,13 @@ import {
   upstreamOf,
 } from '../situation.ts';
 import { standbyUpstream } from '../standby-cluster/rejoin.ts';
-import { doorFor } from '../sync/client-gate.ts';
-import { isNamed, withdraw } from '../sync/leave-sync.ts';
-import { raisedTooEarly } from './restart-order.ts';
+import { clientGateFor } from '../sync/client-gate.ts';
+import { isListedInSync, withdraw } from '../sync/leave-sync.ts';
+import { whyStandbysRestartFirst } from './restart-order.ts';
 
 const SOON_MS = 200;
 
-export const requesting: readonly Rule[] = [restart, reinitialize, scheduledRestart];
+export const restartAndReinitRules: readonly Rule[] = [restart, reinitialize, scheduledRestart];
 
 /** These are Patroni's reply texts. Tenure adds its own reason separately. */
 const NOT_SATISFIED = 'restart conditions are not satisfied';
@@ -58,7 +58,7 @@ function restart(situation: Situation): Decision | null {
   if (job !== null) return refuse(`${job.kind} already in progress`, job.phase);
   const unmet = unmetCondition(situation, request.filter);
   if (unmet !== null) return refuse(NOT_SATISFIED, unmet);
-  const early = runsAsPrimary(situation) ? raisedTooEarly(situation) : null;
+  const early = runsAsPrimary(situation) ? whyStandbysRestartFirst(situation) : null;
   // Patroni has no text for this case. The reason goes into the text, because patronictl shows nothing else.
   if (early !== null) return refuse(`${NOT_SATISFIED}: ${early}`, early);
   const plan = restartAs(situation);
@@ -106,13 +106,13 @@ function restartAs(situation: Situation):
   if (runsAsPrimary(situation)) {
     // PostgreSQL comes back as a primary, so the leader key and enough lease time are required (rule S1).
     if (!situation.ours) return 'this primary does not hold the leader key';
-    const early = raisedTooEarly(situation);
+    const early = whyStandbysRestartFirst(situation);
     if (early !== null) return early;
     return situation.mayWrite
       ? {
           as: 'primary',
           upstream: null,
-          ...doorFor(situation.cluster),
+          ...clientGateFor(situation.cluster),
         }
       : "too little confirmed time is left on the leader's lease; check the connection to etcd";
   }
@@ -121,7 +121,7 @@ function restartAs(situation: Situation):
       ? 'PostgreSQL is not running'
       : observation.postgres.sql.why;
   // The standby would come back without an upstream.
-  if (followsStranger(observation, situation.cluster, observation.memory))
+  if (followsUnknownPrimary(observation, situation.cluster, observation.memory))
     return 'this standby follows a primary that etcd has no record of';
   const { standbyCluster } = observation.settings;
   // The primary may be running without its daemon. Its commits may need this standby, whose stream shows that it runs.
@@ -251,7 +251,7 @@ function beginReinitialize(
   const leaving = withdraw(situation, 'request.reinitialize', 'reinitializing');
   if (leaving !== null) return leaving;
   // pg_basebackup is used then, because the archive may be the problem or may be too old (see cloneSource).
-  const alone = request.fromLeader || isNamed(situation);
+  const alone = request.fromLeader || isListedInSync(situation);
   const job = { kind: 'reinitialize', from, request: request.id } as const;
   return decision(
     observation,

@@ -16,7 +16,7 @@ import { inProgress } from './job-progress.ts';
 /** A promotion that hangs triggers no event, so it is polled. */
 const PROMOTION_CHECK_MS = 1000;
 
-export const busy: readonly Rule[] = [
+export const runningJobRules: readonly Rule[] = [
   lostLeadership,
   sourceGone,
   upstreamGone,

@@ -2,11 +2,11 @@
 
 import {
   failoverPossible,
-  handoverCandidates,
   othersMayLead,
+  rankedFailoverCandidates,
   successors,
 } from '../election/successors.ts';
-import { endAndResign, mayStillPromote } from '../leader/pending-promotion.ts';
+import { killAndResign, mayStillPromote } from '../leader/pending-promotion.ts';
 import { hungAfterMs } from '../memory/unresponsive.ts';
 import type { Decision, Observation, Step } from '../model/model.ts';
 import { standbyLsn } from '../model/wal-position.ts';
@@ -19,14 +19,14 @@ import {
   runsAsStandby,
   type Situation,
 } from '../situation.ts';
-import { hasReplacement, isNamed, withdraw } from '../sync/leave-sync.ts';
+import { hasReplacement, isListedInSync, withdraw } from '../sync/leave-sync.ts';
 
 const SOON_MS = 200;
 /** How long a shutdown waits for a promotion, which may have hours of WAL to replay. */
 const PROMOTION_MS = 60_000;
 const CANCELLABLE: readonly string[] = ['clone', 'bootstrap', 'start', 'restart', 'reinitialize'];
 
-export const leaving: readonly Rule[] = [
+export const shutdownRules: readonly Rule[] = [
   (situation) =>
     situation.observation.stopping
       ? (killOverduePromotion(situation) ?? finishJob(situation.observation))
@@ -46,7 +46,7 @@ export const leaving: readonly Rule[] = [
  * The shutdown while etcd is unreachable: PostgreSQL is stopped and the lease is left to expire. During a pause
  * PostgreSQL keeps running, because etcd may well be down for maintenance.
  */
-export function leaveBlind(observation: Observation): Decision {
+export function shutDownWithoutEtcd(observation: Observation): Decision {
   return (
     finishJob(observation) ??
     leavePaused(observation) ??
@@ -76,7 +76,8 @@ function leaveSyncPaused(situation: Situation): Decision | null {
     : null;
   if (asking !== null) return asking;
   // The member key outlives the daemon, and without nosync a higher sync_priority would bring it back.
-  const replaced = situation.observation.memory.withdrawingSince !== null && !isNamed(situation);
+  const replaced =
+    situation.observation.memory.withdrawingSince !== null && !isListedInSync(situation);
   return replaced ? { ...exit, steps: [{ do: 'withdraw' }, ...exit.steps] } : exit;
 }
 
@@ -123,7 +124,7 @@ function killOverduePromotion({ observation, cluster, ours, sql }: Situation): D
   if (job?.kind !== 'promote' || !mayStillPromote(observation) || sql === null) return null;
   if (observation.now - job.startedAt < PROMOTION_MS) return null;
   const end = standbyLsn(sql);
-  const candidates = handoverCandidates(cluster, observation.name, observation.settings);
+  const candidates = rankedFailoverCandidates(cluster, observation.name, observation.settings);
   const candidateHasAllWal = cluster.members.some(
     ({ name, position }) => candidates.includes(name) && (position ?? 0) >= end,
   );
@@ -133,7 +134,7 @@ function killOverduePromotion({ observation, cluster, ours, sql }: Situation): D
     observation,
     'leave.finish-job',
     `the promotion has not finished in time for the shutdown; killing PostgreSQL${released ? ' and releasing the leader key' : ''}`,
-    released ? endAndResign() : [{ do: 'killEverything' }, { do: 'markStandby' }],
+    released ? killAndResign() : [{ do: 'killEverything' }, { do: 'markStandby' }],
     SOON_MS,
   );
 }

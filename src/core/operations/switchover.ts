@@ -4,8 +4,8 @@
  */
 
 import { bestContenders, type Contender } from '../election/ranking.ts';
-import { isOver, requestedFailover } from '../election/requested-candidate.ts';
-import { handoverCandidates } from '../election/successors.ts';
+import { isRequestFinished, requestedFailover } from '../election/requested-candidate.ts';
+import { rankedFailoverCandidates } from '../election/successors.ts';
 import type {
   ClusterView,
   Decision,
@@ -31,7 +31,7 @@ import { activeSync, isSynchronous } from '../sync/eligibility.ts';
 
 const SOON_MS = 200;
 
-export const handing: readonly Rule[] = [
+export const switchoverRules: readonly Rule[] = [
   (situation) => (pendingRequest(situation) === null ? null : settled(situation)),
   (situation) => withRequest(situation, dropExpired),
   (situation) => withRequest(situation, refused),
@@ -71,7 +71,7 @@ function clear(situation: Situation, rule: RuleId, why: string): Decision {
 
 function settled(situation: Situation): Decision | null {
   const { failover, leader } = situation.cluster;
-  if (failover === null || leader === null || !isOver(failover, leader)) return null;
+  if (failover === null || leader === null || !isRequestFinished(failover, leader)) return null;
   return clear(
     situation,
     'hand-over.settled',
@@ -168,7 +168,7 @@ export function candidatesFor(
   const manual = requestedFailover({ failover: request }) !== null;
   const named = request.candidate === null ? null : memberNamed(cluster, request.candidate);
   // The best candidate comes first, because it wins if several have the shutdown checkpoint at the same time.
-  const ordered = handoverCandidates(cluster, leader, settings);
+  const ordered = rankedFailoverCandidates(cluster, leader, settings);
   const members = cluster.members.filter((member) =>
     request.candidate === null ? member.name !== leader : member === named,
   );

@@ -1,6 +1,6 @@
 /** Rules that check the data directory and fill an empty one by bootstrap or clone (rules S4, S7; field D20). */
 
-import { returnBackupKey } from '../dcs-reset/restored.ts';
+import { resolveOwnRestoredKey } from '../dcs-reset/restored.ts';
 import { moveLeaderKey } from '../leader/leading.ts';
 import { backupOf } from '../model/backup.ts';
 import { REPOSITORY } from '../model/job-texts.ts';
@@ -16,12 +16,12 @@ import {
   upstreamOf,
 } from '../situation.ts';
 import { activeSync, electors } from '../sync/eligibility.ts';
-import { isNamed, withdraw } from '../sync/leave-sync.ts';
+import { isListedInSync, withdraw } from '../sync/leave-sync.ts';
 import { includesName } from '../sync/quorum.ts';
 
 const SOON_MS = 250;
 
-export const joining: readonly Rule[] = [
+export const joinRules: readonly Rule[] = [
   releaseUnconfirmedKey,
   ({ observation }) => unreadableDirectory(observation),
   ({ observation }) => foreignDirectory(observation),
@@ -45,18 +45,20 @@ function releaseUnconfirmedKey(situation: Situation): Decision | null {
   const { observation, cluster, ours } = situation;
   if (ours || cluster.leader?.leaseId !== observation.lease.leaseId) return null;
   const settle = (known: Situation, ...first: Step[]): Decision | null => {
-    const decided = returnBackupKey(known) ?? moveLeaderKey(known);
+    const decided = resolveOwnRestoredKey(known) ?? moveLeaderKey(known);
     return decided && { ...decided, rule: 'join.unheard-key', steps: [...first, ...decided.steps] };
   };
   const unusable =
     unreadableDirectory(observation) ?? foreignDirectory(observation) ?? otherCluster(situation);
   // A primary is fenced at its deadline, or left alone in pause. If the daemon exits, its lease expires.
   if (
-    unusable === null ? !empty(observation) : runsAsPrimary(situation) || unusable.steps.length > 0
+    unusable === null
+      ? !hasEmptyDirectory(observation)
+      : runsAsPrimary(situation) || unusable.steps.length > 0
   )
     return null;
   // A restored key is released only once it is known that no primary runs, which a hung disk never confirms.
-  const waits = returnBackupKey(situation)?.steps.length === 0;
+  const waits = resolveOwnRestoredKey(situation)?.steps.length === 0;
   const mayWrite =
     observation.settings.paused || observation.now < (observation.lease.deadline ?? 0);
   if (unusable !== null && (mayWrite || !waits)) return settle(situation);
@@ -212,7 +214,7 @@ function keepBootstrapped(situation: Situation, modRevision: number): Decision |
       steps,
       1000,
     );
-  if (!standbySignal && cluster.leader === null && forgotten(situation) === null) {
+  if (!standbySignal && cluster.leader === null && evidenceOfCluster(situation) === null) {
     const leaving = control.value.systemIdentifier;
     return keep('writing its system identifier to /initialize', {
       do: 'releaseInitialize',
@@ -233,7 +235,7 @@ function showsData({ leaseId, role, timeline }: Member): boolean {
   return leaseId !== null && (timeline !== null || !['', 'uninitialized'].includes(role));
 }
 
-export function empty(observation: Observation): boolean {
+export function hasEmptyDirectory(observation: Observation): boolean {
   const { dataDirectory, interrupted } = observation.postgres;
   return (
     dataDirectory.kind === 'absent' || dataDirectory.kind === 'empty' || interrupted === 'bootstrap'
@@ -245,7 +247,7 @@ export function empty(observation: Observation): boolean {
  * moved or mounted over, so it is killed first.
  */
 function lostDirectory({ observation, ours }: Situation): Decision | null {
-  if (!ours || !empty(observation)) return null;
+  if (!ours || !hasEmptyDirectory(observation)) return null;
   const resign = { do: 'resign', floorLsn: null, timeline: null, candidate: null } as const;
   return decision(
     observation,
@@ -259,7 +261,8 @@ function lostDirectory({ observation, ours }: Situation): Decision | null {
 /** Kills the processes of a data directory that no longer exists. */
 function lostServer({ observation }: Situation): Decision | null {
   const { postmaster, orphans } = observation.postgres;
-  if (!empty(observation) || (postmaster.kind !== 'alive' && orphans === 0)) return null;
+  if (!hasEmptyDirectory(observation) || (postmaster.kind !== 'alive' && orphans === 0))
+    return null;
   return decision(
     observation,
     'join.lost-server',
@@ -273,7 +276,7 @@ function lostServer({ observation }: Situation): Decision | null {
  * Evidence that a cluster exists although etcd was wiped; null if there is none. A bootstrap would create an empty
  * cluster and lock out the members that have the data.
  */
-export function forgotten({ observation, cluster }: Situation): string | null {
+export function evidenceOfCluster({ observation, cluster }: Situation): string | null {
   const holder = cluster.members.find(
     (member) => member.name !== observation.name && showsData(member),
   );
@@ -286,11 +289,15 @@ export function forgotten({ observation, cluster }: Situation): string | null {
 
 function bootstrap(situation: Situation): Decision | null {
   const { observation, cluster } = situation;
-  if (!empty(observation) || cluster.leader !== null || cluster.initialize.kind !== 'absent')
+  if (
+    !hasEmptyDirectory(observation) ||
+    cluster.leader !== null ||
+    cluster.initialize.kind !== 'absent'
+  )
     return null;
   const pause = pauseAfterFailure(observation);
   if (
-    forgotten(situation) !== null ||
+    evidenceOfCluster(situation) !== null ||
     !observation.settings.mayBootstrap ||
     observation.settings.standbyCluster ||
     observation.settings.tags.nofailover ||
@@ -310,7 +317,8 @@ function bootstrap(situation: Situation): Decision | null {
 
 function clone(situation: Situation): Decision | null {
   const { observation, otherLeader } = situation;
-  if (!empty(observation) || otherLeader === null || observation.settings.paused) return null;
+  if (!hasEmptyDirectory(observation) || otherLeader === null || observation.settings.paused)
+    return null;
   const pause = pauseAfterFailure(observation);
   const from = cloneSource(situation, otherLeader);
   if (from === null || pause > 0) {
@@ -342,7 +350,8 @@ function cloneWithoutLeader(situation: Situation): Decision | null {
   const { settings, postgres } = observation;
   if (!settings.clonesWithoutLeader || settings.paused || cluster.leader !== null) return null;
   const unfinished = postgres.interrupted === 'clone' && postgres.postmaster.kind === 'none';
-  if (cluster.initialize.kind !== 'initialized' || !(empty(observation) || unfinished)) return null;
+  if (cluster.initialize.kind !== 'initialized' || !(hasEmptyDirectory(observation) || unfinished))
+    return null;
   const obstacle =
     trustedWithCommits(situation) ??
     (pauseAfterFailure(observation) > 0 ? 'backing off after a failed attempt' : null);
@@ -381,7 +390,7 @@ function trustedWithCommits({ observation, cluster }: Situation): string | null 
 export function cloneSource(situation: Situation, leader: Member): Upstream | null {
   const { observation, cluster } = situation;
   // A member of `/sync` may lead as soon as it is consistent, and only a copy of the leader has every commit (S5).
-  if (isNamed(situation) || observation.memory.stranded !== null) return upstreamOf(leader);
+  if (isListedInSync(situation) || observation.memory.stranded !== null) return upstreamOf(leader);
   const tagged = cluster.members.filter(
     (member) =>
       member.tags.clonefrom &&
@@ -412,13 +421,14 @@ export function cloneJob(situation: Situation, from: Upstream, why: string): Job
     kind: 'clone',
     from,
     why,
-    ...(isNamed(situation) && { basebackup: true }),
+    ...(isListedInSync(situation) && { basebackup: true }),
     ...(mustKeepData(situation.observation) && { oldData: 'keep' }),
   };
 }
 
 export function sourceText(situation: Situation, from: Upstream): string {
-  const restores = situation.observation.settings.clonesFromRepository && !isNamed(situation);
+  const restores =
+    situation.observation.settings.clonesFromRepository && !isListedInSync(situation);
   return restores ? `${REPOSITORY} (if that fails, from ${from.name})` : from.name;
 }
 
@@ -427,7 +437,7 @@ function mustKeepData(observation: Observation): boolean {
   const { postgres, settings } = observation;
   const mayRemove =
     settings.removeDataDirectoryOnRewindFailure || settings.removeDataDirectoryOnDivergedTimelines;
-  return postgres.interrupted === 'rewind' && !empty(observation) && !mayRemove;
+  return postgres.interrupted === 'rewind' && !hasEmptyDirectory(observation) && !mayRemove;
 }
 
 /** Remaining pause after failed work, ms; 0 when the next try is due. */
@@ -441,8 +451,8 @@ export function pauseAfterFailure(observation: Observation): number {
 
 function waitForLeader(situation: Situation): Decision | null {
   const { observation, cluster } = situation;
-  if (!empty(observation)) return null;
-  const wiped = cluster.initialize.kind === 'absent' ? forgotten(situation) : null;
+  if (!hasEmptyDirectory(observation)) return null;
+  const wiped = cluster.initialize.kind === 'absent' ? evidenceOfCluster(situation) : null;
   const why =
     cluster.initialize.kind === 'bootstrapping'
       ? `${cluster.initialize.owner ?? 'another member'} is bootstrapping`
@@ -468,7 +478,7 @@ const SUCCESSOR_WAIT_MS = 3000;
  * A crashed primary may have WAL that no other member has. If it started now, it would replay that WAL and diverge from
  * the new leader. By waiting, it is compared and rewound first.
  */
-export function awaitsHeir({ observation, cluster }: Situation): boolean {
+export function awaitsSuccessor({ observation, cluster }: Situation): boolean {
   const { control } = observation.postgres;
   const crashed = control.known && control.value.state === 'in production';
   const since = observation.memory.leaderlessSince ?? observation.now;

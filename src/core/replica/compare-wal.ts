@@ -1,6 +1,6 @@
 /** Gathers the facts by which `rejoin` compares the local WAL with the leader's, and remembers divergence (rule S6). */
 
-import type { Parted } from '../model/dcs-records.ts';
+import type { TimelineDivergence } from '../model/dcs-records.ts';
 import { type Position, sharedUntil } from '../model/history.ts';
 import type { Known, Member, Observation, UpstreamFacts } from '../model/model.ts';
 import { memberNamed, type Situation } from '../situation.ts';
@@ -12,7 +12,7 @@ import { hiddenDivergence, type LocalHistory, type Rejoin, rejoin } from './rewi
 type Observed = Omit<Observation, 'lease' | 'job' | 'request'>;
 
 /** @param position the end of the local WAL; for a running standby, the received LSN */
-export function compare(
+export function compareWithLeader(
   { observation, cluster }: Pick<Situation, 'observation' | 'cluster'>,
   leader: Member,
   position: Known<Position>,
@@ -31,7 +31,7 @@ export function compare(
  * WAL that showed it will be removed, and that leader may fail. Such data could otherwise win a leader race by its LSN,
  * or be corrupted by the winner's WAL.
  */
-export function rememberParted(observation: Observed): Parted | null {
+export function rememberDivergence(observation: Observed): TimelineDivergence | null {
   const { upstream, cluster, name, memory } = observation;
   const { walEnd, control } = observation.postgres;
   // The mark of a manual promotion (`stray`) is provisional. It becomes an ordinary divergence, which bars every race,
@@ -61,7 +61,7 @@ export function rememberParted(observation: Observed): Parted | null {
  * is a server that may be the legitimate primary: it was elected for that timeline, the leader key is its own under a
  * former name, or an etcd restore brought that key back.
  */
-function secondPrimary({ name, cluster, postgres, memory }: Observed): Parted | null {
+function secondPrimary({ name, cluster, postgres, memory }: Observed): TimelineDivergence | null {
   if (!cluster.known || !postgres.sql.known) return null;
   const { inRecovery, timeline } = postgres.sql.value;
   const { leader } = cluster.value;

@@ -1,7 +1,7 @@
 /** Rules that make and keep this member a standby while another is the leader (rules S6–S8). */
 
 import { dropBackupKey } from '../dcs-reset/restored.ts';
-import { pauseAfterEarlyEnds } from '../memory/crash-loop.ts';
+import { backoffAfterEarlyExits } from '../memory/crash-loop.ts';
 import { answeredFor } from '../memory/leader-answers.ts';
 import { hasMoreToReplay } from '../memory/replay.ts';
 import type { Position } from '../model/history.ts';
@@ -23,15 +23,15 @@ import { withdraw } from '../sync/leave-sync.ts';
 import { whyNoVote } from '../takeover/rules.ts';
 import { cloneJob, cloneSource, pauseAfterFailure, sourceText } from './bootstrap.ts';
 import { followTarget, followUpstream } from './cascading.ts';
-import { compare, isStranded, lacksWal } from './compare-wal.ts';
+import { compareWithLeader, isStranded, lacksWal } from './compare-wal.ts';
 import { whileDiskFull, whileReplaying } from './obstacles.ts';
-import { standing, whyNotStreaming } from './standby-state.ts';
+import { describeStandby, whyNotStreaming } from './standby-state.ts';
 
 const SOON_MS = 250;
 /** A leader change interrupts streaming briefly. After this long, the standby is checked for divergence. */
 const NOT_STREAMING_MS = 1000;
 
-export const following: readonly Rule[] = [
+export const followerRules: readonly Rule[] = [
   dropBackupKey,
   demote,
   killOrphans,
@@ -41,7 +41,7 @@ export const following: readonly Rule[] = [
   rejoinStopped,
   stopKnownDiverged,
   divergedWhileRunning,
-  lostWay,
+  restartOnWrongTimeline,
   walGone,
   awaitLease,
   diskFull,
@@ -86,7 +86,7 @@ function killOrphans({ observation, otherLeader }: Situation): Decision | null {
 
 function delayAfterCrashLoop({ observation, otherLeader }: Situation): Decision | null {
   if (otherLeader === null || observation.postgres.postmaster.kind !== 'none') return null;
-  const pause = pauseAfterEarlyEnds(observation);
+  const pause = backoffAfterEarlyExits(observation);
   if (pause === null) return null;
   return decision(observation, 'follow.ends-early', pause.why, [], Math.min(pause.ms, 1000));
 }
@@ -95,7 +95,7 @@ function delayAfterCrashLoop({ observation, otherLeader }: Situation): Decision 
 function restartStandby(situation: Situation): Decision | null {
   const { observation, otherLeader } = situation;
   const { control, interrupted, standbySignal, postmaster } = observation.postgres;
-  const idle = otherLeader && idleRewind(observation, otherLeader);
+  const idle = otherLeader && ineffectiveRewind(observation, otherLeader);
   if (idle !== null)
     return refusal(observation, 'follow.restart-standby', `not starting PostgreSQL: ${idle}`);
   if (otherLeader === null || postmaster.kind !== 'none' || interrupted !== null) return null;
@@ -159,7 +159,7 @@ function pauseBetweenTries({ observation, otherLeader }: Situation): Decision | 
 function rejoinStopped(situation: Situation): Decision | null {
   const { observation, otherLeader } = situation;
   if (otherLeader === null || observation.postgres.postmaster.kind !== 'none') return null;
-  const verdict = compare(situation, otherLeader, observation.postgres.walEnd);
+  const verdict = compareWithLeader(situation, otherLeader, observation.postgres.walEnd);
   const target = followUpstream(situation, otherLeader);
   const from = upstreamOf(otherLeader);
   const decide = (why: string, steps: readonly Step[]): Decision =>
@@ -258,7 +258,7 @@ function divergedWhileRunning(situation: Situation): Decision | null {
     sql.timeline === null
       ? { known: false, why: 'no timeline yet' }
       : { known: true, value: { timeline: sql.timeline, lsn } };
-  const verdict = compare(situation, otherLeader, position);
+  const verdict = compareWithLeader(situation, otherLeader, position);
   if (verdict.how === 'follow' || verdict.how === 'wait') return null;
   if (verdict.how === 'refuse') {
     return refusal(
@@ -282,7 +282,7 @@ function divergedWhileRunning(situation: Situation): Decision | null {
 }
 
 /** How long a standby may take to reach the timeline of a leader that accepts connections. */
-export const LOST_WAY_MS = 20_000;
+export const WRONG_TIMELINE_MS = 20_000;
 
 /**
  * Restarts a standby that has not diverged, but whose recovery targets the timeline of an abandoned promotion. The
@@ -292,15 +292,15 @@ export const LOST_WAY_MS = 20_000;
  * standby that is replaying or has no upstream is left alone, since each restart would repeat its replay. So is one
  * whose next WAL is gone, which would be restarted for ever.
  */
-export function lostWay(situation: Situation): Decision | null {
+export function restartOnWrongTimeline(situation: Situation): Decision | null {
   const { observation, otherLeader, sql } = situation;
   if (otherLeader === null || sql === null || sql.timeline === null || !runsAsStandby(situation))
     return null;
   const { replay, leaderAnswers: answers, notStreamingSince } = observation.memory;
   if (notStreamingSince === null || !observation.upstream.known) return null;
   // After a long time without a leader the standby has not tried yet, and a restart would only disconnect clients.
-  if (answeredFor(answers, otherLeader.name, observation.now) < LOST_WAY_MS) return null;
-  const moves = replay !== null && observation.now - replay.movedAt < LOST_WAY_MS;
+  if (answeredFor(answers, otherLeader.name, observation.now) < WRONG_TIMELINE_MS) return null;
+  const moves = replay !== null && observation.now - replay.movedAt < WRONG_TIMELINE_MS;
   if (!sql.follows || moves || hasMoreToReplay(replay, observation.now, sql)) return null;
   if (lacksWal(observation.upstream.value)) return null;
   const { timeline, inRecovery, lsn: end } = observation.upstream.value;
@@ -310,7 +310,7 @@ export function lostWay(situation: Situation): Decision | null {
   const beyond = timeline === sql.timeline && lsn > end;
   if (inRecovery || (timeline === sql.timeline && torn <= timeline && !beyond)) return null;
   const position: Known<Position> = { known: true, value: { timeline: sql.timeline, lsn } };
-  if (compare(situation, otherLeader, position).how !== 'follow') return null;
+  if (compareWithLeader(situation, otherLeader, position).how !== 'follow') return null;
   const lost = beyond
     ? `it asks for WAL from ${formatLsn(lsn)} on, and ${otherLeader.name} is at ${formatLsn(end)}`
     : timeline === sql.timeline
@@ -412,7 +412,7 @@ function steady(situation: Situation): Decision | null {
   return decision(
     observation,
     'follow.steady',
-    standing(
+    describeStandby(
       observation,
       target?.name === otherLeader.name
         ? `a ${leaderTitle(observation)} (${target.name})`
@@ -444,7 +444,7 @@ function waitForServer({ observation, otherLeader }: Situation): Decision | null
  * so it misses a standby that is on a later timeline than its leader but has no checkpoint there. Starting that standby
  * would loop, and a clone could destroy the last copy of acknowledged commits (rule S7).
  */
-export function idleRewind(
+export function ineffectiveRewind(
   { job, postgres: { control } }: Observation,
   leader: Pick<Member, 'name' | 'role' | 'timeline'>,
 ): string | null {

@@ -90,7 +90,7 @@ export function successorOf(
 }
 
 /** Recognizes a standby from pg_control, which works even while it replays for hours without accepting connections. */
-export function standsBy({
+export function hasStandbyData({
   standbySignal,
   control,
 }: Pick<PostgresFacts, 'standbySignal'> & {
@@ -111,7 +111,7 @@ const NO_KNOWN_LEADER = { lastLeader: null, succeeded: null } as const;
  * its upstream, are left unchanged.
  * @param memory the leaders that this daemon has seen, including in its previous run
  */
-export function followsStranger(
+export function followsUnknownPrimary(
   { name, postgres, job }: Pick<Observation, 'name' | 'postgres' | 'job'>,
   view: ClusterView,
   { lastLeader: last, succeeded }: Pick<Memory, 'lastLeader' | 'succeeded'> = NO_KNOWN_LEADER,
@@ -129,5 +129,5 @@ export function followsStranger(
 }
 
 /** The message for that case. Patroni exits instead if its standby is running. */
-export const STRANGE_STORE =
+export const UNKNOWN_PRIMARY_MESSAGE =
   'etcd has no record of this cluster, and the local PostgreSQL is a standby whose primary may still be running. Start Tenure on the primary first, and check etcd3, namespace and scope. If that primary is lost, see docs/guide/troubleshooting.md';

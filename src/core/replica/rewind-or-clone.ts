@@ -3,7 +3,7 @@
  * (rules S6, S7; field D44–D48).
  */
 
-import type { Parted, TimelineOwner } from '../model/dcs-records.ts';
+import type { TimelineDivergence, TimelineOwner } from '../model/dcs-records.ts';
 import { type HistoryEntry, type Position, sharedUntil } from '../model/history.ts';
 import { formatLsn } from '../model/lsn.ts';
 import type { Memory } from '../model/memory.ts';
@@ -11,7 +11,7 @@ import type {
   ControlFile,
   InterruptedWork,
   Known,
-  TimelineClaims,
+  TimelineReservations,
   UpstreamFacts,
 } from '../model/model.ts';
 import type { Settings } from '../model/settings.ts';
@@ -42,7 +42,7 @@ export interface LocalHistory {
   readonly owner: TimelineOwner | null;
   /** The history of the local timeline; null if unknown. */
   readonly history: readonly HistoryEntry[] | null;
-  readonly parted: Parted | null;
+  readonly parted: TimelineDivergence | null;
   /** The data is a former primary's that did not switch over, so timeline numbers cannot rule out divergence. */
   readonly unasked: boolean;
 }
@@ -55,7 +55,7 @@ export function rejoin(
     readonly checkpointDone: boolean;
     readonly facts: Known<UpstreamFacts>;
   },
-  claims: TimelineClaims | null,
+  claims: TimelineReservations | null,
   settings: Settings,
 ): Rejoin {
   if (!leader.facts.known) {
@@ -107,7 +107,7 @@ export function hiddenDivergence(
   name: string,
   local: LocalHistory,
   upstream: UpstreamFacts,
-  claims: TimelineClaims | null,
+  claims: TimelineReservations | null,
 ): Divergence | null {
   if (!local.position.known) return null;
   const position = local.position.value;
@@ -145,7 +145,7 @@ function wroteAsSecondPrimary(
 /** Uses the remembered divergence when the WAL that showed it is gone or cannot be fetched. */
 function rememberedDivergence(
   { timeline }: Position,
-  parted: Parted | null,
+  parted: TimelineDivergence | null,
   upstream: UpstreamFacts,
 ): Divergence | null {
   if (parted?.timeline !== timeline || upstream.sameWal === true) return null;
@@ -158,7 +158,7 @@ function takenTwice(
   name: string,
   { timeline }: Position,
   { promotedHere, promotedAs, owner }: LocalHistory,
-  claims: TimelineClaims | null,
+  claims: TimelineReservations | null,
 ): Divergence | null {
   const here = promotedHere.includes(timeline);
   const origin = here ? { timeline, leader: promotedAs[timeline] ?? name } : owner;

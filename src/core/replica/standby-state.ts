@@ -40,7 +40,7 @@ export function whyNotStreaming(observation: Observation): string | null {
 }
 
 /** The standby's status line. It avoids "no action" when streaming has stopped, which would mislead an operator. */
-export function standing(observation: Observation, source: string): string {
+export function describeStandby(observation: Observation, source: string): string {
   const { name, memory, now } = observation;
   if (now - (memory.notStreamingSince ?? now) < REPORT_AFTER_MS)
     return `no action. I am (${name}), a secondary, and following ${source}`;

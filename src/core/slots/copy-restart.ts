@@ -13,7 +13,7 @@ const TURN_MS = 2000;
 /** How long a standby waits for another that is not streaming, ms. */
 const PATIENCE_MS = 60_000;
 
-export const copyingSlots: readonly Rule[] = [restartToCopy];
+export const slotCopyRules: readonly Rule[] = [restartToCopy];
 
 function restartToCopy(situation: Situation): Decision | null {
   const { observation, cluster, otherLeader, sql } = situation;

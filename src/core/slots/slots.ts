@@ -297,7 +297,7 @@ function advances(
  * Advances a standby's slots to the positions that the leader sends in failsafe mode, so that an etcd outage does not
  * fill the disk with WAL. Returns null if no slot can advance.
  */
-export function promisedSlots(observation: Observation): SlotsStep | null {
+export function failsafeSlots(observation: Observation): SlotsStep | null {
   const { promise, postgres, settings } = observation;
   if (promise === null || !settings.useSlots || !postgres.sql.known) return null;
   if (!postgres.sql.value.inRecovery) return null;

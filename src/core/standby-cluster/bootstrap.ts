@@ -4,8 +4,8 @@ import type { Decision, Job, Step } from '../model/model.ts';
 import {
   bootstrapIsOurs,
   cloneJob,
-  empty,
-  forgotten,
+  evidenceOfCluster,
+  hasEmptyDirectory,
   pauseAfterFailure,
 } from '../replica/bootstrap.ts';
 import { decision, leaderlessMs, type Rule, runsAsPrimary, type Situation } from '../situation.ts';
@@ -68,11 +68,11 @@ function bootstrap(situation: Situation): Decision | null {
 function mayCopy(situation: Situation): boolean {
   const { observation, cluster } = situation;
   const { settings, postgres } = observation;
-  if (!empty(observation) && postgres.interrupted === null) return false;
+  if (!hasEmptyDirectory(observation) && postgres.interrupted === null) return false;
   if (postgres.postmaster.kind !== 'none' || postgres.orphans > 0) return false;
   if (cluster.leader !== null || settings.paused || settings.tags.nofailover) return false;
   if (cluster.initialize.kind === 'absent')
-    return settings.mayBootstrap && forgotten(situation) === null;
+    return settings.mayBootstrap && evidenceOfCluster(situation) === null;
   // Unlike a primary cluster, one that has lost all its data can get it again.
   return cluster.initialize.kind === 'initialized' && leaderlessMs(situation) > settings.ttlMs;
 }

@@ -3,12 +3,12 @@ import { upkeep } from '../leader/upkeep.ts';
 import { formatLsn } from '../model/lsn.ts';
 import type { Decision } from '../model/model.ts';
 import { decision, type Rule, runsAsPrimary, type Situation } from '../situation.ts';
-import { opening } from '../sync/client-gate.ts';
+import { openGateSteps } from '../sync/client-gate.ts';
 
 const SOON_MS = 200;
 
 /** These rules precede those of synchronous replication, which would release waiting commits as the mode is now off. */
-export const demoting: readonly Rule[] = [demote, demoted];
+export const clusterDemotionRules: readonly Rule[] = [demote, demoted];
 
 function demote(situation: Situation): Decision | null {
   const { observation, ours } = situation;
@@ -19,7 +19,7 @@ function demote(situation: Situation): Decision | null {
     return {
       ...decision(observation, 'standby.demote', why, [
         ...upkeep(situation),
-        ...opening(observation, null),
+        ...openGateSteps(observation, null),
       ]),
       level: 'warning',
     };

@@ -2,9 +2,9 @@
 
 import { failoverPossible } from '../election/successors.ts';
 import { foreignLease, giveUp, moveLeaderKey, waitForServer } from '../leader/leading.ts';
-import { endAndResign } from '../leader/pending-promotion.ts';
+import { killAndResign } from '../leader/pending-promotion.ts';
 import { upkeep } from '../leader/upkeep.ts';
-import { pauseAfterEarlyEnds } from '../memory/crash-loop.ts';
+import { backoffAfterEarlyExits } from '../memory/crash-loop.ts';
 import type { Decision, Observation, Step } from '../model/model.ts';
 import type { RuleId } from '../model/rules.ts';
 import { whyNotStreaming } from '../replica/standby-state.ts';
@@ -15,7 +15,7 @@ import { compareWithUpstream, remoteUpstream, streamsFrom } from './remote.ts';
 /** The interval between searches for the remote primary. */
 const SEARCH_MS = 1000;
 
-export const standbyLeading: readonly Rule[] = [
+export const standbyLeaderRules: readonly Rule[] = [
   (situation) => named('standby.take-over', resumeLeadership(situation)),
   (situation) => named('standby.give-up', cannotRun(situation)),
   ...standbyRejoin,
@@ -40,7 +40,7 @@ function cannotRun(situation: Situation): Decision | null {
   const { postmaster, interrupted } = observation.postgres;
   const problem =
     interrupted === null
-      ? pauseAfterEarlyEnds(observation)?.why
+      ? backoffAfterEarlyExits(observation)?.why
       : `the data directory is incomplete (${interrupted} unfinished)`;
   if (
     problem === undefined ||
@@ -52,7 +52,7 @@ function cannotRun(situation: Situation): Decision | null {
     observation,
     'standby.give-up',
     `releasing the leader key: ${problem}`,
-    endAndResign(),
+    killAndResign(),
     SEARCH_MS,
   );
 }

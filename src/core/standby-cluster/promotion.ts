@@ -1,6 +1,6 @@
 /** What a standby cluster's past means for the leader race and for a promotion (rules S4, S5, S6). */
 import type { CandidateSituation } from '../election/candidacy.ts';
-import { successor } from '../election/requested-candidate.ts';
+import { patroniSwitchoverCandidate } from '../election/requested-candidate.ts';
 import type { Decision, Observation } from '../model/model.ts';
 import { decision, runsAsStandby, type Situation } from '../situation.ts';
 
@@ -38,7 +38,9 @@ export function withRemoteTimelines(situation: CandidateSituation): CandidateSit
   const { cluster, settings, requested } = situation;
   // A Patroni that has stepped down goes on streaming from the remote cluster, and stays ahead of its successor.
   const named =
-    settings.standbyCluster && cluster.failover?.scheduledAt === null ? successor(cluster) : null;
+    settings.standbyCluster && cluster.failover?.scheduledAt === null
+      ? patroniSwitchoverCandidate(cluster)
+      : null;
   return {
     ...situation,
     cluster: { ...cluster, history: null, timelines: null },

@@ -1,14 +1,14 @@
 /** Starts, rewinds or clones any member of a standby cluster. All are rewound from the remote primary. */
 
 import { ownCandidacy } from '../election/race.ts';
-import { pauseAfterEarlyEnds } from '../memory/crash-loop.ts';
+import { backoffAfterEarlyExits } from '../memory/crash-loop.ts';
 import { hasMoreToReplay } from '../memory/replay.ts';
 import { isInconclusive } from '../model/known.ts';
 import type { Decision, Job, Known, Upstream } from '../model/model.ts';
 import { walPosition } from '../model/wal-position.ts';
 import { cloneJob, cloneSource, pauseAfterFailure } from '../replica/bootstrap.ts';
 import { followUpstream } from '../replica/cascading.ts';
-import { idleRewind, lostWay } from '../replica/following.ts';
+import { ineffectiveRewind, restartOnWrongTimeline } from '../replica/following.ts';
 import type { Rejoin } from '../replica/rewind-or-clone.ts';
 import {
   decision,
@@ -84,9 +84,9 @@ function whyDelayed({ observation }: Situation): string | null {
   if (pauseAfterFailure(observation) > 0)
     return `backing off after a failed ${last?.kind} (${last?.why})`;
   const idle = upstream.known
-    ? idleRewind(observation, { ...upstream.value, role: 'primary' })
+    ? ineffectiveRewind(observation, { ...upstream.value, role: 'primary' })
     : null;
-  return idle ?? pauseAfterEarlyEnds(observation)?.why ?? null;
+  return idle ?? backoffAfterEarlyExits(observation)?.why ?? null;
 }
 
 function start(situation: Situation): Decision {
@@ -143,7 +143,7 @@ function diverged(situation: Situation): Decision | null {
   const behindLeader = (situation.otherLeader?.timeline ?? 0) > (situation.sql?.timeline ?? 0);
   const lost =
     remote && (ours || behindLeader)
-      ? lostWay({ ...situation, otherLeader: unknownMember(remote.name) })
+      ? restartOnWrongTimeline({ ...situation, otherLeader: unknownMember(remote.name) })
       : null;
   return lost && { ...lost, rule: 'standby.diverged' };
 }

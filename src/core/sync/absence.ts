@@ -1,9 +1,9 @@
 /** When the leader considers a standby lost, and how long it waits for one to return. */
-import { keyless } from '../memory/former-members.ts';
+import { syncStandbysExpectedBack } from '../memory/former-members.ts';
 import type { Member, Observation, SqlFacts } from '../model/model.ts';
 import { nameKey } from '../model/names.ts';
 import { describeStreamObstacle } from '../model/stream-obstacle.ts';
-import type { Silent } from '../model/takeover.ts';
+import type { UnreachableTimes } from '../model/takeover.ts';
 import type { Situation } from '../situation.ts';
 import { includesName } from './quorum.ts';
 import { mayConfirm, senderOf, sendersOf } from './standbys.ts';
@@ -26,7 +26,7 @@ function progressOf({ memory }: Observation, { name }: Named): StandbyProgress |
 }
 
 /** The result of the leader's probes, unless a later reply on the replication connection contradicts it. */
-function unreachable(observation: Observation, member: Named): Silent | null {
+function unreachable(observation: Observation, member: Named): UnreachableTimes | null {
   const silent = observation.unreachableStandbys?.[member.name];
   if (silent === undefined) return null;
   const repliedAfter = progressOf(observation, member)?.repliedAfter ?? Number.NEGATIVE_INFINITY;
@@ -89,13 +89,13 @@ function cannotStream({ tenure, state }: Member): boolean {
 /** Standbys of `/sync` whose member keys are briefly missing. */
 export function awaitedWithoutKey({ observation, cluster }: Situation): readonly Named[] {
   const bounded = observation.settings.standbyTimeoutMs !== undefined;
-  return keyless(observation, cluster).filter(
+  return syncStandbysExpectedBack(observation, cluster).filter(
     (member) => !bounded || waitLeftMs(observation, member) > 0,
   );
 }
 
 /** The members that commits wait for when no standby confirms them. */
-export function comingBack(situation: Situation): readonly Named[] {
+export function expectedStandbys(situation: Situation): readonly Named[] {
   const { observation, cluster } = situation;
   const away = cluster.members
     .filter((member) => mayConfirm(situation, member) && !staysStopped(observation, member))
@@ -140,9 +140,10 @@ export function brieflyAbsent(
   const missing = cluster.members.filter(
     (member) => includesName(cluster.sync?.standbys ?? [], member.name) && !able.includes(member),
   );
-  return [...missing.filter(stays), ...keyless(observation, cluster).filter(justLeft)].map(
-    ({ name }) => name,
-  );
+  return [
+    ...missing.filter(stays),
+    ...syncStandbysExpectedBack(observation, cluster).filter(justLeft),
+  ].map(({ name }) => name);
 }
 
 /** Lists the members for the log, each with the reason why it confirms no commits. */

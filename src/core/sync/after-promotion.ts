@@ -2,16 +2,16 @@
 import type { SyncKey, SyncWrite } from '../model/cluster.ts';
 import type { Step } from '../model/model.ts';
 import type { Situation } from '../situation.ts';
-import { isBefore, isOwn } from './eligibility.ts';
+import { isOwnSync, syncPredates } from './eligibility.ts';
 import {
+  BLOCK_COMMITS,
   formatRequirement,
-  inherited,
-  NO_PROMISE,
+  inheritedGuarantee,
+  NO_GUARANTEE,
   NO_REQUIREMENT,
-  NOBODY,
-  type Promised,
   type Requirement,
   requirementOf,
+  type SyncGuarantee,
   sameNames,
   union,
 } from './quorum.ts';
@@ -34,11 +34,11 @@ export function beforePromotion(situation: Situation): {
     return { sync: sync && { content: null, modRevision: sync.modRevision }, names: [] };
   const promised =
     sync === null || sync.unreadable || isOfEarlierLeader(sync, situation)
-      ? NO_PROMISE
-      : inherited({ ...sync, voters: sync.standbys }, name);
+      ? NO_GUARANTEE
+      : inheritedGuarantee({ ...sync, voters: sync.standbys }, name);
   const same =
     sync !== null &&
-    isOwn(sync, name) &&
+    isOwnSync(sync, name) &&
     sync.quorum === promised.quorum &&
     sameNames(sync.standbys, promised.voters);
   const content = { leader: name, standbys: union(promised.voters), quorum: promised.quorum };
@@ -49,7 +49,7 @@ export function beforePromotion(situation: Situation): {
       !member.tags.nosync &&
       !member.tags.nostream,
   );
-  const withoutVoters = settings.synchronousModeStrict || others ? NOBODY : NO_REQUIREMENT;
+  const withoutVoters = settings.synchronousModeStrict || others ? BLOCK_COMMITS : NO_REQUIREMENT;
   const remote = remoteStandbys(situation, promised.voters).map((member) => member.name);
   const required =
     promised.voters.length > 0
@@ -79,14 +79,14 @@ function isOfEarlierLeader(
   const [led] = cluster.timelines?.claims.findLast(
     ([timeline, winner]) => winner !== name || timeline <= present,
   ) ?? [0];
-  return isBefore(Math.max(led, present), sync, cluster);
+  return syncPredates(Math.max(led, present), sync, cluster);
 }
 
 /**
  * No commit is acknowledged until another standby replaces the former leader. In priority mode all eligible standbys
  * are required from the first commit, so that the first to connect can replace it at once (F4).
  */
-function firstRequirement(situation: Situation, promised: Promised): Requirement {
+function firstRequirement(situation: Situation, promised: SyncGuarantee): Requirement {
   if (promised.quorum > 0) return requirementOf(promised);
   const others = situation.cluster.members.filter(
     (member) => mayConfirm(situation, member) && member.state === 'running',

@@ -18,7 +18,7 @@ interface View {
  * Whether a start or restart as primary closes the client gate. It does so even if the mode was just turned off: while
  * `/sync` exists, the mode may be on again before the start ends.
  */
-export function doorFor({ sync }: Pick<ClusterView, 'sync'>): { readonly door?: true } {
+export function clientGateFor({ sync }: Pick<ClusterView, 'sync'>): { readonly door?: true } {
   if (sync === null) return {};
   return sync.standbys.length > 0 || sync.unreadable === true ? { door: true } : {};
 }
@@ -53,14 +53,17 @@ function requiresNoStandby({ settings, cluster }: View, sql: SqlFacts): boolean 
   const required = parseRequirement(sql.synchronousStandbyNames);
   // A value that names no fixed set is the user's own and carries no guarantee.
   if (required === null) return true;
-  return doorFor(cluster).door === undefined && required.count === 0;
+  return clientGateFor(cluster).door === undefined && required.count === 0;
 }
 
 /**
  * The step that opens the client gate, if it is closed and may be opened.
  * @param cluster null if etcd is unreachable; then only the standbys' confirmations count
  */
-export function opening(observation: Observation, cluster: ClusterView | null): readonly Step[] {
+export function openGateSteps(
+  observation: Observation,
+  cluster: ClusterView | null,
+): readonly Step[] {
   const { postgres, settings } = observation;
   if (postgres.doorShut !== true || !postgres.sql.known || postgres.sql.value.inRecovery) return [];
   const sql = postgres.sql.value;
@@ -69,7 +72,11 @@ export function opening(observation: Observation, cluster: ClusterView | null): 
 }
 
 /** Explains, for the log, why the client gate stays closed or opens. */
-export function doorWhy(observation: Observation, sql: SqlFacts, opens: boolean): string {
+export function describeClientGate(
+  observation: Observation,
+  sql: SqlFacts,
+  opens: boolean,
+): string {
   const lsn = observation.memory.streaming.recovered?.lsn ?? sql.currentLsn ?? 0;
   const names = sql.synchronousStandbyNames;
   if (!opens)

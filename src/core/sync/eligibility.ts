@@ -1,6 +1,12 @@
 /** Which members `/sync` allows to become the leader, and which version of `/sync` counts (rule S5; field D40). */
-import type { ClusterView, Handover, SeenSync, SyncKey, TimelineClaims } from '../model/cluster.ts';
-import type { PeerWord } from '../model/dcs-records.ts';
+import type {
+  ClusterView,
+  Handover,
+  SeenSync,
+  SyncKey,
+  TimelineReservations,
+} from '../model/cluster.ts';
+import type { PeerReport } from '../model/dcs-records.ts';
 import type { Position } from '../model/history.ts';
 import type { PeerFacts } from '../model/model.ts';
 import type { Settings } from '../model/settings.ts';
@@ -24,9 +30,9 @@ export function activeSync({ settings, cluster }: View): SyncKey | null {
  * Whether a member is known to have every acknowledged commit: by itself, only with enough votes, or not at all.
  * Without an active `/sync`, every member qualifies by itself, as in asynchronous mode.
  */
-export type Vouched = 'alone' | 'by votes' | 'no';
+export type SyncEligibility = 'alone' | 'by votes' | 'no';
 
-export function vouched(name: string, view: View): Vouched {
+export function syncEligibility(name: string, view: View): SyncEligibility {
   const sync = activeSync(view);
   if (sync === null) return 'alone';
   if (sync.unreadable === true || sync.leader === null) return 'no';
@@ -38,7 +44,7 @@ export function vouched(name: string, view: View): Vouched {
 /**
  * A member that has reached the leader's shutdown LSN has every acknowledged commit, whatever `/sync` says (rule F4).
  */
-export function holdsEnd(handover: Handover | null, { lsn, timeline }: Position): boolean {
+export function hasShutdownLsn(handover: Handover | null, { lsn, timeline }: Position): boolean {
   const shutdownLsn = handover?.floorLsn ?? null;
   return shutdownLsn !== null && lsn >= shutdownLsn && timeline === handover?.timeline;
 }
@@ -49,7 +55,7 @@ export function isSynchronous(name: string, { sync }: Pick<ClusterView, 'sync'>)
 }
 
 /** Whether etcd holds this leader's guarantee. One recovered from peer reports (`former`) has to be written again. */
-export function isOwn({ leader, former }: SyncKey, name: string): boolean {
+export function isOwnSync({ leader, former }: SyncKey, name: string): boolean {
   return former === undefined && leader !== null && includesName([leader], name);
 }
 
@@ -128,16 +134,16 @@ export function newestSync(
   // If this member knows no `/sync` of its own, as after a manual deletion, only itself is sure to have every commit.
   const known = sync ?? { leader: name, standbys: [], quorum: 0 };
   const own = author === name ? known : peers.find((peer) => peer.name === author)?.told?.sync;
-  return own ? sureOf(newest, own) : newest;
+  return own ? commonGuarantee(newest, own) : newest;
 }
 
 /**
  * The peer has read nothing since before the leader of `sync` was elected, so its revision may be from another etcd.
  */
 function isFromBefore(
-  told: PeerWord | undefined,
+  told: PeerReport | undefined,
   sync: SyncKey,
-  timelines: TimelineClaims | null,
+  timelines: TimelineReservations | null,
 ): boolean {
   if (told?.sync?.timeline !== undefined) return false;
   return isOutdated(told?.claimed ?? 0, electedFor({ ...seenOf(sync), timeline: 0 }, timelines));
@@ -148,8 +154,8 @@ function isFromBefore(
  * report is dated by that election.
  */
 function reportedSync(
-  { sync, claimed = 0 }: PeerWord,
-  timelines: TimelineClaims | null,
+  { sync, claimed = 0 }: PeerReport,
+  timelines: TimelineReservations | null,
 ): SeenSync | undefined {
   const recorded = timelines?.claims.at(-1)?.[0] ?? Number.POSITIVE_INFINITY;
   return sync && claimed > recorded ? { timeline: claimed, ...sync } : sync;
@@ -159,7 +165,7 @@ function reportedSync(
  * The guarantee that holds whichever of two versions from one leader is the later. The leader's own may be older, if it
  * crashed before saving the last one. Other members may remember an earlier etcd with higher revisions.
  */
-export function sureOf(newest: SyncKey, own: Omit<SeenSync, 'revision'>): SyncKey {
+export function commonGuarantee(newest: SyncKey, own: Omit<SeenSync, 'revision'>): SyncKey {
   const comparable = newest.timeline === undefined && own.timeline === undefined;
   if (comparable || newest.leader !== own.leader) return newest;
   const standbys = newest.standbys.filter((standby) => includesName(own.standbys, standby));
@@ -181,7 +187,7 @@ export function seenOf(sync: SyncKey): SeenSync {
 export function isNewer(
   one: SeenSync,
   other: SeenSync | null,
-  timelines: TimelineClaims | null,
+  timelines: TimelineReservations | null,
 ): boolean {
   // A later leader may have deleted `/sync` because the mode was turned off.
   if (other === null)
@@ -196,7 +202,7 @@ export function isNewer(
 /** The last known timeline for which the leader of this `/sync` was elected; 0 for Patroni, which reserves none. */
 export function electedFor(
   { leader, timeline = 0 }: SeenSync,
-  timelines: TimelineClaims | null,
+  timelines: TimelineReservations | null,
 ): number {
   const claim = timelines?.claims.findLast(([, winner]) => winner === leader)?.[0] ?? 0;
   return Math.max(claim, timeline);
@@ -208,7 +214,7 @@ export function isOutdated(timeline: number, than: number): boolean {
 }
 
 /** Whether `/sync` predates the leader of `timeline`, as after an etcd restore or a period with the mode off. */
-export function isBefore(
+export function syncPredates(
   timeline: number,
   sync: SyncKey,
   { timelines }: Pick<ClusterView, 'timelines'>,

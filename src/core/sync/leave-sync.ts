@@ -12,7 +12,7 @@ import { inOtherZone } from './zones.ts';
 
 const SOON_MS = 200;
 
-export function isNamed({ observation, cluster }: Situation): boolean {
+export function isListedInSync({ observation, cluster }: Situation): boolean {
   const sync = activeSync({ settings: observation.settings, cluster });
   return sync !== null && includesName(sync.standbys, observation.name);
 }
@@ -32,7 +32,7 @@ export function withdraw(
 ): Decision | null {
   const { observation } = situation;
   const since = observation.memory.withdrawingSince;
-  if (situation.otherLeader === null || !isNamed(situation)) return null;
+  if (situation.otherLeader === null || !isListedInSync(situation)) return null;
   const asked =
     what === 'stops' || memberNamed(situation.cluster, observation.name)?.tags.nosync === true;
   if (asked && since !== null && observation.now - since >= 2 * observation.settings.loopWaitMs)

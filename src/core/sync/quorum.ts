@@ -16,7 +16,7 @@
 import { applicationName, nameKey, PLACEHOLDER, syncNameProblem } from '../model/names.ts';
 
 /** The guarantee that `/sync` stores with the leader's name. */
-export interface Promised {
+export interface SyncGuarantee {
   readonly voters: readonly string[];
   readonly quorum: number;
 }
@@ -27,12 +27,12 @@ export interface Requirement {
   readonly names: readonly string[];
 }
 
-export const NO_PROMISE: Promised = { voters: [], quorum: 0 };
+export const NO_GUARANTEE: SyncGuarantee = { voters: [], quorum: 0 };
 export const NO_REQUIREMENT: Requirement = { count: 0, names: [] };
 
 export { PLACEHOLDER };
 /** Blocks all commits, because no standby has the placeholder name. */
-export const NOBODY: Requirement = { count: 1, names: [PLACEHOLDER] };
+export const BLOCK_COMMITS: Requirement = { count: 1, names: [PLACEHOLDER] };
 
 export function includesName(names: Iterable<string>, name: string): boolean {
   for (const one of names) if (nameKey(one) === nameKey(name)) return true;
@@ -55,14 +55,14 @@ export function union(...lists: readonly (readonly string[])[]): readonly string
 }
 
 /** How many voters may lack a commit that is acknowledged under `required`. */
-export function lacking(voters: readonly string[], required: Requirement): number {
+export function votersThatMayLack(voters: readonly string[], required: Requirement): number {
   const outside = without(required.names, voters).length;
   return voters.length - Math.max(0, Math.min(required.count, required.names.length) - outside);
 }
 
 /** Whether every commit acknowledged under `required` satisfies the guarantee `promised`. */
-export function keeps(required: Requirement, promised: Promised): boolean {
-  return lacking(promised.voters, required) <= promised.quorum;
+export function upholdsGuarantee(required: Requirement, promised: SyncGuarantee): boolean {
+  return votersThatMayLack(promised.voters, required) <= promised.quorum;
 }
 
 /**
@@ -70,16 +70,16 @@ export function keeps(required: Requirement, promised: Promised): boolean {
  * @param required the requirement that every server process applies; null if unknown
  * @param holders the standbys that have flushed all commits acknowledged before `required` took effect
  */
-export function mayPromise(
-  next: Promised,
-  current: Promised,
+export function mayGuarantee(
+  next: SyncGuarantee,
+  current: SyncGuarantee,
   required: Requirement | null,
   holders: readonly string[],
 ): boolean {
   // A weaker guarantee is always safe: each set that it relies on contains a set that the old one relied on.
   const added = without(next.voters, current.voters).length;
   if (next.quorum - added >= current.quorum || next.voters.length === 0) return true;
-  if (required === null || !keeps(required, next)) return false;
+  if (required === null || !upholdsGuarantee(required, next)) return false;
   return without(next.voters, holders).length <= next.quorum;
 }
 
@@ -87,12 +87,12 @@ export function sameRequirement(some: Requirement | null, other: Requirement): b
   return some !== null && some.count === other.count && sameNames(some.names, other.names);
 }
 
-export function samePromise(some: Promised, other: Promised): boolean {
+export function sameGuarantee(some: SyncGuarantee, other: SyncGuarantee): boolean {
   return some.quorum === other.quorum && sameNames(some.voters, other.voters);
 }
 
 export interface GuaranteeState {
-  readonly promised: Promised;
+  readonly promised: SyncGuarantee;
   /** The server's current setting; null if it names no fixed set (see `parseRequirement`). */
   readonly required: Requirement | null;
   /** Whether `required` is known to be in force for every process of the server. */
@@ -102,7 +102,7 @@ export interface GuaranteeState {
 
 export type GuaranteeStep =
   | { readonly do: 'nothing' }
-  | { readonly do: 'promise'; readonly next: Promised }
+  | { readonly do: 'promise'; readonly next: SyncGuarantee }
   | { readonly do: 'require'; readonly next: Requirement }
   | { readonly do: 'wait'; readonly for: readonly string[] };
 
@@ -111,16 +111,16 @@ export type GuaranteeStep =
  */
 export function nextStep(
   state: GuaranteeState,
-  wanted: { readonly promised: Promised; readonly required: Requirement },
+  wanted: { readonly promised: SyncGuarantee; readonly required: Requirement },
 ): GuaranteeStep {
   const { promised, required, inForce, holders } = state;
-  const agreed = samePromise(promised, wanted.promised);
+  const agreed = sameGuarantee(promised, wanted.promised);
   if (!agreed) {
     const known = inForce ? required : null;
-    if (mayPromise(wanted.promised, promised, known, holders))
+    if (mayGuarantee(wanted.promised, promised, known, holders))
       return { do: 'promise', next: wanted.promised };
   }
-  const next = keeps(wanted.required, promised)
+  const next = upholdsGuarantee(wanted.required, promised)
     ? wanted.required
     : between(promised, wanted.promised);
   // An equal setting is applied again if the new guarantee depends on it and it is not known to be in force.
@@ -130,7 +130,7 @@ export function nextStep(
 }
 
 /** The intermediate requirement, which upholds both the current and the wanted guarantee. */
-function between(promised: Promised, wanted: Promised): Requirement {
+function between(promised: SyncGuarantee, wanted: SyncGuarantee): Requirement {
   const names = union(promised.voters, wanted.voters);
   return { count: names.length - Math.min(promised.quorum, wanted.quorum), names };
 }
@@ -139,7 +139,7 @@ function between(promised: Promised, wanted: Promised): Requirement {
  * The weakest requirement that upholds the guarantee. It needs at least one standby: after an etcd restore the quorum
  * may equal the number of voters, and the leader would then acknowledge commits alone.
  */
-export function requirementOf({ voters, quorum }: Promised): Requirement {
+export function requirementOf({ voters, quorum }: SyncGuarantee): Requirement {
   if (voters.length === 0) return NO_REQUIREMENT;
   return { count: Math.max(1, voters.length - quorum), names: union(voters) };
 }
@@ -186,13 +186,13 @@ function parseNames(text: string): readonly string[] | null {
  * The guarantee that the new leader `name` writes before its promotion (field D40). It swaps places with the old
  * leader, so the set of members is unchanged. A leader from outside that set inherits no guarantee.
  */
-export function inherited(
-  promised: Promised & { readonly leader: string | null },
+export function inheritedGuarantee(
+  promised: SyncGuarantee & { readonly leader: string | null },
   name: string,
-): Promised {
+): SyncGuarantee {
   const { leader, voters, quorum } = promised;
   if (leader !== null && nameKey(leader) === nameKey(name)) return { voters, quorum };
-  if (leader === null || !includesName(voters, name)) return NO_PROMISE;
+  if (leader === null || !includesName(voters, name)) return NO_GUARANTEE;
   // The guarantee also holds for every subset, so a former leader with an unusable name can be left out.
   if (syncNameProblem(leader) !== null) return { voters: without(voters, [name]), quorum };
   return { voters: union(without(voters, [name]), [leader]), quorum };

@@ -14,19 +14,19 @@ import type { Decision, SqlFacts, Step } from '../model/model.ts';
 import { nameKey, slotName } from '../model/names.ts';
 import { decision, type Rule, runningJob, runsAsPrimary, type Situation } from '../situation.ts';
 import { waitLeftMs } from './absence.ts';
-import { doorWhy, opening } from './client-gate.ts';
-import { isOwn } from './eligibility.ts';
+import { describeClientGate, openGateSteps } from './client-gate.ts';
+import { isOwnSync } from './eligibility.ts';
 import {
+  BLOCK_COMMITS,
   formatRequirement,
   type GuaranteeStep,
-  keeps,
-  NOBODY,
   nextStep,
-  type Promised,
   parseRequirement,
   type Requirement,
+  type SyncGuarantee,
   sameRequirement,
   union,
+  upholdsGuarantee,
 } from './quorum.ts';
 import { senderOf, sendersOf } from './standbys.ts';
 import { commitsComeFirst, isStalled, lookedAt } from './streaming.ts';
@@ -45,7 +45,7 @@ const RECONNECTING_MS = 3000;
 /** Commits that wait this long for a missing standby are logged as a warning. */
 const LONG_WAIT_MS = 1000;
 
-export const synchronizing: readonly Rule[] = [
+export const synchronousRules: readonly Rule[] = [
   onLeader(terminateSender),
   onLeader((situation) => decided(situation, 'writeSync')),
   onLeader((situation) => decided(situation, 'setSynchronousNames')),
@@ -56,12 +56,12 @@ export const synchronizing: readonly Rule[] = [
 const LONG_CHECKPOINT_MS = 2000;
 
 /** The checkpoint before a planned stop may take minutes: commits must not wait that long for a dead standby. */
-export function whileServing(waiting: Decision, situation: Situation): Decision {
+export function syncDuringCheckpoint(waiting: Decision, situation: Situation): Decision {
   const job = runningJob(situation.observation);
   if (job?.stage !== 'before-stop' || waiting.steps.length > 0) return waiting;
   for (const rule of situation.observation.now - job.startedAt < LONG_CHECKPOINT_MS
     ? []
-    : synchronizing) {
+    : synchronousRules) {
     const change = rule(situation);
     if (change !== null) return change;
   }
@@ -110,7 +110,7 @@ function decided(situation: Situation, kind: Step['do']): Decision | null {
   const rule = kind === 'writeSync' ? 'sync.write' : 'sync.names';
   const steps = [next.step, ...(next.following === undefined ? [] : [next.following])];
   const { settings, memory, now } = situation.observation;
-  const rest = [...upkeep(situation), ...opening(situation.observation, situation.cluster)];
+  const rest = [...upkeep(situation), ...openGateSteps(situation.observation, situation.cluster)];
   // Right after a promotion clients are waiting. Later, a step that keeps failing must not block the upkeep.
   const first = commitsComeFirst(memory.streaming, settings.synchronousMode, now);
   const all = first ? [...steps, ...rest] : [...rest, ...steps];
@@ -122,9 +122,9 @@ function decided(situation: Situation, kind: Step['do']): Decision | null {
 function whileGateClosed(situation: Situation, sql: SqlFacts): Decision | null {
   const { observation, cluster } = situation;
   if (observation.postgres.doorShut !== true) return null;
-  const steps = opening(observation, cluster);
+  const steps = openGateSteps(observation, cluster);
   const opens = steps.length > 0;
-  const why = doorWhy(observation, sql, opens);
+  const why = describeClientGate(observation, sql, opens);
   const closedMs = watchMs(situation, confirmedLsn(sql) === null ? null : why);
   const wakeInMs = opens ? SOON_MS : closedMs;
   return decision(observation, 'lead.door', why, [...upkeep(situation), ...steps], wakeInMs);
@@ -159,7 +159,7 @@ function synchronize(situation: Situation, sql: SqlFacts): NextAction | null {
   const { observation, cluster } = situation;
   const { sync } = cluster;
   if (observation.settings.synchronousMode === 'off') return switchedOff(situation, sql);
-  if (sync === null || sync.unreadable === true || !isOwn(sync, observation.name))
+  if (sync === null || sync.unreadable === true || !isOwnSync(sync, observation.name))
     return write(
       situation,
       { leader: observation.name, standbys: [], quorum: 0 },
@@ -205,9 +205,12 @@ function synchronize(situation: Situation, sql: SqlFacts): NextAction | null {
  * Whether the server's setting still upholds `/sync`. ALTER SYSTEM, or a Patroni started during a pause, may have
  * changed it. Callers skip this check while the client gate is closed, since no client can commit.
  */
-function isUpheld(required: Requirement | null, promised: Promised): boolean {
+function isUpheld(required: Requirement | null, promised: SyncGuarantee): boolean {
   if (promised.voters.length === 0) return true;
-  return required !== null && (keeps(required, promised) || sameRequirement(required, NOBODY));
+  return (
+    required !== null &&
+    (upholdsGuarantee(required, promised) || sameRequirement(required, BLOCK_COMMITS))
+  );
 }
 
 function describeNotUpheld({ synchronousStandbyNames: names }: SqlFacts): string {

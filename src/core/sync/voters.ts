@@ -19,23 +19,23 @@ import {
   awaitedWithoutKey,
   brieflyAbsent,
   canConfirm,
-  comingBack,
   describeAbsent,
+  expectedStandbys,
   isUnresponsive,
   isWorthWaitingFor,
 } from './absence.ts';
 import {
+  BLOCK_COMMITS,
   includesName,
-  keeps,
-  NO_PROMISE,
+  NO_GUARANTEE,
   NO_REQUIREMENT,
-  NOBODY,
-  type Promised,
   parseRequirement,
   type Requirement,
   requirementOf,
+  type SyncGuarantee,
   sameRequirement,
   union,
+  upholdsGuarantee,
   without,
 } from './quorum.ts';
 import { mayConfirm, remoteStandbys, senderOf, streamsWithoutOwnSlot } from './standbys.ts';
@@ -48,8 +48,8 @@ import {
   selectsByZone,
 } from './zones.ts';
 
-export interface Wanted {
-  readonly promised: Promised;
+export interface WantedGuarantee {
+  readonly promised: SyncGuarantee;
   readonly required: Requirement;
   readonly why: string;
   /** Commits wait until one of these members streams. Absent: they wait for no missing standby. */
@@ -59,7 +59,7 @@ export interface Wanted {
 const namesOf = (members: readonly Pick<Member, 'name'>[]): readonly string[] =>
   members.map(({ name }) => name);
 
-export function wantedGuarantee(situation: Situation, sql: SqlFacts): Wanted {
+export function wantedGuarantee(situation: Situation, sql: SqlFacts): WantedGuarantee {
   const { settings } = situation.observation;
   const zoned = selectsByZone(settings) ? acrossZones(situation, sql) : null;
   if (zoned !== null) return zoned;
@@ -144,7 +144,7 @@ function withoutReplayLag(
 }
 
 /** Returns null if no standby in another zone streams or is worth waiting for. The ordinary selection then applies. */
-function acrossZones(situation: Situation, sql: SqlFacts): Wanted | null {
+function acrossZones(situation: Situation, sql: SqlFacts): WantedGuarantee | null {
   const { observation, cluster } = situation;
   const promised = { voters: cluster.sync?.standbys ?? [], quorum: cluster.sync?.quorum ?? 0 };
   const expected = remoteStandbys(situation, promised.voters).filter(
@@ -162,7 +162,7 @@ function acrossZones(situation: Situation, sql: SqlFacts): Wanted | null {
   const present = parseRequirement(sql.synchronousStandbyNames);
   if (awaited.length === 0 || present === null) return null;
   if (confirmsLocally(present, observation.settings, cluster.members)) return null;
-  const required = keeps(present, promised)
+  const required = upholdsGuarantee(present, promised)
     ? present
     : requireOneOf(namesOf(expected), requirementOf(promised));
   const why = `commits wait ${waitLimit(situation)} for a standby in another zone: ${describeAbsent(situation, sql, awaited)}`;
@@ -174,7 +174,7 @@ function waitLimit({ observation }: Situation): string {
   return `up to ${isSet ? 'standby_timeout' : 'half of ttl'}`;
 }
 
-function guarantee(promised: Promised, situation: Situation, sql: SqlFacts): Wanted {
+function guarantee(promised: SyncGuarantee, situation: Situation, sql: SqlFacts): WantedGuarantee {
   const before = situation.cluster.sync?.standbys ?? [];
   const added = without(promised.voters, before);
   const removed = without(before, promised.voters).map((name) => {
@@ -191,25 +191,29 @@ function guarantee(promised: Promised, situation: Situation, sql: SqlFacts): Wan
   return { promised, required: requirementOf(promised), why: why || 'as configured' };
 }
 
-function withoutStandbys(situation: Situation, sql: SqlFacts): Wanted {
+function withoutStandbys(situation: Situation, sql: SqlFacts): WantedGuarantee {
   const { observation, cluster } = situation;
   const { synchronousModeStrict: strict } = observation.settings;
   const listedNow = { voters: cluster.sync?.standbys ?? [], quorum: cluster.sync?.quorum ?? 0 };
-  const soon = comingBack(situation);
+  const soon = expectedStandbys(situation);
   const eligible = cluster.members.filter((member) => mayConfirm(situation, member));
   const listed = (members: readonly Pick<Member, 'name'>[]): string =>
     members.length === 0 ? '' : `: ${describeAbsent(situation, sql, members)}`;
-  const blocksCommits = sameRequirement(parseRequirement(sql.synchronousStandbyNames), NOBODY);
+  const blocksCommits = sameRequirement(
+    parseRequirement(sql.synchronousStandbyNames),
+    BLOCK_COMMITS,
+  );
   if (!strict && (soon.length === 0 || (listedNow.voters.length === 0 && !blocksCommits))) {
     const why = `no standby can confirm commits${listed(eligible)}`;
-    return { promised: NO_PROMISE, required: NO_REQUIREMENT, why };
+    return { promised: NO_GUARANTEE, required: NO_REQUIREMENT, why };
   }
   const awaited = strict ? eligible : soon;
   const why = strict
     ? `commits wait for a standby, because synchronous_mode_strict is on${listed(awaited)}`
     : `commits wait ${waitLimit(situation)} for a standby${listed(awaited)}`;
   const waiting = { why, awaited: namesOf(awaited) };
-  if (listedNow.voters.length === 0) return { promised: NO_PROMISE, required: NOBODY, ...waiting };
+  if (listedNow.voters.length === 0)
+    return { promised: NO_GUARANTEE, required: BLOCK_COMMITS, ...waiting };
   return {
     promised: listedNow,
     required: stillRequired(sql, listedNow, namesOf(soon)),
@@ -218,10 +222,16 @@ function withoutStandbys(situation: Situation, sql: SqlFacts): Wanted {
 }
 
 /** Keeps a stricter requirement while its standbys may return, so that `/sync` can list a returning one at once. */
-function stillRequired(sql: SqlFacts, listedNow: Promised, soon: readonly string[]): Requirement {
+function stillRequired(
+  sql: SqlFacts,
+  listedNow: SyncGuarantee,
+  soon: readonly string[],
+): Requirement {
   const present = parseRequirement(sql.synchronousStandbyNames);
   const awaited = union(listedNow.voters, soon);
   const stays =
-    present !== null && keeps(present, listedNow) && without(present.names, awaited).length === 0;
+    present !== null &&
+    upholdsGuarantee(present, listedNow) &&
+    without(present.names, awaited).length === 0;
   return stays ? present : requirementOf(listedNow);
 }

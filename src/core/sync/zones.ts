@@ -6,7 +6,7 @@
 import type { Member } from '../model/model.ts';
 import type { Settings } from '../model/settings.ts';
 import { staysOutOfRace, zoneOf } from '../model/tags.ts';
-import { includesName, type Promised, type Requirement, union, without } from './quorum.ts';
+import { includesName, type Requirement, type SyncGuarantee, union, without } from './quorum.ts';
 
 const namesOf = (members: readonly Member[]): readonly string[] => members.map(({ name }) => name);
 
@@ -32,7 +32,7 @@ export function selectAcrossZones(
   able: readonly Member[],
   absent: readonly Member[],
   isReserve: (member: Member) => boolean,
-): Promised | null {
+): SyncGuarantee | null {
   const remote = able.filter((member) => inOtherZone(member, settings));
   if (remote.length === 0) return null;
   const mayLead = ({ tags }: Member): boolean => !staysOutOfRace(tags);

@@ -1,9 +1,9 @@
 /** The conditions of a takeover, shared by the decision, `tenurectl why` and `tenurectl doctor`. */
 import { mayLead } from '../election/candidacy.ts';
-import { standIns } from '../election/successors.ts';
+import { candidatesOutsideSync } from '../election/successors.ts';
 import type { ClusterView } from '../model/cluster.ts';
 import type { Settings } from '../model/settings.ts';
-import { isOwn, isSynchronous } from '../sync/eligibility.ts';
+import { isOwnSync, isSynchronous } from '../sync/eligibility.ts';
 
 /**
  * Why a failover would have to wait for the leader's lease; null: a takeover is possible.
@@ -47,13 +47,13 @@ function memberObstacle({ members }: ClusterView, leader: string): string | null
 
 function voterObstacle(cluster: ClusterView, leader: string): string | null {
   const { sync, members } = cluster;
-  if (sync === null || sync.unreadable || !isOwn(sync, leader) || sync.standbys.length === 0)
+  if (sync === null || sync.unreadable || !isOwnSync(sync, leader) || sync.standbys.length === 0)
     return `the leader ${leader} has no synchronous standby`;
   const voters = members.filter(
     ({ name, state }) => state === 'running' && isSynchronous(name, cluster),
   );
   if (voters.length <= sync.quorum)
     return `too few synchronous standbys are running: ${voters.length} of the ${sync.quorum + 1} needed (/sync lists ${sync.standbys.join(', ')})`;
-  const hasCandidate = voters.some(mayLead) || standIns(cluster, leader).length > 0;
+  const hasCandidate = voters.some(mayLead) || candidatesOutsideSync(cluster, leader).length > 0;
   return hasCandidate ? null : 'every running standby has the nofailover tag';
 }

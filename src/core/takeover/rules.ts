@@ -1,6 +1,6 @@
 /** A standby's rules for replacing an unreachable leader before its lease expires (rule S13). */
-import { isNewStore } from '../dcs-reset/restored.ts';
-import { isLeftOut } from '../election/failsafe-exclusion.ts';
+import { wasRecentlyReset } from '../dcs-reset/restored.ts';
+import { isExcludedByFailsafe } from '../election/failsafe-exclusion.ts';
 import { failedFastForward, fastForward } from '../election/fast-forward.ts';
 import type { Decision, Observation, SqlFacts } from '../model/model.ts';
 import { staysOutOfRace } from '../model/tags.ts';
@@ -9,8 +9,8 @@ import { walPosition } from '../model/wal-position.ts';
 import { isOurs } from '../replica/identity.ts';
 import {
   decision,
+  prePromoteBackoffMs,
   type Rule,
-  refusalMs,
   runningJob,
   runsAsStandby,
   type Situation,
@@ -43,7 +43,7 @@ const FIRST_STANDBY_MS = 10;
  * While this member has an open vote, one of these always applies. They must therefore precede
  * every rule that can point PostgreSQL at an upstream.
  */
-export const takingOver: readonly Rule[] = [
+export const takeoverRules: readonly Rule[] = [
   withdrawVote,
   asVoter(vote),
   asVoter(fetchMissingWal),
@@ -82,7 +82,7 @@ function voterOf(situation: Situation): Voter | string {
   if (sql.receiveLsn === null) return "the end of this standby's WAL is not known yet";
   if (observation.request !== null || runningJob(observation) !== null)
     return 'another operation is in progress';
-  if (isNewStore(observation.memory, observation.now, settings.ttlMs))
+  if (wasRecentlyReset(observation.memory, observation.now, settings.ttlMs))
     return 'etcd was restored or replaced';
   return { ...situation, sql, leader: otherLeader.name, leaderRevision };
 }
@@ -137,8 +137,12 @@ function whyNoCandidate({ observation, cluster, sql, otherLeader }: Voter): stri
   if (staysOutOfRace(settings.tags)) return 'the nofailover tag is set';
   if (observation.watchdogFailure !== null)
     return `watchdog.mode is required, and ${observation.watchdogFailure}`;
-  if (isLeftOut(name, { settings, cluster })) return '/failsafe does not list this member';
-  if (refusalMs(observation) !== null || memory.failures.some(({ kind }) => kind === 'promote'))
+  if (isExcludedByFailsafe(name, { settings, cluster }))
+    return '/failsafe does not list this member';
+  if (
+    prePromoteBackoffMs(observation) !== null ||
+    memory.failures.some(({ kind }) => kind === 'promote')
+  )
     return 'the last promotion of this member failed';
   // Only on the leader's timeline does a higher LSN imply that it has another standby's commits.
   const timeline = Math.max(recordedTimeline(cluster) ?? 0, otherLeader?.timeline ?? 0);

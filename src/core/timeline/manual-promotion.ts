@@ -4,12 +4,12 @@
  */
 
 import { mayLead } from '../election/candidacy.ts';
-import type { Parted } from '../model/dcs-records.ts';
+import type { TimelineDivergence } from '../model/dcs-records.ts';
 import { clusterTimeline } from '../model/history.ts';
 import type { ClusterView, Member, Observation, PostgresFacts } from '../model/model.ts';
 import { isOurs } from '../replica/identity.ts';
 import { leaderlessMs, memberNamed, type Situation } from '../situation.ts';
-import { activeSync, vouched } from '../sync/eligibility.ts';
+import { activeSync, syncEligibility } from '../sync/eligibility.ts';
 import { recordedTimeline } from './reservations.ts';
 import { knownElections } from './timeline-owner.ts';
 
@@ -19,7 +19,7 @@ export function promotedByHand({
   cluster,
   postgres,
   memory,
-}: Pick<Observation, 'name' | 'cluster' | 'postgres' | 'memory'>): Parted | null {
+}: Pick<Observation, 'name' | 'cluster' | 'postgres' | 'memory'>): TimelineDivergence | null {
   if (!cluster.known || !postgres.sql.known) return null;
   const { inRecovery, timeline } = postgres.sql.value;
   const { leader } = cluster.value;
@@ -35,7 +35,7 @@ export function promotedByHand({
 }
 
 /** The server streams on an earlier timeline again, so an operator rewound it while the daemon was down. */
-export function isRewound(parted: Parted | null, sql: PostgresFacts['sql']): boolean {
+export function isRewound(parted: TimelineDivergence | null, sql: PostgresFacts['sql']): boolean {
   if (parted?.stray !== true || !sql.known) return false;
   const { walReceiver, timeline } = sql.value;
   return walReceiver?.status === 'streaming' && timeline !== null && timeline < parted.timeline;
@@ -48,13 +48,13 @@ const OTHERS_TTLS = 2;
  * A manually promoted member still joins the leader race if `/sync` says that it has all acknowledged commits, or if no
  * other member is elected. The operator may have promoted it because the leader was dead.
  */
-export function isStrayNeeded(situation: Situation): boolean {
+export function mayRaceAfterManualPromotion(situation: Situation): boolean {
   const { observation, cluster } = situation;
   const { name, settings, memory } = observation;
   if (memory.parted?.stray !== true) return false;
   // In a quorum, it would win votes by its timeline number, regardless of the WAL that the voters have.
   if (activeSync({ settings, cluster }) !== null)
-    return vouched(name, { settings, cluster }) === 'alone';
+    return syncEligibility(name, { settings, cluster }) === 'alone';
   const { timeline } = memory.parted;
   // If started now, it would lead or be waited for, although a better member has been elected since.
   if ((recordedTimeline(cluster) ?? 0) >= timeline) return false;

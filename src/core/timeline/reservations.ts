@@ -18,11 +18,11 @@ export function isRecorded(
   peers: readonly PeerFacts[] = [],
 ): boolean {
   const recorded = recordedTimeline(cluster);
-  return recorded === null || timeline <= Math.max(recorded, claimedElsewhere(peers));
+  return recorded === null || timeline <= Math.max(recorded, newestPeerReservation(peers));
 }
 
 /** The newest reservation that a peer has seen, which a restored etcd may lack; 0 if there is none. */
-export function claimedElsewhere(peers: readonly PeerFacts[]): number {
+export function newestPeerReservation(peers: readonly PeerFacts[]): number {
   return Math.max(0, ...peers.map(({ told }) => told?.claimed ?? 0));
 }
 
@@ -43,7 +43,7 @@ export function nextTimeline(
   peers: readonly PeerFacts[] = [],
 ): number {
   const claimed = (cluster.timelines?.claims ?? []).map(([timeline]) => timeline);
-  const known = Math.max(own, claimedElsewhere(peers));
+  const known = Math.max(own, newestPeerReservation(peers));
   const least = cluster.timelines === null && isEmptied(cluster) ? known + LOST_PROMOTIONS : known;
   const recorded = Math.max(least, clusterTimeline(cluster.history) ?? 0, ...claimed);
   const published = [
@@ -64,7 +64,7 @@ export function isEmptied({ initialize, history, status }: ClusterView): boolean
  * Finds a peer whose PostgreSQL is not up and that may have WAL of a later timeline: it was elected for one, or has
  * seen a reservation that etcd lacks. Returns null if there is none.
  */
-export function startingHeir(
+export function startingPeerOnLaterTimeline(
   { timeline }: Position,
   { timelines }: Pick<ClusterView, 'timelines'>,
   peers: readonly PeerFacts[],

@@ -2,7 +2,7 @@
  * Remembers which member was elected for the local timeline, to detect reuse of its number after an etcd reset (rule
  * S6).
  */
-import type { ClusterView, TimelineClaims } from '../model/cluster.ts';
+import type { ClusterView, TimelineReservations } from '../model/cluster.ts';
 import type { TimelineOwner } from '../model/dcs-records.ts';
 import type { Known } from '../model/known.ts';
 import type { Memory } from '../model/memory.ts';
@@ -34,13 +34,13 @@ interface OwnerObservation {
  * forgotten, or every promotion that `pre_promote` refuses would use up a number.
  * @param claimed the newest reservation in etcd in the last cycle; 0 if etcd was reset since
  */
-export function rememberClaim(
+export function rememberReservation(
   earlier: TimelineOwner | null,
   cycle: OwnerObservation,
   claimed = 0,
 ): TimelineOwner | null {
   const { cluster } = cycle;
-  const known = isRemade(cycle) ? null : earlier;
+  const known = isDataReplaced(cycle) ? null : earlier;
   if (!cluster.known) return known;
   const [timeline, leader] = cluster.value.timelines?.claims.at(-1) ?? [];
   const released = known?.timeline === claimed && (timeline ?? 0) < claimed;
@@ -50,7 +50,7 @@ export function rememberClaim(
   return before?.timeline === timeline && before.leader === leader ? before : { timeline, leader };
 }
 
-export function isRemade({
+export function isDataReplaced({
   ended,
   postgres,
 }: Pick<OwnerObservation, 'ended' | 'postgres'>): boolean {
@@ -77,7 +77,7 @@ export function rememberOwner(
 ): TimelineOwner | null {
   const { cluster } = cycle;
   const { sql } = cycle.postgres;
-  if (isRemade(cycle) || (before !== null && isCopied(before, cycle))) return null;
+  if (isDataReplaced(cycle) || (before !== null && isCopied(before, cycle))) return null;
   if (!sql.known || sql.value.timeline === null) return before;
   const { timeline } = sql.value;
   if (before?.timeline === timeline) return before;
@@ -97,14 +97,14 @@ export function knownElections({
 }
 
 /** The member that reserved the timeline; null if none did, as under a Patroni leader. */
-export function ownerOf(timeline: number, claims: TimelineClaims | null): string | null {
+export function ownerOf(timeline: number, claims: TimelineReservations | null): string | null {
   return claims?.claims.findLast(([claimed]) => claimed === timeline)?.[1] ?? null;
 }
 
 /** Another member that has since reserved the same timeline number; null if none has. */
 export function takenBy(
   { timeline, leader }: TimelineOwner,
-  claims: TimelineClaims | null,
+  claims: TimelineReservations | null,
 ): string | null {
   const holder = ownerOf(timeline, claims);
   return holder === leader ? null : holder;

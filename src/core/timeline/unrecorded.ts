@@ -2,7 +2,7 @@
 import { type Candidacy, type CandidateSituation, mayLead, no } from '../election/candidacy.ts';
 import { clusterTimeline } from '../model/history.ts';
 import type { Memory } from '../model/memory.ts';
-import { activeSync, isBefore } from '../sync/eligibility.ts';
+import { activeSync, syncPredates } from '../sync/eligibility.ts';
 import { isRecorded, recordedTimeline } from './reservations.ts';
 
 /** How long a member on the last leader's timeline gets to acquire the key. It may not have seen that leader. */
@@ -40,7 +40,7 @@ export function unrecordedTimeline({
   const promoted = clusterTimeline(cluster.history);
   if (settings.checkTimeline && promoted !== null && position.timeline < promoted) {
     return no(
-      `the local timeline ${position.timeline} is older than the cluster'situation timeline ${promoted}`,
+      `the local timeline ${position.timeline} is older than the cluster's timeline ${promoted}`,
     );
   }
   return null;
@@ -50,7 +50,7 @@ export function unrecordedTimeline({
  * Whether a peer's position on this timeline is compared with the local one. Patroni records its timeline some time
  * after the promotion, and never if it skipped a number.
  */
-export function counts(timeline: number, situation: CandidateSituation): boolean {
+export function isComparableTimeline(timeline: number, situation: CandidateSituation): boolean {
   if (isRecorded(timeline, situation.cluster, situation.peers)) return true;
   // A member that `/sync` allows to lead has all acknowledged commits, and another one that is ahead may not lead.
   if (activeSync(situation) !== null) return false;
@@ -64,7 +64,7 @@ export function counts(timeline: number, situation: CandidateSituation): boolean
  */
 export function isAfterSync(timeline: number, situation: CandidateSituation): boolean {
   const sync = activeSync(situation);
-  if (sync === null || !isBefore(timeline, sync, situation.cluster)) return false;
+  if (sync === null || !syncPredates(timeline, sync, situation.cluster)) return false;
   return situation.lastLeader?.name !== sync.leader || situation.lastLeader?.timeline !== timeline;
 }
 

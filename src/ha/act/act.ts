@@ -143,11 +143,11 @@ export class Act {
       case 'fastForward':
         await postgres.follow({ ...step.from, fastForward: true });
         await postgres.resumeReplay?.();
-        return postgres.endConflicts?.('on the failover candidate');
+        return postgres.terminateConflicts?.('on the failover candidate');
       case 'follow':
         return this.#follow(step);
       case 'endConflicts':
-        return postgres.endConflicts?.(step.when);
+        return postgres.terminateConflicts?.(step.when);
     }
   }
 
@@ -215,7 +215,7 @@ export class Act {
       case 'setSynchronousNames':
         return this.#setSynchronousNames(step.names, events);
       case 'endSender':
-        return postgres.endSender(step.pid, step.startedAt);
+        return postgres.terminateWalSender(step.pid, step.startedAt);
     }
   }
 
@@ -223,7 +223,7 @@ export class Act {
   async #openClientGate(): Promise<void> {
     const { postgres, log } = this.#options;
     try {
-      await postgres.openDoor();
+      await postgres.openClientGate();
       this.#clientGateError = '';
       log('info', 'pg_hba.conf admits clients again');
     } catch (error) {
@@ -253,11 +253,11 @@ export class Act {
   async #finishBootstrap(systemIdentifier: string, ttlMs: number): Promise<void> {
     const { lease, nodeState, fence, clock } = this.#options;
     // The lease was renewed at most ttl / 3 ago, so this deadline precedes its expiry.
-    const result = await fence.during(clock.now() + ttlMs / 2, () =>
+    const result = await fence.guardDuring(clock.now() + ttlMs / 2, () =>
       lease.finishBootstrap(systemIdentifier, this.#options.policy.initialConfig),
     );
     if (!result.won) throw new StepRefused(`could not record the bootstrap in etcd: ${result.why}`);
-    await nodeState.leading(lease.facts().leaseId);
+    await nodeState.recordLease(lease.facts().leaseId);
   }
 
   async #acquireKeyOrTimeline(
@@ -268,7 +268,7 @@ export class Act {
     const { lease, store, name, nodeState, failsafe, measures, clock } = this.#options;
     const seenTimelines = cluster.timelines?.modRevision ?? 0;
     if (step.do === 'claim') {
-      const claimed = await store.claimTimeline(
+      const claimed = await store.reserveTimeline(
         name,
         this.#leadership(),
         step.claim,
@@ -300,13 +300,13 @@ export class Act {
       );
     // The promotion job waits for the record itself, so its preparation can overlap the write.
     if (step.do === 'campaign' && step.claim !== null) return;
-    await nodeState.leading(lease.facts().leaseId);
+    await nodeState.recordLease(lease.facts().leaseId);
   }
 
   /** Records the lease and the pending promotion in one early write, because clients wait for the promotion (F4). */
   #recordWin(claim: number | null, observation: Observation): void {
     const { nodeState, lease, log } = this.#options;
-    const written = [nodeState.leading(lease.facts().leaseId)];
+    const written = [nodeState.recordLease(lease.facts().leaseId)];
     if (claim !== null) written.push(nodeState.promoting(claim, postmasterOf(observation)));
     Promise.all(written).catch((error: unknown) =>
       log('warning', `could not record the pending promotion in node.record: ${String(error)}`),
@@ -320,7 +320,7 @@ export class Act {
     const { lease, name, store, log } = this.#options;
     if (step.do === 'unclaim') {
       // If the reservations have changed, this does nothing and one timeline number stays unused.
-      await store.unclaimTimeline(this.#leadership(), step.modRevision);
+      await store.releaseTimeline(this.#leadership(), step.modRevision);
       return;
     }
     const doubt = step.ifAlone ? await this.#whyNotAlone(settings) : null;

@@ -14,7 +14,7 @@ const USUAL_PROMOTION_MS = 2000;
  * True while clients wait for the job: from the shutdown in a switchover, and early in a promotion. The job
  * watches the server itself and wakes the HA loop when it ends, so nothing needs deciding meanwhile (F4).
  */
-export function isHurried(job: JobState | null, now: number): boolean {
+export function isTimeCritical(job: JobState | null, now: number): boolean {
   if (job === null || job.outcome !== null) return false;
   if (job.kind === 'promote') return now - job.startedAt < USUAL_PROMOTION_MS;
   return job.kind === 'handover' && job.stoppingSince !== undefined;

@@ -13,7 +13,7 @@ import type { ClusterView, Job, Observation, Upstream } from '../../core/model/m
 import { promotionMarginMs } from '../../core/model/timing.ts';
 import { STILL_STARTING } from '../../core/operations/restart-reinit.ts';
 import { commitsNeed, writesNeed } from '../../core/operations/stop-blocks-writes.ts';
-import { afterFailedPlan, memberNamed, upstreamOf } from '../../core/situation.ts';
+import { isDownAfterFailedJob, memberNamed, upstreamOf } from '../../core/situation.ts';
 import { slotsStatus } from '../../core/slots/slots.ts';
 import type { Fence } from '../../fence/fence.ts';
 import type { Scripts } from '../../postgres/exec/scripts.ts';
@@ -43,7 +43,7 @@ export interface JobStarterOptions {
   readonly jobs: Jobs;
   readonly nodeState: NodeState;
   readonly requests: Requests;
-  readonly fence: Pick<Fence, 'ready' | 'readyToLead' | 'during' | 'limit'>;
+  readonly fence: Pick<Fence, 'ready' | 'readyToLead' | 'guardDuring' | 'limit'>;
   /** The operator's scripts, such as `pre_promote` and `before_stop`. */
   readonly scripts: Scripts;
   /** Undefined: no pooler is configured. */
@@ -231,7 +231,7 @@ export class JobStarter {
     const { timeoutMs, whileAdvancing } = this.#startLimit(
       job.as,
       observation,
-      afterFailedPlan(observation),
+      isDownAfterFailedJob(observation),
     );
     jobs.begin(job, async (progress, signal) => {
       await (job.as === 'primary' ? fence.readyToLead() : fence.ready());
@@ -273,7 +273,7 @@ export class JobStarter {
     jobs.begin(job, async (progress, signal) => {
       const timeline = await promoted(progress, signal).catch(async (error: unknown) => {
         // A promotion that was never requested cannot complete later, so its record is cleared.
-        if (!asked) await nodeState.notAsked(claim).catch(() => undefined);
+        if (!asked) await nodeState.promotionNotRequested(claim).catch(() => undefined);
         throw error;
       });
       if (timeline !== claim) {

@@ -163,7 +163,7 @@ async function stopAndRelease(
       (releasedAt === null ? !settled : !options.isNeeded?.(clock.now() - releasedAt)),
     // Keep the walsenders until a candidate has the shutdown checkpoint. Without a shutdown LSN there is no wait.
     holdSenders: () => released !== null && !settled,
-    heirs: options.candidates.map((candidate) => candidate.name),
+    failoverCandidates: options.candidates.map((candidate) => candidate.name),
     onShutDown: (point) => {
       end = point;
       released = release(options, point, stopped.signal, progress)

@@ -10,8 +10,8 @@ import type { NodeState } from '../../state/state.ts';
 import type { Identity, Snapshot } from '../../status/status.ts';
 import type { LeaseKeeper } from '../lease/renewal.ts';
 import { FailsafeList } from './list.ts';
-import { type FailsafeRequest, longestPromiseMs, Promises } from './promises.ts';
-import { Rounds } from './rounds.ts';
+import { FailsafePromises, type FailsafeRequest, longestPromiseMs } from './promises.ts';
+import { FailsafeRounds } from './rounds.ts';
 
 export interface FailsafeOptions {
   readonly clock: Clock;
@@ -35,16 +35,16 @@ export interface Refusal {
 
 export class Failsafe {
   readonly #options: FailsafeOptions;
-  readonly #rounds: Rounds;
+  readonly #rounds: FailsafeRounds;
   /** Tracks every `/failsafe` list that this member writes. */
   readonly list: FailsafeList;
-  #promises: Promises | null = null;
+  #promises: FailsafePromises | null = null;
 
   constructor(options: FailsafeOptions) {
     const { clock, peers, lease, identity, settings, snapshot, healthy, log } = options;
     this.#options = options;
     this.list = new FailsafeList(clock);
-    this.#rounds = new Rounds({
+    this.#rounds = new FailsafeRounds({
       clock,
       peers,
       lease,
@@ -60,7 +60,7 @@ export class Failsafe {
           allowed: failsafeMode && !paused && healthy(),
           ttlMs,
           timeoutMs: Math.min(failsafeTimeoutMs, ttlMs / 4),
-          list: this.list.whom(now.cluster?.failsafe ?? null),
+          list: this.list.membersToAsk(now.cluster?.failsafe ?? null),
           slots: publishedSlots(now),
         };
       },
@@ -72,8 +72,8 @@ export class Failsafe {
   load(): void {
     const { clock, nodeState, hint } = this.#options;
     const { boot, node } = nodeState;
-    const save = nodeState.promised.bind(nodeState);
-    this.#promises ??= new Promises({ clock, boot, save, onChange: hint }, node.promise);
+    const save = nodeState.recordFailsafePromise.bind(nodeState);
+    this.#promises ??= new FailsafePromises({ clock, boot, save, onChange: hint }, node.promise);
   }
 
   /** This member's failsafe promise; null if none is in force. */
@@ -109,7 +109,7 @@ export class Failsafe {
 
   /** The leadership was proven again or has ended. */
   settled(): void {
-    this.#rounds.over();
+    this.#rounds.stopRounds();
   }
 
   /**

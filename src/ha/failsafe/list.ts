@@ -37,7 +37,7 @@ export class FailsafeList {
   }
 
   /** Returns the members to ask. @param read `/failsafe` as last read; null if it was absent */
-  whom(read: MemberUrls | null): MemberUrls | null {
+  membersToAsk(read: MemberUrls | null): MemberUrls | null {
     const lists = [read ?? {}, this.#confirmed, ...this.#recent().map(({ list }) => list)];
     const union: MemberUrls = Object.assign({}, ...lists);
     return Object.keys(union).length === 0 ? null : union;

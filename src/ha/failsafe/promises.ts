@@ -33,7 +33,7 @@ export interface PromisesOptions {
   readonly onChange: (why: string) => void;
 }
 
-export class Promises {
+export class FailsafePromises {
   readonly #options: PromisesOptions;
   #standing: FailsafePromise | null;
 

@@ -14,7 +14,7 @@ import type { LeaseKeeper } from '../lease/renewal.ts';
 export interface RoundsOptions {
   readonly clock: Clock;
   readonly peers: Pick<Peers, 'failsafe'>;
-  readonly lease: Pick<LeaseKeeper, 'leadership' | 'vouched'>;
+  readonly lease: Pick<LeaseKeeper, 'leadership' | 'extendByFailsafe'>;
   readonly name: string;
   readonly connUrl: string;
   readonly apiUrl: string;
@@ -35,7 +35,7 @@ export interface FailsafeSituation {
   readonly slots: Readonly<Record<string, number>>;
 }
 
-export class Rounds {
+export class FailsafeRounds {
   readonly #options: RoundsOptions;
   #stop: AbortController | null = null;
   #running: Promise<void> = Promise.resolve();
@@ -72,7 +72,7 @@ export class Rounds {
   }
 
   /** Stops the rounds: the leadership was proven again or has ended. */
-  over(): void {
+  stopRounds(): void {
     this.#stop?.abort();
     this.#stop = null;
     this.#agreed = false;
@@ -82,7 +82,7 @@ export class Rounds {
 
   /** Stops the rounds and waits for the one in progress. */
   async end(): Promise<void> {
-    this.over();
+    this.stopRounds();
     await this.#running;
   }
 
@@ -124,7 +124,7 @@ export class Rounds {
     const refusals = answers.filter((answer) => !answer.accepted);
     if (refusals.length > 0) return refusals.map(refusalText).join('; ');
     this.#positions = positionsOf(answers);
-    lease.vouched(sentAt, leadership, ttlMs);
+    lease.extendByFailsafe(sentAt, leadership, ttlMs);
     return null;
   }
 

@@ -42,7 +42,7 @@ export class LeaseKeeper {
   /** The leadership whose release was sent without a reply. etcd may still carry that release out. */
   #unconfirmedRelease: Leadership | null = null;
   /** The lease for a new ttl. While it is set, the leader key may be on it, or a delayed move may put it there. */
-  #pending: Next | null = null;
+  #pending: PendingLease | null = null;
   #deadline: number | null = null;
   /** Counts the renewals that were proven only after the deadline had passed. */
   #revivals = 0;
@@ -81,7 +81,7 @@ export class LeaseKeeper {
   }
 
   /** Starts the renewals. A primary that is already running has until `graceUntil` to prove its leadership (S8). */
-  begin(ttlMs: number, retryTimeoutMs: number, graceUntil: number | null): void {
+  startRenewals(ttlMs: number, retryTimeoutMs: number, graceUntil: number | null): void {
     this.#ttlMs = ttlMs;
     this.#retryTimeoutMs = retryTimeoutMs;
     if (graceUntil !== null) this.allow(graceUntil);
@@ -141,11 +141,11 @@ export class LeaseKeeper {
    * Makes the pending lease current and renews it at once, since the wait in progress may exceed its ttl.
    * @param leadership given if the leader key is on that lease
    */
-  async #usePending(pending: Next, leadership?: Leadership): Promise<void> {
+  async #usePending(pending: PendingLease, leadership?: Leadership): Promise<void> {
     this.#pending = null;
     this.#ttlMs = pending.ttlMs;
     this.#useLease(pending);
-    if (leadership === undefined) this.hurry();
+    if (leadership === undefined) this.renewNow();
     else await this.#becomeLeader(leadership);
   }
 
@@ -164,12 +164,12 @@ export class LeaseKeeper {
   }
 
   /** Shortens the deadline to the term of a lease before the leader key is put on it: the reply may be lost (S1). */
-  #limitDeadlineTo(term: Life | null): void {
+  #limitDeadlineTo(term: LeaseTerm | null): void {
     if (term === null) throw new LeaseGone('the lease has expired');
-    const limit = endOf(term);
+    const limit = deadlineOfTerm(term);
     if (this.#deadline === null || this.#deadline <= limit) return;
     this.#setUnprovenDeadline(limit, term.ttlSeconds * 1000);
-    this.hurry();
+    this.renewNow();
   }
 
   #setUnprovenDeadline(deadline: number, ttlMs: number): void {
@@ -257,7 +257,7 @@ export class LeaseKeeper {
    * Extends the deadline in failsafe mode: all members have agreed to the request sent at `sentAt` (rule S1). It
    * has no effect once the deadline has passed or `leadership` has ended.
    */
-  vouched(sentAt: number, leadership: Leadership, promisedMs: number): void {
+  extendByFailsafe(sentAt: number, leadership: Leadership, promisedMs: number): void {
     if (this.#leadership !== leadership || this.#deadline === null) return;
     // During a change of ttl the lease and the members' promises differ in length, so the shorter one counts.
     const deadline = leaseDeadline(sentAt, Math.min(this.#grantedMs, promisedMs));
@@ -272,11 +272,11 @@ export class LeaseKeeper {
   }
 
   /** Ends the wait for the next renewal. */
-  hurry(): void {
+  renewNow(): void {
     this.#wake.abort();
   }
 
-  async end(): Promise<void> {
+  async stopRenewals(): Promise<void> {
     this.#stop.abort();
     this.#wake.abort();
     await this.#running;
@@ -305,7 +305,7 @@ export class LeaseKeeper {
     this.#leaseId = leadership.leaseId;
     this.#leadership = leadership;
     await this.#renew();
-    this.hurry();
+    this.renewNow();
   }
 
   async #run(): Promise<void> {
@@ -379,7 +379,7 @@ export class LeaseKeeper {
       if (this.#deadline !== null && now >= this.#deadline) this.#revivals += 1;
       const deadline = leaseDeadline(sentAt, Math.min(this.#grantedMs, renewal.ttlSeconds * 1000));
       // A delayed move may still put the key on the pending lease, so that lease limits the deadline too.
-      this.#deadline = pending === null ? deadline : Math.min(deadline, endOf(pending));
+      this.#deadline = pending === null ? deadline : Math.min(deadline, deadlineOfTerm(pending));
       this.#options.onDeadline(this.#deadline, this.#ttlMs, true);
       this.#options.onSettled();
       return;
@@ -397,7 +397,7 @@ export class LeaseKeeper {
     this.#unconfirmedRelease = leadership;
     this.#deadline = null;
     this.#options.onSettled();
-    this.hurry();
+    this.renewNow();
   }
 
   /**
@@ -471,19 +471,19 @@ export interface Grant {
 }
 
 /** A lease lasts at least `ttlSeconds` from `since`. */
-export interface Life {
+export interface LeaseTerm {
   /** When the last confirmed grant or keep-alive was sent, in monotonic ms. */
   readonly since: number;
   readonly ttlSeconds: number;
 }
 
 /** A lease that was granted for a new ttl and is not the current lease yet. */
-export interface Next extends Grant, Life {
+export interface PendingLease extends Grant, LeaseTerm {
   readonly ttlMs: number;
 }
 
 /** The deadline for writes while the leader key is on this lease, in monotonic ms (S1). */
-export function endOf({ since, ttlSeconds }: Life): number {
+export function deadlineOfTerm({ since, ttlSeconds }: LeaseTerm): number {
   return leaseDeadline(since, ttlSeconds * 1000);
 }
 
@@ -495,7 +495,7 @@ export async function refresh(
   { clock, store }: { readonly clock: Clock; readonly store: Store },
   leaseId: string,
   timeoutMs: number,
-): Promise<Life | null> {
+): Promise<LeaseTerm | null> {
   const since = clock.now();
   const { ttlSeconds } = await store.refresh(leaseId, { timeoutMs });
   return ttlSeconds === 0 ? null : { since, ttlSeconds };

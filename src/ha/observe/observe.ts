@@ -5,10 +5,14 @@
 
 import { type Clock, within } from '../../base/clock.ts';
 import { messageOf } from '../../base/errors.ts';
-import { withTold } from '../../core/dcs-reset/peer-reports.ts';
-import { hasLapsed, isNewStore } from '../../core/dcs-reset/restored.ts';
-import { awaitsNamed } from '../../core/election/candidates.ts';
-import { vanishedMembers, withElected, withoutKey } from '../../core/memory/former-members.ts';
+import { withRememberedReports } from '../../core/dcs-reset/peer-reports.ts';
+import { hasLapsed, wasRecentlyReset } from '../../core/dcs-reset/restored.ts';
+import { awaitsNamedCandidate } from '../../core/election/candidates.ts';
+import {
+  answerOfVanishedMember,
+  vanishedMembers,
+  withElected,
+} from '../../core/memory/former-members.ts';
 import { validHandover } from '../../core/memory/last-leader.ts';
 import { answeredFor } from '../../core/memory/leader-answers.ts';
 import type { HistoryEntry } from '../../core/model/history.ts';
@@ -31,15 +35,15 @@ import { due } from '../../core/model/schedule.ts';
 import type { Settings } from '../../core/model/settings.ts';
 import { standbyLsn } from '../../core/model/wal-position.ts';
 import { isStranded } from '../../core/replica/compare-wal.ts';
-import { LOST_WAY_MS } from '../../core/replica/following.ts';
+import { WRONG_TIMELINE_MS } from '../../core/replica/following.ts';
 import { memberNamed, upstreamOf } from '../../core/situation.ts';
-import { activeSync, vouched } from '../../core/sync/eligibility.ts';
+import { activeSync, syncEligibility } from '../../core/sync/eligibility.ts';
 import { hasQuorumOfVotes } from '../../core/takeover/votes.ts';
 import type { Peers } from '../../peers/peers.ts';
-import { BRIEFLY_MS, type Postgres } from '../../postgres/postgres.ts';
+import { BRIEF_KEEP_MS, type Postgres } from '../../postgres/postgres.ts';
 import type { Store } from '../../store/store.ts';
 import type { PartialObservation } from './partial-observation.ts';
-import { isHeard, needsRecheck, recheckPrimary } from './recheck-primary.ts';
+import { needsRecheck, recheckPrimary, serverAndDiskRespond } from './recheck-primary.ts';
 import { askRemote, needsRemote } from './remote.ts';
 import { QueryAbandoned, unanswered } from './unanswered.ts';
 
@@ -70,7 +74,10 @@ export interface Sources {
 }
 
 /** The first half of an observation: a linearizable read of etcd and a concurrent probe of PostgreSQL. */
-export async function look(sources: Sources, settings: Settings): Promise<PartialObservation> {
+export async function beginObservation(
+  sources: Sources,
+  settings: Settings,
+): Promise<PartialObservation> {
   const since = sources.clock.now();
   const [view, server] = await Promise.all([readCluster(sources, settings), askServer(sources)]);
   // The daemon may have been frozen. An old view of etcd must not be combined with newer facts about PostgreSQL.
@@ -83,7 +90,9 @@ async function askServer(
   sources: Sources,
 ): Promise<Pick<PartialObservation, 'postgres' | 'silentAt'>> {
   const postgres = await sources.postgres.observe({ searchWalEnd: false });
-  return isHeard(postgres) ? { postgres } : { postgres, silentAt: sources.clock.now() };
+  return serverAndDiskRespond(postgres)
+    ? { postgres }
+    : { postgres, silentAt: sources.clock.now() };
 }
 
 async function readCluster(
@@ -103,7 +112,7 @@ async function readCluster(
   }
 }
 
-export interface Frame {
+export interface ObservationContext {
   readonly name: string;
   readonly settings: Settings;
   readonly lease: LeaseFacts;
@@ -122,10 +131,10 @@ export interface Frame {
  * The second half of an observation: the queries that only some situations need.
  * @param wake aborts when a hint asks for a new HA cycle
  */
-export async function complete(
+export async function completeObservation(
   sources: Sources,
   observation: PartialObservation,
-  frame: Frame,
+  frame: ObservationContext,
   wake?: AbortSignal,
 ): Promise<Observation> {
   const cluster = observation.cluster.known ? observation.cluster.value : null;
@@ -181,7 +190,7 @@ export async function complete(
 function needsPeers(
   cluster: ClusterView,
   { now, postgres: { sql } }: PartialObservation,
-  { name, memory, settings, lease }: Frame,
+  { name, memory, settings, lease }: ObservationContext,
   wallNow: number,
 ): boolean {
   const { leader, failover } = cluster;
@@ -192,15 +201,16 @@ function needsPeers(
     return leader.name === name && failover !== null && isNear(failover, wallNow, settings);
   const { lastLeader, leaderlessSince } = memory;
   const handover = validHandover({ observation: { memory }, cluster });
-  if (isNewStore(memory, now, settings.ttlMs)) return true;
+  if (wasRecentlyReset(memory, now, settings.ttlMs)) return true;
   if (lastLeader !== null && lastLeader.name !== handover?.leader) return true;
   const leaderlessMs = now - (leaderlessSince ?? now);
-  if (failover === null && awaitsNamed(handover, cluster, name, leaderlessMs)) return false;
+  if (failover === null && awaitsNamedCandidate(handover, cluster, name, leaderlessMs))
+    return false;
   const floor = handover?.floorLsn ?? null;
   if (handover?.candidate !== name || !sql.known) return true;
   const { inRecovery } = sql.value;
   const view = { settings, cluster };
-  const holds = activeSync(view) !== null && vouched(name, view) === 'alone';
+  const holds = activeSync(view) !== null && syncEligibility(name, view) === 'alone';
   if (floor === null) return failover !== null || !inRecovery || !holds;
   return !inRecovery || standbyLsn(sql.value) < floor;
 }
@@ -222,7 +232,7 @@ async function askPeers(
   { peers, clock }: Sources,
   cluster: ClusterView,
   observation: PartialObservation,
-  frame: Frame,
+  frame: ObservationContext,
 ): Promise<readonly PeerFacts[]> {
   const { sql } = observation.postgres;
   const requestMs = ROUND_TRIPS * (observation.now - observation.since);
@@ -244,8 +254,8 @@ async function askPeers(
     ),
   ]);
   const now = clock.now();
-  const counted = vanished.flatMap((peer) => withoutKey(peer, frame.memory, now));
-  return withTold([...answers, ...counted], frame.memory, now);
+  const counted = vanished.flatMap((peer) => answerOfVanishedMember(peer, frame.memory, now));
+  return withRememberedReports([...answers, ...counted], frame.memory, now);
 }
 
 const NOT_ASKED: Known<never> = { known: false, why: 'not asked', code: 'not-queried' };
@@ -254,7 +264,7 @@ async function askUpstream(
   { postgres, clock }: Sources,
   cluster: ClusterView | null,
   facts: PostgresFacts,
-  frame: Frame,
+  frame: ObservationContext,
   wake: AbortSignal | undefined,
 ): Promise<Known<UpstreamFacts>> {
   const leader = cluster?.leader ?? null;
@@ -275,7 +285,7 @@ async function askUpstream(
   try {
     const walAt = stuckAt(clock.now(), facts, frame);
     // A connection kept open across cycles could occupy the walsender that this standby needs for streaming.
-    const keepMs = member?.role === 'primary' ? BRIEFLY_MS : KEEP_MS;
+    const keepMs = member?.role === 'primary' ? BRIEF_KEEP_MS : KEEP_MS;
     const { walEnd } = facts;
     const found = walEnd.known ? { walEnd: walEnd.value } : {};
     const how = walAt === null ? { keepMs, ...found } : { walAt };
@@ -295,7 +305,7 @@ async function withRemote(
   sources: Sources,
   cluster: ClusterView | null,
   local: PostgresFacts,
-  frame: Frame,
+  frame: ObservationContext,
   ofLeader: Known<UpstreamFacts>,
   wake: AbortSignal | undefined,
 ): Promise<Pick<Observation, 'upstream' | 'remote'>> {
@@ -348,23 +358,23 @@ function unlessWoken<T>(answer: Promise<T>, wake: AbortSignal): Promise<T> {
   });
 }
 
-function strandedAt(now: number, { memory, job }: Frame): number | null {
+function strandedAt(now: number, { memory, job }: ObservationContext): number | null {
   if (job !== null && job.outcome === null) return null;
   return isStranded({ now, memory }) ? (memory.stranded?.lsn ?? null) : null;
 }
 
 /** The LSN at which a standby is stuck, once it has waited long enough to ask whether the leader still has that WAL. */
-function stuckAt(now: number, { sql }: PostgresFacts, frame: Frame): number | null {
+function stuckAt(now: number, { sql }: PostgresFacts, frame: ObservationContext): number | null {
   const { notStreamingSince, leaderAnswers } = frame.memory;
   const answeredMs =
     leaderAnswers === null ? 0 : answeredFor(leaderAnswers, leaderAnswers.name, now);
-  const tried = notStreamingSince !== null && answeredMs >= LOST_WAY_MS / 2;
+  const tried = notStreamingSince !== null && answeredMs >= WRONG_TIMELINE_MS / 2;
   // A standby without an upstream does not need the answer.
   if (!tried || !sql.known || !sql.value.follows) return strandedAt(now, frame);
   return standbyLsn(sql.value);
 }
 
-function hasToCompare(facts: PostgresFacts, frame: Frame): boolean {
+function hasToCompare(facts: PostgresFacts, frame: ObservationContext): boolean {
   if (frame.job !== null && frame.job.outcome === null) return false;
   if (frame.request?.do === 'reinitialize') return true;
   if (facts.postmaster.kind === 'none')
@@ -381,7 +391,7 @@ async function withWalEnd(
   { postgres }: Sources,
   cluster: ClusterView | null,
   facts: PostgresFacts,
-  frame: Frame,
+  frame: ObservationContext,
 ): Promise<PostgresFacts> {
   const leader = cluster?.leader ?? null;
   const stopped =
@@ -399,7 +409,7 @@ const LEASE_NOT_ASKED = { vanishedLeaseMs: NOT_ASKED, vanishedTtlMs: 0 };
 async function askLease(
   { store }: Sources,
   cluster: ClusterView | null,
-  { name, lease, memory }: Frame,
+  { name, lease, memory }: ObservationContext,
 ): Promise<Pick<Observation, 'vanishedLeaseMs' | 'vanishedTtlMs'>> {
   if (cluster === null) return LEASE_NOT_ASKED;
   const { leader } = cluster;

@@ -3,13 +3,13 @@
  * delayed etcd's answer may have ended since the last probe.
  */
 
-import { hungMs, SILENT_LOOK_MS } from '../../core/memory/unresponsive.ts';
+import { hungMs, UNRESPONSIVE_PROBE_MS } from '../../core/memory/unresponsive.ts';
 import type { Observation, PostgresFacts } from '../../core/model/model.ts';
 import type { Postgres } from '../../postgres/postgres.ts';
 import type { PartialObservation } from './partial-observation.ts';
 
 /** Both the server and its disk have answered. */
-export function isHeard({ silent, diskPendingSince }: PostgresFacts): boolean {
+export function serverAndDiskRespond({ silent, diskPendingSince }: PostgresFacts): boolean {
   return silent === undefined && diskPendingSince === undefined;
 }
 
@@ -18,7 +18,7 @@ export function needsRecheck(
   { now, cluster, silentAt }: PartialObservation,
   { name, memory, settings }: Pick<Observation, 'name' | 'memory' | 'settings'>,
 ): boolean {
-  if (silentAt === undefined || now - silentAt < SILENT_LOOK_MS) return false;
+  if (silentAt === undefined || now - silentAt < UNRESPONSIVE_PROBE_MS) return false;
   if (!cluster.known || cluster.value.leader?.name !== name) return false;
   return [memory.silence, memory.diskSilence].some(
     (silence) => hungMs(silence, now, settings) !== null,
@@ -33,7 +33,8 @@ export async function recheckPrimary(
   { postgres }: { readonly postgres: Postgres },
   observation: PartialObservation,
 ): Promise<PostgresFacts> {
-  if (!isHeard(await postgres.observe({ searchWalEnd: false }))) return observation.postgres;
+  if (!serverAndDiskRespond(await postgres.observe({ searchWalEnd: false })))
+    return observation.postgres;
   const { silent: _, diskPendingSince: __, ...facts } = observation.postgres;
   return facts;
 }

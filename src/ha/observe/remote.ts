@@ -4,7 +4,12 @@ import { messageOf } from '../../base/errors.ts';
 import type { ClusterView, Observation, PostgresFacts, Upstream } from '../../core/model/model.ts';
 import { NOT_STREAMING_MS, WAITING_MS } from '../../core/standby-cluster/rejoin.ts';
 import { bestAnswer, type RemoteAnswer, streamsFrom } from '../../core/standby-cluster/remote.ts';
-import { type Asking, BRIEFLY_MS, isLoginPending, type Postgres } from '../../postgres/postgres.ts';
+import {
+  BRIEF_KEEP_MS,
+  isLoginPending,
+  type Postgres,
+  type UpstreamQueryOptions,
+} from '../../postgres/postgres.ts';
 
 const TIMEOUT_MS = 2000;
 /** After one primary has answered, how long to wait for another one on a later timeline. */
@@ -84,8 +89,8 @@ export async function askRemote(
 }
 
 /** The WAL of a running standby is compared too: it may have been started while the remote cluster was unreachable. */
-function asking({ local: { sql, walEnd }, walAt }: RemoteQuestion): Asking {
-  const how = { keepMs: BRIEFLY_MS, ...(walAt !== null && { walAt }) };
+function asking({ local: { sql, walEnd }, walAt }: RemoteQuestion): UpstreamQueryOptions {
+  const how = { keepMs: BRIEF_KEEP_MS, ...(walAt !== null && { walAt }) };
   if (walEnd.known) return { ...how, walEnd: walEnd.value };
   if (!sql.known || sql.value.walReceiver !== null) return how;
   const { timeline, replayLsn: lsn } = sql.value;

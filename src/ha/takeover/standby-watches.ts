@@ -4,7 +4,7 @@
  */
 import type { Clock } from '../../base/clock.ts';
 import { slotName } from '../../core/model/names.ts';
-import type { Silent } from '../../core/model/takeover.ts';
+import type { UnreachableTimes } from '../../core/model/takeover.ts';
 import type { ProbeTarget } from '../../peers/leader-probe.ts';
 import type { Peers } from '../../peers/peers.ts';
 import { LeaderWatch } from './leader-watch.ts';
@@ -31,7 +31,7 @@ export class StandbyWatches {
   }
 
   /** By member name; undefined: every standby answers. */
-  get unreachable(): Readonly<Record<string, Silent>> | undefined {
+  get unreachable(): Readonly<Record<string, UnreachableTimes>> | undefined {
     const found = [...this.#watches.values()].flatMap(({ name, watch: { unreachable } }) =>
       unreachable === null ? [] : [[name, unreachable] as const],
     );

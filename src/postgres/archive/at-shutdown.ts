@@ -37,7 +37,7 @@ export class Archiving {
   }
 
   /** Whether the archiver still has work and makes progress. Never rejects. */
-  async goesOn(): Promise<boolean> {
+  async isProgressing(): Promise<boolean> {
     const now = this.#parts.clock.now();
     if (now - this.#checkedAt >= POLL_MS) {
       this.#checkedAt = now;
@@ -51,7 +51,7 @@ export class Archiving {
   }
 
   /** Logs the remaining backlog after the server has stopped. Never rejects. */
-  async sayWhatIsLeft(): Promise<void> {
+  async logBacklog(): Promise<void> {
     const left = await this.#waiting();
     if (!left) return;
     this.#parts.log(

@@ -23,12 +23,12 @@ const POLL_MS = 5000;
  * Kills a standby that waits for a recovery command. Returns a suffix for the error message, or '' if none was
  * running.
  */
-export async function leaveArchive(parts: Parts): Promise<string> {
+export async function killIfRestoreHangs(parts: Parts): Promise<string> {
   const { instance, postmaster, configuration, session } = parts;
   const running = postmaster.current();
   const command = running === null ? null : instance.recoveryCommand(running);
   if (command === null) return '';
-  configuration.giveArchiveUp();
+  configuration.suspendArchive();
   instance.kill(running);
   session.reset();
   await leaveStandby(parts);

@@ -84,7 +84,7 @@ export class ArchiveKeeper {
   }
 
   /** Reads the other members' archive reports from their member keys. */
-  hear(members: readonly Member[]): void {
+  receiveReports(members: readonly Member[]): void {
     const others = members.filter(({ name }) => name !== this.#parts.options.name);
     this.#reports = others.flatMap(({ archive }) => archive ?? []);
     this.#mergeReports();

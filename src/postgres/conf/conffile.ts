@@ -17,7 +17,7 @@ const REMOTE = '# follows a remote cluster as ';
 const SYNCFS_SINCE = [5, 8] as const;
 
 /** @param kernel release of Linux, such as 6.1.0-18-amd64 */
-export function syncfsTellsErrors(kernel: string): boolean {
+export function syncfsReportsErrors(kernel: string): boolean {
   const [major = 0, minor = 0] = kernel.split('.').map((part) => Number.parseInt(part, 10));
   const [sinceMajor, sinceMinor] = SYNCFS_SINCE;
   return major > sinceMajor || (major === sinceMajor && minor >= sinceMinor);
@@ -42,7 +42,8 @@ export function ownDefaults(
 ): Readonly<Record<string, string>> {
   return {
     ...(role === 'standby' && { wal_retrieve_retry_interval: '250ms' }),
-    ...(majorVersion >= 14 && syncfsTellsErrors(kernel) && { recovery_init_sync_method: 'syncfs' }),
+    ...(majorVersion >= 14 &&
+      syncfsReportsErrors(kernel) && { recovery_init_sync_method: 'syncfs' }),
   };
 }
 
@@ -94,7 +95,7 @@ export interface ConfFile {
   readonly hbaFile: string;
   readonly identFile: string;
   /** The client gate's rules file, which overrides any hba_file setting (client-gate.ts). */
-  readonly door?: string | null;
+  readonly gateFile?: string | null;
   readonly recovery: RecoverySection | null;
 }
 
@@ -109,7 +110,7 @@ export function confText(file: ConfFile): string {
     .filter(([name]) => name !== 'hba_file' && name !== 'ident_file')
     .sort(([a], [b]) => (a < b ? -1 : 1))
     .map(([name, value]) => settingLine(name, value));
-  lines.push(settingLine('hba_file', file.door ?? settings.get('hba_file') ?? file.hbaFile));
+  lines.push(settingLine('hba_file', file.gateFile ?? settings.get('hba_file') ?? file.hbaFile));
   lines.push(settingLine('ident_file', settings.get('ident_file') ?? file.identFile));
   const recovery = file.recovery === null ? '' : `\n${SECTION}\n${recoveryText(file.recovery)}`;
   const defaults = sorted(Object.entries(file.defaults).filter(([name]) => !settings.has(name)));

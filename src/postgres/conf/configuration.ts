@@ -14,7 +14,7 @@ import { slotName } from '../replication/slots.ts';
 import { type FirstNames, SynchronousNames } from '../replication/standby-names.ts';
 import { dataVersion } from '../sql/connect.ts';
 import { primaryConninfo, writePgpass } from '../sql/conninfo.ts';
-import { glanceAtControl, type RequiredSettings } from '../wal/controlfile.ts';
+import { type RequiredSettings, readControlHeader } from '../wal/controlfile.ts';
 import { removeOverrides } from './auto-conf.ts';
 import {
   type Controlled,
@@ -63,7 +63,7 @@ const WITHOUT_ARCHIVE_MS = 10 * 60_000;
 /** The role for which the files are written. */
 export type RunsAs =
   /** `gateFile` is the client gate's rules file (client-gate.ts). Null means no gate; absent keeps the current one. */
-  | { readonly role: 'primary'; readonly door?: string | null }
+  | { readonly role: 'primary'; readonly gateFile?: string | null }
   | {
       readonly role: 'standby';
       readonly upstream: Upstream | null;
@@ -74,12 +74,12 @@ export type RunsAs =
   | { readonly role: 'recovering'; readonly settings: Readonly<Record<string, string>> };
 
 /** Shortcuts for writes that clients are waiting for. */
-export interface Haste {
+export interface ConfWriteOptions {
   /**
    * Whether to validate new settings (default true). If false, they keep their current values in the file until
    * `validate` and another write.
    */
-  readonly look?: boolean;
+  readonly validateNow?: boolean;
   /** Whether to fsync (default true). If false, a power failure before `syncConf` may leave postgresql.conf empty. */
   readonly durable?: boolean;
 }
@@ -151,13 +151,13 @@ export class Configuration {
   }
 
   /** Whether unvalidated settings are due for `validate` and another write. */
-  get unjudged(): boolean {
+  get needsValidation(): boolean {
     return this.#validator.due;
   }
 
   /** Runs outside the queue: each invalid setting costs a process, and commits may be waiting for a queued write. */
   async validate(ms: number): Promise<void> {
-    await this.#validator.settle(ms);
+    await this.#validator.runPending(ms);
   }
 
   /** Sets the leader's synchronous_standby_names. Null restores the user's value. */
@@ -208,12 +208,15 @@ export class Configuration {
   }
 
   /** Queues a write of the files, including a standby's password file. Returns whether any file changed. */
-  async write(as: RunsAs, haste: Haste = {}): Promise<boolean> {
+  async write(as: RunsAs, haste: ConfWriteOptions = {}): Promise<boolean> {
     return await this.queue.next(async () => await this.writeNow(as, haste));
   }
 
   /** Like `write`, for a caller that already runs in the queue. */
-  async writeNow(as: RunsAs, { look = true, durable = true }: Haste = {}): Promise<boolean> {
+  async writeNow(
+    as: RunsAs,
+    { validateNow = true, durable = true }: ConfWriteOptions = {},
+  ): Promise<boolean> {
     const recovery = await this.#section(as);
     const found = await readIfThere(this.#places.conf);
     const before = found ?? '';
@@ -236,27 +239,28 @@ export class Configuration {
     const cleaned = await removeOverrides(this.#places, standbyNames, this.#options.log);
     await this.#warnOfOverrides(settings.parameters);
     const wanted = { ...this.#names.parameters(settings, confirms, found), ...directory };
-    const kept = as.role === 'primary' && as.door === undefined ? gateFileIn(before) : null;
-    const door = as.role === 'primary' ? (as.door ?? kept) : null;
+    const kept = as.role === 'primary' && as.gateFile === undefined ? gateFileIn(before) : null;
+    const gateFile = as.role === 'primary' ? (as.gateFile ?? kept) : null;
     const conf: FilesToWrite['conf'] = {
       defaults,
       parameters: wanted,
       controlled: this.controlled(),
       recovery,
-      door,
+      gateFile,
     };
-    if (as.role === 'standby') await this.#validateAsPrimary(conf, settings.parameters, look);
-    const tried = look && this.#revalidateAll ? '' : before;
+    if (as.role === 'standby')
+      await this.#validateAsPrimary(conf, settings.parameters, validateNow);
+    const tried = validateNow && this.#revalidateAll ? '' : before;
     const changed = await writeFiles(this.#places, {
-      conf: await this.#validator.fit(conf, settings.parameters, tried, look),
+      conf: await this.#validator.withValidSettings(conf, settings.parameters, tried, validateNow),
       customConf: this.#options.customConf ?? null,
       pgHba: settings.pgHba,
       pgIdent: settings.pgIdent,
       durable,
     });
-    if (look) this.#revalidateAll = false;
+    if (validateNow) this.#revalidateAll = false;
     if (!durable) this.#needsSync ||= changed;
-    else await this.settle();
+    else await this.syncConf();
     return changed || cleaned;
   }
 
@@ -305,19 +309,23 @@ export class Configuration {
   }
 
   /** Syncs postgresql.conf if it was written without fsync. */
-  async settle(): Promise<void> {
+  async syncConf(): Promise<void> {
     if (!this.#needsSync) return;
     await syncFile(this.#places.conf);
     this.#needsSync = false;
   }
 
   /** Validates the primary's settings in advance, because a promotion has no time for that. */
-  async #validateAsPrimary(conf: FilesToWrite['conf'], now: Values, look: boolean): Promise<void> {
+  async #validateAsPrimary(
+    conf: FilesToWrite['conf'],
+    now: Values,
+    validateNow: boolean,
+  ): Promise<void> {
     const { parameters } = settingsOf(this.#settings, 'primary');
     if (JSON.stringify(parameters) === JSON.stringify(now)) return;
     const directory = await directorySetting(this.#places, this.#options.customConf ?? null);
     const asPrimary = { ...conf, parameters: { ...parameters, ...directory }, recovery: null };
-    await this.#validator.fit(asPrimary, parameters, '', look);
+    await this.#validator.withValidSettings(asPrimary, parameters, '', validateNow);
   }
 
   /** Reads the role from the files on disk, which a previous run of the daemon may have written. */
@@ -325,30 +333,30 @@ export class Configuration {
     const text = (await readIfThere(this.#places.conf)) ?? '';
     const standby = hasRecovery(text) || (await exists(this.#places.standbySignal));
     if (!standby) return { role: 'primary' };
-    const control = await glanceAtControl(this.#places.dataDir).catch(() => null);
+    const control = await readControlHeader(this.#places.dataDir).catch(() => null);
     const takesWrites = control === null || control.state === 'in production';
     return { role: 'standby', upstream: followedBy(text), takesWrites };
   }
 
   /** Forgets validation results. Settings that are in the file stay; the others are validated again. */
-  askAgain(): void {
-    this.#validator.forgetAnswers();
+  forgetValidation(): void {
+    this.#validator.forgetResults();
   }
 
   /**
    * Makes the next validating write check even the settings that are already in the file. They may be invalid
    * after an upgrade, or in a copy from another machine.
    */
-  doubt(): void {
+  revalidateAll(): void {
     this.#revalidateAll = true;
-    this.askAgain();
+    this.forgetValidation();
   }
 
   /**
    * Starts standbys without the archive for a while. Recovery cannot be interrupted while an archive command
    * hangs, and if the archive failed together with the leader, no member could be promoted.
    */
-  giveArchiveUp(): void {
+  suspendArchive(): void {
     this.#archiveResumesAt = this.#options.clock.now() + WITHOUT_ARCHIVE_MS;
   }
 
@@ -382,7 +390,7 @@ export class Configuration {
 
   /** Restores missing configuration files after a clone, a rewind or initdb. */
   async restoreCopies(): Promise<void> {
-    this.doubt();
+    this.revalidateAll();
     await restoreCopies(this.#places);
   }
 

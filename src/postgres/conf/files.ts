@@ -8,7 +8,7 @@ import {
   modeIfThere,
   readIfThere,
   removeIfThere,
-  replaceForNow,
+  replaceWithoutSync,
   writeAtomically,
   writeIfChanged,
 } from '../../base/files.ts';
@@ -47,7 +47,7 @@ export async function writeFiles(places: Places, files: FilesToWrite): Promise<b
       writeIfChanged(places.ident, linesText(files.pgIdent), await modeOf(places.ident, places)),
   ]);
   // postgresql.conf comes last, because the files that it names must exist.
-  const write = files.durable ? writeAtomically : replaceForNow;
+  const write = files.durable ? writeAtomically : replaceWithoutSync;
   const mainMode = SECRET.test(text) ? mode : await modeOf(places.conf, places);
   const writeMain = (): Promise<boolean> => writeIfChanged(places.conf, text, mainMode, write);
   const main = await writeMain().catch(async (error: NodeJS.ErrnoException) => {

@@ -24,7 +24,7 @@ export interface DryRun {
  * @param names the settings that may be omitted
  * @throws PostgresError if a dry run does not complete
  */
-export async function unfitSettings(
+export async function findRejectedSettings(
   dry: DryRun,
   textWithout: (names: ReadonlySet<string>) => string,
   names: ReadonlySet<string>,
@@ -45,7 +45,7 @@ export async function unfitSettings(
         timeoutMs: DRY_RUN_MS,
       });
       if (result.exitCode === null) throw new PostgresError(failureOf(result, DRY_RUN_MS));
-      const found = result.exitCode === 0 ? null : complaint(result.stderr, dry.path);
+      const found = result.exitCode === 0 ? null : parseSettingError(result.stderr, dry.path);
       if (found === null || !names.has(found.name) || left.has(found.name)) break;
       // The hint that follows lists the valid units or values.
       const hint = /^.*\n.*\bHINT: +(.*)/.exec(result.stderr.split(found.why)[1] ?? '')?.[1];
@@ -58,7 +58,7 @@ export async function unfitSettings(
 }
 
 /** The first setting that an error message names, or null if none does. */
-export function complaint(
+export function parseSettingError(
   stderr: string,
   path: string,
 ): { readonly name: string; readonly why: string } | null {

@@ -5,7 +5,7 @@ import type { Upstream } from '../../core/model/model.ts';
 import { ctlTimeout, type Parts, readControl } from '../parts.ts';
 import { PostgresError } from '../postgres.ts';
 import { ensureOwnSlot } from '../process/start.ts';
-import { endFormerReceiver, endReceiver } from '../replication/receiver.ts';
+import { terminateReceiver, terminateStaleReceiver } from '../replication/receiver.ts';
 import { recoveryTimeline } from '../wal/controlfile.ts';
 import { removeStubs } from '../wal/history.ts';
 import { overridesStandbyNames } from './auto-conf.ts';
@@ -22,7 +22,7 @@ export async function applySettings(parts: Parts): Promise<void> {
       left(),
       async () => await rewrite(parts),
     );
-  if (!(await write()) || !configuration.unjudged) return;
+  if (!(await write()) || !configuration.needsValidation) return;
   await configuration.validate(left());
   await write();
 }
@@ -41,12 +41,12 @@ export async function resetStandbyNames(parts: Parts): Promise<void> {
 async function rewrite(parts: Parts): Promise<boolean> {
   const { configuration, postmaster } = parts;
   if (!(await configuration.writable())) return false;
-  await postmaster.look();
+  await postmaster.find();
   const running = postmaster.current();
   if (running === null) return false;
   const as = await configuration.current();
   if (as.role === 'standby') await loadRequiredSettings(parts);
-  const changed = await configuration.writeNow(as, { look: false });
+  const changed = await configuration.writeNow(as, { validateNow: false });
   if (changed || configuration.reloadRequested) signalProcess(running, 'SIGHUP');
   configuration.reloadRequested = false;
   return true;
@@ -57,15 +57,15 @@ export async function followUpstream(parts: Parts, upstream: Upstream | null): P
   const { queue } = parts.configuration;
   const what = `setting the upstream to ${upstream?.name ?? 'none'}`;
   const changed = await queue.take(what, CHANGE_MS, async () => await pointAt(parts, upstream));
-  if (!upstream?.host) await endReceiver(parts);
+  if (!upstream?.host) await terminateReceiver(parts);
   // The upstream was already configured, so the walreceiver should have switched by now.
-  else if (!changed) await endFormerReceiver(parts, upstream);
+  else if (!changed) await terminateStaleReceiver(parts, upstream);
   return changed;
 }
 
 async function pointAt(parts: Parts, upstream: Upstream | null): Promise<boolean> {
   const { configuration, postmaster, places } = parts;
-  await postmaster.look();
+  await postmaster.find();
   const running = postmaster.current();
   if (running === null)
     throw new PostgresError('cannot change the upstream: PostgreSQL is not running');
@@ -77,7 +77,10 @@ async function pointAt(parts: Parts, upstream: Upstream | null): Promise<boolean
   const timeline = moved ? await loadRequiredSettings(parts) : null;
   // A local stub would prevent fetching the real history of a timeline that the upstream has used.
   if (timeline !== null) await removeStubs(places.wal, timeline);
-  const changed = await configuration.writeNow({ role: 'standby', upstream }, { look: false });
+  const changed = await configuration.writeNow(
+    { role: 'standby', upstream },
+    { validateNow: false },
+  );
   if (changed) signalProcess(running, 'SIGHUP');
   return changed;
 }

@@ -9,7 +9,7 @@ import { dataVersion } from '../sql/connect.ts';
 import { isControlled } from './commandline.ts';
 import { parseSettingLine, unquoteSetting } from './conftext.ts';
 import type { FilesToWrite } from './files.ts';
-import { unfitSettings } from './invalid-settings.ts';
+import { findRejectedSettings } from './invalid-settings.ts';
 import { SerialQueue } from './queue.ts';
 
 /** Number of cached validation results: enough for each role and a few changes. */
@@ -65,7 +65,7 @@ export class SettingsValidator {
   }
 
   /** Drops cached results, which may be outdated. */
-  forgetAnswers(): void {
+  forgetResults(): void {
     this.#results.clear();
   }
 
@@ -82,7 +82,7 @@ export class SettingsValidator {
    * Runs the pending validations. After `ms` they continue in the background.
    * @throws TimeoutError, or PostgresError if an earlier validation is still running
    */
-  async settle(ms: number): Promise<void> {
+  async runPending(ms: number): Promise<void> {
     await this.#runs.take('validating new settings', ms, async () => {
       for (const key of [...this.#pending.keys()]) await this.#validate(key);
     });
@@ -94,7 +94,12 @@ export class SettingsValidator {
    * @param before the current text of the file
    * @param validateNow if false, no dry run is made, and unvalidated settings keep their current values until `runPending`
    */
-  async fit(conf: Conf, parameters: Values, before: string, look: boolean): Promise<Conf> {
+  async withValidSettings(
+    conf: Conf,
+    parameters: Values,
+    before: string,
+    validateNow: boolean,
+  ): Promise<Conf> {
     const { recovery } = conf;
     const more = recovery?.asGiven ? {} : (recovery?.more ?? {});
     const key = keyOf(parameters, more);
@@ -103,7 +108,7 @@ export class SettingsValidator {
       const kept = asBefore(conf, namesOf(parameters, more), before);
       const asItWas = this.#options.text(kept) === this.#options.text(conf);
       // Unchanged user settings need no dry run, as when a former primary restarts as a standby.
-      if (asItWas && !(look && due)) return conf;
+      if (asItWas && !(validateNow && due)) return conf;
       const pending = {
         conf,
         parameters,
@@ -111,7 +116,7 @@ export class SettingsValidator {
         before: this.#pending.get(key)?.before ?? before,
         at: this.#options.clock.now(),
       };
-      if (!look) {
+      if (!validateNow) {
         // A recent dry run did not complete, so the settings apply as given.
         if (!due && this.#pending.has(key)) return conf;
         this.#pending.set(key, pending);
@@ -161,7 +166,7 @@ export class SettingsValidator {
       const postgres = tools.find('postgres', await dataVersion(places));
       const dry = { clock, postgres, dataDir: places.dataDir, path: `${places.conf}.check` };
       const rejectedIn = (tried: Conf): Promise<ReadonlyMap<string, string>> =>
-        unfitSettings(dry, (left) => text(withoutSettings(tried, left)), names);
+        findRejectedSettings(dry, (left) => text(withoutSettings(tried, left)), names);
       const rejected = await rejectedIn(conf);
       if (rejected.size === 0) return new Map();
       const previous = settingsIn(before || ((await readIfThere(places.conf)) ?? ''));

@@ -6,7 +6,7 @@ import type { Upstream } from '../../core/model/model.ts';
 import type { LoginAttempt } from '../../protocol/diagnostics.ts';
 import type { LocalPostgresOptions } from '../options.ts';
 import { databaseOf } from '../parts.ts';
-import { isSilence, isTurnedAway, sqlState } from '../sql/session.ts';
+import { isLoginRejected, isUnresponsiveError, sqlState } from '../sql/session.ts';
 import { replicationSession, sqlSession } from '../sql/upstream.ts';
 
 const LOGIN_MS = 3000;
@@ -66,6 +66,8 @@ function outcomeOf(error: unknown): LoginAttempt['outcome'] {
   // The SQLSTATE is the same for a missing role. The file's name appears in every translation.
   if (messageOf(error).includes('pg_hba.conf')) return 'hba';
   const { syscall } = error as NodeJS.ErrnoException;
-  if (isSilence(error) || syscall !== undefined) return 'unreachable';
-  return isTurnedAway(error) || sqlState(error) === INSUFFICIENT_PRIVILEGE ? 'refused' : 'unknown';
+  if (isUnresponsiveError(error) || syscall !== undefined) return 'unreachable';
+  return isLoginRejected(error) || sqlState(error) === INSUFFICIENT_PRIVILEGE
+    ? 'refused'
+    : 'unknown';
 }

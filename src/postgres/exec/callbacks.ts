@@ -48,7 +48,7 @@ export class Callbacks {
   }
 
   /** Returns at once. The callback's outcome is only logged. */
-  tell(event: CallbackEvent): void {
+  enqueue(event: CallbackEvent): void {
     if (this.#options.commands()[event.action] === undefined) return;
     const lane = event.action === 'on_reload' ? this.#reload : this.#lifecycle;
     if (event.role === 'demoted' && lane.last === 'on_stop' && lane.running !== null) {

@@ -6,7 +6,7 @@ import { databaseOf, type Parts, timeoutsOf } from '../parts.ts';
 import { activityOf } from '../process/activity.ts';
 import { clientConfig } from '../sql/connect.ts';
 import { sqlState } from '../sql/session.ts';
-import { answerTo } from '../sql/upstream.ts';
+import { queryOnce } from '../sql/upstream.ts';
 import type { RunRequest, RunResult } from './run.ts';
 
 export type ToolLimits = Pick<RunRequest, 'stallMs' | 'timeoutMs' | 'measure'>;
@@ -67,7 +67,7 @@ export class Source {
     const { options, clock } = this.#parts;
     const user = options.rewind ?? options.superuser;
     const config = clientConfig(this.upstream, user, databaseOf(options));
-    return await this.wait((ms) => answerTo(clock, config, ms, sql));
+    return await this.wait((ms) => queryOnce(clock, config, ms, sql));
   }
 
   /**

@@ -28,7 +28,7 @@ export class DiskProbe {
   }
 
   /** Starts a probe if one is due, and returns at once. Only one runs at a time, because it may block a thread. */
-  look(everyMs: number = INTERVAL_MS): void {
+  startIfDue(everyMs: number = INTERVAL_MS): void {
     if (this.#begunAt !== null || this.#clock.now() - this.#endedAt < everyMs) return;
     const advanced = (): void => {
       this.#begunAt = this.#clock.now();

@@ -2,7 +2,7 @@
 import { parseLsn } from '../../core/model/lsn.ts';
 import type { ControlFile, SqlFacts, WalReceiverFacts } from '../../core/model/model.ts';
 import { SLOT_MARKS } from '../../core/model/server.ts';
-import { STANDBY_NEEDS } from '../../core/operations/restart-order.ts';
+import { STANDBY_MINIMUM_SETTINGS } from '../../core/operations/restart-order.ts';
 import { isRecoverySetting } from '../conf/conftext.ts';
 import { PostgresError } from '../postgres.ts';
 import { REPLAY_BLOCKED } from '../replication/conflicts.ts';
@@ -39,7 +39,7 @@ export const FACTS_SQL = `SELECT json_build_object(
   'paused', CASE WHEN pg_is_in_recovery() THEN pg_is_wal_replay_paused() ELSE false END,
   'blocked', pg_is_in_recovery() AND ${REPLAY_BLOCKED},
   'has', CASE WHEN pg_is_in_recovery() AND pg_is_wal_replay_paused() THEN json_build_object(
-      ${STANDBY_NEEDS.map((name) => `'${name}', current_setting('${name}')::int`).join(', ')}) END,
+      ${STANDBY_MINIMUM_SETTINGS.map((name) => `'${name}', current_setting('${name}')::int`).join(', ')}) END,
   'delay', CASE WHEN pg_is_in_recovery()
       THEN extract(epoch FROM current_setting('recovery_min_apply_delay')::interval) * 1000 ELSE 0 END,
   'checksums', current_setting('data_checksums'),

@@ -45,7 +45,7 @@ export class HangWatch {
     const { least, most } = INTERVAL_MS;
     const hangMs = configuration.settings.timeouts?.hangMs ?? Number.POSITIVE_INFINITY;
     const intervalMs = Math.min(most, Math.max(least, hangMs / 10));
-    this.#disk.look(0);
+    this.#disk.startIfDue(0);
     if (session.connected && !this.#querying) {
       this.#querying = true;
       const done = (): void => {

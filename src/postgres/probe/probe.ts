@@ -18,9 +18,9 @@ import type {
 import { isGateClosed } from '../conf/client-gate.ts';
 import { type Parts, readControl, timeoutsOf } from '../parts.ts';
 import { LoginPending } from '../postgres.ts';
-import { isAside } from '../provision/swap.ts';
+import { isNonClusterEntry } from '../provision/swap.ts';
 import { localReplicationSession, presentTarget } from '../sql/local-session.ts';
-import { isSilence, readiness, type Session, sqlState } from '../sql/session.ts';
+import { isUnresponsiveError, readiness, type Session, sqlState } from '../sql/session.ts';
 import { SessionPool } from '../sql/session-pool.ts';
 import { parseIdentity } from '../sql/upstream.ts';
 import type { ControlData } from '../wal/controlfile.ts';
@@ -122,7 +122,7 @@ export class ServerProbe {
     this.#sessions.close();
   }
 
-  async look(searchWalEnd: boolean): Promise<PostgresFacts> {
+  async observe(searchWalEnd: boolean): Promise<PostgresFacts> {
     const [disk, first] = await Promise.all([this.#observeDisk(), this.#queryServer()]);
     const { instance } = this.#parts;
     const alive = this.#parts.postmaster.current();
@@ -215,7 +215,7 @@ export class ServerProbe {
     if (postmaster.kind !== 'none' || !answer.facts.known) return { postmaster, answer };
     this.#parts.session.reset();
     const again = await this.#queryServer();
-    const found = await this.#parts.postmaster.look();
+    const found = await this.#parts.postmaster.find();
     if (found.kind !== 'none' || !again.facts.known) return { postmaster: found, answer: again };
     return { postmaster: { kind: 'unknown', why: INVISIBLE_POSTMASTER }, answer: again };
   }
@@ -304,7 +304,8 @@ export class ServerProbe {
       };
       if (sqlState(error) !== null) return answer;
       // A problem on the daemon's side, with TLS for example, says nothing about a server that commits.
-      if (!isSilence(error)) return this.#recentlyActive() ? { ...answer, slow: true } : answer;
+      if (!isUnresponsiveError(error))
+        return this.#recentlyActive() ? { ...answer, slow: true } : answer;
       const slow = (await pinged) !== 'silent' && this.#showsLife(error);
       return slow ? { ...answer, slow } : { ...answer, silent: 'it does not answer queries' };
     }
@@ -475,10 +476,10 @@ function withoutRequired(control: ControlData): ControlFile {
 async function diskFacts(parts: Parts): Promise<DiskFacts> {
   const { places, postmaster, markers } = parts;
   const [directory, standby, recovery, process, marker, incarnation] = await Promise.all([
-    lookAtDirectory(places.dataDir),
+    inspectDataDirectory(places.dataDir),
     exists(places.standbySignal).catch(() => false),
     exists(places.recoverySignal).catch(() => false),
-    postmaster.look(),
+    postmaster.find(),
     markers.read(),
     markers.incarnation(),
   ]);
@@ -493,7 +494,7 @@ async function diskFacts(parts: Parts): Promise<DiskFacts> {
   };
 }
 
-export async function lookAtDirectory(path: string): Promise<DataDirectory> {
+export async function inspectDataDirectory(path: string): Promise<DataDirectory> {
   try {
     const names = await readdir(path);
     const owner = (await stat(path)).uid;
@@ -516,7 +517,7 @@ export async function lookAtDirectory(path: string): Promise<DataDirectory> {
       };
     }
     // A fresh file system has `lost+found`, and nothing else.
-    if (names.every(isAside)) return { kind: 'empty' };
+    if (names.every(isNonClusterEntry)) return { kind: 'empty' };
     return { kind: 'foreign', why: `${path} is not empty and has no PG_VERSION` };
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return { kind: 'absent' };

@@ -7,7 +7,7 @@ import { PostgresError } from '../postgres.ts';
 import { withOwnSession } from '../sql/local-session.ts';
 import { activityOf } from './activity.ts';
 import { Children } from './children.ts';
-import { lookAtControl } from './shutdown.ts';
+import { readControlState } from './shutdown.ts';
 
 /** The previous checkpoint, one that was running, and ours. Later ones mean that our backend hangs. */
 const MOST_CHECKPOINTS = 3;
@@ -16,7 +16,7 @@ const MOST_CHECKPOINTS = 3;
 export async function checkpointServer(parts: Parts, stallMs: number): Promise<void> {
   const checkpoints = new Set<number>();
   const measure = async (): Promise<ProgressMark> => {
-    const control = await lookAtControl(parts);
+    const control = await readControlState(parts);
     if (control !== null) checkpoints.add(control.checkpointLsn);
     if (checkpoints.size > MOST_CHECKPOINTS) return null;
     return activityOf(Children.of(parts, parts.postmaster.current())?.ofKind('checkpointer') ?? []);

@@ -7,13 +7,13 @@ import { closeSync, openSync, statSync } from 'node:fs';
 import {
   allProcesses,
   type DirectoryKey,
-  directoryLife,
   hasBirthTime,
   type ProcessEntry,
   type ProcessIdentity,
   processTitle,
   readProcess,
   signalProcess,
+  uniqueDirectoryKey,
 } from '../../base/proc.ts';
 
 /** How often the postmaster's state is read after SIGSTOP, to be sure that no fork is in progress. */
@@ -45,7 +45,7 @@ export class Instance {
 
   /** Records the identity of the data directory. It reads the disk, so `freeze` and `kill` do not call it. */
   learnDirectory(path: string): void {
-    const key = directoryLife(path);
+    const key = uniqueDirectoryKey(path);
     try {
       if (key !== null && !this.#directories.has(key)) {
         this.#directories.set(key, null);
@@ -65,15 +65,15 @@ export class Instance {
     const former = [...this.#directories].filter(([key]) => key !== current);
     if (former.length === 0) return;
     const servers = allProcesses().filter((entry) => this.isServerCommand(entry));
-    const used = new Set(servers.map(({ pid }) => directoryLife(`/proc/${pid}/cwd`)));
+    const used = new Set(servers.map(({ pid }) => uniqueDirectoryKey(`/proc/${pid}/cwd`)));
     for (const [key, descriptor] of former.filter(([key]) => !used.has(key))) {
       this.#directories.delete(key);
       if (descriptor !== null) closeSync(descriptor);
     }
   }
 
-  livesHere(pid: number): boolean {
-    const key = directoryLife(`/proc/${pid}/cwd`);
+  runsInDataDirectory(pid: number): boolean {
+    const key = uniqueDirectoryKey(`/proc/${pid}/cwd`);
     return key !== null && this.#directories.has(key);
   }
 
@@ -117,7 +117,11 @@ export class Instance {
       const isPostmaster =
         entry.pid === postmaster?.pid && entry.startTicks === postmaster.startTicks;
       const seen = this.#seen.get(entry.pid) === entry.startTicks;
-      if (isPostmaster || seen || (this.isServerCommand(entry) && this.livesHere(entry.pid))) {
+      if (
+        isPostmaster ||
+        seen ||
+        (this.isServerCommand(entry) && this.runsInDataDirectory(entry.pid))
+      ) {
         add(entry);
       }
     }

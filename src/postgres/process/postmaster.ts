@@ -56,7 +56,7 @@ export class Postmaster {
   }
 
   /** Returns the known postmaster, else the one in postmaster.pid, else one that runs in the data directory. */
-  async look(): Promise<PostmasterProcess> {
+  async find(): Promise<PostmasterProcess> {
     const known = this.#alive();
     if (known !== null) return known;
     let text = '';
@@ -84,7 +84,7 @@ export class Postmaster {
   }
 
   /** A synchronous {@link find}, for callers that cannot wait. */
-  lookNow(): ProcessIdentity | null {
+  findSync(): ProcessIdentity | null {
     const known = this.current();
     if (known !== null) return known;
     this.#instance.learnDirectory(this.#places.dataDir);
@@ -154,12 +154,12 @@ export class Postmaster {
   #postmasterAt(pid: number): ProcessIdentity | null {
     const entry = readProcess(pid);
     if (entry === null || !this.#instance.isServerCommand(entry)) return null;
-    if (!this.#instance.livesHere(pid)) return null;
+    if (!this.#instance.runsInDataDirectory(pid)) return null;
     const parent = readProcess(entry.parent);
     const isChild =
       parent !== null &&
       this.#instance.isServerCommand(parent) &&
-      this.#instance.livesHere(parent.pid);
+      this.#instance.runsInDataDirectory(parent.pid);
     return isChild ? null : { pid, startTicks: entry.startTicks };
   }
 }

@@ -6,7 +6,7 @@ import { messageOf } from '../../base/errors.ts';
 import { signalProcess } from '../../base/proc.ts';
 import { type ProgressMark, ProgressWatch } from '../../base/progress.ts';
 import { parseLsn } from '../../core/model/lsn.ts';
-import { leaveArchive } from '../archive/hung-restore.ts';
+import { killIfRestoreHangs } from '../archive/hung-restore.ts';
 import { CHANGE_MS } from '../conf/queue.ts';
 import { type Parts, toolFor } from '../parts.ts';
 import {
@@ -16,7 +16,7 @@ import {
   type PromotionOptions,
 } from '../postgres.ts';
 import { namingFullDisk } from '../probe/full-disk.ts';
-import { endConflicts } from '../replication/conflicts.ts';
+import { terminateConflicts } from '../replication/conflicts.ts';
 import { skipLostWal } from '../replication/logical-promotion.ts';
 import { sqlState } from '../sql/session.ts';
 import { historyName, writeStubs } from '../wal/history.ts';
@@ -102,7 +102,7 @@ export async function promoteServer(
       const replayed = before.replayed ? parseLsn(before.replayed) : null;
       if (reserved !== null) await reserve(parts, reserved, replayed, await timelineNow(replayed));
       // The server may have been restarted since the decision. The permission must name the current postmaster.
-      await postmaster.look();
+      await postmaster.find();
       const asked = postmaster.current();
       // An unidentified postmaster could not be fenced later.
       if (asked === null) throw new PostgresError('cannot promote: no postmaster was found');
@@ -147,7 +147,7 @@ async function writeConfiguration({ configuration, clock, postmaster, log }: Par
   configuration.required = null;
   let late = false;
   // The settings are not validated now, because PostgreSQL is running and clients are waiting.
-  const written = configuration.write({ role: 'primary' }, { look: false }).then(
+  const written = configuration.write({ role: 'primary' }, { validateNow: false }).then(
     () => {
       const running = late ? postmaster.current() : null;
       if (running !== null) signalProcess(running, 'SIGHUP');
@@ -207,7 +207,7 @@ async function untilWritable(
         endConflictsAt = clock.now() + CONFLICT_MS;
       } else if (clock.now() >= endConflictsAt) {
         endConflictsAt = clock.now() + CONFLICT_MS;
-        await endConflicts(parts, 'during promotion');
+        await terminateConflicts(parts, 'during promotion');
       }
     } catch (error) {
       // The end of recovery may fall between two functions of one query, or end the session.
@@ -222,7 +222,7 @@ async function untilWritable(
     }
     if (stalled(replayed)) {
       const where = replayed === null ? '' : `; replay is stalled at ${replayed}`;
-      const why = await leaveArchive(parts);
+      const why = await killIfRestoreHangs(parts);
       throw new PostgresError(
         `promotion made no progress for ${Math.round(timeoutMs)} ms${where}${why}`,
       );

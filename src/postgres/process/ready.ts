@@ -6,7 +6,7 @@ import { messageOf } from '../../base/errors.ts';
 import { isAlive } from '../../base/proc.ts';
 import { ProgressWatch } from '../../base/progress.ts';
 import type { Upstream } from '../../core/model/model.ts';
-import { archiveWatch, leaveArchive } from '../archive/hung-restore.ts';
+import { archiveWatch, killIfRestoreHangs } from '../archive/hung-restore.ts';
 import { abandonGate } from '../conf/client-gate.ts';
 import type { Parts } from '../parts.ts';
 import { PostgresError, type Progress, StillStarting } from '../postgres.ts';
@@ -23,7 +23,7 @@ const MEASURE_MS = 1000;
 export interface ReadyRequest {
   readonly as: 'primary' | 'standby';
   /** Starts behind the client gate, which admits only the daemon's users and standbys (client-gate.ts). */
-  readonly door?: boolean;
+  readonly behindGate?: boolean;
   readonly upstream: Upstream | null;
   readonly timeoutMs: number;
   /** `timeoutMs` counts from the last progress of recovery. */
@@ -75,7 +75,7 @@ function watchRecovery(
  */
 async function readyForLogin(parts: Parts, ms: number, signal: AbortSignal): Promise<boolean> {
   const { loggingIn } = parts.session;
-  const ready = await untilSaysReady(parts, ms, signal);
+  const ready = await waitForReadyStatus(parts, ms, signal);
   if (ready && loggingIn) parts.session.restartLogin();
   return ready;
 }
@@ -100,7 +100,7 @@ export async function untilReady(
   let last = '';
   let wait: LoginWait = { signal: interrupt.signal, patienceMs: LAST_TRY_MS };
   let reportedReady = false;
-  let gateClosed = request.door === true;
+  let gateClosed = request.behindGate === true;
   let loginRejected = false;
   const archiveHangs = archiveWatch(parts, started.identity, request.upstream, request.stallMs);
   const currentDeadline = watchRecovery(parts, started, firstDeadline, request);
@@ -124,7 +124,7 @@ export async function untilReady(
       if (answer === 'ready') return 'ready';
       if (request.signal.aborted) return 'cancelled';
       if (request.as === 'standby' && archiveHangs())
-        throw new PostgresError(`PostgreSQL is not ready${await leaveArchive(parts)}`);
+        throw new PostgresError(`PostgreSQL is not ready${await killIfRestoreHangs(parts)}`);
       const deadline = currentDeadline();
       // "Starting up" describes the moment of connecting, however much later a slow login says so.
       if ((starting ? triedAt : clock.now()) >= deadline)
@@ -161,7 +161,7 @@ const STATUS_LINE = 7;
  * Waits until postmaster.pid reports that the server accepts connections. Returns false after `ms` or when `signal`
  * aborts. Returns true if the disk does not answer, since further polling is useless.
  */
-export async function untilSaysReady(
+export async function waitForReadyStatus(
   { clock, places }: Pick<Parts, 'clock' | 'places'>,
   ms: number,
   signal: AbortSignal,

@@ -63,7 +63,7 @@ function portOf(folder: string): number | null {
 }
 
 /** Returns the warnings about a server that this daemon did not start. */
-export function aboutAdopted(
+export function adoptionWarnings(
   pid: number,
   port: number | null,
   configured: number,

@@ -2,7 +2,7 @@
 import type { Clock } from '../../base/clock.ts';
 import { ProgressWatch } from '../../base/progress.ts';
 import { type Postgres, PostgresError } from '../postgres.ts';
-import type { ControlGlance } from '../wal/controlfile.ts';
+import type { ControlHeader } from '../wal/controlfile.ts';
 import { activityOf, ioOf, wakeupsOf } from './activity.ts';
 import type { Children } from './children.ts';
 
@@ -31,7 +31,7 @@ export class ShutdownWatch {
    * The postmaster and the logger do not count, as refusing connections keeps them busy. Nor does
    * a backend's CPU time: one that ignores SIGTERM in a loop would prolong the outage for ever.
    */
-  note(glance: ControlGlance | null, children: Children): void {
+  note(glance: ControlHeader | null, children: Children): void {
     this.#children = children;
     const checkpointer = children.ofKind('checkpointer');
     // Inside the shutdown checkpoint it polls for nothing, so each wake-up is a finished system call.
@@ -48,7 +48,7 @@ export class ShutdownWatch {
   }
 
   /** Resets the stall timer, for a step that has a limit of its own. */
-  excuse(): void {
+  resetStallTimer(): void {
     this.#watch.note(this.#clock.now());
   }
 

@@ -16,7 +16,7 @@ import {
   writeStandbySignal,
 } from '../conf/files.ts';
 import { ctlTimeout, type Parts, readControl, timeoutsOf, toolFor } from '../parts.ts';
-import { BRIEFLY_MS, NotBegun, PostgresError } from '../postgres.ts';
+import { BRIEF_KEEP_MS, NotBegun, PostgresError } from '../postgres.ts';
 import { namingFullDisk } from '../probe/full-disk.ts';
 import { sqlState } from '../sql/session.ts';
 import { type ControlData, recoveryTimeline } from '../wal/controlfile.ts';
@@ -27,7 +27,7 @@ import { explainExit, noteLogs } from './early-exit.ts';
 import { describeExit, pidOf } from './postmaster.ts';
 import { type ReadyRequest, untilReady } from './ready.ts';
 import { otherOnPort } from './services.ts';
-import { endOrphans, waitUntilGone } from './wait-for-exit.ts';
+import { killOrphanedProcesses, waitUntilGone } from './wait-for-exit.ts';
 
 /** Timeout for creating this member's slot on the upstream, ms. A failure only slows the start. */
 const SLOT_TIMEOUT_MS = 1000;
@@ -51,15 +51,15 @@ export async function startServer(parts: Parts, request: StartRequest): Promise<
   const deadline = parts.clock.now() + request.timeoutMs;
   await refuseRunning(parts);
   request.progress('ending processes without a postmaster');
-  await endOrphans(parts, ctlTimeout(parts.options));
-  await refuseUnseen(parts);
+  await killOrphanedProcesses(parts, ctlTimeout(parts.options));
+  await refuseInvisibleServer(parts);
   await removeStalePid(parts);
   await namingFullDisk(parts, () => start(parts, request, deadline));
 }
 
 /** @throws NotBegun the server is already running; PostgresError its state is unknown */
 async function refuseRunning({ postmaster }: Parts): Promise<void> {
-  const found = await postmaster.look();
+  const found = await postmaster.find();
   if (found.kind === 'alive') throw alreadyRuns(found.pid);
   if (found.kind === 'unknown')
     throw new PostgresError(`cannot determine whether PostgreSQL is running: ${found.why}`);
@@ -76,7 +76,7 @@ async function start(parts: Parts, request: StartRequest, deadline: number): Pro
   const write = writeInTime(parts, request.signal, deadline);
   if (request.prepare !== undefined) await request.prepare(write);
   else if (request.as === 'standby') await prepareStandby(parts, request.upstream, write);
-  else await preparePrimary(parts, request.door === true, write);
+  else await preparePrimary(parts, request.behindGate === true, write);
   const folders = makeServerFolders(parts.configuration.settings.parameters, places);
   await within(clock, FOLDERS_MS, 'creating the socket and statistics directories', folders).catch(
     () => undefined,
@@ -95,9 +95,9 @@ async function start(parts: Parts, request: StartRequest, deadline: number): Pro
     throw new PostgresError('the start was cancelled');
   }
   // Our postmaster exits if an operator started another at the same moment, and that one may still be in recovery.
-  const found = await postmaster.look();
+  const found = await postmaster.find();
   if (found.kind === 'alive') throw alreadyRuns(found.pid);
-  parts.configuration.doubt();
+  parts.configuration.revalidateAll();
   const taken = otherOnPort(parts.instance, places.dataDir, parts.listen.port);
   const output = (await explainExit(parts, file, logs)) + taken;
   throw new PostgresError(`PostgreSQL exited during startup${describeExit(ending)}${output}`);
@@ -137,7 +137,12 @@ function writeInTime(
  * container. Removing its pid file or starting a second server would be unsafe. A server that is starting or stopping
  * cannot be asked for its directory, so it counts too.
  */
-export async function refuseUnseen({ session, instance, places, listen }: Parts): Promise<void> {
+export async function refuseInvisibleServer({
+  session,
+  instance,
+  places,
+  listen,
+}: Parts): Promise<void> {
   session.reset();
   const found = await session.connect().then(
     () => 'a server',
@@ -192,7 +197,7 @@ async function askLeader(parts: Parts, upstream: Upstream): Promise<UpstreamFact
   // The slot is created first, over the same connection.
   await ensureOwnSlot(parts, upstream);
   try {
-    const facts = await parts.upstreams.ask(upstream, HISTORY_MS, { keepMs: BRIEFLY_MS });
+    const facts = await parts.upstreams.ask(upstream, HISTORY_MS, { keepMs: BRIEF_KEEP_MS });
     const settled = !facts.inRecovery || parts.configuration.settings.standbyLeader !== undefined;
     return settled ? facts : null;
   } catch (error) {
@@ -282,12 +287,12 @@ async function dropPartialRecord(
   }
 }
 
-async function preparePrimary(parts: Parts, door: boolean, write: Write): Promise<void> {
+async function preparePrimary(parts: Parts, behindGate: boolean, write: Write): Promise<void> {
   const { configuration } = parts;
   configuration.required = null;
-  if (door) await prepareGate(parts, write);
+  if (behindGate) await prepareGate(parts, write);
   else {
-    await write({ role: 'primary', door: null });
+    await write({ role: 'primary', gateFile: null });
     await removeGate(parts);
   }
   // This comes last, because until then the directory would start as a standby, which is safe.
@@ -298,14 +303,14 @@ async function preparePrimary(parts: Parts, door: boolean, write: Write): Promis
 async function prepareGate(parts: Parts, write: Write): Promise<void> {
   const { configuration, log } = parts;
   await write({ role: 'primary' });
-  const door = await createGate(parts, configuration.hba).catch((error: unknown) => {
+  const gateFile = await createGate(parts, configuration.hba).catch((error: unknown) => {
     log(
       'warning',
       `starting without the client gate, so clients may see commits that no standby has confirmed: ${messageOf(error)}`,
     );
     return null;
   });
-  await write({ role: 'primary', door }, { look: false });
+  await write({ role: 'primary', gateFile }, { validateNow: false });
 }
 
 /** Best effort: the upstream may not be up, or not allow it. */

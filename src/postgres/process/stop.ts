@@ -15,15 +15,15 @@ import { Archiving } from '../archive/at-shutdown.ts';
 import { writeStandbySignal } from '../conf/files.ts';
 import type { Parts } from '../parts.ts';
 import { NotBegun, type Postgres, PostgresError } from '../postgres.ts';
-import { type ControlGlance, glanceAtControl } from '../wal/controlfile.ts';
+import { type ControlHeader, readControlHeader } from '../wal/controlfile.ts';
 import { removeStubs } from '../wal/history.ts';
 import { activityOf } from './activity.ts';
 import { Children } from './children.ts';
 import { archiveCommandProgress, COMMAND_STALL_MS, stopArchiver } from './prepare-stop.ts';
-import { lookAtControl, type Tell, teller } from './shutdown.ts';
+import { type ReportShutdownLsn, readControlState, shutdownLsnReporter } from './shutdown.ts';
 import { ShutdownWatch } from './shutdown-watch.ts';
 import { StuckSenders, sendersTo } from './stuck-walsenders.ts';
-import { endOrphans, waitUntilGone } from './wait-for-exit.ts';
+import { killOrphanedProcesses, waitUntilGone } from './wait-for-exit.ts';
 
 /** Interval between checks of pg_control and the postmaster, ms. */
 const POLL_MS = 10;
@@ -80,10 +80,10 @@ export async function leaveStandby(parts: Parts): Promise<void> {
  * started this directory next, PostgreSQL would aim for the last one and fail. A running server may still be promoted
  * and keeps them (S6). Takes bounded time; never rejects.
  */
-export async function leaveNoStubs({ clock, places, postmaster, log }: Parts): Promise<void> {
+export async function removeUnusedStubs({ clock, places, postmaster, log }: Parts): Promise<void> {
   const remove = async (): Promise<readonly number[]> => {
-    if ((await postmaster.look()).kind !== 'none') return [];
-    return await removeStubs(places.wal, (await glanceAtControl(places.dataDir)).timeline);
+    if ((await postmaster.find()).kind !== 'none') return [];
+    return await removeStubs(places.wal, (await readControlHeader(places.dataDir)).timeline);
   };
   // Without a data directory there are none.
   const removed = await within(clock, FIND_MS, 'pg_wal', remove()).catch(() => []);
@@ -103,12 +103,13 @@ async function stopFast(parts: Parts, request: StopRequest): Promise<void> {
     throw new NotBegun(`cannot determine whether PostgreSQL is running: ${found.why}`);
   if (found.kind === 'none') return;
   parts.instance.processes(found);
-  const senders = await sendersTo(request.heirs ?? [], parts);
+  const senders = await sendersTo(request.failoverCandidates ?? [], parts);
   const blockers = new ExitBlockers(parts, found, request, watch.deadline);
   blockers.reviewArchiver();
   signalProcess(found, 'SIGINT');
-  watch.excuse();
-  const reportLsn = request.onShutDown === undefined ? null : teller(parts, request.onShutDown);
+  watch.resetStallTimer();
+  const reportLsn =
+    request.onShutDown === undefined ? null : shutdownLsnReporter(parts, request.onShutDown);
   await watchShutdown(parts, found, {
     watch,
     blockers,
@@ -154,7 +155,7 @@ async function markStandby({ clock, places }: Parts, ms: number = SIGNAL_FILE_MS
 
 async function find({ clock, postmaster }: Parts): Promise<PostmasterProcess> {
   try {
-    return await within(clock, FIND_MS, 'postmaster.pid', postmaster.look());
+    return await within(clock, FIND_MS, 'postmaster.pid', postmaster.find());
   } catch (error) {
     return { kind: 'unknown', why: messageOf(error) };
   }
@@ -168,7 +169,7 @@ async function killRemaining(parts: Parts): Promise<void> {
   const { clock, instance } = parts;
   const limit = FIND_MS + LEFTOVERS_MS;
   try {
-    await within(clock, limit, 'the data directory', endOrphans(parts, LEFTOVERS_MS));
+    await within(clock, limit, 'the data directory', killOrphanedProcesses(parts, LEFTOVERS_MS));
   } catch (error) {
     if (!(error instanceof TimeoutError)) throw error;
     parts.log('warning', `could not search for orphaned PostgreSQL processes: ${messageOf(error)}`);
@@ -202,7 +203,7 @@ interface Shutdown {
   readonly watch: ShutdownWatch;
   readonly stuck: StuckSenders;
   readonly blockers: ExitBlockers;
-  readonly reportLsn: Tell | null;
+  readonly reportLsn: ReportShutdownLsn | null;
 }
 
 /** Watches a fast shutdown until the postmaster is gone. @throws PostgresError it stalled or reached its limit */
@@ -212,38 +213,38 @@ async function watchShutdown(
   { watch, stuck, blockers, reportLsn }: Shutdown,
 ): Promise<void> {
   const { clock } = parts;
-  let glance: ControlGlance | null = null;
+  let glance: ControlHeader | null = null;
   let measureAt = clock.now() + MEASURE_MS;
   const measure = (): void => {
     const children = Children.of(parts, postmaster);
     measureAt = clock.now() + MEASURE_MS;
     if (children === null) return;
     watch.note(glance, children);
-    stuck.end(glance, children);
+    stuck.terminateOverdue(glance, children);
   };
   let lsnReported = false;
   const readState = async (): Promise<void> => {
-    glance = await lookAtControl(parts);
+    glance = await readControlState(parts);
     if (glance?.state !== 'shut down') return;
     lsnReported = (await reportLsn?.(glance, watch.patienceMs)) ?? true;
-    watch.excuse();
+    watch.resetStallTimer();
   };
   while (isAlive(postmaster)) {
     if (!isShutDown(glance)) {
       await readState();
       blockers.watchArchive(glance, lsnReported);
     }
-    if (isShutDown(glance) && (await blockers.end())) watch.excuse();
+    if (isShutDown(glance) && (await blockers.end())) watch.resetStallTimer();
     else if (clock.now() >= measureAt) measure();
     watch.check();
     await clock.wait(POLL_MS);
   }
   // The postmaster may have exited between two checks, or pg_control could not be read.
   if (!lsnReported) await readState();
-  await blockers.archiving?.sayWhatIsLeft();
+  await blockers.archiving?.logBacklog();
 }
 
-function isShutDown(glance: ControlGlance | null): boolean {
+function isShutDown(glance: ControlHeader | null): boolean {
   return glance?.state === 'shut down' || glance?.state === 'shut down in recovery';
 }
 
@@ -290,7 +291,7 @@ class ExitBlockers {
   }
 
   /** @param lsnReported the caller has the shutdown LSN; without it the leader key stays held, and clients wait */
-  watchArchive(glance: ControlGlance | null, lsnReported: boolean): void {
+  watchArchive(glance: ControlHeader | null, lsnReported: boolean): void {
     if (glance?.state !== 'shut down') return;
     if (!lsnReported) this.#stopArchiver();
     if (this.#archiverStoppedAt === null)
@@ -311,7 +312,7 @@ class ExitBlockers {
     if (this.#postmasterQuit) return false;
     if (now < Math.max(quitAt, this.#archiverStoppedAt ?? quitAt) + POSTMASTER_GRACE_MS)
       return true;
-    if (this.#archiverStoppedAt === null && (await this.archiving?.goesOn())) return true;
+    if (this.#archiverStoppedAt === null && (await this.archiving?.isProgressing())) return true;
     if (this.#commandAdvances(now)) return true;
     await this.#quitPostmaster();
     return false;
@@ -349,7 +350,7 @@ class ExitBlockers {
 
   /** This loses nothing, because pg_control is read again to confirm the shutdown checkpoint. */
   async #quitPostmaster(): Promise<void> {
-    if (!isShutDown(await lookAtControl(this.#parts))) return;
+    if (!isShutDown(await readControlState(this.#parts))) return;
     this.#postmasterQuit = true;
     this.#parts.log(
       'warning',

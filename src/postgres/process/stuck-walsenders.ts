@@ -8,7 +8,7 @@ import { messageOf } from '../../base/errors.ts';
 import { type ProcessIdentity, signalProcess } from '../../base/proc.ts';
 import type { ProgressMark } from '../../base/progress.ts';
 import type { Parts } from '../parts.ts';
-import type { ControlGlance } from '../wal/controlfile.ts';
+import type { ControlHeader } from '../wal/controlfile.ts';
 import { ioOf, wakeupsOf } from './activity.ts';
 import type { Children } from './children.ts';
 import { type Reader, walReaders } from './prepare-stop.ts';
@@ -84,7 +84,7 @@ export class StuckSenders {
    * Call it repeatedly: after one SIGTERM a walsender may block in sending its error message.
    * SIGQUIT is no option, as before the checkpoint it counts as a crash.
    */
-  end(glance: ControlGlance | null, children: Children): void {
+  terminateOverdue(glance: ControlHeader | null, children: Children): void {
     const { clock, instance, log } = this.#parts;
     const now = clock.now();
     const isCandidate = ({ pid }: ProcessIdentity): boolean => this.#candidates?.has(pid) !== false;
@@ -123,7 +123,7 @@ export class StuckSenders {
   }
 
   /** The checkpointer polls while it waits for walsenders. If it writes or is blocked, it is itself the delay. */
-  #waitsForSenders(glance: ControlGlance | null, children: Children): boolean {
+  #waitsForSenders(glance: ControlHeader | null, children: Children): boolean {
     if (glance?.state !== 'in production' && glance?.state !== 'in archive recovery') return false;
     if (children.ofKind('backend', 'startup').length > 0) return false;
     const [checkpointer] = children.ofKind('checkpointer');

@@ -40,7 +40,7 @@ const WRITERS = ['initdb', 'pg_basebackup', 'pg_rewind'] as const;
  * an operator's login.
  * @throws PostgresError some are still there after `timeoutMs`
  */
-export async function endStrayTools(parts: Parts, timeoutMs: number): Promise<number> {
+export async function killLeftoverTools(parts: Parts, timeoutMs: number): Promise<number> {
   const { places, tools, clock } = parts;
   const names = new Set(WRITERS.map((tool) => tools.nameOf(tool).split('/').pop()?.slice(0, 15)));
   const isOurs = (argument: string): boolean => {
@@ -71,12 +71,12 @@ export async function endStrayTools(parts: Parts, timeoutMs: number): Promise<nu
  * would keep acknowledging commits, and a new postmaster refuses to start while they exist.
  * @throws PostgresError some are still there after `timeoutMs`
  */
-export async function endOrphans(parts: Parts, timeoutMs: number): Promise<number> {
+export async function killOrphanedProcesses(parts: Parts, timeoutMs: number): Promise<number> {
   const { clock, instance, postmaster, places } = parts;
   const deadline = clock.now() + timeoutMs;
   const killed = new Set<string>();
   for (;;) {
-    await postmaster.look();
+    await postmaster.find();
     instance.learnDirectory(places.dataDir);
     const orphans = instance.orphans(postmaster.current());
     if (orphans.length === 0) return killed.size;

@@ -142,6 +142,6 @@ export function configuredWalDir(parts: Parts): string | null {
 }
 
 function configuredOptions({ configuration, options }: Parts): string[] {
-  const chosen = configuration.settings.making?.basebackup ?? options.basebackup;
+  const chosen = configuration.settings.replicaCreation?.basebackup ?? options.basebackup;
   return toolArguments('postgresql.basebackup', chosen, BASEBACKUP_OWN);
 }

@@ -11,17 +11,17 @@ import { parseVersion, refuseOld } from '../exec/tools.ts';
 import { ctlTimeout, databaseOf, type Parts, readControl } from '../parts.ts';
 import { type BootstrapOutcome, PostgresError, type Progress } from '../postgres.ts';
 import { startServer } from '../process/start.ts';
-import { endOrphans, waitUntilGone } from '../process/wait-for-exit.ts';
+import { killOrphanedProcesses, waitUntilGone } from '../process/wait-for-exit.ts';
 import { dataVersion, localTarget } from '../sql/connect.ts';
 import { toolLogin } from '../sql/conninfo.ts';
 import { withOwnSession } from '../sql/local-session.ts';
 import { createRoles, setSuperuser } from '../sql/roles.ts';
-import { glanceAtControl } from '../wal/controlfile.ts';
+import { readControlHeader } from '../wal/controlfile.ts';
 import { runBootstrapMethod, saveAccessRules, startRestored } from './custom-bootstrap.ts';
 import { newIncarnation, type WorkMarker } from './markers.ts';
 import { realDataDir } from './swap.ts';
-import { maySyncWhole, syncWhole } from './syncfs.ts';
-import { emptyParts, linkedParts } from './tablespaces.ts';
+import { canUseSyncfs, syncFileSystem } from './syncfs.ts';
+import { linkedDirectories, removePostgresFiles } from './tablespaces.ts';
 
 /** Timeout for reading pg_control. */
 const CONTROL_READ_MS = 2000;
@@ -111,13 +111,13 @@ function initdbArguments({ options }: Parts): string[] {
  * Whether another cluster, such as a restored backup, has replaced the one that a bootstrap made (S7).
  * @throws Error if pg_control cannot be read
  */
-export async function isAnother(
+export async function isReplacedCluster(
   { places, clock }: Parts,
   { kind, made }: WorkMarker,
 ): Promise<boolean> {
   if (kind !== 'bootstrap' || made === undefined) return false;
   try {
-    const glance = glanceAtControl(places.dataDir);
+    const glance = readControlHeader(places.dataDir);
     return (await within(clock, CONTROL_READ_MS, 'pg_control', glance)).systemIdentifier !== made;
   } catch (error) {
     if (isMissing(error)) return false;
@@ -140,7 +140,7 @@ async function clearUnfinished(parts: Parts): Promise<void> {
   if ((await markers.read())?.kind !== 'bootstrap') {
     throw new PostgresError(`${places.dataDir} is not empty`);
   }
-  await endOrphans(parts, ctlTimeout(parts.options));
+  await killOrphanedProcesses(parts, ctlTimeout(parts.options));
   await setAside(parts);
 }
 
@@ -161,7 +161,7 @@ async function runInitdb(
   if (version !== null) refuseOld(version);
   await mkdir(places.configDir, { recursive: true, mode: 0o700 });
   const { username, password } = options.superuser;
-  const whole = await maySyncWhole(parts, places.dataDir, initdb);
+  const whole = await canUseSyncfs(parts, places.dataDir, initdb);
   const passwordFile = join(places.stateDir, `initdb.${process.pid}`);
   try {
     if (password !== undefined) await writeFile(passwordFile, `${password}\n`, { mode: 0o600 });
@@ -183,7 +183,7 @@ async function runInitdb(
   } finally {
     await rm(passwordFile, { force: true });
   }
-  if (whole) await syncWhole(parts, places.dataDir, signal, localToolLimits(parts));
+  if (whole) await syncFileSystem(parts, places.dataDir, signal, localToolLimits(parts));
   refuseOld(await dataVersion(places));
 }
 
@@ -229,7 +229,7 @@ async function cleanUpFailure(parts: Parts): Promise<void> {
     parts.instance.kill(running);
     if (running !== null) await waitUntilGone(parts.clock, [running], ctlTimeout(parts.options));
     parts.session.reset();
-    await endOrphans(parts, ctlTimeout(parts.options));
+    await killOrphanedProcesses(parts, ctlTimeout(parts.options));
     await setAside(parts);
     await parts.markers.end();
   } catch (error) {
@@ -248,7 +248,8 @@ async function setAside({ places, log, options }: Parts): Promise<void> {
   const aside = `${dataDir}.failed`;
   // initdb refuses a non-empty WAL directory, and a linked one would survive the rename. The links of a custom
   // method are not followed, because they may belong to the server that it copied.
-  if (options.bootstrapMethod === undefined) await emptyParts(await linkedParts(places.dataDir));
+  if (options.bootstrapMethod === undefined)
+    await removePostgresFiles(await linkedDirectories(places.dataDir));
   try {
     await rm(aside, { recursive: true, force: true });
     await rename(dataDir, aside);

@@ -12,11 +12,11 @@ import type { Upstream, UpstreamFacts } from '../../core/model/model.ts';
 import { withoutRecoverySettings } from '../conf/conftext.ts';
 import { localToolLimits, methodLimits, Source } from '../exec/tool-progress.ts';
 import { refuseOld } from '../exec/tools.ts';
-import type { OwnMethod, Places } from '../options.ts';
+import type { CustomMethod, Places } from '../options.ts';
 import { ctlTimeout, type Parts, readControl, timeoutsOf } from '../parts.ts';
 import { PostgresError, type Progress } from '../postgres.ts';
-import { refuseUnseen } from '../process/start.ts';
-import { endOrphans } from '../process/wait-for-exit.ts';
+import { refuseInvisibleServer } from '../process/start.ts';
+import { killOrphanedProcesses } from '../process/wait-for-exit.ts';
 import { moveAside } from '../rewind/move-aside.ts';
 import { dataVersion } from '../sql/connect.ts';
 import { toolLogin } from '../sql/conninfo.ts';
@@ -33,15 +33,15 @@ import {
   removeLeftovers,
   swapIn,
 } from './swap.ts';
-import { maySyncWhole, syncWhole } from './syncfs.ts';
+import { canUseSyncfs, syncFileSystem } from './syncfs.ts';
 import {
-  emptyParts,
   emptyTargets,
   emptyUnused,
-  linkedParts,
-  othersData,
-  othersInWal,
+  foreignFileInWalDir,
+  linkedDirectories,
+  otherVersionData,
   refuseInUse,
+  removePostgresFiles,
 } from './tablespaces.ts';
 
 /**
@@ -60,7 +60,7 @@ export async function cloneServer(
   oldData?: 'keep' | 'discard',
 ): Promise<string | undefined> {
   const { places, options, configuration } = parts;
-  const configured = configuration.settings.making?.replicaMethods;
+  const configured = configuration.settings.replicaCreation?.replicaMethods;
   const listed = (basebackup ? null : configured) ?? (['basebackup'] as const);
   const methods = listed.filter(
     (method) => 'host' in from || (method !== 'basebackup' && method.noLeader),
@@ -68,8 +68,8 @@ export async function cloneServer(
   // Reject unusable options before changing anything.
   const chosen = methods.includes('basebackup') ? await backupOptions(parts) : [];
   await refuseRunning(parts);
-  await endOrphans(parts, ctlTimeout(options));
-  await refuseUnseen(parts);
+  await killOrphanedProcesses(parts, ctlTimeout(options));
+  await refuseInvisibleServer(parts);
   const origin = await originOf(parts, from, signal);
   const layout = await formerLayout(parts);
   if (oldData === 'keep') await moveAside(parts);
@@ -151,7 +151,7 @@ async function markerFor(
   // The remains of this member's unfinished bootstrap or in-place clone need no protection.
   if (unfinished !== 'bootstrap' && unfinished !== 'clone') await refuseOtherCluster(parts, facts);
   // A program's links may lead to another server's folders.
-  const linked = former?.program === true ? [] : await linkedParts(parts.places.dataDir);
+  const linked = former?.program === true ? [] : await linkedDirectories(parts.places.dataDir);
   const incarnation = newIncarnation();
   const tablespaces =
     source === null
@@ -207,7 +207,7 @@ async function withBasebackup(
     request.layout,
     configured,
   );
-  const other = await othersInWal(chosen);
+  const other = await foreignFileInWalDir(chosen);
   if (other !== null)
     throw new PostgresError(
       `clone: ${other} is not a WAL file, and pg_basebackup needs an empty WAL directory; move it away, or change waldir in postgresql.basebackup`,
@@ -235,7 +235,7 @@ async function clearAfterProgram(parts: Parts): Promise<void> {
 /** Runs a custom method, and accepts its result if it is a copy of the leader's cluster. */
 async function withCustomMethod(
   request: CopyRequest,
-  method: OwnMethod,
+  method: CustomMethod,
   configured: readonly string[],
 ): Promise<void> {
   const { parts, from, source, progress, signal } = request;
@@ -254,7 +254,7 @@ async function withCustomMethod(
   await markers.begin(marker);
   if (!method.keepData) {
     await emptyInPlace(places);
-    await emptyParts(marker.elsewhere ?? []);
+    await removePostgresFiles(marker.elsewhere ?? []);
   }
   if (placement?.layout.pg_wal !== undefined) await refuseLeftoverWal(placement.layout.pg_wal);
   parts.log(
@@ -359,7 +359,7 @@ async function inPlace(copy: Copy, marker: WorkMarker): Promise<void> {
   const { markers, places } = copy.parts;
   const clear = async (): Promise<void> => {
     await emptyInPlace(places);
-    await emptyParts(marker.elsewhere ?? []);
+    await removePostgresFiles(marker.elsewhere ?? []);
   };
   await clearAfterProgram(copy.parts);
   await markers.begin(marker);
@@ -377,11 +377,11 @@ async function fill(
   clear: () => Promise<void>,
 ): Promise<void> {
   const { parts, chosen, progress, signal } = copy;
-  const whole = elsewhere.length === 0 && (await maySyncWhole(parts, folder, chosen));
+  const whole = elsewhere.length === 0 && (await canUseSyncfs(parts, folder, chosen));
   await copyFiles(whole ? { ...copy, chosen: [...chosen, '--no-sync'] } : copy, folder, clear);
   if (whole) {
     progress('syncing the copy');
-    await syncWhole(parts, folder, signal, localToolLimits(parts));
+    await syncFileSystem(parts, folder, signal, localToolLimits(parts));
   }
   await makeStandby(copy, folder);
   await applyLayout(parts, folder, copy.layout, elsewhere);
@@ -410,7 +410,7 @@ async function makeStandby(
 
 /** @throws PostgresError a server runs in the data directory, or may do so */
 async function refuseRunning({ postmaster }: Parts): Promise<void> {
-  if ((await postmaster.look()).kind === 'none') return;
+  if ((await postmaster.find()).kind === 'none') return;
   throw new PostgresError('clone: PostgreSQL is running in the data directory');
 }
 
@@ -425,7 +425,7 @@ async function refuseIrreplaceable(parts: Parts): Promise<void> {
   await refuseMounts(parts.places);
   // The links of a custom method are not followed.
   if ((await unfinishedIn(parts))?.program === true) return;
-  const other = await othersData(parts.places.dataDir);
+  const other = await otherVersionData(parts.places.dataDir);
   if (other === null) return;
   throw new PostgresError(
     `clone: ${other} belongs to another version of PostgreSQL, and the clone needs an empty tablespace directory; remove it if it is no longer needed`,

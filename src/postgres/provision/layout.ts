@@ -7,7 +7,12 @@ import type { Source } from '../exec/tool-progress.ts';
 import type { Parts } from '../parts.ts';
 import { PostgresError } from '../postgres.ts';
 import { realDataDir } from './swap.ts';
-import { emptyParts, isPostgresFile, tablespaceMappings, walFolderOf } from './tablespaces.ts';
+import {
+  isPostgresFile,
+  removePostgresFiles,
+  tablespaceMappings,
+  walFolderOf,
+} from './tablespaces.ts';
 
 /** Links to directories outside the data directory, from a name such as `pg_wal` or `pg_tblspc/16384` to an absolute path. */
 export type Layout = Readonly<Record<string, string>>;
@@ -127,7 +132,7 @@ export async function refuseLeftoverWal(target: string): Promise<void> {
 
 async function moveWal(path: string, target: string, cleared: readonly string[]): Promise<void> {
   await mkdir(target, { recursive: true, mode: 0o700 });
-  if (cleared.some((one) => resolve(one) === target)) await emptyParts([target]);
+  if (cleared.some((one) => resolve(one) === target)) await removePostgresFiles([target]);
   await refuseLeftoverWal(target);
   await cp(path, target, { recursive: true });
   for (const entry of await readdir(path, { recursive: true })) await syncFile(join(target, entry));

@@ -3,7 +3,7 @@
 import { failureOf, type RunResult, run } from '../exec/run.ts';
 import { shellWords } from '../exec/tool-options.ts';
 import { limitHint, type ToolLimits } from '../exec/tool-progress.ts';
-import type { OwnMethod } from '../options.ts';
+import type { CustomMethod } from '../options.ts';
 import type { Parts } from '../parts.ts';
 import { PostgresError } from '../postgres.ts';
 import { liftNestedCopy, withoutDirectory } from './script-directory.ts';
@@ -41,7 +41,7 @@ function refusesDataDir({ stdout, stderr }: RunResult, dataDir: string): boolean
  */
 export async function runMethod(
   { clock, places, log }: Pick<Parts, 'clock' | 'places' | 'log'>,
-  method: OwnMethod,
+  method: CustomMethod,
   parameters: Parameters,
   context: {
     readonly signal: AbortSignal;

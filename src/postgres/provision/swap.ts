@@ -23,7 +23,7 @@ import type { Places } from '../options.ts';
 import { PostgresError } from '../postgres.ts';
 import { isIncarnation, type Markers, type WorkMarker } from './markers.ts';
 import { isMountPoint, mountBelow, onOneMount } from './mounts.ts';
-import { emptyParts } from './tablespaces.ts';
+import { removePostgresFiles } from './tablespaces.ts';
 
 const COPY = 'clone.';
 const OLD = 'old.';
@@ -102,7 +102,7 @@ export async function emptyInPlace(places: Places): Promise<void> {
   await mkdir(dataDir, { recursive: true, mode: 0o700 });
   const wal = join(dataDir, 'pg_wal');
   if ((await lstat(wal).catch(() => null))?.isSymbolicLink()) {
-    await emptyParts([join(wal, '.')]);
+    await removePostgresFiles([join(wal, '.')]);
     // A new file system has lost+found, and pg_basebackup needs an empty directory.
     await rmdir(join(wal, 'lost+found')).catch(() => undefined);
   }
@@ -218,7 +218,9 @@ async function exchange(dataDir: string, id: string): Promise<void> {
 }
 
 async function moveEntries(from: string, to: string, global: 'first' | 'last'): Promise<void> {
-  const names = (await readdir(from)).filter((name) => name !== 'global' && !isAside(name));
+  const names = (await readdir(from)).filter(
+    (name) => name !== 'global' && !isNonClusterEntry(name),
+  );
   const order = global === 'first' ? ['global', ...names] : [...names, 'global'];
   for (const name of order) {
     if (name === 'global') await syncFolder(to);
@@ -229,7 +231,7 @@ async function moveEntries(from: string, to: string, global: 'first' | 'last'): 
 }
 
 /** Whether the entry is lost+found or one of Tenure's directories, rather than part of a cluster. */
-export function isAside(name: string): boolean {
+export function isNonClusterEntry(name: string): boolean {
   return name === 'lost+found' || isWorkDirectory(name);
 }
 

@@ -7,11 +7,11 @@ import { statfs } from 'node:fs/promises';
 import { release } from 'node:os';
 import { dirname, join } from 'node:path';
 import { exists } from '../../base/files.ts';
-import { syncfsTellsErrors } from '../conf/conffile.ts';
+import { syncfsReportsErrors } from '../conf/conffile.ts';
 import { runOrThrow } from '../exec/run.ts';
 import type { ToolLimits } from '../exec/tool-progress.ts';
 import type { Parts } from '../parts.ts';
-import { linkedParts } from './tablespaces.ts';
+import { linkedDirectories } from './tablespaces.ts';
 
 /** Node has no syncfs. */
 const SYNC = '/bin/sync';
@@ -25,7 +25,7 @@ const VERSION_MS = 5000;
  * Whether the tool that fills `folder` may run with `--no-sync`, followed by {@link syncFileSystem}. Never rejects.
  * @param options the operator's options for that tool
  */
-export async function maySyncWhole(
+export async function canUseSyncfs(
   { configuration, places, clock }: Parts,
   folder: string,
   options: readonly string[],
@@ -36,7 +36,7 @@ export async function maySyncWhole(
   try {
     if (await exists(join(places.dataDir, 'PG_VERSION'))) return false;
     const { type } = await statfs((await exists(folder)) ? folder : dirname(folder));
-    if (!TRUSTED.includes(type) || !syncfsTellsErrors(release())) return false;
+    if (!TRUSTED.includes(type) || !syncfsReportsErrors(release())) return false;
     // Other implementations of sync ignore errors from the kernel.
     const { stdout } = await runOrThrow({
       file: SYNC,
@@ -54,12 +54,12 @@ export async function maySyncWhole(
  * Syncs `folder` and the directories that it links to.
  * @throws PostgresError if durability is not confirmed (S8)
  */
-export async function syncWhole(
+export async function syncFileSystem(
   { clock }: Pick<Parts, 'clock'>,
   folder: string,
   signal: AbortSignal,
   limits: ToolLimits = {},
 ): Promise<void> {
-  const args = ['-f', folder, ...(await linkedParts(folder))];
+  const args = ['-f', folder, ...(await linkedDirectories(folder))];
   await runOrThrow({ file: SYNC, args, clock, signal, ...limits });
 }

@@ -17,7 +17,7 @@ export function isPostgresFile(name: string): boolean {
 }
 
 /** The absolute targets of the pg_wal and tablespace links. */
-export async function linkedParts(dataDir: string): Promise<readonly string[]> {
+export async function linkedDirectories(dataDir: string): Promise<readonly string[]> {
   const tablespaces = join(dataDir, 'pg_tblspc');
   const names = await readdir(tablespaces).catch(() => []);
   const links = [join(dataDir, 'pg_wal'), ...names.map((name) => join(tablespaces, name))];
@@ -26,11 +26,11 @@ export async function linkedParts(dataDir: string): Promise<readonly string[]> {
 }
 
 /** A directory of another major version in one of the tablespaces, as pg_upgrade leaves them, or null. */
-export async function othersData(dataDir: string): Promise<string | null> {
+export async function otherVersionData(dataDir: string): Promise<string | null> {
   const own = (await readIfThere(join(dataDir, 'PG_VERSION')))?.trim();
   // This is a partial copy. The check was made before it began.
   if (own === undefined) return null;
-  for (const path of await linkedParts(dataDir)) {
+  for (const path of await linkedDirectories(dataDir)) {
     const names = await readdir(path).catch(() => []);
     const other = names.find((name) => (/^PG_(\d+)_\d+$/.exec(name)?.[1] ?? own) !== own);
     if (other !== undefined) return join(path, other);
@@ -43,7 +43,7 @@ export function walFolderOf(option: string): string | undefined {
 }
 
 /** A file that is not PostgreSQL's in the `--waldir` directory, which pg_basebackup needs empty, or null. */
-export async function othersInWal(options: readonly string[]): Promise<string | null> {
+export async function foreignFileInWalDir(options: readonly string[]): Promise<string | null> {
   for (const option of options) {
     const path = walFolderOf(option);
     const names = path === undefined ? [] : await readdir(path).catch(() => []);
@@ -107,7 +107,7 @@ export async function refuseInUse(paths: readonly string[]): Promise<void> {
     const dataDir = `/proc/${pid}/cwd`;
     for (const part of [
       join(dataDir, 'pg_wal'),
-      ...(await linkedParts(dataDir)).map((link) => `/proc/${pid}/root${link}`),
+      ...(await linkedDirectories(dataDir)).map((link) => `/proc/${pid}/root${link}`),
     ]) {
       const path = paths[wanted.indexOf((await identity(part)) ?? '')];
       if (path !== undefined)
@@ -127,7 +127,7 @@ async function isEmptyOrMissing(path: string): Promise<boolean> {
 }
 
 /** Removes only PostgreSQL's files, because these directories may be shared. */
-export async function emptyParts(paths: readonly string[]): Promise<void> {
+export async function removePostgresFiles(paths: readonly string[]): Promise<void> {
   for (const path of paths) {
     const names = await readdir(path).catch((error: unknown) => {
       if (isMissing(error)) return [];
@@ -140,13 +140,13 @@ export async function emptyParts(paths: readonly string[]): Promise<void> {
 
 /** As {@link removePostgresFiles}, but nothing that this data directory uses now. */
 export async function emptyUnused(paths: readonly string[], dataDir: string): Promise<void> {
-  await emptyParts(await unusedBy(paths, dataDir));
+  await removePostgresFiles(await unusedBy(paths, dataDir));
 }
 
 /** Those of `paths` that this data directory does not link to. */
 export async function unusedBy(paths: readonly string[], dataDir: string): Promise<string[]> {
   const real = async (path: string): Promise<string> => await realpath(path).catch(() => path);
-  const used = await Promise.all((await linkedParts(dataDir)).map(real));
+  const used = await Promise.all((await linkedDirectories(dataDir)).map(real));
   const unused: string[] = [];
   for (const path of paths) if (!used.includes(await real(path))) unused.push(path);
   return unused;

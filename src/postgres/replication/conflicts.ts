@@ -18,7 +18,7 @@ const END_CONFLICTS = `SELECT count(pg_terminate_backend(client.pid)) AS ended
     AND (client.xact_start IS NOT NULL OR client.state = 'disabled')`;
 
 /** @param when ends the log message, such as "during promotion" */
-export async function endConflicts({ session, log }: Parts, when: string): Promise<void> {
+export async function terminateConflicts({ session, log }: Parts, when: string): Promise<void> {
   const [row] = await session.query(END_CONFLICTS, QUERY_MS);
   const ended = Number(row?.ended ?? 0);
   if (ended > 0)

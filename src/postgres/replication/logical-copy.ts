@@ -4,7 +4,7 @@ import { messageOf } from '../../base/errors.ts';
 import type { PostgresFacts, Upstream } from '../../core/model/model.ts';
 import { isCopyable, slotNamed } from '../../core/slots/logical-plan.ts';
 import { type Parts, readControl } from '../parts.ts';
-import { type Asking, PostgresError } from '../postgres.ts';
+import { PostgresError, type UpstreamQueryOptions } from '../postgres.ts';
 import { forSlot, primarySlots, QUERY_MS } from './logical-queries.ts';
 import { installCopy, isCopy, removeCopy, slotsOnDisk } from './slot-files.ts';
 
@@ -34,7 +34,7 @@ export class SlotCopier {
    * Runs all checks of a copy, to avoid a useless restart.
    * @throws if the slot cannot be copied now
    */
-  async prepare(name: string, primary: Upstream, how: Asking): Promise<void> {
+  async prepare(name: string, primary: Upstream, how: UpstreamQueryOptions): Promise<void> {
     const now = this.#parts.clock.now();
     try {
       const backoff = this.#backoff.get(name);
@@ -85,7 +85,7 @@ export class SlotCopier {
   }
 
   async #isStopped(): Promise<boolean> {
-    return (await this.#parts.postmaster.look()).kind === 'none';
+    return (await this.#parts.postmaster.find()).kind === 'none';
   }
 
   /** PostgreSQL does not start with a logical slot and a lower wal_level. */
@@ -98,7 +98,7 @@ export class SlotCopier {
     }
   }
 
-  async #copyMissing(primary: Upstream, how: Asking): Promise<void> {
+  async #copyMissing(primary: Upstream, how: UpstreamQueryOptions): Promise<void> {
     const { places, configuration, log } = this.#parts;
     const { copiedSlots = [] } = configuration.settings;
     const present = await slotsOnDisk(places.dataDir);
@@ -118,7 +118,7 @@ export class SlotCopier {
   }
 
   /** The slot's state file. @throws PostgresError PostgreSQL could not start with it, or not use it */
-  async #fetch(name: string, primary: Upstream, how: Asking): Promise<Buffer> {
+  async #fetch(name: string, primary: Upstream, how: UpstreamQueryOptions): Promise<Buffer> {
     const { places, upstreams } = this.#parts;
     if (this.#setting('wal_level') !== 'logical')
       throw new PostgresError('wal_level is not logical in the dynamic configuration');

@@ -4,7 +4,7 @@ import { formatLsn } from '../../core/model/lsn.ts';
 import type { Upstream } from '../../core/model/model.ts';
 import type { ServerSlots } from '../../core/slots/logical-plan.ts';
 import type { Parts } from '../parts.ts';
-import { type Asking, PostgresError } from '../postgres.ts';
+import { PostgresError, type UpstreamQueryOptions } from '../postgres.ts';
 import { SLOTS } from '../sql/lock-free-views.ts';
 import type { Session } from '../sql/session.ts';
 import { MARK_SQL } from './slot-files.ts';
@@ -46,7 +46,7 @@ export async function primarySlots(
   { upstreams }: Parts,
   primary: Upstream,
   systemIdentifier: string,
-  how: Asking,
+  how: UpstreamQueryOptions,
 ): Promise<SlotsAnswer | null> {
   const found = parseSlots(await upstreams.select(primary, slotsSql('NULL'), QUERY_MS, how));
   return found.inRecovery || found.systemIdentifier !== systemIdentifier ? null : found;

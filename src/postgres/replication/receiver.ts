@@ -17,7 +17,7 @@ type Row = Readonly<Record<string, string | null>>;
  * After primary_conninfo is cleared, the walreceiver exits only when recovery needs more WAL, which paused or
  * delayed replay does not. Best effort: the next observation shows the result.
  */
-export async function endReceiver(
+export async function terminateReceiver(
   { session, postmaster, log }: Parts,
   which: (receiver: Row) => boolean = () => true,
 ): Promise<void> {
@@ -32,16 +32,16 @@ export async function endReceiver(
   }
 }
 
-/** @see staysBehind */
-export async function endFormerReceiver(parts: Parts, upstream: Upstream): Promise<void> {
-  await endReceiver(parts, (receiver) => staysBehind(receiver, upstream));
+/** @see isStaleReceiver */
+export async function terminateStaleReceiver(parts: Parts, upstream: Upstream): Promise<void> {
+  await terminateReceiver(parts, (receiver) => isStaleReceiver(receiver, upstream));
 }
 
 /**
  * A walreceiver keeps its connection if the upstream changes while it waits for the old upstream's next timeline
  * (seen on real servers). It then streams from the old upstream indefinitely and cannot be a synchronous standby.
  */
-export function staysBehind(receiver: Row, { host, port }: Upstream): boolean {
+export function isStaleReceiver(receiver: Row, { host, port }: Upstream): boolean {
   const conninfo = parseConninfo(receiver.conninfo ?? '');
   const isConfigured = conninfo.get('host') === host && conninfo.get('port') === String(port);
   const isConnected = receiver.host === host && receiver.port === String(port);

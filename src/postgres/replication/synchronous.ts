@@ -53,13 +53,13 @@ export async function setSynchronousNames(
         configuration.synchronousNames = names;
         // Skip validation and fsync here: commits wait only for the value to be in force.
         const as = await configuration.current();
-        return await configuration.writeNow(as, { look: false, durable: false });
+        return await configuration.writeNow(as, { validateNow: false, durable: false });
       },
     );
     const before = await reading;
     if (changed || before.names !== wanted) signalProcess(running, 'SIGHUP');
     const onDisk = 'syncing postgresql.conf to disk';
-    const settled = configuration.queue.take(onDisk, CHANGE_MS, () => configuration.settle());
+    const settled = configuration.queue.take(onDisk, CHANGE_MS, () => configuration.syncConf());
     settled.catch(() => undefined); // The file already has the user's value. Any other value in force is the user's own override.
     if (names === null && !changed) {
       await settled;

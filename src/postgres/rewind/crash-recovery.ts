@@ -33,7 +33,7 @@ export async function recoverKeepingWal(parts: Parts, signal: AbortSignal): Prom
 /** The previous daemon died before pg_rewind ran: the data directory is intact, and the rewind can be repeated. */
 export async function abandonRecovery(parts: Parts): Promise<void> {
   const { postmaster, places, markers, clock, options, log } = parts;
-  const found = await postmaster.look();
+  const found = await postmaster.find();
   if (found.kind === 'alive' && processArguments(found.pid).includes('--single')) {
     signalProcess(found, 'SIGKILL');
     if (!(await waitUntilGone(clock, [found], ctlTimeout(options))))

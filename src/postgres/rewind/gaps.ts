@@ -4,11 +4,11 @@ import type { Source } from '../exec/tool-progress.ts';
 import { type Parts, timeoutsOf, toolFor } from '../parts.ts';
 import { PostgresError } from '../postgres.ts';
 import type { ControlData } from '../wal/controlfile.ts';
-import { findHeldEnd, isNewCopy } from '../wal/wal-end.ts';
+import { findEndOfWalFiles, isNewCopy } from '../wal/wal-end.ts';
 import { beforeHeader } from '../wal/wal-math.ts';
 
 /** The data directory may be inconsistent. The rewind marker stays, so that a clone follows (rule S7). */
-export class NotWhole extends PostgresError {
+export class InconsistentData extends PostgresError {
   constructor(why: string) {
     super(`rewind: ${why}; the data directory may be inconsistent and must be cloned again`);
   }
@@ -23,7 +23,7 @@ export class NotWhole extends PostgresError {
  */
 export function refuseUnreplayed(found: ControlData, commonLsn: number): void {
   if (found.state !== 'shut down in recovery' || commonLsn <= found.checkpointLsn) return;
-  throw new NotWhole(
+  throw new InconsistentData(
     `pg_rewind started from the checkpoint at ${formatLsn(commonLsn)}, but this standby was stopped before it had replayed that checkpoint (its last is at ${formatLsn(found.checkpointLsn)})`,
   );
 }
@@ -42,7 +42,7 @@ export async function refuseShortWal(
   const { places, clock } = parts;
   if (control.minRecoveryEndLsn <= control.checkpointLsn) return;
   const waldump = await toolFor(parts, 'pg_waldump');
-  const end = await findHeldEnd({
+  const end = await findEndOfWalFiles({
     places,
     control,
     waldump,
@@ -55,5 +55,5 @@ export async function refuseShortWal(
   // Data that was once consistent may be recoverable from an archive, so the operator decides (rule S7).
   const neverWhole = control.backupStartLsn > 0 || (await isNewCopy(places));
   if (!neverWhole || (await from.identify()).inRecovery) throw new PostgresError(why);
-  throw new NotWhole(why);
+  throw new InconsistentData(why);
 }

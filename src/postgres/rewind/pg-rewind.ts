@@ -87,7 +87,11 @@ export async function runRewind(
       '--progress',
       '--no-ensure-shutdown',
       ...((await dataVersion(places)) >= 15 ? [`--config-file=${places.conf}`] : []),
-      ...toolArguments('postgresql.rewind', configuration.settings.making?.rewind, REWIND_OWN),
+      ...toolArguments(
+        'postgresql.rewind',
+        configuration.settings.replicaCreation?.rewind,
+        REWIND_OWN,
+      ),
       ...flags,
     ],
     // restore_command expects the working directory and the variables that the server gives it.

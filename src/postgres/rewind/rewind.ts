@@ -9,14 +9,14 @@ import { failureOf, type RunResult } from '../exec/run.ts';
 import { limitHint, Source } from '../exec/tool-progress.ts';
 import { ctlTimeout, databaseOf, type Parts, readControl, timeoutsOf, toolFor } from '../parts.ts';
 import { NotBegun, PostgresError, type Progress } from '../postgres.ts';
-import { refuseUnseen, removeStalePid } from '../process/start.ts';
-import { endOrphans } from '../process/wait-for-exit.ts';
+import { refuseInvisibleServer, removeStalePid } from '../process/start.ts';
+import { killOrphanedProcesses } from '../process/wait-for-exit.ts';
 import type { WorkMarker } from '../provision/markers.ts';
 import { REWIND_FUNCTIONS } from '../sql/roles.ts';
 import type { ControlData } from '../wal/controlfile.ts';
 import { effectiveSetting, resetArchiveStatus, withRestoreCommand } from './archive.ts';
 import { recoverKeepingWal } from './crash-recovery.ts';
-import { NotWhole, refuseShortWal, refuseUnreplayed } from './gaps.ts';
+import { InconsistentData, refuseShortWal, refuseUnreplayed } from './gaps.ts';
 import { RewindOutput, type RewindRequest, runRewind } from './pg-rewind.ts';
 import { timelineCorrection } from './timeline.ts';
 
@@ -42,11 +42,11 @@ export async function rewindServer(
 ): Promise<void> {
   const { places, markers, options, clock, configuration } = parts;
   await toolFor(parts, 'pg_rewind');
-  if ((await parts.postmaster.look()).kind !== 'none') {
+  if ((await parts.postmaster.find()).kind !== 'none') {
     throw new PostgresError('rewind: PostgreSQL is running in the data directory');
   }
-  await endOrphans(parts, ctlTimeout(options));
-  await refuseUnseen(parts);
+  await killOrphanedProcesses(parts, ctlTimeout(options));
+  await refuseInvisibleServer(parts);
   await removeStalePid(parts);
   const marker: WorkMarker = {
     kind: 'rewind',
@@ -62,8 +62,8 @@ export async function rewindServer(
   try {
     await rewind(request, marker, output);
   } catch (error) {
-    const unusable = error instanceof NotWhole || output.mayHaveWritten;
-    if (error instanceof NotWhole) await markers.begin(marker);
+    const unusable = error instanceof InconsistentData || output.mayHaveWritten;
+    if (error instanceof InconsistentData) await markers.begin(marker);
     // Whatever happened, even a manual start must give a standby (S8).
     await writeStandbySignal(places);
     if (unusable) throw new PostgresError(messageOf(error), { cause: error });
@@ -102,7 +102,7 @@ async function rewind(
     );
   } finally {
     await correction?.undo().catch((error: unknown) => {
-      throw new NotWhole(`cannot restore pg_control (${messageOf(error)})`);
+      throw new InconsistentData(`cannot restore pg_control (${messageOf(error)})`);
     });
   }
   if (result.exitCode !== 0) throw errorOf(parts, result);

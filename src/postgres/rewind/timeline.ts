@@ -31,7 +31,7 @@ export async function timelineCorrection(
   if ((await dataVersion(places)) >= 16) return null;
   // Crash recovery ends the WAL with a checkpoint.
   if (state !== 'shut down in recovery' || reached <= timeline) return null;
-  // This data is kept for the operator; see `idleRewind` (rule S7).
+  // This data is kept for the operator; see `ineffectiveRewind` (rule S7).
   if ((await from.identify()).timeline === timeline) return null;
   const path = controlPath(places.dataDir);
   const original = await readFile(path);

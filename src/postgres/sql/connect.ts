@@ -5,7 +5,7 @@ import type { Client } from 'pg';
 import { readIfThere } from '../../base/files.ts';
 import { type Credentials, type Listen, localAddress, type Places } from '../options.ts';
 import { PostgresError } from '../postgres.ts';
-import { tlsNamesOf, waysOf } from './encryption.ts';
+import { tlsAttempts, tlsNamesOf } from './encryption.ts';
 import type { Destination, Row } from './session.ts';
 
 /**
@@ -54,7 +54,7 @@ export function clientConfig(
     own === null ? [host] : [host, 'localhost', own.connectAddress.replace(/:\d+$/, '')];
   const [ssl, otherwise] = host.startsWith('/')
     ? [false]
-    : waysOf(user, names, own === null ? 'prefer' : 'allow');
+    : tlsAttempts(user, names, own === null ? 'prefer' : 'allow');
   return {
     host,
     port,
@@ -78,7 +78,7 @@ export function clientConfig(
  * would end the session. The login's time limit covers it.
  * @throws PostgresError the server has another data directory
  */
-export async function welcomeLocal(client: Client, places: Places): Promise<void> {
+export async function initLocalSession(client: Client, places: Places): Promise<void> {
   const {
     rows: [row],
   } = await client.query<Row>(

@@ -3,7 +3,7 @@
  * library handles these formats correctly.
  */
 import { dirname } from 'node:path';
-import { makePrivateFolder, readIfThere, replaceForNow } from '../../base/files.ts';
+import { makePrivateFolder, readIfThere, replaceWithoutSync } from '../../base/files.ts';
 import type { Upstream } from '../../core/model/model.ts';
 import { applicationName } from '../../core/model/names.ts';
 import type { Credentials } from '../options.ts';
@@ -123,7 +123,7 @@ export async function toolLogin(
   }
   const file = `${pgpassPath}.service`;
   const text = `[${SERVICE}]\nsslpassword=${sslpassword}\n`;
-  if ((await readIfThere(file)) !== text) await replaceForNow(file, text, 0o600);
+  if ((await readIfThere(file)) !== text) await replaceWithoutSync(file, text, 0o600);
   return { dsn: `${dsn} service=${SERVICE}`, env: { ...env, PGSERVICEFILE: file } };
 }
 
@@ -181,5 +181,5 @@ export async function writePgpass(
   if ((await readIfThere(path)) === entry) return;
   // A directory below /tmp or /run disappears at a reboot.
   await makePrivateFolder(dirname(path));
-  await replaceForNow(path, entry, 0o600);
+  await replaceWithoutSync(path, entry, 0o600);
 }

@@ -110,7 +110,7 @@ export function tlsNamesOf(user: Credentials): TlsNames {
  * @param names the server's names; with verify-full its certificate must match one
  * @param byDefault the mode to use if sslmode is not set
  */
-export function waysOf(
+export function tlsAttempts(
   user: Credentials,
   names: readonly string[],
   byDefault: 'prefer' | 'allow',

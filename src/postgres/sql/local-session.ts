@@ -6,11 +6,11 @@ import { isFrozen } from '../probe/liveness.ts';
 import {
   ANY_SESSION,
   clientConfig,
+  initLocalSession,
   type LocalTarget,
   localTarget,
-  welcomeLocal,
 } from './connect.ts';
-import { isTurnedAway, Session } from './session.ts';
+import { isLoginRejected, Session } from './session.ts';
 
 /** The HA loop uses the persistent session, so its queries wait only this long for a login, ms. */
 const LOGIN_WAIT_MS = 1000;
@@ -65,11 +65,11 @@ export function localSession(
       const config = clientConfig(target, tried, database ?? databaseOf(options), options);
       return settings === undefined ? config : { ...config, options: `${ANY_SESSION} ${settings}` };
     },
-    welcome: async (client) => await welcomeLocal(client, places),
+    welcome: async (client) => await initLocalSession(client, places),
     onEnd,
     // Another session may have been rejected at the same time, and have swapped the credentials already.
     otherwise: (error) =>
-      isTurnedAway(error) && (tried !== options.superuser || swapSuperusers(options)),
+      isLoginRejected(error) && (tried !== options.superuser || swapSuperusers(options)),
   });
 }
 

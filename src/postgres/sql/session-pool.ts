@@ -3,7 +3,7 @@
  * with LoginPending, and find the session ready when they ask again (rule S11).
  */
 import { type Clock, TimeoutError } from '../../base/clock.ts';
-import { type Asking, LoginPending, PostgresError } from '../postgres.ts';
+import { LoginPending, PostgresError, type UpstreamQueryOptions } from '../postgres.ts';
 import { type Row, type Session, sqlState } from './session.ts';
 
 export type Query = (command: string) => Promise<Row[]>;
@@ -42,7 +42,7 @@ export class SessionPool {
     key: string,
     create: () => Session,
     timeoutMs: number,
-    { keepMs = 0, keepUntil, waitForLogin = false, signal }: Asking,
+    { keepMs = 0, keepUntil, waitForLogin = false, signal }: UpstreamQueryOptions,
     work: (query: Query) => Promise<T>,
   ): Promise<T> {
     const entry = this.#acquire(key, create);

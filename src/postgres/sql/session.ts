@@ -36,7 +36,7 @@ export function readiness(error: unknown): PostgresFacts['ready'] {
 }
 
 /** Whether the error is a timeout or a refused connection, as opposed to a server error or a fault in the daemon. */
-export function isSilence(error: unknown): boolean {
+export function isUnresponsiveError(error: unknown): boolean {
   if (error instanceof TimeoutError) return true;
   const { code, message } = (error ?? {}) as { code?: unknown; message?: unknown };
   // 'timeout expired' is pg's message for a connection timeout.
@@ -44,9 +44,9 @@ export function isSilence(error: unknown): boolean {
 }
 
 /** Whether the credentials may be at fault. A server that is full, unresponsive or starting has not judged them. */
-export function isTurnedAway(error: unknown): boolean {
+export function isLoginRejected(error: unknown): boolean {
   const state = sqlState(error);
-  return !isSilence(error) && (state === null || state.startsWith('28'));
+  return !isUnresponsiveError(error) && (state === null || state.startsWith('28'));
 }
 
 /** A `pg` client configuration, plus the options that this module implements itself. */

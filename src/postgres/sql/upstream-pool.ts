@@ -3,27 +3,27 @@
  * wait, and connecting takes longer than the query (F3, F4).
  */
 import type { Upstream, UpstreamFacts } from '../../core/model/model.ts';
-import { type Asking, BRIEFLY_MS } from '../postgres.ts';
+import { BRIEF_KEEP_MS, type UpstreamQueryOptions } from '../postgres.ts';
 import { type Session, sqlState } from './session.ts';
 import { type Query, SessionPool } from './session-pool.ts';
 import {
-  type Asker,
   askForTablespaces,
   askUpstream,
   failureAt,
-  hasWalQuestion,
+  hasWalQuery,
   replicationSession,
   sqlSession,
+  type UpstreamLogin,
 } from './upstream.ts';
 
 const SESSIONS = { replication: replicationSession, sql: sqlSession };
 
 /** Every `timeoutMs` here limits one query, so that a distant server is not mistaken for an unresponsive one. */
 export class Upstreams {
-  readonly #asker: Asker;
+  readonly #asker: UpstreamLogin;
   readonly #pool: SessionPool;
 
-  constructor(asker: Asker) {
+  constructor(asker: UpstreamLogin) {
     this.#asker = asker;
     this.#pool = new SessionPool(asker.clock);
   }
@@ -35,13 +35,13 @@ export class Upstreams {
   async ask(
     upstream: Upstream,
     timeoutMs: number,
-    how: Asking = { waitForLogin: true },
+    how: UpstreamQueryOptions = { waitForLogin: true },
   ): Promise<UpstreamFacts> {
     const facts = await this.#withSession('replication', upstream, timeoutMs, how, (query) =>
       askUpstream(query, upstream),
     );
     if (how.walAt === undefined || facts.inRecovery) return facts;
-    const answer = await this.select(upstream, hasWalQuestion(how.walAt), timeoutMs, how).catch(
+    const answer = await this.select(upstream, hasWalQuery(how.walAt), timeoutMs, how).catch(
       () => null,
     );
     return answer === null ? facts : { ...facts, hasWal: answer === 't' };
@@ -55,7 +55,7 @@ export class Upstreams {
     upstream: Upstream,
     sql: string,
     timeoutMs: number,
-    how: Asking,
+    how: UpstreamQueryOptions,
   ): Promise<string | null> {
     const [row] = await this.#withSession('sql', upstream, timeoutMs, how, (query) => query(sql));
     return row?.answer ?? null;
@@ -80,7 +80,7 @@ export class Upstreams {
       'replication',
       upstream,
       timeoutMs,
-      { keepMs: BRIEFLY_MS },
+      { keepMs: BRIEF_KEEP_MS },
       async (query) => {
         if (await hasSlot(query, slot)) return;
         try {
@@ -100,7 +100,7 @@ export class Upstreams {
     kind: keyof typeof SESSIONS,
     upstream: Upstream,
     timeoutMs: number,
-    how: Asking,
+    how: UpstreamQueryOptions,
     work: (query: Query) => Promise<T>,
   ): Promise<T> {
     const key = `${kind} ${upstream.name} ${upstream.host}:${upstream.port}`;

@@ -8,7 +8,13 @@ import type { Credentials } from '../options.ts';
 import { PostgresError } from '../postgres.ts';
 import { parseHistory } from '../wal/history.ts';
 import { clientConfig } from './connect.ts';
-import { DEFAULT_LOGIN_MS, type Destination, isTurnedAway, type Row, Session } from './session.ts';
+import {
+  DEFAULT_LOGIN_MS,
+  type Destination,
+  isLoginRejected,
+  type Row,
+  Session,
+} from './session.ts';
 import type { Query } from './session-pool.ts';
 
 export interface Identified {
@@ -26,7 +32,7 @@ export function parseIdentity(row: Row | undefined): Identified {
 }
 
 /** The credentials and settings for connections to other servers. */
-export interface Asker {
+export interface UpstreamLogin {
   readonly clock: Clock;
   readonly replication: Credentials;
   readonly superuser: Credentials;
@@ -37,7 +43,7 @@ export interface Asker {
 }
 
 /** Creates a session that connects on first use. */
-export function replicationSession(asker: Asker, upstream: Upstream): Session {
+export function replicationSession(asker: UpstreamLogin, upstream: Upstream): Session {
   return new Session({
     clock: asker.clock,
     loginMs: () => asker.loginMs ?? DEFAULT_LOGIN_MS,
@@ -54,7 +60,7 @@ export function replicationSession(asker: Asker, upstream: Upstream): Session {
  * Creates a session that logs in as the rewind user, since pg_hba need not admit the superuser from other nodes. It
  * falls back to the superuser if there is no rewind user or that user is rejected.
  */
-export function sqlSession(asker: Asker, upstream: Upstream): Session {
+export function sqlSession(asker: UpstreamLogin, upstream: Upstream): Session {
   let rejected = false;
   return new Session({
     clock: asker.clock,
@@ -65,7 +71,7 @@ export function sqlSession(asker: Asker, upstream: Upstream): Session {
       return clientConfig(upstream, user, asker.database);
     },
     otherwise: (error) => {
-      rejected = asker.rewind !== undefined && isTurnedAway(error);
+      rejected = asker.rewind !== undefined && isLoginRejected(error);
       return rejected;
     },
   });
@@ -91,7 +97,7 @@ export async function askUpstream(query: Query, { name }: Upstream): Promise<Ups
  * Builds a query for whether a primary still has the segment that contains `lsn`, on any timeline. It is also true if
  * nothing was written after `lsn`, because at a segment boundary the next file may not exist yet.
  */
-export function hasWalQuestion(lsn: number): string {
+export function hasWalQuery(lsn: number): string {
   // A position at the beginning of a segment would name the one before it.
   const segment = `right(pg_walfile_name('${formatLsn(lsn + 1)}'), 16)`;
   const written = `pg_current_wal_lsn() <= '${formatLsn(lsn)}'`;
@@ -104,7 +110,7 @@ export function hasWalQuestion(lsn: number): string {
  * @throws PostgresError also when neither the rewind user nor the superuser may connect from here
  */
 export async function askForTablespaces(
-  asker: Asker,
+  asker: UpstreamLogin,
   upstream: Upstream,
   timeoutMs: number,
   signal?: AbortSignal,
@@ -128,7 +134,7 @@ export async function askForTablespaces(
  * @param timeoutMs for the login, and again for the query
  * @throws PostgresError
  */
-export async function answerTo(
+export async function queryOnce(
   clock: Clock,
   config: Destination,
   timeoutMs: number,

@@ -5,7 +5,7 @@ import type { Parts } from '../parts.ts';
 import { PostgresError } from '../postgres.ts';
 import type { Users } from './encryption.ts';
 import { type Changeable, withOwnSession } from './local-session.ts';
-import { isTurnedAway } from './session.ts';
+import { isLoginRejected } from './session.ts';
 
 /**
  * The new credentials apply from the next connection on, and reach primary_conninfo when the configuration is next
@@ -33,7 +33,7 @@ export async function changeUsers(
   try {
     await withOwnSession(parts, '', async (session) => await session.query('SELECT 1', 1000));
   } catch (error) {
-    if (!isTurnedAway(error)) {
+    if (!isLoginRejected(error)) {
       options.otherSuperuser = before;
       return;
     }

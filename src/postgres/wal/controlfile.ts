@@ -85,7 +85,7 @@ export function recoveryTimeline(control: ControlFile): number {
 }
 
 /** What changes while a server shuts down; the layout is the same from PostgreSQL 13 to 18. */
-export interface ControlGlance {
+export interface ControlHeader {
   readonly systemIdentifier: string;
   readonly state: ControlState;
   readonly checkpointLsn: number;
@@ -97,7 +97,7 @@ export interface ControlGlance {
  * some file systems allow a torn read, so a caller must read the whole file before an irreversible action.
  * @throws if the file cannot be read
  */
-export async function glanceAtControl(dataDir: string): Promise<ControlGlance> {
+export async function readControlHeader(dataDir: string): Promise<ControlHeader> {
   const handle = await open(join(dataDir, 'global', 'pg_control'), 'r');
   try {
     const bytes = Buffer.alloc(52);

@@ -9,7 +9,7 @@ import { type HistoryEntry, sharedUntil } from '../../core/model/history.ts';
 import type { Upstream, UpstreamFacts } from '../../core/model/model.ts';
 import type { WalPoint } from '../../core/model/server.ts';
 import { type Parts, readControl } from '../parts.ts';
-import type { Asking } from '../postgres.ts';
+import type { UpstreamQueryOptions } from '../postgres.ts';
 import { LoginPending } from '../postgres.ts';
 import { readHistory } from './history.ts';
 import { isNewCopy } from './wal-end.ts';
@@ -39,7 +39,7 @@ export async function askAndCompare(
   parts: Parts,
   upstream: Upstream,
   timeoutMs: number,
-  { walEnd, ...how }: Asking = {},
+  { walEnd, ...how }: UpstreamQueryOptions = {},
 ): Promise<UpstreamFacts> {
   const facts = await parts.upstreams.ask(upstream, timeoutMs, how);
   if (walEnd === undefined || facts.inRecovery) return facts;

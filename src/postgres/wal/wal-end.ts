@@ -57,7 +57,7 @@ export async function findWalEnd(search: WalSearch): Promise<WalPoint> {
  * instead.
  * @throws PostgresError if the end cannot be found, or pg_waldump stalls
  */
-export async function findHeldEnd(search: WalSearch): Promise<number> {
+export async function findEndOfWalFiles(search: WalSearch): Promise<number> {
   const { timeline, checkpointLsn, minRecoveryEndTimeline: reached } = search.control;
   const history = reached > timeline ? await readHistory(search.places.wal, reached) : null;
   const start = history?.entries.at(-1)?.switchLsn ?? checkpointLsn;

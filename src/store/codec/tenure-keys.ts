@@ -2,7 +2,12 @@
 
 import { isObject } from '../../base/objects.ts';
 import { parseJson } from '../../core/model/input-limits.ts';
-import type { Elected, Handover, TimelineClaims, Unconfirmed } from '../../core/model/model.ts';
+import type {
+  Elected,
+  Handover,
+  TimelineReservations,
+  Unconfirmed,
+} from '../../core/model/model.ts';
 import type { KeyValue } from '../keyvalue.ts';
 import {
   compactJson,
@@ -15,13 +20,13 @@ import {
 } from './json.ts';
 import type { Report } from './problems.ts';
 
-export type Claim = TimelineClaims['claims'][number];
+export type ReservationRow = TimelineReservations['claims'][number];
 
 /** Reserved timelines only increase, so the newest ones are enough to check a new reservation. */
 const KEPT_CLAIMS = 50;
 
 /** `[[timeline,member],…]`, newest last. Further elements of a row belong to reset/returned-reservations.ts. */
-export function encodeClaims(claims: readonly Claim[]): string {
+export function encodeReservations(claims: readonly ReservationRow[]): string {
   return compactJson(claims.slice(-KEPT_CLAIMS));
 }
 
@@ -29,7 +34,10 @@ export function encodeClaims(claims: readonly Claim[]): string {
  * Null only if the key is absent. Invalid rows are reported and skipped. The revision is kept, so that a campaign can
  * overwrite the key by compare-and-set.
  */
-export function decodeClaims(kv: KeyValue | undefined, report: Report): TimelineClaims | null {
+export function decodeReservations(
+  kv: KeyValue | undefined,
+  report: Report,
+): TimelineReservations | null {
   if (!kv) return null;
   const rows: unknown = parseJson(kv.value);
   const allowed = `a JSON list of [timeline, member] with ${TIMELINES}`;
@@ -43,7 +51,7 @@ export function decodeClaims(kv: KeyValue | undefined, report: Report): Timeline
   return { claims: rows.filter(isClaim), modRevision: kv.modRevision };
 }
 
-function isClaim(row: unknown): row is Claim {
+function isClaim(row: unknown): row is ReservationRow {
   if (!Array.isArray(row)) return false;
   const [timeline, member]: readonly unknown[] = row;
   return isTimeline(timeline) && typeof member === 'string';

@@ -23,10 +23,15 @@ import { type Keys, memberName } from './keys.ts';
 import { decodeMember } from './members.ts';
 import { Problems, type Report } from './problems.ts';
 import { decodeTakeoverKeys } from './takeover-keys.ts';
-import { decodeClaims, decodeElected, decodeHandover, decodeUnconfirmed } from './tenure-keys.ts';
+import {
+  decodeElected,
+  decodeHandover,
+  decodeReservations,
+  decodeUnconfirmed,
+} from './tenure-keys.ts';
 
 /** Decoded values that are reused between views, because most keys do not change. */
-export class KnownBefore {
+export class ViewCache {
   readonly members = new DecodeCache<Member>();
   readonly config = new DecodeCache<ClusterView['config']>();
   readonly status = new DecodeCache<StatusKey>();
@@ -42,7 +47,7 @@ export function decodeView(
   revision: number,
   kvs: readonly KeyValue[],
   wentBack: string | null = null,
-  before: KnownBefore = new KnownBefore(),
+  before: ViewCache = new ViewCache(),
 ): ClusterView {
   const { view: last } = before;
   if (last !== null && wentBack === null && sameKeys(last.of, kvs)) {
@@ -71,7 +76,7 @@ export function decodeView(
     failover: decodeFailover(...at(keys.failover)),
     sync: decodeSync(...at(keys.sync)),
     failsafe: decodeFailsafe(found.get(keys.failsafe)?.value, problems.about(keys.failsafe)),
-    timelines: before.timelines.readOne(...at(keys.timeline), decodeClaims) ?? null,
+    timelines: before.timelines.readOne(...at(keys.timeline), decodeReservations) ?? null,
     elected: decodeElected(...at(keys.elected)),
     handover: unlessSuperseded(
       decodeHandover(...at(keys.handover)),

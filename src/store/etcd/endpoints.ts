@@ -28,7 +28,12 @@ import {
 import { firstAnswer } from './hedge.ts';
 import { withinLimit } from './latency.ts';
 import { Logins } from './logins.ts';
-import { EtcdMembers, type Found, type IsMember, type KeptMembers } from './members.ts';
+import {
+  type DiscoveredMembers,
+  EtcdMembers,
+  type IsMember,
+  type SavedEtcdMembers,
+} from './members.ts';
 import { SrvDiscovery, type SrvOptions } from './srv.ts';
 
 export interface EtcdOptions {
@@ -42,7 +47,7 @@ export interface EtcdOptions {
   /** Called after each call with its outcome and its total duration over all endpoints. */
   readonly onCall?: (kind: CallKind, outcome: CallOutcome, ms: number) => void;
   /** Saves discovered etcd members for the next run of the daemon, which otherwise knows only `urls`. */
-  readonly members?: KeptMembers;
+  readonly members?: SavedEtcdMembers;
 }
 
 export type CallOutcome = 'answered' | 'refused' | 'failed';
@@ -90,7 +95,7 @@ export class Endpoints {
   /** The configured endpoints, followed by those discovered from etcd's member list. */
   #endpoints: readonly Endpoint[] = [];
   #members: EtcdMembers | undefined;
-  readonly #kept: KeptMembers | undefined;
+  readonly #kept: SavedEtcdMembers | undefined;
   readonly #discovery: SrvDiscovery | undefined;
   #memberCount = 0;
   readonly #histories: Histories;
@@ -330,7 +335,7 @@ export class Endpoints {
     this.#use(this.#configured);
   }
 
-  #useDiscovered({ clusterId, count, urls }: Found): void {
+  #useDiscovered({ clusterId, count, urls }: DiscoveredMembers): void {
     if (this.#closing.signal.aborted) return;
     this.#use([...this.#configured, ...this.#endpointsAt(urls)]);
     this.#memberCount = count;
@@ -455,7 +460,10 @@ export class Endpoints {
   ): void {
     // An etcd cluster that is merely late must not be given up for another one.
     const premature = hedged && header.clusterId !== this.#lastHeader?.clusterId;
-    if (premature || this.#histories.isStranger(this.#endpoints.indexOf(endpoint), header, options))
+    if (
+      premature ||
+      this.#histories.isForeignEndpoint(this.#endpoints.indexOf(endpoint), header, options)
+    )
       throw new OtherStore(
         'belongs to a different etcd cluster; ignored until leases in the previous cluster have expired or most endpoints report the new one; check etcd3.hosts',
       );

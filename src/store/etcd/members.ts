@@ -10,7 +10,7 @@ const REFRESH_MS = 300_000;
 /** The time limit for that request. No call waits for it. */
 const LIST_TIMEOUT_MS = 10_000;
 
-export interface Found {
+export interface DiscoveredMembers {
   /** The id of the members' etcd cluster. */
   readonly clusterId: string;
   /** The number of reachable etcd members, including the configured ones. */
@@ -20,13 +20,13 @@ export interface Found {
 }
 
 /** Saves discovered members for the next run of the daemon. Both methods return immediately. */
-export interface KeptMembers {
+export interface SavedEtcdMembers {
   /** The members that were saved for these configured URLs. */
-  beside(named: readonly string[]): Kept | null;
-  keep(named: readonly string[], found: Kept): void;
+  savedFor(named: readonly string[]): SavedMemberList | null;
+  keep(named: readonly string[], found: SavedMemberList): void;
 }
 
-export type Kept = Pick<Found, 'clusterId' | 'urls'>;
+export type SavedMemberList = Pick<DiscoveredMembers, 'clusterId' | 'urls'>;
 
 /**
  * Whether that etcd cluster is reachable at `url` from this machine. An advertised URL may be a container name, an
@@ -38,8 +38,8 @@ export class EtcdMembers {
   readonly #clock: Clock;
   readonly #configured: readonly string[];
   readonly #isMember: IsMember;
-  readonly #onFound: (found: Found) => void;
-  readonly #kept: KeptMembers | undefined;
+  readonly #onFound: (found: DiscoveredMembers) => void;
+  readonly #kept: SavedEtcdMembers | undefined;
   #recalled = false;
   /** The member id behind each configured URL, which may differ from the URL that the member advertises. */
   readonly #memberAt = new Map<string, string>();
@@ -51,8 +51,8 @@ export class EtcdMembers {
     clock: Clock,
     configured: readonly string[],
     isMember: IsMember,
-    onFound: (found: Found) => void,
-    kept?: KeptMembers,
+    onFound: (found: DiscoveredMembers) => void,
+    kept?: SavedEtcdMembers,
   ) {
     this.#kept = kept;
     this.#clock = clock;
@@ -65,7 +65,7 @@ export class EtcdMembers {
   recall(): void {
     if (this.#recalled) return;
     this.#recalled = true;
-    const kept = this.#kept?.beside(this.#configured) ?? null;
+    const kept = this.#kept?.savedFor(this.#configured) ?? null;
     if (kept === null) return;
     this.#urls = kept.urls;
     this.#onFound({ ...kept, count: this.#configured.length + kept.urls.length });

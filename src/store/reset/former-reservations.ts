@@ -1,7 +1,7 @@
 /** Timeline reservations that etcd lost when it was restored or wiped. */
-import type { ClusterView, TimelineClaims } from '../../core/model/model.ts';
+import type { ClusterView, TimelineReservations } from '../../core/model/model.ts';
 import type { Budget, Calls } from '../calls.ts';
-import { type Claim, encodeClaims } from '../codec/tenure-keys.ts';
+import { encodeReservations, type ReservationRow } from '../codec/tenure-keys.ts';
 
 /**
  * Remembers reservations across an etcd reset, so that no timeline number is used twice (rule S6). Those that are newer
@@ -10,14 +10,14 @@ import { type Claim, encodeClaims } from '../codec/tenure-keys.ts';
  */
 export class FormerReservations {
   /** The reservations of the last view. */
-  #last: TimelineClaims | null = null;
+  #last: TimelineReservations | null = null;
   /** The reservation that this daemon has made since the last read. */
-  #own: Claim | null = null;
-  #former: readonly Claim[] = [];
+  #own: ReservationRow | null = null;
+  #former: readonly ReservationRow[] = [];
   /** The system identifier of the cluster that the reservations belong to. */
   #system: string | null = null;
 
-  get last(): TimelineClaims | null {
+  get last(): TimelineReservations | null {
     return this.#last;
   }
 
@@ -33,7 +33,7 @@ export class FormerReservations {
     this.#own = null;
   }
 
-  of({ timelines: found, initialize }: ClusterView): TimelineClaims | null {
+  of({ timelines: found, initialize }: ClusterView): TimelineReservations | null {
     if (found === null) this.replaced();
     if (initialize.kind === 'initialized') {
       // A new cluster with the same scope starts at timeline 1 again.
@@ -51,7 +51,7 @@ export class FormerReservations {
             // Drop the records of released reservations: they refer to the `/sync` from before the reset.
             claims: [
               ...(found?.claims ?? []),
-              ...missing.map(([timeline, winner]): Claim => [timeline, winner]),
+              ...missing.map(([timeline, winner]): ReservationRow => [timeline, winner]),
             ],
             modRevision: found?.modRevision ?? 0,
             forgotten: true,
@@ -62,13 +62,13 @@ export class FormerReservations {
 }
 
 /** Writes the reservations back to etcd. False if the key has changed. */
-export async function recordClaims(
+export async function restoreReservations(
   calls: Calls,
-  { claims, modRevision }: TimelineClaims,
+  { claims, modRevision }: TimelineReservations,
   budget: Budget,
 ): Promise<boolean> {
   const { timeline } = calls.keys;
   const compare = [{ key: timeline, modRevision }];
-  const put = { put: timeline, value: encodeClaims(claims) };
+  const put = { put: timeline, value: encodeReservations(claims) };
   return (await calls.transact(compare, [put], [], budget)).succeeded;
 }

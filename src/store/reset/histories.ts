@@ -84,7 +84,7 @@ export class Histories {
    * reinstalled. Using it could elect a second leader. The other cluster is accepted as a replacement once most
    * endpoints report it, or the expected cluster has not responded until all its leases have expired.
    */
-  isStranger(
+  isForeignEndpoint(
     endpoint: number,
     { clusterId }: Pick<Header, 'clusterId'>,
     { forgetAfterMs = FORGET_AFTER_MS }: Pick<CallOptions, 'forgetAfterMs'>,

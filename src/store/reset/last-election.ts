@@ -13,7 +13,7 @@ export class LastElection {
     this.#key = key;
   }
 
-  hear(changes: readonly Change[]): void {
+  onWatchEvents(changes: readonly Change[]): void {
     for (const { key, value, modRevision } of changes) {
       if (key !== this.#key || value === null) continue;
       this.#last = { key, value, createRevision: modRevision, modRevision, leaseId: null };

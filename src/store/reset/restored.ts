@@ -7,12 +7,18 @@ import type {
   SeenSync,
   SyncContent,
   SyncKey,
-  TimelineClaims,
+  TimelineReservations,
 } from '../../core/model/model.ts';
 import { synchronousModeOf } from '../../core/model/settings.ts';
-import { electedFor, isNewer, isOutdated, seenOf, sureOf } from '../../core/sync/eligibility.ts';
+import {
+  commonGuarantee,
+  electedFor,
+  isNewer,
+  isOutdated,
+  seenOf,
+} from '../../core/sync/eligibility.ts';
 import type { Budget, Calls } from '../calls.ts';
-import { guard } from '../lease-renewal.ts';
+import { leadershipCompares } from '../lease-renewal.ts';
 import type { Leadership } from '../store.ts';
 import { ReturnedReservations } from './returned-reservations.ts';
 
@@ -29,7 +35,7 @@ export interface WrittenSync extends SeenSync {
 }
 
 /** Saves that record across restarts of the daemon. */
-export interface KeptSync {
+export interface SavedSync {
   readonly last: WrittenSync | null;
   /**
    * Returns immediately, so that no commit waits for the write to disk.
@@ -41,7 +47,7 @@ export interface KeptSync {
 /** Stands for "no synchronous standbys". This is remembered too, because a backup may restore an older `/sync`. */
 const NO_STANDBYS: SyncContent = { leader: null, standbys: [], quorum: 0 };
 
-const NOT_KEPT: KeptSync = { last: null, keep: () => undefined };
+const NOT_KEPT: SavedSync = { last: null, keep: () => undefined };
 
 /** The newest timeline in etcd and the member elected for it. The member is null for Patroni, which reserves none. */
 type Newest = readonly [timeline: number, winner: string | null, ...rest: unknown[]];
@@ -52,7 +58,7 @@ type Newest = readonly [timeline: number, winner: string | null, ...rest: unknow
  * leader writes a new one.
  */
 export class FormerSync {
-  readonly #kept: KeptSync;
+  readonly #kept: SavedSync;
   /** The value that this daemon last read or wrote. */
   #last: SyncKey | null = null;
   #former: SyncKey | null = null;
@@ -61,7 +67,7 @@ export class FormerSync {
   /** The etcd revision of that first read. */
   #firstReadRevision: number | null = null;
   /** The reservations in that first read. Those that members write back later say nothing about the backup. */
-  #claims: TimelineClaims | null = null;
+  #claims: TimelineReservations | null = null;
   /** The newest election in etcd now. The next field holds the newest one before the reset. */
   #newest: Newest = [0, null];
   #newestBeforeReset: Newest = [0, null];
@@ -71,7 +77,7 @@ export class FormerSync {
   #ownRevision = 0;
   #system: string | undefined;
 
-  constructor(kept: KeptSync = NOT_KEPT) {
+  constructor(kept: SavedSync = NOT_KEPT) {
     this.#kept = kept;
   }
 
@@ -133,7 +139,7 @@ export class FormerSync {
   }
 
   /** Drops the saved record when its reservation is released. The next run would otherwise suspect a restore. */
-  gaveBack(): void {
+  onReservationReleased(): void {
     this.#kept.keep(null);
   }
 
@@ -142,7 +148,7 @@ export class FormerSync {
    * @param settled any leader has had time to write `/sync` since the reset
    * @param timelines the reservations, including those that etcd lost
    */
-  of(view: ClusterView, settled: boolean, timelines: TimelineClaims | null): SyncKey | null {
+  of(view: ClusterView, settled: boolean, timelines: TimelineReservations | null): SyncKey | null {
     const { sync } = view;
     const newest = newestOf(view);
     this.#system = systemOf(view) ?? this.#system;
@@ -239,7 +245,7 @@ export class FormerSync {
 function laterOf(
   found: SyncKey | null,
   seen: SeenSync,
-  claims: TimelineClaims | null,
+  claims: TimelineReservations | null,
 ): SyncContent | null {
   const there = found && seenOf(found);
   const { leader, standbys, quorum } = seen;
@@ -247,7 +253,7 @@ function laterOf(
     return found === null && leader === null ? null : { leader, standbys, quorum };
   if (found === null || there === null) return null;
   const again = electedFor(there, claims) > electedFor(seen, claims);
-  return again ? found : sureOf(found, seen);
+  return again ? found : commonGuarantee(found, seen);
 }
 
 /** Whether the leader has run as primary since `revision`, and so has had time to write `/sync`. */
@@ -286,6 +292,11 @@ export async function dropLeaderKey(
   budget: Budget,
 ): Promise<boolean> {
   const { leader } = calls.keys;
-  const answer = await calls.transact(guard(leader, found), [{ delete: leader }], [], budget);
+  const answer = await calls.transact(
+    leadershipCompares(leader, found),
+    [{ delete: leader }],
+    [],
+    budget,
+  );
   return answer.succeeded;
 }

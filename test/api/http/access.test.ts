@@ -1,7 +1,7 @@
 /** `restapi.allowlist_include_members` where members are known by name, as in containers. */
 import { expect, test } from 'vitest';
 import { denied } from '../../../src/api/http/access.ts';
-import { HeardAddresses } from '../../../src/base/net/dns.ts';
+import { AddressCache } from '../../../src/base/net/dns.ts';
 import { ManualClock } from '../../store/manual-clock.ts';
 import { member, view } from '../snapshots.ts';
 
@@ -9,7 +9,7 @@ test('members are let in by the addresses of their names, as last heard', () => 
   const clock = new ManualClock();
   let found: string | null = '10.0.0.2';
   let asked = 0;
-  const heard = new HeardAddresses(clock, (_name, _options, answer) => {
+  const heard = new AddressCache(clock, (_name, _options, answer) => {
     asked += 1;
     if (found === null) answer(new Error('no answer'), []);
     else answer(null, [{ address: found, family: 4 }]);

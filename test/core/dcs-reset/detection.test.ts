@@ -1,7 +1,7 @@
 /** Detection of a restored or replaced etcd (rules S1, S7). */
 import { expect, it } from 'vitest';
 
-import { FIRST_STORE, rememberStore } from '../../../src/core/dcs-reset/detection.ts';
+import { NO_ETCD_RESET, rememberEtcdReset } from '../../../src/core/dcs-reset/detection.ts';
 import { remember } from '../../../src/core/memory/memory.ts';
 import * as given from '../observations.ts';
 
@@ -15,8 +15,8 @@ it('remembers the superseded leader keys after an etcd reset', () => {
     );
   const looks = [view(5), view(5), view(9), view(5, 1)];
   const after = looks.reduce(
-    (store, cluster) => rememberStore(store, 'n1', 7, cluster),
-    FIRST_STORE,
+    (store, cluster) => rememberEtcdReset(store, 'n1', 7, cluster),
+    NO_ETCD_RESET,
   );
   expect(after).toMatchObject({ replaced: 1, since: 7, leader: 'n1', leaderKey: 5 });
   expect(after.past.map(({ modRevision }) => modRevision)).toEqual([5]);

@@ -1,6 +1,6 @@
 /** etcd was restored from a backup, or replaced, with primary and daemons running (rules S1, S6, S7). */
 import { expect, it } from 'vitest';
-import { FIRST_STORE, type StoreMemory } from '../../../src/core/dcs-reset/detection.ts';
+import { type EtcdResetMemory, NO_ETCD_RESET } from '../../../src/core/dcs-reset/detection.ts';
 import { decide } from '../../../src/core/decide.ts';
 import type { Memory } from '../../../src/core/model/memory.ts';
 import type { LeaderKey, Observation } from '../../../src/core/model/model.ts';
@@ -13,11 +13,11 @@ const BACKUP_KEY: LeaderKey = {
   createRevision: 5,
   modRevision: 5,
 };
-const restored = (change: Partial<StoreMemory> = {}): Memory =>
+const restored = (change: Partial<EtcdResetMemory> = {}): Memory =>
   given.memory({
     leaderlessSince: given.NOW - 100,
     store: {
-      ...FIRST_STORE,
+      ...NO_ETCD_RESET,
       replaced: 1,
       since: given.NOW - 1000,
       leader: 'n1',

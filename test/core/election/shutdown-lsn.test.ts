@@ -1,6 +1,6 @@
 /** n1 has switched over to n3, which cannot be promoted. n2 lacks the shutdown checkpoint and waits for n1. */
 import { describe, expect, it } from 'vitest';
-import { rememberUnmetFloor } from '../../../src/core/election/shutdown-lsn.ts';
+import { rememberUnmetShutdownLsn } from '../../../src/core/election/shutdown-lsn.ts';
 import type { Memory } from '../../../src/core/model/memory.ts';
 import type { ClusterView, Handover, Observation } from '../../../src/core/model/model.ts';
 import { type Case, itDecides, promotesTo } from '../decisions.ts';
@@ -80,7 +80,7 @@ describe('the wait for the former leader', () => {
   const seeing = (
     before: Memory['unmetFloor'],
     change?: Partial<ClusterView>,
-  ): Memory['unmetFloor'] => rememberUnmetFloor(before, { now: 2, cluster: view(change) });
+  ): Memory['unmetFloor'] => rememberUnmetShutdownLsn(before, { now: 2, cluster: view(change) });
 
   it('begins when a winner has given the key back', () => {
     expect(seeing(null, { handover: FLOOR })).toBeNull();
@@ -94,7 +94,7 @@ describe('the wait for the former leader', () => {
   });
 
   it('begins anew after a pause', () => {
-    expect(rememberUnmetFloor(first, { now: 2, cluster: view(), paused: true })).toBeNull();
+    expect(rememberUnmetShutdownLsn(first, { now: 2, cluster: view(), paused: true })).toBeNull();
   });
 
   it('ends with a promotion', () => {

@@ -2,15 +2,18 @@
 import { describe, expect, it } from 'vitest';
 import { decide } from '../../../src/core/decide.ts';
 import {
-  DISK_HEARD,
-  type DiskSilence,
+  DISK_RESPONSIVE,
+  type DiskUnresponsiveness,
   rememberDisk,
 } from '../../../src/core/memory/unresponsive.ts';
 import type { Observation, PostgresFacts } from '../../../src/core/model/model.ts';
 import { type Case, itDecides } from '../decisions.ts';
 import * as given from '../observations.ts';
 
-const hung = (change: Partial<Observation> = {}, said: Partial<DiskSilence> = {}): Observation =>
+const hung = (
+  change: Partial<Observation> = {},
+  said: Partial<DiskUnresponsiveness> = {},
+): Observation =>
   given.leader({
     postgres: given.running(given.primarySql(), { diskPendingSince: given.NOW - 31_000 }),
     memory: given.memory({
@@ -166,8 +169,11 @@ const primary = ([, pending, currentLsn]: Sample): PostgresFacts => ({
   ...given.running(given.primarySql({ currentLsn })),
   ...(pending === null ? {} : { diskPendingSince: pending }),
 });
-const after = (...looks: readonly Sample[]): DiskSilence =>
-  looks.reduce((before, sample) => rememberDisk(before, sample[0], primary(sample)), DISK_HEARD);
+const after = (...looks: readonly Sample[]): DiskUnresponsiveness =>
+  looks.reduce(
+    (before, sample) => rememberDisk(before, sample[0], primary(sample)),
+    DISK_RESPONSIVE,
+  );
 
 describe('the time that a disk is unresponsive', () => {
   it.each<[string, readonly Sample[], number | null, number]>([
@@ -238,6 +244,6 @@ describe('the time that a disk is unresponsive', () => {
       given.running(given.standbySql()),
       given.running(given.primarySql(), { sql: given.unknown('no answer') }),
     ])
-      expect(rememberDisk(before, 700, { ...facts, diskPendingSince: 200 })).toBe(DISK_HEARD);
+      expect(rememberDisk(before, 700, { ...facts, diskPendingSince: 200 })).toBe(DISK_RESPONSIVE);
   });
 });

@@ -3,7 +3,10 @@ import { describe, expect, it } from 'vitest';
 import { decide } from '../../../src/core/decide.ts';
 import type { CycleObservation } from '../../../src/core/memory/cycle.ts';
 import { newMemory, remember } from '../../../src/core/memory/memory.ts';
-import { HEARD, type Silence } from '../../../src/core/memory/unresponsive.ts';
+import {
+  SERVER_RESPONSIVE,
+  type ServerUnresponsiveness,
+} from '../../../src/core/memory/unresponsive.ts';
 import type { Memory } from '../../../src/core/model/memory.ts';
 import type { Observation, PostgresFacts } from '../../../src/core/model/model.ts';
 import { type Case, itDecides } from '../decisions.ts';
@@ -23,7 +26,7 @@ const other = (facts: PostgresFacts): PostgresFacts => ({
   postmaster: { kind: 'alive', pid: 101, startTicks: 2, adopted: false },
 });
 
-const silence = (change: Partial<Silence> = {}): Silence => ({
+const silence = (change: Partial<ServerUnresponsiveness> = {}): ServerUnresponsiveness => ({
   answeredBy: { pid: 100, startTicks: 1 },
   since: given.NOW - 31_000,
   lastAt: given.NOW,
@@ -32,7 +35,7 @@ const silence = (change: Partial<Silence> = {}): Silence => ({
 });
 const hung = (
   change: Partial<Observation> = {},
-  remembered: Partial<Silence> = {},
+  remembered: Partial<ServerUnresponsiveness> = {},
   memory: Partial<Memory> = {},
 ): Observation =>
   given.leader({
@@ -131,7 +134,7 @@ const cycle = (
   ended: null,
   ...change,
 });
-const after = (...looks: readonly CycleObservation[]): Silence =>
+const after = (...looks: readonly CycleObservation[]): ServerUnresponsiveness =>
   looks.reduce(remember, newMemory(0, { promotedHere: [], leaseId: null })).silence;
 
 describe('a hung server', () => {
@@ -201,7 +204,7 @@ describe('the time that a server is unresponsive', () => {
   });
 
   it('is none at first', () => {
-    expect(after()).toEqual(HEARD);
+    expect(after()).toEqual(SERVER_RESPONSIVE);
   });
 });
 

@@ -1,7 +1,7 @@
 /** A leader keeps its key while a job or its disk makes progress (rule S11). */
 import { expect, it } from 'vitest';
 import { decide } from '../../../src/core/decide.ts';
-import { DISK_HEARD, hungMs, rememberDisk } from '../../../src/core/memory/unresponsive.ts';
+import { DISK_RESPONSIVE, hungMs, rememberDisk } from '../../../src/core/memory/unresponsive.ts';
 import type { JobKind, JobState, PostgresFacts } from '../../../src/core/model/model.ts';
 import * as given from '../observations.ts';
 
@@ -46,7 +46,7 @@ it('one late answer after a long restart is no reason for a failover', () => {
 });
 
 it('an idle primary whose disk needs 3 s for each request has no hung disk', () => {
-  let disk = DISK_HEARD;
+  let disk = DISK_RESPONSIVE;
   for (let now = 0; now < 60_000; now += 1000) {
     const facts = given.running(given.primarySql(), { diskPendingSince: now - (now % 3000) });
     disk = rememberDisk(disk, now, facts);

@@ -1,7 +1,7 @@
 /** No primary runs while a required watchdog does not work. */
 import { describe, expect, it } from 'vitest';
 import { decide } from '../../../src/core/decide.ts';
-import { watchdogSeconds, watchdogUnfit } from '../../../src/core/model/watchdog.ts';
+import { watchdogSeconds, watchdogTimeoutProblem } from '../../../src/core/model/watchdog.ts';
 import { type Case, itDecides, stops } from '../decisions.ts';
 import * as given from '../observations.ts';
 
@@ -104,6 +104,6 @@ describe('the timeout of a watchdog', () => {
     [2000, 5000, false],
     [0, 3000, false],
   ])('%i ms with ttl %i leaves time to stop PostgreSQL in: %s', (timeoutMs, ttlMs, fits) => {
-    expect(watchdogUnfit(timeoutMs, ttlMs) === null).toBe(fits);
+    expect(watchdogTimeoutProblem(timeoutMs, ttlMs) === null).toBe(fits);
   });
 });

@@ -2,12 +2,12 @@
 import { expect, it } from 'vitest';
 import { decide } from '../../../src/core/decide.ts';
 import {
+  answerOfVanishedMember,
   COMING_BACK_MS,
   NO_MEMBERS,
   rememberMembers,
   vanishedMembers,
   withElected,
-  withoutKey,
 } from '../../../src/core/memory/former-members.ts';
 import type { ClusterView, PeerFacts } from '../../../src/core/model/model.ts';
 import * as given from '../observations.ts';
@@ -36,7 +36,8 @@ const members = { ...NO_MEMBERS, leader: { name: 'n1', apiUrl: 'one' }, led, rea
 
 it('a last leader without a key blocks the race while it is a primary, but never by its LSN', () => {
   const memory = { ...given.memory(), members, leaderlessSince: given.NOW };
-  const counted = (peer: PeerFacts): readonly PeerFacts[] => withoutKey(peer, memory, given.NOW);
+  const counted = (peer: PeerFacts): readonly PeerFacts[] =>
+    answerOfVanishedMember(peer, memory, given.NOW);
   const primary = given.peer('n1', 9000, { inRecovery: false });
   expect(counted(primary)).toEqual([primary]);
   const elected = { ...given.peer('n1', 9000), told: { leadsMs: 500 } };
@@ -52,11 +53,11 @@ it('a last leader without a key blocks the race while it is a primary, but never
 it('members whose keys vanished with the leader key briefly block the race by their LSN', () => {
   const memory = { ...given.memory(), members, leaderlessSince: given.NOW };
   const ahead = given.peer('n2', 9000);
-  expect(withoutKey(ahead, memory, given.NOW + COMING_BACK_MS - 1)).toEqual([ahead]);
-  expect(withoutKey(ahead, memory, given.NOW + COMING_BACK_MS)).toMatchObject([
+  expect(answerOfVanishedMember(ahead, memory, given.NOW + COMING_BACK_MS - 1)).toEqual([ahead]);
+  expect(answerOfVanishedMember(ahead, memory, given.NOW + COMING_BACK_MS)).toMatchObject([
     { name: 'n2', answer: { known: false } },
   ]);
-  expect(withoutKey(given.silent('n2'), memory, given.NOW)).toEqual([]);
+  expect(answerOfVanishedMember(given.silent('n2'), memory, given.NOW)).toEqual([]);
 });
 
 it('a member whose key vanished with the leader key is queried until there is a leader again', () => {

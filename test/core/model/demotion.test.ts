@@ -1,10 +1,14 @@
 /** The callback role `demoted`. */
 import { expect, it } from 'vitest';
 import { decide } from '../../../src/core/decide.ts';
-import { type Told, tell, tellDemotion } from '../../../src/core/model/events.ts';
+import {
+  type CallbackState,
+  demotionCallback,
+  nextCallback,
+} from '../../../src/core/model/events.ts';
 import * as given from '../observations.ts';
 
-const STOPPED: Told = { running: null, role: 'primary' };
+const STOPPED: CallbackState = { running: null, role: 'primary' };
 const failed = given.leader({
   postgres: given.stopped('in production'),
   memory: given.memory({
@@ -14,11 +18,11 @@ const failed = given.leader({
 });
 
 it('is reported once when a leader cannot start, and the next role follows it', () => {
-  const { told, event } = tellDemotion(STOPPED, decide(failed), failed);
+  const { callbackState: told, event } = demotionCallback(STOPPED, decide(failed), failed);
   expect(event).toEqual({ action: 'on_role_change', role: 'demoted' });
-  expect(tellDemotion(told, decide(failed), failed).event).toBeNull();
-  expect(tell(told, failed.postgres, null).event).toBeNull();
-  expect(tell(told, given.running(given.standbySql()), null).event).toEqual({
+  expect(demotionCallback(told, decide(failed), failed).event).toBeNull();
+  expect(nextCallback(told, failed.postgres, null).event).toBeNull();
+  expect(nextCallback(told, given.running(given.standbySql()), null).event).toEqual({
     action: 'on_role_change',
     role: 'replica',
   });
@@ -31,6 +35,8 @@ it('is not reported for a failover without a failed start, or for a member that 
     memory: given.memory({ lastRole: 'primary', primaryDownSince: given.NOW - 10 }),
   };
   expect(decide(seen).rule).toBe('lead.give-up');
-  expect(tellDemotion(STOPPED, decide(seen), seen).event).toBeNull();
-  expect(tellDemotion({ ...STOPPED, role: 'replica' }, decide(failed), failed).event).toBeNull();
+  expect(demotionCallback(STOPPED, decide(seen), seen).event).toBeNull();
+  expect(
+    demotionCallback({ ...STOPPED, role: 'replica' }, decide(failed), failed).event,
+  ).toBeNull();
 });

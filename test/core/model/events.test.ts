@@ -1,6 +1,6 @@
 /** Which PostgreSQL events trigger which callbacks (C-5.18). */
 import { expect, it } from 'vitest';
-import { TOLD_NOTHING, tell } from '../../../src/core/model/events.ts';
+import { INITIAL_CALLBACK_STATE, nextCallback } from '../../../src/core/model/events.ts';
 import type { JobState, PostgresFacts } from '../../../src/core/model/model.ts';
 import * as given from '../observations.ts';
 
@@ -42,11 +42,11 @@ it.each<[string, readonly Look[], readonly string[]]>([
     ['on_start primary'],
   ],
 ])('%s', (_what, looks, expected) => {
-  let told = TOLD_NOTHING;
+  let told = INITIAL_CALLBACK_STATE;
   const events: string[] = [];
   for (const [facts, job = null] of looks) {
-    const next = tell(told, facts, job);
-    told = next.told;
+    const next = nextCallback(told, facts, job);
+    told = next.callbackState;
     if (next.event !== null) events.push(`${next.event.action} ${next.event.role}`);
   }
   expect(events).toEqual(expected);

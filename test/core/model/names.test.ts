@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { remember } from '../../../src/core/memory/memory.ts';
 import type { Member } from '../../../src/core/model/model.ts';
 import { applicationName, nameKey, slotName } from '../../../src/core/model/names.ts';
-import { vouched } from '../../../src/core/sync/eligibility.ts';
+import { syncEligibility } from '../../../src/core/sync/eligibility.ts';
 import { parseRequirement } from '../../../src/core/sync/quorum.ts';
 import { parseConninfo, primaryConninfo } from '../../../src/postgres/sql/conninfo.ts';
 import * as given from '../observations.ts';
@@ -64,7 +64,7 @@ it('does not confuse two members whose names have the same prefix', () => {
     settings: given.settings({ synchronousMode: 'on' }),
     cluster: { sync: named([LONG]) },
   };
-  expect([LONG, OTHER].map((name) => vouched(name, view))).toEqual(['alone', 'no']);
+  expect([LONG, OTHER].map((name) => syncEligibility(name, view))).toEqual(['alone', 'no']);
   expect(
     parseRequirement(`2 ("${applicationName(LONG)}","${applicationName(OTHER)}")`)?.count,
   ).toBe(2);

@@ -8,7 +8,7 @@ import type {
   Observation,
   UpstreamFacts,
 } from '../../../src/core/model/model.ts';
-import { rememberParted } from '../../../src/core/replica/compare-wal.ts';
+import { rememberDivergence } from '../../../src/core/replica/compare-wal.ts';
 import * as given from '../observations.ts';
 
 /** n2 is stopped, after it ran as a second primary beside n1 on the same timeline. */
@@ -22,7 +22,7 @@ const beside = (
       change === null ? given.unknown('n1: no answer') : given.known(given.upstream(change)),
     memory: given.memory({ parted }),
   });
-const FOUND = rememberParted(beside({ sameWal: false }));
+const FOUND = rememberDivergence(beside({ sameWal: false }));
 
 test('divergence on the same timeline is remembered until the WAL matches or the data is replaced', () => {
   expect(FOUND).toEqual({
@@ -31,8 +31,8 @@ test('divergence on the same timeline is remembered until the WAL matches or the
   });
   // The leader does not answer, is still a standby, or has removed that WAL.
   for (const change of [null, { inRecovery: true }, {}])
-    expect(rememberParted(beside(change, FOUND))).toEqual(FOUND);
-  expect(rememberParted(beside({ sameWal: true }, FOUND))).toBeNull();
+    expect(rememberDivergence(beside(change, FOUND))).toEqual(FOUND);
+  expect(rememberDivergence(beside({ sameWal: true }, FOUND))).toBeNull();
   const look = { ...beside(null, FOUND), ended: given.ended('clone', true) };
   expect(remember(look.memory, look).parted).toBeNull();
   expect(remember(look.memory, { ...look, ended: null }).parted).toEqual(FOUND);
@@ -40,8 +40,8 @@ test('divergence on the same timeline is remembered until the WAL matches or the
 
 test('a leader with the data of another cluster, as after pg_upgrade in pause, proves no divergence', () => {
   const other = { systemIdentifier: '7000000000000000009', sameWal: false };
-  expect(rememberParted(beside(other))).toBeNull();
-  expect(rememberParted(beside({ ...other, sameWal: true }, FOUND))).toEqual(FOUND);
+  expect(rememberDivergence(beside(other))).toBeNull();
+  expect(rememberDivergence(beside({ ...other, sameWal: true }, FOUND))).toEqual(FOUND);
 });
 
 test('a copy or a backup that replaces diverged data is not barred', () => {
@@ -123,7 +123,7 @@ test('a primary on the timeline of its leader has diverged, even if the leader n
   ) => {
     const timelines = { claims: [[claim, 'n1']], modRevision: 9 } as const;
     const members = [given.member('n1', { role: 'primary', timeline: 1, ...change })];
-    return rememberParted({
+    return rememberDivergence({
       ...beside(null),
       postgres: given.running(given.primarySql()),
       cluster: given.known(given.cluster({ members, timelines })),

@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import type { ClusterView, SlotFacts, SqlFacts } from '../../../src/core/model/model.ts';
 import type { Settings, Tags } from '../../../src/core/model/settings.ts';
 import { type Situation, situation } from '../../../src/core/situation.ts';
-import { copyingSlots } from '../../../src/core/slots/copy-restart.ts';
+import { slotCopyRules } from '../../../src/core/slots/copy-restart.ts';
 import {
   cascadeSlots,
   firstSlots,
@@ -85,7 +85,7 @@ it.each<[string, Scene, string | undefined]>([
   ['a synchronous standby before its turn', SYNCHRONOUS, undefined],
   ['a synchronous standby in its turn', { ...SYNCHRONOUS, waitedMs: 2000 }, 'withdraw'],
 ])('restart for a copy: %s', (_what, scene, step) => {
-  expect(copyingSlots[0]?.(standby(scene))?.steps[0]?.do).toBe(step);
+  expect(slotCopyRules[0]?.(standby(scene))?.steps[0]?.do).toBe(step);
 });
 
 it.each<[string, Partial<SlotFacts>, Scene, boolean]>([

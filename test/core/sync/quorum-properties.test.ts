@@ -7,18 +7,18 @@
 import { describe, expect, it } from 'vitest';
 import {
   formatRequirement,
-  inherited,
-  keeps,
-  mayPromise,
-  NO_PROMISE,
+  inheritedGuarantee,
+  mayGuarantee,
+  NO_GUARANTEE,
   NO_REQUIREMENT,
   nextStep,
-  type Promised,
   parseRequirement,
   type Requirement,
   requirementOf,
-  samePromise,
+  type SyncGuarantee,
+  sameGuarantee,
   sameRequirement,
+  upholdsGuarantee,
 } from '../../../src/core/sync/quorum.ts';
 import { fc, runs } from '../../e2e/fuzz/draws.ts';
 
@@ -63,7 +63,7 @@ const event: fc.Arbitrary<Event> = fc.oneof(
 /** Commits are numbered. `flushed` holds the last commit that each member has. */
 class Model {
   leader = 'a';
-  promised: Promised = NO_PROMISE;
+  promised: SyncGuarantee = NO_GUARANTEE;
   /** The setting in the file, and earlier ones that some processes may still apply. */
   required: Requirement = NO_REQUIREMENT;
   older: Requirement[] = [];
@@ -72,8 +72,8 @@ class Model {
   written = 0;
   acknowledged = 0;
   flushed = new Map<string, number>([...NAMES, 'a'].map((name) => [name, 0]));
-  wanted: { promised: Promised; required: Requirement } = {
-    promised: NO_PROMISE,
+  wanted: { promised: SyncGuarantee; required: Requirement } = {
+    promised: NO_GUARANTEE,
     required: NO_REQUIREMENT,
   };
   readonly quorumMode: boolean;
@@ -158,7 +158,7 @@ class Model {
     if (name === this.leader || !electorate.includes(name)) return;
     const votes = voters.filter((one) => one !== name && this.at(one) <= this.at(name)).length;
     if (votes < quorum) return;
-    const next = inherited({ ...this.promised, leader: this.leader }, name);
+    const next = inheritedGuarantee({ ...this.promised, leader: this.leader }, name);
     this.flushed.set(this.leader, this.written);
     this.written = this.at(name);
     for (const [one, position] of this.flushed)
@@ -209,7 +209,7 @@ describe('the guarantee, under any order of events', () => {
           for (const name of NAMES) model.happen({ kind: 'flush', name });
         }
         expect(model.step()).toEqual({ do: 'nothing' });
-        expect(samePromise(model.promised, model.wanted.promised)).toBe(true);
+        expect(sameGuarantee(model.promised, model.wanted.promised)).toBe(true);
         expect(sameRequirement(model.required, model.wanted.required)).toBe(true);
       }),
       { numRuns: runs(1000) },
@@ -237,7 +237,7 @@ describe('the guarantee, under any order of events', () => {
         const model = new Model(quorumMode);
         for (const one of events) {
           model.happen(one);
-          expect(keeps(model.required, model.promised)).toBe(true);
+          expect(upholdsGuarantee(model.required, model.promised)).toBe(true);
         }
       }),
       { numRuns: runs(1000) },
@@ -288,8 +288,8 @@ describe('synchronous_standby_names', () => {
   it('guarantees nothing new on a requirement that is not known to be in force', () => {
     const next = { voters: ['b'], quorum: 0 };
     const required = { count: 1, names: ['b'] };
-    expect(mayPromise(next, NO_PROMISE, required, ['b'])).toBe(true);
-    expect(mayPromise(next, NO_PROMISE, null, ['b'])).toBe(false);
-    expect(mayPromise(next, NO_PROMISE, required, [])).toBe(false);
+    expect(mayGuarantee(next, NO_GUARANTEE, required, ['b'])).toBe(true);
+    expect(mayGuarantee(next, NO_GUARANTEE, null, ['b'])).toBe(false);
+    expect(mayGuarantee(next, NO_GUARANTEE, required, [])).toBe(false);
   });
 });

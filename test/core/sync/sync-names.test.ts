@@ -1,7 +1,7 @@
 /** Names that do not survive `/sync` or synchronous_standby_names. */
 import { expect, it } from 'vitest';
 import { slotName } from '../../../src/core/model/names.ts';
-import { inherited, PLACEHOLDER } from '../../../src/core/sync/quorum.ts';
+import { inheritedGuarantee, PLACEHOLDER } from '../../../src/core/sync/quorum.ts';
 import { syncNameWarnings } from '../../../src/core/sync/standbys.ts';
 import * as given from '../observations.ts';
 import { done, leading, named, sender } from './synchronous-scenes.ts';
@@ -23,5 +23,5 @@ it.each([['db,3'], ['*'], [' n3'], ['n3 '], [PLACEHOLDER], ['x'.repeat(64)], ['d
 
 it('a former leader of such a name is not written to /sync by its successor', () => {
   const before = { leader: 'n4,n5', voters: ['n2', 'n3'], quorum: 0 };
-  expect(inherited(before, 'n2')).toEqual({ voters: ['n3'], quorum: 0 });
+  expect(inheritedGuarantee(before, 'n2')).toEqual({ voters: ['n3'], quorum: 0 });
 });

@@ -5,7 +5,7 @@ import type {
   Member,
   Observation,
   SqlFacts,
-  TimelineClaims,
+  TimelineReservations,
 } from '../../../src/core/model/model.ts';
 import type { Settings } from '../../../src/core/model/settings.ts';
 import { PLACEHOLDER } from '../../../src/core/sync/quorum.ts';
@@ -32,7 +32,7 @@ describe('before a promotion', () => {
     sync: ClusterView['sync'],
     settings: Partial<Settings>,
     others: readonly Member[] = members(),
-    claims: TimelineClaims['claims'] = [
+    claims: TimelineReservations['claims'] = [
       [1, 'n1'],
       [2, 'n2'],
     ],

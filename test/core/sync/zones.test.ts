@@ -5,10 +5,10 @@ import type { Member } from '../../../src/core/model/model.ts';
 import type { Settings } from '../../../src/core/model/settings.ts';
 import { parseTags } from '../../../src/core/model/tags.ts';
 import {
-  keeps,
   parseRequirement,
   type Requirement,
   requirementOf,
+  upholdsGuarantee,
 } from '../../../src/core/sync/quorum.ts';
 import { requireOneOf } from '../../../src/core/sync/zones.ts';
 import { Random } from '../../sim/random.ts';
@@ -179,7 +179,7 @@ describe('with random zones, tags and settings', () => {
         const survivors = promised.voters.filter((name) => remote.includes(name));
         expect(localOf(required, remote), `seed ${seed}`).toBeLessThan(required.count);
         expect(survivors.length, `seed ${seed}`).toBeGreaterThan(promised.quorum);
-        expect(keeps(required, promised), `seed ${seed}`).toBe(true);
+        expect(upholdsGuarantee(required, promised), `seed ${seed}`).toBe(true);
       };
       let state = settle(scene(zones));
       for (let change = 0; change < 8; change += 1) {
@@ -218,7 +218,7 @@ describe('with random zones, tags and settings', () => {
       const required = requireOneOf(remote, requirementOf(promised));
       expect(localOf(required, remote)).toBeLessThan(required.count);
       expect(required.names.length).toBeGreaterThanOrEqual(required.count);
-      expect(keeps(required, promised)).toBe(true);
+      expect(upholdsGuarantee(required, promised)).toBe(true);
     }
   });
 });

@@ -4,7 +4,7 @@ import { decide } from '../../../src/core/decide.ts';
 import { remember } from '../../../src/core/memory/memory.ts';
 import type { Memory } from '../../../src/core/model/memory.ts';
 import type { ClusterView, Member, Observation } from '../../../src/core/model/model.ts';
-import { rememberParted } from '../../../src/core/replica/compare-wal.ts';
+import { rememberDivergence } from '../../../src/core/replica/compare-wal.ts';
 import * as given from '../observations.ts';
 
 /** n2 runs as a primary on timeline 2, and n1 leads. */
@@ -15,7 +15,7 @@ function finds(
 ): Memory['parted'] {
   const members = [given.member('n1', { role: 'primary', timeline: 1, ...leader })];
   const timelines = { claims: [[claim, 'n3']], modRevision: 9 } as const;
-  return rememberParted(
+  return rememberDivergence(
     given.replica({
       postgres: given.running(given.primarySql({ timeline: 2 })),
       cluster: given.known(given.cluster({ members, timelines })),
@@ -42,7 +42,7 @@ test('a primary that may have been elected does not count as promoted manually',
 
 describe('stopped, and compared with a leader', () => {
   const compared = (upstream: Parameters<typeof given.upstream>[0]): Memory['parted'] =>
-    rememberParted(
+    rememberDivergence(
       given.replica({
         postgres: {
           ...given.stopped('in production'),

@@ -2,16 +2,16 @@
 import { describe, expect, it } from 'vitest';
 import { remember } from '../../../src/core/memory/memory.ts';
 import type { Memory } from '../../../src/core/model/memory.ts';
-import type { PostgresFacts, TimelineClaims } from '../../../src/core/model/model.ts';
+import type { PostgresFacts, TimelineReservations } from '../../../src/core/model/model.ts';
 import {
   knownElections,
-  rememberClaim,
   rememberOwner,
+  rememberReservation,
 } from '../../../src/core/timeline/timeline-owner.ts';
 import { itDecides, stops } from '../decisions.ts';
 import * as given from '../observations.ts';
 
-const claimed = (...claims: [number, string][]): { timelines: TimelineClaims } => ({
+const claimed = (...claims: [number, string][]): { timelines: TimelineReservations } => ({
   timelines: { claims, modRevision: 9 },
 });
 const onTwo = (streams: boolean) =>
@@ -51,17 +51,17 @@ describe('the owner of the local timeline', () => {
     const absent = given.stopped('in production', { dataDirectory: { kind: 'absent' } });
     expect(after(absent)).toBeNull();
     expect(
-      rememberClaim({ timeline: 7, leader: 'n1' }, { ...look('n3'), postgres: absent }),
+      rememberReservation({ timeline: 7, leader: 'n1' }, { ...look('n3'), postgres: absent }),
     ).toEqual({ timeline: 2, leader: 'n3' });
   });
 
   it('is the last member elected before an etcd outage during which the server reached it', () => {
-    const claim = rememberClaim(null, look('n1'));
+    const claim = rememberReservation(null, look('n1'));
     const outage = { ...look('n1'), cluster: given.unknown('no answer in time') };
-    expect(rememberClaim(claim, outage)).toBe(claim);
+    expect(rememberReservation(claim, outage)).toBe(claim);
     for (const claims of [{ timelines: null }, claimed([1, 'n2'])]) {
       const restored = { ...look('n1'), cluster: given.known(given.cluster(claims)) };
-      expect(rememberClaim(claim, restored)).toBe(claim);
+      expect(rememberReservation(claim, restored)).toBe(claim);
       expect(rememberOwner(null, claim, restored)).toBe(claim);
     }
     const known = knownElections(given.memory({ promotedHere: [1], claim }));

@@ -19,7 +19,7 @@ function campaign(handover: typeof MARKER | null): Promise<void> {
       campaign: takeKey,
       facts: () => given.ownLease('n2'),
     },
-    nodeState: { leading: async () => undefined },
+    nodeState: { recordLease: async () => undefined },
     measures: { elected: () => undefined },
     log: () => undefined,
   } as unknown as ActOptions;

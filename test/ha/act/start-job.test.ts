@@ -140,7 +140,7 @@ async function done(
         if (recordMs > limitMs) throw new TimeoutError('no answer');
         record = postmaster;
       },
-      notAsked: note('not asked', undefined),
+      promotionNotRequested: note('not asked', undefined),
       forgetPromotions: async () => undefined,
     },
     requests: {

@@ -92,7 +92,7 @@ describe('D39: letting clients in', () => {
     let works = false;
     const acting = new Act({
       postgres: {
-        openDoor: async () => {
+        openClientGate: async () => {
           if (!works) throw new Error('pg_hba.conf, line 3');
         },
       },

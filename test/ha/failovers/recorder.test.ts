@@ -20,7 +20,7 @@ async function start(copy = JSON.stringify({ stored: STORED, timelines: [] })) {
   const clock = new RealClock();
   let revision = 0;
   const put = (value: string) =>
-    key.hear([{ key: keys.failovers, value, modRevision: ++revision }]);
+    key.onWatchEvents([{ key: keys.failovers, value, modRevision: ++revision }]);
   const transact = vi.fn<KeyValueStore['transact']>(async (_, operations) => {
     for (const operation of operations) if ('put' in operation) put(operation.value);
     return { clusterId: '1', revision, raftTerm: 1, succeeded: true, reads: [] };

@@ -64,7 +64,7 @@ function member({ promised, leader, readAgo }: Given): Failsafe {
     nodeState: {
       boot: 'this',
       node: { promotedHere: [], promotionAsked: null, leaseId: null, promise },
-      promised: async () => undefined,
+      recordFailsafePromise: async () => undefined,
     } as unknown as NodeState,
     lease: { facts: () => ({ holdsLeaderKey: false }), campaigning: false } as LeaseKeeper,
     settings: () => ({ failsafeMode: true, ttlMs: TTL }) as Settings,

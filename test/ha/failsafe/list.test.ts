@@ -8,24 +8,24 @@ const [n1, n2, n3] = ['http://n1/patroni', 'http://n2/patroni', 'http://n3/patro
 it('is what was read, and whatever was written since and may have taken effect', () => {
   const clock = new ManualClock();
   const list = new FailsafeList(clock);
-  expect(list.whom(null)).toBeNull();
-  expect(list.whom({ n1, n2 })).toEqual({ n1, n2 });
+  expect(list.membersToAsk(null)).toBeNull();
+  expect(list.membersToAsk({ n1, n2 })).toEqual({ n1, n2 });
   // Its own write has not been read back yet, or its answer never came.
   list.writing({ n1, n3 });
-  expect(list.whom({ n1, n2 })).toEqual({ n1, n2, n3 });
-  expect(list.whom(null)).toEqual({ n1, n3 });
+  expect(list.membersToAsk({ n1, n2 })).toEqual({ n1, n2, n3 });
+  expect(list.membersToAsk(null)).toEqual({ n1, n3 });
   // An older write may still be on its way.
   clock.advance(1000);
   list.writing({ n1, n2 });
-  expect(list.whom({ n1, n2 })).toEqual({ n1, n2, n3 });
+  expect(list.membersToAsk({ n1, n2 })).toEqual({ n1, n2, n3 });
   clock.advance(29_500);
-  expect(list.whom({ n1, n2 })).toEqual({ n1, n2 });
+  expect(list.membersToAsk({ n1, n2 })).toEqual({ n1, n2 });
   // A confirmed list counts until etcd confirms another.
   list.wrote({ n1, n3 });
   clock.advance(60_000);
-  expect(list.whom(null)).toEqual({ n1, n2, n3 });
+  expect(list.membersToAsk(null)).toEqual({ n1, n2, n3 });
   list.wrote({ n1, n2 });
   // The last written list never expires.
   clock.advance(100_000);
-  expect(list.whom(null)).toEqual({ n1, n2 });
+  expect(list.membersToAsk(null)).toEqual({ n1, n2 });
 });

@@ -1,7 +1,7 @@
 /** A failsafe promise binds for as long as the leader may rely on it, also across restarts. */
 import { describe, expect, it } from 'vitest';
 import type { PromiseRecord } from '../../../src/core/model/node-record.ts';
-import { Promises } from '../../../src/ha/failsafe/promises.ts';
+import { FailsafePromises } from '../../../src/ha/failsafe/promises.ts';
 import { ManualClock } from '../../store/manual-clock.ts';
 
 const BOOT = 'this start';
@@ -11,7 +11,7 @@ function member(clock: ManualClock, kept: PromiseRecord | null = null) {
   const saved: PromiseRecord[] = [];
   const hints: string[] = [];
   let broken = false;
-  const promises = new Promises(
+  const promises = new FailsafePromises(
     {
       clock,
       boot: BOOT,

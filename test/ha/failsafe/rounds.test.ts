@@ -1,6 +1,6 @@
 /** A leader continues without etcd only while every other member agrees (rule S1). */
 import { beforeEach, describe, expect, it } from 'vitest';
-import { type FailsafeSituation, Rounds } from '../../../src/ha/failsafe/rounds.ts';
+import { FailsafeRounds, type FailsafeSituation } from '../../../src/ha/failsafe/rounds.ts';
 import type { FailsafeAnswer } from '../../../src/peers/peers.ts';
 import { ManualClock } from '../../store/manual-clock.ts';
 
@@ -27,7 +27,7 @@ let vouched: number[];
 let said: string[];
 let takesMs: number;
 let leads: typeof leadership | null;
-let rounds: Rounds;
+let rounds: FailsafeRounds;
 
 beforeEach(() => {
   clock = new ManualClock();
@@ -35,7 +35,7 @@ beforeEach(() => {
   situation = { allowed: true, ttlMs: 6000, timeoutMs: 1000, list, slots: { n1: 500, n2: 100 } };
   answers = [agrees('n2', 400), agrees('n3')];
   [asked, vouched, said, takesMs, leads] = [[], [], [], 0, leadership];
-  rounds = new Rounds({
+  rounds = new FailsafeRounds({
     clock,
     name: 'n1',
     connUrl: 'postgres://n1:5432/postgres',
@@ -51,7 +51,7 @@ beforeEach(() => {
       get leadership() {
         return leads;
       },
-      vouched: (sentAt, by, promisedMs) => {
+      extendByFailsafe: (sentAt, by, promisedMs) => {
         expect([by, promisedMs]).toEqual([leadership, 6000]);
         vouched.push(sentAt);
       },
@@ -97,7 +97,7 @@ describe('a round', () => {
     rounds.missed();
     await pass(2500);
     expect(asked).toHaveLength(3);
-    rounds.over();
+    rounds.stopRounds();
     expect(rounds.active).toBe(false);
     await pass(3000);
     expect(asked).toHaveLength(3);

@@ -33,7 +33,7 @@ function scene() {
 
 it('a lease that is granted late does not replace the one that holds the key', async () => {
   const { client, keeper, pass } = scene();
-  keeper.begin(3000, 1000, null);
+  keeper.startRenewals(3000, 1000, null);
   await pass(50);
   client.fault = (call) => (call === 'keepAlive' ? 'refused connection' : null);
   await pass(6000);
@@ -43,21 +43,21 @@ it('a lease that is granted late does not replace the one that holds the key', a
   expect(keeper.facts().leaseId).toBeNull();
   client.fault = () => null;
   client.latencyMs = 400;
-  keeper.hurry();
+  keeper.renewNow();
   await pass(10);
   client.latencyMs = 50;
   await pass(2000);
   const result = await campaign;
   expect(result.won).toBe(true);
   expect(keeper.facts().leaseId).toBe(result.won ? result.leadership.leaseId : '');
-  await keeper.end();
+  await keeper.stopRenewals();
 });
 
 it.each([0, 50, 100, 150, 200, 250, 300, 350, 400])(
   'a new ttl %i ms after the leader key was asked for does not part it from its lease',
   async (afterMs) => {
     const { etcd, client, keeper, pass } = scene();
-    keeper.begin(3000, 1000, null);
+    keeper.startRenewals(3000, 1000, null);
     await pass(50);
     client.latencyMs = 50;
     const campaign = keeper.campaign(1, 0);
@@ -73,6 +73,6 @@ it.each([0, 50, 100, 150, 200, 250, 300, 350, 400])(
     const leaseId = leader?.leaseId ?? '';
     expect(keeper.facts()).toMatchObject({ holdsLeaderKey: true, leaseId });
     expect(etcd.ttlOf(leaseId)).toBe(6);
-    await keeper.end();
+    await keeper.stopRenewals();
   },
 );

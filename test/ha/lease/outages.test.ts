@@ -48,7 +48,7 @@ async function survives(
     }
     return true;
   };
-  keeper.begin(ttlMs, retryTimeoutMs, null);
+  keeper.startRenewals(ttlMs, retryTimeoutMs, null);
   await pass(STEP_MS);
   const campaign = keeper.campaign(1, 0);
   await pass(100 + after);

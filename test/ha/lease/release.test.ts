@@ -44,7 +44,7 @@ beforeEach(async () => {
     onSettled: () => undefined,
     onMove: () => undefined,
   });
-  keeper.begin(TTL_MS, 1000, null);
+  keeper.startRenewals(TTL_MS, 1000, null);
   await pass(50);
   const campaign = keeper.campaign(1, 0);
   await pass(100);
@@ -103,7 +103,7 @@ it('is released by the next try, though the key was moved meanwhile', async () =
   await unanswered();
   client.fault = () => null;
   client.latencyMs = 50;
-  keeper.hurry();
+  keeper.renewNow();
   await pass(50);
   const again = keeper.resign(MARKER, null);
   await pass(1000);

@@ -53,7 +53,7 @@ beforeEach(async () => {
     onSettled: () => events.push('settled'),
     onMove: () => undefined,
   });
-  keeper.begin(TTL_MS, 1000, null);
+  keeper.startRenewals(TTL_MS, 1000, null);
   await pass(50);
 });
 
@@ -151,7 +151,7 @@ describe('the lease keeper', () => {
   it('ignores a renewal whose reply arrives after it resigned', async () => {
     await lead();
     client.latencyMs = 400;
-    keeper.hurry();
+    keeper.renewNow();
     await pass(50);
     const resigning = keeper.resign(
       { leader: 'n1', floorLsn: 10, timeline: 1, candidate: null },
@@ -318,7 +318,7 @@ describe('the lease keeper', () => {
       client.keepAlive = keepAlive;
       return { ...(await keepAlive(...call)), ttlSeconds: 0 };
     };
-    keeper.hurry();
+    keeper.renewNow();
     await pass(100);
     const campaign = keeper.campaign(1, 0);
     await pass(4000);
@@ -350,12 +350,12 @@ describe('the lease keeper', () => {
       client.fault = () => 'refused connection';
       await pass(1000);
       const sentAt = clock.now();
-      keeper.vouched(sentAt, ours(), 2 * TTL_MS);
+      keeper.extendByFailsafe(sentAt, ours(), 2 * TTL_MS);
       expect(keeper.facts().deadline).toBe(sentAt + TTL_MS - 50);
       expect(deadlines.at(-1)).toBe(sentAt + TTL_MS - 50);
-      keeper.vouched(sentAt + 500, ours(), TTL_MS - 1000);
+      keeper.extendByFailsafe(sentAt + 500, ours(), TTL_MS - 1000);
       // An older or shorter promise does not shorten the deadline.
-      keeper.vouched(sentAt - 500, ours(), TTL_MS);
+      keeper.extendByFailsafe(sentAt - 500, ours(), TTL_MS);
       expect(keeper.facts().deadline).toBe(sentAt + TTL_MS - 50);
     });
 
@@ -364,10 +364,10 @@ describe('the lease keeper', () => {
       const { deadline } = keeper.facts();
       client.fault = () => 'refused connection';
       await pass(100);
-      keeper.vouched(clock.now(), { ...ours(), modRevision: 1 }, TTL_MS);
+      keeper.extendByFailsafe(clock.now(), { ...ours(), modRevision: 1 }, TTL_MS);
       expect(keeper.facts().deadline).toBe(deadline);
       await pass(TTL_MS + 1000);
-      keeper.vouched(clock.now(), ours(), TTL_MS);
+      keeper.extendByFailsafe(clock.now(), ours(), TTL_MS);
       expect(keeper.facts().deadline).toBe(deadline);
     });
   });
@@ -388,7 +388,7 @@ describe('the lease keeper', () => {
       onSettled: () => undefined,
       onMove: () => undefined,
     });
-    started.begin(TTL_MS, 1000, clock.now() + 1000);
+    started.startRenewals(TTL_MS, 1000, clock.now() + 1000);
     expect(deadlines.at(-1)).toBe(clock.now() + 1000);
     expect(started.facts().deadline).toBe(clock.now() + 1000);
   });

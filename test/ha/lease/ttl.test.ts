@@ -36,7 +36,7 @@ async function begun(ttlMs: number, graceUntil: number | null): Promise<LeaseKee
     onSettled: () => undefined,
     onMove: (from, to) => moves.push([leaderKey()?.leaseId, from, to]),
   });
-  keeper.begin(ttlMs, 1000, graceUntil);
+  keeper.startRenewals(ttlMs, 1000, graceUntil);
   await pass(50);
   return keeper;
 }
@@ -168,7 +168,7 @@ describe('a ttl that is lowered from 30 s to 5 s', () => {
     const change = keeper.configure(5000, 1000).catch((error: unknown) => error);
     for (let second = 0; second < 9; second += 1) {
       await pass(1000);
-      if (keeper.leadership !== null) keeper.vouched(clock.now(), keeper.leadership, 5000);
+      if (keeper.leadership !== null) keeper.extendByFailsafe(clock.now(), keeper.leadership, 5000);
     }
     expect(await change).toBeInstanceOf(StoreUnavailable);
     client.fault = () => null;

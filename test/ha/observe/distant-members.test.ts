@@ -1,6 +1,6 @@
 /** Members without a key get more time to answer where the network is slow. */
 import { expect, it } from 'vitest';
-import { complete, type Sources } from '../../../src/ha/observe/observe.ts';
+import { completeObservation, type Sources } from '../../../src/ha/observe/observe.ts';
 import * as given from '../../core/observations.ts';
 import { ManualClock } from '../../store/manual-clock.ts';
 
@@ -18,6 +18,6 @@ it.each([
   const now = clock.now();
   const cluster = given.known(given.cluster({ leader: null }));
   const seen = { since: now - cycleMs, now, cluster, postgres: given.running(given.standbySql()) };
-  await complete({ clock, peers: { ask } } as unknown as Sources, seen, given.leader());
+  await completeObservation({ clock, peers: { ask } } as unknown as Sources, seen, given.leader());
   expect(limits).toEqual([2000, limitMs]);
 });

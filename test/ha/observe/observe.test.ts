@@ -10,7 +10,11 @@ import type {
   PostgresFacts,
 } from '../../../src/core/model/model.ts';
 import type { Settings } from '../../../src/core/model/settings.ts';
-import { complete, look, type Sources } from '../../../src/ha/observe/observe.ts';
+import {
+  beginObservation,
+  completeObservation,
+  type Sources,
+} from '../../../src/ha/observe/observe.ts';
 import type { LeaseLife } from '../../../src/store/store.ts';
 import * as given from '../../core/observations.ts';
 import { ManualClock } from '../../store/manual-clock.ts';
@@ -50,7 +54,7 @@ async function asked(
   } as unknown as Sources;
   const now = clock.now();
   const seen = { since: now, now, cluster: given.known(cluster), postgres };
-  await complete(sources, seen, {
+  await completeObservation(sources, seen, {
     name: 'n2',
     settings: given.settings({ synchronousMode }),
     lease: given.ownLease('n2'),
@@ -197,7 +201,11 @@ it('a daemon that was frozen asks its peers again, as an unresponsive one may be
   const sources = { clock, store: { leaseRemaining }, postgres: {}, peers: { ask } };
   const cluster = given.known(given.leaderless());
   const seen = { since: 0, now: 0, cluster, postgres: standby };
-  const { peers } = await complete(sources as unknown as Sources, seen, given.contender());
+  const { peers } = await completeObservation(
+    sources as unknown as Sources,
+    seen,
+    given.contender(),
+  );
   expect([asked, peers]).toEqual([2, [given.peer('n3', 9000)]]);
 });
 
@@ -210,7 +218,7 @@ it('a daemon that was frozen during the observation reads etcd again', async () 
     return standby;
   };
   const sources = { clock, store: { read }, postgres: { observe } } as unknown as Sources;
-  const { cluster } = await look(sources, given.settings());
+  const { cluster } = await beginObservation(sources, given.settings());
   expect(cluster).toEqual(given.known(given.cluster()));
 });
 
@@ -254,7 +262,7 @@ it.each([
   const cluster = given.known(given.cluster({ members }));
   const seen = { since: 0, now: 0, cluster, postgres: standby };
   const memory = given.memory({ lastRole: 'replica', notStreamingSince: 0 });
-  await complete(sources, seen, given.replica({ memory }));
+  await completeObservation(sources, seen, given.replica({ memory }));
   expect(asked.map((how) => how?.keepMs)).toEqual([expected]);
 });
 
@@ -274,7 +282,7 @@ it.each([
     };
     const leaderAnswers = { name: 'n1', at: sources.clock.now(), forMs };
     const memory = given.memory({ lastRole: 'replica', notStreamingSince: 0, leaderAnswers });
-    await complete(sources, seen, given.replica({ memory }));
+    await completeObservation(sources, seen, given.replica({ memory }));
     expect(asked.map((how) => how?.walAt)).toEqual([expected]);
   },
 );
@@ -286,7 +294,7 @@ it('a reinitialization of an empty data directory has its source asked too (S7)'
   const request = { do: 'reinitialize', id: 1, force: true, fromLeader: false } as const;
   const cancelled = given.ended('clone', false, given.copyOf('n1'), 'the clone was cancelled');
   const frame = given.replica({ request, job: cancelled });
-  const observation = await complete(sources, seen, frame);
+  const observation = await completeObservation(sources, seen, frame);
   expect(observation.upstream.known).toBe(true);
   expect(decide(observation).steps).toMatchObject([
     { do: 'startJob', job: { kind: 'reinitialize' } },
@@ -309,7 +317,7 @@ it('a reinitialize request waits for the leader despite a hint', async () => {
   const seen = { since: 0, now: 0, cluster: given.known(given.cluster()), postgres: standby };
   const request = { do: 'reinitialize', id: 1, force: false, fromLeader: false } as const;
   const frame = given.replica({ request });
-  const found = await complete(sources as unknown as Sources, seen, frame, news.signal);
+  const found = await completeObservation(sources as unknown as Sources, seen, frame, news.signal);
   expect(found.upstream.known).toBe(true);
 });
 
@@ -323,7 +331,7 @@ it('a hint ends the wait for an unresponsive leader, whose key may have expired'
   const seen = { since: 0, now: 0, cluster: given.known(given.cluster()), postgres: standby };
   const memory = given.memory({ lastRole: 'replica', notStreamingSince: 0 });
   const frame = given.replica({ memory });
-  const found = await complete(sources as unknown as Sources, seen, frame, news.signal);
+  const found = await completeObservation(sources as unknown as Sources, seen, frame, news.signal);
   expect(found.upstream).toEqual(given.unknown('not waited for: changed: leader', 'abandoned'));
 });
 
@@ -341,7 +349,7 @@ it.each([
   const sources = { clock, postgres: { askUpstream, history, observe: async () => postgres } };
   const seen = { since: 0, now: 0, cluster: given.known(given.cluster()), postgres };
   const news = AbortSignal.abort('a lease was granted');
-  const found = complete(sources as unknown as Sources, seen, given.replica(), news);
+  const found = completeObservation(sources as unknown as Sources, seen, given.replica(), news);
   await asked.promise;
   await clock.advance(100);
   expect((await found).upstream.known).toBe(counts);

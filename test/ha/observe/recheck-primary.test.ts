@@ -1,9 +1,13 @@
 /** An unresponsive primary is probed again if etcd was slow (test/sim/found/disk-back-before-the-store.json). */
 import { expect, it } from 'vitest';
 import { decide } from '../../../src/core/decide.ts';
-import { DISK_HEARD, HEARD } from '../../../src/core/memory/unresponsive.ts';
+import { DISK_RESPONSIVE, SERVER_RESPONSIVE } from '../../../src/core/memory/unresponsive.ts';
 import type { ClusterView, PostgresFacts } from '../../../src/core/model/model.ts';
-import { complete, look, type Sources } from '../../../src/ha/observe/observe.ts';
+import {
+  beginObservation,
+  completeObservation,
+  type Sources,
+} from '../../../src/ha/observe/observe.ts';
 import * as given from '../../core/observations.ts';
 import { ManualClock } from '../../store/manual-clock.ts';
 
@@ -36,13 +40,16 @@ async function outcome({ hangs, forMs, storeMs, back }: Story): Promise<[string,
   const memory = {
     ...frame.memory,
     ...(hangs === 'disk'
-      ? { diskSilence: { ...DISK_HEARD, ...silence } }
-      : { silence: { ...HEARD, ...silence } }),
+      ? { diskSilence: { ...DISK_RESPONSIVE, ...silence } }
+      : { silence: { ...SERVER_RESPONSIVE, ...silence } }),
   };
   const sources = { clock, store: { read }, postgres: { observe } } as unknown as Sources;
-  const seen = await look(sources, frame.settings);
+  const seen = await beginObservation(sources, frame.settings);
   const lease = { ...frame.lease, deadline: clock.now() + 20_000 };
-  return [decide(await complete(sources, seen, { ...frame, lease, memory })).rule, asked];
+  return [
+    decide(await completeObservation(sources, seen, { ...frame, lease, memory })).rule,
+    asked,
+  ];
 }
 
 const LATE: Story = { hangs: 'disk', forMs: 31_000, storeMs: 500, back: true };

@@ -74,7 +74,7 @@ export const agentVariants: readonly Variant[] = [
         replace: 'if (this.#deadline === null || limit > 0) return;',
       },
       {
-        find: 'pending === null ? deadline : Math.min(deadline, endOf(pending))',
+        find: 'pending === null ? deadline : Math.min(deadline, deadlineOfTerm(pending))',
         replace: 'deadline',
       },
     ],

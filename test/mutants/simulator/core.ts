@@ -58,8 +58,8 @@ export const coreVariants: readonly Variant[] = [
     edits: [
       {
         file: 'src/core/decide.ts',
-        find: '  ...paused,\n',
-        replace: '  ...paused.slice(0, 2),\n',
+        find: '  ...pausedRules,\n',
+        replace: '  ...pausedRules.slice(0, 2),\n',
       },
       {
         find: 'if (settings.paused && requested !== name && !given)',
@@ -150,9 +150,9 @@ function decideFirst(observation: Observation): Decision {`,
     within: 300,
     edits: [
       {
-        find: '  readonly #viewCache: KnownBefore;\n',
+        find: '  readonly #viewCache: ViewCache;\n',
         replace:
-          '  readonly #viewCache: KnownBefore;\n  #reads = 0;\n  #last: ClusterView | null = null;\n',
+          '  readonly #viewCache: ViewCache;\n  #reads = 0;\n  #last: ClusterView | null = null;\n',
       },
       {
         find: '    const { kvs, revision } = await this.#calls.range(this.#calls.budget());\n',

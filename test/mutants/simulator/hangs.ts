@@ -53,8 +53,8 @@ export const hangVariants: readonly Variant[] = [
     edits: [
       {
         file,
-        find: '? endAndResign()',
-        replace: '? endAndResign().slice(2)',
+        find: '? killAndResign()',
+        replace: '? killAndResign().slice(2)',
       },
     ],
   },

@@ -26,7 +26,7 @@ export const synchronousVariants: readonly Variant[] = [
     modes: on,
     edits: [
       {
-        find: `  const next = keeps(wanted.required, promised)
+        find: `  const next = upholdsGuarantee(wanted.required, promised)
     ? wanted.required
     : between(promised, wanted.promised);`,
         replace: '  void between;\n  const next = wanted.required;',

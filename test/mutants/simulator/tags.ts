@@ -49,8 +49,8 @@ export const tagVariants: readonly Variant[] = [
     modes,
     edits: [
       {
-        find: 'answeredFor(answers, otherLeader.name, observation.now) < LOST_WAY_MS',
-        replace: 'observation.now - notStreamingSince < LOST_WAY_MS',
+        find: 'answeredFor(answers, otherLeader.name, observation.now) < WRONG_TIMELINE_MS',
+        replace: 'observation.now - notStreamingSince < WRONG_TIMELINE_MS',
       },
     ],
   },

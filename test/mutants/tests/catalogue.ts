@@ -80,7 +80,7 @@ export const mutants: readonly Mutant[] = [
     id: 'D4',
     fault: 'the guard is killed or stopped while backends live',
     rule: 'guard: noticed, and replaced with the deadline in force',
-    test: 'test/fence/guard-keeper.test.ts',
+    test: 'test/fence/guard-supervisor.test.ts',
     name: 'replaces a guard that was',
     find: '      else if (!(await this.#replace())) await clock.wait(RETRY_MS, signal);\n',
     replace: '',
@@ -137,7 +137,7 @@ export const mutants: readonly Mutant[] = [
     rule: 'campaign.stale-primary: a primary on an older timeline is stopped',
     test: 'test/core/election/no-leader.test.ts',
     name: 'D13',
-    find: 'const why = leftBehind(situation) ?? (alive && ',
+    find: 'const why = whyPrimaryIsOutdated(situation) ?? (alive && ',
     replace: 'const why = (alive && ',
   },
   {
@@ -155,7 +155,7 @@ export const mutants: readonly Mutant[] = [
     rule: 'campaign.wiped-store: a standby of an unknown primary is not promoted',
     test: 'test/core/dcs-reset/emptied.test.ts',
     name: 'a running standby',
-    find: 'if (followsStranger(observation, cluster, observation.memory))',
+    find: 'if (followsUnknownPrimary(observation, cluster, observation.memory))',
     replace: 'if (false as boolean)',
   },
   {
@@ -218,7 +218,7 @@ export const mutants: readonly Mutant[] = [
     rule: 'campaign.race: only timelines that went through the store count',
     test: 'test/core/election/race.test.ts',
     name: 'D44',
-    find: '    if (!counts(theirs.timeline, situation)) continue;\n',
+    find: '    if (!isComparableTimeline(theirs.timeline, situation)) continue;\n',
     replace: '',
   },
   {
@@ -301,9 +301,9 @@ export const mutants: readonly Mutant[] = [
     rule: 'decide: no situation without a rule',
     test: 'test/core/every-situation.test.ts',
     name: 'has a rule',
-    find: '  ...only(({ otherLeader }) => otherLeader !== null, following),\n',
+    find: '  ...only(({ otherLeader }) => otherLeader !== null, followerRules),\n',
     replace:
-      '  ...only(({ otherLeader, sql }) => otherLeader !== null && sql !== null, following),\n',
+      '  ...only(({ otherLeader, sql }) => otherLeader !== null && sql !== null, followerRules),\n',
   },
   {
     id: 'D16, D22',

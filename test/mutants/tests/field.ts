@@ -107,8 +107,8 @@ export const fieldMutants: readonly Mutant[] = [
     rule: 'lease: proven only by a read in the same raft term',
     test: 'test/store/faults.test.ts',
     name: 'D24',
-    find: '    if (sameTerm(alive, proof)) {\n',
-    replace: '    if (sameTerm(alive, proof) || ttlSeconds > 0) {\n',
+    find: '    if (sameRaftTerm(alive, proof)) {\n',
+    replace: '    if (sameRaftTerm(alive, proof) || ttlSeconds > 0) {\n',
   },
   {
     id: 'D25',
@@ -134,8 +134,8 @@ export const fieldMutants: readonly Mutant[] = [
     rule: 'failover is possible only with one more candidate than votes are needed',
     test: 'test/core/field.test.ts',
     name: 'D30',
-    find: 'return voters.length > sync.quorum &&',
-    replace: 'return voters.length > 0 &&',
+    find: 'voters.length > sync.quorum &&',
+    replace: 'voters.length > 0 &&',
   },
   {
     id: 'D31',
@@ -161,7 +161,7 @@ export const fieldMutants: readonly Mutant[] = [
     rule: 'sync.write: written for this leader first, in pause too',
     test: 'test/core/sync/synchronous.test.ts',
     name: 'D33',
-    find: 'sync.unreadable === true || !isOwn(sync, observation.name))',
+    find: 'sync.unreadable === true || !isOwnSync(sync, observation.name))',
     replace: 'sync.unreadable === true)',
   },
   {

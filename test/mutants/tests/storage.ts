@@ -56,7 +56,7 @@ export const storageMutants: readonly Mutant[] = [
     rule: 'clone: what it is about to fill is written down first, and emptied before the next copy',
     test: 'test/postgres/provision/tablespaces.real.test.ts',
     name: 'killed again and again',
-    find: '=> {\n    await emptyInPlace(places);\n    await emptyParts(marker.elsewhere ?? []);\n  };',
+    find: '=> {\n    await emptyInPlace(places);\n    await removePostgresFiles(marker.elsewhere ?? []);\n  };',
     replace: '=> {\n    await emptyInPlace(places);\n  };',
     real: true,
   },

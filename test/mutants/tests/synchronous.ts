@@ -64,7 +64,7 @@ export const synchronousMutants: readonly Mutant[] = [
     test: 'test/core/sync/synchronous-promotion.test.ts',
     name: 'D40',
     find: 'return { voters: union(without(voters, [name]), [leader]), quorum };',
-    replace: 'return NO_PROMISE;',
+    replace: 'return NO_GUARANTEE;',
   },
   {
     id: 'D43',

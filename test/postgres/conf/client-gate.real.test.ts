@@ -63,14 +63,14 @@ test('rejects clients but not the daemon or standbys, and the next daemon opens 
   await node.postgres.setSynchronousNames(null, 20_000);
   expect(await app()).toBe('28000');
 
-  await node.postgres.openDoor();
+  await node.postgres.openClientGate();
   await until('the client gets in', async () => (await app()) === null);
   expect(await shut()).toBe(false);
   expect(await shut(lab.restarted(node))).toBe(false);
   expect(readFileSync(hba(), 'utf8')).toBe(rules);
   const { sql } = await node.postgres.observe({ searchWalEnd: false });
   expect(sql.known && sql.value.pendingRestart).toEqual([]);
-  await node.postgres.openDoor();
+  await node.postgres.openClientGate();
   expect(await app()).toBeNull();
 }, 60_000);
 
@@ -97,7 +97,7 @@ test('the next daemon finishes opening the gate after a crash', async () => {
   node = lab.restarted(node);
   expect(await shut()).toBe(true);
   expect(await app()).toBe('28000');
-  await node.postgres.openDoor();
+  await node.postgres.openClientGate();
   await until('the client gets in', async () => (await app()) === null);
   expect(await shut()).toBe(false);
 
@@ -107,7 +107,7 @@ test('the next daemon finishes opening the gate after a crash', async () => {
   rmSync(join(stateDir(), 'tenure-hba.shut'), { recursive: true });
   node = lab.restarted(node);
   expect(await shut()).toBe(true);
-  await node.postgres.openDoor();
+  await node.postgres.openClientGate();
   await until('the client gets in', async () => (await app()) === null);
 }, 60_000);
 
@@ -121,7 +121,7 @@ test("the user's hba_file and its lists are never changed, and apply again", asy
   await restart(true);
   expect(await app()).toBe('28000');
   expect(await shut()).toBe(true);
-  await node.postgres.openDoor();
+  await node.postgres.openClientGate();
   await until('the client gets in', async () => (await app()) === null);
   expect(readFileSync(own, 'utf8')).toBe(text);
   writeFileSync(list, 'postgres\n');
@@ -135,10 +135,12 @@ test('the gate stays closed until an invalid pg_hba.conf is corrected', async ()
   await restart(true);
   const text = readFileSync(own, 'utf8');
   writeFileSync(own, `${text}nonsense\n`);
-  await expect(node.postgres.openDoor()).rejects.toThrow(/rules, line 3: .*clients are rejected/);
+  await expect(node.postgres.openClientGate()).rejects.toThrow(
+    /rules, line 3: .*clients are rejected/,
+  );
   expect(await shut()).toBe(true);
   writeFileSync(own, text);
-  await node.postgres.openDoor();
+  await node.postgres.openClientGate();
   await until('the client gets in', async () => (await app()) === null);
   expect(await shut()).toBe(false);
 }, 60_000);

@@ -102,7 +102,7 @@ function scene() {
     session: { reset: () => undefined, connect: async () => Promise.reject(new Error('nobody')) },
     // No such process exists, so nothing is signalled.
     postmaster: {
-      look: async () => ({ kind: 'none' }),
+      find: async () => ({ kind: 'none' }),
       current: () => ({ pid: 1, startTicks: -1 }),
     },
   } as unknown as Parts;
@@ -171,10 +171,10 @@ it('S5: the first synchronous names need a checkpoint, even after an unrelated r
 it("a hung password file does not block a primary's files", async () => {
   const { clock, configuration, conf } = scene();
   hang(join(folder, 'pgpass'));
-  const following = configuration.write({ role: 'standby', upstream }, { look: false });
+  const following = configuration.write({ role: 'standby', upstream }, { validateNow: false });
   await expect(inTime(clock, following)).rejects.toThrow('pgpass: no answer in 5000 ms');
   configuration.synchronousNames = '"n2"';
-  await configuration.write({ role: 'primary' }, { look: false });
+  await configuration.write({ role: 'primary' }, { validateNow: false });
   expect(conf('synchronous_standby_names')).toBe('"n2"');
 });
 
@@ -245,7 +245,7 @@ describe('a start beside a server that an operator starts at the same moment', (
   const begun = { kind: 'alive', pid: process.pid, startTicks: 1, adopted: true } as const;
   /** @param looks how many checks find no server yet */
   const start = (parts: Parts, looks: number): Promise<void> => {
-    const look = vi.spyOn(parts.postmaster, 'look').mockResolvedValue(begun);
+    const look = vi.spyOn(parts.postmaster, 'find').mockResolvedValue(begun);
     for (let each = 0; each < looks; each++) look.mockResolvedValueOnce({ kind: 'none' });
     return startServer(parts, {
       ...{ as: 'primary', upstream: null, timeoutMs: 300_000 },
@@ -310,7 +310,7 @@ it('an omitted setting returns at a reload once PostgreSQL accepts it', async ()
   await configuration.write({ role: 'primary' });
   expect(conf('work_mem')).toBeNull();
   writeFileSync(join(folder, 'postgres'), '#!/bin/sh\n', { mode: 0o755 });
-  configuration.askAgain();
+  configuration.forgetValidation();
   configuration.settings = structuredClone(wanted);
   await applySettings(parts);
   expect(conf('work_mem')).toBe('lots');
@@ -391,9 +391,9 @@ it("writes pg_hba rules, including a role's, when hba_file names the default fil
   const own = { parameters, pgHba: ['local all all md5'], pgIdent: null };
   const byRole = { primary: own, replica: { ...own, pgHba: null } };
   configuration.settings = settings({ parameters, pgHba: ['local all all peer'], byRole });
-  await configuration.write({ role: 'standby', upstream: null }, { look: false });
+  await configuration.write({ role: 'standby', upstream: null }, { validateNow: false });
   expect(readFileSync(places.hba, 'utf8')).toContain('local all all peer');
-  await configuration.write({ role: 'primary' }, { look: false });
+  await configuration.write({ role: 'primary' }, { validateNow: false });
   expect(readFileSync(places.hba, 'utf8')).toContain('local all all md5');
   expect([conf('hba_file'), configuration.hba]).toEqual([places.hba, places.hba]);
 });

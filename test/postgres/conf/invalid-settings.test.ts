@@ -2,7 +2,10 @@ import { chmodSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { complaint, unfitSettings } from '../../../src/postgres/conf/invalid-settings.ts';
+import {
+  findRejectedSettings,
+  parseSettingError,
+} from '../../../src/postgres/conf/invalid-settings.ts';
 import { clock } from '../lab.ts';
 
 it.each([
@@ -22,12 +25,12 @@ it.each([
     '9 is outside the valid range for parameter "deadlock_timeout" (1 .. 2147483647)',
   ],
 ])("parses PostgreSQL's error: %s", (said, name, why) => {
-  expect(complaint(`noise\n${said}`, '/c/p.conf.check')).toEqual({ name, why });
+  expect(parseSettingError(`noise\n${said}`, '/c/p.conf.check')).toEqual({ name, why });
 });
 
 it('ignores errors that name no setting', () => {
   const said = 'x FATAL:  could not open configuration file "/c/base.conf": No such file';
-  expect(complaint(said, '/c/p.conf')).toBeNull();
+  expect(parseSettingError(said, '/c/p.conf')).toBeNull();
 });
 
 it('a dry run uses English messages when lc_messages is German', async () => {
@@ -47,7 +50,7 @@ exit 1
 `,
     );
     chmodSync(postgres, 0o755);
-    const found = await unfitSettings(
+    const found = await findRejectedSettings(
       { clock, postgres, dataDir, path },
       (left) => (left.has('work_mem') ? '' : "work_mem = 'lots'"),
       new Set(['work_mem']),

@@ -170,10 +170,10 @@ test('settings whose validation did not complete are validated later', async () 
   expect(conf()).toContain("'lots'");
   rmSync(dumb);
   // The retry is delayed, because the HA cycle waits for it.
-  expect(node.postgres.unjudged).toBe(false);
+  expect(node.postgres.needsValidation).toBe(false);
   later.aheadMs = 20_000;
-  expect(node.postgres.unjudged).toBe(true);
+  expect(node.postgres.needsValidation).toBe(true);
   await configure(node, structuredClone(wrong));
-  expect([left(), node.postgres.unjudged]).toEqual([1, false]);
+  expect([left(), node.postgres.needsValidation]).toEqual([1, false]);
   expect(conf()).not.toContain("'lots'");
 });

@@ -36,7 +36,7 @@ const until = (text: RegExp): Promise<unknown> =>
 const hangs = (name: string): string => `sh -c 'echo "$@" > ${at(name)}; sleep 60' x`;
 
 it('receive the action, role and cluster name', async () => {
-  callbacks({ on_role_change: `sh -c 'echo "$@" > ${at('told')}' x --vip` }).tell({
+  callbacks({ on_role_change: `sh -c 'echo "$@" > ${at('told')}' x --vip` }).enqueue({
     action: 'on_role_change',
     role: 'primary',
   });
@@ -51,24 +51,24 @@ it('end the one that hangs, and leave the lane of on_reload alone', async () => 
     on_reload: hangs('reload'),
   };
   const all = callbacks(commands);
-  all.tell({ action: 'on_reload', role: 'replica' });
-  all.tell({ action: 'on_start', role: 'replica' });
+  all.enqueue({ action: 'on_reload', role: 'replica' });
+  all.enqueue({ action: 'on_start', role: 'replica' });
   await waitFor('both', DEADLINE_MS, () => told('start') !== '' && told('reload') !== '');
-  all.tell({ action: 'on_stop', role: 'replica' });
+  all.enqueue({ action: 'on_stop', role: 'replica' });
   await until(/on_start as replica: sh was cancelled/);
   await until(/on_stop as replica: done/);
   expect(said.filter((line) => line.includes('on_reload'))).toEqual([]);
   commands.on_reload = 'true';
-  all.tell({ action: 'on_reload', role: 'replica' });
+  all.enqueue({ action: 'on_reload', role: 'replica' });
   await until(/on_reload as replica: sh was cancelled/);
   await until(/on_reload as replica: done/);
 });
 
 it('that fail are only logged', async () => {
   const all = callbacks({ on_start: 'false', on_stop: "quo'te" });
-  all.tell({ action: 'on_start', role: 'primary' });
+  all.enqueue({ action: 'on_start', role: 'primary' });
   await until(/warning callback on_start as primary: false failed with exit code 1/);
-  all.tell({ action: 'on_stop', role: 'primary' });
+  all.enqueue({ action: 'on_stop', role: 'primary' });
   await until(/warning callback on_stop as primary: /);
 });
 
@@ -78,11 +78,11 @@ it('on_stop is waited for at the end of the daemon, others are not', async () =>
     on_start: hangs('start'),
     on_stop: `sh -c 'read line < ${at('go')}; echo "$line"; echo gone > ${at('address')}' x`,
   });
-  all.tell({ action: 'on_start', role: 'primary' });
+  all.enqueue({ action: 'on_start', role: 'primary' });
   await waitFor('on_start', DEADLINE_MS, () => told('start') !== '');
   await all.stopped();
   expect(said).toEqual([]);
-  all.tell({ action: 'on_stop', role: 'primary' });
+  all.enqueue({ action: 'on_stop', role: 'primary' });
   const stopped = all.stopped();
   await writeFile(at('go'), 'now\n');
   await stopped;
@@ -93,8 +93,8 @@ it('on_stop is waited for at the end of the daemon, others are not', async () =>
 it('let on_stop finish before the role demoted is reported', async () => {
   execFileSync('mkfifo', [at('gate')]);
   const all = callbacks({ on_stop: `sh -c 'cat ${at('gate')}' x`, on_role_change: 'true' });
-  all.tell({ action: 'on_stop', role: 'primary' });
-  all.tell({ action: 'on_role_change', role: 'demoted' });
+  all.enqueue({ action: 'on_stop', role: 'primary' });
+  all.enqueue({ action: 'on_role_change', role: 'demoted' });
   await writeFile(at('gate'), 'open');
   await until(/as demoted/);
   expect(said).toEqual([

@@ -17,7 +17,7 @@ it('is pending for as long as the disk does not answer, and never more than one'
   expect(probe.pendingSince).toBeNull();
   const begunAt = clock.now();
   for (let second = 0; second < 60; second++) {
-    probe.look();
+    probe.startIfDue();
     clock.advance(1000);
   }
   expect(probe.pendingSince).toBe(begunAt);
@@ -37,14 +37,14 @@ it.each([
     begun += 1;
     return touch();
   });
-  probe.look();
+  probe.startIfDue();
   await settle();
   expect(probe.pendingSince).toBeNull();
   clock.advance(4999);
-  probe.look();
+  probe.startIfDue();
   expect(begun).toBe(1);
   clock.advance(1);
-  probe.look();
+  probe.startIfDue();
   expect(begun).toBe(2);
 });
 

@@ -1,7 +1,7 @@
 /** Which errors mean an unresponsive server, and which are signs of life (field D65). */
 import { expect, it } from 'vitest';
 import { TimeoutError } from '../../../src/base/clock.ts';
-import { isSilence, readiness } from '../../../src/postgres/sql/session.ts';
+import { isUnresponsiveError, readiness } from '../../../src/postgres/sql/session.ts';
 
 const answered = (code: string, message: string): Error =>
   Object.assign(new Error(message), { code });
@@ -11,13 +11,15 @@ it.each([
   ['53300', 'sorry, too many clients already'],
   ['57P03', 'the database system is starting up'],
 ])('D65: %s (%s) is an answer, and causes no demotion', (code, message) => {
-  expect(isSilence(answered(code, message))).toBe(false);
+  expect(isUnresponsiveError(answered(code, message))).toBe(false);
 });
 
 it('a timeout or a refused connection means unresponsive', () => {
-  expect(isSilence(new TimeoutError('PostgreSQL: no answer in 2300 ms'))).toBe(true);
-  expect(isSilence(answered('ECONNREFUSED', 'connect ECONNREFUSED 127.0.0.1:5432'))).toBe(true);
-  expect(isSilence(new Error('timeout expired'))).toBe(true);
+  expect(isUnresponsiveError(new TimeoutError('PostgreSQL: no answer in 2300 ms'))).toBe(true);
+  expect(isUnresponsiveError(answered('ECONNREFUSED', 'connect ECONNREFUSED 127.0.0.1:5432'))).toBe(
+    true,
+  );
+  expect(isUnresponsiveError(new Error('timeout expired'))).toBe(true);
 });
 
 it.each([

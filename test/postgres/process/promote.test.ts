@@ -44,7 +44,7 @@ async function promote(
     session: { query },
     places: { dataDir: '/nowhere' },
     postmaster: {
-      look: async () => ({ kind: 'none' }),
+      find: async () => ({ kind: 'none' }),
       current: typeof server === 'function' ? server : () => server,
     },
     configuration: { write, settings: {} },

@@ -71,7 +71,7 @@ test('a subscriber that stalls is disconnected during the stop, and the candidat
   await node.postgres.stop('fast', {
     becomeStandby: true,
     timeoutMs: 30_000,
-    heirs: ['e'],
+    failoverCandidates: ['e'],
     onShutDown: ({ lsn }) => {
       endLsn = lsn;
     },
@@ -106,6 +106,10 @@ test('a frozen subscriber without a backlog is disconnected as soon as it fails 
   subscriber.kill('SIGSTOP');
   await lab.ask(node, 'CREATE TABLE t AS SELECT 1');
   await until('the change is sent', caughtUp);
-  await node.postgres.stop('fast', { becomeStandby: true, timeoutMs: 30_000, heirs: ['other'] });
+  await node.postgres.stop('fast', {
+    becomeStandby: true,
+    timeoutMs: 30_000,
+    failoverCandidates: ['other'],
+  });
   expect(node.said.join()).toContain('their clients have been sent everything, and do not reply');
 });

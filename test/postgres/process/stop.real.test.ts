@@ -7,7 +7,7 @@ import { formatLsn, parseLsn } from '../../../src/core/model/lsn.ts';
 import type { WalPoint } from '../../../src/core/model/model.ts';
 import { run } from '../../../src/postgres/exec/run.ts';
 import { Tools } from '../../../src/postgres/exec/tools.ts';
-import { glanceAtControl } from '../../../src/postgres/wal/controlfile.ts';
+import { readControlHeader } from '../../../src/postgres/wal/controlfile.ts';
 import { lastRecord } from '../../../src/postgres/wal/wal-end.ts';
 import {
   clock,
@@ -74,7 +74,7 @@ test('the end of the shutdown checkpoint is where the next record begins, wherev
   ] as const) {
     await fillPage(node, left, newSegment);
     const end = await shutDown(node);
-    const { checkpointLsn } = await glanceAtControl(node.dataDir);
+    const { checkpointLsn } = await readControlHeader(node.dataDir);
     crossings.add(`${end.lsn - checkpointLsn}`);
     await node.postgres.start('primary', null, 20_000, noProgress, never);
     await node.postgres.checkpoint(5000);
@@ -152,7 +152,12 @@ test('a standby that stops reading does not delay the checkpoint, and the candid
     const begun = clock.now();
     const [timeoutMs, becomeStandby] = [20_000, true];
     const onShutDown = (end: WalPoint): unknown => ends.push(end);
-    await a.postgres.stop('fast', { becomeStandby, timeoutMs, onShutDown, heirs: ['k'] });
+    await a.postgres.stop('fast', {
+      becomeStandby,
+      timeoutMs,
+      onShutDown,
+      failoverCandidates: ['k'],
+    });
     expect(clock.now() - begun).toBeLessThan(15_000);
     const [row] = await lab.ask(heir, 'SELECT pg_last_wal_receive_lsn()::text AS lsn');
     expect(parseLsn(row?.lsn as string)).toBe(ends[0]?.lsn);
@@ -205,7 +210,7 @@ test('an archive_command that does not end does not hold up the stop', async () 
   const begun = clock.now();
   await shutDown(node);
   expect(clock.now() - begun).toBeLessThan(10_000);
-  expect((await glanceAtControl(node.dataDir)).state).toBe('shut down');
+  expect((await readControlHeader(node.dataDir)).state).toBe('shut down');
   await node.postgres.start('primary', null, 20_000, noProgress, never);
   expect(await lab.ask(node, 'SELECT x FROM kept')).toEqual([{ x: 1 }]);
   await node.postgres.stop('immediate', { becomeStandby: false, timeoutMs: 10_000 });
@@ -269,6 +274,6 @@ test('stopping a standby reports no shutdown LSN', async () => {
   expect(ends).toEqual([]);
   expect(processTitle(1)).not.toBe('');
   await until('its control file says so', async () => {
-    return (await glanceAtControl(b.dataDir)).state === 'shut down in recovery';
+    return (await readControlHeader(b.dataDir)).state === 'shut down in recovery';
   });
 });

@@ -17,7 +17,11 @@ import { type Clock, RealClock } from '../../../src/base/clock.ts';
 import { identify, isAlive, type ProcessIdentity, readProcess } from '../../../src/base/proc.ts';
 import type { PostmasterProcess } from '../../../src/core/model/model.ts';
 import type { Parts } from '../../../src/postgres/parts.ts';
-import { leaveNoStubs, type StopRequest, stopServer } from '../../../src/postgres/process/stop.ts';
+import {
+  removeUnusedStubs,
+  type StopRequest,
+  stopServer,
+} from '../../../src/postgres/process/stop.ts';
 import { localTimelines, writeStubs } from '../../../src/postgres/wal/history.ts';
 
 const disk = vi.hoisted(() => ({ write: async (): Promise<void> => undefined }));
@@ -98,7 +102,7 @@ async function stop(server: Server, request: Partial<StopRequest>): Promise<void
     clock,
     places: { dataDir, wal: join(dataDir, 'pg_wal') },
     configuration: { settings: {} },
-    postmaster: { look: server.look, current: () => null },
+    postmaster: { find: server.look, current: () => null },
     instance: {
       learnDirectory: () => undefined,
       processes: () => (server.processes ?? []).filter(isAlive),
@@ -158,7 +162,7 @@ test('before the shutdown checkpoint walsenders get a few seconds, and those of 
     { pid: String(other.pid), name: 'subscriber' },
   ];
   const server = { look: alive(postmaster), senders: [heir, other], rows, killed: [] };
-  const stopping = stop(server, { heirs: ['n2'] });
+  const stopping = stop(server, { failoverCandidates: ['n2'] });
   const late = expect(stopping).rejects.toThrow('did not stop');
   await clock.wait(4000);
   expect([heir, other].map(isAlive)).toEqual([true, true]);
@@ -269,7 +273,7 @@ test.each<[string, PostmasterProcess, number[]]>([
   mkdirSync(places.wal);
   await writeStubs(places, 1, 0x5000, 4);
   const postmaster = { look: async () => found };
-  await leaveNoStubs({ clock, places, postmaster, log: () => undefined } as unknown as Parts);
+  await removeUnusedStubs({ clock, places, postmaster, log: () => undefined } as unknown as Parts);
   expect(await localTimelines(places.wal)).toEqual(left);
 });
 

@@ -16,7 +16,7 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import type { OwnMethod } from '../../../src/postgres/options.ts';
+import type { CustomMethod } from '../../../src/postgres/options.ts';
 import { Upstreams } from '../../../src/postgres/sql/upstream-pool.ts';
 import { CONTROL } from '../control.ts';
 import { Lab, type Node, never, noProgress, settings } from '../lab.ts';
@@ -61,16 +61,16 @@ afterEach(async () => {
   rmSync(folder, { recursive: true, force: true });
 });
 
-function program(name: string, script: string, keepData = false): OwnMethod {
+function program(name: string, script: string, keepData = false): CustomMethod {
   const command = join(folder, name);
   writeFileSync(command, `#!/bin/sh\n${script}\n`);
   chmodSync(command, 0o755);
   return { name, command, options: {}, noParameters: true, keepData };
 }
 
-async function clone(...replicaMethods: ('basebackup' | OwnMethod)[]): Promise<string> {
+async function clone(...replicaMethods: ('basebackup' | CustomMethod)[]): Promise<string> {
   const making = { replicaMethods, basebackup: [], rewind: [] };
-  await node.postgres.configure(settings({ making }));
+  await node.postgres.configure(settings({ replicaCreation: making }));
   return await node.postgres.clone(FROM, noProgress, never).then(
     () => 'done',
     (error: Error) => error.message,
@@ -105,7 +105,7 @@ test('nothing is changed if the WAL directory holds other files', async () => {
   mkdirSync(join(foreign, 'archive'));
   const replicaMethods = ['basebackup' as const];
   const making = { replicaMethods, basebackup: [{ waldir: foreign }], rewind: [] };
-  await node.postgres.configure(settings({ making }));
+  await node.postgres.configure(settings({ replicaCreation: making }));
   const cloning = node.postgres.clone(FROM, noProgress, never);
   await expect(cloning).rejects.toThrow(`clone: ${foreign}/archive is not a WAL file`);
   expect(readdirSync(node.dataDir)).toEqual(['PG_VERSION', 'pg_wal']);
@@ -113,7 +113,7 @@ test('nothing is changed if the WAL directory holds other files', async () => {
 });
 
 /** Runs a failing bootstrap with this method and returns its error. */
-async function bootstrap(method: OwnMethod): Promise<string> {
+async function bootstrap(method: CustomMethod): Promise<string> {
   const bootstrapMethod = { program: method, recoveryConf: null, keepRecoveryConf: false };
   const maker = lab.restarted({ ...node, options: { ...node.options, bootstrapMethod } });
   return await maker.postgres.bootstrap(noProgress, never).then(
@@ -136,7 +136,7 @@ test('a clone does not follow the links of a bootstrap method that was killed wi
 
 test('runs no other method when pg_basebackup is requested', async () => {
   const making = { replicaMethods: [program('own', 'exit 1')], basebackup: [], rewind: [] };
-  await node.postgres.configure(settings({ making }));
+  await node.postgres.configure(settings({ replicaCreation: making }));
   const cloned = node.postgres.clone(FROM, noProgress, never, true);
   await expect(cloned).rejects.toThrow('pg_basebackup');
 });

@@ -15,7 +15,7 @@ import { join } from 'node:path';
 import { Client } from 'pg';
 import { afterAll, expect, test } from 'vitest';
 import { RealClock } from '../../../src/base/clock.ts';
-import type { OwnMethod } from '../../../src/postgres/options.ts';
+import type { CustomMethod } from '../../../src/postgres/options.ts';
 import { takeInventory } from '../../../src/postgres/probe/inventory.ts';
 import { binDir } from '../../support/lab/index.ts';
 import { Lab, type Node, never, noProgress, settings, streaming, until } from '../lab.ts';
@@ -24,7 +24,7 @@ const lab = new Lab();
 afterAll(async () => await lab.close());
 
 /** A shell script whose parameters are variables: `$datadir`, `$connstring`, … */
-function program(name: string, script: string): OwnMethod {
+function program(name: string, script: string): CustomMethod {
   const path = join(lab.folder, `${name}.sh`);
   const head = `#!/bin/sh
 set -e
@@ -46,7 +46,7 @@ echo "$*" > ${join(lab.folder, name)}.said
 
 const said = (name: string): string => readFileSync(join(lab.folder, `${name}.said`), 'utf8');
 const bin = binDir();
-const making = (replicaMethods: readonly ('basebackup' | OwnMethod)[]) => ({
+const making = (replicaMethods: readonly ('basebackup' | CustomMethod)[]) => ({
   replicaMethods,
   basebackup: [],
   rewind: [],
@@ -78,7 +78,7 @@ test('replica methods are tried in order, each with its arguments', async () => 
   const wal = join(lab.folder, 'wal-of-c');
   for (const folder of [replica.dataDir, wal]) mkdirSync(folder, { recursive: true, mode: 0o700 });
   symlinkSync(wal, join(replica.dataDir, 'pg_wal'));
-  await replica.postgres.configure(settings({ making: making([broken, copy]) }));
+  await replica.postgres.configure(settings({ replicaCreation: making([broken, copy]) }));
   await replica.postgres.clone(source.upstream, noProgress, never);
   expect(readlinkSync(join(replica.dataDir, 'pg_wal'))).toBe(wal);
   expect(readdirSync(wal).join()).toMatch(/[0-9A-F]{24}/);
@@ -134,7 +134,7 @@ test('a configuration can be generated from a running server', async () => {
 test('a program that leaves a copy of another cluster makes no replica', async () => {
   const replica = await lab.node('d');
   const stranger = program('stranger', `exec ${bin}/initdb -D "$datadir" -U postgres`);
-  await replica.postgres.configure(settings({ making: making([stranger]) }));
+  await replica.postgres.configure(settings({ replicaCreation: making([stranger]) }));
   await expect(replica.postgres.clone(source.upstream, noProgress, never)).rejects.toThrow(
     /the copy has system identifier \d+, its source/,
   );
@@ -216,7 +216,7 @@ test('a backup from an abandoned timeline is rejected, and the next method runs'
     'newest',
     `exec ${bin}/pg_basebackup -D "$datadir" -X stream -c fast -d "host=127.0.0.1 port=${source.port} user=replicator"`,
   );
-  await replica.postgres.configure(settings({ making: making([newest, 'basebackup']) }));
+  await replica.postgres.configure(settings({ replicaCreation: making([newest, 'basebackup']) }));
   await replica.postgres.clone(restored.upstream, noProgress, never);
   expect(replica.said.join('\n')).toMatch(
     /trying the next method: the backup is at \S+ on timeline 1, which is not in the history of r/,

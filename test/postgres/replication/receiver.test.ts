@@ -1,6 +1,6 @@
 /** A walreceiver that stays with its former upstream. The race cannot be reproduced on a real server in a test. */
 import { expect, it } from 'vitest';
-import { staysBehind } from '../../../src/postgres/replication/receiver.ts';
+import { isStaleReceiver } from '../../../src/postgres/replication/receiver.ts';
 
 const upstream = { name: 'n2', host: 'db2', port: 5432 };
 const receiver = {
@@ -9,8 +9,8 @@ const receiver = {
 };
 
 it('detects a walreceiver that has the new conninfo but streams from another server', () => {
-  expect(staysBehind(receiver, upstream)).toBe(true);
-  expect(staysBehind({ ...receiver, host: 'db2', port: '5433' }, upstream)).toBe(true);
+  expect(isStaleReceiver(receiver, upstream)).toBe(true);
+  expect(isStaleReceiver({ ...receiver, host: 'db2', port: '5433' }, upstream)).toBe(true);
 });
 
 it.each([
@@ -19,5 +19,5 @@ it.each([
   ['another conninfo is in force', { conninfo: 'host=db1 port=5432' }],
   ['it may not be seen', { conninfo: null }],
 ])('detects nothing where %s', (_, change) => {
-  expect(staysBehind({ ...receiver, ...change }, upstream)).toBe(false);
+  expect(isStaleReceiver({ ...receiver, ...change }, upstream)).toBe(false);
 });

@@ -34,7 +34,7 @@ it('names are in force after one checkpoint, however often the caller timed out'
       server.names = '"n2"';
       return changed;
     },
-    settle: async () => undefined,
+    syncConf: async () => undefined,
   };
   const postmaster = { current: () => ({ pid: 1, startTicks: -1 }) };
   const parts = { clock, configuration, postmaster, log: () => undefined } as unknown as Parts;

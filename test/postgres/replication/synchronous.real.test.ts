@@ -126,9 +126,9 @@ test('a walsender is terminated only if it is still the observed one', async () 
   const sender = async () => (await facts(a)).walSenders[0];
   const before = await sender();
   if (before === undefined) throw new Error('no walsender');
-  await a.postgres.endSender(before.pid, '2001-01-01 00:00:00.000000+00:00');
+  await a.postgres.terminateWalSender(before.pid, '2001-01-01 00:00:00.000000+00:00');
   expect((await sender())?.pid).toBe(before.pid);
-  await a.postgres.endSender(before.pid, before.startedAt);
+  await a.postgres.terminateWalSender(before.pid, before.startedAt);
   await until('another connection', async () => {
     const now = await sender();
     return now !== undefined && now.pid !== before.pid;

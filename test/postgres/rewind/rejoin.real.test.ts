@@ -252,7 +252,10 @@ describe('a clone', () => {
       basebackup: [{ 'max-rate': '32k' }],
       rewind: [],
     };
-    await node.postgres.configure({ ...settings({ making }), timeouts: { cloneMs: 1000 } });
+    await node.postgres.configure({
+      ...settings({ replicaCreation: making }),
+      timeouts: { cloneMs: 1000 },
+    });
     await expect(node.postgres.clone(leader.upstream, noProgress, never)).rejects.toThrow(
       /pg_basebackup timed out after 1000 ms.*tenure.clone_timeout/,
     );

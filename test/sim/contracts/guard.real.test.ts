@@ -1,8 +1,8 @@
 /** What the agent relies on, of the guard process. */
 import { describe } from 'vitest';
 import { readProcess, signalProcess } from '../../../src/base/proc.ts';
-import { GuardKeeper } from '../../../src/fence/guard-keeper.ts';
 import { findGuards } from '../../../src/fence/guard-start.ts';
+import { GuardSupervisor } from '../../../src/fence/guard-supervisor.ts';
 import { DEADLINE_MS, GuardScene } from '../../fence/guard-scene.ts';
 import { waitFor } from '../../support/lab/wait.ts';
 import { describeGuard, type GuardSubject } from './guard.ts';
@@ -16,7 +16,8 @@ function realGuard(): GuardSubject {
   return {
     clock,
     until,
-    guard: (onShot) => new GuardKeeper({ clock, ward, log: () => undefined, onShot }),
+    guard: (onShot) =>
+      new GuardSupervisor({ clock, target: ward, log: () => undefined, onKill: onShot }),
     server: async () => scene.begun(),
     signal: async (signal) => {
       const guards = findGuards(ward);

@@ -36,23 +36,23 @@ export function describeJournal(subject: () => JournalSubject): void {
       promise: { leader: 'n2', until: 90_000, forMs: 30_000, boot: first.boot },
     };
     await first.promoting(2, ASKED);
-    await first.succeeded(written.succeeded);
-    await first.follows({ owner: ELECTED, claim: null, parted: written.parted });
-    await first.leading('7');
-    await first.promised(written.promise);
+    await first.recordSuccessor(written.succeeded);
+    await first.recordTimelineOwner({ owner: ELECTED, claim: null, parted: written.parted });
+    await first.recordLease('7');
+    await first.recordFailsafePromise(written.promise);
     expect(first.node).toMatchObject(written);
     const next = await life();
     expect(next.node).toMatchObject(written);
     expect(next.boot).toBe(first.boot);
-    await next.succeeded(null);
-    await next.leading(null);
+    await next.recordSuccessor(null);
+    await next.recordLease(null);
     expect((await life()).node).toMatchObject({ succeeded: null, leaseId: null });
   });
 
   test('nothing is recorded before it is on disk: a promise that is being written binds nobody yet', async () => {
     const journal = await subject().life();
     const promise = { leader: 'n2', until: 90_000, forMs: 30_000, boot: journal.boot };
-    const promised = journal.promised(promise);
+    const promised = journal.recordFailsafePromise(promise);
     const promoting = journal.promoting(2, ASKED);
     expect(journal.node).toMatchObject({ promise: null, promotedHere: [], promotionAsked: null });
     await Promise.all([promised, promoting]);
@@ -65,10 +65,10 @@ export function describeJournal(subject: () => JournalSubject): void {
     await Promise.all([
       journal.promoting(2, ASKED),
       journal.promoting(3),
-      journal.leading('7'),
-      journal.notAsked(2),
+      journal.recordLease('7'),
+      journal.promotionNotRequested(2),
       journal.promoting(4),
-      journal.leading('8'),
+      journal.recordLease('8'),
     ]);
     expect((await life()).node).toMatchObject({
       promotedHere: [3, 4],
@@ -93,12 +93,12 @@ export function describeJournal(subject: () => JournalSubject): void {
   test('the next life knows both leases of a key that is being moved, and one when that is done', async () => {
     const { life } = subject();
     const journal = await life();
-    await journal.leading('7');
-    journal.moving('7', '8');
+    await journal.recordLease('7');
+    journal.recordLeaseMove('7', '8');
     // What is asked for later is written later.
     await journal.promoting(2);
     expect((await life()).node).toMatchObject({ leaseId: '7', nextLeaseId: '8' });
-    await journal.leading('7');
+    await journal.recordLease('7');
     expect((await life()).node).toMatchObject({ leaseId: '7', nextLeaseId: null });
   });
 
@@ -106,7 +106,7 @@ export function describeJournal(subject: () => JournalSubject): void {
     const { life } = subject();
     const journal = await life();
     await journal.promoting(2, ASKED);
-    await journal.leading('7');
+    await journal.recordLease('7');
     await journal.forgetPromotions();
     const { node } = await life();
     expect(node).toMatchObject({ promotedHere: [], promotionAsked: ASKED, leaseId: '7' });
@@ -115,13 +115,13 @@ export function describeJournal(subject: () => JournalSubject): void {
   test('a lease keeps the start of the machine that it was recorded in', async () => {
     const { life, boot } = subject();
     const before = await life();
-    await before.leading('7');
+    await before.recordLease('7');
     const after = await boot();
     expect(after.boot).not.toBe(before.boot);
     expect(after.node.leaseBoot).toBe(before.boot);
-    await after.leading('7');
+    await after.recordLease('7');
     expect(after.node.leaseBoot).toBe(before.boot);
-    await after.leading('8');
+    await after.recordLease('8');
     expect(after.node.leaseBoot).toBe(after.boot);
   });
 }

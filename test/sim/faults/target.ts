@@ -1,5 +1,5 @@
 /** What faults have to do with: requests to a daemon, and links that are cut. */
-import type { Ask } from '../../../src/ha/requests.ts';
+import type { NewLocalRequest } from '../../../src/ha/requests.ts';
 import type { Node } from '../node.ts';
 import type { TrapEvent, World } from '../world.ts';
 import type { Hangs } from './hangs.ts';
@@ -33,7 +33,7 @@ export interface FaultTarget {
 export type Undo = () => void;
 
 /** Over the REST API; whoever asked waits as long as the fault lasts. */
-export function ask({ daemon }: Node, request: Ask): Undo {
+export function ask({ daemon }: Node, request: NewLocalRequest): Undo {
   const patience = new AbortController();
   const { signal } = patience;
   daemon?.process.deliver(() => void daemon.runtime.requests.submit(request, signal));

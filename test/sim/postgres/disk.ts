@@ -4,8 +4,8 @@ import type { Clock } from '../../../src/base/clock.ts';
 import type { ControlState } from '../../../src/core/model/model.ts';
 import type { NodeRecord } from '../../../src/core/model/node-record.ts';
 import { readSetting } from '../../../src/postgres/conf/conftext.ts';
-import { KEPT_AFTER_MS } from '../../../src/state/sync.ts';
-import type { KeptSync, WrittenSync } from '../../../src/store/reset/restored.ts';
+import { SYNC_SAVE_DELAY_MS } from '../../../src/state/sync.ts';
+import type { SavedSync, WrittenSync } from '../../../src/store/reset/restored.ts';
 import { type History, Wal } from './wal.ts';
 
 export interface ControlData {
@@ -122,7 +122,7 @@ export class Disk {
 const DISK_MS = 5;
 
 /** As the real one, which writes it down a moment later. */
-export function keptSync(disk: Disk, clock: Clock): KeptSync {
+export function keptSync(disk: Disk, clock: Clock): SavedSync {
   let last = disk.sync;
   return {
     get last() {
@@ -130,7 +130,7 @@ export function keptSync(disk: Disk, clock: Clock): KeptSync {
     },
     keep: (written, atOnce = false) => {
       last = written;
-      clock.after(atOnce ? DISK_MS : KEPT_AFTER_MS, () => {
+      clock.after(atOnce ? DISK_MS : SYNC_SAVE_DELAY_MS, () => {
         if (disk.hangs === null) disk.sync = last;
       });
     },

@@ -8,12 +8,12 @@ import type { Activity } from '../../../src/core/model/activity.ts';
 import type { PostgresFacts, Upstream, UpstreamFacts } from '../../../src/core/model/model.ts';
 import { CHANGE_MS, SerialQueue } from '../../../src/postgres/conf/queue.ts';
 import {
-  type Asking,
   type BootstrapOutcome,
   type Postgres,
   PostgresError,
   type Progress,
   type ServerSettings,
+  type UpstreamQueryOptions,
 } from '../../../src/postgres/postgres.ts';
 import { SynchronousNames } from '../../../src/postgres/replication/standby-names.ts';
 import type { DaemonProcess } from '../process.ts';
@@ -91,7 +91,7 @@ export class SimPostgres implements Postgres {
   async askUpstream(
     upstream: Upstream,
     timeoutMs: number,
-    { walAt, walEnd }: Asking = {},
+    { walAt, walEnd }: UpstreamQueryOptions = {},
   ): Promise<UpstreamFacts> {
     return this.#tools().ask(upstream, timeoutMs, { walAt, walEnd });
   }
@@ -197,7 +197,7 @@ export class SimPostgres implements Postgres {
   }
 
   /** SIGHUP; in force a little later, whatever becomes of the daemon. */
-  async openDoor(): Promise<void> {
+  async openClientGate(): Promise<void> {
     const { server } = this.#machine;
     await this.#clock.wait(this.#chance.between(1, 5));
     const { generation } = server;
@@ -290,7 +290,7 @@ export class SimPostgres implements Postgres {
       throw new PostgresError('the walreceiver does not exit');
   }
 
-  async endConflicts(): Promise<void> {
+  async terminateConflicts(): Promise<void> {
     const { replay } = this.#machine.server;
     await this.#looker.query('ending conflicts');
     if (replay.blocked) replay.change({ conflict: false });
@@ -351,7 +351,7 @@ export class SimPostgres implements Postgres {
     return { names: wanted, flushedLsn: server.inRecovery ? null : disk.wal.end };
   }
 
-  async endSender(pid: number, startedAt: string): Promise<void> {
+  async terminateWalSender(pid: number, startedAt: string): Promise<void> {
     await this.#clock.wait(1);
     await this.#looker.answers('ending a walsender');
     for (const follower of this.#machine.server.followers())
@@ -377,7 +377,7 @@ export class SimPostgres implements Postgres {
     if (disk.hangs === null) disk.standbySignal = true;
   }
 
-  standsBy = async (): Promise<boolean> => await this.#looker.standsBy();
+  isStandbyOnDisk = async (): Promise<boolean> => await this.#looker.standsBy();
   signalStop(mode: 'fast' | 'immediate'): void {
     this.#machine.server.signalStop(mode);
   }

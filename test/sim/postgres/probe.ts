@@ -4,7 +4,7 @@
  */
 import type { Clock } from '../../../src/base/clock.ts';
 import type { PostgresFacts } from '../../../src/core/model/model.ts';
-import { standsBy } from '../../../src/core/replica/identity.ts';
+import { hasStandbyData } from '../../../src/core/replica/identity.ts';
 import { type Postgres, PostgresError } from '../../../src/postgres/postgres.ts';
 import { DiskProbe } from '../../../src/postgres/probe/disk-probe.ts';
 import type { Random } from '../random.ts';
@@ -69,7 +69,7 @@ export class SimLooker {
   async standsBy(): Promise<boolean> {
     await this.#clock.wait(1);
     const { disk } = this.#machine;
-    return disk.hangs !== 'all' && standsBy(factsOf(this.#machine, NOT_SEARCHED));
+    return disk.hangs !== 'all' && hasStandbyData(factsOf(this.#machine, NOT_SEARCHED));
   }
 
   /** @throws PostgresError there is no such file */
@@ -115,7 +115,7 @@ export class SimLooker {
     const began = [this.#diskSince, this.#probe.pendingSince].filter((at) => at !== null);
     if (sql.known && !sql.value.inRecovery) {
       this.sawPrimary = true;
-      this.#probe.look();
+      this.#probe.startIfDue();
     }
     if (silent === null && began.length === 0 && readable) return facts;
     const seen: PostgresFacts = {

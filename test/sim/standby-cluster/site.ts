@@ -1,5 +1,5 @@
 /** One of two clusters that share time and network, each with its own etcd. */
-import { KnownBefore } from '../../../src/store/codec/view.ts';
+import { ViewCache } from '../../../src/store/codec/view.ts';
 import { MemoryStore } from '../../store/memory.ts';
 import { configOf } from '../config.ts';
 import { Hangs } from '../faults/hangs.ts';
@@ -27,7 +27,7 @@ export class Site implements FaultTarget {
     const world: World = {
       ...{ scheduler, network, witness, random, machine, machines },
       store: new MemoryStore(storeClock(scheduler)),
-      known: new KnownBefore(),
+      known: new ViewCache(),
       weather: new StoreWeather(),
       trap: () => undefined,
       isRemote: ({ name }) => !names.includes(name),

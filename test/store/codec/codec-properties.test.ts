@@ -13,11 +13,11 @@ import {
 import { keysOf } from '../../../src/store/codec/keys.ts';
 import { decodeMember, decodeTags, encodeMember } from '../../../src/store/codec/members.ts';
 import {
-  decodeClaims,
   decodeHandover,
+  decodeReservations,
   decodeUnconfirmed,
-  encodeClaims,
   encodeHandover,
+  encodeReservations,
   encodeUnconfirmed,
 } from '../../../src/store/codec/tenure-keys.ts';
 import { decodeView } from '../../../src/store/codec/view.ts';
@@ -138,7 +138,9 @@ describe('properties', () => {
             ...marker,
             modRevision: 7,
           });
-          expect(decodeClaims(kv('c', encodeClaims(claims)), ignore)?.claims).toEqual(claims);
+          expect(decodeReservations(kv('c', encodeReservations(claims)), ignore)?.claims).toEqual(
+            claims,
+          );
           for (const [number] of claims) {
             const unconfirmed = { leader, timeline: number, lsn: number, count: number };
             const written = encodeUnconfirmed(unconfirmed);
@@ -152,7 +154,7 @@ describe('properties', () => {
 
   test('only the newest reservations are kept', () => {
     const claims = Array.from({ length: 80 }, (_none, at): [number, string] => [at + 1, 'n1']);
-    const decoded = decodeClaims(kv('c', encodeClaims(claims)), ignore);
+    const decoded = decodeReservations(kv('c', encodeReservations(claims)), ignore);
     expect(decoded?.claims).toEqual(claims.slice(-50));
   });
 

@@ -12,7 +12,7 @@ import {
 import { compactJson } from '../../../src/store/codec/json.ts';
 import { keysOf, memberName } from '../../../src/store/codec/keys.ts';
 import { decodeMember, decodeTags, encodeMember } from '../../../src/store/codec/members.ts';
-import { decodeClaims, decodeHandover } from '../../../src/store/codec/tenure-keys.ts';
+import { decodeHandover, decodeReservations } from '../../../src/store/codec/tenure-keys.ts';
 import { decodeView } from '../../../src/store/codec/view.ts';
 import type { KeyValue } from '../../../src/store/keyvalue.ts';
 
@@ -224,7 +224,7 @@ describe('what Patroni tolerates is tolerated', () => {
       [timeline, 'n2'],
       [4, 'n3'],
     ]);
-    expect(decodeClaims(kv('t', claims), report)?.claims).toEqual([
+    expect(decodeReservations(kv('t', claims), report)?.claims).toEqual([
       [3, 'n1'],
       [4, 'n3'],
     ]);
@@ -237,7 +237,7 @@ describe('what Patroni tolerates is tolerated', () => {
     const never = (what: string): never => expect.fail(what);
     expect(decodeMember(JSON.stringify({ timeline }), never).timeline).toBe(timeline);
     expect(decodeHistory(`[[${timeline},5,"x"]]`, never)).toHaveLength(1);
-    expect(decodeClaims(kv('t', `[[${timeline},"n1"]]`), never)?.claims).toHaveLength(1);
+    expect(decodeReservations(kv('t', `[[${timeline},"n1"]]`), never)?.claims).toHaveLength(1);
   });
 
   test.each([-1, 0.5, 2 ** 53])('no position: %j', (lsn) => {
@@ -321,8 +321,8 @@ describe('an invalid value is reported and not treated as absent', () => {
   });
 
   test('reservations that are entirely invalid', () => {
-    expect(decodeClaims(kv('t', 'nonsense'), ignore)).toEqual({ claims: [], modRevision: 7 });
-    expect(decodeClaims(undefined, ignore)).toBeNull();
+    expect(decodeReservations(kv('t', 'nonsense'), ignore)).toEqual({ claims: [], modRevision: 7 });
+    expect(decodeReservations(undefined, ignore)).toBeNull();
   });
 });
 

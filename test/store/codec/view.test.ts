@@ -1,7 +1,7 @@
 /** Decoding of the switchover marker, and reuse of the last view for unchanged keys. */
 import { describe, expect, it } from 'vitest';
 import { keysOf } from '../../../src/store/codec/keys.ts';
-import { decodeView, KnownBefore } from '../../../src/store/codec/view.ts';
+import { decodeView, ViewCache } from '../../../src/store/codec/view.ts';
 import type { KeyValue } from '../../../src/store/keyvalue.ts';
 
 const keys = keysOf('service', 'demo');
@@ -35,7 +35,7 @@ describe('the switchover marker', () => {
 
 describe('successive views', () => {
   it('reuse the last view if no key has changed, at any revision', () => {
-    const before = new KnownBefore();
+    const before = new ViewCache();
     const first = decodeView(keys, 5, [one, two], null, before);
     expect(decodeView(keys, 5, [{ ...one }, { ...two }], null, before)).toBe(first);
     const later = decodeView(keys, 6, [{ ...one }, { ...two }], null, before);
@@ -44,7 +44,7 @@ describe('successive views', () => {
   });
 
   it('show changes and reuse unchanged members', () => {
-    const before = new KnownBefore();
+    const before = new ViewCache();
     const first = decodeView(keys, 5, [one, two], null, before);
     const changed = kv(two.key, '{"state":"stopped","role":"replica"}', 6);
     const later = decodeView(keys, 6, [one, changed], null, before);
@@ -56,7 +56,7 @@ describe('successive views', () => {
   });
 
   it('report an etcd reset only while the warning is passed in', () => {
-    const before = new KnownBefore();
+    const before = new ViewCache();
     decodeView(keys, 5, [one], null, before);
     expect(decodeView(keys, 5, [one], 'went back', before).problems).toEqual(['went back']);
     expect(decodeView(keys, 5, [one], null, before).problems).toEqual([]);

@@ -4,7 +4,7 @@ import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { RealClock } from '../../../src/base/clock.ts';
 import { ClusterStore } from '../../../src/store/cluster.ts';
 import { EtcdKeyValueStore, type EtcdOptions } from '../../../src/store/etcd/etcd.ts';
-import type { Kept } from '../../../src/store/etcd/members.ts';
+import type { SavedMemberList } from '../../../src/store/etcd/members.ts';
 import {
   type Change,
   type Header,
@@ -241,12 +241,13 @@ describe('three members', () => {
 
 /** Stands in for the member list that a daemon saves on disk. */
 function disk() {
-  let kept: Kept | null = null;
-  const keep = (_named: readonly string[], found: Kept): void => {
+  let kept: SavedMemberList | null = null;
+  const keep = (_named: readonly string[], found: SavedMemberList): void => {
     kept = found;
   };
-  const learnt = (): Promise<Kept> => waitFor('the members', 10_000, () => kept ?? undefined);
-  return { members: { beside: () => kept, keep }, learnt };
+  const learnt = (): Promise<SavedMemberList> =>
+    waitFor('the members', 10_000, () => kept ?? undefined);
+  return { members: { savedFor: () => kept, keep }, learnt };
 }
 
 describe('with one of three members configured', () => {

@@ -11,7 +11,7 @@ function scene(endpoints: number) {
   const clock = new ManualClock();
   const histories = new Histories(clock, endpoints);
   const isTaken = (found: typeof OURS, endpoint: number): boolean =>
-    !histories.isStranger(endpoint, found, OPTIONS) &&
+    !histories.isForeignEndpoint(endpoint, found, OPTIONS) &&
     histories.refusal(found, 'read', OPTIONS) === null;
   return { clock, isTaken };
 }
@@ -55,9 +55,9 @@ test('the cluster saved by the previous run counts as if it had just responded',
   const histories = new Histories(clock, 3);
   histories.recall(OURS.clusterId);
   clock.advance(40_000);
-  expect(histories.isStranger(0, OTHER, OPTIONS)).toBe(true);
+  expect(histories.isForeignEndpoint(0, OTHER, OPTIONS)).toBe(true);
   histories.recall(OTHER.clusterId);
-  expect(histories.isStranger(0, OTHER, OPTIONS)).toBe(true);
+  expect(histories.isForeignEndpoint(0, OTHER, OPTIONS)).toBe(true);
   clock.advance(1);
-  expect(histories.isStranger(0, OTHER, OPTIONS)).toBe(false);
+  expect(histories.isForeignEndpoint(0, OTHER, OPTIONS)).toBe(false);
 });

@@ -1,7 +1,7 @@
 /** Discovery of etcd members that the configuration does not list. */
 import type { Etcd3, IMember } from 'etcd3';
 import { expect, test } from 'vitest';
-import { EtcdMembers, type Found } from '../../../src/store/etcd/members.ts';
+import { type DiscoveredMembers, EtcdMembers } from '../../../src/store/etcd/members.ts';
 import { ManualClock } from '../manual-clock.ts';
 
 function member(ID: string, ...clientURLs: string[]): IMember {
@@ -11,7 +11,7 @@ function member(ID: string, ...clientURLs: string[]): IMember {
 /** A fake etcd with these members. The result of each discovery is recorded. */
 function scene(...configured: string[]) {
   const clock = new ManualClock();
-  const found: Found[] = [];
+  const found: DiscoveredMembers[] = [];
   const elsewhere = new Set<string>();
   const isMember = async (url: string, clusterId: string): Promise<boolean> =>
     clusterId === '7' && !elsewhere.has(url);

@@ -101,7 +101,7 @@ it('reservations that etcd lost remain in force and are written back', async () 
   const { timelines } = await store.read();
   expect(timelines).toEqual({ claims: [[1, 'n1']], modRevision: 0, forgotten: true });
   expect(await store.campaign('n1', await faulty.lease(), 1, 0)).toMatchObject({ won: false });
-  expect(timelines && (await store.recordClaims(timelines))).toBe(true);
+  expect(timelines && (await store.restoreReservations(timelines))).toBe(true);
   expect((await store.read()).timelines).toMatchObject({ claims: [[1, 'n1']] });
   expect((await store.read()).timelines?.forgotten).toBeUndefined();
 });

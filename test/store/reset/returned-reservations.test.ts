@@ -1,13 +1,16 @@
 /** A backup taken before a reservation was released does not count as a later election (rule S5). */
 import { expect, it } from 'vitest';
-import type { TimelineClaims } from '../../../src/core/model/cluster.ts';
-import type { Claim } from '../../../src/store/codec/tenure-keys.ts';
+import type { TimelineReservations } from '../../../src/core/model/cluster.ts';
+import type { ReservationRow } from '../../../src/store/codec/tenure-keys.ts';
 import {
   ReturnedReservations,
   withoutNewest,
 } from '../../../src/store/reset/returned-reservations.ts';
 
-const at = (modRevision: number, ...claims: Claim[]): TimelineClaims => ({ claims, modRevision });
+const at = (modRevision: number, ...claims: ReservationRow[]): TimelineReservations => ({
+  claims,
+  modRevision,
+});
 const refused = at(800, [5, 'a'], [6, 'b']);
 const allowed = at(900, ...withoutNewest(refused), [6, 'b']);
 

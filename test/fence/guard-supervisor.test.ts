@@ -3,8 +3,8 @@ import { mkdirSync, renameSync } from 'node:fs';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { isAlive, type ProcessIdentity, signalProcess } from '../../src/base/proc.ts';
 import { GuardError } from '../../src/fence/guard.ts';
-import { GuardKeeper } from '../../src/fence/guard-keeper.ts';
 import { findGuards } from '../../src/fence/guard-start.ts';
+import { GuardSupervisor } from '../../src/fence/guard-supervisor.ts';
 import { waitFor } from '../support/lab/wait.ts';
 import { DEADLINE_MS, GuardScene } from './guard-scene.ts';
 
@@ -12,7 +12,7 @@ const LATER_MS = 600_000;
 let scene: GuardScene;
 let said: string[];
 let shots: number;
-let keepers: GuardKeeper[];
+let keepers: GuardSupervisor[];
 
 beforeEach(() => {
   scene = new GuardScene();
@@ -25,12 +25,12 @@ afterEach(() => {
   scene.close();
 });
 
-function newKeeper(): GuardKeeper {
-  const keeper = new GuardKeeper({
+function newKeeper(): GuardSupervisor {
+  const keeper = new GuardSupervisor({
     clock: scene.clock,
-    ward: scene.ward,
+    target: scene.ward,
     log: (level, text) => said.push(`${level}: ${text}`),
-    onShot: () => {
+    onKill: () => {
       shots += 1;
     },
   });
@@ -38,7 +38,7 @@ function newKeeper(): GuardKeeper {
   return keeper;
 }
 
-async function opened(): Promise<GuardKeeper> {
+async function opened(): Promise<GuardSupervisor> {
   const keeper = newKeeper();
   await keeper.open();
   return keeper;

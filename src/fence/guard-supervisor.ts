@@ -15,8 +15,8 @@ import type { GuardFacts } from '../core/model/model.ts';
 import { fenceStages } from '../core/model/timing.ts';
 import { waitUntilGone } from '../postgres/process/wait-for-exit.ts';
 import { type Guard, GuardError } from './guard.ts';
-import { type Answer, GuardLink, type GuardState } from './guard-link.ts';
-import { findGuards, lockFile, startGuard, type Ward } from './guard-start.ts';
+import { GuardLink, type GuardReply, type GuardState } from './guard-link.ts';
+import { findGuards, type GuardTarget, lockFile, startGuard } from './guard-start.ts';
 
 /** Interval between checks of the guard process. */
 const CHECK_INTERVAL_MS = 250;
@@ -33,16 +33,16 @@ const EXIT_MS = 1000;
 /** Timeout for reading the inode of the data directory. */
 const DIRECTORY_MS = 500;
 
-export interface GuardKeeperOptions {
+export interface GuardSupervisorOptions {
   readonly clock: Clock;
-  readonly ward: Ward;
+  readonly target: GuardTarget;
   readonly log: Log;
   /** Called after the guard has killed PostgreSQL, to wake the HA loop. */
-  readonly onShot: (why: string) => void;
+  readonly onKill: (why: string) => void;
 }
 
-export class GuardKeeper implements Guard {
-  readonly #options: GuardKeeperOptions;
+export class GuardSupervisor implements Guard {
+  readonly #options: GuardSupervisorOptions;
   readonly #stop = new AbortController();
   #link: GuardLink | null = null;
   /** The fencing deadline in monotonic ms, or null while disarmed. */
@@ -64,16 +64,16 @@ export class GuardKeeper implements Guard {
   /** True if the adopted guard is from the first release, which does not hold the data directory open. */
   #outdated = false;
 
-  constructor(options: GuardKeeperOptions) {
+  constructor(options: GuardSupervisorOptions) {
     this.#options = options;
   }
 
   async open(): Promise<number | null> {
-    const { ward, log } = this.#options;
+    const { target, log } = this.#options;
     try {
-      await makePrivateFolder(ward.stateDir);
+      await makePrivateFolder(target.stateDir);
     } catch (error) {
-      const remedy = `as root: install -d -m 700 -o USER ${ward.stateDir}, with the user of this daemon; or set tenure.state_dir`;
+      const remedy = `as root: install -d -m 700 -o USER ${target.stateDir}, with the user of this daemon; or set tenure.state_dir`;
       throw new GuardError(`cannot create the state directory: ${messageOf(error)} (${remedy})`, {
         cause: error,
       });
@@ -170,7 +170,7 @@ export class GuardKeeper implements Guard {
     this.#unansweredSince ??= now;
   }
 
-  #readAnswers(): readonly Answer[] {
+  #readAnswers(): readonly GuardReply[] {
     const answers = this.#link?.answers() ?? [];
     const last = answers.at(-1);
     if (last === undefined) return answers;
@@ -182,7 +182,7 @@ export class GuardKeeper implements Guard {
     return answers;
   }
 
-  #logKill({ shotAt, killed }: Answer): void {
+  #logKill({ killedAt: shotAt, killed }: GuardReply): void {
     if (killed === 0 || shotAt === this.#loggedKillAt) return;
     this.#loggedKillAt = shotAt;
     const agoMs = Math.max(0, uptime() * 1000 - shotAt);
@@ -192,7 +192,7 @@ export class GuardKeeper implements Guard {
       `the guard killed ${killed} processes of PostgreSQL at ${at}, ${Math.round(agoMs)} ms ago: the lease was not renewed in time`,
       { event: 'fence.killed' },
     );
-    this.#options.onShot('the guard killed PostgreSQL');
+    this.#options.onKill('the guard killed PostgreSQL');
   }
 
   /** Returns why the guard must be replaced, or null if it is healthy. */
@@ -227,13 +227,13 @@ export class GuardKeeper implements Guard {
   }
 
   async #repair(): Promise<void> {
-    const { log, ward } = this.#options;
+    const { log, target } = this.#options;
     const why = this.#problem();
     if (why === null || this.#stop.signal.aborted) return;
     const former = this.#link?.identity ?? null;
     try {
       // Kill every guard: a survivor would keep the lock, and kill PostgreSQL at its outdated deadline.
-      for (const identity of findGuards(ward)) await this.#kill(identity);
+      for (const identity of findGuards(target)) await this.#kill(identity);
       this.#link?.close();
       this.#link = null;
       await this.#start();
@@ -248,13 +248,13 @@ export class GuardKeeper implements Guard {
 
   /** Replaces an outdated guard. It gets commands until its successor is armed, so fencing has no gap. */
   async #upgrade(): Promise<void> {
-    const { ward, log } = this.#options;
+    const { target, log } = this.#options;
     const former = this.#link;
     if (former === null) return;
     const what = `guard process ${former.identity.pid} of an earlier release`;
     try {
       // The successor locks a new file of the same name.
-      await rm(lockFile(ward), { force: true });
+      await rm(lockFile(target), { force: true });
       await this.#start();
       if (this.#stop.signal.aborted) return;
       former.send(`${this.#nextId()} end`);
@@ -276,11 +276,11 @@ export class GuardKeeper implements Guard {
    * Adopts the first guard of a previous run that answers, and kills all others. Returns its answer, if
    * any.
    */
-  async #adopt(): Promise<Answer | null> {
-    const { ward, clock, log } = this.#options;
-    let adopted: Answer | null = null;
-    for (const identity of findGuards(ward)) {
-      const answer: Answer | null = adopted === null ? await this.#tryAdopt(identity) : null;
+  async #adopt(): Promise<GuardReply | null> {
+    const { target, clock, log } = this.#options;
+    let adopted: GuardReply | null = null;
+    for (const identity of findGuards(target)) {
+      const answer: GuardReply | null = adopted === null ? await this.#tryAdopt(identity) : null;
       adopted ??= answer;
       if (answer !== null) continue;
       log('warning', `killing the guard process ${identity.pid}, which does not answer`);
@@ -296,7 +296,7 @@ export class GuardKeeper implements Guard {
   }
 
   /** Asks a guard for its state and adopts it if it answers. Returns null otherwise. */
-  async #tryAdopt(identity: ProcessIdentity): Promise<Answer | null> {
+  async #tryAdopt(identity: ProcessIdentity): Promise<GuardReply | null> {
     const { clock } = this.#options;
     let link: GuardLink;
     try {
@@ -329,8 +329,8 @@ export class GuardKeeper implements Guard {
   }
 
   async #start(): Promise<void> {
-    const { ward, clock } = this.#options;
-    const link = new GuardLink(await startGuard(ward, clock));
+    const { target, clock } = this.#options;
+    const link = new GuardLink(await startGuard(target, clock));
     if (this.#stop.signal.aborted) {
       link.send(`${this.#nextId()} end`);
       link.close();
@@ -343,8 +343,8 @@ export class GuardKeeper implements Guard {
 
   /** Rereads the inode, because a clone or initdb replaces the directory. On failure the old value stays. */
   async #readDirectoryId(): Promise<void> {
-    const { clock, ward } = this.#options;
-    const reading = stat(ward.dataDir, { bigint: true });
+    const { clock, target } = this.#options;
+    const reading = stat(target.dataDir, { bigint: true });
     try {
       const { dev, ino } = await within(clock, DIRECTORY_MS, 'data directory', reading);
       this.#directory = `${dev}:${ino}`;

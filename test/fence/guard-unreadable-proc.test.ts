@@ -1,8 +1,8 @@
 /** /proc is briefly unreadable, because the machine has no free descriptors or memory. */
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { identify, isAlive, signalProcess } from '../../src/base/proc.ts';
-import { GuardKeeper } from '../../src/fence/guard-keeper.ts';
 import { findGuards } from '../../src/fence/guard-start.ts';
+import { GuardSupervisor } from '../../src/fence/guard-supervisor.ts';
 import { waitFor } from '../support/lab/wait.ts';
 import { GuardScene } from './guard-scene.ts';
 
@@ -42,11 +42,11 @@ it('S4: a process that cannot be inspected is neither considered dead nor signal
 });
 
 it('S1: a guard that could not be killed is killed later, as it would fire and holds the lock', async () => {
-  const keeper = new GuardKeeper({
+  const keeper = new GuardSupervisor({
     clock: scene.clock,
-    ward: scene.ward,
+    target: scene.ward,
     log: () => {},
-    onShot: () => {},
+    onKill: () => {},
   });
   await keeper.open();
   const [former] = findGuards(scene.ward);
@@ -67,7 +67,12 @@ it('S1: a guard that could not be killed is killed later, as it would fire and h
 it('S1: the guard keeps getting commands, or it would fire at its last deadline', async () => {
   const said: string[] = [];
   const log = (_level: string, text: string): void => void said.push(text);
-  const keeper = new GuardKeeper({ clock: scene.clock, ward: scene.ward, log, onShot: () => {} });
+  const keeper = new GuardSupervisor({
+    clock: scene.clock,
+    target: scene.ward,
+    log,
+    onKill: () => {},
+  });
   await keeper.open();
   const { pid } = keeper.facts();
   machine.short = true;
