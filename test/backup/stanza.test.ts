@@ -12,7 +12,7 @@ import { file, folder, MINIMAL } from '../config/files.ts';
 const repository = vi.hoisted(() => ({ catalog: null as Catalog | null }));
 vi.mock('../../src/backup/catalog.ts', () => ({ readCatalog: async () => repository.catalog }));
 vi.mock('../../src/postgres/wal/controlfile.ts', () => ({
-  glanceAtControl: async () => ({ systemIdentifier: '7' }),
+  readControlHeader: async () => ({ systemIdentifier: '7' }),
 }));
 
 const NEW = initialState(5000);

@@ -26,7 +26,7 @@ beforeAll(async () => {
   const own = `packageFile('config.example.yaml')`;
   await writeFile(
     join(checkout, 'src', 'agent.ts'),
-    `import { ownFile } from './base/assets.ts';\nconsole.log(process.argv[2] === 'own' ? ${own} : process.argv[1]);\n`,
+    `import { packageFile } from './base/assets.ts';\nconsole.log(process.argv[2] === 'own' ? ${own} : process.argv[1]);\n`,
   );
   await writeFile(join(checkout, 'src', 'cli.ts'), '');
   for (const path of ['src/client', 'scripts/build/client.mjs'])

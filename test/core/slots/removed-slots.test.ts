@@ -12,8 +12,8 @@ function dropped(config: ClusterView['config']): readonly string[] {
     active: false,
     restartLsn: 100,
   }));
-  const seen = given.leader({ memory: given.memory({ configuredSlots: ['backup'] }) });
-  const scene = { seen, cluster: given.cluster({ config }), sql: { slots } };
+  const observation = given.leader({ memory: given.memory({ configuredSlots: ['backup'] }) });
+  const scene = { observation, cluster: given.cluster({ config }), sql: { slots } };
   return wantedSlots(scene as unknown as Situation)?.drop ?? [];
 }
 

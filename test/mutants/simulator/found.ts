@@ -58,7 +58,7 @@ export const foundVariants: readonly Variant[] = [
     edits: [
       {
         find: 'const promised = leader === null ? this.standing : null;',
-        replace: "const recordFailsafePromise = leader === '' ? this.standing : null;",
+        replace: "const promised = leader === '' ? this.standing : null;",
       },
     ],
   },

@@ -273,7 +273,7 @@ export const mutants: readonly Mutant[] = [
     test: 'test/postgres/process/processes.real.test.ts',
     name: 'D61',
     find: 'if (exit !== null || !isAlive(started.identity)) {',
-    replace: 'if (exit !== null && deadline < 0) {',
+    replace: 'if (false) {',
     real: true,
   },
   {

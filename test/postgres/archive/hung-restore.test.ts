@@ -20,9 +20,9 @@ async function start(upstream: typeof leader | null, commandOf: (at: number) => 
   const begun = clock.now();
   const self = identify(process.pid);
   if (self === null) throw new Error('this process is not there');
-  const giveArchiveUp = vi.fn();
+  const suspendArchive = vi.fn();
   const parts = {
-    ...{ clock, places: { postmasterPid: '/nowhere' }, configuration: { giveArchiveUp } },
+    ...{ clock, places: { postmasterPid: '/nowhere' }, configuration: { suspendArchive } },
     session: { reset: () => undefined, connect: async () => Promise.reject(new Error('starting')) },
     postmaster: { current: () => self },
     instance: {
@@ -45,7 +45,7 @@ async function start(upstream: typeof leader | null, commandOf: (at: number) => 
   return {
     end,
     minutes: (clock.now() - begun) / MINUTE,
-    isGivenUp: giveArchiveUp.mock.calls.length,
+    isGivenUp: suspendArchive.mock.calls.length,
   };
 }
 

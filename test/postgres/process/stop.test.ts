@@ -272,7 +272,7 @@ test.each<[string, PostmasterProcess, number[]]>([
   const places = { dataDir, wal: join(dataDir, 'pg_wal') };
   mkdirSync(places.wal);
   await writeStubs(places, 1, 0x5000, 4);
-  const postmaster = { look: async () => found };
+  const postmaster = { find: async () => found };
   await removeUnusedStubs({ clock, places, postmaster, log: () => undefined } as unknown as Parts);
   expect(await localTimelines(places.wal)).toEqual(left);
 });
