@@ -1,6 +1,6 @@
 /** Runs pg_dump and pg_restore. The schema goes through a file, and the rows through a pipe. */
 
-import { open, writeFile } from 'node:fs/promises';
+import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { escapeIdentifier } from 'pg';
 import { failureOf, type RunResult, run, runOrThrow } from '../postgres/exec/run.ts';
@@ -75,7 +75,7 @@ export function withSchema<T>(
       clock: job.clock,
       signal: job.signal,
     });
-    await writeFile(list, restoreList((await open(contents)).readLines(), excluded));
+    await writeFile(list, restoreList(contents, excluded));
     return await work(async ({ section, tolerated }) => {
       const options = [
         ...(section === undefined ? [] : [`--section=${section}`]),

@@ -1,4 +1,5 @@
 /** Removes excluded objects from the output of `pg_restore --list --verbose`, which is in dependency order. */
+import { open } from 'node:fs/promises';
 import type { Excluded } from './exclusions.ts';
 
 interface Entry {
@@ -9,9 +10,10 @@ interface Entry {
   dependencies: readonly string[];
 }
 
-async function* entriesOf(lines: AsyncIterable<string>): AsyncGenerator<Entry> {
+async function* entriesOf(file: string): AsyncGenerator<Entry> {
   let entry: Entry | null = null;
-  for await (const line of lines) {
+  // readline drops the lines that it reads before the iteration begins, so nothing may come between the two.
+  for await (const line of (await open(file)).readLines()) {
     const [, id, object = '', description = ''] = /^(\d+); (\d+ \d+) (.*)/s.exec(line) ?? [];
     if (id !== undefined) {
       if (entry !== null) yield entry;
@@ -23,11 +25,11 @@ async function* entriesOf(lines: AsyncIterable<string>): AsyncGenerator<Entry> {
 }
 
 export async function* restoreList(
-  lines: AsyncIterable<string>,
+  file: string,
   { objects, members }: Pick<Excluded, 'objects' | 'members'>,
 ): AsyncGenerator<string> {
   const [kept, dropped] = [new Set<string>(), new Set<string>()];
-  for await (const { line, id, object, description, dependencies } of entriesOf(lines)) {
+  for await (const { line, id, object, description, dependencies } of entriesOf(file)) {
     // The import refreshes the views itself, once foreign servers and event triggers are disabled.
     if (description.startsWith('MATERIALIZED VIEW DATA ')) continue;
     // An extension's member has no entry of its own, but its privileges do.
