@@ -57,6 +57,7 @@ export const RETRIED_FILES: readonly string[] = [
   'test/e2e/prometheus/rules.real.test.ts',
   'test/monitor/cluster.real.test.ts',
   'test/postgres/conf/reload.real.test.ts',
+  'test/e2e/kubernetes/proxies.real.test.ts',
   'test/postgres/conf/settings.real.test.ts',
   'test/postgres/replication/lost-slots.real.test.ts',
   'test/postgres/sql/encryption.real.test.ts',

@@ -1,6 +1,8 @@
 /** The chart's and the other shipped HAProxy files on a real HAProxy, in front of a mock member. */
+
 import { once } from 'node:events';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { readFile } from 'node:fs/promises';
 import { createServer as createHttpServer } from 'node:http';
 import { connect, createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
@@ -72,15 +74,18 @@ function openSession(port: number): Promise<{ client: Socket; outgoing: number }
 }
 
 /** Seconds until the kernel sends a keepalive on a connection. Infinity: it has no such timer. */
-function nextKeepalive(localPort: number, remotePort: number): number {
+async function nextKeepalive(localPort: number, remotePort: number): Promise<number> {
   const hex = (port: number) => port.toString(16).toUpperCase().padStart(4, '0');
   const line = new RegExp(`:${hex(localPort)} \\w+:${hex(remotePort)} 01 \\S+ 02:(\\w+)`);
-  const ticks = line.exec(readFileSync('/proc/net/tcp', 'utf8'))?.[1];
+  // With many sockets this read takes seconds, and this process must go on answering the health checks.
+  const ticks = line.exec(await readFile('/proc/net/tcp', 'utf8'))?.[1];
   return ticks === undefined ? Number.POSITIVE_INFINITY : Number.parseInt(ticks, 16) / 100;
 }
 
 const expectKeepalive = (localPort: number, remotePort: number) =>
-  expect.poll(() => nextKeepalive(localPort, remotePort), { timeout: 10_000 }).toBeLessThan(31);
+  expect
+    .poll(() => nextKeepalive(localPort, remotePort), { timeout: DEADLINE_MS })
+    .toBeLessThan(31);
 
 it.each(['haproxy/haproxy.cfg', 'haproxy/httpchk.cfg', 'containers/haproxy.cfg', 'the chart'])(
   '%s keeps a silent session for weeks, and probes both of its ends',
