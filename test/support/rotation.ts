@@ -1,7 +1,7 @@
 /** CI runs a third of the slowest real-server files for each commit, because all of them take too long. */
 import { shareOf } from '../mutants/share.ts';
 
-/** Ordered by duration, so that the thirds take about equally long. */
+/** Every third file belongs to the same part. The order makes the parts take about equally long. */
 export const ROTATED_FILES: readonly string[] = [
   'test/postgres/rewind/rewind-standby.real.test.ts',
   'test/postgres/rewind/rejoin.real.test.ts',
@@ -30,6 +30,9 @@ export const ROTATED_FILES: readonly string[] = [
   'test/e2e/prometheus/rules.real.test.ts',
   'test/e2e/daemon/garbage.real.test.ts',
   'test/e2e/cluster/mixed-synchronous.real.test.ts',
+  'test/backup/repository.real.test.ts',
+  'test/backup/verify.real.test.ts',
+  'test/backup/backup.real.test.ts',
 ];
 
 /**
