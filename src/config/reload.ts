@@ -5,7 +5,7 @@ import { ConfigError, pathText, valueAt } from './errors.ts';
 
 const READ_AT_START: readonly (readonly string[])[] = [
   ['namespace'],
-  ...['hosts', 'host', 'url', 'port', 'protocol', 'srv', 'srv_suffix'].map((key) => ['etcd3', key]),
+  ...['host', 'url', 'port', 'protocol', 'srv', 'srv_suffix'].map((key) => ['etcd3', key]),
   ...['method', 'initdb', 'pg_hba', 'post_bootstrap', 'post_init'].map((key) => ['bootstrap', key]),
   ['watchdog'],
   ...[

@@ -28,8 +28,11 @@ export interface CredentialsOptions {
   /** The current local configuration. */
   readonly local: () => Config;
   readonly renewRest: (rest: NonNullable<TlsInForce['rest']>) => void;
-  /** Rejects and keeps the previous credentials if etcd refuses the new ones. */
-  readonly renewStore: (store: TlsInForce['store']) => Promise<void>;
+  /**
+   * Rejects and keeps the previous credentials if etcd refuses the new ones. Resolves with false if the previous
+   * endpoints stay in use.
+   */
+  readonly renewStore: (store: TlsInForce['store']) => Promise<boolean>;
   /** Rejects and keeps the previous credentials if PostgreSQL refuses the new ones. */
   readonly renewUsers: (users: Users) => Promise<void>;
 }
@@ -145,18 +148,28 @@ export class Credentials {
     if (!same) this.#renewRest(tls);
   }
 
-  /** Replaces the certificates and the password for etcd. Never rejects. */
+  /** Replaces the endpoints, the certificates and the password for etcd. Never rejects. */
   async #renewStore({ store }: TlsInForce): Promise<void> {
     const identity = ({ tls, username, password }: TlsInForce['store']) => [
       tls,
       username,
       password,
     ];
-    if (isDeepStrictEqual(identity(store), identity(this.#tls.store))) return;
+    const { log } = this.#options;
+    const before = this.#tls.store;
+    const sameLogin = isDeepStrictEqual(identity(store), identity(before));
+    const sameUrls = isDeepStrictEqual(store.urls, before.urls);
+    if (sameLogin && sameUrls) return;
     try {
-      await this.#options.renewStore(store);
-      this.#tls = { ...this.#tls, store };
-      this.#options.log('info', 'reloaded the certificates and password for etcd');
+      const moved = await this.#options.renewStore(store);
+      this.#tls = { ...this.#tls, store: moved ? store : { ...store, urls: before.urls } };
+      if (!sameLogin) log('info', 'reloaded the certificates and password for etcd');
+      if (moved && !sameUrls) log('info', `the etcd endpoints are now ${store.urls.join(', ')}`);
+      if (!moved)
+        log(
+          'warning',
+          'restart the daemon to apply: etcd3.hosts; none of them answers as a member of the etcd cluster in use',
+        );
     } catch (error) {
       this.#logRejected('etcd3', error);
     }

@@ -84,8 +84,8 @@ describe('the last good configuration', () => {
 
 it('what a reload cannot change is named', () => {
   const load = (text: string) => loadConfig(undefined, { PATRONI_CONFIGURATION: text }).config;
-  const changed = `${MINIMAL.replace('127.0.0.1:2379', '127.0.0.1:2380')}  parameters: {work_mem: 1MB}\ntags: {clonefrom: true}\n`;
-  expect(changedAtStartOnly(load(MINIMAL), load(changed))).toEqual(['etcd3.hosts']);
+  const changed = `${MINIMAL.replace('127.0.0.1:2379', '127.0.0.1:2380')}  pgpass: /tmp/other\n  parameters: {work_mem: 1MB}\ntags: {clonefrom: true}\n`;
+  expect(changedAtStartOnly(load(MINIMAL), load(changed))).toEqual(['postgresql.pgpass']);
   expect(changedAtStartOnly(load(MINIMAL), load(MINIMAL))).toEqual([]);
   const withTtl = (ttl: number) => load(`${MINIMAL}bootstrap: {dcs: {ttl: ${ttl}}}\n`);
   const [start, slower] = [withTtl(30), withTtl(60)];

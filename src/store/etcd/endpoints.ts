@@ -269,6 +269,29 @@ export class Endpoints {
     });
   }
 
+  /**
+   * Replaces the configured endpoints, if one of the new ones answers as a member of the etcd cluster in use. A wrong
+   * list therefore cannot cost the lease. Waits for up to {@link TRIAL}, and never rejects.
+   * @returns whether these URLs are in use
+   */
+  async useUrls(urls: readonly string[]): Promise<boolean> {
+    // With SRV records, the URLs only serve the start.
+    if (this.#discovery !== undefined) return true;
+    if (urls.join() === this.#configured.map(({ url }) => url).join()) return true;
+    const clusterId = this.#lastHeader?.clusterId;
+    if (clusterId === undefined) return false;
+    const trials = urls.map(async (url) => {
+      if (!(await this.#isMember(url, clusterId))) throw new Error(`${url} is no member`);
+    });
+    try {
+      await Promise.any(trials);
+    } catch {
+      return false;
+    }
+    this.#configure(urls);
+    return true;
+  }
+
   /** @throws Error if the endpoint rejects the certificates or credentials, or does not respond */
   async #testCredentials(url: string, options: EtcdOptions): Promise<void> {
     const { ms, patience } = TRIAL;

@@ -139,9 +139,15 @@ export class EtcdKeyValueStore implements KeyValueStore {
     return new EtcdWatch(this.#endpoints, this.#clock, range, onChange, onGap);
   }
 
-  /** See {@link Endpoints.renew}. @throws StoreRefused */
-  async renew(options: EtcdOptions): Promise<void> {
+  /**
+   * See {@link Endpoints.useUrls} and {@link Endpoints.renew}.
+   * @returns whether `options.urls` are in use
+   * @throws StoreRefused
+   */
+  async renew(options: EtcdOptions): Promise<boolean> {
+    const moved = await this.#endpoints.useUrls(options.urls);
     await this.#endpoints.renew(options);
+    return moved;
   }
 
   close(): void {
@@ -168,14 +174,14 @@ async function keepAliveOnce(
 }
 
 /** The first key after all that begin with `prefix`: its last byte + 1. */
-function rangeEnd(prefix: string): Buffer {
+export function rangeEnd(prefix: string): Buffer {
   const bytes = Buffer.from(prefix);
   const last = bytes.length - 1;
   bytes[last] = (bytes[last] ?? 0) + 1;
   return bytes;
 }
 
-function keyValueOf(kv: IKeyValue): KeyValue {
+export function keyValueOf(kv: IKeyValue): KeyValue {
   return {
     key: kv.key.toString(),
     value: kv.value.toString(),
