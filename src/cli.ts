@@ -12,6 +12,7 @@ import { run, type Wiring } from './ctl/program.ts';
 import { HttpMemberApi } from './ctl/rest.ts';
 import { CtlError, type Globals, NoClusterName, type Session } from './ctl/session.ts';
 import { StreamTerminal } from './ctl/terminal.ts';
+import { layoutOf, machineConfigFile } from './machines/layout.ts';
 
 /** For one operation on etcd, ms: a login to one that is busy takes seconds. */
 const STORE_MS = 10_000;
@@ -19,6 +20,8 @@ const STORE_MS = 10_000;
 const WRONG_USAGE = 2;
 /** Variables that describe the local site, and so must not override the file of another one. */
 const SITE_VARIABLE = /^(DCS_URL$|(TENURE|PATRONI)_(SCOPE|NAMESPACE|ETCD|CTL_|RESTAPI_))/;
+/** Variables that say where a cluster is. */
+const OTHER_CLUSTER = /^(DCS_URL$|(TENURE|PATRONI)_(CONFIGURATION$|ETCD))/;
 
 const { env, stdin, stdout, stderr } = process;
 const terminal = new StreamTerminal({ input: stdin, output: stdout, errors: stderr });
@@ -36,6 +39,7 @@ const wiring: Wiring = {
     const { dcsUrl: storeUrl = env.DCS_URL || undefined, insecure = false } = globals;
     return new Commands({ path: configFile(globals), storeUrl, insecure }, env, terminal);
   },
+  machines: async () => (await import('./machines/index.ts')).machineCommands(terminal),
   runImport: async (request, operator) => {
     const { importTarget } = await import('./config/import-target.ts');
     const { runImport } = await import('./importer/import.ts');
@@ -103,7 +107,7 @@ async function open(globals: Globals, clusters: readonly string[]): Promise<read
 }
 
 /** Undefined: the environment alone. @throws CtlError a file that was named is not there */
-function configFile({ configFile: option, otherSite }: Globals): string | undefined {
+function configFile({ configFile: option, dcsUrl, otherSite }: Globals): string | undefined {
   const named = option ?? (env.TENURECTL_CONFIG_FILE || env.PATRONICTL_CONFIG_FILE || undefined);
   if (named !== undefined) {
     if (existsSync(named)) return named;
@@ -112,7 +116,11 @@ function configFile({ configFile: option, otherSite }: Globals): string | undefi
   }
   const folder = env.XDG_CONFIG_HOME || join(homedir(), '.config');
   const usual = join(folder, 'patroni', 'patronictl.yaml');
-  return existsSync(usual) ? usual : undefined;
+  if (existsSync(usual)) return usual;
+  // A cluster that is named in another way must not get the login and certificates of this machine's.
+  const elsewhere =
+    dcsUrl !== undefined || Object.keys(env).some((name) => OTHER_CLUSTER.test(name));
+  return elsewhere ? undefined : machineConfigFile(layoutOf('/'));
 }
 
 /** One line, whatever it was. */

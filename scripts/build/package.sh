@@ -28,6 +28,8 @@ install -D "$runtime/bin/node" "$lib/node_modules/node/bin/node"
 ln -s ../lib/tenure/bin/tenure ../lib/tenure/bin/tenurectl "$root/usr/bin/"
 install -D -m 644 deploy/systemd/tenure@.service "$root/usr/lib/systemd/system/tenure@.service"
 mv "$lib/README.md" "$lib/CHANGELOG.md" "$lib/docs" "$lib/deploy" "$doc/"
+# tenurectl init reads this file, and a system may leave out /usr/share/doc.
+install -D -m 644 deploy/haproxy/haproxy.cfg "$lib/deploy/haproxy/haproxy.cfg"
 ln -s ../../../../lib/tenure/config.example.yaml "$doc/examples/"
 # The README and the manual link to it here.
 ln -s examples/config.example.yaml "$doc/"

@@ -7,6 +7,7 @@ import { type EditTools, editConfig, showConfig } from './config-commands.ts';
 import { FORMATS, type Format } from './formats.ts';
 import { addImport } from './import/arguments.ts';
 import type { RunImport } from './import/command.ts';
+import { addMachineCommands, type MachineCommands } from './machine-commands.ts';
 import {
   flush,
   type MemberOptions,
@@ -40,6 +41,7 @@ export interface Wiring {
   readonly terminal: Terminal;
   readonly runSql: RunSql;
   readonly backup?: (globals: Globals) => Promise<BackupCommands>;
+  readonly machines?: () => Promise<MachineCommands>;
   readonly runImport?: RunImport;
   readonly editTools: () => Promise<EditTools>;
   /** One session for each cluster; for that of the configuration when none is named. */
@@ -82,6 +84,13 @@ export async function run(args: readonly string[], wiring: Wiring): Promise<numb
   addImport(program, commands, seconds);
   addClusterRoles(program, commands);
   addSiteSwitchover(program, commands);
+  addMachineCommands(program, async () => {
+    if (wiring.machines === undefined) throw new CtlError('this command is not available');
+    const { configFile, dcsUrl, dcs } = program.opts<Globals & { readonly dcs?: string }>();
+    if ((configFile ?? dcsUrl ?? dcs) !== undefined)
+      throw new CtlError("this command acts on this machine's own cluster; leave out -c and -d");
+    return await wiring.machines();
+  });
   for (const command of program.commands)
     command.addOption(new Option('--group <number>').hideHelp()).on('option:group', () => {
       command.error('error: --group selects a Citus group, and Tenure does not support Citus');

@@ -61,8 +61,9 @@ const MAY_IMPORT: Record<string, string[]> = {
   client: ['protocol types'],
   dashboard: ['protocol types'],
   daemon: Object.keys(LIBRARY),
+  machines: [...SHARED, 'config', 'ctl', 'postgres', 'store'],
   'agent.ts': [...Object.keys(LIBRARY), 'daemon'],
-  'cli.ts': [...Object.keys(LIBRARY), 'daemon'],
+  'cli.ts': [...Object.keys(LIBRARY), 'daemon', 'machines'],
 };
 
 const folderOf = (file: string): string => relative('src', file).split('/')[0] as string;

@@ -262,6 +262,8 @@ export interface ClusterView {
   /** Both are absent when empty. */
   readonly votes?: readonly Vote[];
   readonly takeovers?: readonly RecentTakeover[];
+  /** Members that were removed for good. No slot is kept for them while they are absent. */
+  readonly removedMembers?: readonly string[];
   /** How often this daemon has seen etcd restored or replaced. Absent if never. */
   readonly replaced?: number;
   /** etcd is out of space and rejects writes, so the leader key can be neither released nor acquired. */

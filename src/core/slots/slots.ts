@@ -185,9 +185,11 @@ export function rememberSlots(
   cluster: Known<ClusterView>,
 ): Memory['memberSlots'] {
   if (!cluster.known) return Object.fromEntries(Object.keys(before).map((name) => [name, now]));
-  const { members, status } = cluster.value;
+  const { members, status, removedMembers = [] } = cluster.value;
   const slots: Record<string, number> = { ...before };
   for (const name of status.retainSlots) slots[name] ??= now;
+  // Longer ago than any member_slots_ttl.
+  for (const name of removedMembers) slots[slotName(name)] = Number.MIN_SAFE_INTEGER;
   // A nostream member will not use its slot, so it counts as absent.
   for (const { name, leaseId, tags } of members)
     if (leaseId !== null && !tags.nostream) slots[slotName(name)] = now;

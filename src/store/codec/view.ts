@@ -20,6 +20,7 @@ import {
 import { DecodeCache, sameKeys } from './decode-cache.ts';
 import { deepFreeze } from './json.ts';
 import { type Keys, memberName } from './keys.ts';
+import { decodeRemoved, removedKey } from './machine-keys.ts';
 import { decodeMember } from './members.ts';
 import { Problems, type Report } from './problems.ts';
 import { decodeTakeoverKeys } from './takeover-keys.ts';
@@ -86,6 +87,7 @@ export function decodeView(
     ...demotionOf(decodeHandover(...at(keys.demotion))),
     unconfirmed: decodeUnconfirmed(...at(keys.unconfirmed)),
     ...decodeTakeoverKeys(keys, kvs, problems),
+    ...decodeRemoved(...at(removedKey(keys))),
     // This must come last, after all decoders have reported.
     problems: [...(wentBack === null ? [] : [wentBack]), ...problems.lines()],
   });

@@ -1,0 +1,142 @@
+/** The arguments of the commands that set up and remove machines. src/machines carries them out. */
+import { type Command, Option } from 'commander';
+import { FORMATS, type Format } from './formats.ts';
+
+export interface RootOption {
+  readonly root?: string;
+}
+
+export interface SetupOptions extends RootOption {
+  readonly name?: string;
+  readonly address?: string;
+  readonly zone?: string;
+  readonly memory?: string;
+  readonly stopPostgresql?: boolean;
+  readonly dryRun?: boolean;
+}
+
+export interface InitOptions extends SetupOptions {
+  readonly scope: string;
+  readonly tokenUses: string;
+  readonly tokenTtl: string;
+  readonly certificateLifetime: string;
+  readonly portOffset: string;
+  readonly pgbouncer?: boolean;
+  readonly backupRepository?: string;
+  readonly adopt?: boolean;
+  readonly dsn?: string;
+  readonly etcd?: string;
+  readonly etcdCacert?: string;
+  readonly etcdCert?: string;
+  readonly etcdKey?: string;
+  readonly etcdUser?: string;
+  readonly etcdPasswordFile?: string;
+}
+
+export interface JoinOptions extends SetupOptions {
+  readonly token?: string;
+  readonly tokenFile?: string;
+  readonly witness?: boolean;
+}
+
+export type TokenOptions = RootOption & { readonly uses: string; readonly ttl: string };
+export type RemoveOptions = RootOption & { readonly force?: boolean; readonly dryRun?: boolean };
+export type ListingOptions = RootOption & { readonly format: Format };
+
+export interface MachineCommands {
+  init(options: InitOptions): Promise<void>;
+  join(host: string, options: JoinOptions): Promise<void>;
+  createToken(options: TokenOptions): Promise<void>;
+  listTokens(options: ListingOptions): Promise<void>;
+  revokeToken(id: string, options: RootOption): Promise<void>;
+  listMachines(options: ListingOptions): Promise<void>;
+  removeMachine(name: string, options: RemoveOptions): Promise<void>;
+  serve(options: RootOption): Promise<void>;
+}
+
+type Load = () => Promise<MachineCommands>;
+
+const DRY_RUN = ['--dry-run', 'check, and show the steps without changing anything'] as const;
+
+export function addMachineCommands(program: Command, load: Load): void {
+  addInit(program, load);
+  setup(program, 'join', 'add this machine to a cluster that init created')
+    .argument('<host>', 'any database machine of the cluster')
+    .option('--token <token>', 'the join token')
+    .addOption(new Option('--token-file <file>', 'a file that holds it').conflicts('token'))
+    .option('--witness', 'run only etcd, as the third machine beside two database machines')
+    .action(async (host: string, options: JoinOptions) => (await load()).join(host, options));
+  const tokens = program.command('join-token').description('manage the tokens that admit machines');
+  local(tokens, 'create', 'create a token, and print the join command')
+    .option('--uses <number>', 'how many machines it admits', '1')
+    .option('--ttl <duration>', 'how long it is valid', '1h')
+    .action(async (options: TokenOptions) => (await load()).createToken(options));
+  listing(tokens, 'list the tokens that can still be used').action(
+    async (options: ListingOptions) => (await load()).listTokens(options),
+  );
+  local(tokens, 'revoke', 'revoke a token')
+    .argument('<id>')
+    .action(async (id: string, options: RootOption) => (await load()).revokeToken(id, options));
+  const member = program.command('member').description('manage the machines of init and join');
+  listing(member, 'list the machines and their etcd members').action(
+    async (options: ListingOptions) => (await load()).listMachines(options),
+  );
+  local(member, 'remove', 'take a living or dead machine out of the cluster')
+    .argument('<name>')
+    .option('--force', 'do not prompt for confirmation')
+    .option(...DRY_RUN)
+    .action(async (name: string, options: RemoveOptions) =>
+      (await load()).removeMachine(name, options),
+    );
+  local(program, 'serve-machine', 'run the service tenure-machine').action(
+    async (options: RootOption) => (await load()).serve(options),
+  );
+}
+
+function addInit(program: Command, load: Load): void {
+  const external = (flags: string, text: string): Option =>
+    new Option(flags, `with --etcd: ${text}`);
+  setup(program, 'init', 'create a cluster on this machine, with etcd, HAProxy and TLS')
+    .requiredOption('--scope <name>', 'name of the cluster')
+    .option('--token-uses <number>', 'how many machines the printed token admits', '2')
+    .option('--token-ttl <duration>', 'how long that token is valid', '1h')
+    .option('--certificate-lifetime <duration>', "lifetime of the machines' certificates", '90d')
+    .option('--port-offset <number>', 'add this to every port, on all machines', '0')
+    .option('--pgbouncer', 'run PgBouncer on every database machine')
+    .option(
+      '--backup-repository <directory>',
+      'back up to this directory, which all machines mount',
+    )
+    .addOption(new Option('--adopt', 'take over the running server').conflicts('stopPostgresql'))
+    .option('--dsn <dsn>', "with --adopt: its socket, as 'host=DIRECTORY port=PORT'")
+    .option('--etcd <urls>', 'use this external etcd; separate its URLs by commas')
+    .addOption(external('--etcd-cacert <file>', 'its CA'))
+    .addOption(external('--etcd-cert <file>', 'a client certificate'))
+    .addOption(external('--etcd-key <file>', "that certificate's key"))
+    .addOption(external('--etcd-user <name>', 'a user'))
+    .addOption(external('--etcd-password-file <file>', "a file with that user's password"))
+    .action(async (options: InitOptions) => (await load()).init(options));
+}
+
+function local(parent: Command, name: string, description: string): Command {
+  return parent
+    .command(name)
+    .description(description)
+    .option('--root <directory>', 'keep all files below this directory, and do not use systemd');
+}
+
+function listing(parent: Command, description: string): Command {
+  return local(parent, 'list', description).addOption(
+    new Option('-f, --format <format>', 'output format').choices(FORMATS).default('pretty'),
+  );
+}
+
+function setup(program: Command, name: string, description: string): Command {
+  return local(program, name, description)
+    .option('--name <name>', 'name of this member (default: the host name)')
+    .option('--address <ip>', 'address at which the other machines reach this one')
+    .option('--zone <zone>', 'the tag zone')
+    .option('--memory <size>', "memory to size PostgreSQL for (default: the machine's)")
+    .option('--stop-postgresql', "stop Debian's own cluster on PostgreSQL's port; its data stays")
+    .option(...DRY_RUN);
+}

@@ -1,0 +1,134 @@
+/** A machine's view of its cluster, through etcd and the other machines' services. */
+import { loadClient } from '../config/client.ts';
+import { parseJson } from '../core/model/input-limits.ts';
+import type { ClusterView } from '../core/model/model.ts';
+import { type Keys, keysOf } from '../store/codec/keys.ts';
+import { machinesKey, removedKey } from '../store/codec/machine-keys.ts';
+import { decodeView } from '../store/codec/view.ts';
+import { EtcdAdmin, type EtcdMember } from '../store/etcd/admin.ts';
+import type { EtcdState } from './etcd-plan.ts';
+import { hostPort, httpsUrl } from './layout.ts';
+import { clock } from './programs.ts';
+import { statusOf } from './protocol.ts';
+import { EMPTY_REGISTRY, type Registry, registrySchema, vacated } from './registry.ts';
+import type { Machine } from './settings.ts';
+
+export const NAMESPACE = '/service';
+const UPDATE_ATTEMPTS = 10;
+
+export interface Snapshot {
+  readonly view: ClusterView;
+  readonly registry: Registry;
+  readonly registryRevision: number;
+  /** Empty with an external etcd. */
+  readonly members: readonly (EtcdMember & { readonly address: string })[];
+  /** The addresses of etcd's voters. */
+  readonly voters: readonly string[];
+  /** Changes whenever the machines' files have to change. */
+  readonly membership: string;
+}
+
+export class Cluster {
+  readonly machine: Machine;
+  readonly etcd: EtcdAdmin;
+  readonly #keys: Keys;
+
+  /** Reads the certificates once, so a renewal needs a new instance. */
+  constructor(machine: Machine) {
+    const source = { path: machine.layout.machine, storeUrl: undefined, insecure: false };
+    const { store } = loadClient(source, {});
+    this.machine = machine;
+    this.etcd = new EtcdAdmin(store, clock);
+    this.#keys = keysOf(NAMESPACE, machine.scope);
+    // Any machine may have become a voter while this one was down.
+    if (machine.cluster.own_etcd)
+      this.etcd.useUrls([...store.urls, ...this.#urlsOf([machine.address, ...machine.peers])]);
+  }
+
+  etcdUrl(address: string): string {
+    return httpsUrl(address, this.machine.ports.etcdClient);
+  }
+
+  /** The value of `etcd3.hosts` for the machine at `own`, whose member comes first. Learners refuse requests. */
+  etcdHosts({ voters }: Snapshot, own: string): string[] {
+    const { cluster, etcd3, ports } = this.machine;
+    if (!cluster.own_etcd) return etcd3.hosts;
+    const ordered = voters.toSorted((a, b) => Number(b === own) - Number(a === own));
+    return ordered.map((address) => hostPort(address, ports.etcdClient));
+  }
+
+  async read(): Promise<Snapshot> {
+    const { own_etcd: own } = this.machine.cluster;
+    const { kvs, revision, members: listed } = await this.etcd.read(this.#keys.prefix, own);
+    const stored = kvs.find(({ key }) => key === machinesKey(this.#keys));
+    const registry = stored
+      ? registrySchema.safeParse(parseJson(stored.value)).data
+      : EMPTY_REGISTRY;
+    if (registry === undefined) throw new Error(`the key ${machinesKey(this.#keys)} is invalid`);
+    const members = listed.map((member) => ({
+      ...member,
+      address: URL.parse(member.peerUrl)?.hostname.replace(/^\[|\]$/g, '') ?? '',
+    }));
+    const voters = members.flatMap(({ learner, address }) => (learner ? [] : [address])).sort();
+    const addresses = registry.machines.map(({ address }) => address);
+    if (own) this.etcd.useUrls(this.#urlsOf([...voters, ...addresses]));
+    const servers = registry.machines.map(({ slot, name, address }) => [slot, name, address]);
+    return {
+      view: decodeView(this.#keys, revision, kvs),
+      registry,
+      registryRevision: stored?.modRevision ?? 0,
+      members,
+      voters,
+      membership: JSON.stringify([servers, voters]),
+    };
+  }
+
+  /** Changes the registry in a transaction. `change` runs again if another writer was faster. */
+  async update(change: (snapshot: Snapshot) => Registry | Promise<Registry>): Promise<Snapshot> {
+    const [machines, removed] = [machinesKey(this.#keys), removedKey(this.#keys)];
+    for (let attempt = 0; attempt < UPDATE_ATTEMPTS; attempt++) {
+      const snapshot = await this.read();
+      const registry = await change(snapshot);
+      const value = JSON.stringify(registry);
+      if (value === JSON.stringify(snapshot.registry)) return snapshot;
+      const values = { [machines]: value, [removed]: JSON.stringify(vacated(registry, 'name')) };
+      if (await this.etcd.replace(machines, snapshot.registryRevision, values))
+        return { ...snapshot, registry };
+    }
+    throw new Error(`the key ${machines} keeps changing; try again`);
+  }
+
+  /** Asks every etcd member for its state, and the machines without a member whether they could run one. */
+  async observeEtcd({ members, registry, view, voters }: Snapshot): Promise<EtcdState> {
+    const asked = members.map(({ address }) =>
+      this.etcd.status(this.etcdUrl(address)).catch(() => null),
+    );
+    const machines = registry.machines.map(async ({ address, witness, etcdFailed }) => {
+      const wanted =
+        voters.length < 3 && !etcdFailed && !members.some((one) => one.address === address);
+      const ready = wanted && (await statusOf(this.machine, address))?.ready === true;
+      return { address, witness, ready };
+    });
+    const [answers, hosts] = await Promise.all([Promise.all(asked), Promise.all(machines)]);
+    return {
+      members: members.map(({ id, address, learner }, index) => ({
+        id,
+        address,
+        learner,
+        healthy: answers[index]?.id === id && answers[index].leaderId !== null,
+      })),
+      leaderId: answers.find((one) => one !== null && one.id === one.leaderId)?.id ?? null,
+      machines: hosts,
+      removed: vacated(registry, 'address'),
+      primary: registry.machines.find(({ name }) => name === view.leader?.name)?.address ?? null,
+    };
+  }
+
+  close(): void {
+    this.etcd.close();
+  }
+
+  #urlsOf(addresses: readonly string[]): string[] {
+    return addresses.map((address) => this.etcdUrl(address));
+  }
+}

@@ -1,0 +1,212 @@
+/** `tenurectl init`: makes this machine the first of a new cluster. */
+import { resolve } from 'node:path';
+import { exists, writeAtomically } from '../../base/files.ts';
+import type { InitOptions } from '../../ctl/machine-commands.ts';
+import type { Terminal } from '../../ctl/session.ts';
+import { createAuthority, ensureRequest, issue } from '../certificates.ts';
+import { LOOKUP_SQL, PGBOUNCER_ROLE } from '../files/pgbouncer-config.ts';
+import { hostPort, portsOf } from '../layout.ts';
+import { asOwner } from '../programs.ts';
+import { MAX_MACHINES } from '../registry.ts';
+import {
+  type ClusterSettings,
+  findMachine,
+  type Machine,
+  machineOf,
+  newPasswords,
+  passwordsText,
+  readPasswords,
+  settingsText,
+} from '../settings.ts';
+import { ensureRole, isStandby, localSql } from '../sql.ts';
+import { type Adoption, inspectServer, prepareStep, restartStep } from './adopt.ts';
+import { durationFrom, identityFrom, nameFrom, onlyAddress, wholeFrom } from './arguments.ts';
+import {
+  debianProblems,
+  fileProblems,
+  findPostgres,
+  occupyPorts,
+  programProblems,
+} from './checks.ts';
+import { debianClusters } from './debian.ts';
+import { type ExternalEtcd, externalEtcdFrom, externalEtcdProblems } from './external-etcd.ts';
+import {
+  createDirectories,
+  type Host,
+  hostFrom,
+  installEtcdFiles,
+  refuseOtherOptions,
+  startStep,
+  stopDebianSteps,
+  writeFilesStep,
+} from './install.ts';
+import * as ready from './readiness.ts';
+import { refuseProblems, runSteps, type Step } from './steps.ts';
+import { createToken } from './tokens.ts';
+
+const MAX_PORT_OFFSET = 57_000;
+const MIN_CERTIFICATE_SECONDS = 20;
+
+/** The machine as it will be, and the steps that bring about its machine.yml. */
+interface Beginning {
+  readonly machine: Machine;
+  readonly steps: readonly Step[];
+  readonly adoption: Adoption | undefined;
+}
+
+export async function init(options: InitOptions, terminal: Terminal): Promise<void> {
+  const token = {
+    uses: wholeFrom('--token-uses', options.tokenUses, 1, MAX_MACHINES),
+    ttlMs: durationFrom('--token-ttl', options.tokenTtl, 1),
+    flags: options.stopPostgresql || options.adopt ? ' --stop-postgresql' : '',
+  };
+  if (options.dsn !== undefined && !options.adopt) throw new Error('--dsn needs --adopt');
+  const host = await hostFrom(options, terminal);
+  const existing = await findMachine(host.layout);
+  const { machine, steps, adoption } = existing
+    ? await resume(host, existing, options)
+    : await begin(host, options);
+  const adopts = machine.cluster.adopted !== undefined;
+  const all = [
+    ...steps,
+    writeFilesStep(host, machine, adoption?.adopted),
+    ...(adopts ? [prepareStep(host, machine, adoption?.server)] : []),
+    startStep(host, machine),
+    ready.waitStep(host, 'Wait for etcd and PostgreSQL', ready.postgresRuns),
+    ...(adopts ? [restartStep(host, machine)] : []),
+    ...(machine.cluster.pgbouncer ? [poolerStep(host, machine)] : []),
+    ready.waitStep(
+      host,
+      `Connect through port ${machine.ports.primary}`,
+      ready.machinesAgree,
+      ready.proxyReachesPrimary,
+      ready.poolerReachesPrimary,
+    ),
+  ];
+  if (!(await runSteps(terminal, all, options.dryRun))) return;
+  await ready.withCluster(host.layout, async (cluster) => {
+    await ready.report(terminal, cluster);
+    terminal.say('');
+    await createToken(terminal, cluster, token);
+  });
+}
+
+async function resume(host: Host, machine: Machine, options: InitOptions): Promise<Beginning> {
+  const { cluster } = machine;
+  const wanted = clusterFrom(host, options, undefined);
+  refuseOtherOptions(machine, 'init', {
+    '--scope': [options.scope, machine.scope],
+    '--name': [options.name, machine.name],
+    '--address': [options.address, machine.address],
+    '--zone': [options.zone, machine.zone],
+    '--pgbouncer': [wanted.pgbouncer, cluster.pgbouncer],
+    '--backup-repository': [wanted.backup_repository, cluster.backup_repository],
+    '--etcd': [wanted.own_etcd, cluster.own_etcd],
+    '--port-offset': [wanted.port_offset, cluster.port_offset],
+    '--certificate-lifetime': [wanted.certificate_seconds, cluster.certificate_seconds],
+    '--adopt': [options.adopt, cluster.adopted !== undefined],
+  });
+  const unread = cluster.adopted !== undefined && !(await exists(host.layout.tenure));
+  const adoption = unread ? await inspectServer(host, machine.address, options.dsn) : undefined;
+  return { machine, steps: [], adoption };
+}
+
+function clusterFrom(host: Host, options: InitOptions, adoption?: Adoption): ClusterSettings {
+  const { certificateLifetime: lifetime, backupRepository: repository } = options;
+  const server = adoption?.server;
+  // An adopted server may have roles of the usual names, whose passwords must not change.
+  const prefix = server ? 'tenure_' : '';
+  return {
+    port_offset: wholeFrom('--port-offset', options.portOffset, 0, MAX_PORT_OFFSET),
+    postgres_port: server?.port,
+    certificate_seconds:
+      durationFrom('--certificate-lifetime', lifetime, MIN_CERTIFICATE_SECONDS) / 1000,
+    own_etcd: options.etcd === undefined,
+    pgbouncer: options.pgbouncer === true,
+    backup_repository: repository === undefined ? undefined : resolve(repository),
+    roles: {
+      superuser: host.owner.name,
+      replication: `${prefix}replicator`,
+      rewind: `${prefix}rewinder`,
+    },
+    adopted: server && { hba: [...server.hba], ident: [...server.ident] },
+  };
+}
+
+async function begin(host: Host, options: InitOptions): Promise<Beginning> {
+  const scope = nameFrom('--scope', options.scope);
+  const identity = identityFrom(options, onlyAddress);
+  const external = await externalEtcdFrom(options);
+  const adoption = options.adopt
+    ? await inspectServer(host, identity.address, options.dsn)
+    : undefined;
+  const cluster = clusterFrom(host, options, adoption);
+  const postgres = adoption ? null : await findPostgres(null);
+  const ownHost = hostPort(identity.address, portsOf(cluster).etcdClient);
+  const machine = machineOf(host.layout, {
+    scope,
+    ...identity,
+    first: true,
+    witness: false,
+    bin_dir: postgres?.binDir ?? adoption?.server.binDir ?? undefined,
+    peers: [],
+    etcd3: external?.etcd3 ?? { hosts: [ownHost], protocol: 'https' },
+    cluster,
+  });
+  const debian = adoption ? [] : await debianClusters(host.layout, machine.ports.postgres);
+  const ports = await occupyPorts(machine, !adoption && !debian.some(({ online }) => online));
+  for (const server of ports.servers) server.close();
+  refuseProblems(host.terminal, [
+    ...(postgres?.problems ?? []),
+    ...(adoption?.problems ?? []),
+    ...(await programProblems(machine, null)),
+    ...(options.stopPostgresql ? [] : debianProblems(debian, machine.ports.postgres)),
+    ...ports.problems,
+    ...(await fileProblems(machine, host)),
+    ...(external ? await externalEtcdProblems(external, scope) : []),
+  ]);
+  const steps = [...stopDebianSteps(host, debian), secretsStep(host, machine, external, adoption)];
+  return { machine, steps, adoption };
+}
+
+function secretsStep(
+  host: Host,
+  machine: Machine,
+  external: ExternalEtcd | null,
+  adoption: Adoption | undefined,
+): Step {
+  const { layout, scope, cluster } = machine;
+  const create = async (): Promise<void> => {
+    const request = await ensureRequest(layout);
+    await createAuthority(layout, scope);
+    const certificate = await issue(layout, { ...machine, request }, cluster.certificate_seconds);
+    await writeAtomically(layout.cert, certificate, 0o600);
+    const passwords = { ...newPasswords(), ...(adoption?.hasPassword && { superuser: undefined }) };
+    await writeAtomically(layout.passwords, passwordsText(passwords), 0o600);
+    const etcd3 = await installEtcdFiles(machine, machine.etcd3, external?.files ?? {});
+    // Written last: with this file, a later run continues after this step.
+    await writeAtomically(layout.machine, settingsText({ ...machine, etcd3 }), 0o600);
+  };
+  return {
+    title: "Create the cluster's CA, this machine's certificate and the passwords",
+    details: [layout.tls, layout.passwords, layout.machine],
+    run: async () => {
+      await createDirectories(host);
+      await asOwner(host.owner, create);
+    },
+  };
+}
+
+function poolerStep({ owner }: Host, machine: Machine): Step {
+  return {
+    title: `Create the role ${PGBOUNCER_ROLE}, which looks up passwords for PgBouncer`,
+    run: () =>
+      asOwner(owner, async () => {
+        const sql = await localSql(machine);
+        if (await isStandby(sql)) return;
+        await ensureRole(sql, PGBOUNCER_ROLE, (await readPasswords(machine.layout)).pgbouncer);
+        for (const [database] of await sql('SELECT datname FROM pg_database WHERE datallowconn'))
+          await sql(LOOKUP_SQL, String(database));
+      }),
+  };
+}

@@ -1,0 +1,173 @@
+/** The steps that `init` and `join` share: directories, files and services. */
+import { chmod, lchown, mkdir, readFile } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import { exists, writeAtomically } from '../../base/files.ts';
+import type { SetupOptions } from '../../ctl/machine-commands.ts';
+import type { Terminal } from '../../ctl/session.ts';
+import { etcdConfig } from '../files/etcd-config.ts';
+import { HAPROXY_SAMPLE, haproxyConfig } from '../files/haproxy-config.ts';
+import { PGBOUNCER_ROLE, pgbouncerConfig } from '../files/pgbouncer-config.ts';
+import { servicesOf, shipped } from '../files/services.ts';
+import { type Adopted, tenureConfig } from '../files/tenure-config.ts';
+import type { Layout } from '../layout.ts';
+import { asOwner, findOwner, type Owner, output } from '../programs.ts';
+import type { EtcdFiles } from '../protocol.ts';
+import { processesOf } from '../service/processes.ts';
+import { type Machine, readMachine, readPasswords, type Settings } from '../settings.ts';
+import { layoutFrom } from './arguments.ts';
+import { type DebianCluster, stopDebianCluster } from './debian.ts';
+import type { Step } from './steps.ts';
+
+export interface Host {
+  readonly terminal: Terminal;
+  readonly layout: Layout;
+  readonly owner: Owner;
+  readonly systemd: boolean;
+}
+
+export async function hostFrom(options: SetupOptions, terminal: Terminal): Promise<Host> {
+  const layout = layoutFrom(options);
+  if (layout.root === '/' && process.getuid?.() !== 0)
+    throw new Error('run this as root, or name a directory of your own with --root');
+  if (await exists(layout.removed))
+    throw new Error(
+      `this machine was removed from its cluster; move ${layout.etc}, ${layout.lib} and its directories in ${layout.databases} away first`,
+    );
+  const systemd = layout.root === '/' && (await exists('/run/systemd/system'));
+  return { terminal, layout, systemd, owner: await findOwner() };
+}
+
+/** @throws Error an option contradicts what an earlier run has set up */
+export function refuseOtherOptions(
+  machine: Machine,
+  command: 'init' | 'join',
+  given: Readonly<Record<string, readonly [now: unknown, before: unknown]>>,
+): void {
+  const already = `this machine is already ${machine.name} (${machine.address}) in cluster ${machine.scope}`;
+  if (machine.first !== (command === 'init'))
+    throw new Error(`${already}; it was set up by ${machine.first ? 'init' : 'join'}`);
+  const other = Object.entries(given)
+    .filter(([, [now, before]]) => now !== undefined && now !== before)
+    .map(([option]) => option);
+  if (other.length > 0)
+    throw new Error(`${already}, and was set up with another ${other.join(', ')}`);
+}
+
+export function stopDebianSteps(host: Host, clusters: readonly DebianCluster[]): Step[] {
+  return clusters.map((cluster) => ({
+    title: `Stop Debian's PostgreSQL cluster ${cluster.version}/${cluster.name}, and keep its data`,
+    run: () => stopDebianCluster(cluster, host.owner),
+  }));
+}
+
+export async function createDirectories({ layout, owner }: Host): Promise<void> {
+  const ours = [layout.etc, layout.tls, layout.lib];
+  process.umask(0o022);
+  for (const path of [...ours, layout.databases, layout.sockets]) {
+    const created = (await mkdir(path, { recursive: true })) !== undefined;
+    // The owner could have replaced a directory inside its own with a link, which lchown does not follow.
+    if (created || ours.includes(path)) await lchown(path, owner.uid, owner.gid);
+  }
+  await asOwner(owner, () => chmod(layout.lib, 0o700));
+}
+
+/** The `etcd3` section: this machine's own certificate, or copies of the files for an external etcd. */
+export async function installEtcdFiles(
+  { layout, cluster }: Machine,
+  etcd3: Settings['etcd3'],
+  files: EtcdFiles,
+): Promise<Settings['etcd3']> {
+  if (cluster.own_etcd)
+    return { ...etcd3, cacert: layout.caCert, cert: layout.cert, key: layout.key };
+  const paths: Record<string, string> = {};
+  for (const [setting, text] of Object.entries(files)) {
+    paths[setting] = join(layout.tls, `etcd-${setting}.pem`);
+    await writeAtomically(paths[setting], text, 0o600);
+  }
+  return { ...etcd3, ...paths };
+}
+
+type Render = (machine: Machine) => string | Promise<string>;
+
+function filesOf(
+  { layout, cluster, witness, first }: Machine,
+  adopted?: Adopted,
+): [string, Render][] {
+  const files: [wanted: boolean, path: string, Render][] = [
+    [cluster.own_etcd, layout.etcd, etcdConfig],
+    [
+      !witness,
+      layout.tenure,
+      async (one) => tenureConfig(one, await readPasswords(layout), adopted),
+    ],
+    [
+      !witness,
+      layout.haproxy,
+      async (one) => haproxyConfig(one, await readFile(shipped(HAPROXY_SAMPLE), 'utf8')),
+    ],
+    [
+      !witness && !first && cluster.adopted !== undefined,
+      layout.baseConf,
+      () =>
+        "# Included by postgresql.conf. The adopted server's settings are in tenurectl show-config.\n",
+    ],
+    [!witness && cluster.pgbouncer, layout.pgbouncer, pgbouncerConfig],
+    [
+      !witness && cluster.pgbouncer,
+      layout.pgbouncerUsers,
+      async () => `"${PGBOUNCER_ROLE}" "${(await readPasswords(layout)).pgbouncer}"\n`,
+    ],
+  ];
+  return files.flatMap(([wanted, path, render]) => (wanted ? [[path, render]] : []));
+}
+
+/** A file that exists is left alone, because the operator may have edited it. */
+export function writeFilesStep(host: Host, planned: Machine, adopted?: Adopted): Step {
+  const files = filesOf(planned, adopted);
+  return {
+    title: `Write the configuration to ${host.layout.etc}`,
+    details: files.map(([path]) => path),
+    run: () =>
+      asOwner(host.owner, async () => {
+        const machine = await readMachine(host.layout);
+        for (const [path, render] of files)
+          if (!(await exists(path))) await writeAtomically(path, await render(machine), 0o600);
+      }),
+  };
+}
+
+export function startStep({ layout, owner, systemd, terminal }: Host, machine: Machine): Step {
+  const services = servicesOf(machine);
+  const units = services.map(({ unit }) => unit);
+  if (systemd)
+    return {
+      title: `Start ${units.join(', ')}`,
+      details: services.map(({ file }) => join(layout.units, file[0])),
+      run: async () => {
+        for (const { file } of services) {
+          const path = join(layout.units, file[0]);
+          await mkdir(dirname(path), { recursive: true });
+          if (!(await exists(path))) await writeAtomically(path, file[1], 0o644);
+        }
+        await output('systemctl', 'daemon-reload');
+        await output('systemctl', 'enable', '--now', ...units);
+      },
+    };
+  const quoted = (word: string): string =>
+    /^[\w./@+-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
+  const commands = services.map(({ command }) => command.map(quoted).join(' '));
+  return {
+    title: 'Start the services',
+    details: commands,
+    run: async () => {
+      if (processesOf(layout, machine.witness ? 'etcd' : 'haproxy').length > 0) return;
+      terminal.say(`
+systemd is not in use. Run these commands as ${owner.name}, under a supervisor that restarts them:
+
+${commands.map((command) => `  ${command}`).join('\n')}
+
+Then repeat this tenurectl command to finish.`);
+      return 'pause';
+    },
+  };
+}

@@ -1,0 +1,150 @@
+/** `tenurectl member list` and `member remove`. */
+import { parseBoolean } from '../../config/schema/values.ts';
+import { slotName } from '../../core/model/names.ts';
+import { type Format, printRows } from '../../ctl/formats.ts';
+import type { RemoveOptions } from '../../ctl/machine-commands.ts';
+import type { Terminal } from '../../ctl/session.ts';
+import type { Cluster, Snapshot } from '../cluster.ts';
+import { statusOf } from '../protocol.ts';
+import { type Entry, vacated, withoutMachine } from '../registry.ts';
+import { removalProblems } from '../removal-plan.ts';
+import { isStandby, literal, remoteSql } from '../sql.ts';
+import * as ready from './readiness.ts';
+import { refuseProblems, runSteps, type Step } from './steps.ts';
+
+export async function listMachines(
+  terminal: Terminal,
+  cluster: Cluster,
+  format: Format,
+): Promise<void> {
+  const snapshot = await cluster.read();
+  const { members, leaderId } = await cluster.observeEtcd(snapshot);
+  const rows = snapshot.registry.machines.map(async ({ name, address, witness }) => {
+    const member = members.find((one) => one.address === address);
+    const seat = member?.id === leaderId ? 'leader' : member?.learner ? 'learner' : 'voter';
+    const status = await statusOf(cluster.machine, address);
+    return [
+      name,
+      address,
+      witness ? 'witness' : 'database',
+      member === undefined ? 'none' : `${seat}${member.healthy ? '' : ' (down)'}`,
+      status === null ? 'no answer' : status.problems.join('; ') || 'running',
+    ];
+  });
+  const columns = ['Member', 'Address', 'Kind', 'etcd', 'Service'].map((title) => ({ title }));
+  printRows(
+    terminal,
+    format,
+    columns,
+    await Promise.all(rows),
+    `Cluster: ${cluster.machine.scope}`,
+  );
+}
+
+async function problemsOf(cluster: Cluster, snapshot: Snapshot, entry: Entry): Promise<string[]> {
+  const { machine } = cluster;
+  const { view } = snapshot;
+  const { members, primary } = await cluster.observeEtcd(snapshot);
+  const values = view.config.kind === 'valid' ? view.config.values : {};
+  const sql = primary === null ? null : await remoteSql(machine, primary, machine.ports.postgres);
+  return removalProblems({
+    ...entry,
+    leader: view.leader?.name ?? null,
+    primaryRuns: sql !== null && !(await isStandby(sql).catch(() => true)),
+    standbys: view.members.flatMap((one) => (one.replicationState === 'streaming' ? one.name : [])),
+    paused: parseBoolean(values.pause) === true,
+    requiredStandbys: Number(parseBoolean(values.synchronous_mode_strict) === true),
+    etcd: members,
+  });
+}
+
+export async function removeMachine(
+  terminal: Terminal,
+  cluster: Cluster,
+  name: string,
+  options: RemoveOptions,
+): Promise<void> {
+  const { layout, scope, witness, name: own } = cluster.machine;
+  if (witness || name === own)
+    throw new Error(`run this on a database machine${witness ? '' : ` other than ${name}`}`);
+  const snapshot = await cluster.read();
+  const { machines } = snapshot.registry;
+  const entry = machines.find((one) => one.name === name);
+  // A machine that is already marked as removed is left from an interrupted run.
+  if (entry === undefined && !vacated(snapshot.registry, 'name').includes(name))
+    throw new Error(
+      `cluster ${scope} has no machine ${name}, only ${machines.map((one) => one.name).join(', ')}`,
+    );
+  if (entry !== undefined) {
+    refuseProblems(terminal, await problemsOf(cluster, snapshot, entry));
+    const question = `Remove ${name} (${entry.address}) from cluster ${scope}?`;
+    if (!options.force && !options.dryRun && !(await terminal.confirm(question)))
+      throw new Error('nothing was changed');
+  }
+  const host = { terminal, layout };
+  const steps = [
+    markStep(terminal, cluster, name),
+    ready.waitStep(host, `Wait for ${name} to leave the member list and /sync`, hasLeft(name)),
+    ...(cluster.machine.cluster.own_etcd
+      ? [ready.waitStep(host, 'Wait for etcd', ready.etcdRests, learnerRuns)]
+      : []),
+    ready.waitStep(host, 'Wait until its replication slots are dropped', slotsAreDropped(name)),
+    ready.waitStep(host, 'Wait for the HAProxy of every running machine', ready.machinesAgree),
+  ];
+  if (!(await runSteps(terminal, steps, options.dryRun))) return;
+  const after = await cluster.read();
+  terminal.say(`\n${ready.etcdSummary(after)}`);
+  if (after.view.members.length === 1) terminal.say('The primary now has no standby.');
+  terminal.say(`Removed ${name} from cluster ${scope}.`);
+}
+
+function markStep(terminal: Terminal, cluster: Cluster, name: string): Step {
+  return {
+    title: `Mark ${name} as removed; if it runs, it stops its services and keeps its data`,
+    run: () =>
+      cluster.update(async (snapshot) => {
+        const { registry, members } = snapshot;
+        const entry = registry.machines.find((one) => one.name === name);
+        if (entry === undefined) return registry;
+        // The cluster may have changed while the operator was asked.
+        const pending = members.some((one) => vacated(registry, 'address').includes(one.address));
+        refuseProblems(terminal, [
+          ...(pending ? ['the removal of another machine has not finished'] : []),
+          ...(await problemsOf(cluster, snapshot, entry)),
+        ]);
+        return withoutMachine(registry, entry);
+      }),
+  };
+}
+
+const hasLeft =
+  (name: string): ready.Condition =>
+  (_cluster, { view }) => {
+    if (view.members.some((one) => one.name === name))
+      return `${name} still has its member key, which lasts for ttl after its daemon has stopped`;
+    return view.sync?.standbys.includes(name) ? `${name} is still in /sync` : null;
+  };
+
+/** Holds once a voter that was turned into a learner has started again, unless its machine is down. */
+const learnerRuns: ready.Condition = async (cluster, { members }) => {
+  const learner = members.find((one) => one.learner && one.name === '');
+  if (learner === undefined || (await statusOf(cluster.machine, learner.address)) === null)
+    return null;
+  return `the etcd learner on ${learner.address} has not started`;
+};
+
+const slotsAreDropped =
+  (name: string): ready.Condition =>
+  async ({ machine }, { view, registry }) => {
+    const slot = slotName(name);
+    if (view.status.retainSlots.includes(slot)) return `the leader still retains the slot ${slot}`;
+    for (const { name: holder, address } of registry.machines) {
+      if (!view.members.some((one) => one.name === holder && one.state === 'running')) continue;
+      const sql = await remoteSql(machine, address, machine.ports.postgres);
+      const found = await sql(
+        `SELECT 1 FROM pg_replication_slots WHERE slot_name = ${literal(slot)}`,
+      );
+      if (found.length > 0) return `${holder} still has the slot ${slot}`;
+    }
+    return null;
+  };

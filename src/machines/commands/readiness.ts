@@ -1,0 +1,139 @@
+/** The conditions that a command verifies before it reports success, and the report. */
+import type { Terminal } from '../../ctl/session.ts';
+import { Cluster, type Snapshot } from '../cluster.ts';
+import { describeChange, nextEtcdChange } from '../etcd-plan.ts';
+import { hostPort, httpsUrl, type Layout, localAddress } from '../layout.ts';
+import { statusOf } from '../protocol.ts';
+import { readMachine } from '../settings.ts';
+import { isStandby, remoteSql } from '../sql.ts';
+import { type Awaited, type Step, waitFor } from './steps.ts';
+
+export type Condition = (cluster: Cluster, snapshot: Snapshot) => Promise<Awaited> | Awaited;
+
+export async function withCluster<T>(
+  layout: Layout,
+  work: (cluster: Cluster) => Promise<T>,
+): Promise<T> {
+  const cluster = new Cluster(await readMachine(layout));
+  try {
+    return await work(cluster);
+  } finally {
+    cluster.close();
+  }
+}
+
+/** Waits until all conditions hold for one snapshot. */
+export function waitStep(
+  { terminal, layout }: { readonly terminal: Terminal; readonly layout: Layout },
+  title: string,
+  ...conditions: readonly Condition[]
+): Step {
+  // Each attempt connects anew, because the certificate may be renewed during a long clone.
+  const check = (): Promise<Awaited> =>
+    withCluster(layout, async (cluster) => {
+      const snapshot = await cluster.read();
+      for (const condition of conditions) {
+        const awaited = await condition(cluster, snapshot);
+        if (awaited !== null) return awaited;
+      }
+      return null;
+    });
+  return { title, run: () => waitFor(terminal, check) };
+}
+
+export const postgresRuns: Condition = ({ machine: { name } }, { view }) => {
+  const member = view.members.find((one) => one.name === name);
+  if (member === undefined) return `the daemon of ${name} has not registered in etcd`;
+  if (member.state === 'creating replica') return { busy: `${name} is copying the primary` };
+  if (member.state === 'starting') return { busy: `PostgreSQL on ${name} is starting` };
+  if (member.state !== 'running') return `PostgreSQL on ${name} is ${member.state}`;
+  if (view.leader?.name === name) return view.config.kind === 'valid' ? null : '/config is not set';
+  return member.replicationState === 'streaming' ? null : `${name} does not stream yet`;
+};
+
+/** Until then, the loss of the primary would not be followed by a takeover with this standby's vote. */
+export const confirmsCommits: Condition = ({ machine: { name } }, { view }) => {
+  const values = view.config.kind === 'valid' ? view.config.values : {};
+  // With other settings or tags, some standbys are left out on purpose.
+  const zones = JSON.stringify(values.tenure ?? {}).includes('synchronous_cross_zone');
+  const tags = view.members.find((one) => one.name === name)?.tags;
+  const expected =
+    values.synchronous_mode === 'quorum' && !zones && !tags?.nosync && !tags?.nofailover;
+  const listed = view.leader?.name === name || view.sync?.standbys.includes(name);
+  return listed || !expected ? null : `${name} is not a synchronous standby yet`;
+};
+
+export const etcdRests: Condition = async (cluster, snapshot) => {
+  if (!cluster.machine.cluster.own_etcd) return null;
+  const state = await cluster.observeEtcd(snapshot);
+  if (state.leaderId === null) return 'etcd has no leader';
+  const change = nextEtcdChange(state);
+  if (change === null) return null;
+  const leader = state.members.find(({ id }) => id === state.leaderId)?.address ?? '';
+  const problems = (await statusOf(cluster.machine, leader))?.problems ?? ['it does not answer'];
+  const why = problems.length > 0 ? ` (${problems.join('; ')})` : '';
+  return `tenure-machine on ${leader} has yet to ${describeChange(change)}${why}`;
+};
+
+export const ownEtcdRuns: Condition = async (cluster, { members, voters, registry }) => {
+  const { address, ports, cluster: settings } = cluster.machine;
+  if (!settings.own_etcd) return null;
+  const hint = `check that the machines reach each other on port ${ports.etcdPeer}`;
+  if (registry.machines.some((one) => one.address === address && one.etcdFailed))
+    return `the etcd member of this machine did not start; ${hint}`;
+  if (!members.some((one) => one.address === address))
+    return voters.length >= 3 ? null : 'this machine has no etcd member yet';
+  const status = await cluster.etcd.status(cluster.etcdUrl(address)).catch(() => null);
+  return status?.leaderId ? null : `the etcd member of this machine does not answer yet; ${hint}`;
+};
+
+/** A machine that is down catches up when it returns. */
+export const machinesAgree: Condition = async ({ machine }, { registry, membership }) => {
+  if (!registry.machines.some(({ name }) => name === machine.name))
+    return 'tenure-machine has not registered this machine';
+  const behind = registry.machines.map(async ({ name, address }) => {
+    const status = await statusOf(machine, address);
+    if (status === null) return name === machine.name ? 'tenure-machine does not answer' : null;
+    if (status.applied === membership) return null;
+    return [`${name} has not updated its files yet`, ...status.problems].join('; ');
+  });
+  return (await Promise.all(behind)).find((reason) => reason !== null) ?? null;
+};
+
+export const proxyReachesPrimary: Condition = async ({ machine }) => {
+  const sql = await remoteSql(machine, localAddress(machine.address), machine.ports.primary);
+  return (await isStandby(sql)) ? 'HAProxy does not lead to the primary' : null;
+};
+
+export const poolerReachesPrimary: Condition = async ({ machine }) => {
+  if (!machine.cluster.pgbouncer) return null;
+  const sql = await remoteSql(machine, machine.address, machine.ports.pgbouncer);
+  return (await isStandby(sql)) ? 'PgBouncer does not lead to the primary' : null;
+};
+
+export function etcdSummary({ members, voters, registry }: Snapshot): string {
+  const nameAt = (address: string): string =>
+    registry.machines.find((one) => one.address === address)?.name ?? address;
+  const names = voters.map(nameAt).join(', ');
+  if (voters.length === 0) return 'etcd: external.';
+  if (voters.length > 1) return `etcd: ${voters.length} voters (${names}).`;
+  const learner = members.find((one) => one.learner);
+  const also = learner ? ` and a learner (${nameAt(learner.address)})` : '';
+  return `etcd: one voter (${names})${also}. Until the cluster has three machines, it stops if ${names} is lost.`;
+}
+
+export async function report(terminal: Terminal, cluster: Cluster): Promise<void> {
+  const { name, scope, address, witness, layout, ports, cluster: settings } = cluster.machine;
+  const snapshot = await cluster.read();
+  const leads = snapshot.view.leader?.name === name;
+  const role = witness ? 'a witness' : leads ? 'the primary' : 'a streaming standby';
+  terminal.say(`\n${name} is ${role} of cluster ${scope}.\n${etcdSummary(snapshot)}`);
+  if (witness) return;
+  const databases = snapshot.registry.machines.filter((one) => !one.witness);
+  const url = (port: number): string =>
+    `postgresql://${settings.roles.superuser}@${databases.map((one) => hostPort(one.address, port)).join(',')}/postgres?sslmode=verify-ca&sslrootcert=${layout.caCert}`;
+  terminal.say(`\n  Connect:    ${url(ports.primary)}`);
+  if (settings.pgbouncer) terminal.say(`  PgBouncer:  ${url(ports.pgbouncer)}`);
+  terminal.say(`  Dashboard:  ${httpsUrl(address, ports.rest)}/ui  (user admin)`);
+  terminal.say(`  Passwords:  ${layout.passwords}`);
+}

@@ -1,0 +1,67 @@
+/** A command is a list of steps. Each can be repeated, so running the command again continues it. */
+import { messageOf } from '../../base/errors.ts';
+import type { Terminal } from '../../ctl/session.ts';
+import { clock } from '../programs.ts';
+
+const POLL_MS = 250;
+const REPORT_MS = 10_000;
+/** A wait fails when its reason has stayed the same for this long. */
+const STALL_MS = 120_000;
+
+export interface Step {
+  readonly title: string;
+  /** What a dry run shows below the title. */
+  readonly details?: readonly string[];
+  /** Resolves with `pause` if the operator has to act before the next step. */
+  run(): Promise<unknown>;
+}
+
+/** @returns whether all steps were carried out */
+export async function runSteps(
+  terminal: Terminal,
+  steps: readonly Step[],
+  dryRun = false,
+): Promise<boolean> {
+  for (const [index, { title, details = [], run }] of steps.entries()) {
+    terminal.say(`[${index + 1}/${steps.length}] ${title}`);
+    if (dryRun) for (const line of details) terminal.say(`      ${line}`);
+    else if ((await run()) === 'pause') return false;
+  }
+  if (dryRun) terminal.say('This was a dry run; nothing was changed.');
+  return !dryRun;
+}
+
+/** Null: done. Otherwise what is awaited; `busy` marks work that has no time limit, such as a clone. */
+export type Awaited = string | { readonly busy: string } | null;
+
+export async function waitFor(terminal: Terminal, check: () => Promise<Awaited>): Promise<void> {
+  const firstSeen = new Map<string, number>();
+  let reportedAt = clock.now();
+  for (;;) {
+    const awaited = await check().catch(messageOf);
+    if (awaited === null) return;
+    const now = clock.now();
+    if (typeof awaited !== 'string') firstSeen.clear();
+    const reason = typeof awaited === 'string' ? awaited : awaited.busy;
+    // Numbers are left out, so that a duration in a message does not count as progress.
+    const kind = reason.replace(/\d+/g, '');
+    if (!firstSeen.has(kind)) firstSeen.set(kind, now);
+    if (now - (firstSeen.get(kind) ?? now) > STALL_MS)
+      throw new Error(
+        `${reason}. See journalctl -u 'tenure*'; once the cause is removed, run this command again to continue`,
+      );
+    if (now - reportedAt >= REPORT_MS) {
+      terminal.say(`      waiting: ${reason}`);
+      reportedAt = now;
+    }
+    await clock.wait(POLL_MS);
+  }
+}
+
+/** @throws Error if there are problems, after naming them all */
+export function refuseProblems(terminal: Terminal, problems: readonly string[]): void {
+  if (problems.length === 0) return;
+  for (const problem of problems) terminal.warn(`  - ${problem}`);
+  const count = problems.length === 1 ? '1 problem' : `${problems.length} problems`;
+  throw new Error(`${count} found; nothing was changed`);
+}

@@ -1,0 +1,95 @@
+/**
+ * Decides the next change to etcd's membership or leadership. etcd rests at three voters, or at one voter and a
+ * learner: with two voters, the loss of either machine would stop it. It accepts one learner at a time, so growth
+ * passes through two voters, and begins only when the third machine is ready.
+ */
+
+/** Lets every daemon learn of a previous change first, and keeps a change out of a failover. */
+const SETTLE_MS = 3000;
+/** How long two voters wait for a learner that does not start. */
+const LEARNER_MS = 60_000;
+const VOTERS = 3;
+
+export interface Peer {
+  readonly id: string;
+  readonly address: string;
+  readonly learner: boolean;
+  /** It answers, and knows of a leader. */
+  readonly healthy: boolean;
+}
+
+export interface EtcdState {
+  readonly members: readonly Peer[];
+  readonly leaderId: string | null;
+  readonly machines: readonly {
+    readonly address: string;
+    readonly witness: boolean;
+    /** It would start an etcd member now. */
+    readonly ready: boolean;
+  }[];
+  /** The addresses of machines that were removed from the cluster. */
+  readonly removed: readonly string[];
+  /** The address of the primary's machine. */
+  readonly primary: string | null;
+}
+
+export interface EtcdChange {
+  /** `abandon` removes a learner, and keeps its machine from getting another. */
+  readonly action: 'add' | 'promote' | 'remove' | 'abandon' | 'lead';
+  readonly address: string;
+  /** How long the change must have been due before it is made. */
+  readonly afterMs: number;
+}
+
+const change = (
+  action: EtcdChange['action'],
+  { address }: { readonly address: string },
+  afterMs = 0,
+): EtcdChange => ({ action, address, afterMs });
+
+/** Null: etcd is at rest, or nothing can be done. */
+export function nextEtcdChange(state: EtcdState): EtcdChange | null {
+  const { members, machines, removed } = state;
+  const leader = members.find(({ id }) => id === state.leaderId);
+  if (leader === undefined) return null;
+  const voters = members.filter(({ learner }) => !learner);
+  const learner = members.find((one) => one.learner);
+  const machineOf = (peer: Peer) => machines.find(({ address }) => address === peer.address);
+  const followers = voters.filter((one) => one !== leader && one.healthy && machineOf(one));
+  // A witness never holds the primary, so its leadership never has to move again.
+  const successor = followers.find((one) => machineOf(one)?.witness) ?? followers[0];
+
+  const leaving = members.find((one) => one !== leader && removed.includes(one.address));
+  if (leaving) return change('remove', leaving, leaving.healthy ? SETTLE_MS : 0);
+  if (removed.includes(leader.address)) {
+    if (successor) return change('lead', successor);
+    return learner?.healthy ? change('promote', learner) : null;
+  }
+
+  if (voters.length >= VOTERS) {
+    const shared = leader.address === state.primary;
+    return shared && successor ? change('lead', successor, SETTLE_MS) : null;
+  }
+  const spare = machines.find(
+    ({ address, ready }) => ready && !members.some((one) => one.address === address),
+  );
+  if (learner === undefined && spare) return change('add', spare);
+  if (voters.length === 1) return learner?.healthy && spare ? change('promote', learner) : null;
+  if (learner) {
+    return learner.healthy ? change('promote', learner) : change('abandon', learner, LEARNER_MS);
+  }
+  // etcd cannot demote a voter. The follower is removed, and then added as a learner.
+  if (successor === undefined) return null;
+  const better = machineOf(successor)?.witness && !machineOf(leader)?.witness;
+  return change(better ? 'lead' : 'remove', successor, SETTLE_MS);
+}
+
+export function describeChange({ action, address }: EtcdChange): string {
+  return {
+    add: `add an etcd learner on ${address}`,
+    promote: `promote the etcd learner on ${address}`,
+    remove: `remove the etcd member on ${address}`,
+    abandon: `remove the etcd learner on ${address}, which has not started`,
+    lead: `move etcd's leadership to ${address}`,
+  }[action];
+}

@@ -1,0 +1,48 @@
+/** etcd.yml. It works with etcd 3.4 and later. */
+import { join } from 'node:path';
+import { httpsUrl } from '../layout.ts';
+import { commented, type Machine } from '../settings.ts';
+
+export function etcdConfig({ name, address, scope, first, layout, ports }: Machine): string {
+  const client = httpsUrl(address, ports.etcdClient);
+  const peer = httpsUrl(address, ports.etcdPeer);
+  const security = {
+    'cert-file': layout.cert,
+    'key-file': layout.key,
+    'trusted-ca-file': layout.caCert,
+    'client-cert-auth': true,
+  };
+  const tree = {
+    name,
+    'listen-client-urls': client,
+    'advertise-client-urls': client,
+    'listen-peer-urls': peer,
+    'initial-advertise-peer-urls': peer,
+    'client-transport-security': security,
+    'peer-transport-security': security,
+    'heartbeat-interval': 50,
+    'election-timeout': 500,
+    'pre-vote': true,
+    'strict-reconfig-check': true,
+    'auto-compaction-mode': 'periodic',
+    'auto-compaction-retention': '1h',
+    'snapshot-count': 10_000,
+    logger: 'zap',
+    'log-level': 'warn',
+    'initial-cluster-token': `tenure-${scope}`,
+    'initial-cluster-state': first ? 'new' : 'existing',
+    ...(first && {
+      'data-dir': join(layout.etcdData, 'first'),
+      'initial-cluster': `${name}=${peer}`,
+    }),
+  };
+  return commented(tree, {
+    '': "This machine's etcd member. After a change, run: systemctl restart tenure-etcd",
+    'client-transport-security': "Clients and peers need a certificate of the cluster's CA.",
+    'heartbeat-interval':
+      'For a LAN, in ms. Between distant zones, raise both on all machines: the first to the\nround-trip time, the second to ten times that.',
+    'auto-compaction-mode': 'Keeps one hour of old revisions.',
+    'initial-cluster-state':
+      'tenure-machine maintains the keys from here on. etcd runs only while initial-cluster is set.',
+  });
+}

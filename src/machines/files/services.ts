@@ -1,0 +1,99 @@
+/** The services of a machine, as command lines and as systemd units. */
+import { join } from 'node:path';
+import { packageFile } from '../../base/assets.ts';
+import { findProgram } from '../programs.ts';
+import type { Machine } from '../settings.ts';
+
+export interface Service {
+  readonly unit: string;
+  readonly command: readonly string[];
+  /** The file to write below /etc/systemd/system, and its text. */
+  readonly file: readonly [path: string, text: string];
+}
+
+export function shipped(path: string): string {
+  const file = packageFile(path);
+  if (file === null) throw new Error(`${path} is missing from Tenure's installation`);
+  return file;
+}
+
+function service(
+  unit: string,
+  command: readonly string[],
+  lines: { readonly unit: readonly string[]; readonly service: readonly string[] },
+): Service {
+  const text = `# Written by tenurectl init or join, which never overwrite it.
+[Unit]
+${lines.unit.join('\n')}
+Wants=network-online.target
+After=network-online.target
+StartLimitIntervalSec=0
+
+[Service]
+Type=exec
+User=postgres
+Group=postgres
+ExecStart=${command.map((word) => (/\s/.test(word) ? `"${word}"` : word)).join(' ')}
+${lines.service.join('\n')}
+RestartSec=500ms
+NoNewPrivileges=yes
+LimitNOFILE=65536
+UMask=0077
+
+[Install]
+WantedBy=multi-user.target
+`;
+  return { unit, command, file: [`${unit}.service`, text] };
+}
+
+/** In the order in which they start. */
+export function servicesOf({ layout, cluster, witness }: Machine): Service[] {
+  const unlessRemoved = `ConditionPathExists=!${layout.removed}`;
+  const program = (name: string): string => findProgram(name) ?? name;
+  const root = layout.root === '/' ? [] : ['--root', layout.root];
+  const etcd = service('tenure-etcd', [shipped('bin/tenure-etcd'), layout.etcd], {
+    unit: ['Description=etcd for Tenure', `RequiresMountsFor=${layout.lib}`],
+    service: [
+      '# etcd exits when its member is removed, and may then return as a learner.',
+      'Restart=always',
+      'RestartPreventExitStatus=3',
+      'SuccessExitStatus=3',
+      'OOMScoreAdjust=-900',
+    ],
+  });
+  const machine = service('tenure-machine', [shipped('bin/tenurectl'), 'serve-machine', ...root], {
+    unit: ["Description=Tenure's joins, certificates and etcd membership"],
+    service: ['Restart=on-failure'],
+  });
+  const daemon: Service = {
+    unit: 'tenure@main',
+    command: [shipped('bin/tenure'), layout.tenure],
+    file: [
+      join('tenure@main.service.d', 'machine.conf'),
+      `# At a shutdown, the daemon hands over while etcd and the proxies still run.
+[Unit]
+After=tenure-etcd.service tenure-haproxy.service tenure-pgbouncer.service
+${unlessRemoved}
+`,
+    ],
+  };
+  const haproxy = service('tenure-haproxy', [program('haproxy'), '-W', '-f', layout.haproxy], {
+    unit: ['Description=HAProxy for Tenure', unlessRemoved],
+    service: [
+      `ExecReload=${program('haproxy')} -c -q -f ${layout.haproxy}`,
+      'ExecReload=/bin/kill -USR2 $MAINPID',
+      'Restart=on-failure',
+      'SuccessExitStatus=143',
+    ],
+  });
+  const pgbouncer = service('tenure-pgbouncer', [program('pgbouncer'), layout.pgbouncer], {
+    unit: ['Description=PgBouncer for Tenure', unlessRemoved],
+    service: ['ExecReload=/bin/kill -HUP $MAINPID', 'KillSignal=SIGQUIT', 'Restart=on-failure'],
+  });
+  return [
+    ...(cluster.own_etcd ? [etcd] : []),
+    machine,
+    ...(witness ? [] : [daemon, haproxy]),
+    ...(!witness && cluster.pgbouncer ? [pgbouncer] : []),
+  ];
+}

@@ -1,0 +1,161 @@
+/** main.yml, the daemon's configuration. */
+import { join } from 'node:path';
+import { NAMESPACE } from '../cluster.ts';
+import { hostPort, localAddress } from '../layout.ts';
+import { commented, type Machine, type Passwords } from '../settings.ts';
+import { PGBOUNCER_ROLE, poolerUrls } from './pgbouncer-config.ts';
+
+const MB = 1024 * 1024;
+const MAX_CONNECTIONS = 100;
+
+/** What an adopted server keeps. */
+export interface Adopted {
+  readonly listen: string;
+  readonly dataDir: string;
+  readonly configDir: string | undefined;
+  readonly sockets: string;
+  /** They become part of the dynamic configuration, so that every standby has them. */
+  readonly parameters: Readonly<Record<string, unknown>>;
+}
+
+export function dataDirOf({ layout, scope }: Pick<Machine, 'layout' | 'scope'>): string {
+  return join(layout.databases, scope);
+}
+
+/** A quarter of the memory for shared buffers, as the PostgreSQL manual suggests, and as much for sorts. */
+export function memorySettings(bytes: number): Record<string, string> {
+  const share = (part: number, least: number, most = Number.POSITIVE_INFINITY): string =>
+    `${Math.min(most, Math.max(least, Math.floor(bytes / part / MB)))}MB`;
+  return {
+    shared_buffers: share(4, 16),
+    effective_cache_size: share(4 / 3, 48),
+    maintenance_work_mem: share(16, 16, 2048),
+    work_mem: share(4 * 2 * MAX_CONNECTIONS, 4, 256),
+  };
+}
+
+function hbaRules({ cluster: { roles, adopted, pgbouncer } }: Machine): string[] {
+  const own = [
+    `local replication ${roles.replication} scram-sha-256`,
+    `hostssl replication ${roles.replication} all scram-sha-256`,
+  ];
+  if (adopted === undefined)
+    return ['local all all peer', ...own, 'hostssl all all all scram-sha-256'];
+  return [
+    `local all ${roles.superuser} peer`,
+    ...own,
+    `hostssl postgres ${roles.rewind},${roles.superuser} all scram-sha-256`,
+    ...(pgbouncer ? [`hostssl all ${PGBOUNCER_ROLE} all scram-sha-256`] : []),
+    ...adopted.hba,
+  ];
+}
+
+function bootstrapSection(adopted: Adopted | undefined): object {
+  const parameters = adopted?.parameters ?? { max_connections: MAX_CONNECTIONS };
+  return {
+    dcs: {
+      ttl: 30,
+      loop_wait: 10,
+      retry_timeout: 10,
+      synchronous_mode: 'quorum',
+      tenure: { takeover_after: '1s', standby_timeout: '2s', hang_timeout: '10s' },
+      postgresql: {
+        use_pg_rewind: true,
+        use_slots: true,
+        parameters: {
+          max_wal_senders: 20,
+          max_replication_slots: 20,
+          password_encryption: 'scram-sha-256',
+          ...parameters,
+          wal_log_hints: 'on',
+        },
+      },
+    },
+    initdb: [
+      { encoding: 'UTF8' },
+      // Every machine has this locale.
+      { locale: 'C.UTF-8' },
+      { 'auth-host': 'scram-sha-256' },
+      'data-checksums',
+    ],
+  };
+}
+
+function postgresqlSection(machine: Machine, passwords: Passwords, adopted?: Adopted): object {
+  const { address, cluster, layout, ports } = machine;
+  const login = (role: keyof typeof cluster.roles): object => ({
+    username: cluster.roles[role],
+    password: passwords[role],
+    sslmode: 'verify-full',
+    sslrootcert: layout.caCert,
+  });
+  const hosts = [...new Set([address, localAddress(address)])];
+  const listen = adopted?.listen ?? hosts.join(',');
+  return {
+    listen: `${listen.replace(/[^,]*:[^,]*/g, '[$&]')}:${ports.postgres}`,
+    connect_address: hostPort(address, ports.postgres),
+    data_dir: adopted?.dataDir ?? dataDirOf(machine),
+    config_dir: adopted?.configDir,
+    // The adopted server's own file names paths of its machine.
+    custom_conf: cluster.adopted && !machine.first ? layout.baseConf : undefined,
+    bin_dir: machine.bin_dir,
+    pgpass: join(layout.lib, 'pgpass'),
+    use_unix_socket: true,
+    authentication: {
+      superuser: login('superuser'),
+      replication: login('replication'),
+      rewind: login('rewind'),
+    },
+    pg_hba: hbaRules(machine),
+    pg_ident: cluster.adopted?.ident.length ? cluster.adopted.ident : undefined,
+    parameters: {
+      unix_socket_directories: adopted?.sockets ?? layout.sockets,
+      ssl: 'on',
+      ssl_cert_file: layout.cert,
+      ssl_key_file: layout.key,
+      ...(cluster.adopted === undefined && memorySettings(machine.memory_bytes)),
+    },
+    basebackup: [{ checkpoint: 'fast' }],
+  };
+}
+
+export function tenureConfig(machine: Machine, passwords: Passwords, adopted?: Adopted): string {
+  const { address, cluster, layout, ports } = machine;
+  const rest = hostPort(address, ports.rest);
+  const { backup_repository: repository } = cluster;
+  const tree = {
+    scope: machine.scope,
+    namespace: NAMESPACE,
+    name: machine.name,
+    restapi: {
+      listen: rest,
+      connect_address: rest,
+      certfile: layout.cert,
+      keyfile: layout.key,
+      cafile: layout.caCert,
+      authentication: { username: 'admin', password: passwords.api },
+      protect_reads: true,
+    },
+    etcd3: machine.etcd3,
+    bootstrap: machine.first ? bootstrapSection(adopted) : undefined,
+    postgresql: postgresqlSection(machine, passwords, adopted),
+    tags: machine.zone === undefined ? undefined : { zone: machine.zone },
+    tenure: {
+      guard: 'required',
+      backup: repository === undefined ? undefined : { repository },
+      ...(cluster.pgbouncer && {
+        poolers: poolerUrls(machine, [address]),
+        pooler_password: passwords.pgbouncer,
+      }),
+    },
+  };
+  return commented(tree, {
+    '': "Tenure's daemon. After a change, run: systemctl reload tenure@main\nThe manual's configuration reference lists all keys.",
+    restapi: 'Health checks are open. Every other request needs this login or an API token.',
+    etcd3: cluster.own_etcd ? 'tenure-machine keeps hosts current.' : 'The external etcd.',
+    bootstrap:
+      'Used once, to create the cluster. Change these settings with tenurectl edit-config.',
+    postgresql: 'pg_hba replaces pg_hba.conf, and parameters apply to this machine only.',
+    ...(cluster.pgbouncer && { tenure: 'tenure-machine keeps poolers current.' }),
+  });
+}

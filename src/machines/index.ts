@@ -1,0 +1,36 @@
+/** The commands that set up and remove machines. */
+import type { MachineCommands, RootOption } from '../ctl/machine-commands.ts';
+import type { Terminal } from '../ctl/session.ts';
+import type { Cluster } from './cluster.ts';
+import { durationFrom, layoutFrom, wholeFrom } from './commands/arguments.ts';
+import { init } from './commands/init.ts';
+import { join } from './commands/join.ts';
+import { listMachines, removeMachine } from './commands/members.ts';
+import { withCluster } from './commands/readiness.ts';
+import { createToken, listTokens, revokeToken } from './commands/tokens.ts';
+import { MAX_MACHINES } from './registry.ts';
+import { serveMachine } from './service/service.ts';
+
+export function machineCommands(terminal: Terminal): MachineCommands {
+  const on = (options: RootOption, work: (cluster: Cluster) => Promise<void>): Promise<void> =>
+    withCluster(layoutFrom(options), work);
+  return {
+    init: (options) => init(options, terminal),
+    join: (host, options) => join(host, options, terminal),
+    createToken: async (options) => {
+      const uses = wholeFrom('--uses', options.uses, 1, MAX_MACHINES);
+      const ttlMs = durationFrom('--ttl', options.ttl, 1);
+      await on(options, (cluster) => createToken(terminal, cluster, { uses, ttlMs }));
+    },
+    listTokens: (options) => on(options, (one) => listTokens(terminal, one, options.format)),
+    revokeToken: (id, options) => on(options, (one) => revokeToken(terminal, one, id)),
+    listMachines: (options) => on(options, (one) => listMachines(terminal, one, options.format)),
+    removeMachine: (name, options) =>
+      on(options, (one) => removeMachine(terminal, one, name, options)),
+    serve: async (options) => {
+      // It rewrites files that the other services must still be able to read.
+      if (process.getuid?.() === 0) throw new Error('run tenure-machine as postgres, not as root');
+      await serveMachine(layoutFrom(options), (line) => terminal.say(line));
+    },
+  };
+}

@@ -1,0 +1,84 @@
+/** Where a machine keeps its files, and which ports it uses. */
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+
+export type Layout = ReturnType<typeof layoutOf>;
+
+/** @param root `/`, or the directory of `--root` */
+export function layoutOf(root: string) {
+  const etc = join(root, 'etc/tenure');
+  const tls = join(etc, 'tls');
+  const lib = join(root, 'var/lib/tenure');
+  return {
+    root,
+    etc,
+    tls,
+    lib,
+    machine: join(etc, 'machine.yml'),
+    tenure: join(etc, 'main.yml'),
+    passwords: join(etc, 'passwords.yml'),
+    etcd: join(etc, 'etcd.yml'),
+    haproxy: join(etc, 'haproxy.cfg'),
+    pgbouncer: join(etc, 'pgbouncer.ini'),
+    pgbouncerUsers: join(etc, 'pgbouncer-users.txt'),
+    baseConf: join(etc, 'postgresql.base.conf'),
+    /** Exists on a machine that was removed from its cluster, and keeps the services from starting. */
+    removed: join(etc, 'removed'),
+    caCert: join(tls, 'ca.crt'),
+    caKey: join(tls, 'ca.key'),
+    cert: join(tls, 'machine.crt'),
+    key: join(tls, 'machine.key'),
+    request: join(tls, 'machine.csr'),
+    etcdData: join(lib, 'etcd'),
+    haproxySocket: join(lib, 'haproxy.sock'),
+    databases: join(root, 'var/lib/postgresql'),
+    sockets: join(root, 'var/run/postgresql'),
+    units: join(root, 'etc/systemd/system'),
+  };
+}
+
+/** The file for `tenurectl` on a machine that `init` or `join` set up. A witness has no main.yml. */
+export function machineConfigFile({ machine, tenure }: Layout): string | undefined {
+  if (!existsSync(machine)) return undefined;
+  return existsSync(tenure) ? tenure : machine;
+}
+
+export const DEFAULT_PORTS = {
+  primary: 5000,
+  replicas: 5001,
+  postgres: 5432,
+  pgbouncer: 6432,
+  stats: 7000,
+  agent: 7001,
+  rest: 8008,
+  machine: 8009,
+  etcdClient: 2379,
+  etcdPeer: 2380,
+} as const;
+
+export type Ports = Readonly<Record<keyof typeof DEFAULT_PORTS, number>>;
+
+export function portsOf(cluster: {
+  readonly port_offset: number;
+  readonly postgres_port?: number | undefined;
+}): Ports {
+  const moved = Object.entries(DEFAULT_PORTS).map(([use, port]) => [
+    use,
+    port + cluster.port_offset,
+  ]);
+  const ports = Object.fromEntries(moved) as Ports;
+  return { ...ports, postgres: cluster.postgres_port ?? ports.postgres };
+}
+
+export function hostPort(host: string, port: number): string {
+  return host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`;
+}
+
+export function httpsUrl(host: string, port: number): string {
+  return `https://${hostPort(host, port)}`;
+}
+
+/** The address for local ports. Machines on loopback addresses share a host, so each keeps to its own. */
+export function localAddress(address: string): string {
+  return address.startsWith('127.') ? address : '127.0.0.1';
+}

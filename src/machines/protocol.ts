@@ -1,0 +1,156 @@
+/** The requests that the machine service answers, and their client. */
+
+import { X509Certificate } from 'node:crypto';
+import { readFile } from 'node:fs/promises';
+import { request as httpsRequest, type RequestOptions } from 'node:https';
+import { connect, type DetailedPeerCertificate } from 'node:tls';
+import * as z from 'zod';
+import { messageOf } from '../base/errors.ts';
+import { bodyOf } from '../base/net/http.ts';
+import type { Address } from '../config/schema/address.ts';
+import { DATABASE_UNIT, fingerprintOf } from './certificates.ts';
+import { hostPort } from './layout.ts';
+import { applicantSchema, Refusal } from './registry.ts';
+import {
+  addressSchema,
+  clusterSchema,
+  etcdSchema,
+  type Machine,
+  NAME,
+  passwordsSchema,
+} from './settings.ts';
+
+const REQUEST_MS = 20_000;
+const STATUS_MS = 2000;
+
+export const applicationSchema = z.object({
+  secret: z.string().max(64),
+  applicant: applicantSchema,
+  /** Ports on which the applicant listens, to be tested from the cluster's side. */
+  listening: z.array(z.int()).max(16).default([]),
+});
+
+/** The answer to `/inspect`, which changes nothing and holds no secret. */
+export const offerSchema = z.object({
+  scope: z.string().regex(NAME),
+  cluster: clusterSchema,
+  /** Wall-clock time in ms. */
+  time: z.number(),
+  postgresVersion: z.int(),
+  etcdVersion: z.string().nullable(),
+  /** What the applicant must be able to reach. */
+  needed: z.array(z.object({ host: z.string(), port: z.int(), what: z.string() })),
+  /** Those of `listening` that the cluster could not reach. */
+  unreachable: z.array(z.int()),
+});
+
+/** The PEM files of an external etcd. */
+const etcdFilesSchema = z.partialRecord(z.enum(['cacert', 'cert', 'key']), z.string());
+
+/** The answer to `/join`. A witness gets neither the CA's key nor the passwords. */
+export const admissionSchema = z.object({
+  certificate: z.string(),
+  peers: z.array(addressSchema),
+  etcd3: etcdSchema.omit({ cacert: true, cert: true, key: true }),
+  etcdFiles: etcdFilesSchema,
+  caKey: z.string().optional(),
+  passwords: passwordsSchema.optional(),
+});
+
+export const renewalSchema = z.object({ certificate: z.string() });
+
+export const statusSchema = z.object({
+  /** Its etcd member runs, or would start at once. */
+  ready: z.boolean(),
+  /** The membership that its files and HAProxy reflect; see `Snapshot.membership`. */
+  applied: z.string().nullable(),
+  problems: z.array(z.string()),
+});
+
+export type Application = z.infer<typeof applicationSchema>;
+export type Offer = z.infer<typeof offerSchema>;
+export type Admission = z.infer<typeof admissionSchema>;
+export type EtcdFiles = z.infer<typeof etcdFilesSchema>;
+export type Status = z.infer<typeof statusSchema>;
+
+/**
+ * Fetches the CA's certificate, which the token identifies, from the chain that a machine presents. Nothing is sent on
+ * this connection. The requests that follow verify the machine against that CA.
+ */
+export function fetchAuthority(
+  contact: Address,
+  fingerprint: string,
+): Promise<{ readonly ca: string; readonly ownAddress: string }> {
+  return new Promise((resolve, reject) => {
+    const socket = connect({ ...contact, rejectUnauthorized: false, timeout: REQUEST_MS });
+    socket.on('timeout', () => socket.destroy(new Error('no answer')));
+    socket.on('error', (error) => {
+      const advice = 'name a database machine of the cluster, and check its service tenure-machine';
+      const where = hostPort(contact.host, contact.port);
+      reject(new Error(`cannot reach ${where}: ${messageOf(error)}; ${advice}`));
+    });
+    socket.on('secureConnect', () => {
+      const issuer: DetailedPeerCertificate | undefined =
+        socket.getPeerCertificate(true).issuerCertificate;
+      const ownAddress = socket.localAddress ?? '';
+      socket.destroy();
+      if (issuer !== undefined && fingerprintOf(issuer.raw) === fingerprint)
+        return resolve({ ca: new X509Certificate(issuer.raw).toString(), ownAddress });
+      const why = 'its certificate is from another CA, so the token was not sent';
+      reject(new Error(`${contact.host} does not belong to the cluster of this token: ${why}`));
+    });
+  });
+}
+
+/** Sends a request to a database machine of the cluster with this CA, under whichever name it is reached. */
+export async function askDatabaseMachine<T>(
+  contact: Address,
+  ca: string,
+  path: '/inspect' | '/join' | '/renew',
+  body: object,
+  schema: z.ZodType<T>,
+): Promise<T> {
+  const options: RequestOptions = {
+    ...contact,
+    ca,
+    path,
+    checkServerIdentity: (_host, { subject }) =>
+      subject.OU === DATABASE_UNIT
+        ? undefined
+        : new Error('it is a witness; name a database machine instead'),
+  };
+  return schema.parse(await post(options, body, REQUEST_MS));
+}
+
+/** Null: the machine's service does not answer. */
+export async function statusOf(
+  { layout, ports }: Machine,
+  address: string,
+): Promise<Status | null> {
+  const [ca, cert, key] = await Promise.all(
+    [layout.caCert, layout.cert, layout.key].map((path) => readFile(path)),
+  );
+  const options = { host: address, port: ports.machine, path: '/status', ca, cert, key };
+  return await post(options, {}, STATUS_MS).then(statusSchema.parse, () => null);
+}
+
+/** @throws Refusal the machine denied the request */
+function post(options: RequestOptions, body: object, timeoutMs: number): Promise<unknown> {
+  return new Promise((resolve, reject) => {
+    const signal = AbortSignal.timeout(timeoutMs);
+    const fail = (error: unknown): void =>
+      reject(new Error(`${options.host}: ${signal.aborted ? 'no answer' : messageOf(error)}`));
+    const all = { ...options, method: 'POST', agent: false, rejectUnauthorized: true, signal };
+    const request = httpsRequest(all, (response) => {
+      bodyOf(response)
+        .then((text) => {
+          if (response.statusCode === 200) resolve(JSON.parse(text));
+          else if (response.statusCode === 403) reject(new Refusal(text));
+          else fail(text);
+        })
+        .catch(fail);
+    });
+    request.on('error', fail);
+    request.end(JSON.stringify(body));
+  });
+}

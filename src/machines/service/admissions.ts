@@ -1,0 +1,115 @@
+/** How a database machine answers a machine that wants to join, or to renew its certificate. */
+import { readFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { parseAddress } from '../../config/schema/address.ts';
+import { issue } from '../certificates.ts';
+import type { Cluster, Snapshot } from '../cluster.ts';
+import { isReachable } from '../network.ts';
+import { clock } from '../programs.ts';
+import type { Admission, Application, EtcdFiles, Offer } from '../protocol.ts';
+import { admit, Refusal, type Registry, vacated } from '../registry.ts';
+import { readDocument, readPasswords } from '../settings.ts';
+
+/** @throws Refusal */
+function admitted(cluster: Cluster, snapshot: Snapshot, application: Application): Registry {
+  const { secret, applicant } = application;
+  const registry = admit(snapshot.registry, secret, applicant, clock.wall().getTime());
+  if (applicant.witness && !cluster.machine.cluster.own_etcd)
+    throw new Refusal('a witness only runs etcd, and this cluster uses an external one');
+  const { address } = applicant;
+  const lingers = snapshot.members.some((one) => one.address === address);
+  if (lingers && vacated(snapshot.registry, 'address').includes(address))
+    throw new Refusal(`etcd still has the member of the machine that was removed from ${address}`);
+  return registry;
+}
+
+/** Tells a token's holder what it needs for its checks, and changes nothing. */
+export async function inspect(cluster: Cluster, application: Application): Promise<Offer> {
+  const { machine } = cluster;
+  const { layout, ports } = machine;
+  const snapshot = await cluster.read();
+  admitted(cluster, snapshot, application);
+  const { applicant, listening } = application;
+  const ours = listening.filter((port) => Object.values(ports).includes(port));
+  const reached = await Promise.all(ours.map((port) => isReachable(applicant.address, port)));
+  const dataDir = (await readDocument(layout.tenure))?.getIn(['postgresql', 'data_dir']);
+  const postgresVersion = Number(await readFile(join(String(dataDir), 'PG_VERSION'), 'utf8'));
+  const etcdVersion = await Promise.any(
+    snapshot.voters.map(async (one) => (await cluster.etcd.status(cluster.etcdUrl(one))).version),
+  ).catch(() => null);
+  return {
+    scope: machine.scope,
+    cluster: machine.cluster,
+    postgresVersion,
+    etcdVersion,
+    needed: await neededPorts(cluster, snapshot, applicant.witness),
+    unreachable: ours.filter((_port, index) => !reached[index]),
+    time: clock.wall().getTime(),
+  };
+}
+
+/** The cluster's ports that answer this machine. A dead machine must not keep its replacement from joining. */
+async function neededPorts(
+  cluster: Cluster,
+  snapshot: Snapshot,
+  witness: boolean,
+): Promise<Offer['needed']> {
+  const { address, ports } = cluster.machine;
+  const databases = witness ? [] : snapshot.registry.machines.filter((one) => !one.witness);
+  const all = [
+    ...cluster
+      .etcdHosts(snapshot, address)
+      .flatMap((host) => parseAddress(host, ports.etcdClient) ?? [])
+      .map((target) => ({ ...target, what: 'etcd' })),
+    ...snapshot.members.map((one) => ({ host: one.address, port: ports.etcdPeer, what: 'etcd' })),
+    ...databases.flatMap(({ address: host }) => [
+      { host, port: ports.postgres, what: 'PostgreSQL' },
+      { host, port: ports.rest, what: 'the REST API' },
+    ]),
+  ];
+  const reached = await Promise.all(all.map(({ host, port }) => isReachable(host, port)));
+  return all.filter((_target, index) => reached[index]);
+}
+
+export async function admitMachine(cluster: Cluster, application: Application): Promise<Admission> {
+  const { layout, cluster: settings, etcd3 } = cluster.machine;
+  const { applicant } = application;
+  // Whatever can fail comes before the token is used, and after it is checked.
+  admitted(cluster, await cluster.read(), application);
+  const certificate = await issue(layout, applicant, settings.certificate_seconds);
+  const secrets = !applicant.witness && {
+    caKey: await readFile(layout.caKey, 'utf8'),
+    passwords: await readPasswords(layout),
+  };
+  const { cacert, cert, key, ...login } = etcd3;
+  const etcdFiles = settings.own_etcd ? {} : await readEtcdFiles({ cacert, cert, key });
+  const snapshot = await cluster.update((now) => admitted(cluster, now, application));
+  const addresses = snapshot.registry.machines.map(({ address }) => address);
+  return {
+    certificate,
+    peers: addresses.filter((address) => address !== applicant.address),
+    etcd3: { ...login, hosts: cluster.etcdHosts(snapshot, applicant.address) },
+    etcdFiles,
+    ...secrets,
+  };
+}
+
+export async function readEtcdFiles(
+  paths: Readonly<Record<keyof EtcdFiles, string | undefined>>,
+): Promise<EtcdFiles> {
+  const files = Object.entries(paths).map(async ([setting, path]) =>
+    path === undefined ? [] : [[setting, await readFile(path, 'utf8')]],
+  );
+  return Object.fromEntries((await Promise.all(files)).flat());
+}
+
+/**
+ * Issues a new certificate for the key with which a machine joined. It is of no use without that key, so the request
+ * needs no login, and a witness whose certificate expired while it was off can still return.
+ */
+export async function renew(cluster: Cluster, request: string): Promise<{ certificate: string }> {
+  const { layout, cluster: settings } = cluster.machine;
+  const entry = (await cluster.read()).registry.machines.find((one) => one.request === request);
+  if (entry === undefined) throw new Refusal('this machine does not belong to the cluster');
+  return { certificate: await issue(layout, entry, settings.certificate_seconds) };
+}

@@ -1,0 +1,59 @@
+/** Finds and signals this machine's services by the files that they run with, with or without systemd. */
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { readIfThere } from '../../base/files.ts';
+import { isObject } from '../../base/objects.ts';
+import {
+  allProcesses,
+  type ProcessEntry,
+  processArguments,
+  signalProcess,
+} from '../../base/proc.ts';
+import { parseJson } from '../../core/model/input-limits.ts';
+import type { Layout } from '../layout.ts';
+import { readDocument } from '../settings.ts';
+
+/** What must appear among the arguments besides the file, so that an editor is not mistaken for the service. */
+const PROGRAMS = {
+  tenure: /\/agent\.[jt]s$/,
+  etcd: /(^|\/)(tenure-)?etcd$/,
+  haproxy: /(^|\/)haproxy$/,
+  pgbouncer: /(^|\/)pgbouncer$/,
+} as const;
+
+export type Program = keyof typeof PROGRAMS;
+
+export function processesOf(layout: Layout, program: Program): ProcessEntry[] {
+  return allProcesses().filter(({ pid }) => {
+    const words = processArguments(pid);
+    return words.includes(layout[program]) && words.some((word) => PROGRAMS[program].test(word));
+  });
+}
+
+/**
+ * Makes the daemon and PgBouncer read their files again, if they run.
+ * @throws Error one of them is still starting, and would miss the signal
+ */
+export async function reload(layout: Layout): Promise<void> {
+  const daemons = processesOf(layout, 'tenure');
+  const poolers = processesOf(layout, 'pgbouncer');
+  const started = daemons.length > 0 ? await startedDaemon(layout) : null;
+  if (daemons.length > 0 && !daemons.some(({ pid }) => pid === started))
+    throw new Error('the daemon is still starting');
+  if (!poolers.every(handlesHangup)) throw new Error('PgBouncer is still starting');
+  for (const found of [...daemons.filter(({ pid }) => pid === started), ...poolers])
+    signalProcess(found, 'SIGHUP');
+}
+
+function handlesHangup({ pid }: ProcessEntry): boolean {
+  return /^SigCgt:\s*\w*[13579bdf]$/m.test(readFileSync(`/proc/${pid}/status`, 'latin1'));
+}
+
+/** The pid that the daemon records once it has started. */
+async function startedDaemon(layout: Layout): Promise<unknown> {
+  const config = await readDocument(layout.tenure);
+  const stateDir =
+    config?.getIn(['tenure', 'state_dir']) ?? `${config?.getIn(['postgresql', 'data_dir'])}.tenure`;
+  const record = parseJson((await readIfThere(join(String(stateDir), 'daemon.json'))) ?? '');
+  return isObject(record) ? record.pid : null;
+}

@@ -1,0 +1,85 @@
+/** The HTTPS port of the machine service. */
+import { once } from 'node:events';
+import { readFile } from 'node:fs/promises';
+import type { IncomingMessage } from 'node:http';
+import { createServer, type Server } from 'node:https';
+import type { SecureContextOptions, TLSSocket } from 'node:tls';
+import * as z from 'zod';
+import { messageOf } from '../../base/errors.ts';
+import { bodyOf } from '../../base/net/http.ts';
+import { parseJson } from '../../core/model/input-limits.ts';
+import type { Cluster } from '../cluster.ts';
+import type { Layout } from '../layout.ts';
+import { applicationSchema, type Status } from '../protocol.ts';
+import { Refusal } from '../registry.ts';
+import { admitMachine, inspect, renew } from './admissions.ts';
+
+const MAX_CONNECTIONS = 64;
+const MAX_BODY_BYTES = 16_384;
+const CLIENT_MS = 5000;
+
+export interface Backend {
+  readonly cluster: Cluster;
+  status(): Status;
+  log(line: string): void;
+}
+
+/** The chain includes the CA's certificate, which a joining machine compares with its token. */
+export async function secureContext(layout: Layout): Promise<SecureContextOptions> {
+  const [ca, cert, key] = await Promise.all(
+    [layout.caCert, layout.cert, layout.key].map((path) => readFile(path, 'utf8')),
+  );
+  return { ca, cert: `${cert}${ca}`, key };
+}
+
+export async function listen(backend: Backend): Promise<Server> {
+  const { address, layout, ports } = backend.cluster.machine;
+  const options = {
+    ...(await secureContext(layout)),
+    // Only /status needs a certificate. A joining machine has none yet.
+    requestCert: true,
+    rejectUnauthorized: false,
+    handshakeTimeout: CLIENT_MS,
+    headersTimeout: CLIENT_MS,
+    requestTimeout: CLIENT_MS,
+    connectionsCheckingInterval: CLIENT_MS,
+  };
+  const server = createServer(options, (request, response) => {
+    response.setHeader('connection', 'close');
+    answer(backend, request).then(
+      (body) => response.end(JSON.stringify(body)),
+      (error: unknown) => {
+        const refused = error instanceof Refusal;
+        const from = `${request.socket.remoteAddress}: ${messageOf(error)}`;
+        backend.log(`${refused ? 'refused' : 'could not answer'} a request from ${from}`);
+        response.writeHead(refused ? 403 : 503).end(messageOf(error));
+      },
+    );
+  });
+  server.maxConnections = MAX_CONNECTIONS;
+  await once(server.listen(ports.machine, address), 'listening');
+  return server;
+}
+
+async function answer(backend: Backend, request: IncomingMessage): Promise<object> {
+  const { cluster } = backend;
+  const body = async <T>(schema: z.ZodType<T>): Promise<T> => {
+    const small = Number(request.headers['content-length']) <= MAX_BODY_BYTES;
+    const data = small ? schema.safeParse(parseJson(await bodyOf(request))).data : undefined;
+    if (data === undefined) throw new Refusal('the request is invalid');
+    return data;
+  };
+  if (request.url === '/status') {
+    if ((request.socket as TLSSocket).authorized) return backend.status();
+    throw new Refusal("this request needs a certificate of the cluster's CA");
+  }
+  if (cluster.machine.witness) throw new Refusal('a witness admits no machines');
+  if (request.url === '/inspect') return await inspect(cluster, await body(applicationSchema));
+  if (request.url === '/renew')
+    return await renew(cluster, (await body(z.object({ request: z.string() }))).request);
+  if (request.url !== '/join') throw new Refusal('there is no such request');
+  const application = await body(applicationSchema);
+  const admission = await admitMachine(cluster, application);
+  backend.log(`admitted ${application.applicant.name} (${application.applicant.address})`);
+  return admission;
+}

@@ -1,0 +1,195 @@
+/**
+ * The service tenure-machine, which runs on every machine that `init` or `join` set up. Each round compares the machine
+ * with the registry in etcd and corrects what differs. No failover depends on it.
+ */
+import { readFile, rm } from 'node:fs/promises';
+import type { Server } from 'node:https';
+import { messageOf } from '../../base/errors.ts';
+import { exists, writeAtomically } from '../../base/files.ts';
+import { signalProcess } from '../../base/proc.ts';
+import { isRenewalDue, issue } from '../certificates.ts';
+import { Cluster, type Snapshot } from '../cluster.ts';
+import { describeChange, type EtcdChange, nextEtcdChange } from '../etcd-plan.ts';
+import { httpsUrl, type Layout } from '../layout.ts';
+import { clock } from '../programs.ts';
+import { askDatabaseMachine, renewalSchema, type Status } from '../protocol.ts';
+import { isRemoved, withEtcdFailed, withMachine } from '../registry.ts';
+import { type Machine, readDocument, readMachine } from '../settings.ts';
+import { updateEtcdFile, updateHaproxy, updateHosts } from './local-files.ts';
+import { processesOf, reload } from './processes.ts';
+import { type Backend, listen, secureContext } from './server.ts';
+
+const ROUND_MS = 500;
+/** How long requests may still use the connections of the previous certificate. */
+const RETIRE_MS = 30_000;
+
+/** Runs until the machine is removed from its cluster. */
+export async function serveMachine(layout: Layout, log: (line: string) => void): Promise<void> {
+  const machine = await readMachine(layout);
+  const seated = (await readDocument(layout.etcd))?.has('initial-cluster');
+  if (!(await exists(layout.removed)) || seated)
+    await new MachineService(machine, await readFile(layout.request, 'utf8'), log).run();
+  log(`${machine.name} was removed from cluster ${machine.scope}`);
+}
+
+class MachineService implements Backend {
+  cluster: Cluster;
+  readonly log: (line: string) => void;
+  readonly #machine: Machine;
+  readonly #request: string;
+  readonly #problems = new Map<string, string>();
+  #applied: string | null = null;
+  /** True at first, because the previous run may have ended between a write and its reload. */
+  #reloadDue = true;
+  #pending: { readonly text: string; readonly since: number } | null = null;
+  readonly #stopping = new Set<number>();
+  #finished = false;
+
+  constructor(machine: Machine, request: string, log: (line: string) => void) {
+    this.#machine = machine;
+    this.#request = request;
+    this.log = log;
+    this.cluster = new Cluster(machine);
+  }
+
+  status(): Status {
+    return {
+      ready: processesOf(this.#machine.layout, 'etcd').length > 0,
+      applied: this.#reloadDue ? null : this.#applied,
+      problems: [...this.#problems.values()],
+    };
+  }
+
+  async run(): Promise<void> {
+    const server = await listen(this);
+    this.log(`listening on port ${this.#machine.ports.machine}`);
+    while (!this.#finished) {
+      await this.#attempt('renew the certificate', () => this.#renew(server));
+      await this.#attempt('read the cluster', async () => this.#follow(await this.cluster.read()));
+      await this.#attempt('reload', () => this.#reload());
+      await clock.wait(ROUND_MS);
+    }
+    server.close();
+    this.cluster.close();
+  }
+
+  /** A failure is logged once, and does not keep the other duties from being done. */
+  async #attempt(duty: string, work: () => Promise<void>): Promise<void> {
+    try {
+      await work();
+      if (this.#problems.delete(duty)) this.log(`able to ${duty} again`);
+    } catch (error) {
+      const problem = `cannot ${duty}: ${messageOf(error)}`;
+      if (this.#problems.get(duty) !== problem) this.log(problem);
+      this.#problems.set(duty, problem);
+    }
+  }
+
+  async #follow(snapshot: Snapshot): Promise<void> {
+    const machine = this.#machine;
+    const request = this.#request;
+    const removed = isRemoved(snapshot.registry, request);
+    if (!removed && !snapshot.registry.machines.some((one) => one.request === request)) {
+      // This is the first machine, or etcd has lost the registry.
+      await this.cluster.update(({ registry }) => withMachine(registry, { ...machine, request }));
+      return;
+    }
+    if (machine.cluster.own_etcd) {
+      await this.#attempt('update etcd.yml', () => updateEtcdFile(machine, snapshot));
+      await this.#attempt("change etcd's members", () => this.#leadEtcd(snapshot));
+    }
+    if (removed) await this.#attempt('leave the cluster', () => this.#leave(snapshot));
+    else await this.#attempt("update this machine's files", () => this.#apply(snapshot));
+  }
+
+  async #apply(snapshot: Snapshot): Promise<void> {
+    if (this.#applied === snapshot.membership) return;
+    if (await updateHosts(this.cluster, snapshot)) this.#reloadDue = true;
+    if (!this.#machine.witness) await updateHaproxy(this.#machine, snapshot);
+    this.#applied = snapshot.membership;
+    this.log(`machines: ${snapshot.registry.machines.map(({ name }) => name).join(', ')}`);
+  }
+
+  /** The daemon passes the reload on to PostgreSQL. etcd reads its certificate for each connection. */
+  async #reload(): Promise<void> {
+    if (!this.#reloadDue) return;
+    await reload(this.#machine.layout);
+    this.#reloadDue = false;
+  }
+
+  /** Only the machine of etcd's leader changes etcd, so that two never do so at once. */
+  async #leadEtcd(snapshot: Snapshot): Promise<void> {
+    const { cluster } = this;
+    const { address } = this.#machine;
+    const own = snapshot.voters.includes(address)
+      ? await cluster.etcd.status(cluster.etcdUrl(address))
+      : null;
+    const leads = own !== null && own.id === own.leaderId;
+    const change = leads ? nextEtcdChange(await cluster.observeEtcd(snapshot)) : null;
+    const text = change === null ? '' : describeChange(change);
+    if (this.#pending?.text !== text) this.#pending = { text, since: clock.now() };
+    if (change === null || clock.now() - this.#pending.since < change.afterMs) return;
+    await this.#changeEtcd(change, snapshot);
+    this.#pending = null;
+    this.log(`done: ${text}`);
+  }
+
+  async #changeEtcd({ action, address }: EtcdChange, { members }: Snapshot): Promise<void> {
+    const { cluster } = this;
+    const url = cluster.etcdUrl(this.#machine.address);
+    const id = members.find((one) => one.address === address)?.id ?? '';
+    if (action === 'abandon')
+      await cluster.update(({ registry }) => withEtcdFailed(registry, address, true));
+    if (action === 'add')
+      await cluster.etcd.addLearner(url, httpsUrl(address, this.#machine.ports.etcdPeer));
+    else if (action === 'promote') await cluster.etcd.promote(url, id);
+    else if (action === 'lead') await cluster.etcd.moveLeader(url, id);
+    else await cluster.etcd.remove(url, id);
+  }
+
+  async #renew(server: Server): Promise<void> {
+    const { layout, cluster } = this.#machine;
+    const seconds = cluster.certificate_seconds;
+    if (!isRenewalDue(await readFile(layout.cert, 'utf8'), seconds, clock.wall())) return;
+    const machine = await readMachine(layout);
+    const certificate = machine.witness
+      ? await this.#requestRenewal(machine)
+      : await issue(layout, { ...machine, request: this.#request }, seconds);
+    await writeAtomically(layout.cert, certificate, 0o600);
+    this.#reloadDue = true;
+    server.setSecureContext(await secureContext(layout));
+    const former = this.cluster;
+    this.cluster = new Cluster(machine);
+    clock.after(RETIRE_MS, () => former.close());
+    this.log('renewed the certificate');
+  }
+
+  async #requestRenewal({ layout, peers, ports }: Machine): Promise<string> {
+    const ca = await readFile(layout.caCert, 'utf8');
+    const body = { request: this.#request };
+    const asked = peers.map((host) =>
+      askDatabaseMachine({ host, port: ports.machine }, ca, '/renew', body, renewalSchema),
+    );
+    const { certificate } = await Promise.any(asked).catch(({ errors }: AggregateError) => {
+      throw new Error(errors.map(messageOf).join('; '));
+    });
+    return certificate;
+  }
+
+  /** Stops the services for good, and gives up the CA's key. The data directory stays. */
+  async #leave({ members }: Snapshot): Promise<void> {
+    const { layout, address, name, scope } = this.#machine;
+    if (!(await exists(layout.removed)))
+      await writeAtomically(layout.removed, `${name} was removed from ${scope}.\n`, 0o644);
+    await rm(layout.caKey, { force: true });
+    const running = (['tenure', 'haproxy', 'pgbouncer'] as const).flatMap((program) =>
+      processesOf(layout, program),
+    );
+    for (const found of running.filter(({ pid }) => !this.#stopping.has(pid))) {
+      // Since version 1.23, PgBouncer waits for its clients after SIGTERM.
+      if (signalProcess(found, found.command === 'pgbouncer' ? 'SIGQUIT' : 'SIGTERM'))
+        this.#stopping.add(found.pid);
+    }
+    this.#finished = running.length === 0 && !members.some((one) => one.address === address);
+  }
+}

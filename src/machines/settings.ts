@@ -1,0 +1,165 @@
+/** machine.yml and passwords.yml: what `init` and `join` decided, and what every other file is derived from. */
+import { randomBytes } from 'node:crypto';
+import { Document, parseDocument } from 'yaml';
+import * as z from 'zod';
+import { readIfThere, writeIfChanged } from '../base/files.ts';
+import { type Layout, type Ports, portsOf } from './layout.ts';
+
+/** Valid in a certificate, a DNS name, etcd's member list and a file name. */
+export const NAME = /^[A-Za-z][\w-]{0,62}$/;
+export const addressSchema = z.union([z.ipv4(), z.ipv6()]);
+
+/** The same on all machines. A joining machine receives it from the one that admits it. */
+export const clusterSchema = z.object({
+  port_offset: z.int(),
+  postgres_port: z.int().optional(),
+  certificate_seconds: z.number().positive(),
+  own_etcd: z.boolean(),
+  pgbouncer: z.boolean(),
+  backup_repository: z.string().optional(),
+  roles: z.object({ superuser: z.string(), replication: z.string(), rewind: z.string() }),
+  adopted: z.object({ hba: z.array(z.string()), ident: z.array(z.string()) }).optional(),
+});
+
+export const etcdSchema = z.object({
+  hosts: z.array(z.string()),
+  protocol: z.enum(['http', 'https']),
+  cacert: z.string().optional(),
+  cert: z.string().optional(),
+  key: z.string().optional(),
+  username: z.string().optional(),
+  password: z.string().optional(),
+});
+
+const settingsSchema = z.object({
+  scope: z.string().regex(NAME),
+  name: z.string().regex(NAME),
+  address: addressSchema,
+  /** The machine on which `init` ran. */
+  first: z.boolean(),
+  witness: z.boolean(),
+  zone: z.string().optional(),
+  memory_bytes: z.number().positive(),
+  bin_dir: z.string().optional(),
+  peers: z.array(addressSchema),
+  etcd3: etcdSchema,
+  cluster: clusterSchema,
+});
+
+export const passwordsSchema = z.object({
+  /** Absent if an adopted server already had a password, which is left unchanged. */
+  superuser: z.string().optional(),
+  replication: z.string(),
+  rewind: z.string(),
+  api: z.string(),
+  pgbouncer: z.string(),
+});
+
+export type ClusterSettings = z.infer<typeof clusterSchema>;
+export type Settings = z.infer<typeof settingsSchema>;
+export type Passwords = z.infer<typeof passwordsSchema>;
+
+export interface Machine extends Settings {
+  readonly layout: Layout;
+  readonly ports: Ports;
+}
+
+export function machineOf(layout: Layout, settings: Settings): Machine {
+  return { ...settings, layout, ports: portsOf(settings.cluster) };
+}
+
+/** Null: neither `init` nor `join` has set up this machine. */
+export async function findMachine(layout: Layout): Promise<Machine | null> {
+  const settings = await readYaml(layout.machine, settingsSchema);
+  return settings && machineOf(layout, settings);
+}
+
+export async function readMachine(layout: Layout): Promise<Machine> {
+  const machine = await findMachine(layout);
+  if (machine !== null) return machine;
+  throw new Error(
+    `${layout.machine} does not exist; run this on a machine that tenurectl init or join has set up`,
+  );
+}
+
+export async function readPasswords(layout: Layout): Promise<Passwords> {
+  const passwords = await readYaml(layout.passwords, passwordsSchema);
+  if (passwords === null) throw new Error(`${layout.passwords} does not exist`);
+  return passwords;
+}
+
+export function newPasswords(): Required<Passwords> {
+  const next = (): string => randomBytes(24).toString('hex');
+  return { superuser: next(), replication: next(), rewind: next(), api: next(), pgbouncer: next() };
+}
+
+export function passwordsText(passwords: Passwords): string {
+  return commented(passwords, {
+    '': 'The passwords of the cluster. Joining machines receive them from this file; the daemon reads main.yml.',
+    api: 'The user admin of the REST API and the dashboard.',
+  });
+}
+
+export function settingsText({ layout: _layout, ports: _ports, ...settings }: Machine): string {
+  return commented(settings, {
+    '': 'This machine, for tenurectl and the service tenure-machine. Restart that service after a change.',
+    peers: 'The other machines. Kept current by tenure-machine.',
+    etcd3: 'With own_etcd, hosts is kept current by tenure-machine.',
+    cluster: 'Passed on to the machines that join through this one.',
+  });
+}
+
+/** YAML with a comment above some top-level keys. The comment for '' heads the file. */
+export function commented(tree: object, comments: Readonly<Record<string, string>>): string {
+  // Version 1.1 quotes text such as `on`, which the daemon would read as a boolean.
+  const document = new Document(tree, { version: '1.1', aliasDuplicateObjects: false });
+  const hashed = (text: string): string => `${text.replace(/^/gm, '# ')}\n`;
+  const body = document
+    .toString({ lineWidth: 0, directives: false })
+    .replace(/^([\w-]+):/gm, (line, key: string) => {
+      const comment = comments[key];
+      return comment === undefined ? line : `\n${hashed(comment)}${line}`;
+    });
+  return `${hashed(comments[''] ?? '')}\n${body}`;
+}
+
+/** Null: no such file. Errors never quote the file, which may hold passwords. */
+export async function readDocument(path: string): Promise<Document | null> {
+  const text = await readIfThere(path).catch((error: NodeJS.ErrnoException) => {
+    if (error.code !== 'EACCES') throw error;
+    throw new Error(`${path} cannot be read; run this as root or as the file's owner`);
+  });
+  if (text === null) return null;
+  const document = parseDocument(text, { version: '1.1' });
+  const [error] = document.errors;
+  if (error === undefined) return document;
+  throw new Error(`${path} is not valid YAML in line ${error.linePos?.[0].line}`);
+}
+
+async function readYaml<T>(path: string, schema: z.ZodType<T>): Promise<T | null> {
+  const document = await readDocument(path);
+  if (document === null) return null;
+  const { data, error } = schema.safeParse(document.toJS());
+  if (error === undefined) return data;
+  const faults = error.issues.map((issue) => `${issue.path.join('.')}: ${issue.message}`);
+  throw new Error(`${path}: ${faults.join('; ')}`);
+}
+
+/**
+ * Sets keys, given as dotted paths, and keeps the operator's comments and other keys. Undefined deletes a key.
+ * @returns whether the file changed
+ */
+export async function editYaml(
+  path: string,
+  values: Readonly<Record<string, unknown>>,
+): Promise<boolean> {
+  const document = await readDocument(path);
+  if (document === null) throw new Error(`${path} does not exist`);
+  const before = JSON.stringify(document.toJS());
+  for (const [key, value] of Object.entries(values)) {
+    if (value === undefined) document.deleteIn(key.split('.'));
+    else document.setIn(key.split('.'), value);
+  }
+  if (JSON.stringify(document.toJS()) === before) return false;
+  return await writeIfChanged(path, document.toString({ lineWidth: 0, directives: false }), 0o600);
+}

@@ -1,0 +1,28 @@
+/** The keys of a cluster that `tenurectl init` set up. */
+import { parseJson } from '../../core/model/input-limits.ts';
+import type { ClusterView } from '../../core/model/model.ts';
+import type { KeyValue } from '../keyvalue.ts';
+import type { Keys } from './keys.ts';
+import type { Report } from './problems.ts';
+
+/** The machines and join tokens. No daemon reads it. */
+export function machinesKey({ base }: Keys): string {
+  return `${base}/tenure/machines`;
+}
+
+/** The names of the members that `tenurectl member remove` took out. */
+export function removedKey({ base }: Keys): string {
+  return `${base}/tenure/removed`;
+}
+
+export function decodeRemoved(
+  kv: KeyValue | undefined,
+  report: Report,
+): Pick<ClusterView, 'removedMembers'> {
+  if (kv === undefined) return {};
+  const names = parseJson(kv.value);
+  if (Array.isArray(names) && names.every((name) => typeof name === 'string'))
+    return { removedMembers: names };
+  report(kv.value, 'a JSON list of member names');
+  return {};
+}

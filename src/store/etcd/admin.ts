@@ -1,0 +1,151 @@
+/** Administers etcd's membership and leadership, on connections that no lease depends on. */
+import { CompareResult, CompareTarget, type Etcd3 } from 'etcd3';
+import { type Clock, within } from '../../base/clock.ts';
+import type { KeyValue } from '../keyvalue.ts';
+import { Endpoint } from './endpoint.ts';
+import type { EtcdOptions } from './endpoints.ts';
+import { keyValueOf, rangeEnd } from './etcd.ts';
+import { failureOf } from './failures.ts';
+
+const LIMIT_MS = 2500;
+const PATIENCE = 2;
+
+export interface EtcdMember {
+  /** Decimal. */
+  readonly id: string;
+  /** Empty until the member has started for the first time. */
+  readonly name: string;
+  readonly peerUrl: string;
+  readonly learner: boolean;
+}
+
+export interface EtcdStatus {
+  readonly id: string;
+  /** Null: this member knows of no leader. */
+  readonly leaderId: string | null;
+  readonly version: string;
+}
+
+type Request<T> = (client: Etcd3, deadline: { readonly deadline: Date }) => Promise<T>;
+
+export class EtcdAdmin {
+  readonly #options: EtcdOptions;
+  readonly #clock: Clock;
+  readonly #endpoints = new Map<string, Endpoint>();
+  /** The URLs to read from, in order. A successful one moves to the front. */
+  #urls: readonly string[];
+
+  constructor(options: EtcdOptions, clock: Clock) {
+    this.#options = options;
+    this.#clock = clock;
+    this.#urls = options.urls;
+  }
+
+  /** Replaces the URLs to read from. The one that answered last stays first. */
+  useUrls(urls: readonly string[]): void {
+    this.#urls = [...new Set([...this.#urls.filter((url) => urls.includes(url)), ...urls])];
+  }
+
+  /**
+   * Reads the keys, and then the member list from the same member. Before etcd 3.5 that list is a local one, and only
+   * the linearizable read ensures that it is current.
+   */
+  async read(
+    prefix: string,
+    withMembers: boolean,
+  ): Promise<{ kvs: KeyValue[]; revision: number; members: EtcdMember[] }> {
+    const failures: string[] = [];
+    for (const url of this.#urls) {
+      try {
+        const found = await this.#send(url, async (client, deadline) => {
+          const range = { key: Buffer.from(prefix), range_end: rangeEnd(prefix) };
+          const { kvs, header } = await client.kv.range(range, deadline);
+          const list = withMembers ? await client.cluster.memberList({}, deadline) : null;
+          const members = (list?.members ?? []).map(({ ID, name, peerURLs, isLearner }) => ({
+            id: ID,
+            name,
+            peerUrl: peerURLs[0] ?? '',
+            learner: isLearner,
+          }));
+          return { kvs: kvs.map(keyValueOf), revision: Number(header.revision), members };
+        });
+        this.#urls = [...new Set([url, ...this.#urls])];
+        return found;
+      } catch (error) {
+        failures.push((error as Error).message);
+      }
+    }
+    throw new Error(`etcd does not answer: ${failures.join('; ')}`);
+  }
+
+  /** Writes `values` if `key` still has `modRevision` (0 for an absent key), where the last read succeeded. */
+  async replace(
+    key: string,
+    modRevision: number,
+    values: Readonly<Record<string, string>>,
+  ): Promise<boolean> {
+    const compare = {
+      key: Buffer.from(key),
+      result: CompareResult.Equal,
+      target: CompareTarget.Mod,
+      mod_revision: modRevision,
+    };
+    const success = Object.entries(values).map(([name, value]) => ({
+      request_put: { key: Buffer.from(name), value: Buffer.from(value) },
+    }));
+    const answer = await this.#send(this.#urls[0] ?? '', (client, deadline) =>
+      client.kv.txn({ compare: [compare], success }, deadline),
+    );
+    return answer.succeeded;
+  }
+
+  async status(url: string): Promise<EtcdStatus> {
+    const { header, leader, version } = await this.#send(url, (client, deadline) =>
+      client.maintenance.status(deadline),
+    );
+    return { id: header.member_id, leaderId: leader === '0' ? null : leader, version };
+  }
+
+  async addLearner(url: string, peerUrl: string): Promise<void> {
+    await this.#send(url, (client, deadline) =>
+      client.cluster.memberAdd({ peerURLs: [peerUrl], isLearner: true }, deadline),
+    );
+  }
+
+  async promote(url: string, ID: string): Promise<void> {
+    await this.#send(url, (client, deadline) => client.cluster.memberPromote({ ID }, deadline));
+  }
+
+  async remove(url: string, ID: string): Promise<void> {
+    await this.#send(url, (client, deadline) => client.cluster.memberRemove({ ID }, deadline));
+  }
+
+  /** @param url the current leader's */
+  async moveLeader(url: string, targetID: string): Promise<void> {
+    await this.#send(url, (client, deadline) =>
+      client.maintenance.moveLeader({ targetID }, deadline),
+    );
+  }
+
+  close(): void {
+    for (const endpoint of this.#endpoints.values()) endpoint.close();
+  }
+
+  async #send<T>(url: string, request: Request<T>): Promise<T> {
+    const { username, password = '', tls = {} } = this.#options;
+    const login = username ? { username, password } : null;
+    const endpoint =
+      this.#endpoints.get(url) ?? new Endpoint(url, tls, login, this.#clock, PATIENCE);
+    this.#endpoints.set(url, endpoint);
+    let client: Etcd3 | null = null;
+    try {
+      client = await endpoint.client(LIMIT_MS);
+      const deadline = new Date(Date.now() + LIMIT_MS);
+      return await within(this.#clock, LIMIT_MS, url, request(client, { deadline }));
+    } catch (error) {
+      const { message } = failureOf(error);
+      endpoint.suspectNow(client, message);
+      throw new Error(message.startsWith(url) ? message : `${url}: ${message}`, { cause: error });
+    }
+  }
+}

@@ -1,0 +1,127 @@
+/** Machines for `init` and `join`: each is a directory and a loopback address, and this file stands in for systemd. */
+import { randomInt } from 'node:crypto';
+import { existsSync, readFileSync } from 'node:fs';
+import { userInfo } from 'node:os';
+import { join } from 'node:path';
+import { parse } from 'yaml';
+import { type Layout, layoutOf, portsOf } from '../../src/machines/layout.ts';
+import { CHECKOUT, killAllIn, type Lab, query } from '../support/lab/index.ts';
+import type { ConnectOptions } from '../support/lab/postgres.ts';
+
+/** Keeps every port below those that the lab hands out, and away from the usual ones. */
+export const OFFSET = 1100;
+export const PORTS = portsOf({ port_offset: OFFSET });
+
+export interface Outcome {
+  readonly code: number | null;
+  readonly text: string;
+}
+
+/** Returns a function that makes machines in a network of their own. */
+export function siteIn(lab: Lab): (name: string) => TestMachine {
+  const network = `127.${randomInt(10, 250)}.${randomInt(250)}`;
+  let count = 0;
+  return (name) => new TestMachine(lab, name, `${network}.${++count}`);
+}
+
+export class TestMachine {
+  readonly name: string;
+  readonly address: string;
+  readonly layout: Layout;
+  readonly #lab: Lab;
+  #on = true;
+  #runs = 0;
+
+  constructor(lab: Lab, name: string, address: string) {
+    this.#lab = lab;
+    this.name = name;
+    this.address = address;
+    this.layout = layoutOf(lab.path(name));
+  }
+
+  get contact(): string {
+    return `${this.address}:${PORTS.machine}`;
+  }
+
+  get identity(): string[] {
+    return ['--name', this.name, '--address', this.address, '--memory', '256MB'];
+  }
+
+  /** Runs a command that takes `--root`. */
+  run(...args: readonly string[]): Promise<Outcome> {
+    return this.#tenurectl([...args, '--root', this.layout.root]);
+  }
+
+  /** Runs a command that takes `-c`. */
+  ctl(...args: readonly string[]): Promise<Outcome> {
+    return this.#tenurectl(['-c', this.layout.tenure, ...args]);
+  }
+
+  /** Runs `init` or `join`, starts the commands that it prints, and runs it again. @returns the second output */
+  async setUp(...args: readonly string[]): Promise<string> {
+    const printed = succeeded(await this.run(...args, ...this.identity));
+    for (const [line] of printed.matchAll(/(?<=^ {2})\/.*/gm)) await this.start(line.split(' '));
+    return succeeded(await this.run(...args, ...this.identity));
+  }
+
+  join(through: TestMachine, token: string, ...more: readonly string[]): Promise<string> {
+    return this.setUp('join', through.contact, '--token', token, ...more);
+  }
+
+  async newToken(...args: readonly string[]): Promise<string> {
+    return tokenIn(succeeded(await this.run('join-token', 'create', ...args)));
+  }
+
+  /** Each machine's name and its part in etcd. */
+  async etcdRoles(): Promise<Record<string, string>> {
+    const rows = JSON.parse(succeeded(await this.run('member', 'list', '-f', 'json')));
+    return Object.fromEntries(rows.map((row: Record<string, string>) => [row.Member, row.etcd]));
+  }
+
+  /** The superuser's login, with verified TLS. */
+  login(port: number): ConnectOptions {
+    const { superuser } = parse(readFileSync(this.layout.passwords, 'utf8'));
+    const ssl = { ca: readFileSync(this.layout.caCert), checkServerIdentity: () => undefined };
+    return { host: this.address, port, user: userInfo().username, password: superuser, ssl };
+  }
+
+  async values(sql: string, port = PORTS.postgres): Promise<unknown[]> {
+    return (await query(this.login(port), sql)).flatMap(Object.values);
+  }
+
+  async powerOff(): Promise<void> {
+    this.#on = false;
+    await killAllIn(this.layout.root);
+  }
+
+  /** Restarts etcd when it exits, as its unit does. */
+  async start(command: readonly string[]): Promise<void> {
+    const name = command[0]?.split('/').at(-1) ?? '';
+    const running = await this.#lab.spawn(command, { name, cwd: this.layout.root });
+    void running.exited
+      .then(async () => {
+        if (name === 'tenure-etcd' && this.#on && !existsSync(this.layout.removed))
+          await this.start(command);
+      })
+      // The lab refuses to start anything while it closes.
+      .catch(() => undefined);
+  }
+
+  async #tenurectl(args: readonly string[]): Promise<Outcome> {
+    const options = { name: `${this.name}-${++this.#runs}`, cwd: this.#lab.path('commands') };
+    const running = await this.#lab.spawn([join(CHECKOUT, 'bin/tenurectl'), ...args], options);
+    const { code } = await running.exited;
+    return { code, text: readFileSync(running.log, 'utf8') };
+  }
+}
+
+export function succeeded({ code, text }: Outcome): string {
+  if (code !== 0) throw new Error(`tenurectl exited with ${code}:\n${text}`);
+  return text;
+}
+
+export function tokenIn(text: string): string {
+  const token = /--token (\S+)/.exec(text)?.[1];
+  if (token === undefined) throw new Error(`no token in:\n${text}`);
+  return token;
+}
