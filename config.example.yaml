@@ -23,10 +23,12 @@ restapi:
   # cafile: /etc/tenure/ca.pem
   # Require a client certificate signed by cafile for write requests (optional) or all requests (required).
   # verify_client: optional
-  # Credentials required for write requests. Members send these unless ctl.authentication is set.
-  # authentication:
-  #   username: admin
-  #   password: change-me
+  # The login for write requests, the same on every member. tenurectl token creates logins with fewer rights.
+  authentication:
+    username: admin
+    password: change-me-4
+  # Require a login for reads too, except for the health checks.
+  # protect_reads: true
 
 # How the daemon and tenurectl connect to members. Certificates are verified with cacert, or else restapi.cafile.
 ctl:

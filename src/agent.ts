@@ -14,6 +14,7 @@ import {
   lastGood,
   loadConfig,
   secretsOf,
+  securityWarnings,
 } from './config/index.ts';
 import { Daemon } from './daemon/daemon.ts';
 import { takeLauncherVariables } from './daemon/launcher.ts';
@@ -132,7 +133,8 @@ async function serve(
   );
   const configLog = named('config', log);
   if (problem !== undefined) configLog('error', problem);
-  for (const warning of [...warnings, ...logging.warnings]) configLog('warning', warning);
+  for (const warning of [...warnings, ...securityWarnings(config), ...logging.warnings])
+    configLog('warning', warning);
   log(
     'info',
     `Tenure ${TENURE_VERSION}: starting member ${config.name} of cluster ${config.scope}, process ${process.pid}`,
@@ -159,7 +161,8 @@ async function serve(
       return apply;
     });
     if (reloaded === null) return;
-    for (const warning of reloaded.warnings) configLog('warning', warning);
+    for (const warning of [...reloaded.warnings, ...securityWarnings(reloaded.config)])
+      configLog('warning', warning);
     reloads.add(reloaded.apply, () => keepLastGood(path, reloaded, new Date()));
   };
   process.on('SIGHUP', () => systemd.reloading(reload));

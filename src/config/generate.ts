@@ -56,7 +56,11 @@ export function configOf(server: Inventory): string {
     // Debian has 15/main: a folder more in etcd, and in the names of files that patronictl edit-config makes.
     scope: server.clusterName.replaceAll('/', '-') || 'demo',
     name: ownName(),
-    restapi: { listen: api, connect_address: api },
+    restapi: {
+      listen: api,
+      connect_address: api,
+      authentication: { username: 'admin', password: 'change-me-4' },
+    },
     etcd3: { hosts: ['127.0.0.1:2379'] },
     bootstrap: {
       dcs: {

@@ -3,7 +3,13 @@
 import type { Clock } from '../base/clock.ts';
 import { certificateDates } from '../base/net/certificates.ts';
 import { readDynamic } from '../config/dynamic.ts';
-import { type Config, postgresOptions, type TlsInForce, watchdogOptions } from '../config/index.ts';
+import {
+  type Config,
+  postgresOptions,
+  samplePasswordKeys,
+  type TlsInForce,
+  watchdogOptions,
+} from '../config/index.ts';
 import { effectiveTiming, wantedTiming } from '../config/timing.ts';
 import { slotName } from '../core/model/names.ts';
 import { watchdogSeconds, watchdogTimeoutProblem } from '../core/model/watchdog.ts';
@@ -66,6 +72,7 @@ async function collect({
       clientCertificates: rest.clientCertificates,
       allowlist: rest.allowlist !== null || rest.includeMembers,
     },
+    samplePasswords: samplePasswordKeys(local()),
     certificates: loadedCertificates(credentials.tls, local()),
     ...server,
     etcd,

@@ -12,6 +12,7 @@ import {
   readTls,
   restOptions,
   sampleConfig,
+  securityWarnings,
 } from '../config/index.ts';
 import { autostartWarnings } from '../postgres/conf/start-conf.ts';
 import { Tools } from '../postgres/exec/tools.ts';
@@ -47,6 +48,7 @@ export async function validate(
   }
   found = [
     ...found,
+    ...securityWarnings(config),
     ...(await sharedWarnings(config)),
     ...(await folderWarnings(config)),
     ...(await machineWarnings(config, ignorePorts)),

@@ -149,6 +149,8 @@ export function diagnosticsSchema() {
       clientCertificates: z.boolean(),
       allowlist: z.boolean(),
     }),
+    /** The keys that have a password of the sample configuration. Older daemons omit it. */
+    samplePasswords: z.array(z.string()).optional(),
     /** Those of the REST API and for etcd, as the daemon has loaded them. */
     certificates,
     postgresCertificates: known(certificates),

@@ -371,6 +371,21 @@ const TABLE: Record<string, readonly Row[]> = {
   ],
   api: [
     ['open', { n2: { api: { password: false } } }, 'warning api.no-password n2'],
+    [
+      'open everywhere',
+      { n1: { api: { password: false } }, n2: { api: { password: false } } },
+      'warning api.no-password',
+      'The REST API of n1, n2 requires neither',
+    ],
+    [
+      'sample passwords',
+      {
+        n1: { samplePasswords: ['etcd3.password'] },
+        n2: { samplePasswords: ['etcd3.password', 'restapi.authentication.password'] },
+      },
+      'warning api.sample-password',
+      'n1, n2 has a sample password in etcd3.password, restapi.authentication.password.',
+    ],
     ['client certificates', { n2: { api: { password: false, clientCertificates: true } } }, ''],
   ],
   certificates: [

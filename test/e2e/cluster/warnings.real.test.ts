@@ -49,7 +49,9 @@ it('nothing about a bootstrap, a clone, restarts, terminated sessions or a switc
   await cluster.healthy();
   const lines = cluster.nodes.flatMap((node) => daemonLines(saidBy(node)));
   // A statement of the daemon that was under way in a terminated session has really failed.
-  expect(lines.filter((line) => !line.includes('administrator command'))).toEqual([]);
+  expect(lines.filter((line) => !line.includes('administrator command'))).toEqual(
+    cluster.nodes.map(() => expect.stringContaining('WARNING: the REST API has no login')),
+  );
 }, 120_000);
 
 it('each crash of a standby', async () => {

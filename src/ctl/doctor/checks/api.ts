@@ -1,22 +1,60 @@
-/** Whether the REST API authenticates requests that change the cluster. */
-import { diagnosed, type Facts, type Results } from '../facts.ts';
-import { editLocalFile } from '../remedies.ts';
+/** Whether the REST API has a login, and whether sample passwords are in use. Each is reported once for all members. */
+import type { Diagnostics } from '../../../protocol/diagnostics.ts';
+import { diagnosed, type Facts, type Results, type Step, step } from '../facts.ts';
+import { tenurectl } from '../remedies.ts';
 
 export function* checkApi(facts: Facts): Results {
-  for (const { name, api } of yield* diagnosed(facts))
-    if (!api.password && !api.clientCertificates)
-      yield {
-        id: 'api.no-password',
-        severity: 'warning',
-        member: name,
-        problem: 'The REST API requires neither a password nor a client certificate.',
-        impact: `Anyone ${api.allowlist ? 'at an address in its allowlist' : 'who can reach it'} can switch over, reinitialize members, and run commands by changing the configuration.`,
-        remedy: [
-          editLocalFile(
-            facts,
-            name,
-            'set restapi.authentication.username and password, the same on every member',
-          ),
-        ],
-      };
+  const members = yield* diagnosed(facts);
+  const open = members.filter(({ api }) => !api.password && !api.clientCertificates);
+  if (open.length > 0)
+    yield {
+      id: 'api.no-password',
+      severity: 'warning',
+      member: soleName(open),
+      problem: `The REST API of ${namesOf(open).join(', ')} requires neither a password nor a client certificate.`,
+      impact: `Anyone ${open.every(({ api }) => api.allowlist) ? 'at an address in its allowlist' : 'who can reach it'} can switch over, reinitialize members, and run commands by changing the configuration.`,
+      remedy: [
+        editFiles(
+          facts,
+          open,
+          'set restapi.authentication.username and password, the same on every member',
+        ),
+      ],
+    };
+  const sampled = members.filter(({ samplePasswords }) => samplePasswords?.length);
+  const keys = [...new Set(sampled.flatMap(({ samplePasswords = [] }) => samplePasswords))];
+  if (sampled.length > 0)
+    yield {
+      id: 'api.sample-password',
+      severity: 'warning',
+      member: soleName(sampled),
+      problem: `The configuration of ${namesOf(sampled).join(', ')} has a sample password in ${keys.join(', ')}.`,
+      impact: 'These passwords are public, so anyone who can reach the port can log in.',
+      remedy: [
+        ...(keys.some((key) => key.startsWith('postgresql.'))
+          ? [
+              step(
+                "Change the passwords of the PostgreSQL roles on the primary, with psql's \\password",
+              ),
+            ]
+          : []),
+        editFiles(facts, sampled, 'set your own passwords, the same on every member'),
+      ],
+    };
+}
+
+const namesOf = (members: readonly Diagnostics[]): string[] =>
+  members.map(({ name }) => name).sort();
+
+function soleName([first, ...others]: readonly Diagnostics[]): string | null {
+  return others.length === 0 ? (first?.name ?? null) : null;
+}
+
+/** `tenurectl reload` would log in with the new password, which the daemon does not know yet. */
+function editFiles(facts: Facts, members: readonly Diagnostics[], change: string): Step {
+  const names = namesOf(members);
+  const text = `In the configuration file of ${names.join(', ')}, ${change}`;
+  return members.some(({ api }) => api.password)
+    ? step(`${text}; then reload each daemon with systemctl reload or SIGHUP`)
+    : step(`${text}; then reload`, tenurectl(facts, 'reload', names));
 }

@@ -1,0 +1,39 @@
+/** Finds settings that leave a member open to strangers. */
+import type { Config } from './config.ts';
+import { valueAt } from './errors.ts';
+
+const PASSWORD_KEYS = [
+  'restapi.authentication.password',
+  'ctl.authentication.password',
+  'etcd3.password',
+  'postgresql.authentication.superuser.password',
+  'postgresql.authentication.replication.password',
+  'postgresql.authentication.rewind.password',
+  'tenure.pooler_password',
+];
+
+/** The keys that still have a password from the sample configuration or the manual. */
+export function samplePasswordKeys(config: Config): string[] {
+  return PASSWORD_KEYS.filter((key) => {
+    const value = valueAt({ ...config }, key.split('.'));
+    return typeof value === 'string' && value.startsWith('change-me');
+  });
+}
+
+export function securityWarnings(config: Config): string[] {
+  const { authentication, certfile, verify_client: verifyClient } = config.restapi;
+  const { allowlist = [], allowlist_include_members: includeMembers } = config.restapi;
+  const warnings: string[] = [];
+  if (authentication === undefined && (certfile === undefined || verifyClient === 'none')) {
+    const who = allowlist.length > 0 || includeMembers ? 'in its allowlist' : 'who can reach it';
+    warnings.push(
+      `the REST API has no login, so anyone ${who} can change the cluster and run commands as this user; set restapi.authentication`,
+    );
+  }
+  const samples = samplePasswordKeys(config);
+  if (samples.length > 0)
+    warnings.push(
+      `the sample passwords are public; set your own in ${samples.join(', ')}, and with ALTER ROLE for roles that already exist`,
+    );
+  return warnings;
+}
